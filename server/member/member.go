@@ -107,7 +107,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 
 func (m *Member) newSamples() *replica.Replica {
 	return replica.New(replica.Options{Log: m.options.Log, Others: map[entry.Kind]func(*log.Entry, []byte) (any, error){
-		entry.Registration: m.register, entry.Settings: m.settle,
+		entry.Registration: m.register, entry.Settings: m.settle, entry.Rows: m.applyRows,
 	}})
 }
 
@@ -200,7 +200,7 @@ func (m *Member) Run(ctx context.Context) error {
 }
 
 // level is what this version understands of formats between nodes.
-const level = 1
+const level = 2
 
 // Drive runs the logs until ctx ends, or the store fails.
 func (m *Member) Drive(ctx context.Context) error {
