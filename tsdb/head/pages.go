@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/varve-db/varve/chunks"
+
+	"github.com/varve-db/varve/internal/offheap"
 )
 
 // Open chunks live in pages outside the Go heap, so that millions of them cost
@@ -134,7 +136,9 @@ func (p *pages) growLocked(loaded *[][]byte) {
 	if loaded != nil {
 		slabs = *loaded
 	}
-	slabs = append(slabs[:len(slabs):len(slabs)], mapSlab(slabBytes))
+	slab := offheap.Map(slabBytes)
+	offheap.PreferHuge(slab) // Chunks are read all over the slabs.
+	slabs = append(slabs[:len(slabs):len(slabs)], slab)
 	p.slabs.Store(&slabs)
 }
 
@@ -143,7 +147,7 @@ func (p *pages) growLocked(loaded *[][]byte) {
 func (p *pages) release() {
 	if slabs := p.slabs.Swap(nil); slabs != nil {
 		for _, slab := range *slabs {
-			unmapSlab(slab)
+			offheap.Unmap(slab)
 		}
 	}
 }

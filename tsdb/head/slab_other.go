@@ -1,7 +1,0 @@
-//go:build !unix
-
-package head
-
-func mapSlab(n int) []byte { return make([]byte, n) }
-
-func unmapSlab([]byte) {}
