@@ -3,11 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/connect"
@@ -30,13 +30,8 @@ the credentials file of the AWS tools, or from the machine's role.
 
 `
 
-// backupCommand makes, lists and verifies backups.
-func (p *program) backupCommand(ctx context.Context, args []string) error {
-	f := backupFlags{Backup: offline.Backup{Console: p.console()}}
-	f.Options.Version, f.Options.Now, f.Options.Random = version, time.Now, rand.Uint64
-	if err := parseAlone(f.set(p.stdout), args); err != nil {
-		return err
-	}
+// run makes, lists or verifies backups.
+func (f *backupFlags) run(ctx context.Context, _ []string) error {
 	if f.Keep.Last < 0 { // it would keep the newest alone
 		return fmt.Errorf("%w: --keep-last cannot be negative; leave it out to keep all backups", errUsage)
 	}
@@ -68,8 +63,11 @@ type backupFlags struct {
 	reach         connect.Options
 }
 
-func (b *backupFlags) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("backup", backupHelp, out)
+func (p *program) backupCommand() *cobra.Command {
+	b := backupFlags{Backup: offline.Backup{Console: p.console()}}
+	b.Options.Version, b.Options.Now, b.Options.Random = build().Version, time.Now, rand.Uint64
+	cmd := newCommand("backup", "back up a data folder into a folder or an S3 bucket", backupHelp, b.run)
+	set := cmd.Flags()
 	repositoryFlags(set, &b.Repository, "to")
 	set.StringVar(&b.Path, "storage.path", "./data", "data folder")
 	bindAddress(set, &b.URL, "address of the server that uses the folder")
@@ -82,7 +80,7 @@ func (b *backupFlags) set(out io.Writer) *pflag.FlagSet {
 	set.IntVar(&b.Keep.Last, "keep-last", 0, "afterwards remove backups but for so many of the newest")
 	bindDuration(set, &b.Keep.Within, "keep-within", 0, "afterwards remove backups but for those taken within this time")
 	bindReach(set, &b.reach)
-	return set
+	return cmd
 }
 
 const restoreHelp = `Make a data folder from a backup. The folder must not hold a store; one that is
@@ -93,25 +91,20 @@ interrupted goes on when it is called again.
 
 `
 
-// restoreCommand makes a data folder from a backup.
-func (p *program) restoreCommand(ctx context.Context, args []string) error {
+func (p *program) restoreCommand() *cobra.Command {
 	r := offline.Restore{Console: p.console(), Random: rand.Uint64}
-	if err := parseAlone(restoreFlags(&r, p.stdout), args); err != nil {
-		return err
-	}
-	if r.Where == "" {
-		return fmt.Errorf("%w: say where backups are: --from=/mnt/backups or --from=s3://bucket/path", errUsage)
-	}
-	return r.Run(ctx)
-}
-
-func restoreFlags(r *offline.Restore, out io.Writer) *pflag.FlagSet {
-	set := newFlags("restore", restoreHelp, out)
+	cmd := newCommand("restore", "make a data folder from a backup", restoreHelp, func(ctx context.Context, _ []string) error {
+		if r.Where == "" {
+			return fmt.Errorf("%w: say where backups are: --from=/mnt/backups or --from=s3://bucket/path", errUsage)
+		}
+		return r.Run(ctx)
+	})
+	set := cmd.Flags()
 	repositoryFlags(set, &r.Repository, "from")
 	set.StringVar(&r.Name, "backup", "latest", "which backup")
 	set.StringVar(&r.Path, "storage.path", "./data", "data folder to make")
 	set.BoolVar(&r.JSON, "json", false, "report in JSON")
-	return set
+	return cmd
 }
 
 func (p *program) console() offline.Console {
@@ -124,23 +117,4 @@ func repositoryFlags(set *pflag.FlagSet, r *offline.Repository, name string) {
 	set.StringVar(&r.Bucket.Region, "s3.region", "", "region of the bucket")
 	set.BoolVar(&r.Bucket.Insecure, "s3.insecure", false, "plain HTTP")
 	set.BoolVar(&r.Bucket.PathStyle, "s3.path-style", false, "the bucket is in the path, not the host name")
-}
-
-// newFlags begins the flags of a command; its help shows examples, then the flags.
-func newFlags(name, help string, out io.Writer) *pflag.FlagSet {
-	set := pflag.NewFlagSet(name, pflag.ContinueOnError)
-	set.SetOutput(out)
-	set.Usage = func() { fmt.Fprint(out, help+set.FlagUsages()) }
-	return set
-}
-
-// parseAlone parses the flags of a command that takes nothing else.
-func parseAlone(set *pflag.FlagSet, args []string) error {
-	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if set.NArg() > 0 {
-		return unexpected(set, set.Arg(0))
-	}
-	return nil
 }

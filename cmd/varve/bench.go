@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/bench"
 	"github.com/varve-db/varve/internal/connect"
@@ -40,28 +40,8 @@ const benchQueryHelp = `Ask a server again and again and report how long it took
 `
 
 // benchCommand runs one of the load generators.
-func benchCommand(ctx context.Context, args []string) error {
-	return benchTo(ctx, args, os.Stdout)
-}
-
-func benchTo(ctx context.Context, args []string, stdout io.Writer) error {
-	name := ""
-	if len(args) > 0 {
-		name = args[0]
-	}
-	switch name {
-	case "ingest":
-		return benchIngest(ctx, args[1:], stdout)
-	case "query":
-		return benchQuery(ctx, args[1:], stdout)
-	case "help", "-h", "--help":
-		_, err := io.WriteString(stdout, benchHelp)
-		return err
-	case "":
-		return fmt.Errorf("%w: bench knows ingest and query: say which", errUsage)
-	default:
-		return fmt.Errorf("%w: bench knows ingest and query, not %q", errUsage, name)
-	}
+func benchCommand(stdout io.Writer) *cobra.Command {
+	return newGroup("bench", "measure a running server", benchHelp, benchIngestCommand(stdout), benchQueryCommand(stdout))
 }
 
 // ingestFlags are those of bench ingest.
@@ -79,8 +59,12 @@ type ingestFlags struct {
 	json     bool
 }
 
-func (f *ingestFlags) set(stdout io.Writer) *pflag.FlagSet {
-	set := newFlags("bench ingest", benchIngestHelp, stdout)
+func benchIngestCommand(stdout io.Writer) *cobra.Command {
+	var f ingestFlags
+	cmd := newCommand("ingest", "measure a server by sending samples", benchIngestHelp, func(ctx context.Context, _ []string) error {
+		return benchIngest(ctx, &f, stdout)
+	})
+	set := cmd.Flags()
 	f.to.URL = "http://127.0.0.1:7480/api/v1/write"
 	set.Var(&address{to: &f.to.URL}, "url", "remote write address of the server")
 	set.StringVar(&f.protocol, "protocol", "1", "version of remote write, 1 or 2, or influx for lines (with --hosts)")
@@ -111,18 +95,10 @@ func (f *ingestFlags) set(stdout io.Writer) *pflag.FlagSet {
 	bindDuration(set, &f.to.Settle, "settle", 0, "go on watching the process so long after the last reply")
 	set.BoolVar(&f.json, "json", false, "report in JSON")
 	bindReach(set, &f.reach)
-	return set
+	return cmd
 }
 
-func benchIngest(ctx context.Context, args []string, stdout io.Writer) error {
-	var f ingestFlags
-	set := f.set(stdout)
-	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if set.NArg() > 0 {
-		return unexpected(set, set.Arg(0))
-	}
+func benchIngest(ctx context.Context, f *ingestFlags, stdout io.Writer) error {
 	sources, err := f.sources(time.Now())
 	if err != nil {
 		return err
@@ -263,8 +239,12 @@ type queryBenchFlags struct {
 	json       bool
 }
 
-func (f *queryBenchFlags) set(stdout io.Writer) *pflag.FlagSet {
-	set := newFlags("bench query", benchQueryHelp, stdout)
+func benchQueryCommand(stdout io.Writer) *cobra.Command {
+	var f queryBenchFlags
+	cmd := newCommand("query [QUERY...]", "measure a server by sending queries", benchQueryHelp, func(ctx context.Context, args []string) error {
+		return benchQuery(ctx, &f, args, stdout)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &f.options.Server, "address of the server")
 	bindFormerAddress(set, &f.options.Server)
 	set.StringVar(&f.file, "file", "", "file with a query a line, besides those given as arguments")
@@ -280,16 +260,11 @@ func (f *queryBenchFlags) set(stdout io.Writer) *pflag.FlagSet {
 	set.StringArrayVar(&f.params, "param", nil, "further parameter of every request, as name=value")
 	set.BoolVar(&f.json, "json", false, "report in JSON")
 	bindReach(set, &f.reach)
-	return set
+	return cmd
 }
 
-func benchQuery(ctx context.Context, args []string, stdout io.Writer) error {
-	var f queryBenchFlags
-	set := f.set(stdout)
-	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if err := f.fill(set.Args(), time.Now()); err != nil {
+func benchQuery(ctx context.Context, f *queryBenchFlags, args []string, stdout io.Writer) error {
+	if err := f.fill(args, time.Now()); err != nil {
 		return err
 	}
 	results, err := bench.Query(ctx, f.options)

@@ -19,7 +19,7 @@ import (
 func runBench(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
-	err := benchTo(t.Context(), args, &out)
+	err := execute(t.Context(), benchCommand(&out), args, &out)
 	return out.String(), err
 }
 

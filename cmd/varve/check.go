@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/offline"
@@ -30,36 +30,25 @@ it says which, changes nothing and exits with 1, unless --accept-loss is given.
 `
 
 // checkCommand verifies a data folder.
-func checkCommand(ctx context.Context, args []string) error {
-	c := offline.Repair{Inspection: offline.Inspection{Out: os.Stdout, Progress: io.Discard}}
+func (p *program) checkCommand() *cobra.Command {
+	c := offline.Repair{Inspection: offline.Inspection{Out: p.stdout, Progress: io.Discard}}
 	if screen := terminal.SizeOf(os.Stderr, os.Getenv); screen.Terminal {
-		c.Progress = os.Stderr
+		c.Progress = p.stderr
 	}
-	return runCheck(ctx, c, args)
-}
-
-func runCheck(ctx context.Context, c offline.Repair, args []string) error {
-	flags := checkFlags(&c)
-	if err := parseAlone(flags, args); err != nil {
-		return err
-	}
-	repair, err := flags.GetBool("repair")
-	switch {
-	case err != nil:
-		return err
-	case repair:
-		return c.Run(ctx)
-	case c.AcceptLoss:
-		return fmt.Errorf("%w: --accept-loss belongs to --repair", errUsage)
-	}
-	return c.Inspection.Run(ctx)
-}
-
-func checkFlags(c *offline.Repair) *pflag.FlagSet {
-	set := newFlags("check", checkHelp, c.Out)
+	var repair bool
+	cmd := newCommand("check", "verify a data folder that no server uses", checkHelp, func(ctx context.Context, _ []string) error {
+		switch {
+		case repair:
+			return c.Run(ctx)
+		case c.AcceptLoss:
+			return fmt.Errorf("%w: --accept-loss belongs to --repair", errUsage)
+		}
+		return c.Inspection.Run(ctx)
+	})
+	set := cmd.Flags()
 	set.StringVar(&c.Path, "storage.path", "./data", "data folder")
 	set.BoolVar(&c.JSON, "json", false, "report in JSON")
-	set.Bool("repair", false, "make a damaged folder usable")
+	set.BoolVar(&repair, "repair", false, "make a damaged folder usable")
 	set.BoolVar(&c.AcceptLoss, "accept-loss", false, "with --repair: go on although acknowledged data is gone")
-	return set
+	return cmd
 }

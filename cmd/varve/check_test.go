@@ -1,14 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/varve-db/varve/server/offline"
 )
 
 func TestCheckCommand(t *testing.T) {
@@ -21,7 +18,8 @@ func TestCheckCommand(t *testing.T) {
 		{[]string{"x"}, true, `unexpected argument "x"`},
 		{[]string{"--nonsense"}, true, "unknown flag"},
 	} {
-		err := runCheck(t.Context(), offline.Repair{Inspection: offline.Inspection{Out: new(bytes.Buffer), Progress: io.Discard}}, c.args)
+		p := program{stdout: io.Discard, stderr: io.Discard}
+		err := execute(t.Context(), p.checkCommand(), c.args, io.Discard)
 		if err == nil || errors.Is(err, errUsage) != c.usage || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v, want %s", c.args, err, c.want)
 		}

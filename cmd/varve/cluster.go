@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
@@ -64,29 +64,9 @@ its nodes for good. What the others took and this one did not get is not in it.
 `
 
 // clusterCommand has a node tell of its cluster, or changes that.
-func (p *program) clusterCommand(ctx context.Context, args []string) error {
-	name := ""
-	if len(args) > 0 {
-		name = args[0]
-	}
-	switch name {
-	case "status":
-		return p.clusterStatus(ctx, args[1:])
-	case "remove":
-		return p.clusterRemove(ctx, args[1:])
-	case "reset":
-		return p.clusterReset(args[1:])
-	case "settings":
-		return p.clusterSettings(ctx, args[1:])
-	case "compare":
-		return p.clusterCompare(ctx, args[1:])
-	case "help", "-h", "--help":
-		_, err := io.WriteString(p.stdout, clusterHelp)
-		return err
-	case "":
-		return fmt.Errorf("%w: cluster knows status, settings, compare, remove and reset: say which", errUsage)
-	}
-	return fmt.Errorf("%w: cluster knows status, settings, compare, remove and reset, not %q", errUsage, name)
+func (p *program) clusterCommand() *cobra.Command {
+	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
+		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
 // clusterStatus are the flags of varve cluster status.
@@ -96,19 +76,19 @@ type clusterStatus struct {
 	reach connect.Options
 }
 
-func (c *clusterStatus) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("cluster status", clusterStatusHelp, out)
+func (p *program) clusterStatusCommand() *cobra.Command {
+	var c clusterStatus
+	cmd := newCommand("status", "show who leads, and how far each node is", clusterStatusHelp, func(ctx context.Context, _ []string) error {
+		return p.clusterStatus(ctx, &c)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node")
 	set.BoolVar(&c.json, "json", false, "report in JSON")
 	bindReach(set, &c.reach)
-	return set
+	return cmd
 }
 
-func (p *program) clusterStatus(ctx context.Context, args []string) error {
-	var c clusterStatus
-	if err := parseAlone(c.set(p.stdout), args); err != nil {
-		return err
-	}
+func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 	data, err := callNode(ctx, &c.reach, http.MethodGet, c.url, "/api/v1/status/cluster")
 	if err != nil {
 		return err
@@ -126,26 +106,25 @@ type clusterRemove struct {
 	reach connect.Options
 }
 
-func (c *clusterRemove) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("cluster remove", clusterRemoveHelp, out)
+func (p *program) clusterRemoveCommand() *cobra.Command {
+	var c clusterRemove
+	cmd := newCommand("remove NODE", "remove a node that does not come back", clusterRemoveHelp, func(ctx context.Context, args []string) error {
+		return p.clusterRemove(ctx, &c, args)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node that runs")
 	bindReach(set, &c.reach)
-	return set
+	return cmd
 }
 
-func (p *program) clusterRemove(ctx context.Context, args []string) error {
-	var c clusterRemove
-	set := c.set(p.stdout)
-	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if set.NArg() != 1 {
+func (p *program) clusterRemove(ctx context.Context, c *clusterRemove, args []string) error {
+	if len(args) != 1 {
 		return fmt.Errorf("%w: varve cluster remove takes the name of one node, as varve cluster status shows it", errUsage)
 	}
-	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, "/api/v1/admin/cluster/nodes/"+url.PathEscape(set.Arg(0))); err != nil {
+	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, "/api/v1/admin/cluster/nodes/"+url.PathEscape(args[0])); err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "%s is no member of the cluster any more\n", terminal.Text(set.Arg(0)))
+	fmt.Fprintf(p.stdout, "%s is no member of the cluster any more\n", terminal.Text(args[0]))
 	return nil
 }
 
@@ -190,19 +169,19 @@ type clusterReset struct {
 	yes bool
 }
 
-func (c *clusterReset) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("cluster reset", clusterResetHelp, out)
+func (p *program) clusterResetCommand() *cobra.Command {
+	c := clusterReset{Reset: offline.Reset{Random: rand.Uint64}}
+	cmd := newCommand("reset", "go on with the data of one node", clusterResetHelp, func(_ context.Context, _ []string) error {
+		return p.clusterReset(&c)
+	})
+	set := cmd.Flags()
 	set.StringVar(&c.Path, "storage.path", "./data", "data folder of the node")
 	set.BoolVar(&c.Alone, "alone", false, "make it the folder of a single node")
 	set.BoolVar(&c.yes, "yes", false, "reset without a question")
-	return set
+	return cmd
 }
 
-func (p *program) clusterReset(args []string) error {
-	c := clusterReset{Reset: offline.Reset{Random: rand.Uint64}}
-	if err := parseAlone(c.set(p.stdout), args); err != nil {
-		return err
-	}
+func (p *program) clusterReset(c *clusterReset) error {
 	ask := askAtTerminal
 	if !terminal.SizeOf(os.Stdin, os.Getenv).Terminal {
 		ask = nil

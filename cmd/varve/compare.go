@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
@@ -32,12 +32,16 @@ type clusterCompare struct {
 	reach connect.Options
 }
 
-func (c *clusterCompare) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("cluster compare", clusterCompareHelp, out)
+func (p *program) clusterCompareCommand() *cobra.Command {
+	var c clusterCompare
+	cmd := newCommand("compare", "tell whether all nodes have the same samples", clusterCompareHelp, func(ctx context.Context, _ []string) error {
+		return p.clusterCompare(ctx, &c)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node")
 	set.BoolVar(&c.json, "json", false, "report in JSON")
 	bindReach(set, &c.reach)
-	return set
+	return cmd
 }
 
 // comparison is what a node has found.
@@ -53,11 +57,7 @@ type comparison struct {
 	Differing map[string]int
 }
 
-func (p *program) clusterCompare(ctx context.Context, args []string) error {
-	var c clusterCompare
-	if err := parseAlone(c.set(p.stdout), args); err != nil {
-		return err
-	}
+func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
 	data, err := callNode(ctx, &c.reach, http.MethodPost, c.url, "/api/v1/admin/cluster/compare")
 	if err != nil {
 		return err

@@ -1,11 +1,12 @@
 package main
 
 import (
-	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
@@ -18,88 +19,69 @@ func completionOf(t *testing.T, shell string) string {
 	return out
 }
 
-// TestCompletionKnowsEverything looks for every command and flag in each script.
+// complete asks the program, as a shell's script does, how the last word of line may end.
+func complete(t *testing.T, line string) []string {
+	t.Helper()
+	words := strings.Split(line, " ")
+	words[0] = cobra.ShellCompNoDescRequestCmd
+	code, out, errs := call(t, nil, words...)
+	offers := strings.Fields(out)
+	if code != exitOK || len(offers) == 0 {
+		t.Fatalf("complete %q: exit %d, %s", line, code, errs)
+	}
+	return offers[:len(offers)-1] // The last line is a directive for the shell.
+}
+
 func TestCompletionKnowsEverything(t *testing.T) {
-	for _, shell := range shells {
-		script := completionOf(t, shell.name)
-		dashes := "--"
-		if shell.name == "fish" {
-			dashes = "-l "
+	flags := 0
+	walk(new(program).rootCommand(), func(cmd *cobra.Command) {
+		path := cmd.CommandPath()
+		if cmd.HasParent() && !slices.Contains(complete(t, path), cmd.Name()) {
+			t.Errorf("%s is not offered", path)
 		}
-		flags := 0
-		for _, c := range (&program{}).commands() {
-			if !strings.Contains(script, c.name) {
-				t.Errorf("%s does not know %s", shell.name, c.name)
+		offers := complete(t, path+" --")
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if flags++; slices.Contains(offers, "--"+f.Name) == f.Hidden {
+				t.Errorf("%s --%s: hidden is %t, offered are %q", path, f.Name, f.Hidden, offers)
 			}
-			for _, one := range append(c.kinds, c) {
-				one.eachFlag(func(f *pflag.Flag, _ string) {
-					if flags++; !strings.Contains(script, dashes+f.Name) {
-						t.Errorf("%s does not know --%s of %s", shell.name, f.Name, one.name)
-					}
-				})
-			}
-		}
-		if flags < 100 {
-			t.Errorf("%d flags", flags)
-		}
-		if _, err := exec.LookPath(shell.name); err != nil {
-			continue
-		}
-		parse := exec.CommandContext(t.Context(), shell.name, "-n")
-		parse.Stdin = strings.NewReader(script)
-		if out, err := parse.CombinedOutput(); err != nil {
-			t.Errorf("%s cannot read its script: %v\n%s", shell.name, err, out)
-		}
+		})
+	})
+	if flags < 100 {
+		t.Errorf("%d flags", flags)
 	}
 }
 
-func TestBashCompletes(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("there is no bash")
-	}
-	script := completionOf(t, "bash")
+func TestCompletionOfBegunWords(t *testing.T) {
 	for line, want := range map[string]string{
-		"varve ":                 "serve query bench backup restore import export check cluster retention health completion version",
-		"varve he":               "health",
-		"varve serve --log.l":    "--log.level=",
-		"varve bench ":           "ingest query",
-		"varve bench query --co": "--concurrency= --count=",
-		"varve import pro":       "prometheus-tsdb",
-		"varve check --j":        "--json",
-		"varve completion f":     "fish",
-	} {
-		words := strings.Split(line, " ")
-		for i, w := range words {
-			words[i] = "'" + w + "'"
-		}
-		ask := script + "\ncompopt() { :; }\nCOMP_WORDS=(" + strings.Join(words, " ") + ")\nCOMP_CWORD=$((${#COMP_WORDS[@]} - 1))\n_varve; echo \"${COMPREPLY[*]}\"\n"
-		out, err := exec.CommandContext(t.Context(), "bash", "-c", ask).CombinedOutput()
-		if got := strings.TrimSpace(string(out)); err != nil || got != want {
-			t.Errorf("%q is completed as %q (%v), want %q", line, got, err, want)
-		}
-	}
-}
-
-// TestFishCompletes asks fish itself, which sorts what it offers.
-func TestFishCompletes(t *testing.T) {
-	if _, err := exec.LookPath("fish"); err != nil {
-		t.Skip("there is no fish")
-	}
-	script := completionOf(t, "fish")
-	for line, want := range map[string]string{
-		"varve he":               "health",
+		"varve hea":              "health",
 		"varve serve --log.l":    "--log.level",
 		"varve bench ":           "ingest query",
 		"varve bench query --co": "--concurrency --count",
 		"varve import pro":       "prometheus-tsdb",
+		"varve import c":         "csv",
+		"varve import jsonl ":    "",
+		"varve check --j":        "--json",
 		"varve completion f":     "fish",
 	} {
-		ask := script + "\ncomplete -C '" + line + "' | string replace -r '\\t.*' ''\n"
-		cmd := exec.CommandContext(t.Context(), "fish", "--no-config", "-c", ask)
-		cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
-		out, err := cmd.CombinedOutput()
-		if got := strings.Join(strings.Fields(string(out)), " "); err != nil || got != want {
-			t.Errorf("%q is completed as %q (%v), want %q", line, got, err, want)
+		if got := strings.Join(complete(t, line), " "); got != want {
+			t.Errorf("%q is completed as %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestCompletionScriptsParse(t *testing.T) {
+	for _, shell := range shells {
+		script := completionOf(t, shell)
+		if !strings.Contains(script, cobra.ShellCompRequestCmd) {
+			t.Errorf("the script for %s does not ask the program", shell)
+		}
+		if _, err := exec.LookPath(shell); err != nil || shell == "powershell" {
+			continue
+		}
+		parse := exec.CommandContext(t.Context(), shell, "-n")
+		parse.Stdin = strings.NewReader(script)
+		if out, err := parse.CombinedOutput(); err != nil {
+			t.Errorf("%s cannot read its script: %v\n%s", shell, err, out)
 		}
 	}
 }

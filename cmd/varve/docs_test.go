@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/server/config"
@@ -135,11 +136,9 @@ func TestCommandsOfDocumentsExist(t *testing.T) {
 // TestFlagsOfDocumentsExist looks for flags that the text names alone.
 func TestFlagsOfDocumentsExist(t *testing.T) {
 	known := map[string]bool{"help": true}
-	for _, c := range (&program{}).commands() {
-		for _, one := range append(c.kinds, c) {
-			one.eachFlag(func(f *pflag.Flag, _ string) { known[f.Name] = true })
-		}
-	}
+	walk(new(program).rootCommand(), func(cmd *cobra.Command) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { known[f.Name] = true })
+	})
 	seen := 0
 	for path, text := range documents(t) {
 		if !slices.Contains([]string{
@@ -182,17 +181,16 @@ func TestHelpHasExamples(t *testing.T) {
 			t.Errorf("varve %s has no example", name)
 		}
 	}
-	for _, c := range (&program{}).commands() {
-		check(c.name, c.help)
-		for _, k := range c.kinds {
-			if k.flags != nil {
-				check(c.name+" "+k.name, k.help)
-			}
+	walk(new(program).rootCommand(), func(cmd *cobra.Command) {
+		name, ok := strings.CutPrefix(cmd.CommandPath(), "varve ")
+		if !ok {
+			return
 		}
-		if code, out, _ := call(t, nil, c.name, "--help"); code != exitOK || c.name == "serve" && !strings.Contains(out, "varve serve --config.file") {
-			t.Errorf("varve %s --help: exit %d", c.name, code)
+		check(name, cmd.Long)
+		if code, out, _ := call(t, nil, strings.Fields(name+" --help")...); code != exitOK || !strings.HasPrefix(out, strings.TrimSpace(cmd.Long)) {
+			t.Errorf("varve %s --help: exit %d, %s", name, code, out)
 		}
-	}
+	})
 }
 
 // commandLines are the calls of varve and make in a document.
@@ -255,27 +253,21 @@ func checkCommandLine(words []string) error {
 	if len(words) == 0 || strings.HasPrefix(words[0], "<") || words[0] == "help" || words[0] == "--help" {
 		return nil
 	}
-	all := (&program{}).commands()
-	i := slices.IndexFunc(all, func(c command) bool { return c.name == words[0] })
-	if i < 0 {
-		return fmt.Errorf("there is no command %q", words[0])
+	cmd, args, err := new(program).rootCommand().Find(words)
+	if err != nil {
+		return err
 	}
-	c, args := all[i], words[1:]
-	if len(c.kinds) > 0 && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		k := slices.IndexFunc(c.kinds, func(k command) bool { return k.name == args[0] })
-		if k < 0 {
-			return fmt.Errorf("%s knows no %q", c.name, args[0])
-		}
-		if c.kinds[k].flags != nil {
-			c, args = c.kinds[k], args[1:]
-		}
-	}
-	if c.name == "serve" {
+	if cmd.Name() == "serve" {
 		_, err := config.Load(config.Sources{Args: args, ReadFile: func(string) ([]byte, error) { return nil, nil }})
 		return err
 	}
-	if c.flags == nil {
-		return nil
+	cmd.InitDefaultHelpFlag()
+	if err := cmd.Flags().Parse(args); err != nil {
+		return err
 	}
-	return c.flags().Parse(args)
+	kinds := map[string][]string{"import": importKinds, "completion": shells}[cmd.Name()]
+	if kind := cmd.Flags().Arg(0); kind != "" && (cmd.HasSubCommands() || kinds != nil) && !slices.Contains(kinds, kind) {
+		return fmt.Errorf("%s knows no %q", cmd.Name(), kind)
+	}
+	return nil
 }

@@ -4,10 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/transfer"
@@ -35,26 +34,24 @@ type exporter struct {
 }
 
 // exportCommand copies samples out of a server.
-func exportCommand(ctx context.Context, args []string) error {
-	e := exporter{stdout: os.Stdout, stderr: os.Stderr, now: time.Now()}
-	return e.run(ctx, args)
+func (p *program) exportCommand() *cobra.Command {
+	e := exporter{stdout: p.stdout, stderr: p.stderr, now: time.Now()}
+	return e.command()
 }
 
-func (e *exporter) set() *pflag.FlagSet {
-	set := newFlags("export", exportHelp, e.stderr)
+func (e *exporter) command() *cobra.Command {
+	cmd := newCommand("export", "copy samples out of a server", exportHelp, e.run)
+	set := cmd.Flags()
 	bindAddress(set, &e.url, "address of the server")
 	set.StringArrayVar(&e.match, "match", nil, "series selector; several are alternatives (default: everything)")
 	set.StringVar(&e.start, "start", "", "from this time on")
 	set.StringVar(&e.end, "end", "", "up to this time; a day, month or year is included")
 	set.StringVarP(&e.to, "output", "o", "-", "file; - is stdout")
 	bindReach(set, &e.reach)
-	return set
+	return cmd
 }
 
-func (e *exporter) run(ctx context.Context, args []string) error {
-	if err := parseAlone(e.set(), args); err != nil {
-		return err
-	}
+func (e *exporter) run(ctx context.Context, _ []string) error {
 	filter, err := filterOf(e.match, e.start, e.end, e.now)
 	if err != nil {
 		return err

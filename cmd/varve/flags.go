@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/terminal"
@@ -39,16 +40,14 @@ func bindDuration(set *pflag.FlagSet, to *time.Duration, name string, otherwise 
 	set.Var(duration{to}, name, usage)
 }
 
-// parseFlags parses the flags of a command. What is wrong with them is an error of usage
-// that says what may have been meant.
-func parseFlags(set *pflag.FlagSet, args []string) error {
-	err := set.Parse(args)
+// flagError turns an error in the flags into one of usage that says what may have been meant.
+func flagError(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return usage(err)
 	}
 	var names []string
-	set.VisitAll(func(f *pflag.Flag) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
 			names = append(names, "--"+f.Name)
 		}
@@ -59,12 +58,13 @@ func parseFlags(set *pflag.FlagSet, args []string) error {
 			return usage(fmt.Errorf("%w; write -- before an argument that begins with -", err))
 		}
 	}
-	return usage(fmt.Errorf("%w%s; varve %s --help lists the flags", err, config.Suggest("--"+name, names), set.Name()))
+	return usage(fmt.Errorf("%w%s; %s --help lists the flags", err, config.Suggest("--"+name, names), cmd.CommandPath()))
 }
 
 // unexpected is the error of an argument where a command takes none, or one too many.
-func unexpected(set *pflag.FlagSet, argument string) error {
-	advice := fmt.Sprintf("varve %s --help lists the flags", set.Name())
+func unexpected(cmd *cobra.Command, argument string) error {
+	set := cmd.Flags()
+	advice := fmt.Sprintf("%s --help lists the flags", cmd.CommandPath())
 	if _, _, err := net.SplitHostPort(argument); set.Lookup("url") != nil && (err == nil || strings.Contains(argument, "://")) {
 		advice = "write --url=" + withoutLogin(argument) + " to name the server"
 	} else if set.Lookup("match") != nil {
@@ -73,11 +73,8 @@ func unexpected(set *pflag.FlagSet, argument string) error {
 	return fmt.Errorf("%w: unexpected argument %q; %s", errUsage, withoutLogin(argument), advice)
 }
 
-// usage marks a flag's error as one of usage; help is none.
+// usage marks a flag's error as one of usage.
 func usage(err error) error {
-	if err == nil || errors.Is(err, pflag.ErrHelp) {
-		return err
-	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok { // its text repeats the value, in which a password may be
 		return fmt.Errorf("%w: --%s=%s: %w", errUsage, invalid.GetFlag().Name, withoutLogin(invalid.GetValue()), invalid.Unwrap())
 	}

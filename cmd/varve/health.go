@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
@@ -30,20 +30,20 @@ type asked struct {
 	reach   connect.Options
 }
 
-func (a *asked) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("health", healthHelp, out)
+func (p *program) healthCommand() *cobra.Command {
+	var a asked
+	cmd := newCommand("health", "exit with 0 if a server is ready, else with 1", healthHelp, func(ctx context.Context, _ []string) error {
+		return p.health(ctx, &a)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &a.url, "address of the server")
 	bindDuration(set, &a.timeout, "timeout", 3*time.Second, "how long to wait for its answer")
 	bindReach(set, &a.reach)
-	return set
+	return cmd
 }
 
 // health asks a server whether it is ready.
-func (p *program) health(ctx context.Context, args []string) error {
-	var a asked
-	if err := parseAlone(a.set(p.stdout), args); err != nil {
-		return err
-	}
+func (p *program) health(ctx context.Context, a *asked) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(a.url, "/")+"/-/ready", nil)

@@ -7,9 +7,11 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/connect"
@@ -33,18 +35,8 @@ source is not in the server afterwards, and says what and why.
 
 `
 
-// importKinds are the sources that importer.open knows.
-var importKinds = []command{
-	{name: "prometheus-tsdb", summary: "a data folder or snapshot of Prometheus"},
-	{name: "remote-read", summary: "a server that answers remote read"},
-	{name: "victoria-metrics", summary: "a server of VictoriaMetrics"},
-	{name: "jsonl", summary: "a file of JSON lines"},
-	{name: "text", summary: "a file in Prometheus's text format"},
-	{name: "openmetrics", summary: "a file in OpenMetrics"},
-	{name: "influx", summary: "a file in InfluxDB's line protocol"},
-	{name: "csv", summary: "tables of spreadsheets and loggers", help: importCSVHelp,
-		flags: func() *pflag.FlagSet { return (&tableImporter{importer: importer{stdout: io.Discard}}).set() }},
-}
+// importKinds are the sources that importer.open knows. Tables have a subcommand.
+var importKinds = []string{"prometheus-tsdb", "remote-read", "victoria-metrics", "jsonl", "text", "openmetrics", "influx"}
 
 // importer is one invocation of varve import.
 type importer struct {
@@ -68,19 +60,20 @@ type importer struct {
 var errLost = errors.New("not everything was imported")
 
 // importCommand copies history into a server.
-func importCommand(ctx context.Context, args []string) error {
-	i := importer{stdout: os.Stdout, stdin: os.Stdin, now: time.Now()}
+func (p *program) importCommand() *cobra.Command {
+	i := importer{stdout: p.stdout, stdin: os.Stdin, now: time.Now()}
 	if terminal.SizeOf(os.Stderr, os.Getenv).Terminal {
-		i.progress = os.Stderr
+		i.progress = p.stderr
 	}
-	if len(args) > 0 && args[0] == "csv" {
-		return importCSVCommand(ctx, i, args[1:])
-	}
-	return i.run(ctx, args)
+	cmd := i.command()
+	cmd.AddCommand(importCSVCommand(i))
+	return cmd
 }
 
-func (i *importer) set() *pflag.FlagSet {
-	set := newFlags("import", importHelp, i.stdout)
+func (i *importer) command() *cobra.Command {
+	cmd := newCommand("import KIND SOURCE", "copy history into a server", importHelp, i.run)
+	cmd.ValidArgsFunction = completeImport
+	set := cmd.Flags()
 	bindAddress(set, &i.url, "address of the server")
 	set.StringArrayVar(&i.match, "match", nil, "series selector; several are alternatives (default: everything)")
 	set.StringVar(&i.start, "start", "", "from this time on")
@@ -90,7 +83,16 @@ func (i *importer) set() *pflag.FlagSet {
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
 	i.bindSending(set)
-	return set
+	return cmd
+}
+
+// completeImport offers kinds for the first argument and files for the second.
+func completeImport(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	kinds := slices.DeleteFunc(slices.Clone(importKinds), func(kind string) bool { return !strings.HasPrefix(kind, begun) })
+	return kinds, cobra.ShellCompDirectiveNoFileComp
 }
 
 // bindSending binds the flags that say how samples are sent.
@@ -103,14 +105,10 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 }
 
 func (i *importer) run(ctx context.Context, args []string) error {
-	set := i.set()
-	if err := parseFlags(set, args); err != nil {
-		return err
+	if len(args) != 2 {
+		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv", errUsage, strings.Join(importKinds, " "))
 	}
-	if set.NArg() != 2 {
-		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s", errUsage, names(importKinds))
-	}
-	from, err := i.open(set.Arg(0), set.Arg(1))
+	from, err := i.open(args[0], args[1])
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer"
@@ -43,12 +43,12 @@ type tableImporter struct {
 }
 
 // importCSVCommand copies tables into a server.
-func importCSVCommand(ctx context.Context, i importer, args []string) error {
+func importCSVCommand(i importer) *cobra.Command {
 	t := tableImporter{importer: i}
 	if terminal.SizeOf(os.Stdin, os.Getenv).Terminal && i.progress != nil {
 		t.ask = askAtTerminal
 	}
-	return t.run(ctx, args)
+	return t.command()
 }
 
 // askAtTerminal asks for a yes.
@@ -62,8 +62,9 @@ func askAtTerminal(question string) (bool, error) {
 	return answer == "y" || answer == "yes", nil
 }
 
-func (t *tableImporter) set() *pflag.FlagSet {
-	set := newFlags("import csv", importCSVHelp, t.stdout)
+func (t *tableImporter) command() *cobra.Command {
+	cmd := newCommand("csv FILE...", "copy tables of spreadsheets and loggers into a server", importCSVHelp, t.run)
+	set := cmd.Flags()
 	bindAddress(set, &t.url, "address of the server")
 	set.StringVar(&t.format, "format", "", "what the columns are (default: found out and shown)")
 	set.StringVar(&t.delimiter, "delimiter", "", "what separates cells: a character, or tab")
@@ -75,25 +76,21 @@ func (t *tableImporter) set() *pflag.FlagSet {
 	set.BoolVar(&t.yes, "yes", false, "import without a question")
 	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
 	t.bindSending(set)
-	return set
+	return cmd
 }
 
 func (t *tableImporter) run(ctx context.Context, args []string) error {
-	set := t.set()
-	if err := set.Parse(args); err != nil {
-		return usage(err)
-	}
-	if set.NArg() == 0 {
+	if len(args) == 0 {
 		return fmt.Errorf("%w: varve import csv takes files; see varve import csv --help", errUsage)
 	}
-	if t.options.State != "" && set.NArg() > 1 {
+	if t.options.State != "" && len(args) > 1 {
 		return fmt.Errorf("%w: --state is for one file", errUsage)
 	}
 	hints, page, err := t.hints()
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	tables, err := t.tables(set.Args(), page, hints)
+	tables, err := t.tables(args, page, hints)
 	if err != nil || t.dryRun {
 		return err
 	}
@@ -106,7 +103,7 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 		}
 	}
 	var all []error
-	for n, path := range set.Args() {
+	for n, path := range args {
 		from, err := transfer.OpenLines(path, t.stdin, transfer.CSV, transfer.LineOptions{Now: t.now, Table: tables[n], Page: page})
 		if err != nil {
 			return err

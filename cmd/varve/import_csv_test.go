@@ -23,7 +23,7 @@ func importTable(t *testing.T, answer *bool, args ...string) (string, error) {
 	if answer != nil {
 		i.ask = func(string) (bool, error) { return *answer, nil }
 	}
-	err := i.run(t.Context(), args)
+	err := execute(t.Context(), i.command(), args, &out)
 	return out.String(), err
 }
 

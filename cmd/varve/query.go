@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/connect"
@@ -17,13 +18,13 @@ import (
 )
 
 // queryCommand asks a server a PromQL question.
-func queryCommand(ctx context.Context, args []string) error {
+func (p *program) queryCommand() *cobra.Command {
 	c := questioner{
-		stdout: os.Stdout, stderr: os.Stderr, now: time.Now(),
+		stdout: p.stdout, stderr: p.stderr, now: time.Now(),
 		screen: terminal.SizeOf(os.Stdout, os.Getenv),
 	}
 	c.color = c.screen.Terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-	return c.run(ctx, args)
+	return c.command()
 }
 
 // questioner is one invocation of varve query.
@@ -54,8 +55,10 @@ In CSV a label that a spreadsheet would take for a formula has a ' in front of i
 
 `
 
-func (c *questioner) set() *pflag.FlagSet {
-	set := newFlags("query", queryHelp, c.stdout)
+func (c *questioner) command() *cobra.Command {
+	cmd := newCommand("query QUERY", "ask a running server in PromQL", queryHelp, c.run)
+	cmd.Args, cmd.ValidArgsFunction = c.checkArguments, cobra.NoFileCompletions
+	set := cmd.Flags()
 	bindAddress(set, &c.server, "address of the server")
 	bindFormerAddress(set, &c.server)
 	set.StringVar(&c.at, "time", "now", "time of an instant query")
@@ -66,24 +69,21 @@ func (c *questioner) set() *pflag.FlagSet {
 	bindDuration(set, &c.timeout, "timeout", 0, "time that the server may take (default: its own limit)")
 	bindHeader(set, &c.headers)
 	bindReach(set, &c.reach)
-	return set
+	return cmd
+}
+
+func (c *questioner) checkArguments(cmd *cobra.Command, args []string) error {
+	if n := len(args); n > 1 && strings.Contains(args[n-1], "://") {
+		return unexpected(cmd, args[n-1])
+	}
+	if len(args) != 1 {
+		return fmt.Errorf("%w: varve query takes one query, in quotes; %d arguments were given", errUsage, len(args))
+	}
+	return c.check(cmd.Flags())
 }
 
 func (c *questioner) run(ctx context.Context, args []string) error {
-	set := c.set()
-	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if n := set.NArg(); n > 1 && strings.Contains(set.Arg(n-1), "://") {
-		return unexpected(set, set.Arg(n-1))
-	}
-	if set.NArg() != 1 {
-		return fmt.Errorf("%w: varve query takes one query, in quotes; %d arguments were given", errUsage, set.NArg())
-	}
-	if err := c.check(set); err != nil {
-		return err
-	}
-	question, err := c.question(set.Arg(0))
+	question, err := c.question(args[0])
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func askVarve(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	c := questioner{stdout: &out, stderr: &errs, now: time.Unix(1_760_000_000, 0).UTC(), screen: terminal.Size{Columns: 50, Rows: 12}}
-	err = c.run(t.Context(), args)
+	err = execute(t.Context(), c.command(), args, &out)
 	return out.String(), errs.String(), err
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
@@ -37,11 +37,7 @@ type retainer struct {
 	readConfiguredFile func(path string) ([]byte, error)
 }
 
-func (p *program) retentionCommand(ctx context.Context, args []string) error {
-	r := retainer{stdout: p.stdout, env: p.env, readConfiguredFile: p.readFile}
-	if err := parseAlone(r.set(), args); err != nil {
-		return err
-	}
+func (r *retainer) run(ctx context.Context, _ []string) error {
 	if !r.dryRun {
 		return fmt.Errorf("%w: retention runs in the server; say --dry-run to see what it would remove", errUsage)
 	}
@@ -69,15 +65,17 @@ func (p *program) retentionCommand(ctx context.Context, args []string) error {
 	return r.ask(ctx, policies)
 }
 
-func (r *retainer) set() *pflag.FlagSet {
-	set := newFlags("retention", retentionHelp, r.stdout)
+func (p *program) retentionCommand() *cobra.Command {
+	r := retainer{stdout: p.stdout, env: p.env, readConfiguredFile: p.readFile}
+	cmd := newCommand("retention", "tell what retention would remove", retentionHelp, r.run)
+	set := cmd.Flags()
 	set.BoolVar(&r.dryRun, "dry-run", false, "tell what would go")
 	bindAddress(set, &r.url, "address of the server")
 	set.StringVar(&r.path, "storage.path", "", "data folder that no server uses, instead of a server")
 	set.StringVar(&r.file, "config.file", "", "file whose retention policies count instead of the server's")
 	set.BoolVar(&r.json, "json", false, "report in JSON")
 	bindReach(set, &r.reach)
-	return set
+	return cmd
 }
 
 // ask asks a server; without policies by its own.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/server"
@@ -27,6 +28,19 @@ and a setting of --config.file; flags win over the environment, that over the fi
 
 `
 
+func (p *program) serveCommand() *cobra.Command {
+	return withSettings(newCommand("serve", "run the database (varve serve works without flags)", serveHelp, p.serve))
+}
+
+// withSettings lists every setting as a flag of cmd, and leaves the parsing to config.Load,
+// which merges flags with the environment and the file at each reload.
+func withSettings(cmd *cobra.Command) *cobra.Command {
+	cmd.DisableFlagParsing, cmd.Args, cmd.ValidArgsFunction = true, cobra.ArbitraryArgs, nil
+	cmd.Flags().SortFlags = false
+	cmd.Flags().AddFlagSet(config.Flags())
+	return cmd
+}
+
 // serve runs a node until ctx ends.
 func (p *program) serve(ctx context.Context, args []string) error {
 	load := func() (config.Config, error) {
@@ -34,17 +48,13 @@ func (p *program) serve(ctx context.Context, args []string) error {
 	}
 	c, err := load()
 	if errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprint(p.stdout, serveHelp+"Flags:\n")
-		for line := range strings.Lines(config.Flags().FlagUsagesWrapped(100)) { // names are padded
-			fmt.Fprintln(p.stdout, strings.TrimRight(line, " \n"))
-		}
-		return err
+		return err // cobra shows the help.
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	log, level := server.NewLogger(p.stderr, c.Log)
-	log.Info("varve starts", "version", version, "storage", c.Storage.Path)
+	log.Info("varve starts", "version", build().Version, "storage", c.Storage.Path)
 	o := server.Options{Build: build(), Log: log, Level: level, Reload: load, KeepMemoryLimit: p.has("GOMEMLIMIT")}
 	for {
 		c, err = serveOnce(ctx, c, o)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
@@ -36,20 +36,20 @@ type clusterSettings struct {
 	reach       connect.Options
 }
 
-func (c *clusterSettings) set(out io.Writer) *pflag.FlagSet {
-	set := newFlags("cluster settings", clusterSettingsHelp, out)
+func (p *program) clusterSettingsCommand() *cobra.Command {
+	var c clusterSettings
+	cmd := newCommand("settings", "show the settings that all nodes obey", clusterSettingsHelp, func(ctx context.Context, _ []string) error {
+		return p.clusterSettings(ctx, &c)
+	})
+	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node")
 	set.BoolVar(&c.apply, "apply", false, "make this node's settings those of all")
 	set.BoolVar(&c.json, "json", false, "report in JSON")
 	bindReach(set, &c.reach)
-	return set
+	return cmd
 }
 
-func (p *program) clusterSettings(ctx context.Context, args []string) error {
-	var c clusterSettings
-	if err := parseAlone(c.set(p.stdout), args); err != nil {
-		return err
-	}
+func (p *program) clusterSettings(ctx context.Context, c *clusterSettings) error {
 	const path = "/api/v1/admin/cluster/settings"
 	if c.apply {
 		if _, err := callNode(ctx, &c.reach, http.MethodPost, c.url, path); err != nil {

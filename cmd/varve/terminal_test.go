@@ -85,7 +85,7 @@ func TestBenchShowsText(t *testing.T) {
 	defer server.Close()
 	for _, args := range []string{"query up --count=1 --warmup=0", "ingest --series=1 --samples=1 --retries=0"} {
 		var out strings.Builder
-		err := benchTo(t.Context(), append(strings.Fields(args), "--url=http://alice:secret@"+strings.TrimPrefix(server.URL, "http://")), &out)
+		err := execute(t.Context(), benchCommand(&out), append(strings.Fields(args), "--url=http://alice:secret@"+strings.TrimPrefix(server.URL, "http://")), &out)
 		if text := out.String(); strings.ContainsAny(text, "\x1b\u202e") || strings.Contains(text, "secret") || !strings.Contains(text, `\x1b[2K`) {
 			t.Errorf("bench %s: %v, %q", args, err, text)
 		}

@@ -58,7 +58,7 @@ func importInto(t *testing.T, stdin string, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
 	i := importer{stdout: &out, stdin: strings.NewReader(stdin), now: time.Now().UTC()}
-	err := i.run(t.Context(), args)
+	err := execute(t.Context(), i.command(), args, &out)
 	return out.String(), err
 }
 
@@ -66,7 +66,7 @@ func exportFrom(t *testing.T, args ...string) (stdout, stderr string, err error)
 	t.Helper()
 	var out, said bytes.Buffer
 	e := exporter{stdout: &out, stderr: &said, now: time.Now().UTC()}
-	err = e.run(t.Context(), args)
+	err = execute(t.Context(), e.command(), args, &out)
 	return out.String(), said.String(), err
 }
 
@@ -187,7 +187,7 @@ func TestTransferUsage(t *testing.T) {
 	if _, err := importInto(t, "", "jsonl", "/nonexistent"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
-	if out, err := importInto(t, "", "--help"); err == nil || !strings.Contains(out, "varve import prometheus-tsdb") {
+	if out, err := importInto(t, "", "--help"); err != nil || !strings.Contains(out, "varve import prometheus-tsdb") {
 		t.Errorf("got %q, %v", out, err)
 	}
 }

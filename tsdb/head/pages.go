@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/varve-db/varve/chunks"
-
 	"github.com/varve-db/varve/internal/offheap"
 )
 

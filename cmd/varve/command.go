@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// helpColumns is the width at which the descriptions of flags are wrapped.
+const helpColumns = 120
+
+// newCommand returns a command without flags. use is its name and then its arguments, as
+// in "remove NODE"; a name alone takes none. help has an example a line, indented.
+func newCommand(use, summary, help string, run func(ctx context.Context, args []string) error) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: use, Short: summary, Long: help, Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args) },
+	}
+	if use == cmd.Name() {
+		cmd.Args, cmd.ValidArgsFunction = noArguments, cobra.NoFileCompletions
+	}
+	return cmd
+}
+
+func noArguments(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return unexpected(cmd, args[0])
+	}
+	return nil
+}
+
+// newGroup returns a command that only leads to its subcommands.
+func newGroup(name, summary, help string, children ...*cobra.Command) *cobra.Command {
+	group := &cobra.Command{Use: name, Short: summary, Long: help, Args: cobra.ArbitraryArgs}
+	// A misspelt subcommand is the error to report, not the flags that follow it.
+	group.DisableFlagParsing = true
+	group.RunE = func(cmd *cobra.Command, args []string) error {
+		known := strings.Join(commandNames(children), ", ")
+		if last := strings.LastIndex(known, ", "); last >= 0 {
+			known = known[:last] + " and" + known[last+1:]
+		}
+		switch {
+		case len(args) == 0:
+			return fmt.Errorf("%w: %s knows %s: say which", errUsage, name, known)
+		case isHelp(args[0]):
+			return cmd.Help()
+		}
+		return fmt.Errorf("%w: %s knows %s, not %q", errUsage, name, known, withoutLogin(args[0]))
+	}
+	group.AddCommand(children...)
+	return group
+}
+
+func commandNames(commands []*cobra.Command) []string {
+	var names []string
+	for _, cmd := range commands {
+		names = append(names, cmd.Name())
+	}
+	return names
+}
+
+func isHelp(word string) bool {
+	word = strings.TrimLeft(word, "-")
+	return word == "help" || word == "h"
+}
+
+// execute runs the command below root that args name. The caller reports the error.
+func execute(ctx context.Context, root *cobra.Command, args []string, stdout io.Writer) error {
+	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetFlagErrorFunc(flagError)
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(helpText(cmd)) })
+	root.SetOut(stdout)
+	root.SetArgs(append([]string{}, args...)) // With nil, cobra reads os.Args.
+	return root.ExecuteContext(ctx)
+}
+
+// helpText returns a command's description with its examples, then its flags.
+func helpText(cmd *cobra.Command) string {
+	var s strings.Builder
+	s.WriteString(strings.TrimSpace(cmd.Long) + "\n")
+	if cmd.DisableFlagParsing && cmd.HasSubCommands() {
+		return s.String()
+	}
+	s.WriteString("\nFlags:\n")
+	for line := range strings.Lines(cmd.Flags().FlagUsagesWrapped(helpColumns)) {
+		s.WriteString(strings.TrimRight(line, " \n") + "\n")
+	}
+	return s.String()
+}
+
+// walk visits a command and all below it.
+func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, child := range cmd.Commands() {
+		walk(child, visit)
+	}
+}
