@@ -10,11 +10,8 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/ingest"
-	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	kvapi "github.com/varve-db/varve/kv/api"
@@ -98,7 +95,8 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	scraper := newScraper(n, c, relabeler, db, common.active())
 	external := c.Scrape.Jobs.ExternalLabels()
 	shared := newMemory(n, c)
-	reads := newQueryAPI(n, c, shared, source(db, common.deleter(db)), scraper)
+	alerts := newAlerting(n, c, o, scraper)
+	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers})
 	writes := ingest.New(door{relabeler, known, n.options.Now}, ingestOptions(n, c, shared, db))
 	spaces := kvapi.New(o.values, kvapi.Options{
 		WriteWait: common.writeWait(),
@@ -134,6 +132,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 		p.jobs = append(p.jobs, flushes)
 	}
 	p.writes, p.routes = common.share(p.writes), append(common.share(p.routes), kept.routes()...)
+	alerts.attach(p)
 	if c.SelfScrape.Interval > 0 {
 		scrape := newSelfScrape(n, c, common.sending(stored))
 		scrape.instance = common.instance(scrape.instance)
@@ -236,7 +235,8 @@ func ingestOptions(n *Node, c config.Config, shared *memory.Budget, db *tsdb.DB)
 	return o
 }
 
-func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, stored func(*fasthttp.RequestCtx) api.Source, scraper *scrape.Scraper) *api.API {
+// newQueryAPI completes deps with the engine and with what the node knows of itself.
+func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
 	engine := query.New(query.Options{
 		Timeout: c.Query.Timeout, Lookback: c.Query.LookbackDelta, Coarsest: c.Query.Coarsest,
 		ConcurrentMax: c.Query.ConcurrencyMax, QueueMax: orNone(c.Query.QueueMax), QueueWait: c.Query.QueueWait,
@@ -246,10 +246,10 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, stored func(*f
 		Logger:     n.log, Registerer: n.registry,
 	})
 	build := n.options.Build
-	return api.New(api.Deps{
-		Engine: engine, Source: stored, Runtime: n.runtimeInfo, Scraping: newScraping(scraper),
-		Config: func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }, Flags: func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }, Now: n.options.Now,
-	}, api.Options{
+	deps.Engine, deps.Runtime, deps.Now = engine, n.runtimeInfo, n.options.Now
+	deps.Config = func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }
+	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
+	return api.New(deps, api.Options{
 		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion},
 		CORSOrigin: origins(c.Web.CORSOrigin), ExternalLabels: c.Scrape.Jobs.ExternalLabels(),
 		FormBytesMax: int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,

@@ -317,7 +317,7 @@ paths:
   /api/v1/scrape_pools: {get: {tags: [status], summary: Names of scrape jobs, x-example: 'curl http://127.0.0.1:7480/api/v1/scrape_pools', responses: *object}}
   /api/v1/rules: {get: {tags: [status], summary: 'No rules, for clients that ask', x-example: 'curl http://127.0.0.1:7480/api/v1/rules', responses: *object}}
   /api/v1/alerts: {get: {tags: [status], summary: 'No alerts, for clients that ask', x-example: 'curl http://127.0.0.1:7480/api/v1/alerts', responses: *object}}
-  /api/v1/alertmanagers: {get: {tags: [status], summary: 'No alertmanagers, for clients that ask', x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
+  /api/v1/alertmanagers: {get: {tags: [status], summary: The Alertmanagers that get alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
   /api/v1/features: {get: {tags: [status], summary: What this server can do, x-example: 'curl http://127.0.0.1:7480/api/v1/features', responses: *object}}
   /api/v1/openapi.yaml:
     get:
@@ -331,6 +331,7 @@ paths:
   /api/v1/status/runtimeinfo: {get: {tags: [status], summary: 'Since when it runs, with how much memory and how many cores', x-example: 'curl http://127.0.0.1:7480/api/v1/status/runtimeinfo', responses: *object}}
   /api/v1/status/flags: {get: {tags: [status], summary: Settings in force, x-example: 'curl http://127.0.0.1:7480/api/v1/status/flags', responses: *object}}
   /api/v1/status/config: {get: {tags: [status], summary: 'The configuration as a file, its passwords, tokens and keys hidden', x-example: 'curl http://127.0.0.1:7480/api/v1/status/config', responses: *object}}
+  /api/v1/status/omitted: {get: {tags: [status], summary: Jobs and sections of the configuration that are left out, x-example: 'curl http://127.0.0.1:7480/api/v1/status/omitted', responses: *object}}
   /api/v1/status/access: {get: {tags: [status], summary: 'Who asks, for which tenant, and what they may', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
   /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
   /api/v1/status/cluster: {get: {tags: [status], summary: 'Nodes of the cluster, who leads, and how far each is', x-example: 'curl http://127.0.0.1:7480/api/v1/status/cluster', responses: *object}}

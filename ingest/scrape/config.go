@@ -3,91 +3,135 @@ package scrape
 import (
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/alecthomas/units"
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
-	_ "github.com/prometheus/prometheus/discovery/file" // file_sd_configs
-	_ "github.com/prometheus/prometheus/discovery/http" // http_sd_configs
 	"github.com/prometheus/prometheus/model/labels"
 	yamlv2 "go.yaml.in/yaml/v2"
-	"go.yaml.in/yaml/v3"
+
+	_ "github.com/varve-db/varve/ingest/scrape/discoveries" // the kinds that jobs may name
 )
 
-// Config is what a configuration file says about scraping. The zero value
-// scrapes nothing. It is read-only once it has been handed on.
-type Config struct{ loaded *config.Config }
+// Config is what a configuration file says about scraping, and the sections on
+// rules and alerting, which share its global section. The zero value scrapes
+// nothing. It is read-only once it has been handed on.
+type Config struct{ loaded *loadedFile }
+
+type loadedFile struct {
+	*config.Config          // its jobs include those of jobFiles
+	jobFiles       []string // scrape_config_files
+	ownJobs        int      // how many jobs, from the first, the main file has
+}
 
 // Keys lists the top-level keys of a configuration file that Parse reads.
-func Keys() []string { return []string{"global", "scrape_config_files", "scrape_configs"} }
+func Keys() []string {
+	return []string{"global", "alerting", "rule_files", "scrape_config_files", "scrape_configs"}
+}
+
+// FileError is an error in one of the scrape_config_files.
+type FileError struct {
+	Path string
+	Err  error
+}
+
+func (e *FileError) Error() string { return e.Path + ": " + e.Err.Error() }
+
+func (e *FileError) Unwrap() error { return e.Err }
 
 // Parse reads the sections that Keys lists. Files that they name are sought in
-// dir. Its errors are those of the YAML package, with line numbers of text.
-func Parse(text []byte, dir string, log *slog.Logger) (Config, error) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
+// dir. It reads the scrape_config_files with readFile; nil is os.ReadFile. Its
+// errors are those of the YAML package, with line numbers of text, or a FileError.
+func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) (Config, error) {
+	if readFile == nil {
+		readFile = os.ReadFile
 	}
-	if err := checkSupported(text); err != nil {
-		return Config{}, err
-	}
-	loaded, err := config.Load(string(text), log)
+	loaded, err := config.Load(string(text), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return Config{}, err
 	}
 	loaded.SetDirectory(dir)
-	if _, err := loaded.GetScrapeConfigs(); err != nil { // those in files of their own
-		return Config{}, err
-	}
-	return Config{loaded}, nil
-}
-
-// checkSupported names what Prometheus's file may say and this package does not
-// do: a clearer word than that the field is unknown.
-func checkSupported(text []byte) error {
-	var file struct {
-		Global map[string]yaml.Node   `yaml:"global"`
-		Jobs   []map[string]yaml.Node `yaml:"scrape_configs"`
-	}
-	if yaml.Unmarshal(text, &file) != nil {
-		return nil // the full reading says what is wrong
-	}
-	var errs []string
-	for _, key := range []string{"query_log_file", "query_max_series", "query_max_samples_read", "query_max_duration"} {
-		if n, ok := file.Global[key]; ok {
-			errs = append(errs, fmt.Sprintf("line %d: %s is not supported: queries have settings of their own", n.Line, key))
+	c := Config{&loadedFile{loaded, loaded.ScrapeConfigFiles, len(loaded.ScrapeConfigs)}}
+	loaded.ScrapeConfigFiles = nil // or the scraper would read them again, unchecked
+	for _, pattern := range c.loaded.jobFiles {
+		paths, err := filepath.Glob(pattern)
+		if err != nil {
+			return Config{}, fmt.Errorf("scrape_config_files: %q: %w", pattern, err)
 		}
-	}
-	for _, job := range file.Jobs {
-		for key, n := range job {
-			if strings.HasSuffix(key, sdSuffix) && !slices.Contains(discoveries(), key) {
-				errs = append(errs, fmt.Sprintf("line %d: %s is not supported: targets are found by static_configs, %s", n.Line, key, strings.Join(discoveries(), ", ")))
+		for _, path := range paths {
+			content, err := readFile(path)
+			if err != nil {
+				return Config{}, err
+			}
+			if err := c.include(content, filepath.Dir(path)); err != nil {
+				return Config{}, &FileError{path, err}
 			}
 		}
 	}
-	if len(errs) == 0 {
-		return nil
-	}
-	slices.Sort(errs)
-	return &yamlv2.TypeError{Errors: errs}
+	return c, nil
 }
 
-const sdSuffix = "_sd_configs"
-
-// discoveries lists the kinds of service discovery there are, static_configs
-// apart.
-func discoveries() []string {
-	var keys []string
-	for _, name := range discovery.RegisteredConfigNames() {
-		if name != "static" {
-			keys = append(keys, name+sdSuffix)
+// include adds the jobs of one of the scrape_config_files.
+func (c Config) include(text []byte, dir string) error {
+	var file config.ScrapeConfigs
+	if err := yamlv2.UnmarshalStrict(text, &file); err != nil {
+		return err
+	}
+	for _, job := range file.ScrapeConfigs {
+		if err := job.Validate(c.loaded.GlobalConfig); err != nil {
+			return err
 		}
+		if slices.ContainsFunc(c.loaded.ScrapeConfigs, func(other *config.ScrapeConfig) bool { return other.JobName == job.JobName }) {
+			return fmt.Errorf("found multiple scrape configs with job name %q", job.JobName)
+		}
+		job.SetDirectory(dir)
+		c.loaded.ScrapeConfigs = append(c.loaded.ScrapeConfigs, job)
 	}
-	slices.Sort(keys)
-	return keys
+	return nil
 }
+
+// orDefault returns the loaded file, or Prometheus's defaults for the zero value.
+func (c Config) orDefault() *config.Config {
+	if c.loaded == nil {
+		return &config.DefaultConfig
+	}
+	return c.loaded.Config
+}
+
+// JobNames returns the names of all jobs in the order of their files.
+func (c Config) JobNames() (names []string) {
+	for _, job := range c.orDefault().ScrapeConfigs {
+		names = append(names, job.JobName)
+	}
+	return names
+}
+
+// RuleFiles returns the patterns of rule_files, joined to the file's folder.
+func (c Config) RuleFiles() []string { return c.orDefault().RuleFiles }
+
+// EvaluationInterval returns the interval of rule groups that name none.
+func (c Config) EvaluationInterval() time.Duration {
+	return time.Duration(c.orDefault().GlobalConfig.EvaluationInterval)
+}
+
+// RuleQueryOffset returns the query offset of rule groups that name none.
+func (c Config) RuleQueryOffset() time.Duration {
+	return time.Duration(c.orDefault().GlobalConfig.RuleQueryOffset)
+}
+
+// NameValidation returns which metric and label names are valid.
+func (c Config) NameValidation() model.ValidationScheme {
+	return c.orDefault().GlobalConfig.MetricNameValidationScheme
+}
+
+// Alerting returns the section alerting.
+func (c Config) Alerting() config.AlertingConfig { return c.orDefault().AlertingConfig }
 
 // LimitBodies bounds the bodies of the jobs that have no body_size_limit.
 func (c Config) LimitBodies(bytes uint64) {
@@ -96,7 +140,7 @@ func (c Config) LimitBodies(bytes uint64) {
 	}
 	limit := units.Base2Bytes(bytes)
 	if c.loaded.GlobalConfig.BodySizeLimit == 0 {
-		c.loaded.GlobalConfig.BodySizeLimit = limit // for jobs in files of their own
+		c.loaded.GlobalConfig.BodySizeLimit = limit
 	}
 	for _, job := range c.loaded.ScrapeConfigs {
 		if job.BodySizeLimit == 0 {
@@ -122,10 +166,12 @@ func (c Config) YAML() string {
 		return ""
 	}
 	text, err := yamlv2.Marshal(struct {
-		Global config.GlobalConfig    `yaml:"global"`
-		Files  []string               `yaml:"scrape_config_files,omitempty"`
-		Jobs   []*config.ScrapeConfig `yaml:"scrape_configs,omitempty"`
-	}{c.loaded.GlobalConfig, c.loaded.ScrapeConfigFiles, c.loaded.ScrapeConfigs})
+		Global   config.GlobalConfig    `yaml:"global"`
+		Alerting config.AlertingConfig  `yaml:"alerting,omitempty"`
+		Rules    []string               `yaml:"rule_files,omitempty"`
+		Files    []string               `yaml:"scrape_config_files,omitempty"`
+		Jobs     []*config.ScrapeConfig `yaml:"scrape_configs,omitempty"`
+	}{c.loaded.GlobalConfig, c.loaded.AlertingConfig, c.loaded.RuleFiles, c.loaded.jobFiles, c.loaded.ScrapeConfigs[:c.loaded.ownJobs]})
 	if err != nil {
 		return fmt.Sprintf("# the scrape configuration cannot be shown: %v\n", err)
 	}
@@ -138,7 +184,7 @@ var inAddress = regexp.MustCompile(`(://[^\s:/?#]*:)[^\s/?#]+@`)
 
 // scrapes reports whether there is any job, or may be in files.
 func (c Config) scrapes() bool {
-	return c.loaded != nil && len(c.loaded.ScrapeConfigs)+len(c.loaded.ScrapeConfigFiles) > 0
+	return c.loaded != nil && len(c.loaded.ScrapeConfigs)+len(c.loaded.jobFiles) > 0
 }
 
 // discoveries returns how each job finds its targets.

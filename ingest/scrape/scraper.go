@@ -72,6 +72,8 @@ type Scraper struct {
 	metrics *metrics
 	refused complaint
 
+	discoveryMetrics func() (*discovery.SDMetrics, error)
+
 	initial Config
 	changes chan change
 	ended   chan struct{} // closed when Run has returned
@@ -95,8 +97,15 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 		changes: make(chan change), ended: make(chan struct{}),
 	}
 	s.transactions.New = func() any { return &transaction{scraper: s} }
+	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
+		return discovery.CreateAndRegisterSDMetrics(o.Registerer)
+	})
 	return s
 }
+
+// DiscoveryMetrics returns the metrics of service discovery, which the first call
+// registers. A registry holds one set, so the discovery of Alertmanagers shares it.
+func (s *Scraper) DiscoveryMetrics() (*discovery.SDMetrics, error) { return s.discoveryMetrics() }
 
 // ErrStopped means that Run has returned, or that its context ended.
 var ErrStopped = errors.New("scraping has stopped")
@@ -183,7 +192,7 @@ type session struct {
 
 func (s *Scraper) begin(ctx context.Context) (*session, error) {
 	o := s.options
-	sdMetrics, err := discovery.CreateAndRegisterSDMetrics(o.Registerer)
+	sdMetrics, err := s.DiscoveryMetrics()
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +226,7 @@ func (r *session) apply(c Config) error {
 	if err != nil {
 		return err
 	}
-	if err := r.targets.ApplyConfig(c.loaded); err != nil {
+	if err := r.targets.ApplyConfig(c.loaded.Config); err != nil {
 		return err
 	}
 	if err := r.found.ApplyConfig(found); err != nil {

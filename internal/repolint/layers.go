@@ -38,6 +38,8 @@ var layers = []layer{
 	{path: "query", row: 4, step: 5},
 	{path: "query/api", row: 4, step: 6},
 	{path: "retention", row: 4},
+	{path: "notify", row: 4},
+	{path: "alertmanager", row: 4},
 	{path: "backup", row: 4},
 	{path: "downsample", row: 4},
 	{path: "web", row: 4},

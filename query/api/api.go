@@ -37,6 +37,8 @@ type Deps struct {
 	Runtime     func() (RuntimeInfo, error)
 	// Scraping tells about targets; nil: there are none.
 	Scraping Scraping
+	// Alertmanagers tells where alerts go; nil: nowhere.
+	Alertmanagers func() Alertmanagers
 	// Config returns the configuration in use as YAML, as far as a tenant may see it.
 	Config func(series.TenantID) string
 	// Flags returns the settings in force by name, likewise; nil: there are none.

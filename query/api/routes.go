@@ -56,7 +56,7 @@ func (a *API) Routes() []Route {
 		v1(get, "/scrape_pools", a.scrapePools),
 		v1(get, "/targets", a.targets),
 		v1(get, "/targets/metadata", a.targetMetadata),
-		v1(get, "/alertmanagers", a.alertmanagers),
+		v1(get, "/alertmanagers", a.listAlertmanagers),
 		v1(get, "/rules", a.rules),
 		v1(get, "/alerts", a.alerts),
 		v1(get, "/features", a.features),

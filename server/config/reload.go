@@ -29,7 +29,7 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 		return c, nil, fmt.Errorf("%s: %w", wanted.File, ErrUnlimited)
 	}
 	c.Blank = wanted.Blank
-	c.Scrape.Jobs, c.Scrape.Relabel = wanted.Scrape.Jobs, wanted.Scrape.Relabel
+	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
 	c.Tenants.Limits, c.Retention.Policies = wanted.Tenants.Limits, wanted.Retention.Policies
 	var changes []Change
 	after := wanted.Values()

@@ -3,8 +3,11 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/varve-db/varve/ingest/relabel"
@@ -15,33 +18,71 @@ import (
 // what comes in through any door.
 type Scrape struct {
 	StartTimestamps bool
+	// Strict refuses a configuration of which a part would be left out.
+	Strict bool
 	// Jobs and Relabel stand in the file, in sections that are no settings.
 	Jobs    scrape.Config
 	Relabel relabel.Rules
+	omitted *omissions
 }
 
 func (s *Scrape) settings() []Setting {
 	return []Setting{
 		{Name: "scrape.start-timestamps", Default: "false", Help: "Store when counters began, where scraped targets tell, with their samples. Series _created of OpenMetrics are left out then.",
 			value: boolValue{&s.StartTimestamps}},
+		{Name: "config.strict", Default: "false", Help: "Refuse to start or reload if a part of the configuration would be left out: a section that only Prometheus has, a kind of discovery that this build lacks, a broken rule file.",
+			Live: true, value: boolValue{&s.Strict}},
 	}
 }
 
-// validate accepts all values.
-func (*Scrape) validate(*Config) error { return nil }
+func (s *Scrape) validate(c *Config) error {
+	var errs []error
+	for _, o := range c.Omitted() {
+		errs = append(errs, check(!s.Strict, "%s; config.strict forbids leaving it out", o))
+	}
+	return errors.Join(errs...)
+}
 
-func (s *Scrape) keys() []string { return append(scrape.Keys(), relabel.Key) }
+func (s *Scrape) keys() []string {
+	return slices.AppendSeq(append(scrape.Keys(), relabel.Key), maps.Keys(foreignSections))
+}
 
 func (s *Scrape) read(path string, document []byte) error {
-	text, scrapeErr := only(path, document, scrape.Keys()...)
-	if text != nil {
-		s.Jobs, scrapeErr = scrape.Parse(text, filepath.Dir(path), nil)
-	}
+	scrapeErr := s.readJobs(path, document)
 	text, relabelErr := only(path, document, relabel.Key)
 	if text != nil {
 		s.Relabel, relabelErr = relabel.Parse(text)
 	}
-	return errors.Join(atLines(path, scrapeErr), atLines(path, relabelErr))
+	return errors.Join(scrapeErr, atLines(path, relabelErr))
+}
+
+// readJobs reads Prometheus's sections, less the parts that are left out.
+func (s *Scrape) readJobs(path string, document []byte) error {
+	text, err := s.prune(path, document)
+	if err != nil {
+		return err
+	}
+	if text, err = only(path, text, scrape.Keys()...); text == nil {
+		return err
+	}
+	s.Jobs, err = scrape.Parse(text, filepath.Dir(path), s.readJobFile)
+	var included *scrape.FileError
+	if errors.As(err, &included) {
+		return atLines(included.Path, included.Err)
+	}
+	return atLines(path, err)
+}
+
+// readJobFile returns one of the scrape_config_files, less the parts that are left out.
+func (s *Scrape) readJobFile(path string) ([]byte, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = readDocument(path, text); err != nil {
+		return nil, err
+	}
+	return s.prune(path, text)
 }
 
 func (s *Scrape) write(to *document) {
@@ -49,7 +90,7 @@ func (s *Scrape) write(to *document) {
 }
 
 var (
-	atLine       = regexp.MustCompile(`line (\d+): (.*)`)
+	atLine       = regexp.MustCompile(`^(?:yaml: )?line (\d+): (.*)`)
 	unknownField = regexp.MustCompile(`field (\S+) (not found|already set) in type .*`)
 )
 

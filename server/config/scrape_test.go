@@ -54,16 +54,13 @@ func TestSectionsOfTheFile(t *testing.T) {
 func TestErrorsOfSectionsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"storage: {path: /x}\nscrape_configs:\n- job_name: a\n  scrape_intervall: 5s\n": `varve.yml:4: unknown field "scrape_intervall"`,
-		"scrape_configs:\n- job_name: a\n  ec2_sd_configs: []\n":                        "varve.yml:3: ec2_sd_configs is not supported: targets are found by static_configs, file_sd_configs, http_sd_configs",
 		"scrape_configs:\n- job_name: a\n- job_name: a\n":                               `varve.yml: found multiple scrape configs with job name "a"`,
 		"log.level: warn\nglobal:\n  scrape_interval: x\n":                              `varve.yml: not a valid duration string: "x"`,
-		"log.level: warn\nglobal:\n  query_log_file: x\n":                               "varve.yml:3: query_log_file is not supported",
 		"log.level: warn\nwrite_relabel_configs:\n- {action: drop, regx: x}\n":          `varve.yml:3: unknown field "regx"`,
 		"write_relabel_configs:\n- {action: hashmod, target_label: x}\n":                "varve.yml: write_relabel_configs: rule 1: relabel configuration for hashmod requires non-zero modulus",
 		"scrape_config: []\n":                             `varve.yml:1: unknown setting "scrape_config"`,
 		"scrape_configs: 5\n":                             "varve.yml:1: cannot unmarshal !!int",
 		"scrape_configs:\n- job_name: a\n  job_name: b\n": "varve.yml:3:",
-		"remote_write: []\n":                              `varve.yml:1: unknown setting "remote_write"`,
 	} {
 		_, err := load(text, nil, "--config.file=varve.yml")
 		if err == nil || !strings.HasPrefix(err.Error(), want) {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"net/url"
 	"regexp"
 	"strings"
 )
@@ -9,6 +10,7 @@ import (
 // Web is what the listener offers besides the data.
 type Web struct {
 	RoutePrefix     string
+	ExternalURL     string
 	CORSOrigin      string // a regular expression, Anchored
 	EnableAdminAPI  bool
 	EnablePprof     bool
@@ -22,6 +24,8 @@ func (w *Web) settings() []Setting {
 			value: textValue{&w.ConfigFile}},
 		{Name: "web.route-prefix", Default: "", Help: "Path under which everything is served as well, for reverse proxies. The root and /prometheus always work.",
 			value: textValue{&w.RoutePrefix}},
+		{Name: "web.external-url", Default: "", Help: "URL at which browsers reach this node, for the links in alerts and notifications. Empty: made of http.listen, or the machine's name, and web.route-prefix.",
+			value: textValue{&w.ExternalURL}},
 		{Name: "web.cors-origin", Default: ".*", Help: "Regular expression of the origins whose pages may read the query API; it is anchored.",
 			value: textValue{&w.CORSOrigin}},
 		{Name: "web.enable-admin-api", Default: "false", Help: "Serve /api/v1/admin/tsdb/*: snapshots and flushes on request.",
@@ -36,9 +40,16 @@ func (w *Web) settings() []Setting {
 func (w *Web) validate(*Config) error {
 	_, err := regexp.Compile(Anchored(w.CORSOrigin))
 	return errors.Join(
+		checkExternalURL(w.ExternalURL),
 		check(err == nil, "web.cors-origin is not a regular expression: %v", err),
 		check(w.RoutePrefix == cleanPrefix(w.RoutePrefix), "web.route-prefix is %q: write it as /path, without a slash at the end", w.RoutePrefix),
 	)
+}
+
+func checkExternalURL(text string) error {
+	u, err := url.Parse(text)
+	valid := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
+	return check(valid || text == "", "web.external-url is %q: write it as https://host/path, without user or query", text)
 }
 
 // Anchored makes a regular expression match whole strings, as Prometheus does.

@@ -1,0 +1,5 @@
+//go:build sd_kubernetes
+
+package discoveries
+
+import _ "github.com/prometheus/prometheus/discovery/kubernetes" // kubernetes_sd_configs

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"errors"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/notify"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
+)
+
+// alerting takes the alerts of rules to the Alertmanagers.
+type alerting struct {
+	node    *Node
+	common  *clustered // nil: the node is alone
+	known   *tenant.Registry
+	outside *notify.Notifier
+	omitted omissions
+}
+
+func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper) *alerting {
+	a := &alerting{node: n, common: o.common, known: o.known, omitted: newOmissions(n, c)}
+	a.outside = notify.New(c.Scrape.Jobs.Alerting(), notify.Options{
+		ExternalLabels: c.Scrape.Jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
+		Log: n.log, Registerer: n.registry,
+	})
+	return a
+}
+
+// attach adds its jobs, routes and share of a reload to p, whose routes are already
+// shared out among the nodes.
+func (a *alerting) attach(p *parts) {
+	p.senders = append(p.senders, job{"notifier", a.outside.Run})
+	p.routes = append(p.routes, a.omitted.route())
+	others := p.apply
+	p.apply = func(c config.Config) error {
+		a.omitted.report(c)
+		return errors.Join(a.outside.Apply(c.Scrape.Jobs.Alerting()), others(c))
+	}
+}
+
+// send passes on a tenant's alerts. It waits for neither network nor disk.
+func (a *alerting) send(id series.TenantID, alerts ...*notifier.Alert) {
+	name := ""
+	if id != series.DefaultTenant {
+		name = a.tenantName(id)
+	}
+	a.outside.Send(a.outside.Relabel(name, alerts))
+}
+
+// tenantName returns "" for a number that no tenant has.
+func (a *alerting) tenantName(id series.TenantID) string {
+	if t := a.known.ByID(id); t != nil {
+		return t.Name
+	}
+	return ""
+}
+
+func (a *alerting) alertmanagers() (found api.Alertmanagers) {
+	found.Active, found.Dropped = a.outside.Alertmanagers()
+	return found
+}
+
+// externalURL returns where a browser reaches the node, without a slash at the end.
+func (n *Node) externalURL() *url.URL {
+	web := n.Config().Web
+	if u, err := url.Parse(strings.TrimRight(web.ExternalURL, "/")); err == nil && web.ExternalURL != "" {
+		return u
+	}
+	u := &url.URL{Scheme: "http", Host: n.Address(), Path: web.RoutePrefix}
+	if n.access.gate.TLS() != nil {
+		u.Scheme = "https"
+	}
+	if host, port, err := net.SplitHostPort(u.Host); err == nil && net.ParseIP(host).IsUnspecified() {
+		if name, err := os.Hostname(); err == nil {
+			u.Host = net.JoinHostPort(name, port)
+		}
+	}
+	return u
+}

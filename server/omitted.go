@@ -1,0 +1,56 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
+)
+
+// omissions shows which parts of the configuration files are not in force: in the log,
+// as a metric and by a route.
+type omissions struct {
+	node  *Node
+	count *prometheus.GaugeVec
+}
+
+func newOmissions(n *Node, c config.Config) omissions {
+	o := omissions{n, prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "varve_server_config_omitted", Help: "Parts of the configuration that are left out: a job's kind of discovery, or a section.",
+	}, []string{"what"})}
+	n.registry.MustRegister(o.count)
+	o.report(c)
+	return o
+}
+
+// report is called at the start and after each reload.
+func (o omissions) report(c config.Config) {
+	jobs, sections := splitOmitted(c)
+	for what, list := range map[string][]config.Omission{"job": jobs, "section": sections} {
+		o.count.WithLabelValues(what).Set(float64(len(list)))
+		for _, part := range list {
+			o.node.log.Warn("part of the configuration left out", what, part.Name, "file", part.File, "line", part.Line, "reason", part.Reason)
+		}
+	}
+}
+
+func (o omissions) route() route {
+	return route{methods: get, path: "/api/v1/status/omitted", scope: auth.Read, bodyBytesMax: bodyless, handle: func(ctx *fasthttp.RequestCtx) {
+		jobs, sections := splitOmitted(o.node.Config().SeenBy(tenantOf(ctx)))
+		succeedAPI(ctx, map[string][]config.Omission{"jobs": jobs, "sections": sections})
+	}}
+}
+
+// splitOmitted returns lists that are never nil, so that JSON has no null.
+func splitOmitted(c config.Config) (jobs, sections []config.Omission) {
+	jobs, sections = []config.Omission{}, []config.Omission{}
+	for _, part := range c.Omitted() {
+		if part.Job {
+			jobs = append(jobs, part)
+		} else {
+			sections = append(sections, part)
+		}
+	}
+	return jobs, sections
+}
