@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // Folder is a Repository in a folder.
@@ -69,7 +71,7 @@ func (f *Folder) syncFolders(dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(d.Sync(), d.Close()); err != nil {
+		if err := errors.Join(platform.SyncOpenFolder(d), d.Close()); err != nil {
 			return fmt.Errorf("sync folder %s: %w", dir, err)
 		}
 		if dir == "." {

@@ -5,10 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // IngestOptions says where and how fast bodies are sent. Without Samples and
@@ -43,7 +44,7 @@ func Ingest(ctx context.Context, sources []Source, o IngestOptions) (IngestRepor
 		return IngestReport{}, err
 	}
 	report := IngestReport{URL: o.URL, Protocol: int(o.Protocol), Connections: len(sources)}
-	generator, err := readUsage("/proc", os.Getpid())
+	generator, err := platform.ProcessorTime()
 	if err != nil {
 		return report, err
 	}
@@ -63,11 +64,11 @@ func Ingest(ctx context.Context, sources []Source, o IngestOptions) (IngestRepor
 	if err := r.settle(ctx, &report); err != nil {
 		return report, err
 	}
-	after, err := readUsage("/proc", os.Getpid())
+	after, err := platform.ProcessorTime()
 	if err != nil {
 		return report, err
 	}
-	report.GeneratorCPUSeconds = after.cpuSeconds - generator.cpuSeconds
+	report.GeneratorCPUSeconds = (after - generator).Seconds()
 	r.sum(&report)
 	if ctx.Err() != nil {
 		return report, ctx.Err()

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/server/auth"
 )
@@ -23,11 +24,11 @@ func Advice(err error) string {
 		return "a newer version wrote the data folder: start that version again, or restore a copy made before the upgrade"
 	case errors.Is(err, kv.ErrCorrupt):
 		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/OPERATIONS.md, \"Damaged data\")"
-	case errors.Is(err, syscall.EADDRINUSE):
+	case platform.Is(err, syscall.EADDRINUSE):
 		return "another process has the port: stop it, or choose another with --http.listen"
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case platform.Is(err, syscall.EADDRNOTAVAIL):
 		return "this machine does not have that address: choose another with --http.listen"
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, kv.ErrFull):
+	case platform.Is(err, syscall.ENOSPC), errors.Is(err, kv.ErrFull):
 		return "the disk is full: make space, or move the data folder to a larger disk"
 	case errors.Is(err, fs.ErrPermission):
 		return "the operating system refuses: check the owner of the data folder, and use a port above 1023"

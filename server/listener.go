@@ -2,13 +2,14 @@ package server
 
 import (
 	"crypto/tls"
-	"errors"
 	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // boundedListener refuses connections of an address that has too many already,
@@ -47,7 +48,7 @@ const filesPause = 10 * time.Millisecond
 func (b *boundedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := b.Listener.Accept()
-		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		if platform.Is(err, syscall.EMFILE) || platform.Is(err, syscall.ENFILE) {
 			// The server would take it for the end of the listener, and stop.
 			time.Sleep(filesPause)
 			continue

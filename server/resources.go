@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"io/fs"
 	"math"
 	"path"
@@ -10,6 +11,8 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // Resources are what the node may use of its machine.
@@ -25,9 +28,12 @@ const fallbackMemory = 1 << 30
 
 // FindResources reads the memory of the machine and the limits of the control
 // group (versions 1 and 2) from root, the file system's root. Cores are those
-// that the runtime found: it knows the group's limit by itself.
-func FindResources(root fs.FS) Resources {
-	r := Resources{Cores: runtime.GOMAXPROCS(0)}
+// that the runtime found: it knows the group's limit by itself. Systems without
+// these files are asked directly.
+func FindResources(root fs.FS) Resources { return findResources(root, platform.SystemLimits()) }
+
+func findResources(root fs.FS, system platform.Limits) Resources {
+	r := Resources{Cores: runtime.GOMAXPROCS(0), Memory: system.MemoryBytes, Source: "machine"}
 	if m, ok := machineMemory(root); ok {
 		r.Memory, r.Source = m, "machine"
 	}
@@ -37,7 +43,7 @@ func FindResources(root fs.FS) Resources {
 	if r.Memory == 0 {
 		r.Memory, r.Source = fallbackMemory, "assumed"
 	}
-	r.Files = openFiles(root)
+	r.Files = cmp.Or(openFiles(root), system.OpenFiles)
 	return r
 }
 

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 func TestFindResources(t *testing.T) {
@@ -43,10 +45,17 @@ func TestFindResources(t *testing.T) {
 		for name, text := range c.files {
 			root[name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		got := FindResources(fs.FS(root))
+		got := findResources(fs.FS(root), platform.Limits{})
 		if got.Memory != c.memory || got.Source != c.source || got.Cores < 1 {
 			t.Errorf("%s: got %+v, want %d from %s", c.name, got, c.memory, c.source)
 		}
+	}
+}
+
+func TestResourcesWithoutProc(t *testing.T) {
+	r := findResources(fstest.MapFS{}, platform.Limits{MemoryBytes: 8 << 30, OpenFiles: 256})
+	if r.Memory != 8<<30 || r.Source != "machine" || r.Files != 256 {
+		t.Errorf("got %+v", r)
 	}
 }
 
@@ -61,7 +70,7 @@ func TestFilesBoundConnections(t *testing.T) {
 		{"Max processes             100                  100                  processes\n", 0, 4096},
 		{"Max open files            1                    1                    files\n", 1, 1},
 	} {
-		r := FindResources(fstest.MapFS{"proc/self/limits": &fstest.MapFile{Data: []byte(c.limits)}})
+		r := findResources(fstest.MapFS{"proc/self/limits": &fstest.MapFile{Data: []byte(c.limits)}}, platform.Limits{})
 		if r.Files != c.files || r.connections(4096) != c.connections {
 			t.Errorf("%q: %d files, %d connections; want %d and %d", c.limits, r.Files, r.connections(4096), c.files, c.connections)
 		}

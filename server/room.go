@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
@@ -144,5 +145,5 @@ func needsRoom(store *pebblekv.Store) error {
 }
 
 func lacksRoom(err error) bool {
-	return errors.Is(err, kv.ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	return errors.Is(err, kv.ErrFull) || platform.Is(err, syscall.ENOSPC) || platform.Is(err, syscall.EDQUOT)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -249,13 +250,31 @@ func (p *prometheusTSDB) headAlone() (string, error) {
 			if e.IsDir() {
 				return os.Mkdir(filepath.Join(alone, within), 0o700)
 			}
-			return os.Symlink(path, filepath.Join(alone, within))
+			return linkOrCopy(path, filepath.Join(alone, within))
 		})
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
 	}
 	return alone, nil
+}
+
+// linkOrCopy makes a symbolic link. It copies the file where links are refused, as Windows
+// does for most users.
+func linkOrCopy(from, to string) error {
+	if os.Symlink(from, to) == nil {
+		return nil
+	}
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return errors.Join(err, in.Close())
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, in.Close(), out.Close())
 }
 
 // headChunks is the folder of the head's chunks, as Prometheus calls it.

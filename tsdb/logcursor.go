@@ -2,11 +2,11 @@ package tsdb
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"syscall"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tsdb/block"
@@ -56,7 +56,7 @@ func (c *logCursor) reopen() (err error) {
 
 // unreadable reports whether err says that what is stored cannot be read, and will not
 // be another time.
-func unreadable(err error) bool { return block.IsDamage(err) || errors.Is(err, syscall.EIO) }
+func unreadable(err error) bool { return block.IsDamage(err) || platform.Is(err, syscall.EIO) }
 
 // seek moves to the first record from a place on.
 func (c *logCursor) seek(to logPlace) (bool, error) { return c.at(c.SeekGE(to.key()), to) }

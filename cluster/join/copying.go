@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // readmitAfter is how long an admission serves: the log is kept from then on, but not for ever.
@@ -292,7 +293,7 @@ func (r *receiving) keep(f sentFile) error {
 	}
 	to := filepath.Join(r.folder, filepath.FromSlash(f.Path))
 	if h.place == to {
-		return syncFile(to) // the process that wrote it may have ended before it could
+		return platform.SyncFile(to) // the process that wrote it may have ended before it could
 	}
 	if err := os.MkdirAll(filepath.Dir(to), 0o750); err != nil {
 		return err
@@ -333,7 +334,7 @@ func (r *receiving) finish(wanted map[string]bool) error {
 		return os.Remove(place)
 	})
 	for _, dir := range folders {
-		err = errors.Join(err, syncFolder(dir))
+		err = errors.Join(err, platform.SyncFolder(dir))
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/platform"
 )
 
 const (
@@ -185,7 +186,7 @@ func (n *Node) replace() error {
 	} else if err := os.RemoveAll(n.StoreFolder()); err != nil { // an empty folder
 		return fmt.Errorf("replace the store: %w", err)
 	}
-	if err := errors.Join(os.Rename(copied, n.StoreFolder()), syncFolder(n.o.Folder)); err != nil {
+	if err := errors.Join(os.Rename(copied, n.StoreFolder()), platform.SyncFolder(n.o.Folder)); err != nil {
 		return fmt.Errorf("replace the store: %w", err)
 	}
 	return n.look()

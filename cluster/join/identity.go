@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -87,7 +88,7 @@ func removeIdentity(folder string) error {
 	if err := os.Remove(filepath.Join(folder, identityFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return syncFolder(folder)
+	return platform.SyncFolder(folder)
 }
 
 func replaceFile(path string, text []byte) error {
@@ -106,18 +107,7 @@ func replaceFile(path string, text []byte) error {
 	if err := os.Rename(temporary, path); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(path))
-}
-
-// syncFolder makes what was created, renamed or removed in dir durable.
-func syncFolder(dir string) error { return syncFile(dir) }
-
-func syncFile(path string) error {
-	opened, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(opened.Sync(), opened.Close())
+	return platform.SyncFolder(filepath.Dir(path))
 }
 
 var (

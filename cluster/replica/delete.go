@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -118,7 +119,7 @@ func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, don
 		if ctx.Err() != nil || errors.Is(err, tsdb.ErrClosed) {
 			return
 		}
-		if errors.Is(err, kv.ErrFull) || errors.Is(err, syscall.ENOSPC) {
+		if errors.Is(err, kv.ErrFull) || platform.Is(err, syscall.ENOSPC) {
 			if done != nil { // nobody can say how long it takes
 				done <- deleted{report, fmt.Errorf("it goes on by itself when there is disk space: %w", err)}
 				done = nil

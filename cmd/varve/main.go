@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	_ "time/tzdata" // Windows and the image have no time zone files.
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +33,8 @@ func main() {
 	ctx, restore := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// The first signal asks to stop; after it a second one kills.
 	context.AfterFunc(ctx, restore)
+	terminal.EnableEscapes(os.Stdout)
+	terminal.EnableEscapes(os.Stderr)
 	p := program{args: os.Args[1:], env: os.Environ(), stdout: os.Stdout, stderr: os.Stderr, readFile: os.ReadFile}
 	os.Exit(p.run(ctx))
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strings"
 	"syscall"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // explained adds to errors what a person can do about them.
@@ -30,7 +32,7 @@ func (e explained) RoundTrip(r *http.Request) (*http.Response, error) {
 		advice = fmt.Sprintf("the server ended the connection without an answer: if the port speaks HTTPS, write https://%s", r.URL.Host)
 	case unknown:
 		advice = "name the certificate of its authority with --tls.ca-file"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case platform.Is(err, syscall.ECONNREFUSED):
 		advice = "is a server running there?"
 	default:
 		return nil, err

@@ -4,7 +4,7 @@ import (
 	"os"
 	"strconv"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
 // Size is what is known of the terminal behind a file.
@@ -16,12 +16,9 @@ type Size struct {
 // SizeOf returns the size of the terminal behind f. COLUMNS and LINES in the
 // environment, which getenv reads, come first; without either it is 80 by 24.
 func SizeOf(f *os.File, getenv func(string) string) Size {
-	s := Size{Columns: 80, Rows: 24}
-	if w, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
-		s.Terminal = true
-		if w.Col > 0 && w.Row > 0 {
-			s.Columns, s.Rows = int(w.Col), int(w.Row)
-		}
+	s := Size{Columns: 80, Rows: 24, Terminal: term.IsTerminal(int(f.Fd()))}
+	if columns, rows, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 && rows > 0 {
+		s.Columns, s.Rows = columns, rows
 	}
 	if n, err := strconv.Atoi(getenv("COLUMNS")); err == nil && n > 0 {
 		s.Columns = n

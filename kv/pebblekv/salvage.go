@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -86,7 +87,14 @@ func Examine(ctx context.Context, dir string, options Options) (*Salvage, error)
 }
 
 // Close lets others open the folder.
-func (s *Salvage) Close() error { return s.lock.Close() }
+func (s *Salvage) Close() error {
+	lock := s.lock
+	if lock == nil {
+		return nil
+	}
+	s.lock = nil
+	return lock.Close()
+}
 
 // Lost lists the damaged places.
 func (s *Salvage) Lost() []Lost { return s.lost }
@@ -333,6 +341,11 @@ func (s *Salvage) Take() (kept string, err error) {
 	}
 	parent := s.files.PathDir(s.dir)
 	kept = s.files.PathJoin(parent, "damaged-"+s.options.Now().UTC().Format("20060102T150405.000Z"))
+	if platform.OpenFilesPinFolders { // If a server takes the lock now, the rename fails.
+		if err := s.Close(); err != nil {
+			return "", err
+		}
+	}
 	if err := s.files.Rename(s.dir, kept); err != nil {
 		return "", err
 	}

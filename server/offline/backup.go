@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/retention"
@@ -304,9 +305,8 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	defer func() { err = errors.Join(err, root.Close()) }()
 	report, err := backup.Restore(ctx, from, m, root, backup.Options{Progress: r.progress("restored")})
-	if err != nil {
+	if err := errors.Join(err, root.Close()); err != nil { // Windows does not remove an open folder.
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
 	going, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder))
@@ -316,7 +316,7 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := os.Rename(filepath.Join(temporary, config.StoreFolder), target); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	if err := errors.Join(os.RemoveAll(temporary), syncFolder(r.Path)); err != nil {
+	if err := errors.Join(os.RemoveAll(temporary), platform.SyncFolder(r.Path)); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
 	return r.report(restored{report, going}, fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s",
@@ -382,13 +382,4 @@ func (r Restore) prepare(ctx context.Context, dir string) (going *expiring, err 
 	}
 	going.Grace = !retention.ClocksAtStart(parts, retention.Doubt{}, now).Settles.IsZero()
 	return going, nil
-}
-
-// syncFolder makes the entries of a folder durable.
-func syncFolder(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
