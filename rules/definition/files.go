@@ -1,0 +1,76 @@
+package definition
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/internal/intake"
+)
+
+// File is a rule file as it was read. With errors it has no groups.
+type File struct {
+	Path     string
+	Groups   []Group
+	Errors   []error
+	Warnings []string
+}
+
+// Files reads every file that matches a pattern, once. A pattern with wildcards may match
+// nothing; a plain path that does not exist is a File with fs.ErrNotExist.
+func (p Parser) Files(patterns []string) []File {
+	var files []File
+	for _, pattern := range patterns {
+		paths, err := filepath.Glob(pattern)
+		if len(paths) == 0 && !strings.ContainsAny(pattern, "*?[") {
+			err = fs.ErrNotExist
+		}
+		if err != nil {
+			files = append(files, File{Path: pattern, Errors: []error{fmt.Errorf("read rules: %w", err)}})
+		}
+		for _, path := range paths {
+			if slices.ContainsFunc(files, func(f File) bool { return f.Path == path }) {
+				continue
+			}
+			// A wildcard also matches the folders that Kubernetes keeps in a mounted ConfigMap.
+			if info, err := os.Stat(path); err == nil && info.IsDir() && path != pattern {
+				continue
+			}
+			if content, err := os.ReadFile(path); err != nil {
+				files = append(files, File{Path: path, Errors: []error{err}})
+			} else {
+				files = append(files, p.File(path, content))
+			}
+		}
+	}
+	return files
+}
+
+// File parses the content of a rule file, in any encoding that editors save.
+func (p Parser) File(path string, content []byte) File {
+	text, err := intake.Whole(content)
+	if err != nil {
+		return File{Path: path, Errors: []error{err}}
+	}
+	f := File{Path: path}
+	f.Groups, f.Errors = p.parse(path, text)
+	if moreDocuments(text) {
+		f.Warnings = append(f.Warnings, "only the first YAML document is read: rules after --- are ignored")
+	}
+	return f
+}
+
+// Errors joins the errors of all files, each with its path.
+func Errors(files []File) error {
+	var errs []error
+	for _, f := range files {
+		for _, err := range f.Errors {
+			errs = append(errs, fmt.Errorf("%s: %w", f.Path, err))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,199 @@
+package definition
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/prometheus/prometheus/promql/parser"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/varve-db/varve/internal/intake"
+)
+
+// Group is a valid rule group.
+type Group struct {
+	rulefmt.RuleGroup
+	// Source is the path of the group's file, or its namespace if it is Stored.
+	Source string
+	Stored bool
+	// Inputs has an entry for each rule.
+	Inputs []Inputs
+}
+
+// Inputs describes what the expression of a rule reads.
+type Inputs struct {
+	// Query is the expression in its canonical form.
+	Query string
+	// Metrics are the names in its selectors. Unnamed means that it may read other metrics too.
+	Metrics []string
+	Unnamed bool
+}
+
+// Parser parses rule groups. The zero value works.
+type Parser struct {
+	// Expression parses PromQL within the server's limits; nil: without limits.
+	Expression func(text string) (parser.Expr, error)
+	// Names says which names are valid; default UTF-8.
+	Names model.ValidationScheme
+}
+
+// expressions is Prometheus's parser for one text. It remembers the inputs of all that rulefmt
+// validates, so that nothing is parsed twice.
+type expressions struct {
+	parser.Parser
+	parse  func(string) (parser.Expr, error)
+	inputs map[string]Inputs
+}
+
+// ParseExpr implements parser.Parser.
+func (e expressions) ParseExpr(text string) (parser.Expr, error) {
+	expr, err := e.parse(text)
+	if err == nil {
+		e.inputs[text] = inputsOf(expr)
+	}
+	return expr, err
+}
+
+func inputsOf(expr parser.Expr) Inputs {
+	in := Inputs{Query: expr.String()}
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		switch n := node.(type) {
+		case *parser.Call:
+			in.Unnamed = in.Unnamed || n.Func.Name == "info"
+		case *parser.VectorSelector:
+			i := slices.IndexFunc(n.LabelMatchers, func(m *labels.Matcher) bool {
+				return m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual
+			})
+			if i < 0 {
+				in.Unnamed = true
+			} else {
+				in.Metrics = append(in.Metrics, n.LabelMatchers[i].Value)
+			}
+		}
+		return nil
+	})
+	slices.Sort(in.Metrics)
+	in.Metrics = slices.Compact(in.Metrics)
+	return in
+}
+
+// parse parses a rule file in UTF-8.
+func (p Parser) parse(source string, text []byte) ([]Group, []error) {
+	e := expressions{parser.NewParser(parser.Options{EnableExperimentalFunctions: true}), p.Expression, map[string]Inputs{}}
+	if e.parse == nil {
+		e.parse = e.Parser.ParseExpr
+	}
+	// rulefmt reads on after a syntax error, which the YAML decoder does not always survive.
+	if err := yaml.Unmarshal(text, new(yaml.Node)); err != nil {
+		return nil, []error{err}
+	}
+	parsed, errs := rulefmt.Parse(text, false, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	groups := make([]Group, len(parsed.Groups))
+	for i, g := range parsed.Groups {
+		groups[i] = Group{RuleGroup: g, Source: source}
+		for _, r := range g.Rules {
+			groups[i].Inputs = append(groups[i].Inputs, e.inputs[r.Expr])
+		}
+	}
+	return groups, nil
+}
+
+// Decode reads one group, in YAML or JSON, without checking its rules.
+func Decode(content []byte) (rulefmt.RuleGroup, error) {
+	// Grafana and mimirtool send two fields that Prometheus does not have.
+	var sent struct {
+		rulefmt.RuleGroup `yaml:",inline"`
+		SourceTenants     []string        `yaml:"source_tenants"`
+		EvaluationDelay   *model.Duration `yaml:"evaluation_delay"`
+		Groups            yaml.Node       `yaml:"groups"`
+	}
+	text, err := intake.Whole(content)
+	if err != nil {
+		return sent.RuleGroup, err
+	}
+	if len(text) > GroupBytesMax {
+		return sent.RuleGroup, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	switch err = decoder.Decode(&sent); {
+	case errors.Is(err, io.EOF):
+		err = errors.New("the text is empty: send a group with name and rules")
+	case err != nil:
+	case !sent.Groups.IsZero(), moreDocuments(text):
+		err = errors.New("send one group at a time, with name and rules at the top")
+	case len(sent.SourceTenants) > 0:
+		err = errors.New("source_tenants is not supported: a rule reads its own tenant")
+	}
+	sent.QueryOffset = cmp.Or(sent.QueryOffset, sent.EvaluationDelay)
+	return sent.RuleGroup, err
+}
+
+// GroupBytesMax bounds the text of a single group.
+const GroupBytesMax = 1 << 20
+
+// Group parses and checks a single group of a namespace.
+func (p Parser) Group(namespace string, content []byte) (Group, error) {
+	decoded, err := Decode(content)
+	if err != nil {
+		return Group{}, err
+	}
+	if size := textBytes(decoded); size > GroupBytesMax {
+		return Group{}, fmt.Errorf("the group has %d bytes with its aliases expanded, more than the %d that are accepted", size, GroupBytesMax)
+	}
+	// Only whole files can be validated. Positions in this file would mislead the sender.
+	file, err := Encode(map[string][]rulefmt.RuleGroup{"groups": {decoded}})
+	if err != nil {
+		return Group{}, err
+	}
+	groups, errs := p.parse(namespace, file)
+	for i, err := range errs {
+		errs[i] = errors.New(string(bytes.TrimLeft([]byte(err.Error()), "0123456789: ")))
+	}
+	if len(errs) > 0 {
+		return Group{}, errors.Join(errs...)
+	}
+	groups[0].Stored = true
+	return groups[0], nil
+}
+
+// textBytes is the length of all texts in the rules of a group.
+func textBytes(g rulefmt.RuleGroup) (n int) {
+	for _, r := range g.Rules {
+		n += len(r.Record) + len(r.Alert) + len(r.Expr)
+		for _, pairs := range []map[string]string{r.Labels, r.Annotations} {
+			for name, value := range pairs {
+				n += len(name) + len(value)
+			}
+		}
+	}
+	return n
+}
+
+// moreDocuments reports whether a YAML document with content follows the first one.
+func moreDocuments(text []byte) bool {
+	if !bytes.Contains(text, []byte("\n---")) {
+		return false
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	for first := true; ; first = false {
+		var document yaml.Node
+		if err := decoder.Decode(&document); err != nil {
+			return !first && !errors.Is(err, io.EOF)
+		}
+		if !first && len(document.Content) > 0 && document.Content[0].Tag != "!!null" {
+			return true
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package rows
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/series"
+)
+
+// Contents are rows of the family, in key order.
+type Contents struct {
+	Groups  []Group
+	Alerts  []Alert
+	Damaged []Damage
+}
+
+// Damage is a row that cannot be decoded or, without Key, a span that cannot be read.
+type Damage struct {
+	Group GroupID
+	Key   []byte
+	Alert bool // the row held an alert, not a group
+	Err   error
+}
+
+// ReadAll reads the whole family.
+func ReadAll(r kv.Reader) (Contents, error) { return read(r, []byte{keyspace.Rules}) }
+
+// ReadGroups reads one stored group, a namespace, or all of a tenant: see GroupID.Key.
+func ReadGroups(r kv.Reader, id GroupID) (Contents, error) { return read(r, id.Key()) }
+
+func read(r kv.Reader, from []byte) (c Contents, err error) {
+	it, err := r.Scan(from, keyspace.PrefixEnd(from))
+	if err != nil {
+		return c, fmt.Errorf("read rules: %w", err)
+	}
+	defer func() { _ = it.Close() }() // it would repeat what Err has said
+	for {
+		for ok := it.SeekGE(from); ok; ok = it.Next() {
+			_ = c.decode(it.Key(), it.Value()) // damage is listed in c
+		}
+		if err = it.Err(); !errors.Is(err, kv.ErrCorrupt) {
+			return c, err
+		}
+		c.Damaged = append(c.Damaged, Damage{Err: err})
+		next := kv.BehindDamage(err)
+		if bytes.Compare(next, from) <= 0 {
+			return c, nil
+		}
+		from = next
+	}
+}
+
+// Tenants lists the tenants that have rows.
+func (c Contents) Tenants() []series.TenantID {
+	var ids []series.TenantID
+	for _, g := range c.Groups {
+		ids = append(ids, g.ID.Tenant)
+	}
+	for _, a := range c.Alerts {
+		ids = append(ids, a.Group.Tenant)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}

@@ -1,0 +1,96 @@
+package status
+
+import (
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// Report is what one tenant's rules are doing. Groups are sorted by file and name.
+type Report struct {
+	Groups       []Group       `json:"groups"`
+	NextToken    string        `json:"groupNextToken,omitempty"`
+	SourceErrors []SourceError `json:"sourceErrors,omitempty"`
+}
+
+// SourceError is a file or a stored group that could not be loaded.
+type SourceError struct {
+	File          string `json:"file"`
+	Error         string `json:"error"`
+	LastGoodInUse bool   `json:"lastGoodInUse"`
+}
+
+// Group is a rule group after its last round. Durations are seconds.
+type Group struct {
+	Name string `json:"name"`
+	// File is a path if Source is "file", and a namespace if it is "api".
+	File           string    `json:"file"`
+	Source         string    `json:"source"`
+	Rules          []Rule    `json:"rules"`
+	Interval       float64   `json:"interval"`
+	QueryOffset    float64   `json:"queryOffset"`
+	Limit          int       `json:"limit"`
+	EvaluationTime float64   `json:"evaluationTime"`
+	LastEvaluation time.Time `json:"lastEvaluation"`
+	// Late means that the last round outlasted the interval or followed a missed one.
+	Late        bool   `json:"late"`
+	Missed      int64  `json:"missedEvaluations"`
+	SlowestRule string `json:"slowestRule,omitempty"`
+	LastError   string `json:"lastError,omitempty"`
+}
+
+// Rule is a rule after its last evaluation.
+type Rule struct {
+	// Alerting is nil for a recording rule.
+	*Alerting
+	Type           string        `json:"type"`
+	Name           string        `json:"name"`
+	Query          string        `json:"query"`
+	Labels         labels.Labels `json:"labels"`
+	Health         string        `json:"health"`
+	LastError      string        `json:"lastError,omitempty"`
+	EvaluationTime float64       `json:"evaluationTime"`
+	LastEvaluation time.Time     `json:"lastEvaluation"`
+	SamplesRead    int64         `json:"samplesRead"`
+	Series         int           `json:"series"`
+	// Inputs are the metrics that the rule names. FailedInputs are those among them whose
+	// recording rule fails.
+	Inputs       []string `json:"-"`
+	FailedInputs []string `json:"failedInputs,omitempty"`
+}
+
+// Alerting is what only alerting rules have.
+type Alerting struct {
+	State         string        `json:"state"`
+	Duration      float64       `json:"duration"`
+	KeepFiringFor float64       `json:"keepFiringFor"`
+	Annotations   labels.Labels `json:"annotations"`
+	Alerts        []Alert       `json:"alerts"`
+}
+
+// Alert is a pending or firing alert.
+type Alert struct {
+	Labels          labels.Labels `json:"labels"`
+	Annotations     labels.Labels `json:"annotations"`
+	State           string        `json:"state"`
+	ActiveAt        time.Time     `json:"activeAt"`
+	KeepFiringSince time.Time     `json:"keepFiringSince,omitzero"`
+	Value           string        `json:"value"`
+}
+
+// The states of an Alert.
+const (
+	Pending = "pending"
+	Firing  = "firing"
+)
+
+// Alerts lists the alerts of all rules of the group.
+func (g Group) Alerts() []Alert {
+	var all []Alert
+	for _, r := range g.Rules {
+		if r.Alerting != nil {
+			all = append(all, r.Alerts...)
+		}
+	}
+	return all
+}
