@@ -1,0 +1,12 @@
+// Package rules evaluates the rule groups of all tenants on time, or says which it did not.
+// Prometheus's rules package decides what one rule yields. This package schedules groups,
+// stores their results, and keeps the state of alerts through restarts and leader changes.
+//
+// Above: server, rules/unittest. Below: rules/definition, rules/rows, rules/status,
+// and a Backend for queries and samples.
+// Concurrency: a Ruler's methods may be called together. Each group has one goroutine. Locks
+// are taken in this order: Ruler.editMu, Ruler.mu, Group.mu. A group takes no lock of the Ruler.
+// Invariants: a rule sees the results of the earlier rules of its group. The state of an alert
+// is written before the alert is sent. A failed write never holds an alert back.
+// Read group.go first, then alerting.go, schedule.go and ruler.go.
+package rules

@@ -1,0 +1,195 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/series"
+)
+
+// Group evaluates the rules of one group, a round at a time.
+type Group struct {
+	id     rows.GroupID
+	tenant *tenant
+	log    *slog.Logger
+	// wanted is the plan to follow from the next round on. changed wakes the goroutine for it.
+	wanted   atomic.Pointer[plan]
+	changed  chan struct{}
+	snapshot atomic.Pointer[snapshot]
+
+	mu sync.Mutex // held during a round
+	*plan
+	rules   []*rule
+	retired []*retired
+	saved   map[rows.AlertID]rows.Times // what the store holds
+	counts  counts
+	// problem is what went wrong in the last round outside of any one rule.
+	problem error
+}
+
+// plan is a group's definition with the settings that complete it. It is never changed.
+type plan struct {
+	definition       *definition.Group // nil: the group was removed
+	settings         *Settings
+	interval, offset time.Duration
+}
+
+func newPlan(d *definition.Group, s *Settings) *plan {
+	p := &plan{definition: d, settings: s, interval: cmp.Or(s.Interval, time.Minute), offset: s.QueryOffset}
+	if d != nil {
+		p.interval = cmp.Or(time.Duration(d.Interval), p.interval)
+		if d.QueryOffset != nil {
+			p.offset = time.Duration(*d.QueryOffset)
+		}
+	}
+	return p
+}
+
+// counts are a group's statistics.
+type counts struct {
+	rounds, roundsMissed           int64
+	evaluations, failures, skipped int64 // of rules
+	began                          time.Time
+	took                           time.Duration
+	late                           bool
+}
+
+// NewGroup returns a group of the default tenant whose caller sets the times of the rounds. It
+// begins without alerts and neither stores nor sends any.
+func NewGroup(d definition.Group, backend Backend, s Settings) *Group {
+	t := newTenant(newEnvironment(backend, nil, Options{}), series.DefaultTenant)
+	return newGroup(t, rows.GroupID{Source: d.Source, Name: d.Name}, newPlan(&d, &s), nil)
+}
+
+func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
+	g := &Group{
+		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]rows.Times{},
+		log: t.env.Log.With("tenant", t.env.TenantName(id.Tenant), "file", id.Source, "group", id.Name),
+	}
+	g.wanted.Store(p)
+	if p.definition != nil {
+		g.rules = newRules(p.definition)
+	}
+	g.loadAlerts(stored)
+	g.publish()
+	return g
+}
+
+// Evaluate runs the round of a time:
+//
+//  1. New rules find out which of their alerts were active before.
+//  2. The rules run in order. Their samples share one batch, which is written early only if a
+//     later rule may read it.
+//  3. The series and alerts of removed rules end.
+//  4. Changed alerts are stored, so that none is sent that a restart would forget.
+//  5. Alerts are sent, also if a write has failed.
+func (g *Group) Evaluate(ctx context.Context, at time.Time) { g.round(ctx, at.UTC(), 0) }
+
+// round is Evaluate after a number of missed rounds.
+func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	env := g.tenant.env
+	began, troubled := env.Now(), g.problem != nil
+	g.problem = nil
+	g.restore(ctx, at)
+	w := writer{group: g}
+	for _, r := range g.rules {
+		if w.holdsInputOf(r) {
+			w.flush(ctx)
+		}
+		r.began = env.Now()
+		samples, err := r.evaluate(ctx, g, at)
+		if ctx.Err() != nil {
+			return
+		}
+		if r.err = err; err == nil {
+			w.addResult(ctx, r, samples, at.Add(-g.offset))
+		}
+		r.took = env.Now().Sub(r.began)
+	}
+	w.flush(ctx)
+	g.endRetired(ctx, at)
+	g.saveAlerts(at)
+	g.send(ctx, at)
+	if ctx.Err() != nil {
+		return
+	}
+	if g.problem != nil && !troubled {
+		g.log.Warn("rule group has a problem", "err", g.problem)
+	}
+	g.count(began, missed)
+	g.publish()
+}
+
+// count updates the statistics after a round. It logs a failure or a delay when it begins.
+func (g *Group) count(began time.Time, missed int64) {
+	c := &g.counts
+	c.began, c.took = began, g.tenant.env.Now().Sub(began)
+	c.rounds += 1 + missed
+	c.roundsMissed += missed
+	c.evaluations += int64(len(g.rules))
+	c.skipped += missed * int64(len(g.rules))
+	late := missed > 0 || c.took > g.interval
+	if late && !c.late {
+		g.log.Warn("rule group is late", "missed", missed, "took", c.took, "interval", g.interval, "slowest_rule", g.slowest())
+	}
+	c.late = late
+	for _, r := range g.rules {
+		switch {
+		case r.err != nil && !r.failing:
+			g.log.Warn("rule failed", "rule", r.name, "err", r.err)
+		case r.err == nil && r.failing:
+			g.log.Info("rule works again", "rule", r.name)
+		}
+		if r.failing = r.err != nil; r.failing {
+			c.failures++
+		}
+	}
+}
+
+func (g *Group) slowest() (name string) {
+	var longest time.Duration
+	for _, r := range g.rules {
+		if r.took > longest {
+			name, longest = r.name, r.took
+		}
+	}
+	return name
+}
+
+// followLocked takes over the wanted plan. Rules with the same name and labels keep their state.
+func (g *Group) followLocked() {
+	p := g.wanted.Load()
+	if p == g.plan {
+		return
+	}
+	old := make(map[uint64]*rule, len(g.rules))
+	for _, r := range g.rules {
+		old[r.id] = r
+	}
+	g.plan, g.rules = p, nil
+	if p.definition != nil {
+		g.rules = newRules(p.definition)
+	}
+	for _, r := range g.rules {
+		if before := old[r.id]; before != nil {
+			delete(old, r.id)
+			if r.outcome = before.outcome; r.alerting != nil {
+				r.alerting.inherit(before.alerting)
+			}
+		} else {
+			g.reinstate(r)
+		}
+	}
+	for _, r := range old {
+		g.retire(r)
+	}
+	g.publish()
+}

@@ -1,0 +1,105 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/notifier"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/series"
+)
+
+// What callers branch on.
+var (
+	// ErrInvalid means that a group is malformed or over a limit.
+	ErrInvalid = errors.New("invalid rule group")
+	// ErrVersion means that a group does not have the version that its editor expects.
+	ErrVersion = errors.New("the rule group has another version")
+	// ErrNotFound has the words that Grafana looks for.
+	ErrNotFound = errors.New("group does not exist")
+	// ErrInactive means that the node does not lead, or has stopped.
+	ErrInactive = errors.New("this node does not evaluate rules at present")
+)
+
+// Backend reads and writes the samples of all tenants.
+type Backend interface {
+	// Query evaluates an instant query. The caller owns the vector.
+	Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (result promql.Vector, samplesRead int64, err error)
+	// Append returns once the samples are durable and visible.
+	Append(ctx context.Context, tenant series.TenantID, b *series.Batch) (series.Outcome, error)
+	// Queryable reads raw samples.
+	Queryable(tenant series.TenantID) storage.Queryable
+}
+
+// Settings are what a reload may change.
+type Settings struct {
+	// Files are the patterns of the default tenant's rule files.
+	Files  []string
+	Parser definition.Parser
+	// Interval (default 1 minute) and QueryOffset are for groups that name none.
+	Interval, QueryOffset time.Duration
+	ExternalLabels        map[string]string
+	ExternalURL           url.URL
+	// RulesMax bounds the stored rules of a tenant; 0 sets no bound.
+	RulesMax int
+}
+
+// Options tune a Ruler. The zero value works.
+type Options struct {
+	// Send takes firing and resolved alerts. It must not block.
+	Send func(tenant series.TenantID, alerts ...*notifier.Alert)
+	// Term is 0 while another node evaluates, and changes whenever another one may have.
+	// Confirm fails unless this node still leads. Both are nil on a single node.
+	Term    func() uint64
+	Confirm func(context.Context) error
+
+	// ResendDelay is the least time between two sends of an unchanged alert.
+	ResendDelay time.Duration
+	// OutageTolerance is the longest outage after which alerts keep their state; default 1 hour.
+	OutageTolerance time.Duration
+	// WarmUp bounds how long restored alerts wait for their input to come back.
+	WarmUp time.Duration
+	// ConcurrencyMax bounds the running queries of one tenant; default 4. All tenants together
+	// may run twice as many.
+	ConcurrencyMax int
+
+	LabelRules series.LabelRules
+	TenantName func(series.TenantID) string
+	Now        func() time.Time
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+func (o Options) withDefaults() Options {
+	if o.Send == nil {
+		o.Send = func(series.TenantID, ...*notifier.Alert) {}
+	}
+	if o.Term == nil {
+		o.Term = func() uint64 { return 1 }
+	}
+	if o.Confirm == nil {
+		o.Confirm = func(context.Context) error { return nil }
+	}
+	if o.TenantName == nil {
+		o.TenantName = func(id series.TenantID) string { return strconv.Itoa(int(id)) }
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	o.OutageTolerance = cmp.Or(o.OutageTolerance, time.Hour)
+	o.ConcurrencyMax = cmp.Or(o.ConcurrencyMax, 4)
+	o.LabelRules = o.LabelRules.WithDefaults()
+	return o
+}

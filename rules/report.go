@@ -1,0 +1,127 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+	promrules "github.com/prometheus/prometheus/rules"
+
+	"github.com/varve-db/varve/rules/status"
+	"github.com/varve-db/varve/series"
+)
+
+// snapshot is what others may read of a group while it runs. It is never changed.
+type snapshot struct {
+	status.Group
+	counts  counts
+	written [][]labels.Labels // of each rule
+	removed bool
+}
+
+// Status describes the group after its last round.
+func (g *Group) Status() status.Group { return g.snapshot.Load().Group }
+
+func (g *Group) publish() {
+	if g.definition == nil {
+		g.snapshot.Store(&snapshot{removed: true})
+		return
+	}
+	c := g.counts
+	s := &snapshot{counts: c, written: make([][]labels.Labels, len(g.rules)), Group: status.Group{
+		Name: g.id.Name, File: g.id.Source, Source: "file", Rules: make([]status.Rule, len(g.rules)),
+		Interval: g.interval.Seconds(), QueryOffset: g.offset.Seconds(), Limit: g.definition.Limit,
+		EvaluationTime: c.took.Seconds(), LastEvaluation: c.began, Late: c.late, Missed: c.roundsMissed, SlowestRule: g.slowest(),
+	}}
+	if g.definition.Stored {
+		s.Source = "api"
+	}
+	if g.problem != nil {
+		s.LastError = g.problem.Error()
+	}
+	for i, r := range g.rules {
+		s.Rules[i], s.written[i] = r.status(), r.written
+	}
+	g.snapshot.Store(s)
+}
+
+func (r *rule) status() status.Rule {
+	s := status.Rule{
+		Type: "recording", Name: r.name, Query: r.inputs.Query, Labels: r.labels, Health: string(promrules.HealthGood),
+		EvaluationTime: r.took.Seconds(), LastEvaluation: r.began, SamplesRead: r.samplesRead, Series: r.series, Inputs: r.inputs.Metrics,
+	}
+	state := promrules.StateInactive
+	if r.began.IsZero() {
+		s.Health, state = string(promrules.HealthUnknown), promrules.StateUnknown
+	} else if r.err != nil {
+		s.Health, s.LastError = string(promrules.HealthBad), r.err.Error()
+	}
+	if r.alerting == nil {
+		return s
+	}
+	alerts := []status.Alert{}
+	r.alerting.each(func(a *promrules.Alert) {
+		if a.State != promrules.StateInactive {
+			state = max(state, a.State)
+			alerts = append(alerts, status.Alert{
+				Labels: a.Labels, Annotations: a.Annotations, State: a.State.String(),
+				ActiveAt: a.ActiveAt, KeepFiringSince: a.KeepFiringSince, Value: formatValue(a.Value),
+			})
+		}
+	})
+	slices.SortFunc(alerts, func(a, b status.Alert) int { return labels.Compare(a.Labels, b.Labels) })
+	s.Type, s.Alerting = "alerting", &status.Alerting{
+		State: state.String(), Duration: r.alerting.machine.HoldDuration().Seconds(), KeepFiringFor: r.alerting.machine.KeepFiringFor().Seconds(),
+		Annotations: r.alerting.annotationTexts, Alerts: alerts,
+	}
+	return s
+}
+
+// snapshots returns those of the tenant's defined groups, by file and name.
+func (t *tenant) snapshots() []*snapshot {
+	var list []*snapshot
+	for _, g := range t.list() {
+		if s := g.snapshot.Load(); !s.removed && g.wanted.Load().definition != nil {
+			list = append(list, s)
+		}
+	}
+	slices.SortFunc(list, func(a, b *snapshot) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Name, b.Name)) })
+	return list
+}
+
+// Report describes the groups of a tenant. Only the node that evaluates can.
+func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.leadLocked(); err != nil {
+		return status.Report{}, err
+	}
+	report := status.Report{SourceErrors: r.sourceErrorsLocked()[id]}
+	if t := r.leading.tenants[id]; t != nil {
+		for _, s := range t.snapshots() {
+			report.Groups = append(report.Groups, s.Group)
+		}
+	}
+	markFailedInputs(report.Groups)
+	return report, nil
+}
+
+// markFailedInputs names, for each rule, the recording rules that it reads and that fail. Such a
+// rule looks healthy while it works on old results or on none.
+func markFailedInputs(groups []status.Group) {
+	failed := map[string]bool{}
+	for _, g := range groups {
+		for _, r := range g.Rules {
+			if r.Alerting == nil && r.LastError != "" {
+				failed[r.Name] = true
+			}
+		}
+	}
+	for i := 0; i < len(groups) && len(failed) > 0; i++ {
+		groups[i].Rules = slices.Clone(groups[i].Rules)
+		for j := range groups[i].Rules {
+			r := &groups[i].Rules[j]
+			r.FailedInputs = slices.DeleteFunc(slices.Clone(r.Inputs), func(name string) bool { return !failed[name] })
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/prometheus/notifier"
+	promrules "github.com/prometheus/prometheus/rules"
+	"github.com/prometheus/prometheus/util/strutil"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/rules/rows"
+)
+
+// eachAlert visits the alerts of all rules, removed ones too.
+func (g *Group) eachAlert(visit func(ruleID uint64, query string, a *promrules.Alert)) {
+	for _, r := range g.rules {
+		if r.alerting != nil {
+			r.alerting.each(func(a *promrules.Alert) { visit(r.id, r.inputs.Query, a) })
+		}
+	}
+	for _, old := range g.retired {
+		for _, a := range old.alerts {
+			visit(old.id, old.query, a)
+		}
+	}
+}
+
+func formatValue(v float64) string { return strconv.FormatFloat(v, 'e', -1, 64) }
+
+// saveAlerts writes the alerts whose state differs from the stored one. A round without a change
+// writes nothing. What fails is tried again in the next round.
+func (g *Group) saveAlerts(at time.Time) {
+	if g.tenant.env.store == nil {
+		return
+	}
+	var changes []rows.Alert // zero Times delete the row
+	present := make(map[rows.AlertID]bool, len(g.saved))
+	g.eachAlert(func(ruleID uint64, query string, a *promrules.Alert) {
+		id := rows.AlertID{Rule: ruleID, Labels: a.Labels.Hash()}
+		times := rows.Times{Active: a.ActiveAt, Fired: a.FiredAt, KeepFiring: a.KeepFiringSince, Resolved: a.ResolvedAt}
+		if present[id] = true; g.saved[id] != times {
+			changes = append(changes, rows.Alert{
+				ID: id, Labels: a.Labels, Annotations: a.Annotations, Value: formatValue(a.Value), Query: query, Saved: at, Times: times,
+			})
+		}
+	})
+	for id := range g.saved {
+		if !present[id] {
+			changes = append(changes, rows.Alert{ID: id})
+		}
+	}
+	for len(changes) > 0 {
+		n, err := g.saveBatch(changes)
+		if err != nil {
+			g.tenant.env.metrics.writeFailures.Inc()
+			g.problem = fmt.Errorf("store the state of alerts: %w", err)
+			return
+		}
+		changes = changes[n:]
+	}
+}
+
+// saveBatch writes as many changes as one batch holds, and returns their number.
+func (g *Group) saveBatch(changes []rows.Alert) (n int, err error) {
+	var batch kv.Batch
+	for size := 0; n < len(changes) && size < batchBytesMax; n++ {
+		key := g.id.AlertKey(changes[n].ID)
+		if size += len(key); changes[n].Active.IsZero() {
+			batch.Delete(key)
+			continue
+		}
+		value, err := rows.Encode(changes[n])
+		if err != nil {
+			return 0, err
+		}
+		batch.Set(key, value)
+		size += len(value)
+	}
+	err = g.tenant.env.store.Apply(&batch, kv.Sync)
+	for _, change := range changes[:n] {
+		switch {
+		case errors.Is(err, kv.ErrUnconfirmed):
+			g.saved[change.ID] = rows.Times{} // differs from every state, and from none
+		case err != nil:
+		case change.Active.IsZero():
+			delete(g.saved, change.ID)
+		default:
+			g.saved[change.ID] = change.Times
+		}
+	}
+	return n, err
+}
+
+// validSends is for how many sends a firing alert stays valid at the Alertmanager.
+const validSends = 4
+
+// send hands on the alerts that fire or were resolved, if that is news or ResendDelay has passed.
+// The alerts of a failing rule are sent too: otherwise the Alertmanager would resolve them.
+func (g *Group) send(ctx context.Context, at time.Time) {
+	env := g.tenant.env
+	var due []*promrules.Alert
+	var outgoing []*notifier.Alert
+	var link, linked string
+	// A slow round delays the next send, so the time that it took counts like an interval.
+	validUntil := at.Add(validSends * max(g.interval, env.ResendDelay, env.Now().Sub(at)))
+	g.eachAlert(func(_ uint64, query string, a *promrules.Alert) {
+		if a.State == promrules.StatePending || !a.ResolvedAt.After(a.LastSentAt) && !at.After(a.LastSentAt.Add(env.ResendDelay)) {
+			return
+		}
+		if query != linked {
+			link, linked = g.settings.ExternalURL.String()+strutil.TableLinkForExpression(query), query
+		}
+		out := &notifier.Alert{Labels: a.Labels, Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ResolvedAt, GeneratorURL: link}
+		if out.EndsAt.IsZero() {
+			out.EndsAt = validUntil
+		}
+		due, outgoing = append(due, a), append(outgoing, out)
+	})
+	if len(due) == 0 {
+		return
+	}
+	if err := env.Confirm(ctx); err != nil {
+		g.problem = fmt.Errorf("send alerts: %w", err)
+		return
+	}
+	env.Send(g.id.Tenant, outgoing...)
+	for _, a := range due {
+		a.LastSentAt = at
+	}
+}

@@ -1,0 +1,114 @@
+package rules
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	promrules "github.com/prometheus/prometheus/rules"
+)
+
+// slot returns the last time of a round that is not after now. Groups are spread over their
+// interval by Prometheus's hash, so a group keeps its times when it moves here.
+func (g *Group) slot(now time.Time, interval time.Duration) time.Time {
+	const spread = 0x9e3779b97f4a7c15 // keeps equal groups of different tenants apart
+	hash := labels.FromStrings("file", g.id.Source, "name", g.id.Name).Hash() + uint64(g.id.Tenant)*spread
+	phase := int64(hash % uint64(interval))
+	since := (now.UnixNano() - phase) % int64(interval)
+	if since < 0 {
+		since += int64(interval)
+	}
+	return now.Add(-time.Duration(since)).UTC()
+}
+
+// run evaluates the group at each of its slots until ctx ends, or until it is removed and has
+// nothing left to do. Slots that pass during a round are skipped, except for the last.
+func (g *Group) run(ctx context.Context) {
+	env := g.tenant.env
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var last time.Time // slot
+	var interval time.Duration
+	for ctx.Err() == nil {
+		p, finished := g.follow()
+		if finished {
+			return
+		}
+		now := env.Now()
+		at := g.slot(now, p.interval)
+		switch {
+		case p.interval != interval:
+			interval, last = p.interval, at
+		case at.After(last):
+			g.round(ctx, at, int64(at.Sub(last)/interval)-1)
+			last = at
+			continue
+		case last.Sub(now) > interval:
+			g.rewind(last.Sub(at))
+			last = at
+		}
+		timer.Reset(last.Add(interval).Sub(now))
+		select {
+		case <-ctx.Done():
+		case <-g.changed:
+		case <-timer.C:
+		}
+	}
+}
+
+// follow returns the plan in force. A removed group that has finished leaves its tenant.
+func (g *Group) follow() (p *plan, finished bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.followLocked()
+	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 {
+		return g.plan, false
+	}
+	g.tenant.mu.Lock()
+	defer g.tenant.mu.Unlock()
+	if g.wanted.Load() != g.plan {
+		return g.plan, false // it was defined again just now
+	}
+	delete(g.tenant.groups, g.id)
+	return nil, true
+}
+
+// wake puts the wanted plan in force: at once, or after the round that is running.
+func (g *Group) wake() {
+	if g.mu.TryLock() {
+		g.followLocked()
+		g.mu.Unlock()
+	}
+	select {
+	case g.changed <- struct{}{}:
+	default:
+	}
+}
+
+// rewind moves the times of all alerts back with the clock, so that they keep their age. Waiting
+// for the clock to catch up would leave the group silent for as long.
+func (g *Group) rewind(step time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.log.Warn("clock stepped back, rules go on at the new time", "step", step)
+	back := func(times ...*time.Time) {
+		for _, t := range times {
+			if !t.IsZero() {
+				*t = t.Add(-step)
+			}
+		}
+	}
+	g.eachAlert(func(_ uint64, _ string, a *promrules.Alert) {
+		back(&a.ActiveAt, &a.FiredAt, &a.KeepFiringSince, &a.ResolvedAt, &a.LastSentAt)
+	})
+	for _, r := range g.rules {
+		if r.alerting != nil {
+			for _, w := range r.alerting.waiting {
+				back(&w.until)
+			}
+		}
+	}
+	for _, old := range g.retired {
+		back(&old.since, &old.due)
+	}
+}

@@ -1,0 +1,103 @@
+package rules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/rules/status"
+	"github.com/varve-db/varve/series"
+)
+
+// file is a rule file. A broken one has the groups of its last good text, if there was one.
+type file struct {
+	groups []definition.Group
+	err    error
+}
+
+// storedGroup is a group that came through the API, or the reason why it cannot be loaded.
+type storedGroup struct {
+	group   *definition.Group
+	version uint64
+	err     error
+}
+
+// Apply takes over settings and reads the rule files again. A broken file keeps its last good
+// groups and costs no other file.
+func (r *Ruler) Apply(s Settings) {
+	read := s.Parser.Files(s.Files)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	files := make(map[string]file, len(read))
+	for _, f := range read {
+		loaded := file{f.Groups, errors.Join(f.Errors...)}
+		if loaded.err != nil {
+			loaded.groups = r.files[f.Path].groups
+			r.env.Log.Error("rule file not loaded", "file", f.Path, "last_good_in_use", len(loaded.groups) > 0, "err", loaded.err)
+		}
+		for _, warning := range f.Warnings {
+			r.env.Log.Warn("rule file read in part", "file", f.Path, "reason", warning)
+		}
+		files[f.Path] = loaded
+	}
+	r.files = files
+	r.settings.Store(&s)
+	if r.leading != nil {
+		r.reconcileLocked()
+	}
+}
+
+// fileLocked returns the rule file that has the name of a group's source.
+func (r *Ruler) fileLocked(id rows.GroupID) (file, bool) {
+	if id.Tenant != series.DefaultTenant {
+		return file{}, false
+	}
+	f, ok := r.files[id.Source]
+	return f, ok
+}
+
+// loadStoredLocked parses groups that were read from the store.
+func (r *Ruler) loadStoredLocked(contents rows.Contents) {
+	for _, row := range contents.Groups {
+		group, err := r.settings.Load().Parser.Group(row.ID.Source, []byte(row.YAML))
+		r.leading.stored[row.ID] = storedGroup{&group, row.Version, err}
+		if err != nil {
+			r.env.Log.Error("stored rule group not loaded", "tenant", r.env.TenantName(row.ID.Tenant), "namespace", row.ID.Source, "group", row.ID.Name, "err", err)
+		}
+	}
+	for _, damage := range contents.Damaged {
+		r.env.Log.Error("row of rules is damaged and left out", "key", fmt.Sprintf("%x", damage.Key), "err", damage.Err)
+		if !damage.Alert {
+			r.leading.stored[damage.Group] = storedGroup{err: damage.Err}
+		}
+	}
+}
+
+// sourceErrorsLocked lists, by tenant, the sources that are not in force as they are written.
+func (r *Ruler) sourceErrorsLocked() map[series.TenantID][]status.SourceError {
+	broken := map[series.TenantID][]status.SourceError{series.DefaultTenant: nil}
+	for path, f := range r.files {
+		if f.err != nil {
+			broken[series.DefaultTenant] = append(broken[series.DefaultTenant], status.SourceError{File: path, Error: f.err.Error(), LastGoodInUse: len(f.groups) > 0})
+		}
+	}
+	if r.leading != nil {
+		for id, s := range r.leading.stored {
+			if _, shadowed := r.fileLocked(id); shadowed {
+				s.err = fmt.Errorf("stored group %q is not evaluated, because its namespace is the path of a rule file", id.Name)
+			}
+			if s.err != nil {
+				broken[id.Tenant] = append(broken[id.Tenant], status.SourceError{File: id.Source, Error: s.err.Error()})
+			}
+		}
+	}
+	for _, list := range broken {
+		slices.SortFunc(list, func(a, b status.SourceError) int {
+			return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Error, b.Error))
+		})
+	}
+	return broken
+}

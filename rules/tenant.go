@@ -1,0 +1,70 @@
+package rules
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/series"
+)
+
+// environment is what the groups of all tenants share.
+type environment struct {
+	Options
+	backend Backend
+	store   kv.Store // nil: alerts are not stored
+	slots   chan struct{}
+	batches sync.Pool
+	metrics *metrics
+}
+
+func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
+	o = o.withDefaults()
+	return &environment{
+		Options: o, backend: backend, store: store, slots: make(chan struct{}, 2*o.ConcurrencyMax),
+		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer),
+	}
+}
+
+// tenant is what the groups of one tenant share.
+type tenant struct {
+	env   *environment
+	id    series.TenantID
+	slots chan struct{}
+
+	mu     sync.Mutex // a leaf
+	groups map[rows.GroupID]*Group
+}
+
+func newTenant(env *environment, id series.TenantID) *tenant {
+	return &tenant{env: env, id: id, slots: make(chan struct{}, env.ConcurrencyMax), groups: map[rows.GroupID]*Group{}}
+}
+
+// query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
+// leave room for the others.
+func (t *tenant) query(ctx context.Context, text string, at time.Time) (promql.Vector, int64, error) {
+	for _, slots := range []chan struct{}{t.slots, t.env.slots} {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return nil, 0, ctx.Err()
+		}
+	}
+	result, read, err := t.env.backend.Query(ctx, t.id, text, at)
+	t.env.metrics.samplesRead.Add(float64(read))
+	return result, read, err
+}
+
+// list returns the groups, also those that were removed and still resolve their alerts.
+func (t *tenant) list() []*Group {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.groups))
+}

@@ -1,0 +1,160 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/series"
+)
+
+// batchBytesMax bounds the labels and histograms of a batch. It stays well below the size of an
+// entry in a cluster's log.
+const batchBytesMax = 1 << 20
+
+// writer gathers the samples of one round, so that its rules share an fsync.
+type writer struct {
+	group *Group
+	batch *series.Batch // nil while it is empty
+	bytes int
+	// results are the rules with samples in the batch, metrics what they write.
+	results []result
+	metrics map[string]bool
+	err     error // of the first failed write since the last flush
+}
+
+type result struct {
+	rule   *rule
+	series []labels.Labels
+}
+
+// holdsInputOf reports whether r may read samples that are not written yet.
+func (w *writer) holdsInputOf(r *rule) bool {
+	return len(w.results) > 0 && (r.inputs.Unnamed || slices.ContainsFunc(r.inputs.Metrics, func(name string) bool { return w.metrics[name] }))
+}
+
+// addResult adds a rule's samples, and stale markers for the series that it no longer returns.
+func (w *writer) addResult(ctx context.Context, r *rule, samples promql.Vector, at time.Time) {
+	if len(samples) == 0 && len(r.written) == 0 {
+		return
+	}
+	current, missing := compareSeries(r.written, samples)
+	w.results = append(w.results, result{r, current})
+	if w.metrics == nil {
+		w.metrics = map[string]bool{}
+	}
+	for _, name := range r.outputs() {
+		w.metrics[name] = true
+	}
+	for _, s := range samples {
+		if err := w.addSample(ctx, s); err != nil {
+			r.err = err
+		}
+	}
+	w.addStale(ctx, missing, at)
+}
+
+// compareSeries returns the series of samples, and those of before that are not among them.
+func compareSeries(before []labels.Labels, samples promql.Vector) (current, missing []labels.Labels) {
+	if slices.EqualFunc(before, samples, func(l labels.Labels, s promql.Sample) bool { return labels.Equal(l, s.Metric) }) {
+		return before, nil
+	}
+	current = make([]labels.Labels, len(samples))
+	returned := make(map[uint64]bool, len(samples))
+	for i, s := range samples {
+		current[i], returned[s.Metric.Hash()] = s.Metric, true
+	}
+	for _, l := range before {
+		if !returned[l.Hash()] {
+			missing = append(missing, l)
+		}
+	}
+	return current, missing
+}
+
+// addStale ends series. If another rule writes one of them at the same time, its value wins.
+func (w *writer) addStale(ctx context.Context, ended []labels.Labels, at time.Time) {
+	for _, l := range ended {
+		// Labels that are refused now were refused before: such a series needs no marker.
+		_ = w.addSample(ctx, promql.Sample{Metric: l, T: at.UnixMilli(), F: math.Float64frombits(value.StaleNaN)})
+	}
+}
+
+func (w *writer) addSample(ctx context.Context, s promql.Sample) error {
+	env := w.group.tenant.env
+	native := series.Histogram{Timestamp: s.T, Float: s.H}
+	if s.H != nil {
+		if err := native.Check(); err != nil {
+			return fmt.Errorf("series %s: %w", s.Metric, err)
+		}
+	}
+	if w.batch == nil {
+		w.batch = env.batches.Get().(*series.Batch)
+	}
+	w.batch.BeginLabelsFrom(s.Metric)
+	if reason, detail := w.batch.BeginRow(env.LabelRules); reason != "" {
+		return fmt.Errorf("series %s: %s", w.batch.PendingLabels(), detail)
+	}
+	if s.H != nil {
+		w.batch.AddHistogram(native)
+		w.bytes += s.H.Size()
+	} else {
+		w.batch.AddSample(s.T, 0, s.F)
+	}
+	if w.bytes += int(s.Metric.ByteSize()); w.bytes >= batchBytesMax {
+		w.write(ctx)
+	}
+	return nil
+}
+
+// write appends the batch.
+func (w *writer) write(ctx context.Context) {
+	if w.batch == nil {
+		return
+	}
+	env := w.group.tenant.env
+	stored, err := env.backend.Append(ctx, w.group.id.Tenant, w.batch)
+	w.batch.Reset()
+	env.batches.Put(w.batch)
+	w.batch, w.bytes = nil, 0
+	if err != nil {
+		env.metrics.writeFailures.Inc()
+		w.err = fmt.Errorf("store results: %w", err)
+		return
+	}
+	env.metrics.samplesWritten.Add(float64(stored.Samples + stored.Histograms))
+	// A refusal names only its first series. The group carries it for the other rules.
+	for _, refusal := range stored.Refused.All() {
+		w.group.problem = fmt.Errorf("results refused: %s", stored.Refused)
+		for _, res := range w.results {
+			name := res.rule.name
+			if metric, _, _ := strings.Cut(refusal.Series, "{"); metric == name || strings.Contains(refusal.Series, `"`+name+`"`) {
+				res.rule.err = w.group.problem
+			}
+		}
+	}
+}
+
+// flush makes all samples durable and visible, and reports whether it could. After a failure the
+// rules keep their old series, so that the next round writes the stale markers again.
+func (w *writer) flush(ctx context.Context) bool {
+	w.write(ctx)
+	for _, res := range w.results {
+		if w.err != nil {
+			res.rule.err = w.err
+		} else {
+			res.rule.written = res.series
+		}
+	}
+	ok := w.err == nil
+	w.results, w.err = w.results[:0], nil
+	clear(w.metrics)
+	return ok
+}
