@@ -96,7 +96,8 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	external := c.Scrape.Jobs.ExternalLabels()
 	shared := newMemory(n, c)
 	alerts := newAlerting(n, c, o, scraper)
-	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers})
+	ruler := newRuling(n, c, o, shared, alerts)
+	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report})
 	writes := ingest.New(door{relabeler, known, n.options.Now}, ingestOptions(n, c, shared, db))
 	spaces := kvapi.New(o.values, kvapi.Options{
 		WriteWait: common.writeWait(),
@@ -133,6 +134,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	}
 	p.writes, p.routes = common.share(p.writes), append(common.share(p.routes), kept.routes()...)
 	alerts.attach(p)
+	ruler.attach(p)
 	if c.SelfScrape.Interval > 0 {
 		scrape := newSelfScrape(n, c, common.sending(stored))
 		scrape.instance = common.instance(scrape.instance)
@@ -236,21 +238,27 @@ func ingestOptions(n *Node, c config.Config, shared *memory.Budget, db *tsdb.DB)
 }
 
 // newQueryAPI completes deps with the engine and with what the node knows of itself.
-func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
-	engine := query.New(query.Options{
+// queryLimits are the options that the engines of users and of rules have in common.
+func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options {
+	return query.Options{
 		Timeout: c.Query.Timeout, Lookback: c.Query.LookbackDelta, Coarsest: c.Query.Coarsest,
 		ConcurrentMax: c.Query.ConcurrencyMax, QueueMax: orNone(c.Query.QueueMax), QueueWait: c.Query.QueueWait,
 		Memory: shared, SamplesMax: samplesMax(c.Query.SamplesMax, n.resources.Memory), PointsMax: c.Query.PointsMax,
 		SeriesMax: int64(orNone(c.Query.SeriesMax)), BytesMax: int64(orNone(int(min(c.Query.BytesMax, math.MaxInt)))),
-		CacheBytes: cacheBytes(c.Query.CacheBytes, n.resources.Memory),
-		Logger:     n.log, Registerer: n.registry,
-	})
+		Logger: n.log,
+	}
+}
+
+func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
+	options := queryLimits(n, c, shared)
+	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
+	engine := query.New(options)
 	build := n.options.Build
 	deps.Engine, deps.Runtime, deps.Now = engine, n.runtimeInfo, n.options.Now
 	deps.Config = func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }
 	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
 	return api.New(deps, api.Options{
-		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion},
+		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI},
 		CORSOrigin: origins(c.Web.CORSOrigin), ExternalLabels: c.Scrape.Jobs.ExternalLabels(),
 		FormBytesMax: int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
 	})

@@ -163,7 +163,8 @@ func (c *clustered) share(routes []route) []route {
 		}
 		switch {
 		case strings.HasPrefix(r.path, "/api/v1/status/"), strings.HasPrefix(r.path, "/api/v1/admin/tsdb/") && !strings.HasSuffix(r.path, "/delete_series"):
-		case r.changes() && r.scope != auth.Read, strings.HasPrefix(r.path, "/api/v1/targets"), strings.HasPrefix(r.path, "/api/v1/scrape_pools"):
+		case r.changes() && r.scope != auth.Read, strings.HasPrefix(r.path, "/api/v1/targets"), strings.HasPrefix(r.path, "/api/v1/scrape_pools"),
+			r.path == "/api/v1/rules", r.path == "/api/v1/alerts":
 			r.handle = c.lead(group, r.handle)
 		default:
 			r.handle = c.read(group, r.handle)

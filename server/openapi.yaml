@@ -17,6 +17,7 @@ tags:
   - {name: write, description: samples in}
   - {name: read, description: samples out}
   - {name: status, description: what the node is and does}
+  - {name: rules, description: recording and alerting rules}
   - {name: keyspaces, description: values of any bytes under keys of any bytes}
   - {name: admin, description: changes of the whole node}
   - {name: pages, description: the web application}
@@ -315,8 +316,52 @@ paths:
         - {$ref: '#/components/parameters/limit'}
       responses: *object
   /api/v1/scrape_pools: {get: {tags: [status], summary: Names of scrape jobs, x-example: 'curl http://127.0.0.1:7480/api/v1/scrape_pools', responses: *object}}
-  /api/v1/rules: {get: {tags: [status], summary: 'No rules, for clients that ask', x-example: 'curl http://127.0.0.1:7480/api/v1/rules', responses: *object}}
-  /api/v1/alerts: {get: {tags: [status], summary: 'No alerts, for clients that ask', x-example: 'curl http://127.0.0.1:7480/api/v1/alerts', responses: *object}}
+  /api/v1/rules:
+    get:
+      tags: [rules]
+      summary: Rule groups, their health and their alerts
+      x-example: 'curl ''http://127.0.0.1:7480/api/v1/rules?type=alert'''
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: type, in: query, schema: {type: string, enum: [alert, record]}}
+        - {name: 'file[]', in: query, schema: {type: array, items: {type: string}}, description: Files or namespaces.}
+        - {name: 'rule_group[]', in: query, schema: {type: array, items: {type: string}}}
+        - {name: 'rule_name[]', in: query, schema: {type: array, items: {type: string}}}
+        - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Selectors for the labels of rules.}
+        - {name: exclude_alerts, in: query, schema: {type: boolean}}
+        - {name: group_limit, in: query, schema: {type: integer}, description: Groups on one page.}
+        - {name: group_next_token, in: query, schema: {type: string}, description: The groupNextToken of the previous page.}
+      responses: *object
+  /api/v1/alerts: {get: {tags: [rules], summary: Pending and firing alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alerts', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /config/v1/rules:
+    get:
+      tags: [rules]
+      summary: The definitions of all rule groups, by namespace
+      x-example: 'curl http://127.0.0.1:7480/config/v1/rules'
+      parameters: [{$ref: '#/components/parameters/tenant'}]
+      responses: &definitions {'200': {description: YAML., content: {application/yaml: {schema: {type: string}}}}, '404': {description: There is no such namespace or group.}}
+  /config/v1/rules/{namespace}:
+    parameters: [{name: namespace, in: path, required: true, schema: {type: string}, example: shop}]
+    get: {tags: [rules], summary: The rule groups of a namespace, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/billing', x-answer: 404, responses: *definitions}
+    post:
+      tags: [rules]
+      summary: Creates or replaces a rule group
+      x-example: 'curl -d ''{name: uptime, rules: [{alert: Down, expr: up == 0, for: 5m}]}'' http://127.0.0.1:7480/config/v1/rules/shop'
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
+      requestBody: {required: true, content: {application/yaml: {schema: {type: string}}}}
+      responses: {'202': {description: Stored; ETag names the version.}, '400': {description: 'The group is invalid, over a limit, or belongs to a file.'}, '412': {description: The group has another version.}, '413': {description: It is larger than 1 MiB.}}
+    delete:
+      tags: [rules]
+      summary: Deletes the rule groups of a namespace
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/billing'
+      x-answer: 404
+      responses: &rulesdeleted {'202': {description: Deleted.}, '400': {description: It is a file.}, '404': {description: There is none.}, '412': {description: A group has another version.}}
+  /config/v1/rules/{namespace}/{group}:
+    parameters:
+      - {name: namespace, in: path, required: true, schema: {type: string}, example: shop}
+      - {name: group, in: path, required: true, schema: {type: string}, example: uptime}
+    get: {tags: [rules], summary: One rule group; ETag names its version, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/shop/uptime', responses: *definitions}
+    delete: {tags: [rules], summary: Deletes a rule group, x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/shop/latency', x-answer: 404, parameters: [{$ref: '#/components/parameters/ifMatch'}], responses: *rulesdeleted}
   /api/v1/alertmanagers: {get: {tags: [status], summary: The Alertmanagers that get alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
   /api/v1/features: {get: {tags: [status], summary: What this server can do, x-example: 'curl http://127.0.0.1:7480/api/v1/features', responses: *object}}
   /api/v1/openapi.yaml:

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"maps"
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/kv"
@@ -20,6 +21,8 @@ type CheckOptions struct {
 	// Progress, if set, is told from time to time how much is done of an
 	// estimated total, in bytes; the last call says that all is.
 	Progress func(done, total int64)
+	// Families check the rows of other packages, by their first byte. An error is damage.
+	Families map[byte]func(key, value []byte) error
 }
 
 // CheckReport is what a Check found.
@@ -173,6 +176,7 @@ func (c *checker) run() error {
 		keyspace.MetricMetadata: c.metadata, keyspace.Generic: c.generic, keyspace.Generations: c.directory,
 		keyspace.Deletions: func(key, value []byte) error { _, err := decodeDeletion(key, value); return err },
 	}
+	maps.Copy(visits, c.options.Families)
 	for _, f := range keyspace.Families() {
 		if err := c.family(f.Prefix, visits[f.Prefix]); err != nil {
 			return err

@@ -37,6 +37,10 @@ var layers = []layer{
 	{path: "query/ledger", row: 4, step: 4},
 	{path: "query", row: 4, step: 5},
 	{path: "query/api", row: 4, step: 6},
+	{path: "rules/definition", row: 4, step: 1},
+	{path: "rules/rows", row: 4, step: 1},
+	{path: "rules", row: 4, step: 2},
+	{path: "rules/unittest", row: 4, step: 3},
 	{path: "retention", row: 4},
 	{path: "notify", row: 4},
 	{path: "alertmanager", row: 4},
@@ -59,6 +63,7 @@ var layers = []layer{
 	{path: "tsdb", row: 3, step: 5},
 	{path: "tsdb/tsdbtest", row: 3, step: 6, tests: true},
 
+	{path: "rules/status", row: 2}, // plain types that rules and query/api share
 	{path: "index", row: 2},
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},

@@ -3,6 +3,8 @@ package keyspace
 // The first byte of every key names its family, and with it the one package
 // that writes there.
 const (
+	// Rules holds stored rule groups and the state of alerts: A | tenant u32 | kind byte | ...
+	Rules byte = 'A'
 	// Generations lists the generations that are readable: D | what follows P in
 	// the keys of their rows.
 	Generations byte = 'D'
@@ -30,7 +32,6 @@ const (
 
 // Families that are reserved: this version writes none of them, and takes them for sound.
 const (
-	Rules        byte = 'A' // rules and what they remember
 	Catalog      byte = 'C' // declared keyspaces
 	Spans        byte = 'H' // stores inside the store
 	Alertmanager byte = 'L' // silences and what was notified
@@ -53,7 +54,7 @@ type Family struct {
 // Families returns the table of owners in key order.
 func Families() []Family {
 	return []Family{
-		{Rules, Reserved, "kept for rules"},
+		{Rules, "rules", "rule groups and the state of alerts"},
 		{Catalog, Reserved, "kept for the catalog of keyspaces"},
 		{Generations, "tsdb", "directory of the readable generations"},
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},

@@ -39,6 +39,8 @@ type Deps struct {
 	Scraping Scraping
 	// Alertmanagers tells where alerts go; nil: nowhere.
 	Alertmanagers func() Alertmanagers
+	// Rules tells about rules and alerts; nil: there are none.
+	Rules Rules
 	// Config returns the configuration in use as YAML, as far as a tenant may see it.
 	Config func(series.TenantID) string
 	// Flags returns the settings in force by name, likewise; nil: there are none.

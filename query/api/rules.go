@@ -2,65 +2,156 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	rulestatus "github.com/varve-db/varve/rules/status"
+	"github.com/varve-db/varve/series"
 )
 
-// The endpoints here are about what this server does not do: it evaluates no
-// rules and sends no alerts. Clients ask all the same, and get well-formed
-// answers that say so.
+// Rules describes the rule groups of a tenant.
+type Rules func(series.TenantID) (rulestatus.Report, error)
 
-func constant(json string) (answer, error) {
-	return answer{data: text(func(dst []byte) []byte { return append(dst, json...) })}, nil
+func (a *API) ruleReport(c *call) (report rulestatus.Report, err error) {
+	if a.deps.Rules == nil || c.from.Unknown {
+		return report, nil
+	}
+	if report, err = a.deps.Rules(c.from.Tenant); err != nil {
+		return report, &failure{kindUnavailable, err}
+	}
+	return report, nil
 }
 
-func (a *API) alertmanagers(context.Context, *call) (answer, error) {
-	return constant(`{"activeAlertmanagers":[],"droppedAlertmanagers":[]}`)
+func ruleAnswer(data any) (answer, error) {
+	body, err := json.Marshal(data)
+	if err != nil {
+		return answer{}, &failure{kindInternal, err}
+	}
+	return answer{data: text(func(dst []byte) []byte { return append(dst, body...) })}, nil
 }
 
-func (a *API) alerts(context.Context, *call) (answer, error) { return constant(`{"alerts":[]}`) }
-
-func (a *API) rules(ctx context.Context, c *call) (answer, error) {
-	if err := c.params.wellFormed(); err != nil {
+func (a *API) alerts(_ context.Context, c *call) (answer, error) {
+	report, err := a.ruleReport(c)
+	if err != nil {
 		return answer{}, err
 	}
-	if _, err := a.selectors(c.params.all("match[]")); err != nil {
-		return answer{}, badData(err)
+	alerts := []rulestatus.Alert{}
+	for _, g := range report.Groups {
+		alerts = append(alerts, g.Alerts()...)
 	}
-	kind := strings.ToLower(c.params.get("type"))
-	if kind != "" && kind != "alert" && kind != "record" {
-		return answer{}, invalidParam("type", fmt.Errorf("not supported value %q", kind))
+	return ruleAnswer(map[string]any{"alerts": alerts})
+}
+
+func (a *API) rules(_ context.Context, c *call) (answer, error) {
+	filter, err := a.ruleFilter(c.params)
+	if err != nil {
+		return answer{}, err
 	}
-	if s := strings.ToLower(c.params.get("exclude_alerts")); s != "" {
-		if _, err := strconv.ParseBool(s); err != nil {
-			return answer{}, invalidParam("exclude_alerts", fmt.Errorf("error converting exclude_alerts: %w", err))
+	size, err := groupLimit(c.params)
+	if err != nil {
+		return answer{}, err
+	}
+	report, err := a.ruleReport(c)
+	if err != nil {
+		return answer{}, err
+	}
+	groups := report.Groups
+	if token := c.params.get("group_next_token"); token != "" {
+		first := slices.IndexFunc(groups, func(g rulestatus.Group) bool { return groupToken(g) == token })
+		if first < 0 {
+			return answer{}, invalidParam("group_next_token", fmt.Errorf("invalid group_next_token '%v'. were rule groups changed?", token))
 		}
+		groups = groups[first:]
 	}
-	if err := checkPage(c.params); err != nil {
-		return answer{}, err
+	report.Groups = []rulestatus.Group{}
+	for _, g := range groups {
+		if g.Rules = filter.rulesOf(g); len(g.Rules) == 0 {
+			continue
+		}
+		if size > 0 && len(report.Groups) == size {
+			report.NextToken = groupToken(g)
+			break
+		}
+		report.Groups = append(report.Groups, g)
 	}
-	return constant(`{"groups":[]}`)
+	return ruleAnswer(report)
 }
 
-// checkPage checks the parameters that ask for a part of the groups. Without
-// groups there is no next page, so a token is always out of date.
-func checkPage(p *params) error {
-	size, token := p.get("group_limit"), p.get("group_next_token")
+// groupToken names the group with which a page begins.
+func groupToken(g rulestatus.Group) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q%q", g.File, g.Name)))
+}
+
+// groupLimit returns how many groups a page has; 0: all.
+func groupLimit(p *params) (int, error) {
+	size := p.get("group_limit")
 	if size == "" {
-		if token != "" {
-			return invalidParam("group_next_token", errors.New("group_limit needs to be present in order to paginate over the groups"))
+		if p.get("group_next_token") != "" {
+			return 0, invalidParam("group_next_token", errors.New("group_limit needs to be present in order to paginate over the groups"))
 		}
+		return 0, nil
+	}
+	n, err := strconv.ParseInt(size, 10, 32)
+	switch {
+	case err != nil:
+		return 0, invalidParam("group_limit", fmt.Errorf("group_limit needs to be a valid number: %w", err))
+	case n <= 0:
+		return 0, invalidParam("group_limit", errors.New("group_limit needs to be greater than 0"))
+	}
+	return int(n), nil
+}
+
+// ruleFilter says which rules a request wants. An empty list wants all.
+type ruleFilter struct {
+	files, groups, names []string
+	selectors            [][]*labels.Matcher
+	kind                 string // a prefix of the rule's type
+	excludeAlerts        bool
+}
+
+func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
+	if err := p.wellFormed(); err != nil {
+		return f, err
+	}
+	// Mimir also takes these names without brackets, and its clients send them so.
+	both := func(name string) []string { return slices.Concat(p.all(name+"[]"), p.all(name)) }
+	f = ruleFilter{files: both("file"), groups: both("rule_group"), names: both("rule_name"), kind: strings.ToLower(p.get("type"))}
+	if f.selectors, err = a.selectors(p.all("match[]")); err != nil {
+		return f, badData(err)
+	}
+	if f.kind != "" && f.kind != "alert" && f.kind != "record" {
+		return f, invalidParam("type", fmt.Errorf("not supported value %q", f.kind))
+	}
+	if s := strings.ToLower(p.get("exclude_alerts")); s != "" {
+		if f.excludeAlerts, err = strconv.ParseBool(s); err != nil {
+			return f, invalidParam("exclude_alerts", fmt.Errorf("error converting exclude_alerts: %w", err))
+		}
+	}
+	return f, nil
+}
+
+func (f ruleFilter) rulesOf(g rulestatus.Group) (kept []rulestatus.Rule) {
+	wanted := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
+	if !wanted(f.files, g.File) || !wanted(f.groups, g.Name) {
 		return nil
 	}
-	switch n, err := strconv.ParseInt(size, 10, 32); {
-	case err != nil:
-		return invalidParam("group_limit", fmt.Errorf("group_limit needs to be a valid number: %w", err))
-	case n <= 0:
-		return invalidParam("group_limit", errors.New("group_limit needs to be greater than 0"))
-	case token != "":
-		return invalidParam("group_next_token", fmt.Errorf("invalid group_next_token '%v'. were rule groups changed?", token))
+	for _, r := range g.Rules {
+		selects := func(ms []*labels.Matcher) bool { return labels.Selector(ms).Matches(r.Labels) }
+		if !wanted(f.names, r.Name) || !strings.HasPrefix(r.Type, f.kind) || len(f.selectors) > 0 && !slices.ContainsFunc(f.selectors, selects) {
+			continue
+		}
+		if r.Alerting != nil && f.excludeAlerts {
+			without := *r.Alerting
+			without.Alerts, r.Alerting = nil, &without
+		}
+		kept = append(kept, r)
 	}
-	return nil
+	return kept
 }

@@ -14,11 +14,12 @@ import (
 
 // BuildInfo is what the server says about itself. Version is the level of
 // Prometheus's API that it keeps to, which clients decide by; VarveVersion is its
-// own. There are no features in it: their presence would promise an API for
-// editing rules.
+// own.
 type BuildInfo struct {
 	Version, VarveVersion                           string
 	Revision, Branch, BuildUser, BuildDate, Runtime string
+	// RulerAPI adds the features by which Grafana knows that it can edit rules.
+	RulerAPI bool
 }
 
 // application is how clients tell this server from others with the same API.
@@ -42,6 +43,10 @@ func (a *API) buildInfo(context.Context, *call) (answer, error) {
 		o.text("goVersion", b.Runtime)
 		o.text("application", application)
 		o.text("varveVersion", b.VarveVersion)
+		if b.RulerAPI {
+			o.name("features")
+			o.dst = append(o.dst, `{"ruler_config_api":"true","alertmanager_config_api":"false","query_sharding":"false","federated_rules":"false"}`...)
+		}
 		return o.close()
 	})}, nil
 }

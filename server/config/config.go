@@ -25,6 +25,7 @@ type Config struct {
 	OTLP       OTLP
 	KV         KV
 	Scrape     Scrape
+	Rules      Rules
 	SelfScrape SelfScrape
 	Tenants    Tenants
 	Cluster    Cluster

@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -58,7 +60,10 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 		return report, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Progress: func(done, total int64) {
+	families := map[byte]func(key, value []byte) error{
+		keyspace.Rules: rows.Check,
+	}
+	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
 		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))
 	}})
 	fmt.Fprint(c.Progress, "\r\x1b[K")

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -65,7 +66,8 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		found, err := tsdb.Settle(ctx, store, options)
 		report.Lost, report.Log = append(report.Lost, found.Lost...), append(report.Log, found.Log...)
 		report.Nameless = found.Nameless
-		return errors.Join(err, tenant.Restore(store, found.Tenants, time.Now()))
+		rules, unread := rows.ReadAll(store)
+		return errors.Join(err, unread, tenant.Restore(store, append(found.Tenants, rules.Tenants()...), time.Now()))
 	})
 	fmt.Fprint(r.Progress, "\r\x1b[K")
 	if err != nil {

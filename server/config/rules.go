@@ -1,0 +1,50 @@
+package config
+
+import (
+	"errors"
+	"time"
+
+	"github.com/varve-db/varve/rules/definition"
+)
+
+// Rules tunes recording and alerting rules. The sections of Prometheus's file name the rule files.
+type Rules struct {
+	EnableAPI       bool
+	PerTenantMax    int
+	ConcurrencyMax  int // 0: by the number of cores
+	ResendDelay     time.Duration
+	OutageTolerance time.Duration
+	WarmUp          time.Duration
+}
+
+func (r *Rules) settings() []Setting {
+	return []Setting{
+		{Name: "rules.enable-api", Default: "true", Help: "Lets Grafana and other clients edit rule groups at /config/v1/rules. Groups that are already stored run either way.",
+			value: boolValue{&r.EnableAPI}},
+		{Name: "rules.max-per-tenant", Default: "10000", Live: true, Help: "Rules that one tenant may store through the API; 0 sets no bound. Rules in files do not count.",
+			value: countValue{&r.PerTenantMax}},
+		{Name: "rules.max-concurrency", Default: "auto", Help: "Queries of one tenant's rules that run at once; all tenants together may run twice as many. auto is the number of cores, at least 4.",
+			value: autoCountValue{&r.ConcurrencyMax}},
+		{Name: "rules.alert.resend-delay", Default: "1m", Help: "Least time before an unchanged alert is sent to the Alertmanager again.",
+			value: durationValue{&r.ResendDelay}},
+		{Name: "rules.alert.for-outage-tolerance", Default: "1h", Help: "Longest outage after which alerts keep their state.",
+			value: durationValue{&r.OutageTolerance}},
+		{Name: "rules.alert.warm-up", Default: "2m", Help: "After an outage, an alert that its query no longer returns keeps its state for as long as the outage lasted, but at most this long. Its input may not have come back yet.",
+			value: durationValue{&r.WarmUp}},
+	}
+}
+
+// validate reads the rule files under config.strict, so that a broken one fails a start or a
+// reload before anything changes.
+func (r *Rules) validate(c *Config) error {
+	var broken error
+	if c.Scrape.Strict {
+		broken = definition.Errors(definition.Parser{Names: c.Scrape.Jobs.NameValidation()}.Files(c.Scrape.Jobs.RuleFiles()))
+	}
+	return errors.Join(broken,
+		check(r.ConcurrencyMax <= 1024, "rules.max-concurrency is %d: use at most 1024", r.ConcurrencyMax),
+		within("rules.alert.resend-delay", r.ResendDelay, 0, 24*time.Hour),
+		within("rules.alert.for-outage-tolerance", r.OutageTolerance, time.Second, 30*24*time.Hour),
+		within("rules.alert.warm-up", r.WarmUp, 0, time.Hour),
+	)
+}

@@ -1,0 +1,51 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// Rules is the local database as rules read and write it. It implements rules.Backend.
+type Rules struct {
+	DB *tsdb.DB
+	// Engine returns the engine in force.
+	Engine func() *query.Engine
+}
+
+// Query evaluates an instant query. A scalar becomes a sample without labels.
+func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
+	result, err := r.Engine().Run(ctx, New(r.DB, tenant), query.Request{Query: text, Start: at})
+	if err != nil {
+		return nil, 0, err
+	}
+	defer result.Close()
+	switch v := result.Value.(type) {
+	case promql.Scalar:
+		return promql.Vector{{T: v.T, F: v.V}}, result.Work.Samples, nil
+	case promql.Vector:
+		// Close frees the points of range results. A vector only shares its histograms.
+		for i := range v {
+			if v[i].H != nil {
+				v[i].H = v[i].H.Copy()
+			}
+		}
+		return v, result.Work.Samples, nil
+	}
+	return nil, 0, errors.New("rule result is not a vector or scalar")
+}
+
+// Append stores results.
+func (r Rules) Append(ctx context.Context, tenant series.TenantID, b *series.Batch) (series.Outcome, error) {
+	return r.DB.Append(ctx, tenant, b)
+}
+
+// Queryable reads a tenant's raw samples.
+func (r Rules) Queryable(tenant series.TenantID) storage.Queryable { return r.DB.Queryable(tenant) }

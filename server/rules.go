@@ -1,0 +1,91 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/rules"
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/tenant"
+)
+
+// ruleSlotsMin keeps a few slow rules from holding up all others on a small machine.
+const ruleSlotsMin = 4
+
+// ruling evaluates the node's rules. They have an engine of their own, so that the queries of
+// users cannot take their slots.
+type ruling struct {
+	*rules.Ruler
+	node   *Node
+	common *clustered // nil: the node is alone
+	known  *tenant.Registry
+	memory *memory.Budget
+	slots  int
+	engine atomic.Pointer[query.Engine]
+}
+
+func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts *alerting) *ruling {
+	r := &ruling{node: n, common: o.common, known: o.known, memory: shared, slots: cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))}
+	backend := ruleBackend{local.Rules{DB: o.db, Engine: r.engine.Load}, o.known}
+	r.Ruler = rules.New(backend, o.common.rows(o.store), rules.Options{
+		Send: alerts.send, Term: o.common.term, Confirm: o.common.confirm,
+		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
+		LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
+	})
+	r.apply(c)
+	return r
+}
+
+// attach adds the job, the routes and the rules' part of a reload to p.
+func (r *ruling) attach(p *parts) {
+	p.jobs = append(p.jobs, job{"rules", r.Run})
+	if r.node.Config().Rules.EnableAPI {
+		p.routes = append(p.routes, r.common.share(r.routes())...)
+	}
+	others := p.apply
+	p.apply = func(c config.Config) error {
+		r.apply(c)
+		return others(c)
+	}
+}
+
+// apply reads the rule files. The engine is made anew, because evaluation_interval is also the
+// step of subqueries that name none.
+func (r *ruling) apply(c config.Config) {
+	jobs := c.Scrape.Jobs
+	options := queryLimits(r.node, c, r.memory)
+	options.ConcurrentMax, options.SubqueryStep = 2*r.slots, jobs.EvaluationInterval()
+	engine := query.New(options)
+	r.engine.Store(engine)
+	r.Apply(rules.Settings{
+		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: engine.Parse, Names: jobs.NameValidation()},
+		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
+		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
+	})
+}
+
+func (r *ruling) tenantName(id series.TenantID) string {
+	if t := r.known.ByID(id); t != nil {
+		return t.Name
+	}
+	return fmt.Sprintf("lost-%d", id)
+}
+
+// ruleBackend counts results as the tenant's samples. The database holds them to the tenant's
+// quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
+type ruleBackend struct {
+	local.Rules
+	known *tenant.Registry
+}
+
+// Append implements rules.Backend.
+func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *series.Batch) (series.Outcome, error) {
+	return appender{b.DB, b.known}.Append(ctx, id, batch)
+}

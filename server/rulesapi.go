@@ -1,0 +1,152 @@
+package server
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/rules"
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/tenant"
+)
+
+// routes are those of Mimir's ruler, with its status codes and the words that its clients match.
+func (r *ruling) routes() []route {
+	const all = "/config/v1/rules"
+	const namespace, group = all + "/{namespace}", all + "/{namespace}/{group}"
+	remove := []string{fasthttp.MethodDelete}
+	return []route{
+		{methods: get, path: all, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
+		{methods: get, path: namespace, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
+		{methods: get, path: group, handle: r.getGroup, scope: auth.Read, bodyBytesMax: bodyless},
+		{methods: post, path: namespace, handle: editRules(r.putGroup), scope: auth.Write, bodyBytesMax: definition.GroupBytesMax},
+		{methods: remove, path: namespace, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless},
+		{methods: remove, path: group, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless},
+	}
+}
+
+// ruleScope returns what a request's tenant and path name.
+func ruleScope(ctx *fasthttp.RequestCtx) rows.GroupID {
+	namespace, _ := ctx.UserValue("namespace").(string)
+	name, _ := ctx.UserValue("group").(string)
+	return rows.GroupID{Tenant: tenantOf(ctx), Source: namespace, Name: name}
+}
+
+func (r *ruling) listGroups(ctx *fasthttp.RequestCtx) {
+	scope := ruleScope(ctx)
+	found, err := r.Definitions(scope)
+	if err != nil {
+		failRules(ctx, err)
+		return
+	}
+	if len(found) == 0 && scope.Source != "" {
+		failText(ctx, fasthttp.StatusNotFound, "no rule groups found")
+		return
+	}
+	byNamespace := map[string][]rulefmt.RuleGroup{}
+	for _, d := range found {
+		byNamespace[d.Namespace] = append(byNamespace[d.Namespace], d.Group)
+	}
+	answerRules(ctx, byNamespace)
+}
+
+func (r *ruling) getGroup(ctx *fasthttp.RequestCtx) {
+	found, err := r.Definitions(ruleScope(ctx))
+	if err == nil && len(found) == 0 {
+		err = rules.ErrNotFound
+	}
+	if err != nil {
+		failRules(ctx, err)
+		return
+	}
+	if d := found[0]; d.Version > 0 {
+		ctx.Response.Header.Set(fasthttp.HeaderETag, versionTag(d.Version))
+		ctx.Response.Header.SetLastModified(d.Changed)
+	}
+	answerRules(ctx, found[0].Group)
+}
+
+func answerRules[T rulefmt.RuleGroup | map[string][]rulefmt.RuleGroup](ctx *fasthttp.RequestCtx, groups T) {
+	text, err := definition.Encode(groups)
+	if err != nil {
+		failAPI(ctx, kindInternal, err.Error())
+		return
+	}
+	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-cache")
+	ctx.SetContentType("application/yaml")
+	ctx.SetBody(text)
+}
+
+// editRules makes the handler of a change. It asks for the scope read besides write: a rule
+// reads samples, and the token of a mere sender must not be able to delete alerts.
+func editRules(change func(*fasthttp.RequestCtx, rules.Edit) error) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		who, scope := callerOf(ctx).identity, ruleScope(ctx)
+		if !who.May(auth.Read) {
+			forbidden(ctx, "editing rules needs the scopes read and write, and "+who.Name+" does not have read")
+			return
+		}
+		match, noneMatch := string(ctx.Request.Header.Peek(fasthttp.HeaderIfMatch)), string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))
+		err := change(ctx, rules.Edit{Tenant: scope.Tenant, Namespace: scope.Source, Author: who.Name, Expects: func(version uint64) bool {
+			return (match == "" || namesVersion(match, version)) && !namesVersion(noneMatch, version)
+		}})
+		if err != nil {
+			failRules(ctx, err)
+			return
+		}
+		succeedAPI(ctx, nil)
+		ctx.SetStatusCode(fasthttp.StatusAccepted)
+	}
+}
+
+func (r *ruling) putGroup(ctx *fasthttp.RequestCtx, e rules.Edit) error {
+	draft, err := r.Parse(e.Namespace, ctx.Request.Body())
+	if err != nil {
+		return err
+	}
+	owner, err := r.known.Register(callerOf(ctx).name)
+	if err != nil {
+		return err
+	}
+	e.Tenant = owner.ID
+	version, err := r.Put(e, draft)
+	if err == nil {
+		ctx.Response.Header.Set(fasthttp.HeaderETag, versionTag(version))
+	}
+	return err
+}
+
+func (r *ruling) deleteGroups(ctx *fasthttp.RequestCtx, e rules.Edit) error {
+	return r.Delete(e, ruleScope(ctx).Name)
+}
+
+func versionTag(version uint64) string { return `"` + strconv.FormatUint(version, 10) + `"` }
+
+// namesVersion reports whether a list of entity tags matches a group. Version 0 is no group.
+func namesVersion(tags string, version uint64) bool {
+	return version > 0 && slices.ContainsFunc(strings.Split(tags, ","), func(tag string) bool {
+		tag = strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`)
+		return tag == "*" || tag == strconv.FormatUint(version, 10)
+	})
+}
+
+func failRules(ctx *fasthttp.RequestCtx, err error) {
+	switch {
+	case errors.Is(err, rules.ErrNotFound):
+		failText(ctx, fasthttp.StatusNotFound, err.Error())
+	case errors.Is(err, rules.ErrVersion):
+		failText(ctx, fasthttp.StatusPreconditionFailed, err.Error())
+	case errors.Is(err, rules.ErrInvalid):
+		failText(ctx, fasthttp.StatusBadRequest, err.Error())
+	case errors.Is(err, tenant.ErrTooMany):
+		forbidden(ctx, err.Error())
+	default:
+		comeAgain(ctx, err.Error())
+	}
+}
