@@ -1,0 +1,42 @@
+package memory
+
+// Deviations lists the differences from Redis 7.0 that belong to no single command.
+func Deviations() []string {
+	return []string{
+		"A key has at most 64 KiB and a string at most 64 MiB, so a bitmap has at most 2^29 bits.",
+		"Where Redis promises no order, Varve's order differs: keys, sets, and hashes that have had more than 128 fields. " +
+			"Smaller hashes keep the order of insertion, after a restart only up to 8 KiB. Sets of up to 512 integers are sorted.",
+		"A reply that can repeat a value (MGET, HMGET, SORT, random members) has at most 256 MiB.",
+		"A score of -0 is stored as 0.",
+		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
+		"A restart resets the idle time and the frequency of every key.",
+		"HELP subcommands have their own wording.",
+	}
+}
+
+const (
+	deviationCursor = "A cursor is valid until the server restarts or the leader changes."
+	deviationDump   = "The payload has Varve's own format. Payloads of Redis and Varve are not interchangeable."
+	deviationRename = "Renaming a collection logs all its elements, so the time grows with its size."
+	deviationRandom = "A negative count is at least -16777216."
+	deviationTrim   = "Trimming with ~ removes a multiple of 100 entries, or all; Redis removes whole nodes of its tree."
+)
+
+var commandDeviations = map[string]string{
+	"dump":        deviationDump,
+	"flushdb":     "ASYNC is accepted, and memory is freed before the reply.",
+	"hrandfield":  deviationRandom,
+	"lcs":         "The product of the two lengths is at most 32 million.",
+	"object":      "ENCODING names what Redis would choose for the value if it were stored anew. REFCOUNT is always 1.",
+	"rename":      deviationRename,
+	"renamenx":    deviationRename,
+	"restore":     deviationDump,
+	"scan":        deviationCursor,
+	"sort":        "ALPHA compares bytes, whatever the locale.",
+	"srandmember": deviationRandom,
+	"unlink":      "Memory is freed before the reply, as by DEL.",
+	"xadd":        deviationTrim,
+	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle time counts from its last delivery.",
+	"xtrim":       deviationTrim,
+	"zrandmember": deviationRandom,
+}

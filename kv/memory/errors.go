@@ -1,0 +1,20 @@
+package memory
+
+// OOM is the reply to a command that needs memory when none can be freed.
+const OOM = "OOM command not allowed when used memory > 'maxmemory'."
+
+// Replies that several commands share. Clients match on Redis's wording.
+const (
+	errWrongType   = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	errSyntax      = "ERR syntax error"
+	errNotInteger  = "ERR value is not an integer or out of range"
+	errNotFloat    = "ERR value is not a valid float"
+	errNotPositive = "ERR value is out of range, must be positive"
+	errNoKey       = "ERR no such key"
+	errOverflow    = "ERR increment or decrement would overflow"
+	errNumKeys     = "ERR numkeys should be greater than 0"
+	errNegativeMax = "ERR LIMIT can't be negative"
+	errStringSize  = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+	errKeySize     = "ERR key is longer than the limit of 65536 bytes"
+	errReplySize   = "ERR reply is larger than the limit of 256 MiB"
+)
