@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -52,9 +53,12 @@ func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) 
 	if readFile == nil {
 		readFile = os.ReadFile
 	}
-	loaded, err := config.Load(string(text), slog.New(slog.DiscardHandler))
+	loaded, err := load(text)
 	if err != nil {
 		return Config{}, err
+	}
+	if slices.Contains(loaded.AlertingConfig.AlertmanagerConfigs, nil) {
+		return Config{}, errors.New("alerting.alertmanagers has an empty entry")
 	}
 	loaded.SetDirectory(dir)
 	c := Config{&loadedFile{loaded, loaded.ScrapeConfigFiles, len(loaded.ScrapeConfigs)}}
@@ -75,6 +79,17 @@ func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) 
 		}
 	}
 	return c, nil
+}
+
+// load turns a panic of the library into an error: a mistake in the file must not end the
+// server at a reload.
+func load(text []byte) (file *config.Config, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("the file cannot be read: look for an empty entry in a list (%v)", cause)
+		}
+	}()
+	return config.Load(string(text), slog.New(slog.DiscardHandler))
 }
 
 // include adds the jobs of one of the scrape_config_files.

@@ -90,8 +90,9 @@ func TestParseNamesWhatIsWrong(t *testing.T) {
 		"scrape_configs: [{job_name: a, scrape_timeout: 2m}]":                         "scrape timeout greater than scrape interval",
 		"scrape_configs: [{job_name: a, relabel_configs: [{action: x}]}]":             `unknown relabel action "x"`,
 		"scrape_configs: [{job_name: a, static_configs: [{targets: ['http://x/']}]}]": "is not a valid hostname",
-		"scrape_configs: 5":               "cannot unmarshal",
-		"scrape_config_files: [none.yml]": "",
+		"alerting: {alertmanagers: [null]}":                                           "empty",
+		"scrape_configs: 5":                                                           "cannot unmarshal",
+		"scrape_config_files: [none.yml]":                                             "",
 	} {
 		_, err := Parse([]byte(text), t.TempDir(), nil)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
