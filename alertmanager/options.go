@@ -1,0 +1,63 @@
+package alertmanager
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	commonconfig "github.com/prometheus/common/config"
+	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/series"
+)
+
+// Options tune a Service. The zero value works.
+type Options struct {
+	// ExternalURL is the base of the links in notifications.
+	ExternalURL *url.URL
+	// Retention is how long expired silences and log entries stay; default 5 days.
+	Retention time.Duration
+	// AlertsMax and SilencesMax bound each tenant; defaults 50,000 and 10,000.
+	AlertsMax, SilencesMax int
+
+	// TenantLabel is set to TenantName in the alerts of all tenants but the default one.
+	// The defaults are "tenant" and the tenant's number.
+	TenantLabel model.LabelName
+	TenantName  func(series.TenantID) string
+
+	// Term is 0 while this node must not notify. It changes whenever another node may have
+	// written rows. The default is always 1.
+	Term func() uint64
+	// Confirm is called before each attempt to notify. After an error the attempt waits.
+	Confirm func(ctx context.Context) error
+
+	// HTTP changes the clients of receivers, for example how they dial.
+	HTTP       []commonconfig.HTTPClientOption
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+func (o Options) withDefaults() Options {
+	o.ExternalURL = cmp.Or(o.ExternalURL, &url.URL{})
+	o.Retention = cmp.Or(o.Retention, 5*24*time.Hour)
+	o.AlertsMax, o.SilencesMax = cmp.Or(o.AlertsMax, 50_000), cmp.Or(o.SilencesMax, 10_000)
+	o.TenantLabel = cmp.Or(o.TenantLabel, "tenant")
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	if o.TenantName == nil {
+		o.TenantName = func(id series.TenantID) string { return fmt.Sprint(uint32(id)) }
+	}
+	if o.Term == nil {
+		o.Term = func() uint64 { return 1 }
+	}
+	if o.Confirm == nil {
+		o.Confirm = func(context.Context) error { return nil }
+	}
+	if o.Registerer == nil {
+		o.Registerer = prometheus.NewRegistry()
+	}
+	return o
+}

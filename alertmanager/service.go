@@ -1,0 +1,191 @@
+package alertmanager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/alertmanager/alert"
+	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+)
+
+// termInterval is how often Run checks whether this node leads.
+const termInterval = 250 * time.Millisecond
+
+// Service is the embedded Alertmanager of all tenants.
+type Service struct {
+	store   kv.Store
+	options Options
+	metrics *metrics
+	wake    chan struct{}
+
+	inboxMu sync.Mutex
+	inbox   map[series.TenantID]map[model.Fingerprint]*alert.Alert
+
+	mu      sync.Mutex
+	config  *Config
+	routing *routing // of config; nil until it is needed
+	session *session // nil while this node does not lead
+	closed  bool
+}
+
+// New returns a Service that starts with c and keeps its state in store.
+func New(store kv.Store, c *Config, o Options) *Service {
+	s := &Service{
+		store: store, config: c, options: o.withDefaults(), wake: make(chan struct{}, 1),
+		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{},
+	}
+	s.metrics = newMetrics(s.options.Registerer, s.tenants)
+	return s
+}
+
+// Run notifies whenever this node leads, until ctx ends. It must be called once.
+func (s *Service) Run(ctx context.Context) error {
+	defer s.Close()
+	term, sweep := time.NewTicker(termInterval), time.NewTicker(sweepInterval)
+	defer term.Stop()
+	defer sweep.Stop()
+	for ctx.Err() == nil {
+		if _, err := s.tenant(series.DefaultTenant); err != nil && !errors.Is(err, ErrInactive) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+		case <-term.C:
+		case <-s.wake:
+		case now := <-sweep.C:
+			for _, t := range s.tenants() {
+				t.expire(now)
+			}
+		}
+		s.drainInbox(ctx)
+	}
+	return nil
+}
+
+// Put queues a tenant's alerts, which must have both StartsAt and EndsAt. It does not wait.
+func (s *Service) Put(tenant series.TenantID, alerts []model.Alert) {
+	s.inboxMu.Lock()
+	defer s.inboxMu.Unlock()
+	queued, now := s.inbox[tenant], time.Now()
+	if queued == nil {
+		queued = map[model.Fingerprint]*alert.Alert{}
+		s.inbox[tenant] = queued
+	}
+	for _, sent := range alerts {
+		// There is room for the resolution of every known alert, and as many new ones.
+		if a := alert.New(sent, now, false); len(queued) < 2*s.options.AlertsMax || queued[a.Fingerprint()] != nil {
+			queued[a.Fingerprint()] = a
+		} else {
+			s.metrics.refused.Inc()
+		}
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// drainInbox drops the alerts if this node does not lead: the leader's rules send their own.
+func (s *Service) drainInbox(ctx context.Context) {
+	s.inboxMu.Lock()
+	inbox := maps.Clone(s.inbox)
+	clear(s.inbox)
+	s.inboxMu.Unlock()
+	for id, alerts := range inbox {
+		t, err := s.tenant(id)
+		if err == nil {
+			err = t.alerts.Put(ctx, slices.Collect(maps.Values(alerts))...)
+		}
+		if err != nil && !errors.Is(err, ErrInactive) {
+			s.options.Log.Error("alerts of rules refused", "tenant", s.options.TenantName(id), "err", err)
+		}
+	}
+}
+
+// Apply puts c in force. After an error the configuration before it stays.
+func (s *Service) Apply(c *Config) error {
+	r, err := c.build(s.options)
+	if err != nil {
+		return fmt.Errorf("apply the configuration of the Alertmanager: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.config, s.routing = c, r
+	if s.session != nil {
+		s.session.stopPipelines()
+		s.session.startPipelines(r)
+	}
+	return nil
+}
+
+// Close waits for notifications under way and stores the state. It may be called twice.
+func (s *Service) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	s.endSessionLocked()
+}
+
+// tenant returns a tenant's running state in the present term.
+func (s *Service) tenant(id series.TenantID) (*tenantState, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.followTermLocked(); err != nil {
+		return nil, err
+	}
+	t, err := s.session.tenant(id)
+	if err == nil && t.pipeline.Load() == nil {
+		t.start(s.routing)
+	}
+	return t, err
+}
+
+// followTermLocked returns nil if a session of the present term runs afterwards.
+func (s *Service) followTermLocked() (err error) {
+	if s.session != nil && s.session.leads() {
+		return nil
+	}
+	s.endSessionLocked()
+	term := s.options.Term()
+	if term == 0 || s.closed {
+		return ErrInactive
+	}
+	if s.routing == nil {
+		if s.routing, err = s.config.build(s.options); err != nil {
+			return err
+		}
+	}
+	if s.session, err = openSession(s.store, term, s.routing, s.options, s.metrics); err != nil {
+		return err
+	}
+	s.metrics.active.Set(1)
+	s.options.Log.Info("embedded Alertmanager started", "tenants", len(s.session.tenants))
+	return nil
+}
+
+func (s *Service) endSessionLocked() {
+	if s.session == nil {
+		return
+	}
+	s.session.close()
+	s.session = nil
+	s.metrics.active.Set(0)
+	s.options.Log.Info("embedded Alertmanager stopped")
+}
+
+func (s *Service) tenants() []*tenantState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.session == nil {
+		return nil
+	}
+	return slices.Collect(maps.Values(s.session.tenants))
+}
