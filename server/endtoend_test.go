@@ -260,7 +260,7 @@ func TestStopCancelsNothingThatFinishes(t *testing.T) {
 
 // TestMetricsAreDocumented lists every metric that the parts of a node register.
 func TestMetricsAreDocumented(t *testing.T) {
-	n := startFull(t, t.TempDir(), aloneInCluster(t))
+	n := startFull(t, t.TempDir(), withAlertmanager(t, aloneInCluster(t)))
 	all := make(chan *prometheus.Desc)
 	go func() { n.registry.Describe(all); close(all) }()
 	rows := map[string]string{}

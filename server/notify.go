@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/notifier"
 
+	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/query/api"
@@ -24,14 +26,18 @@ type alerting struct {
 	known   *tenant.Registry
 	outside *notify.Notifier
 	omitted omissions
+
+	embedded *alertmanager.Service // nil: it is off
+	serving  chan struct{}         // one token for each request to it
 }
 
 func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper) *alerting {
 	a := &alerting{node: n, common: o.common, known: o.known, omitted: newOmissions(n, c)}
 	a.outside = notify.New(c.Scrape.Jobs.Alerting(), notify.Options{
 		ExternalLabels: c.Scrape.Jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
-		Log: n.log, Registerer: n.registry,
+		Confirm: o.common.confirm, Log: n.log, Registerer: n.registry,
 	})
+	a.embedded, a.serving = a.newEmbedded(c.Alertmanager, o.store), make(chan struct{}, alertmanagerConcurrency)
 	return a
 }
 
@@ -39,12 +45,28 @@ func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper) *a
 // shared out among the nodes.
 func (a *alerting) attach(p *parts) {
 	p.senders = append(p.senders, job{"notifier", a.outside.Run})
-	p.routes = append(p.routes, a.omitted.route())
-	others := p.apply
-	p.apply = func(c config.Config) error {
-		a.omitted.report(c)
-		return errors.Join(a.outside.Apply(c.Scrape.Jobs.Alerting()), others(c))
+	p.routes = append(append(p.routes, a.omitted.route()), a.embeddedRoutes()...)
+	apply, leave := p.apply, p.leave
+	p.apply = func(c config.Config) error { return errors.Join(a.apply(c), apply(c)) }
+	if a.embedded == nil {
+		return
 	}
+	p.jobs = append(p.jobs, job{"alertmanager", a.embedded.Run})
+	if a.common != nil {
+		p.leave = func(ctx context.Context) {
+			a.embedded.Close() // while this node can still write what it has notified
+			leave(ctx)
+		}
+	}
+}
+
+func (a *alerting) apply(c config.Config) error {
+	a.omitted.report(c)
+	err := a.outside.Apply(c.Scrape.Jobs.Alerting())
+	if a.embedded != nil {
+		err = errors.Join(err, a.embedded.Apply(c.Alertmanager.Loaded))
+	}
+	return err
 }
 
 // send passes on a tenant's alerts. It waits for neither network nor disk.
@@ -53,7 +75,11 @@ func (a *alerting) send(id series.TenantID, alerts ...*notifier.Alert) {
 	if id != series.DefaultTenant {
 		name = a.tenantName(id)
 	}
-	a.outside.Send(a.outside.Relabel(name, alerts))
+	alerts = a.outside.Relabel(name, alerts)
+	a.outside.Send(alerts)
+	if a.embedded != nil && len(alerts) > 0 {
+		a.embedded.Put(id, modelAlerts(alerts))
+	}
 }
 
 // tenantName returns "" for a number that no tenant has.
@@ -66,6 +92,7 @@ func (a *alerting) tenantName(id series.TenantID) string {
 
 func (a *alerting) alertmanagers() (found api.Alertmanagers) {
 	found.Active, found.Dropped = a.outside.Alertmanagers()
+	found.Embedded = a.embedded != nil
 	return found
 }
 

@@ -18,6 +18,7 @@ tags:
   - {name: read, description: samples out}
   - {name: status, description: what the node is and does}
   - {name: rules, description: recording and alerting rules}
+  - {name: alertmanager, description: 'the embedded Alertmanager, with the parameters and bodies of Alertmanager''s API v2'}
   - {name: keyspaces, description: values of any bytes under keys of any bytes}
   - {name: admin, description: changes of the whole node}
   - {name: pages, description: the web application}
@@ -364,6 +365,89 @@ paths:
     delete: {tags: [rules], summary: Deletes a rule group, x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/shop/latency', x-answer: 404, parameters: [{$ref: '#/components/parameters/ifMatch'}], responses: *rulesdeleted}
   /api/v1/alertmanagers: {get: {tags: [status], summary: The Alertmanagers that get alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
   /api/v1/features: {get: {tags: [status], summary: What this server can do, x-example: 'curl http://127.0.0.1:7480/api/v1/features', responses: *object}}
+  /alertmanager:
+    get:
+      tags: [alertmanager]
+      summary: Leads to the Alerts page
+      x-example: 'curl http://127.0.0.1:7480/alertmanager'
+      x-answer: 302
+      responses: {'302': {description: Notifications link here.}}
+  /alertmanager/:
+    get:
+      tags: [alertmanager]
+      summary: Leads to the Alerts page
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/'
+      x-answer: 302
+      responses: {'302': {description: Notifications link here.}}
+  /alertmanager/api/v2/status:
+    get:
+      tags: [alertmanager]
+      summary: Version and configuration of the embedded Alertmanager
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/status'
+      x-answer: 404
+      responses: &embedded
+        '200': {description: As Alertmanager answers. A change is on disk.}
+        '400': {description: The request is wrong.}
+        '404': {description: 'The embedded Alertmanager is off, or the silence is unknown.'}
+        '422': {description: A field is missing or has the wrong type.}
+        '500': {description: An alert is above a limit. The others are taken.}
+        '503': {description: 'No node leads, or a change is not stored yet.'}
+  /alertmanager/api/v2/receivers:
+    get:
+      tags: [alertmanager]
+      summary: Names of receivers
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/receivers'
+      x-answer: 404
+      responses: *embedded
+  /alertmanager/api/v2/alerts:
+    get:
+      tags: [alertmanager]
+      summary: Firing alerts and what mutes them
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/alerts'
+      x-answer: 404
+      responses: *embedded
+    post:
+      tags: [alertmanager]
+      summary: Fire or resolve alerts
+      x-example: 'curl -d ''[{"labels":{"alertname":"Test"}}]'' http://127.0.0.1:7480/alertmanager/api/v2/alerts'
+      x-answer: 404
+      responses: *embedded
+      requestBody: {required: true, content: {application/json: {schema: {type: array, items: {type: object}}}}}
+  /alertmanager/api/v2/alerts/groups:
+    get:
+      tags: [alertmanager]
+      summary: Firing alerts by group and receiver
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/alerts/groups'
+      x-answer: 404
+      responses: *embedded
+  /alertmanager/api/v2/silences:
+    get:
+      tags: [alertmanager]
+      summary: Silences
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/silences'
+      x-answer: 404
+      responses: *embedded
+    post:
+      tags: [alertmanager]
+      summary: Create or change a silence
+      x-example: 'curl --data-binary @silence.json http://127.0.0.1:7480/alertmanager/api/v2/silences'
+      x-answer: 404
+      responses: *embedded
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+  /alertmanager/api/v2/silence/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string, format: uuid}}]
+    get:
+      tags: [alertmanager]
+      summary: One silence
+      x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/silence/00000000-0000-4000-8000-000000000000'
+      x-answer: 404
+      responses: *embedded
+    delete:
+      tags: [alertmanager]
+      summary: Expire a silence
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/alertmanager/api/v2/silence/00000000-0000-4000-8000-000000000000'
+      x-answer: 404
+      responses: *embedded
   /api/v1/openapi.yaml:
     get:
       tags: [status]

@@ -18,7 +18,7 @@ var (
 	getPost   = []string{fasthttp.MethodGet, fasthttp.MethodPost}
 	putPost   = []string{fasthttp.MethodPost, fasthttp.MethodPut}
 	kvChanges = []string{fasthttp.MethodDelete, fasthttp.MethodPost, fasthttp.MethodPut}
-	apiPaths  = []string{"/api/", "/kv/", "/write", "/influx/", "/query", "/federate"}
+	apiPaths  = []string{"/api/", "/alertmanager/", "/kv/", "/write", "/influx/", "/query", "/federate"}
 )
 
 const (

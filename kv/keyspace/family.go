@@ -16,6 +16,8 @@ const (
 	// Partitions holds everything of a partition, contiguous:
 	// P | tenant u32 | resolution u8 | window start i64 | shard u16 | generation u32 | family byte | ...
 	Partitions byte = 'P'
+	// Alertmanager holds alerts, silences and the notification log: L | tenant u32 | kind byte | id.
+	Alertmanager byte = 'L'
 	// MetricMetadata holds type, unit and help of metrics: M | tenant u32 | metric string.
 	MetricMetadata byte = 'M'
 	// Node holds the node's identity and the settings of the whole store: N | name string.
@@ -32,10 +34,9 @@ const (
 
 // Families that are reserved: this version writes none of them, and takes them for sound.
 const (
-	Catalog      byte = 'C' // declared keyspaces
-	Spans        byte = 'H' // stores inside the store
-	Alertmanager byte = 'L' // silences and what was notified
-	Structures   byte = 'S' // rows of declared keyspaces
+	Catalog    byte = 'C' // declared keyspaces
+	Spans      byte = 'H' // stores inside the store
+	Structures byte = 'S' // rows of declared keyspaces
 )
 
 // Reserved is the owner of families that this version does not write.
@@ -60,7 +61,7 @@ func Families() []Family {
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},
 		{Spans, Reserved, "kept for stores inside the store"},
 		{Generic, "kv/record", "rows of the generic keyspaces"},
-		{Alertmanager, Reserved, "kept for silences and notifications"},
+		{Alertmanager, "alertmanager", "alerts, silences and the notification log"},
 		{MetricMetadata, "tsdb", "type, unit and help of metrics"},
 		{Node, "tsdb", "node identity and store-wide settings"},
 		{Partitions, "tsdb", "series, postings, chunks and exemplars of partitions"},

@@ -30,6 +30,8 @@ type Config struct {
 	Tenants    Tenants
 	Cluster    Cluster
 	Log        Log
+
+	Alertmanager Alertmanager
 }
 
 // AutoSize is a number of bytes, or left to the node to find.
@@ -43,6 +45,7 @@ type AutoSize struct {
 func (c Config) SeenBy(id series.TenantID) Config {
 	if id != series.DefaultTenant {
 		c.Scrape, c.Retention.Policies, c.Tenants.Limits = Scrape{StartTimestamps: c.Scrape.StartTimestamps}, nil, nil
+		c.Alertmanager.File, c.Alertmanager.Loaded, c.Alertmanager.omitted = "", nil, nil
 		c.File, c.Storage.Path, c.Web.ConfigFile = "", "", ""
 	}
 	return c

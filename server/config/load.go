@@ -67,6 +67,9 @@ func Load(from Sources) (Config, error) {
 	if err := c.fill(flags, env, file); err != nil {
 		return Config{}, err
 	}
+	if err := c.Alertmanager.load(from.ReadFile); err != nil {
+		return Config{}, err
+	}
 	c.Scrape.Jobs.LimitBodies(c.Ingest.DecodedBytesMax)
 	return c, c.Validate()
 }

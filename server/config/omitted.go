@@ -31,7 +31,9 @@ func (o Omission) String() string {
 }
 
 // Omitted returns the parts of the configuration files that are not in force.
-func (c Config) Omitted() []Omission { return c.Scrape.omitted.all() }
+func (c Config) Omitted() []Omission {
+	return slices.Concat(c.Scrape.omitted.all(), c.Alertmanager.omitted.all())
+}
 
 // omissions is an immutable list behind a pointer, which keeps Config comparable. Nil
 // is the empty list.

@@ -31,6 +31,7 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	c.Blank = wanted.Blank
 	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
 	c.Tenants.Limits, c.Retention.Policies = wanted.Tenants.Limits, wanted.Retention.Policies
+	c.Alertmanager.follow(wanted.Alertmanager)
 	var changes []Change
 	after := wanted.Values()
 	for _, s := range c.settings() {

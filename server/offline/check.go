@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -61,7 +62,8 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	families := map[byte]func(key, value []byte) error{
-		keyspace.Rules: rows.Check,
+		keyspace.Alertmanager: alertmanager.CheckRow,
+		keyspace.Rules:        rows.Check,
 	}
 	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
 		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))

@@ -1,0 +1,165 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/notifier"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/alertmanager"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/notify"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
+)
+
+const (
+	alertmanagerPath = "/alertmanager"
+	// Bounds of one request to the embedded Alertmanager.
+	alertsBodyBytesMax     = 4 << 20
+	alertmanagerRequestMax = 30 * time.Second
+	// alertmanagerConcurrency bounds the requests that are served at once; others wait.
+	alertmanagerConcurrency = 8
+)
+
+// newEmbedded returns nil if no embedded Alertmanager is configured.
+func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store) *alertmanager.Service {
+	if c.Loaded == nil {
+		return nil
+	}
+	return alertmanager.New(a.common.rows(store), c.Loaded, alertmanager.Options{
+		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
+		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax,
+		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Term: a.common.term, Confirm: a.common.confirm,
+		Log: a.node.log, Registerer: a.node.registry,
+	})
+}
+
+func modelAlerts(alerts []*notifier.Alert) []model.Alert {
+	list := make([]model.Alert, len(alerts))
+	for i, a := range alerts {
+		list[i] = model.Alert{
+			Labels: modelLabels(a.Labels), Annotations: modelLabels(a.Annotations),
+			StartsAt: a.StartsAt, EndsAt: a.EndsAt, GeneratorURL: a.GeneratorURL,
+		}
+	}
+	return list
+}
+
+// modelLabels replaces invalid UTF-8, as the JSON for an outside Alertmanager does. A
+// template that cuts a text may leave some.
+func modelLabels(from labels.Labels) model.LabelSet {
+	set := make(model.LabelSet, from.Len())
+	from.Range(func(l labels.Label) {
+		set[model.LabelName(l.Name)] = model.LabelValue(strings.ToValidUTF8(l.Value, "\uFFFD"))
+	})
+	return set
+}
+
+// embeddedRoutes are Alertmanager's API v2. The node that evaluates rules serves them.
+func (a *alerting) embeddedRoutes() []route {
+	const v2 = alertmanagerPath + "/api/v2/"
+	serve := a.common.lead(join.GroupSamples, a.serveEmbedded)
+	routes := []route{
+		{methods: get, path: alertmanagerPath, handle: redirectTo("alerts"), scope: auth.Read, bodyBytesMax: bodyless},
+		{methods: get, path: alertmanagerPath + "/", handle: redirectTo("../alerts"), scope: auth.Read, bodyBytesMax: bodyless},
+		{methods: post, path: v2 + "alerts", handle: serve, scope: auth.Write, bodyBytesMax: alertsBodyBytesMax},
+		{methods: post, path: v2 + "silences", handle: serve, scope: auth.Write, bodyBytesMax: bodyless},
+		{methods: []string{fasthttp.MethodDelete}, path: v2 + "silence/{id}", handle: serve, scope: auth.Write, bodyBytesMax: bodyless},
+	}
+	for _, path := range []string{"status", "receivers", "alerts", "alerts/groups", "silences", "silence/{id}"} {
+		routes = append(routes, route{methods: get, path: v2 + path, handle: serve, scope: auth.Read, bodyBytesMax: bodyless})
+	}
+	return routes
+}
+
+// redirectTo keeps the location relative, so that it works behind a proxy.
+func redirectTo(location string) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		ctx.Response.Header.Set(fasthttp.HeaderLocation, location)
+		ctx.SetStatusCode(fasthttp.StatusFound)
+	}
+}
+
+func (a *alerting) serveEmbedded(ctx *fasthttp.RequestCtx) {
+	if a.embedded == nil {
+		failAlertmanager(ctx, fasthttp.StatusNotFound, "the embedded Alertmanager is off: set alertmanager.config.file")
+		return
+	}
+	id := tenantOf(ctx)
+	if id == tenant.None && ctx.IsPost() {
+		registered, err := a.known.Register(callerOf(ctx).name)
+		if err != nil {
+			failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+			return
+		}
+		id = registered.ID
+	}
+	limited, cancel := context.WithTimeout(context.Background(), alertmanagerRequestMax)
+	defer cancel()
+	select {
+	case a.serving <- struct{}{}:
+		defer func() { <-a.serving }()
+	case <-limited.Done():
+		failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, "too many requests to the Alertmanager at once")
+		return
+	}
+	request, err := alertmanagerRequest(limited, ctx)
+	if err != nil {
+		failAlertmanager(ctx, fasthttp.StatusBadRequest, err.Error())
+		return
+	}
+	w := bufferedResponse{ctx, http.Header{}}
+	// A request that was refused keeps its answer, whatever the state of the store.
+	if err := a.embedded.Serve(id, w, request); err != nil && ctx.Response.StatusCode() == fasthttp.StatusOK {
+		failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+		return
+	}
+	for name := range w.header {
+		ctx.Response.Header.Set(name, w.header.Get(name))
+	}
+}
+
+// alertmanagerRequest converts a request. The API knows only JSON, so a body is taken for
+// JSON whatever its Content-Type says.
+func alertmanagerRequest(ctx context.Context, from *fasthttp.RequestCtx) (*http.Request, error) {
+	method := string(from.Method())
+	if from.IsHead() {
+		method = http.MethodGet
+	}
+	target := url.URL{Path: strings.TrimPrefix(string(from.Path()), alertmanagerPath), RawQuery: string(from.URI().QueryString())}
+	body := bytes.TrimPrefix(from.PostBody(), []byte("\uFEFF"))
+	request, err := http.NewRequestWithContext(ctx, method, target.String(), bytes.NewReader(body))
+	if err == nil {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	return request, err
+}
+
+// failAlertmanager answers an error as Alertmanager does: with a JSON string.
+func failAlertmanager(ctx *fasthttp.RequestCtx, code int, message string) {
+	body, _ := json.Marshal(message) // every string can be encoded
+	ctx.SetStatusCode(code)
+	ctx.SetContentType("application/json")
+	ctx.SetBody(body)
+}
+
+// bufferedResponse is an http.ResponseWriter that sends nothing before the handler returns.
+type bufferedResponse struct {
+	ctx    *fasthttp.RequestCtx
+	header http.Header
+}
+
+func (w bufferedResponse) Header() http.Header         { return w.header }
+func (w bufferedResponse) WriteHeader(code int)        { w.ctx.SetStatusCode(code) }
+func (w bufferedResponse) Write(p []byte) (int, error) { return w.ctx.Write(p) }
