@@ -177,11 +177,15 @@ func (db *DB) clear() {
 
 // announce tells the hooks that a command changed key.
 func (db *DB) announce(class byte, event string, key []byte) {
+	db.changed(key)
+	db.notify(class, event, key)
+}
+
+func (db *DB) changed(key []byte) {
 	db.stats.changes++
 	if db.hooks.Changed != nil {
 		db.hooks.Changed(key)
 	}
-	db.notify(class, event, key)
 }
 
 func (db *DB) notify(class byte, event string, key []byte) {

@@ -226,3 +226,19 @@ func span(start, stop int64, length int) (from, to int) {
 
 // atMost returns the smaller of a count that a client gave and n.
 func atMost(count int64, n int) int { return int(min(count, int64(n))) }
+
+func unlimitedIfZero(count int64) int64 {
+	if count == 0 {
+		return math.MaxInt64
+	}
+	return count
+}
+
+func countTrue(options ...bool) (n int) {
+	for _, set := range options {
+		if set {
+			n++
+		}
+	}
+	return n
+}

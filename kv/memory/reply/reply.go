@@ -86,12 +86,17 @@ func (w *Writer) Wrap(start int, header func(*Writer, int), n int) {
 
 // Double writes a floating-point number.
 func (w *Writer) Double(f float64) {
-	if w.RESP3 {
-		w.Buf = append(AppendDouble(append(w.Buf, ','), f), '\r', '\n')
-		return
-	}
 	var text [32]byte
-	w.Bulk(AppendDouble(text[:0], f))
+	w.Decimal(AppendDouble(text[:0], f))
+}
+
+// Decimal writes a floating-point number that is formatted already.
+func (w *Writer) Decimal(text []byte) {
+	if w.RESP3 {
+		w.Buf = append(append(append(w.Buf, ','), text...), '\r', '\n')
+	} else {
+		w.Bulk(text)
+	}
 }
 
 // Bool writes a boolean.
