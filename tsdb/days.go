@@ -1,0 +1,47 @@
+package tsdb
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/view"
+)
+
+// Days returns the disk space of a tenant by UTC day, the oldest first, with downsampled
+// windows. It reads no rows. A generation that spans several days is divided by time.
+func (c *catalog) Days(tenant series.TenantID) ([]series.DayUsage, error) {
+	const day = int64(24 * time.Hour / time.Millisecond)
+	v, err := c.readable.Views.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer c.readable.Views.Release(v)
+	store, measures := c.readable.Rows.(kv.SpaceUser)
+	bytes := map[int64]float64{}
+	for _, g := range v.All() {
+		if g.ID.Tenant != tenant {
+			continue
+		}
+		b := describeBlock(g)
+		size := b.Stats.ChunkBytes
+		if measures {
+			if size, err = store.Usage(g.ID.Span()); err != nil && !block.IsDamage(err) {
+				return nil, fmt.Errorf("measure %s: %w", g.ID, err)
+			}
+		}
+		first, end := max(b.MinTime, g.ID.Start), min(b.MaxTime+1, g.End())
+		for start := view.StartOf(first, day); start < end && first < end; start += day {
+			bytes[start] += float64(size) * float64(min(end, start+day)-max(first, start)) / float64(end-first)
+		}
+	}
+	days := make([]series.DayUsage, 0, len(bytes))
+	for _, start := range slices.Sorted(maps.Keys(bytes)) {
+		days = append(days, series.DayUsage{Start: start, Bytes: int64(bytes[start])})
+	}
+	return days, nil
+}

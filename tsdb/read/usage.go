@@ -1,0 +1,229 @@
+package read
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// Usage calls visit once for each series that matches one of the selectors and has samples or
+// outlasting windows in the querier's range. No selector means all series. Metrics come in the
+// order of their names. Nothing else may use the querier meanwhile.
+//
+// It selects one metric at a time, so its memory is that of the largest metric. It counts
+// samples by the headers of chunks, and decodes a series only if its chunks overlap or cross
+// an end of the range.
+func (q *Querier) Usage(ctx context.Context, selectors [][]*labels.Matcher, visit func(labels.Labels, series.Usage) error) error {
+	if len(selectors) == 0 {
+		selectors = [][]*labels.Matcher{nil}
+	}
+	names := []string{""} // series without a name
+	for _, ms := range selectors {
+		found, _, err := q.LabelValues(ctx, series.MetricName, nil, ms...)
+		if err != nil {
+			return err
+		}
+		names = append(names, found...)
+	}
+	slices.Sort(names)
+	walk := usageWalk{visit: visit, budget: peakBudget{parent: series.BudgetFrom(ctx)}}
+	for _, from := range append([]*Querier{q}, q.outlasting()...) {
+		if err := walk.addSource(from); err != nil {
+			return err
+		}
+	}
+	ctx = series.WithBudget(ctx, &walk.budget)
+	for _, name := range slices.Compact(names) {
+		for i := range selectors {
+			if err := walk.metric(ctx, name, selectors[i], selectors[:i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// usageWalk is the state of one call of Usage.
+type usageWalk struct {
+	sources []usageSource // the samples, then the windows of each width
+	budget  peakBudget
+	visit   func(labels.Labels, series.Usage) error
+}
+
+// usageSource is a querier with the overhead of each of its readers.
+type usageSource struct {
+	*Querier
+	overheads []block.Overhead
+}
+
+func (w *usageWalk) addSource(q *Querier) error {
+	from := usageSource{Querier: q}
+	for i := range q.readers {
+		r := &q.readers[i]
+		// Without facts: a walk over all series would evict what queries have cached.
+		r.Reader = block.NewReader(q.storage.Rows, r.held.Generation)
+		overhead, err := r.Overhead()
+		if err != nil && !block.IsDamage(err) { // reading the rows reports damage
+			return err
+		}
+		from.overheads = append(from.overheads, overhead)
+	}
+	w.sources = append(w.sources, from)
+	return nil
+}
+
+// metric visits the series of one metric that satisfy ms and none of the earlier selectors.
+func (w *usageWalk) metric(ctx context.Context, name string, ms []*labels.Matcher, earlier [][]*labels.Matcher) error {
+	if slices.ContainsFunc(ms, func(m *labels.Matcher) bool { return m.Name == series.MetricName && !m.Matches(name) }) {
+		return nil
+	}
+	ms = append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, series.MetricName, name)}, ms...)
+	w.budget.held = 0
+	lists := make([][]entry, len(w.sources))
+	for i, from := range w.sources {
+		found, err := from.selectSeries(ctx, from.mint, from.maxt, ms)
+		if err != nil {
+			return err
+		}
+		lists[i] = slices.DeleteFunc(found.entries, func(e entry) bool { return matchesAny(e.labels, earlier) })
+	}
+	raw := w.sources[0]
+	set := raw.columnSet(ctx, raw.mint, raw.maxt)
+	set.entries = lists[0]
+	reader := set.Reader()
+	defer reader.Close()
+	for ls, more := lowestLabels(lists); more; ls, more = lowestLabels(lists) {
+		use := series.Usage{First: math.MaxInt64, Last: math.MinInt64}
+		for i, list := range lists {
+			if len(list) == 0 || !labels.Equal(list[0].labels, ls) {
+				continue
+			}
+			lists[i] = list[1:]
+			if i > 0 {
+				w.sources[i].addWindows(&use, &list[0])
+			} else if err := raw.addSamples(ctx, &use, reader, set.Len()-len(list)); err != nil {
+				return err
+			}
+		}
+		if use.First > use.Last {
+			continue
+		}
+		if err := w.visit(ls, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func matchesAny(ls labels.Labels, selectors [][]*labels.Matcher) bool {
+	return slices.ContainsFunc(selectors, func(ms []*labels.Matcher) bool { return labels.Selector(ms).Matches(ls) })
+}
+
+// lowestLabels returns the lowest label set at the front of sorted lists.
+func lowestLabels(lists [][]entry) (lowest labels.Labels, found bool) {
+	for _, list := range lists {
+		if len(list) > 0 && (!found || labels.Compare(list[0].labels, lowest) < 0) {
+			lowest, found = list[0].labels, true
+		}
+	}
+	return lowest, found
+}
+
+// addWindows adds a series of which only windows are left. Its times are those of its
+// partitions.
+func (s usageSource) addWindows(use *series.Usage, e *entry) {
+	for _, row := range e.rows {
+		summary := s.readers[row.reader].flushes[0]
+		first, last := max(summary.MinTime, s.mint), min(summary.MaxTime, s.maxt)
+		share := float64(last-first+1) / float64(summary.MaxTime-summary.MinTime+1)
+		use.SampleBytes += share * s.overheads[row.reader].WindowsPerSeries
+		use.IndexBytes += share * s.overheads[row.reader].IndexPerSeries
+		use.First, use.Last = min(use.First, first), max(use.Last, last)
+	}
+}
+
+// addSamples fills an empty usage with the samples of series i of the reader's set.
+func (s usageSource) addSamples(ctx context.Context, use *series.Usage, r *ColumnReader, i int) error {
+	if err := r.tick(ctx); err != nil {
+		return err
+	}
+	e := &r.set.entries[i]
+	r.mint = s.oldestOf(e, s.mint)
+	if err := r.collect(ctx, i); err != nil {
+		return err
+	}
+	stored, disjoint := *use, true
+	for k := range r.sources {
+		c := &r.sources[k]
+		if c.MaxTime < r.mint || c.MinTime > s.maxt {
+			continue
+		}
+		// The header of an open chunk in memory need not describe all of its samples.
+		disjoint = disjoint && c.reader >= 0 && c.MinTime > stored.Last
+		stored.Samples += int64(c.Count)
+		stored.First, stored.Last = min(stored.First, c.MinTime), max(stored.Last, c.MaxTime)
+		stored.SampleBytes += float64(len(c.Data))
+		if c.sealed >= 0 {
+			stored.SampleBytes += r.cursors[c.reader].EntryBytes(&r.entries[c.sealed]) + float64(c.Count)*s.overheads[c.reader].TimesPerSample
+		}
+	}
+	if !disjoint || stored.First < r.mint || stored.Last > s.maxt {
+		if err := r.recount(ctx, i, &stored); err != nil {
+			return err
+		}
+	}
+	if stored.Samples == 0 {
+		return nil
+	}
+	for _, row := range e.rows {
+		stored.IndexBytes += s.overheads[row.reader].IndexPerSeries
+	}
+	if len(e.rows) == 0 { // only in memory
+		stored.IndexBytes = float64(e.labels.ByteSize())
+	}
+	*use = stored
+	return nil
+}
+
+// recount decodes series i, and reduces a usage of whole chunks to the samples in the range.
+func (r *ColumnReader) recount(ctx context.Context, i int, use *series.Usage) error {
+	c, err := r.Read(ctx, i)
+	if err != nil {
+		return err
+	}
+	use.SampleBytes *= float64(c.Len()) / float64(max(use.Samples, 1))
+	use.Samples, use.First, use.Last = int64(c.Len()), math.MaxInt64, math.MinInt64
+	if n := len(c.Times); n > 0 {
+		use.First, use.Last = c.Times[0], c.Times[n-1]
+	}
+	if n := len(c.Histograms); n > 0 {
+		use.First, use.Last = min(use.First, c.Histograms[0].Time), max(use.Last, c.Histograms[n-1].Time)
+	}
+	return nil
+}
+
+// peakBudget charges its parent for the most series that a walk holds at once. It charges no
+// bytes, because most chunks are not decoded.
+type peakBudget struct {
+	parent     series.Budget // nil: no limit
+	held, peak int
+}
+
+// ChargeBytes implements series.Budget.
+func (*peakBudget) ChargeBytes(int64) error { return nil }
+
+// ChargeSeries implements series.Budget.
+func (b *peakBudget) ChargeSeries(n int) error {
+	b.held += n
+	more := b.held - b.peak
+	if more <= 0 || b.parent == nil {
+		return nil
+	}
+	b.peak = b.held
+	return b.parent.ChargeSeries(more)
+}
