@@ -42,24 +42,16 @@ func (a *API) deletionRoutes() []Route {
 		{change, "/api/v1/admin/tsdb/delete_series", a.serve("admin_tsdb_delete_series", a.deleteSeries, failJSON), true},
 		{change, "/api/v1/admin/tsdb/clean_tombstones", a.serve("admin_tsdb_clean_tombstones", a.cleanTombstones, failJSON), true},
 		{[]string{fasthttp.MethodGet}, "/api/v1/admin/deletions", a.json("admin_deletions", a.deletions), true},
+		{[]string{fasthttp.MethodGet, fasthttp.MethodPost}, "/api/v1/admin/deletions/preview", a.json("admin_deletions_preview", a.previewDeletion), true},
 	}
 }
 
 // deleteSeries answers when the samples are gone. A client that leaves does not
 // stop it half-way; there is no half-way.
 func (a *API) deleteSeries(ctx context.Context, c *call) error {
-	if err := c.params.wellFormed(); err != nil {
-		return err
-	}
-	if len(c.params.all("match[]")) == 0 {
-		return badData(errors.New("no match[] parameter provided"))
-	}
-	l, err := a.lookup(c.params, func(err error) error { return invalidParam("match[]", err) })
+	l, err := a.parseDeletion(c.params)
 	if err != nil {
 		return err
-	}
-	if l.end.Before(l.start) {
-		return badData(errors.New("end timestamp must not be before start time"))
 	}
 	var gone Deleted
 	if c.from.Deleter != nil && !c.from.Unknown {
@@ -69,6 +61,21 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 	}
 	gone.tell(&c.http.Response.Header)
 	return noContent(c)
+}
+
+// parseDeletion reads the selectors and the range of a deletion.
+func (a *API) parseDeletion(p *params) (lookup, error) {
+	if err := p.wellFormed(); err != nil {
+		return lookup{}, err
+	}
+	if len(p.all("match[]")) == 0 {
+		return lookup{}, badData(errors.New("no match[] parameter provided"))
+	}
+	l, err := a.lookup(p, func(err error) error { return invalidParam("match[]", err) })
+	if err == nil && l.end.Before(l.start) {
+		err = badData(errors.New("end timestamp must not be before start time"))
+	}
+	return l, err
 }
 
 // cleanTombstones has nothing to wait for: what a deletion was answered for is

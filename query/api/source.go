@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/query/usage"
 	"github.com/varve-db/varve/series"
 )
 
@@ -21,6 +22,7 @@ type Source struct {
 	Exemplars   storage.ExemplarQueryable
 	Metadata    func(metric string, limit, limitPerMetric int) map[string][]series.Metadata
 	Cardinality func(ctx context.Context, limit int) (Cardinality, error)
+	Usage       usage.Source
 	Deleter     Deleter // nil: there is nothing to delete
 }
 

@@ -1,0 +1,60 @@
+package api
+
+import (
+	"context"
+	"math"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/series"
+)
+
+// previewNames is how many series the preview of a deletion names.
+const previewNames = 10
+
+// deletionPreview is what a deletion would remove.
+type deletionPreview struct {
+	Series  int64           `json:"series"`
+	Samples int64           `json:"samples"`
+	Bytes   float64         `json:"bytesEstimated"` // of chunks and timestamps, as a deletion reports them
+	MinTime int64           `json:"minTime"`
+	MaxTime int64           `json:"maxTime"`
+	First   []labels.Labels `json:"firstSeries"`
+}
+
+// previewDeletion takes the parameters of deleteSeries and changes nothing.
+func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
+	l, err := a.parseDeletion(c.params)
+	if err != nil {
+		return answer{}, err
+	}
+	ctx, _, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
+	if err != nil {
+		return answer{}, err
+	}
+	defer leave()
+	preview := deletionPreview{First: []labels.Labels{}}
+	var warnings annotations.Annotations
+	if c.from.Usage != nil {
+		if warnings, err = c.from.Usage.Usage(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors, preview.include); err != nil {
+			return answer{}, err
+		}
+	}
+	preview.Bytes = math.Ceil(preview.Bytes)
+	return marshalledAnswer(preview, warnings)
+}
+
+func (p *deletionPreview) include(ls labels.Labels, use series.Usage) error {
+	if p.Series == 0 {
+		p.MinTime, p.MaxTime = use.First, use.Last
+	}
+	p.Series++
+	p.Samples += use.Samples
+	p.Bytes += use.SampleBytes
+	p.MinTime, p.MaxTime = min(p.MinTime, use.First), max(p.MaxTime, use.Last)
+	if len(p.First) < previewNames {
+		p.First = append(p.First, ls.Copy())
+	}
+	return nil
+}
