@@ -1,11 +1,9 @@
 package server
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -79,47 +77,4 @@ func TestAlertsAreSound(t *testing.T) {
 		}
 	}
 	checkSection(t, monitoring, "alerts", s.String())
-}
-
-// TestDashboardsAreSound evaluates every expression of Grafana's dashboards.
-func TestDashboardsAreSound(t *testing.T) {
-	n := startFull(t, t.TempDir(), nil)
-	paths, err := filepath.Glob("../web/grafana/dashboards/*.json")
-	if err != nil || len(paths) != 2 {
-		t.Fatalf("dashboards %q: %v", paths, err)
-	}
-	variables := strings.NewReplacer("$__rate_interval", "1m", "$__interval", "15s", "$__range", "1h", "$instance", ".*")
-	uids := map[string]bool{}
-	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var board struct {
-			UID, Title string
-			Panels     []struct {
-				Title, Type string
-				Targets     []struct{ Expr string }
-			}
-		}
-		if err := json.Unmarshal(text, &board); err != nil {
-			t.Fatalf("%s: %v", path, err)
-		}
-		if board.UID == "" || uids[board.UID] || len(board.Panels) < 10 {
-			t.Errorf("%s: uid %q, %d panels", path, board.UID, len(board.Panels))
-		}
-		uids[board.UID] = true
-		for _, p := range board.Panels {
-			if p.Type != "row" && p.Type != "text" && len(p.Targets) == 0 {
-				t.Errorf("%s: %s asks nothing", path, p.Title)
-			}
-			for _, target := range p.Targets {
-				expression := variables.Replace(target.Expr)
-				if strings.Contains(expression, "$") {
-					t.Errorf("%s: %s has an unknown variable: %s", path, p.Title, target.Expr)
-				}
-				checkExpression(t, n, path+": "+p.Title, expression)
-			}
-		}
-	}
 }

@@ -1,0 +1,166 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/server/config"
+)
+
+const dashboardFolder = "../web/grafana/dashboards/"
+
+type grafanaDashboard struct {
+	UID        string
+	Templating struct{ List []struct{ Query any } }
+	Panels     []struct {
+		Title, Type, Description string
+		Targets                  []struct{ Expr, LegendFormat string }
+	}
+}
+
+func readDashboard(t *testing.T, path string) (d grafanaDashboard) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &d)
+	}
+	if err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	return d
+}
+
+func fillVariables(expr, instances string) string {
+	return strings.NewReplacer("$__rate_interval", "5m", "$instance", instances).Replace(expr)
+}
+
+// TestDashboardsAreSound checks each panel's description and metrics, and that no panel draws a
+// reassuring zero when no instance reports.
+func TestDashboardsAreSound(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	paths, err := filepath.Glob(dashboardFolder + "*.json")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("dashboards %q: %v", paths, err)
+	}
+	uids := map[string]bool{}
+	for _, path := range paths {
+		d := readDashboard(t, path)
+		if d.UID == "" || uids[d.UID] || len(d.Panels) < 10 {
+			t.Errorf("%s: uid %q, %d panels", path, d.UID, len(d.Panels))
+		}
+		uids[d.UID] = true
+		for _, p := range d.Panels {
+			where := path + ": " + p.Title
+			if p.Type != "row" && (len(p.Targets) == 0 || p.Description == "") {
+				t.Errorf("%s lacks a query or a description", where)
+			}
+			for _, target := range p.Targets {
+				expr := fillVariables(target.Expr, ".*")
+				checkExpression(t, n, where, expr)
+				n.query(expr, noon).want(t, where, 200, `"result":[]`)
+			}
+		}
+	}
+}
+
+var (
+	instancesQuery = regexp.MustCompile(`label_values\((\w+), instance\)`)
+	legendLabel    = regexp.MustCompile(`{{(\w+)}}`)
+)
+
+// wantNoEmptyPanel waits until the dashboard offers so many instances, and until each query
+// has numbers with the labels of its legend. In the busy panels the zero that stands in for an
+// idle node does not count.
+func wantNoEmptyPanel(t *testing.T, n *testNode, name string, count int, busy ...string) {
+	t.Helper()
+	d := readDashboard(t, dashboardFolder+name+".json")
+	var instances []string
+	eventually(t, name+": instances", func() string {
+		n.get("/api/v1/label/instance/values?match[]="+instancesQuery.FindStringSubmatch(fmt.Sprint(d.Templating))[1]).data(t, &instances)
+		if len(instances) != count {
+			return fmt.Sprint(instances)
+		}
+		return ""
+	})
+	for _, p := range d.Panels {
+		for _, target := range p.Targets {
+			expr := fillVariables(target.Expr, strings.Join(instances, "|"))
+			if slices.Contains(busy, p.Title) {
+				expr, _, _ = strings.Cut(expr, " or on () ")
+			}
+			eventually(t, name+": "+p.Title+": "+expr, func() string { return n.panelFault(expr, target.LegendFormat) })
+		}
+		busy = slices.DeleteFunc(busy, func(title string) bool { return title == p.Title })
+	}
+	if len(busy) > 0 {
+		t.Errorf("%s has no panels %q", name, busy)
+	}
+}
+
+func (n *testNode) panelFault(expr, legend string) string {
+	a := n.query(expr, n.options.Now())
+	var data struct {
+		Result []struct {
+			Metric map[string]string
+			Value  [2]any
+		}
+	}
+	if a.code == 200 {
+		a.data(n.t, &data)
+	}
+	if len(data.Result) == 0 {
+		return "no data: " + a.body
+	}
+	for _, s := range data.Result {
+		if s.Value[1] == "NaN" || s.Value[1] == "+Inf" {
+			return "no number: " + a.body
+		}
+		for _, label := range legendLabel.FindAllStringSubmatch(legend, -1) {
+			if s.Metric[label[1]] == "" {
+				return "no label " + label[1] + ": " + a.body
+			}
+		}
+	}
+	return ""
+}
+
+const dashboardScrapeInterval = time.Second
+
+func TestNoEmptyPanelOnANode(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		c.SelfScrape.Interval, c.Web.EnableAdminAPI, o.Now = dashboardScrapeInterval, true, running()
+	})
+	wantNoEmptyPanel(t, n, "varve", 1)
+	eventually(t, "writes between two scrapes", func() string {
+		n.write("/api/v1/write", writeRequest(t, "a", noon, 2)).want(t, "write", 204, "")
+		return n.panelFault(`rate(varve_server_request_seconds_count{route=~".*write"}[5m]) > 0`, "")
+	})
+	n.do("POST", "/api/v1/admin/tsdb/flush", "").want(t, "flush", 204, "")
+	wantNoEmptyPanel(t, n, "varve", 1, "Samples by protocol", "Write requests by code", "Time of a write, by route", "Queries",
+		"Requests by handler", "Time to the first byte", "Epochs", "Bytes per flushed sample", "Fsync of the log")
+}
+
+func TestNoEmptyPanelOnACluster(t *testing.T) {
+	n := startCluster(t, func(_ string, c *config.Config, _ *Options) { c.SelfScrape.Interval = dashboardScrapeInterval }).nodes[1]
+	wantNoEmptyPanel(t, n, "cluster", 3, "Entries that members lack", "Fsync, p99", "Queries")
+	wantNoEmptyPanel(t, n, "varve", 3)
+}
+
+func TestNoEmptyPanelOfNodeExporter(t *testing.T) {
+	exposition, err := os.ReadFile("../testdata/scrapes/node_exporter_exposition.txt.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startFull(t, t.TempDir(), nil)
+	for _, at := range []time.Time{noon.Add(-time.Minute), noon} {
+		n.do("POST", fmt.Sprintf("/api/v1/import/prometheus?extra_label=instance=n1&timestamp=%d", at.UnixMilli()), string(exposition)).want(t, "import", 204, "")
+	}
+	wantNoEmptyPanel(t, n, "node", 1, "Pressure")
+}
