@@ -128,7 +128,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 			return errors.Join(stopped, o.close())
 		},
 	}
-	p.routes = append(p.routes, n.removal(), memoryRoute(shared, n.registry), (&preview{db: db, known: known, policy: kept.policy, clocks: kept.forget.Clocks}).route())
+	p.routes = append(p.routes, n.removal(), memoryRoute(shared, n.registry), diskRoute(c.Storage.Path, store), (&preview{db: db, known: known, policy: kept.policy, clocks: kept.forget.Clocks}).route())
 	if common == nil {
 		p.jobs = append(p.jobs, flushes)
 	}
@@ -259,7 +259,7 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
 	return api.New(deps, api.Options{
 		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI},
-		CORSOrigin: origins(c.Web.CORSOrigin), ExternalLabels: c.Scrape.Jobs.ExternalLabels(),
+		CORSOrigin: origins(c.Web.CORSOrigin), ExternalLabels: c.Scrape.Jobs.ExternalLabels(), Features: apiFeatures(c),
 		FormBytesMax: int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
 	})
 }

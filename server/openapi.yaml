@@ -471,6 +471,22 @@ paths:
       x-example: 'curl ''http://127.0.0.1:7480/api/v1/status/tsdb?limit=20'''
       parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/limit'}]
       responses: *object
+  /api/v1/status/cardinality:
+    get:
+      tags: [status]
+      summary: Bytes, series and samples of one day by metric, label and label pair, or the difference between two days
+      x-example: 'curl ''http://127.0.0.1:7480/api/v1/status/cardinality?date=2030-01-02&compare=2030-01-01'''
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: date, in: query, schema: {type: string, format: date}, description: A UTC day; today by default., example: '2030-01-02'}
+        - {name: compare, in: query, schema: {type: string, format: date}, description: Ranks by the difference from this day., example: '2030-01-01'}
+        - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Series selectors; all series by default., example: [up]}
+        - {name: label, in: query, schema: {type: string}, description: Lists only the pairs of this label., example: job}
+        - {name: sort, in: query, schema: {type: string, enum: [bytes, series, samples]}, example: bytes}
+        - {$ref: '#/components/parameters/limit'}
+      responses: *object
+  /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
   /api/v1/status/active_queries:
     get:
@@ -589,6 +605,18 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/admin/deletions'
       parameters: [{$ref: '#/components/parameters/tenant'}]
       responses: *object
+  /api/v1/admin/deletions/preview:
+    get: &deletionPreview
+      tags: [admin]
+      summary: Series, samples and bytes that a deletion would remove
+      x-example: 'curl ''http://127.0.0.1:7480/api/v1/admin/deletions/preview?match[]=secrets_total'''
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/match'}
+        - {$ref: '#/components/parameters/start'}
+        - {$ref: '#/components/parameters/end'}
+      responses: *object
+    post: *deletionPreview
   /api/v1/admin/retention/dry_run:
     post:
       tags: [admin]

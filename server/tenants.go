@@ -130,7 +130,7 @@ func source(db *tsdb.DB, remove deletion) func(*fasthttp.RequestCtx) api.Source 
 		s := &api.Source{
 			Tenant: id, Unknown: id == tenant.None, Queryable: local.New(db, id), Chunks: db.ChunkQueryable(id), Exemplars: db.ExemplarQueryable(id),
 			Metadata: metadata{db, id}.describe, Cardinality: cardinality{db, id}.count,
-			Deleter: deleter{db, remove, id},
+			Deleter: deleter{db, remove, id}, Usage: local.New(db, id),
 		}
 		last.Store(s)
 		return *s

@@ -65,6 +65,8 @@ func (a *API) Routes() []Route {
 		v1(get, "/status/flags", a.flags),
 		v1(get, "/status/config", a.config),
 		v1(get, "/status/tsdb", a.cardinality),
+		v1(get, "/status/cardinality", a.dailyCardinality),
+		v1(get, "/status/cardinality/days", a.storedDays),
 		v1(get, "/status/active_queries", a.activeQueries),
 		{[]string{fasthttp.MethodDelete}, "/api/v1/status/active_queries", a.json("status_active_queries", a.endQuery), true},
 		v1(get, "/status/query_ledger", a.queryLedger),

@@ -1,26 +1,26 @@
-// The cardinality page: what the index holds, and what makes it grow.
+// The cardinality page: what the series of each day take, and what is in memory now.
 
-import { useState } from 'preact/hooks'
 import { ofNode, useAccess } from './access'
 import { get, type Block, type Cardinality, type NameValue } from './api'
+import { choiceNames, Daily, rowsDefault, type Choices } from './daily'
 import { count, formatNumber, quoted } from './format'
 import { Bars, Card, Facts, Problem, useData } from './parts'
-import { encodeQuery, formatRoute, newPanel } from './route'
+import { formatRoute, useRoute } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
+import { countBy, narrow, tableLink } from './usage'
 
-const inQuery = (expr: string) => formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), view: 'table' }], from: 'now-1h', to: 'now', step: '', refresh: '' }))
+const open = (expr: string) => { location.hash = tableLink(expr) }
 
-const open = (expr: string) => { location.hash = inQuery(expr) }
+// reach is a range that covers the series born in the last hour and all samples in memory.
+const reach = (head?: Cardinality['headStats']) => `${2 + (head?.minTime ? Math.max(0, Math.floor((Date.now() - head.minTime) / 3_600_000)) : 0)}h`
 
-// One step down: from a metric to its labels, from a label to its values, from a
-// pair to the metrics that have it.
 const toMetric = (n: string) => { location.hash = formatRoute('explore', new URLSearchParams({ search: n, metric: n })) }
-const toLabel = (n: string) => open(`topk(20, count by (${quoted(n)}) ({${quoted(n)}!=""}))`)
-const toPair = async (pair: string) => {
+
+async function openPair(pair: string, range: string) {
   // Which = ends the name is known by the names there are.
   const names = pair.split('=').length > 2 ? await get<string[]>('labels').then((r) => r.data, () => []) : []
-  open(`topk(20, count by (__name__) (${selectors(pair, names).join(' or ')}))`)
+  open(countBy('__name__', selectors(pair, names), range))
 }
 
 // selectors reads name=value, of which both parts may have a = in them: one for each of
@@ -41,8 +41,28 @@ export function bytesByMetric(blocks: Block[]): NameValue[] {
   return [...sums].map(([name, value]) => ({ name, value })).sort((a, b) => b.value - a.value)
 }
 
+// largestDay is the UTC date of the generation in which a metric takes the most bytes.
+function largestDay(blocks: Block[], name: string): string {
+  const bytes = (b: Block) => b.metrics?.find((m) => m.name === name)?.numBytes ?? -1
+  return new Date(blocks.reduce((a, b) => (bytes(b) > bytes(a) ? b : a)).minTime).toISOString().slice(0, 10)
+}
+
 export function CardinalityPage() {
-  const [limit, setLimit] = useState(20)
+  const { parameters } = useRoute()
+  const choices = Object.fromEntries(choiceNames.map((name) => [name, parameters.get(name) ?? ''])) as Choices
+  const choose = (changed: Partial<Choices>) => {
+    location.hash = formatRoute('cardinality', new URLSearchParams(Object.entries({ ...choices, ...changed }).filter(([, value]) => value !== '')))
+  }
+  return (
+    <>
+      <Daily choices={choices} choose={choose} />
+      <h2 class="section">In memory now, all series</h2>
+      <InMemory limit={Number(choices.limit || rowsDefault)} choose={choose} />
+    </>
+  )
+}
+
+function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Choices>): void }) {
   const { data, error } = useData(`tsdb ${limit}`, (signal) => get<Cardinality>('status/tsdb', { limit }, signal), 15000)
   const { data: access } = useAccess()
   const blocks = useData(access?.wholeNode ? 'blocks' : undefined, (signal) => get<{ blocks: Block[] }>('status/tsdb/blocks', {}, signal))
@@ -51,24 +71,30 @@ export function CardinalityPage() {
   const born = data?.churn
   const hours = born ? Math.max(1, (Date.now() - Date.parse(born.since)) / 3_600_000) : 1
   const bytes = bytesByMetric(blocks.data?.blocks ?? [])
+  const toSeries = (name: string) => open(`last_over_time(${narrow('', '__name__', '=', name)}[${reach(h)}])`)
+  const toLabel = (name: string) => open(countBy(name, [narrow('', name, '!=', '')], reach(h)))
+  const toPair = (pair: string) => openPair(pair, reach(h))
+  const toDay = (name: string) => {
+    choose({ date: largestDay(blocks.data!.blocks, name), match: narrow('', '__name__', '=', name), label: '', compare: '' })
+    scrollTo(0, 0)
+  }
   return (
     <>
       <Problem error={error} />
       {h && <Facts rows={[['Active series', count(h.numSeries)], ['Label pairs', count(h.numLabelPairs)], ['Open chunks', count(h.chunkCount)],
         ...(born ? [['Series born an hour', count(Math.round(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
-      <div class="toolbar"><label>Rows <select value={limit} onChange={(e) => setLimit(Number(e.currentTarget.value))}>{[10, 20, 50, 100, 500].map((n) => <option key={n} value={n}>{n}</option>)}</select></label></div>
       <div class="columns">
         <Card title="Metrics with the most series"><Bars unit="series" rows={data?.seriesCountByMetricName ?? []} onPick={toMetric} /></Card>
         <Card title="Labels with the most values"><Bars unit="values" rows={data?.labelValueCountByLabelName ?? []} onPick={toLabel} /></Card>
         <Card title="Label pairs with the most series"><Bars unit="series" rows={data?.seriesCountByLabelValuePair ?? []} onPick={(p) => void toPair(p)} /></Card>
         {born && <>
-          <Card title="Born in the last hour, by metric"><Bars unit="series born" rows={born.seriesCreatedByMetricName} onPick={toMetric} /></Card>
+          <Card title="Born in the last hour, by metric"><Bars unit="series born" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
           <Card title="Labels with the most new values"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
           <Card title="Born in the last hour, by label pair"><Bars unit="series born" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
         </>}
-        <Card title="Bytes on disk, by metric" class="whole">
+        <Card title="Bytes on disk, by metric, all days" class="whole">
           {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Counted of sealed partitions.'}</p>}
-          {access?.wholeNode && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toMetric} />}
+          {access?.wholeNode && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toDay} />}
         </Card>
       </div>
     </>

@@ -5,6 +5,7 @@ import { get } from './api'
 import { Damaged } from './damage'
 import { formatNumber } from './format'
 import { Memory } from './memory'
+import { OmittedConfiguration } from './omitted'
 import { Card, Facts, Problem, useData } from './parts'
 import { useUTC } from './store'
 import { formatTime } from './time'
@@ -29,6 +30,7 @@ export function StatusPage() {
         ['Processors', String(r.GOMAXPROCS)], ['Memory limit', formatNumber(Number(r.GOMEMLIMIT), 'bytes')], ['Goroutines', String(r.goroutineCount)],
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
+      <OmittedConfiguration />
       {access?.wholeNode && <><Damaged since={when(r?.startTime)} utc={utc} /><Memory /></>}
       {access && !access.wholeNode && <p class="note">{ofNode(access, 'Memory and damage are')}</p>}
       <div class="columns">

@@ -1,14 +1,16 @@
 // The storage page: what is on disk, by time, and how well it is packed.
 
 import { against, ofNode, useAccess } from './access'
-import { ApiError, change, get, metrics, post, type Block, type Deletion, type Labels } from './api'
+import { get, metrics, post, type Block } from './api'
+import { Deletions } from './deletions'
+import { Folder, type DiskStatus } from './folder'
 import { count, formatNumber } from './format'
 import { jobs, remarks } from './health'
-import { Card, Facts, Long, Problem, useData } from './parts'
+import { Card, Facts, Problem, useData } from './parts'
 import { Retention } from './retention'
-import { useChange, useUTC } from './store'
-import { formatTime, parseTime } from './time'
-import { useRef, useState } from 'preact/hooks'
+import { useUTC } from './store'
+import { formatTime } from './time'
+import { useState } from 'preact/hooks'
 
 export interface Partition { key: string; start: number; end: number; blocks: Block[]; samples: number; series: number; bytes: number; states: string[]; resolution: string }
 
@@ -52,6 +54,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
   const [failed, setFailed] = useState<Error | undefined>()
   const { data, error, again } = useData('blocks', (signal) => get<{ blocks: Block[] }>('status/tsdb/blocks', {}, signal), 10000)
   const own = useData('metrics', metrics, 2000)
+  const disk = useData('disk', (signal) => get<DiskStatus>('status/disk', {}, signal), 10000)
   const all = partitions(data?.blocks ?? [])
   const sum = (f: (p: Partition) => number) => all.reduce((n, p) => n + f(p), 0)
   const [samples, bytes] = [sum((p) => p.samples), sum((p) => p.bytes)]
@@ -63,6 +66,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       const { data } = await post<{ partitions: { numSamples: number }[] }>('admin/tsdb/seal', {})
       setDone(`${count(data.partitions.reduce((n, p) => n + p.numSamples, 0))} samples sealed in ${data.partitions.length} partitions.`)
       again()
+      disk.again()
     } catch (e) {
       setDone('')
       setFailed(e as Error)
@@ -72,7 +76,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
     <>
       <Problem error={error} />
       <Facts rows={[
-        ['On disk', formatNumber(bytes, 'bytes')], ['Samples on disk', formatNumber(samples, 'short')],
+        ['On disk', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(bytes, 'bytes')], ['Samples on disk', formatNumber(samples, 'short')],
         ['Bytes a sample', samples > 0 ? (bytes / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
         ['Samples in memory', formatNumber(own.data?.get('varve_tsdb_head_samples'), 'short')],
       ]} />
@@ -88,25 +92,26 @@ function Stored({ maySeal }: { maySeal: boolean }) {
           ))}
         </Card>
       </div>
+      <Folder disk={disk.data} error={disk.error} />
       <Card title="Timeline"><Timeline all={all} head={(own.data?.get('varve_tsdb_head_samples') ?? 0) > 0 ? (own.data?.get('varve_tsdb_epoch_age_seconds') ?? 0) * 1000 : 0} utc={utc} /></Card>
       <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" onClick={() => void seal()}>Seal now</button></span>}>
         <Problem error={failed} />
         {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the log.</p>}
         {all.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Partitions">
-          <table class="result">
+          <table class="result stacked-rows">
             <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes a sample</th><th class="timeline">Size</th></tr></thead>
             <tbody>
               {all.map((p) => (
                 <tr key={p.key}>
-                  <td class="when">{formatTime(p.start, utc)}</td>
-                  <td class="when">{formatTime(p.end, utc)}</td>
+                  <td class="when lead">{formatTime(p.start, utc)}</td>
+                  <td class="when" data-label="Ends">{formatTime(p.end, utc)}</td>
                   <td>{p.states.map((s) => <em key={s} class={'state ' + s}>{s}</em>)}</td>
                   <td>{p.resolution}</td>
-                  <td class="number">{p.blocks.length}</td>
-                  <td class="number">{count(p.series)}</td>
-                  <td class="number">{count(p.samples)}</td>
-                  <td class="number">{formatNumber(p.bytes, 'bytes')}</td>
-                  <td class="number">{p.samples > 0 ? (p.bytes / p.samples).toFixed(2) : ''}</td>
+                  <td class="number" data-label="Generations">{p.blocks.length}</td>
+                  <td class="number" data-label="Series">{count(p.series)}</td>
+                  <td class="number" data-label="Samples">{count(p.samples)}</td>
+                  <td class="number lead">{formatNumber(p.bytes, 'bytes')}</td>
+                  <td class="number" data-label="Bytes a sample">{p.samples > 0 ? (p.bytes / p.samples).toFixed(2) : ''}</td>
                   <td class="timeline"><div class="bar" style={{ width: `${(p.bytes / most) * 100}%` }} /></td>
                 </tr>
               ))}
@@ -158,86 +163,5 @@ function Timeline({ all, head, utc }: { all: Partition[]; head: number; utc: boo
       <div class="lane"><span /><div class="ends"><time>{name(Math.min(now - head, ...all.map((p) => p.start)))}</time><time>{name(now)}</time></div></div>
       <p class="note keys">{barStates.map((s) => <span key={s}><i class={s} /> {s === 'head' ? 'in memory' : s}</span>)}</p>
     </div>
-  )
-}
-
-// Deletions asks for deletions, after a look at what would go, and lists them.
-function Deletions() {
-  const [utc] = useUTC()
-  const [selector, setSelector] = useState('')
-  const [from, setFrom] = useState('')
-  const [to, setTo] = useState('')
-  const [found, setFound] = useState<string | null>(null)
-  const [failed, setFailed] = useState<Error | undefined>()
-  const [busy, setBusy] = useState(false)
-  const { data, error, again } = useData('deletions', (signal) => get<{ deletions: Deletion[] }>('admin/deletions', {}, signal)) // each call is audited
-  const range = () => {
-    const at = (text: string) => {
-      if (text.trim() === '') return undefined
-      const ms = parseTime(text, Date.now(), utc)
-      if (ms === null) throw new ApiError(`“${text}” is not a time`, 'bad_data', 0)
-      return ms / 1000
-    }
-    return { 'match[]': selector, start: at(from), end: at(to) }
-  }
-  const attempt = async (what: () => Promise<void>) => {
-    setFailed(undefined)
-    setBusy(true)
-    try {
-      await what()
-    } catch (e) {
-      setFailed(e as Error)
-    }
-    setBusy(false)
-  }
-  // What is offered to be deleted is what was looked at: not what the fields say since.
-  const edits = useRef(0)
-  const forget = () => {
-    edits.current++
-    setFound(null)
-  }
-  useChange(utc, forget) // the fields mean other times
-  const look = () => attempt(async () => {
-    const before = edits.current
-    const { data } = await post<Labels[]>('series', { ...range(), limit: 10001 })
-    if (edits.current === before) setFound(data.length > 10000 ? 'more than 10,000 series' : `${count(data.length)} series`)
-  })
-  const remove = () => attempt(async () => {
-    await change('admin/tsdb/delete_series', range())
-    setFound(null)
-    again()
-  })
-  const edited = (set: (v: string) => void) => (e: { currentTarget: HTMLInputElement }) => { set(e.currentTarget.value); forget() }
-  return (
-    <Card title="Deletions">
-      <div class="toolbar">
-        <label>Series <input value={selector} placeholder='up{job="old"}' spellcheck={false} onInput={edited(setSelector)} /></label>
-        <label>From <input value={from} placeholder="the beginning" onInput={edited(setFrom)} /></label>
-        <label>To <input value={to} placeholder="the end" onInput={edited(setTo)} /></label>
-        <button type="button" disabled={busy || selector.trim() === ''} onClick={() => void look()}>What would go?</button>
-        {found !== null && <button type="button" class="danger" disabled={busy} onClick={() => void remove()}>Delete samples of {found} for good</button>}
-        {busy && <span class="spinner" role="status" aria-label="Working" />}
-      </div>
-      <Problem error={failed ?? error} />
-      {(data?.deletions.length ?? 0) > 0 && (
-        <div class="scroll" tabIndex={0} role="region" aria-label="Deletions">
-          <table class="result">
-            <thead><tr><th>Asked</th><th>Series</th><th>State</th><th class="number">Samples</th><th class="number">Freed</th><th class="number">Took</th></tr></thead>
-            <tbody>
-              {data!.deletions.toReversed().map((d) => (
-                <tr key={d.asked + d.selectors.join()}>
-                  <td class="when">{formatTime(Math.floor(Date.parse(d.asked) / 1000) * 1000, utc)}</td>
-                  <td><Long text={d.selectors.join(' ')} /></td>
-                  <td><em class={'state ' + d.state} title={d.error}>{d.state}</em></td>
-                  <td class="number">{count(d.samples)} of {count(d.series)} series</td>
-                  <td class="number">{formatNumber(d.bytesFreed, 'bytes')}</td>
-                  <td class="number">{formatNumber(d.seconds, 'seconds')}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-    </Card>
   )
 }

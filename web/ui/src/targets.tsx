@@ -2,11 +2,13 @@
 
 import { get, type Target } from './api'
 import { formatNumber, visible } from './format'
+import { OmittedJobs } from './omitted'
 import { Card, Facts, Problem, useData } from './parts'
 import { replaceRoute, type Route } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
 import { useState } from 'preact/hooks'
+import './operate.css'
 
 // chosen are the targets with a health and a text in their address or labels,
 // those in trouble first.
@@ -37,6 +39,7 @@ export function TargetsPage({ route }: { route: Route }) {
     <>
       <Problem error={error} />
       <Facts rows={[['Targets', String(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')]]} />
+      <OmittedJobs />
       <Card title="Targets" aside={
         <span class="toolbar slim">
           <select aria-label="Health" value={health} onChange={(e) => show(e.currentTarget.value, text)}>
@@ -44,18 +47,18 @@ export function TargetsPage({ route }: { route: Route }) {
           </select>
           <input aria-label="Search targets" placeholder="address, label, error" value={text} onInput={(e) => show(health, e.currentTarget.value)} />
         </span>}>
-        {data && all.length === 0 && <p class="empty">This server scrapes nothing itself: it takes what is sent to it, and stores its own metrics. Targets are named in its configuration, under scrape_configs.</p>}
+        {data && all.length === 0 && <p class="empty">This server has no targets. They come from scrape_configs in its configuration. It still takes what is sent to it, and stores its own metrics.</p>}
         {all.length > 0 && shown.length === 0 && <p class="empty">No target is like that.</p>}
         {shown.length > 0 && (
           <div class="scroll" tabIndex={0} role="region" aria-label="Targets">
-            <table class="result">
+            <table class="result stacked-rows">
               <thead><tr><th>Job</th><th>Address</th><th>Health</th><th>Last scrape</th><th class="number">Took</th><th>Labels</th><th>Error</th></tr></thead>
               <tbody>
                 {shown.map((t) => (
                   <tr key={t.scrapePool + t.scrapeUrl + JSON.stringify(t.labels)}>
-                    <td>{t.scrapePool}</td><td>{t.scrapeUrl}</td><td><em class={'state ' + t.health}>{t.health}</em></td>
-                    <td class="when">{when(t.lastScrape)}</td><td class="number">{formatNumber(t.lastScrapeDuration, 'seconds')}</td>
-                    <td class="words">{Object.entries(t.labels).map(([k, v]) => <code key={k} class="label">{visible(`${k}="${v}"`)}</code>)}</td><td class="words">{visible(t.lastError)}</td>
+                    <td class="lead">{t.scrapePool}</td><td class="line">{t.scrapeUrl}</td><td class="lead"><em class={'state ' + t.health}>{t.health}</em></td>
+                    <td class="when" data-label="Last scrape">{when(t.lastScrape)}</td><td class="number" data-label="Took">{formatNumber(t.lastScrapeDuration, 'seconds')}</td>
+                    <td class="words">{Object.entries(t.labels).map(([k, v]) => <code key={k} class="label">{visible(`${k}="${v}"`)}</code>)}</td><td class="words line reason">{visible(t.lastError)}</td>
                   </tr>
                 ))}
               </tbody>

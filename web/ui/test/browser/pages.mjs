@@ -63,11 +63,25 @@ const prepare = {
   async mistake(page) { await page.locator('.problem').first().waitFor() },
 }
 
-const views = {
+export const views = {
   light: { scheme: 'light' },
   dark: { scheme: 'dark' },
   phone: { scheme: 'light', size: { width: 390, height: 844 }, hasTouch: true },
   'phone-dark': { scheme: 'dark', size: { width: 390, height: 844 }, hasTouch: true },
+}
+
+// inspect takes a screenshot and checks width and accessibility. The page must bypass the CSP.
+export async function inspect(s, page, name, view) {
+  await page.evaluate(() => scrollTo(0, 0))
+  await page.waitForTimeout(300)
+  await s.shoot(page, `${name}-${view}`, { fullPage: true })
+  const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
+  s.check(wide <= 0, `${name} (${view}) is ${wide} pixels wider than the screen`)
+  await page.evaluate(axe)
+  const { violations } = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ['violations'] }))
+  for (const v of violations) {
+    if (v.impact === 'serious' || v.impact === 'critical') s.problems.push(`${name} (${view}): ${v.id}: ${v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160)).join(' | ')}`)
+  }
 }
 
 export async function allPages(s) {
@@ -77,16 +91,7 @@ export async function allPages(s) {
       page.tolerant = name === 'mistake'
       await s.go(page, hash)
       const after = await prepare[name]?.(page, s)
-      await page.evaluate(() => scrollTo(0, 0))
-      await page.waitForTimeout(300)
-      await s.shoot(page, `${name}-${view}`, { fullPage: true })
-      const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
-      s.check(wide <= 0, `${name} (${view}) is ${wide} pixels wider than the screen`)
-      await page.evaluate(axe)
-      const { violations } = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ['violations'] }))
-      for (const v of violations) {
-        if (v.impact === 'serious' || v.impact === 'critical') s.problems.push(`${name} (${view}): ${v.id}: ${v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160)).join(' | ')}`)
-      }
+      await inspect(s, page, name, view)
       await after?.()
     }
     await page.context().close()

@@ -10,14 +10,14 @@ async function explore(s) {
   await page.getByLabel('Find a metric').fill('shprqt')
   await page.locator('.found button', { hasText: 'shop_requests_total' }).click()
   await page.locator('details summary', { hasText: 'service' }).waitFor()
-  await page.locator('.chart .legend li').first().waitFor() // a graph of it is there at once
+  await page.locator('.chart .legend b').first().waitFor() // a graph of it is there at once
   await page.getByRole('link', { name: 'Graph it' }).click()
-  await page.locator('.panel .legend li').first().waitFor()
+  await page.locator('.panel .legend b').first().waitFor()
   s.check(decodeURIComponent(page.url()).includes('rate(shop_requests_total'), 'a counter is not graphed as a rate')
   for (const [name, wanted] of [['shop_request_seconds_bucket', /histogram_quantile\(0\.99,\+sum\+by\+\(le\)/], ['shop_rpc_duration_seconds', /histogram_quantile\(0\.99,\+sum\(rate/], ['shop_queue_length', /e0=shop_queue_length&?/]]) {
     await s.go(page, `#/explore?metric=${name}`)
     await page.getByRole('link', { name: 'Graph it' }).click()
-    await page.locator('.panel .legend li').first().waitFor()
+    await page.locator('.panel .legend b').first().waitFor()
     s.check(wanted.test(decodeURIComponent(page.url())), `${name} is graphed as ${decodeURIComponent(page.url())}`)
   }
   await page.context().close()
@@ -26,7 +26,7 @@ async function explore(s) {
 // From what has many series or bytes, down to what it is made of.
 async function cardinality(s) {
   const page = await s.open()
-  for (const [card, where] of [['Metrics with the most series', '#/explore'], ['Labels with the most values', '#/query'], ['Label pairs with the most series', '#/query'], ['Born in the last hour, by metric', '#/explore'], ['Bytes on disk, by metric', '#/explore']]) {
+  for (const [card, where] of [['Metrics with the most series', '#/explore'], ['Labels with the most values', '#/query'], ['Label pairs with the most series', '#/query'], ['Born in the last hour, by metric', '#/query']]) {
     await s.go(page, '#/cardinality')
     await page.locator('.card', { has: page.getByRole('heading', { name: card }) }).locator('.bars button').first().click()
     await page.waitForFunction((w) => location.hash.startsWith(w), where)

@@ -30,7 +30,7 @@ async function refresh(s) {
   const page = await s.open()
   await later(page, '**/api/v1/query_range', 7000)
   await page.goto(`${s.base}#/query?${constants(1)}&refresh=5s`)
-  await page.locator('.legend li').first().waitFor({ timeout: 15000 }).catch(() => s.problems.push('a refresh ends a slow query before its answer'))
+  await page.locator('.legend b').first().waitFor({ timeout: 15000 }).catch(() => s.problems.push('a refresh ends a slow query before its answer'))
   await page.context().close()
 }
 
@@ -38,10 +38,10 @@ async function refresh(s) {
 async function deletion(s) {
   const page = await s.open()
   await s.go(page, '#/storage')
-  await later(page, '**/api/v1/series', 1000)
+  await later(page, '**/deletions/preview', 1000)
   const selector = page.getByLabel('Series', { exact: true })
   await selector.fill('demo_old')
-  const asked = page.waitForResponse(/series/)
+  const asked = page.waitForResponse(/preview/)
   await page.getByRole('button', { name: 'What would go?' }).click()
   await selector.fill('up')
   await asked

@@ -1,0 +1,31 @@
+// What the configuration file asks for and this server leaves out.
+
+import { get } from './api'
+import { visible } from './format'
+import { Card, Problem, useData } from './parts'
+import './operate.css'
+
+interface Omission { name: string; file: string; line: number; reason: string }
+
+const useOmitted = () => useData('omitted', (signal) => get<{ jobs: Omission[]; sections: Omission[] }>('status/omitted', {}, signal), 10000)
+
+export function OmittedJobs() {
+  const { data, error } = useOmitted()
+  return <Omissions title="Jobs with discovery left out" list={data?.jobs ?? []} error={error} note="The targets of this discovery are not scraped. A job’s other kinds of discovery are in force." />
+}
+
+export function OmittedConfiguration() {
+  const { data, error } = useOmitted()
+  const list = data ? [...data.sections, ...data.jobs.map((job) => ({ ...job, name: `job ${job.name}` }))] : []
+  return <Omissions title="Left out of the configuration" list={list} error={error} note="Everything else is in force. With --config.strict the server refuses such a file." />
+}
+
+function Omissions({ title, list, note, error }: { title: string; list: Omission[]; note: string; error?: Error }) {
+  if (list.length === 0) return <Problem error={error} />
+  return (
+    <Card title={title} class="omitted">
+      <ul>{list.map((o, i) => <li key={i}><b>{visible(o.name)}</b> <span class="note">{visible(o.file)}:{o.line}</span><div>{visible(o.reason)}</div></li>)}</ul>
+      <p class="note">{note}</p>
+    </Card>
+  )
+}
