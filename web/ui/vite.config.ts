@@ -13,7 +13,8 @@ export default defineConfig({
     rollupOptions: {
       output: {
         entryFileNames: 'app.js',
-        chunkFileNames: '[name].js',
+        // The PromQL parser, which the editor and the analysis share, is its package's index.es.
+        chunkFileNames: ({ name }) => (name === 'index.es' ? 'parser.js' : '[name].js'),
         assetFileNames: 'index[extname]',
       },
     },

@@ -65,6 +65,7 @@ export interface Access {
   scopes: string[]
   wholeNode: boolean // not only what is of the tenant
   adminAPI: boolean // whether the node takes changes at all
+  traceURL?: string // web.trace-url
 }
 // MemoryStatus is what requests hold of the memory that they share, by what they do.
 // What is kept without any request has bounds of its own.

@@ -3,7 +3,7 @@
 
 import { autocompletion, closeBrackets, closeBracketsKeymap, completionKeymap } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewlineAndIndent } from '@codemirror/commands'
-import { bracketMatching, HighlightStyle, indentOnInput, syntaxHighlighting } from '@codemirror/language'
+import { bracketMatching, forceParsing, HighlightStyle, indentOnInput, syntaxHighlighting, syntaxTree } from '@codemirror/language'
 import { forceLinting, linter, lintKeymap, type Diagnostic } from '@codemirror/lint'
 import { Annotation, EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
@@ -34,6 +34,19 @@ const promql = () =>
     remote: { url: location.pathname.replace(/\/[^/]*$/, ''), httpMethod: 'GET', cache: { maxAge: 60000 } },
     maxMetricsMetadata: 10000,
   })
+
+const parseMsMax = 100
+
+// language replaces PromQL's linter by one that waits for the whole syntax tree. CodeMirror
+// parses in slices of time, and the end of a partial tree looks like a mistake.
+function language() {
+  const extension = promql().activateLinter(false)
+  const lint = extension.getLinter().promQL()
+  return [
+    extension.asExtension(),
+    linter((view) => (forceParsing(view, view.state.doc.length, parseMsMax) ? lint(view) : []), { needsRefresh: (u) => syntaxTree(u.state) !== syntaxTree(u.startState) }),
+  ]
+}
 
 // errorAt finds the place, as an offset, that the server names in "1:33: parse error".
 export function errorAt(message: string, text: string): number | null {
@@ -86,7 +99,7 @@ export function edit(parent: HTMLElement, start: Start, calls: () => Calls): Fie
         keymap.of([...closeBracketsKeymap, ...defaultKeymap, ...historyKeymap, ...completionKeymap, ...lintKeymap]),
         // Beside PromQL's own linter, which would take away what is set without one.
         linter((v) => mistakes(mistake, v.state.doc.toString()), { needsRefresh: (u) => u.transactions.some((t) => t.annotation(refused)) }),
-        promql().asExtension(),
+        language(),
         Prec.high(keymap.of([{ key: 'Enter', run }, { key: 'Mod-Enter', run }])),
         keymap.of([{ key: 'Shift-Enter', run: insertNewlineAndIndent }]),
         EditorView.updateListener.of((u) => {

@@ -1,11 +1,35 @@
 // From answers to what a chart draws.
 
-import type { Labels, NativeHistogram, Series } from './api'
+import type { HistogramPoint, Labels, NativeHistogram, Point, QueryData, Series } from './api'
 import { seriesName } from './format'
 
 // Line is a series on the grid of a chart: null where it has no point. Its brief name has
 // only what tells it from the others.
-export interface Line { name: string; brief: string; values: (number | null)[] }
+export interface Line { name: string; brief: string; own: [label: string, value: string][]; values: (number | null)[]; summary: Summary }
+
+export type Summary = Record<'last' | 'min' | 'mean' | 'max', number | null>
+
+// summarize leaves gaps out.
+export function summarize(values: (number | null)[]): Summary {
+  let [last, min, max, sum, n] = [0, Infinity, -Infinity, 0, 0]
+  for (const v of values) {
+    if (v === null) continue
+    last = v
+    min = Math.min(min, v)
+    max = Math.max(max, v)
+    sum += v
+    n++
+  }
+  return n === 0 ? { last: null, min: null, mean: null, max: null } : { last, min, mean: sum / n, max }
+}
+
+export const series = (data: QueryData): Series[] => (data.resultType === 'matrix' || data.resultType === 'vector' ? (data.result as Series[]) : [])
+
+// samples returns the floats and histograms of a series in the order of time.
+export function samples(s: Series): (Point | HistogramPoint)[] {
+  const single = s.value ?? s.histogram
+  return single ? [single] : [...(s.values ?? []), ...(s.histograms ?? [])].sort((a, b) => a[0] - b[0])
+}
 
 export const parseValue = (text: string): number => (text === '+Inf' ? Infinity : text === '-Inf' ? -Infinity : Number(text))
 
@@ -18,17 +42,19 @@ export function grid(startMs: number, endMs: number, step: number): number[] {
 
 const index = (t: number, times: number[], step: number) => Math.round((t - times[0]) / step)
 
-// lines places series on the grid. Without labels they are named by what was asked.
-export function lines(result: Series[], times: number[], step: number, expr = ''): Line[] {
-  const own = telling(result.map((s) => s.metric))
+// lines places series on the grid. Without labels they are named by what was asked. Brief
+// names tell a series from its peers.
+export function lines(result: Series[], times: number[], step: number, expr = '', peers = result.map((s) => s.metric)): Line[] {
+  const differing = peers.length > 1 ? telling(peers) : []
   return result.map((s) => {
     const values: (number | null)[] = new Array(times.length).fill(null)
     for (const [t, text] of s.values ?? []) values[index(t, times, step)] = finite(parseValue(text))
     for (const [t, h] of s.histograms ?? []) values[index(t, times, step)] = finite(parseValue(h.count))
     const name = seriesName(s.metric)
     const full = name === '{}' && expr !== '' ? expr : name
-    const rest = seriesName(Object.fromEntries(own.filter((k) => k in s.metric).map((k) => [k, s.metric[k]])))
-    return { name: full, brief: result.length === 1 ? full : rest.replace(/^\{(.+)\}$/, '$1'), values }
+    const own = differing.filter((k) => k in s.metric).map((k): [string, string] => [k, s.metric[k]])
+    const brief = own.length === 0 ? full : seriesName(Object.fromEntries(own)).replace(/^\{(.+)\}$/, '$1')
+    return { name: full, brief, own, values, summary: summarize(values) }
   })
 }
 
@@ -53,7 +79,7 @@ export function shared(all: Labels[]): Labels {
 const finite = (v: number) => (Number.isFinite(v) ? v : null)
 
 // stack adds each line to the sum of those before it.
-export function stack(drawn: Line[]): Line[] {
+export function stack<T extends Line>(drawn: T[]): T[] {
   const sums: number[] = []
   return drawn.map((line) => ({
     ...line,
@@ -117,6 +143,12 @@ function withTop(bounds: number[], counts: Float64Array[]): Heatmap {
 
 export function heatmap(result: Series[], times: number[], step: number): Heatmap | null {
   return result.some((s) => s.histograms) ? nativeHeatmap(result, times, step) : classicHeatmap(result, times, step)
+}
+
+// hasWords reports whether a text contains all words of a search, in any case.
+export function hasWords(text: string, search: string): boolean {
+  const lower = text.toLowerCase()
+  return search.toLowerCase().split(/\s+/).every((word) => lower.includes(word))
 }
 
 // matches scores how well a name fits what was typed: letters in order, better

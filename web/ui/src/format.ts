@@ -1,9 +1,15 @@
 // Numbers as people read them.
 
-export type Unit = 'short' | 'none' | 'bytes' | 'seconds' | 'percent' | 'ratio' | 'persecond'
+export type Unit = 'short' | 'none' | 'bytes' | 'seconds' | 'percent' | 'ratio' | 'persecond' | 'bytespersecond' | 'milliseconds'
+
+// Units are those of an expression's values and, for histograms, of their bounds and counts.
+// A constant takes the unit of what it is compared with.
+export interface Units { values: Unit; bounds: Unit; counts: Unit; constant?: boolean }
+export const plainUnits: Units = { values: 'short', bounds: 'short', counts: 'short' }
 
 export const unitNames: Record<Unit, string> = {
   short: 'short', none: 'exact', bytes: 'bytes', seconds: 'seconds', percent: 'percent', ratio: 'ratio as percent', persecond: 'per second',
+  bytespersecond: 'bytes per second', milliseconds: 'milliseconds',
 }
 
 function scaled(v: number, base: number, names: string[], places: number): string {
@@ -56,6 +62,10 @@ export function formatNumber(v: number | null | undefined, unit: Unit, places = 
       return scaled(v, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'], places)
     case 'seconds':
       return seconds(v, places)
+    case 'bytespersecond':
+      return formatNumber(v, 'bytes', places) + '/s'
+    case 'milliseconds':
+      return seconds(v / 1000, places)
     case 'percent':
       return small(v, ' %', places)
     case 'ratio':
@@ -65,16 +75,6 @@ export function formatNumber(v: number | null | undefined, unit: Unit, places = 
     default:
       return scaled(v, 1000, ['', ' k', ' M', ' G', ' T', ' P'], places)
   }
-}
-
-// guessUnit finds a unit by the names that metrics have by convention.
-export function guessUnit(expr: string): Unit {
-  const counting = /\b(rate|irate)\(/.test(expr)
-  if (/_bytes(_total)?\b/.test(expr)) return 'bytes'
-  if (/_seconds(_bucket|_total)?\b/.test(expr) && !/_count\b/.test(expr)) return /_seconds_total\b/.test(expr) && counting ? 'short' : 'seconds'
-  if (/_ratio\b/.test(expr)) return 'ratio'
-  if (/_percent\b/.test(expr)) return 'percent'
-  return counting ? 'persecond' : 'short'
 }
 
 // about writes what a query took: three digits say enough.
@@ -107,7 +107,7 @@ export function beginning(text: string, max: number): string {
 // seriesName writes a label set in PromQL's notation.
 export function seriesName(labels: Record<string, string>): string {
   const { __name__: name = '', ...rest } = labels
-  const pairs = Object.entries(rest).map(([k, v]) => `${plainName.test(k) ? k : quoted(k)}=${quoted(v)}`)
+  const pairs = Object.entries(rest).map(([k, v]) => labelPair(k, v))
   if (name !== '' && !/^[a-zA-Z_:][a-zA-Z0-9_:]*$/.test(name)) return `{${[quoted(name), ...pairs].join(', ')}}`
   return pairs.length > 0 || name === '' ? `${name}{${pairs.join(', ')}}` : name
 }
@@ -117,7 +117,10 @@ export const counted = (n: number, noun: string) => `${count(n)} ${noun}${n === 
 
 const plainName = /^[a-zA-Z_][a-zA-Z0-9_]*$/
 
+export const labelName = (name: string) => (plainName.test(name) ? name : quoted(name))
+export const labelPair = (name: string, value: string) => `${labelName(name)}=${quoted(value)}`
+
 // csv writes rows for spreadsheets.
 export function csv(rows: string[][]): string {
-  return rows.map((row) => row.map((cell) => (/[",\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join(',')).join('\n') + '\n'
+  return rows.map((row) => row.map((cell) => (/[",\r\n]|^\s|^\\\.$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join(',')).join('\n') + '\n'
 }

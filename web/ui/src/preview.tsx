@@ -1,12 +1,10 @@
 // A graph of an expression over the last hour, without anything to set.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { queryRange, type QueryData } from './api'
-import { grid, lines } from './data'
-import { guessUnit } from './format'
+import { ask, graphLines } from './answers'
+import { grid } from './data'
 import { Problem, useData } from './parts'
 import { isDark, useTheme, useUTC } from './store'
-import { series } from './table'
 
 const [hour, step] = [3600e3, 15]
 const seriesShown = 50
@@ -18,20 +16,19 @@ export function Preview({ expr, onZoom }: { expr: string; onZoom(from: number, t
   useEffect(() => void import('./chart').then(setChart, () => undefined), [])
   const { data, error } = useData('preview ' + expr, async (signal) => {
     const to = Math.floor(Date.now() / 1000 / step) * step * 1000
-    const answer = await queryRange(expr, to - hour, to, step, signal, seriesShown)
-    return { data: { expr, to, result: answer.data as QueryData } }
+    return { data: await ask({ expr, index: 0, range: { from: to - hour, to, step } }, signal, seriesShown) }
   })
   const drawn = useMemo(() => {
     if (!data) return null
-    const times = grid(data.to - hour, data.to, step)
-    return { times, lines: lines(series(data.result), times, step, data.expr) }
+    const times = grid(data.range.from, data.range.to, step)
+    return { times, lines: graphLines([data], times) }
   }, [data])
   if (error) return <Problem error={error} />
   if (!drawn || !chart) return <p class="empty coming">Asking…</p>
   if (drawn.lines.length === 0) return <p class="empty">It had no values in the last hour.</p>
   return (
     <>
-      <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={guessUnit(expr)} utc={utc} dark={isDark(theme)} exemplars={[]} onZoom={onZoom} onPan={() => undefined} />
+      <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit} utc={utc} dark={isDark(theme)} onZoom={onZoom} />
       {drawn.lines.length === seriesShown && <p class="note">The first {seriesShown} series.</p>}
     </>
   )

@@ -40,10 +40,18 @@ export function pushRoute(page: Page, parameters: URLSearchParams) {
 
 export type View = 'graph' | 'table' | 'plan' | 'json'
 export type Drawing = 'lines' | 'stacked' | 'heatmap'
-export interface Panel { expr: string; view: View; drawing: Drawing; unit: string; exemplars: boolean }
+export interface Panel {
+  expr: string
+  more: string[] // further expressions in the same graph
+  view: View; drawing: Drawing; unit: string; exemplars: boolean
+  week: boolean // also draws the week before
+}
 export interface QueryState { panels: Panel[]; from: string; to: string; step: string; refresh: string }
 
-export const newPanel = (expr = ''): Panel => ({ expr, view: 'graph', drawing: 'lines', unit: '', exemplars: false })
+export const panelsMax = 50
+export const expressionsMax = 10 // in one graph
+
+export const newPanel = (expr = ''): Panel => ({ expr, more: [], view: 'graph', drawing: 'lines', unit: '', exemplars: false, week: false })
 
 // first is what someone sees who has asked nothing yet: the server itself.
 export const first = (): QueryState => ({
@@ -60,13 +68,15 @@ const drawings: Drawing[] = ['lines', 'stacked', 'heatmap']
 // decodeQuery reads the query page's state.
 export function decodeQuery(p: URLSearchParams): QueryState {
   const panels: Panel[] = []
-  for (let i = 0; p.has(`e${i}`) && i < 50; i++) {
+  for (let i = 0; p.has(`e${i}`) && i < panelsMax; i++) {
     panels.push({
       expr: p.get(`e${i}`) ?? '',
+      more: p.getAll(`e${i}`).slice(1, expressionsMax),
       view: views.find((v) => v === p.get(`v${i}`)) ?? 'graph',
       drawing: drawings.find((d) => d === p.get(`d${i}`)) ?? 'lines',
       unit: p.get(`u${i}`) ?? '',
       exemplars: p.get(`x${i}`) === '1',
+      week: p.get(`w${i}`) === '1',
     })
   }
   return {
@@ -79,11 +89,12 @@ export function decodeQuery(p: URLSearchParams): QueryState {
 export function encodeQuery(s: QueryState): URLSearchParams {
   const p = new URLSearchParams()
   s.panels.forEach((panel, i) => {
-    p.set(`e${i}`, panel.expr)
+    for (const expr of [panel.expr, ...panel.more]) p.append(`e${i}`, expr)
     if (panel.view !== 'graph') p.set(`v${i}`, panel.view)
     if (panel.drawing !== 'lines') p.set(`d${i}`, panel.drawing)
     if (panel.unit !== '') p.set(`u${i}`, panel.unit)
     if (panel.exemplars) p.set(`x${i}`, '1')
+    if (panel.week) p.set(`w${i}`, '1')
   })
   if (s.from !== 'now-1h') p.set('from', s.from)
   if (s.to !== 'now') p.set('to', s.to)

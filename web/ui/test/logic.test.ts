@@ -7,7 +7,7 @@ import { colour } from '../src/colours'
 import { damaged, missing } from '../src/damage'
 import { classicHeatmap, grid, lines, matches, nativeHeatmap, shared, stack, telling } from '../src/data'
 import { family, graphFor } from '../src/explore'
-import { beginning, cell, csv, formatNumber, guessUnit, placesFor, seriesName, unitNames, visible, type Unit } from '../src/format'
+import { beginning, cell, csv, formatNumber, placesFor, seriesName, unitNames, visible, type Unit } from '../src/format'
 import { jobs, remarks } from '../src/health'
 import { summary } from '../src/memory'
 import { resolve } from '../src/query'
@@ -79,13 +79,7 @@ describe('numbers', () => {
     expect(cell(0.12345678, 'short')).toBe('0.1235')
   })
   it('are written in every unit', () => {
-    expect(Object.keys(unitNames).map((u) => formatNumber(5400, u as Unit))).toEqual(['5.4 k', '5400', '5.273 KiB', '90 min', '5400 %', '540000 %', '5.4 k/s'])
-  })
-  it('guess them by name', () => {
-    expect(guessUnit('node_memory_free_bytes')).toBe('bytes')
-    expect(guessUnit('histogram_quantile(0.9, rate(a_seconds_bucket[5m]))')).toBe('seconds')
-    expect(guessUnit('rate(cpu_seconds_total[5m])')).toBe('short')
-    expect(guessUnit('rate(a_total[5m])')).toBe('persecond')
+    expect(Object.keys(unitNames).map((u) => formatNumber(5400, u as Unit))).toEqual(['5.4 k', '5400', '5.273 KiB', '90 min', '5400 %', '540000 %', '5.4 k/s', '5.273 KiB/s', '5.4 s'])
   })
   it('write series and tables', () => {
     expect(seriesName({ __name__: 'up', job: 'a"b' })).toBe('up{job="a\\"b"}')

@@ -37,12 +37,12 @@ async function asking(s) {
   await page.keyboard.press('Escape')
   await page.keyboard.press('Enter')
   await page.locator('.u-over').waitFor()
-  s.check((await page.locator('.legend li').count()) === 4, 'not every series is drawn')
+  s.check((await page.locator('.legend b').count()) === 4, 'not every series is drawn')
   s.check(page.url().includes('shop_queue_length'), 'the expression is not in the address')
   const address = page.url()
   const other = await s.open({ scheme: 'dark' })
   await other.goto(address)
-  await other.locator('.legend li').first().waitFor()
+  await other.locator('.legend b').first().waitFor()
   s.check((await other.locator('.cm-content').innerText()).includes('shop_queue_length'), 'the address does not carry the expression')
   await other.context().close()
 
@@ -69,16 +69,16 @@ async function asking(s) {
   await page.waitForFunction((old) => location.href !== old, zoomed)
 
   // A click on the legend shows one series alone, with Ctrl one more.
-  const entries = await page.locator('.legend button').count()
-  await page.locator('.legend button').first().click()
-  s.check((await page.locator('.legend button.off').count()) === entries - 1, 'the legend does not hide the others')
-  await page.locator('.legend button').nth(1).click({ modifiers: ['Control'] })
-  s.check((await page.locator('.legend button.off').count()) === entries - 2, 'the legend does not add a series')
+  const entries = await page.locator('.legend .swatch').count()
+  await page.locator('.legend .swatch').first().click()
+  s.check((await page.locator('.legend .swatch.off').count()) === entries - 1, 'the legend does not hide the others')
+  await page.locator('.legend .swatch').nth(1).click({ modifiers: ['Control'] })
+  s.check((await page.locator('.legend .swatch.off').count()) === entries - 2, 'the legend does not add a series')
 
   // All values as a file.
   const [file] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'CSV' }).click()])
   const lines = (await (await file.createReadStream()).toArray()).join('').split('\n')
-  s.check(lines[0] === 'series,time,value' && lines.length > 50 && /shop_queue_length.*,\d+$/.test(lines[1]), `the file begins with ${lines.slice(0, 2).join(' / ')}`)
+  s.check(lines[0] === 'time,__name__,service,value' && lines.length > 50 && /shop_queue_length.*,\d+$/.test(lines[1]), `the file begins with ${lines.slice(0, 2).join(' / ')}`)
   await page.context().close()
 }
 
@@ -96,7 +96,7 @@ async function past(s) {
     await page.keyboard.insertText(expr)
     await page.keyboard.press('Escape')
     await Promise.all([page.waitForResponse(/query_range/), page.keyboard.press('Enter')])
-    await page.locator('.legend li').first().waitFor()
+    await page.locator('.legend b').first().waitFor()
   }
   await page.getByRole('button', { name: 'History', exact: true }).click()
   same(await listed(), ['sum(up)', 'shop_queue_length', 'shop_stock_bytes'], 'the history is not what was asked, the newest first')
@@ -195,11 +195,11 @@ async function amounts(s) {
   await page.getByLabel('Drawing').selectOption('stacked')
   await page.waitForFunction(() => location.href.includes('d0=stacked'))
   await stand([600, 300, 100], '300 on 200 on 100')
-  await page.locator('.legend button').first().click()
-  await page.locator('.legend button').nth(2).click({ modifiers: ['Control'] })
+  await page.locator('.legend .swatch').first().click()
+  await page.locator('.legend .swatch').nth(2).click({ modifiers: ['Control'] })
   await stand([400, 100], '300 on 100, without what was between,')
-  await page.locator('.legend button').first().click()
-  await page.locator('.legend button').first().click()
+  await page.locator('.legend .swatch').first().click()
+  await page.locator('.legend .swatch').first().click()
 
   const units = { short: '200', none: '200', bytes: '200 B', seconds: '3.333 min', percent: '200 %', ratio: '20000 %', persecond: '200/s' }
   for (const [unit, text] of Object.entries(units)) {

@@ -34,7 +34,7 @@ async function visit(s, i) {
   s.check(text === 'up{}', `visit ${i}: what was typed before the editor had come became ${text}`)
   const cost = (await processor()) - before
   const requests = await page.evaluate(() => performance.getEntriesByType('resource').filter((r) => /\/assets\//.test(r.name)).length)
-  s.check(requests === 3, `the page and its editor took ${requests} files`)
+  s.check(requests === 4, `the page and its editor took ${requests} files`)
   await page.goto('about:blank')
   await page.goto(s.base + '#/query?e0=')
   await page.locator('.cm-content').waitFor()

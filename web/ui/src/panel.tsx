@@ -1,0 +1,154 @@
+// A panel of the query page: the expressions of one graph, its options and its answers.
+
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { analysis, ask, letter, lineUnit, type Answer, type Question, type Range } from './answers'
+import { seriesMax } from './api'
+import { Cost, Progress } from './cost'
+import { toCSV } from './csv'
+import { series } from './data'
+import { Editor } from './editor'
+import { count, unitNames } from './format'
+import { History } from './history'
+import { download, Problem } from './parts'
+import { SplitButtons } from './refine'
+import { Results, useAnswers, useChart, type Actions } from './results'
+import { expressionsMax, type Panel } from './route'
+import { useStored } from './store'
+
+// truncated is the server's warning of an answer that the page's limit has shortened.
+const truncated = 'results truncated due to limit'
+
+interface Props extends Omit<Actions, 'onFilter'> {
+  index: number
+  panel: Panel
+  range: Range | null // a new object asks again
+  at: number // the end of the range, not rounded to a step
+  tick: number // counts the runs that the user asked for
+  underWay: { current: number }
+  onChange(p: Panel): void
+  onRewrite(p: Panel): void // changes and runs; the browser's Back undoes it
+  onRun(): void
+  onClose?: () => void
+}
+
+const expressions = (panel: Panel) => [panel.expr, ...panel.more]
+const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
+
+function useQuestions({ panel, range, at, tick }: Props): Question[] {
+  const instant = panel.view === 'table'
+  const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
+  // A refresh repeats what was run, not the text that is being typed.
+  const texts = useMemo(() => expressions(panel), [tick, instant, panel.view === 'plan', week])
+  return useMemo(() => {
+    if (range === null) return []
+    const current = texts.map((text, index) => ({ expr: text.trim(), index, range, at: instant ? at : undefined })).filter((q) => q.expr !== '')
+    return week ? [...current, ...current.map((q) => ({ ...q, earlier: true }))] : current
+  }, [texts, range])
+}
+
+export function PanelView(p: Props) {
+  const { panel, onChange, onRewrite, onRun } = p
+  const questions = useQuestions(p)
+  const { answers, failures, tookMs, cancel } = useAnswers(questions, p.underWay)
+  const [exportError, setExportError] = useState<Error>()
+  useChart(questions.length > 0 && panel.view === 'graph') // while the server answers
+  const texts = expressions(panel)
+  const tag = (index: number) => (texts.length > 1 ? letter(index) : '')
+
+  // Results are not drawn again while the user types, so their actions read the latest props.
+  const latest = useRef(p)
+  latest.current = p
+  const rewrite = (index: number, text: string) => latest.current.onRewrite(withExpressions(latest.current.panel, expressions(latest.current.panel).toSpliced(index, 1, text)))
+  const results = useMemo(() => (
+    <>
+      <Results panel={panel} answers={answers} onZoom={(from, to) => latest.current.onZoom(from, to)} onPan={(share) => latest.current.onPan(share)}
+        onFilter={async (index, label, value) => rewrite(index, (await analysis()).filterBy(answers.find((a) => a.index === index)!.expr, label, value))} />
+      {(panel.view === 'table' || (panel.view === 'graph' && panel.drawing !== 'heatmap')) && answers.filter(canSplit).map((a) => (
+        <SplitButtons key={a.index} answer={a} tag={tag(a.index)} onSplit={async (label) => rewrite(a.index, (await analysis()).splitBy(a.expr, label))} />
+      ))}
+    </>
+  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, texts.length])
+
+  return (
+    <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
+      {texts.map((text, i) => (
+        <Expression key={i} text={text} tag={letter(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
+          onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
+          onClose={texts.length > 1 ? () => onRewrite(withExpressions(panel, texts.toSpliced(i, 1))) : p.onClose} />
+      ))}
+      <div class="toolbar slim">
+        <Options panel={panel} answers={answers} onChange={onChange} />
+        {answers.length > 0 && <button type="button" title="All values as a file" onClick={() => void exportCSV(answers).then(() => setExportError(undefined), setExportError)}>CSV</button>}
+        {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
+      </div>
+      <Problem error={exportError} />
+      {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
+      {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
+      {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Asking…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
+      {results}
+    </section>
+  )
+}
+
+// The raw samples of a range selector cannot be aggregated.
+const canSplit = (a: Answer) => !a.earlier && series(a.data).length > 0 && (a.at === undefined || a.data.resultType === 'vector')
+
+// exportCSV asks again for answers of which the page has only the first series.
+async function exportCSV(answers: Answer[]) {
+  const whole = await Promise.all(answers.map((a) => (series(a.data).length < seriesMax ? a : ask(a, undefined, 0))))
+  download('varve.csv', 'text/csv', toCSV(whole))
+}
+
+interface ExpressionProps { text: string; tag: string; label: string; error?: Error; onChange(text: string): void; onRun(): void; onCancel?: () => void; onClose?: () => void }
+
+function Expression({ text, tag, label, error, onChange, onRun, onCancel, onClose }: ExpressionProps) {
+  const [favourites, setFavourites] = useStored<string[]>('favourites', [])
+  const [looking, setLooking] = useState(false) // through the history
+  const opener = useRef<HTMLButtonElement>(null)
+  const expr = text.trim()
+  const favourite = favourites.includes(expr)
+  const leave = () => { setLooking(false); opener.current?.focus() }
+  return (
+    <>
+      <div class="ask">
+        <i class="letter" aria-hidden="true">{tag}</i>
+        <Editor value={text} error={error?.message ?? ''} label={label} onChange={onChange} onRun={() => onRun()} />
+        <button type="button" ref={opener} aria-expanded={looking} onClick={() => setLooking(!looking)}>History</button>
+        <button type="button" title={favourite ? 'Forget this favourite' : 'Keep as a favourite'} aria-label="Favourite" aria-pressed={favourite} disabled={expr === ''}
+          onClick={() => setFavourites(favourite ? favourites.filter((f) => f !== expr) : [expr, ...favourites])}>{favourite ? '★' : '☆'}</button>
+        {onCancel ? <button type="button" class="danger" onClick={onCancel}>Cancel</button> : <button type="button" class="primary" onClick={onRun}>Run</button>}
+        {onClose && <button type="button" title="Remove this expression" aria-label="Remove this expression" onClick={onClose}>×</button>}
+      </div>
+      {looking && <History onClose={leave} onPick={(e) => { leave(); onChange(e); onRun() }} />}
+      <Problem error={error} />
+    </>
+  )
+}
+
+function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]; onChange(p: Panel): void }) {
+  const heat = panel.view === 'graph' && panel.drawing === 'heatmap'
+  const derived = [...new Set(answers.filter((a) => !a.earlier).map((a) => unitNames[heat ? a.units.bounds : lineUnit(a)]))]
+  return (
+    <>
+      <div class="tabs" role="tablist" aria-label="View">
+        {(['graph', 'table', 'plan', 'json'] as const).map((v) => (
+          <button type="button" key={v} role="tab" aria-selected={panel.view === v} onClick={() => onChange({ ...panel, view: v })}>{v}</button>
+        ))}
+      </div>
+      {panel.view === 'graph' && (
+        <>
+          <select aria-label="Drawing" value={panel.drawing} onChange={(e) => onChange({ ...panel, drawing: e.currentTarget.value as Panel['drawing'] })}>
+            <option value="lines">lines</option><option value="stacked">stacked</option><option value="heatmap">heatmap</option>
+          </select>
+          <label><input type="checkbox" checked={panel.exemplars} onChange={(e) => onChange({ ...panel, exemplars: e.currentTarget.checked })} /> exemplars</label>
+          {!heat && <label><input type="checkbox" checked={panel.week} onChange={(e) => onChange({ ...panel, week: e.currentTarget.checked })} /> and a week before</label>}
+          {!heat && <button type="button" title="Add an expression to this graph" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange({ ...panel, more: [...panel.more, ''] })}>Compare with…</button>}
+        </>
+      )}
+      <select aria-label="Unit" value={panel.unit} onChange={(e) => onChange({ ...panel, unit: e.currentTarget.value })}>
+        <option value="">unit: {derived.length === 1 ? derived[0] : 'automatic'}</option>
+        {Object.entries(unitNames).map(([u, name]) => <option key={u} value={u}>{name}</option>)}
+      </select>
+    </>
+  )
+}
