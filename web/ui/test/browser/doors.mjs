@@ -2,7 +2,7 @@
 // that adds a token.
 import { write } from './data.mjs'
 
-const views = ['#/query?e0=shop_queue_length&from=now-1h', '#/explore', '#/cardinality', '#/storage', '#/queries', '#/targets', '#/cluster', '#/status']
+const views = ['#/query?e0=shop_queue_length&from=now-1h', '#/explore', '#/alerts', '#/rules', '#/cardinality', '#/storage', '#/queries', '#/targets', '#/cluster', '#/status']
 
 // look opens every page. None may ask what is refused, which the browser's console tells.
 async function look(s, at, options, how) {
@@ -19,7 +19,7 @@ async function look(s, at, options, how) {
 async function through(s, at, options, how) {
   const page = await look(s, at, options, how)
   await s.go(page, views[0], at)
-  await page.locator('.legend li').first().waitFor()
+  await page.locator('.legend b').first().waitFor()
   await page.locator('.cm-content').click()
   await page.keyboard.press('Control+A')
   await page.keyboard.type('shop_sto', { delay: 30 })

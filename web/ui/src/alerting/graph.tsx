@@ -1,0 +1,75 @@
+// The graph of an alerting rule: what it measures, and its threshold.
+
+import { useMemo } from 'preact/hooks'
+import { analysis, ask, graphLines, type Answer, type Question } from '../answers'
+import { seriesMax, type Labels } from '../api'
+import { grid, series, shared } from '../data'
+import { count, formatNumber } from '../format'
+import { Problem, useData } from '../parts'
+import { useChart } from '../results'
+import { isDark, useTheme, useUTC } from '../store'
+import { autoStep, fixedMoment } from '../time'
+import { seriesLabels, type Alert, type Rule } from './model'
+import { queryLink } from './shared'
+
+const hourMs = 3600e3
+const graphRefreshMs = 30e3
+const points = 240
+
+// hoursToShow reaches back to before the first alert began, a day at most.
+export function hoursToShow(alerts: Alert[], now: number): number {
+  const age = alerts.reduce((most, a) => Math.max(most, now - Date.parse(a.activeAt)), 0)
+  return [1, 3, 6, 12].find((hours) => hours * hourMs >= 1.5 * age) ?? 24
+}
+
+// askAlerting keeps the series that alert, if it finds some.
+async function askAlerting(question: Question, rule: Rule, wanted: Labels[], signal: AbortSignal): Promise<Answer & { truncated: boolean }> {
+  let answer = await ask(question, signal)
+  // They may be beyond the limit of an answer; the labels that they share narrow it.
+  const common = Object.entries(wanted.length === 1 ? wanted[0] : shared(wanted))
+  if (series(answer.data).length === seriesMax && common.length > 0) {
+    const { filterBy } = await analysis()
+    answer = await ask({ ...question, expr: common.reduce((expr, [k, v]) => filterBy(expr, k, v), question.expr) }, signal)
+  }
+  const keys = new Set(wanted.map((labels) => JSON.stringify(labels)))
+  const all = series(answer.data)
+  const alerting = all.filter((s) => keys.has(JSON.stringify(seriesLabels(s.metric, rule))))
+  return { ...answer, truncated: all.length === seriesMax, data: { ...answer.data, result: alerting.length > 0 ? alerting : all } }
+}
+
+async function load(rule: Rule, wanted: Labels[], hours: number, signal: AbortSignal) {
+  const { measured, threshold, limit } = (await analysis()).condition(rule.query)
+  const exprs = limit ? [measured, limit] : [measured]
+  const to = Math.floor(Date.now() / 1000) * 1000
+  const range = { from: to - hours * hourMs, to, step: autoStep(hours * hourMs, points) }
+  const answers = await Promise.all(exprs.map((expr, index) => askAlerting({ expr, index, range }, rule, wanted, signal)))
+  const times = grid(range.from, range.to, range.step)
+  const unit = answers[0].units.values // both sides of a comparison belong on one axis
+  return { data: { exprs, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
+}
+
+export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
+  const [theme] = useTheme()
+  const [utc] = useUTC()
+  const { data: chart, error: chartError } = useChart()
+  const wanted = useMemo(() => alerts.map((a) => seriesLabels(a.labels, rule)), [alerts])
+  const hours = hoursToShow(alerts, Date.now())
+  const { data, error } = useData(JSON.stringify([rule.query, hours, wanted]), (signal) => load(rule, wanted, hours, signal), graphRefreshMs)
+  if (error ?? chartError) return <Problem error={error ?? chartError} />
+  if (!data || !chart) return <p class="empty coming">Asking…</p>
+  const { exprs, threshold, unit } = data
+  const zoom = (from: number, to: number) => { location.hash = queryLink(exprs, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
+  return (
+    <>
+      <p class="note same">
+        {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, unit)}</span>}
+        {exprs.length > 1 && <span>A is the value, B its threshold.</span>}
+        {data.truncated && <span>Only the first {count(seriesMax)} series were read; search for an alert to see its series.</span>}
+        <a href={queryLink(exprs, `now-${hours}h`)}>Open in Query</a>
+      </p>
+      {data.lines.length === 0
+        ? <p class="empty">No values in the last {hours} h.</p>
+        : <chart.Chart times={data.times} lines={data.lines} heat={null} drawing="lines" unit={unit} threshold={threshold?.value} utc={utc} dark={isDark(theme)} onZoom={zoom} />}
+    </>
+  )
+}

@@ -1,0 +1,81 @@
+// The Rules page: when each group and rule last ran, what that cost, and what failed.
+
+import { useMemo } from 'preact/hooks'
+import { get } from '../api'
+import { about, count, counted, seriesName, visible } from '../format'
+import { breakable, Facts, Long, Problem, useData } from '../parts'
+import { formatRoute, type Route } from '../route'
+import { formatDuration } from '../time'
+import { fails, listGroups, type Group, type Rule, type RuleList } from './model'
+import { Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+
+export function RulesPage({ route }: { route: Route }) {
+  const { state, search, fields } = useFilter(route, ['failing', 'late', 'alerting', 'recording'])
+  const { data, error } = useData('rules', (signal) => get<RuleList>('rules', { exclude_alerts: 'true' }, signal), refreshMs)
+  const listed = useMemo(() => listGroups(data?.groups ?? [], state, search), [data, state, search])
+  const [shown, more] = useFirst(listed, 15, 'groups')
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Asking…</p>
+  const rules = data.groups.flatMap((g) => g.rules)
+  return (
+    <>
+      <Problem error={error} />
+      <SourceErrors errors={data.sourceErrors} />
+      <Facts rows={[['Groups', count(data.groups.length)], ['Late', count(data.groups.filter((g) => g.late).length)], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />
+      {rules.length === 0 ? <NoRules kind="rules" /> : fields}
+      {rules.length > 0 && listed.length === 0 && <p class="empty">No rule matches.</p>}
+      {shown.map((g) => <GroupCard key={JSON.stringify([g.file, g.name])} group={g} />)}
+      {more}
+    </>
+  )
+}
+
+function GroupCard({ group }: { group: Group }) {
+  const failing = group.rules.filter(fails)
+  const [shown, more] = useFirst([...failing, ...group.rules.filter((r) => !fails(r))], 15, 'rules')
+  const share = (100 * group.evaluationTime) / group.interval
+  return (
+    <section class={`card rule ${failing.length > 0 || group.lastError ? 'failed' : group.late ? 'pending' : ''}`} aria-label={visible(group.name)}>
+      <header>
+        <div>
+          <h2>{visible(group.name)}</h2>
+          {failing.length > 0 && <em class="state failed">{count(failing.length)} failing</em>}
+          {group.late && <em class="state pending">late</em>}
+          <span class="note">{group.source === 'api' && 'namespace '}{visible(group.file)}</span>
+        </div>
+      </header>
+      <p class="note">
+        Evaluated <Ago at={group.lastEvaluation} /> · took {about(group.evaluationTime, 'seconds')}, {share < 1 ? 'under 1' : Math.round(share)} % of its interval of {formatDuration(group.interval * 1000)}
+        {Boolean(group.missedEvaluations) && ` · missed ${counted(group.missedEvaluations!, 'evaluation')}`}
+        {group.late && group.slowestRule && ` · slowest rule: ${visible(group.slowestRule)}`}
+      </p>
+      {group.lastError && <p class="rule-error">{visible(group.lastError)}</p>}
+      <table class="result cards">
+        <thead><tr><th>Rule</th>{['Evaluated', 'Took', 'Samples read', 'Series'].map((name) => <th key={name} class="number">{name}</th>)}</tr></thead>
+        <tbody>{shown.map((rule) => <RuleRow rule={rule} />)}</tbody>
+      </table>
+      {more}
+    </section>
+  )
+}
+
+function RuleRow({ rule }: { rule: Rule }) {
+  const alerting = rule.type === 'alerting'
+  return (
+    <tr>
+      <td>
+        <p>
+          <a href={alerting ? formatRoute('alerts', new URLSearchParams({ search: rule.name })) : queryLink([seriesName({ __name__: rule.name })])}>{breakable(rule.name)}</a>{' '}
+          <em class={`state ${rule.state ?? ''}`}>{alerting ? `alert, ${rule.state}` : 'record'}</em>
+          <LabelList labels={rule.labels} />
+          <a class="note" href={queryLink([rule.query])}>Open in Query</a>
+        </p>
+        <Long text={rule.query} />
+        <RuleErrors rule={rule} />
+      </td>
+      <td class="number" data-name="Evaluated"><Ago at={rule.lastEvaluation} /></td>
+      <td class="number" data-name="Took">{about(rule.evaluationTime, 'seconds')}</td>
+      <td class="number" data-name="Samples read">{count(rule.samplesRead ?? 0)}</td>
+      <td class="number" data-name="Series">{count(rule.series ?? 0)}</td>
+    </tr>
+  )
+}
