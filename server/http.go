@@ -105,7 +105,7 @@ func (f *front) handle(ctx *fasthttp.RequestCtx) {
 func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	t := f.routes.Load()
 	path := string(ctx.URI().PathOriginal())
-	stripped := stripPrefix(path, f.prefixes)
+	stripped := web.RoutePath(ctx, stripPrefix(path, f.prefixes))
 	if stripped == "" { // the prefix itself: its page has relative links
 		ctx.Response.Header.Set("Location", path[strings.LastIndexByte(path, '/')+1:]+"/")
 		ctx.SetStatusCode(fasthttp.StatusFound)

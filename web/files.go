@@ -60,6 +60,9 @@ func Load() (*Files, error) {
 		}
 		f.byPath[at] = file{text, packed, mime.TypeByExtension(path.Ext(name)), `"` + sum[:16] + `"`, cache}
 	}
+	for _, at := range prometheusPaths {
+		f.byPath[at] = f.byPath["/"]
+	}
 	return f, nil
 }
 
@@ -93,7 +96,7 @@ func pack(text []byte) ([]byte, error) {
 }
 
 // Paths lists the paths that Handle serves; one that ends in a star is all below it.
-func (f *Files) Paths() []string { return []string{"/", assets + "*"} }
+func (f *Files) Paths() []string { return append([]string{"/", assets + "*"}, prometheusPaths...) }
 
 // Handle sends the file at a path, or says that the browser has it.
 func (f *Files) Handle(ctx *fasthttp.RequestCtx) {

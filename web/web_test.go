@@ -66,7 +66,7 @@ func TestFilesAreServed(t *testing.T) {
 		if !strings.Contains(string(plain.Response.Header.Peek("Content-Security-Policy")), "default-src 'none'") {
 			t.Errorf("%s has no content security policy", path)
 		}
-		if kept := strings.Contains(string(plain.Response.Header.Peek("Cache-Control")), "immutable"); kept == (path == "/") {
+		if kept := strings.Contains(string(plain.Response.Header.Peek("Cache-Control")), "immutable"); kept != strings.HasPrefix(path, assets) {
 			t.Errorf("%s is kept without asking: %t", path, kept)
 		}
 		packed := ask(t, f, path, "Accept-Encoding", "gzip")
