@@ -695,6 +695,10 @@ paths:
     get: &profile {tags: [admin], summary: 'A profile, with --web.enable-pprof', x-example: 'curl -o heap.pprof http://127.0.0.1:7480/debug/pprof/heap', responses: {'200': {description: For go tool pprof., content: {application/octet-stream: {schema: {type: string, format: binary}}}}}}
     post: *profile
   /: {get: {tags: [pages], summary: The web application, x-example: 'curl http://127.0.0.1:7480/', responses: {'200': {description: Its page., content: {text/html: {schema: {type: string}}}}}}}
+  /graph: {get: {tags: [pages], summary: 'The Query page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/graph', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
+  /alerts: {get: {tags: [pages], summary: 'The Alerts page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/alerts', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
+  /rules: {get: {tags: [pages], summary: 'The Rules page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/rules', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
+  /targets: {get: {tags: [pages], summary: 'The Targets page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/targets', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
   /assets/{file}:
     x-route: /assets/*
     parameters: [{name: file, in: path, required: true, schema: {type: string}, description: 'As the page names it, with a checksum.', example: nothing.js}]

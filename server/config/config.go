@@ -20,6 +20,7 @@ type Config struct {
 	Downsample Downsample
 	HTTP       HTTP
 	Web        Web
+	Pages      Pages
 	Query      Query
 	Ingest     Ingest
 	OTLP       OTLP

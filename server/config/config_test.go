@@ -90,7 +90,8 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"fsync or interval": "interval:250ms", "durations or none": "5m,1h", "level": "debug", "text or json": "json", "text": "/x",
 	}
 	special := map[string]string{
-		"http.listen": "127.0.0.1:1", "storage.epoch-age": "1h", "retention.time": "3d", "http.shutdown-timeout": "7s", "query.queue-wait": "7s", "ingest.max-wait": "7s",
+		"web.trace-url": "http://localhost/trace/{trace_id}",
+		"http.listen":   "127.0.0.1:1", "storage.epoch-age": "1h", "retention.time": "3d", "http.shutdown-timeout": "7s", "query.queue-wait": "7s", "ingest.max-wait": "7s",
 		"ingest.max-body-bytes": "6MiB", "ingest.max-decoded-bytes": "900MiB", "http.read-header-timeout": "9s", "otlp.translation-strategy": "NoTranslation",
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
 	}

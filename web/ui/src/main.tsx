@@ -2,9 +2,12 @@
 
 import { render } from 'preact'
 import { useEffect } from 'preact/hooks'
+import { AlertsPage } from './alerting/alerts'
+import { RulesPage } from './alerting/rules'
 import { CardinalityPage } from './cardinality'
 import { ClusterPage } from './cluster'
 import { ExplorePage } from './explore'
+import { followPrometheusLink } from './prometheus'
 import { QueriesPage } from './queries'
 import { QueryPage } from './query'
 import { formatRoute, pages, useRoute, type Page } from './route'
@@ -16,7 +19,7 @@ import 'uplot/dist/uPlot.min.css'
 import './style.css'
 
 const titles: Record<Page, string> = {
-  query: 'Query', explore: 'Explore', cardinality: 'Cardinality', storage: 'Storage', queries: 'Queries', targets: 'Targets', cluster: 'Cluster', status: 'Status',
+  query: 'Query', explore: 'Explore', alerts: 'Alerts', rules: 'Rules', cardinality: 'Cardinality', storage: 'Storage', queries: 'Queries', targets: 'Targets', cluster: 'Cluster', status: 'Status',
 }
 
 function App() {
@@ -28,11 +31,6 @@ function App() {
   }, [theme])
   useEffect(() => {
     document.title = `${titles[route.page]} · Varve`
-    // On a narrow screen the navigation is wider than what one sees of it.
-    // scrollIntoView would also let Tab begin there.
-    const here = document.querySelector<HTMLElement>('nav [aria-current]')
-    const nav = here?.parentElement
-    if (here && nav) nav.scrollLeft = here.offsetLeft - nav.offsetLeft - (nav.clientWidth - here.offsetWidth) / 2
   }, [route.page])
   return (
     <>
@@ -63,6 +61,8 @@ function App() {
         <h1 class="unseen">{titles[route.page]}</h1>
         {route.page === 'query' && <QueryPage route={route} />}
         {route.page === 'explore' && <ExplorePage route={route} />}
+        {route.page === 'alerts' && <AlertsPage route={route} />}
+        {route.page === 'rules' && <RulesPage route={route} />}
         {route.page === 'cardinality' && <CardinalityPage />}
         {route.page === 'storage' && <StoragePage />}
         {route.page === 'queries' && <QueriesPage />}
@@ -74,4 +74,5 @@ function App() {
   )
 }
 
+followPrometheusLink()
 render(<App />, document.getElementById('app')!)

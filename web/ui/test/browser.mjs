@@ -4,10 +4,12 @@
 //
 // The server must scrape itself, have --web.enable-admin-api and --downsample.widths.
 // CHROMIUM names the browser; DOORS, in JSON, the servers of browser/doors.mjs, and
-// BINARY the program for browser/cluster.mjs; these are left out without them. browser.sh
-// starts all servers but those of the cluster.
+// BINARY the program for parts with servers of their own; these are left out without them. browser.sh
+// starts all other servers.
+import { alerts } from './browser/alerts.mjs'
 import { charts } from './browser/charts.mjs'
 import { cluster } from './browser/cluster.mjs'
+import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
 import { doors } from './browser/doors.mjs'
 import { incident } from './browser/incident.mjs'
@@ -18,13 +20,14 @@ import { queryPage } from './browser/query.mjs'
 import { rest } from './browser/rest.mjs'
 import { session } from './browser/session.mjs'
 import { sites } from './browser/sites.mjs'
+import { slowMachine } from './browser/slow.mjs'
 import { speed } from './browser/speed.mjs'
 import { state } from './browser/state.mjs'
 import { texts } from './browser/texts.mjs'
 
 const s = await session(process.argv[2] ?? 'http://127.0.0.1:7480/', process.argv[3])
 await write(s.base)
-const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), allPages }
+const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue
