@@ -16,11 +16,14 @@ type accessStatus struct {
 	WholeNode bool `json:"wholeNode"`
 	// AdminAPI is whether the node takes requests that change what is stored.
 	AdminAPI bool `json:"adminAPI"`
+	// TraceURL is web.trace-url.
+	TraceURL string `json:"traceURL,omitempty"`
 }
 
 func (n *Node) tellAccess(ctx *fasthttp.RequestCtx) {
 	c := callerOf(ctx)
 	status := accessStatus{User: c.identity.Name, Tenant: c.name, WholeNode: c.name == tenant.Default, AdminAPI: n.Config().Web.EnableAdminAPI}
+	status.TraceURL = n.Config().Pages.TraceURL
 	for _, scope := range []auth.Scope{auth.Read, auth.Write, auth.Admin} {
 		if c.identity.May(scope) {
 			status.Scopes = append(status.Scopes, scope.String())
