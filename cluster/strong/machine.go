@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // fullPause is how long a machine waits for space on the disk before it tries again.
@@ -119,7 +120,8 @@ func (m *machine) replaced(e *log.Entry) (old []garbage) {
 		return nil
 	}
 	for _, op := range m.batch.Ops() {
-		if op.Kind == kv.OpDeleteRange {
+		// The log of the memory keyspaces only adds rows.
+		if op.Kind == kv.OpDeleteRange || len(op.Key) > 0 && op.Key[0] == keyspace.Structures {
 			continue
 		}
 		if value, err := m.base.Get(op.Key); err == nil {
