@@ -64,6 +64,8 @@ var layers = []layer{
 	{path: "tsdb/tsdbtest", row: 3, step: 6, tests: true},
 
 	{path: "rules/status", row: 2}, // plain types that rules and query/api share
+	{path: "kv/memory", row: 2, step: 1},
+	{path: "kv/space", row: 2, step: 2},
 	{path: "index", row: 2},
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},

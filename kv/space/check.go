@@ -1,0 +1,40 @@
+package space
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/kv/memory/rows"
+	"github.com/varve-db/varve/kv/space/journal"
+)
+
+// damageLoggedMax bounds the damaged rows that are logged. All are counted.
+const damageLoggedMax = 100
+
+// CheckRow verifies a row of the families Catalog and Structures. Names and ids that this
+// version does not use count as sound.
+func CheckRow(key, value []byte) error {
+	switch {
+	case bytes.HasPrefix(key, []byte(string(keyspace.Catalog)+namePrefix)):
+		_, err := decodeCatalogEntry(value)
+		return err
+	case bytes.HasPrefix(key, []byte{keyspace.Catalog}):
+		return nil
+	case len(key) <= prefixBytes:
+		return fmt.Errorf("%w: the key is too short", kv.ErrCorrupt)
+	case bytes.HasPrefix(key, []byte(journal.Prefix)):
+		return journal.Check(key, value)
+	case binary.BigEndian.Uint32(key[1:]) >= endDatabaseID:
+		return nil
+	}
+	return rows.Check(key[prefixBytes:], value)
+}
+
+func (o *Options) damaged(key []byte, err error) {
+	if o.Counters.DamagedRows.Add(1) <= damageLoggedMax {
+		o.Log.Error("damaged row of a memory keyspace is skipped", "key", fmt.Sprintf("%.128q", key), "error", err)
+	}
+}

@@ -1,0 +1,125 @@
+package space
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/memory/effect"
+	"github.com/varve-db/varve/kv/memory/rows"
+	"github.com/varve-db/varve/kv/space/journal"
+)
+
+// Checkpoint folds the log of a store without a Set into its rows. Followers call it while
+// their log grows.
+func Checkpoint(ctx context.Context, store kv.Store, o Options) error {
+	_, err := checkpointAll(ctx, store, o.withDefaults())
+	return err
+}
+
+// checkpointAll returns the last segment.
+func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
+	for {
+		segment, err := checkpoint(ctx, store, o)
+		if err != nil || !segment.More {
+			return segment, err
+		}
+	}
+}
+
+// checkpoint replaces the oldest segment of the log by rows, in one batch. The batch needs no
+// sync: a crash that loses it brings the segment back.
+func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
+	began := o.Now()
+	f := folder{folds: map[uint32]*rows.Fold{}, catalog: map[int]catalogEntry{}}
+	enough := func() bool { return f.bytes >= o.SegmentBytes || ctx.Err() != nil }
+	segment, err := journal.Read(store, enough, f.addRecord, o.damaged)
+	if ctx.Err() != nil || err == nil && segment.Bytes == 0 {
+		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
+	}
+	if err == nil {
+		err = f.commit(store, segment, o.damaged)
+	}
+	if err != nil {
+		o.Counters.CheckpointFailures.Add(1)
+		return journal.Segment{}, fmt.Errorf("checkpoint: %w", err)
+	}
+	o.Counters.Checkpoints.Add(1)
+	took := max(o.Now().Sub(began), 0)
+	o.Counters.CheckpointNanoseconds.Add(int64(took))
+	o.Log.Debug("keyspaces checkpointed", "took", took, "log_bytes", segment.Bytes)
+	return segment, nil
+}
+
+// A record of the log is a run of sections:
+//
+//	uvarint id of a keyspace | uvarint length | its effects; for catalogID, a catalog entry
+func appendSection(record []byte, id uint32, body []byte) []byte {
+	return effect.AppendField(binary.AppendUvarint(record, uint64(id)), body)
+}
+
+// folder reduces records to the last state of what they changed.
+type folder struct {
+	folds   map[uint32]*rows.Fold
+	catalog map[int]catalogEntry
+	bytes   int64 // that the folds hold
+}
+
+func (f *folder) addRecord(record []byte) (damage error) {
+	for len(record) > 0 {
+		id, n := binary.Uvarint(record)
+		body, rest, ok := effect.CutField(record[max(n, 0):])
+		if n <= 0 || !ok || id >= endDatabaseID {
+			return fmt.Errorf("%w: a section of a record has a wrong id or length", kv.ErrCorrupt)
+		}
+		if err := f.addSection(uint32(id), body); err != nil {
+			damage = err
+		}
+		record = rest
+	}
+	return damage
+}
+
+func (f *folder) addSection(id uint32, body []byte) error {
+	if id == catalogID {
+		entry, err := decodeCatalogEntry(body)
+		if err == nil {
+			f.catalog[entry.Database] = entry
+		}
+		return err
+	}
+	fold := f.folds[id]
+	if fold == nil {
+		fold = rows.NewFold(rowPrefix(id))
+		f.folds[id] = fold
+	}
+	before := fold.Size()
+	err := fold.Add(body)
+	f.bytes += int64(fold.Size() - before)
+	return err
+}
+
+var errUnfolded = errors.New("changes to a key are lost, because its row is damaged or missing")
+
+func (f *folder) commit(store kv.Store, segment journal.Segment, damaged func([]byte, error)) error {
+	var batch kv.Batch
+	batch.UseReserve() // the rows take the place of the log
+	for _, entry := range f.catalog {
+		batch.Set(entry.key(), entry.encode())
+	}
+	segment.Trim(&batch)
+	for _, id := range slices.Sorted(maps.Keys(f.folds)) {
+		if err := f.folds[id].Write(store, &batch); err != nil {
+			return err
+		}
+		for range f.folds[id].Skipped() {
+			damaged(rowPrefix(id), errUnfolded)
+		}
+		delete(f.folds, id)
+	}
+	return store.Apply(&batch, kv.NoSync)
+}

@@ -1,0 +1,209 @@
+package space
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/memory"
+	"github.com/varve-db/varve/kv/space/journal"
+)
+
+const (
+	// setBackMillisMax is how far the clock may fall behind the stamp while the stamp waits for
+	// it. A larger step is a corrected clock: waiting for it would stop all expiry.
+	setBackMillisMax = 60_000
+	// seedStep is odd, so seeds repeat after 2^64 holds.
+	seedStep = 0x9e3779b97f4a7c15
+	// keptBytesMax bounds the buffer that is kept between holds.
+	keptBytesMax = 1 << 20
+)
+
+// Ticket says how far the log has to be before a reply is sent. The zero Ticket is ready.
+type Ticket struct{ written, synced journal.Position }
+
+// Join returns a Ticket that waits for both.
+func (t Ticket) Join(u Ticket) Ticket {
+	return Ticket{max(t.written, u.written), max(t.synced, u.synced)}
+}
+
+// hold is the state of whoever has the lock.
+type hold struct {
+	stamp      memory.Stamp
+	used       [None + 1]bool // by durability, since Lock
+	record     []byte         // the sections since Lock
+	appended   journal.Position
+	lastAlways journal.Position // of the last change to a database with Always
+}
+
+// Lock takes the lock of all databases, and a new stamp.
+func (s *Set) Lock() {
+	s.mu.Lock()
+	s.stampLocked()
+}
+
+// TryLock is Lock without waiting.
+func (s *Set) TryLock() bool {
+	if !s.mu.TryLock() {
+		return false
+	}
+	s.stampLocked()
+	return true
+}
+
+func (s *Set) stampLocked() {
+	stamp := &s.hold.stamp
+	if now := s.options.Now().UnixMilli(); now > stamp.Now || now < stamp.Now-setBackMillisMax {
+		stamp.Now = now
+	}
+	stamp.Seed += seedStep
+}
+
+// Stamp returns the time and the seed for commands. It needs the lock.
+func (s *Set) Stamp() memory.Stamp { return s.hold.stamp }
+
+// Now returns the stamp's time in Unix milliseconds. It needs the lock.
+func (s *Set) Now() int64 { return s.hold.stamp.Now }
+
+// DB returns database n, and makes the Ticket follow its durability. It needs the lock, and has
+// to be called again after each Lock.
+func (s *Set) DB(n int) *memory.DB {
+	d := s.database(n)
+	s.hold.used[d.policy.Durability] = true
+	return d.db
+}
+
+// Writable returns an error while database n may not grow, because the disk is full or
+// checkpoints fail. It needs the lock.
+func (s *Set) Writable(n int) error {
+	if err := s.full.Load(); err != nil && s.database(n).policy.Durability != None {
+		return *err
+	}
+	return nil
+}
+
+// Ticket returns what Unlock would return now. It needs the lock.
+func (s *Set) Ticket() (t Ticket) {
+	h := &s.hold
+	for _, d := range s.databases {
+		if d.db.EffectBytes() > 0 {
+			s.recordLocked(d.id, d.policy.Durability, d.db.TakeEffects())
+		}
+	}
+	// In a cluster a read waits too, for proof that this node still leads.
+	replicated := s.options.Replicas != nil
+	if len(h.record) > 0 || replicated && (h.used[EverySec] || h.used[Always]) {
+		t.written = h.appended + 1
+	}
+	if h.used[Always] && !replicated {
+		t.synced = h.lastAlways
+	}
+	return t
+}
+
+func (s *Set) recordLocked(id uint32, durability Durability, body []byte) {
+	h := &s.hold
+	h.record = appendSection(h.record, id, body)
+	if durability == Always {
+		h.used[Always], h.lastAlways = true, h.appended+1
+	}
+}
+
+// Unlock appends all effects since Lock to the log. A crash keeps all of them or none.
+func (s *Set) Unlock() Ticket {
+	h, t := &s.hold, s.Ticket()
+	if t.written > 0 {
+		h.appended = s.log.Append(h.record, h.stamp.Now)
+		if h.record = h.record[:0]; cap(h.record) > keptBytesMax {
+			h.record = nil
+		}
+	}
+	clear(h.used[:])
+	s.mu.Unlock()
+	return t
+}
+
+// Ready reports whether Wait would return nil at once.
+func (s *Set) Ready(t Ticket) bool {
+	return s.log.Written() >= t.written && s.log.Synced() >= t.synced
+}
+
+// Wait returns once the replies of a Ticket may be sent. The caller must not have the lock.
+// After an error the outcome is unknown, and the replies must not be sent.
+func (s *Set) Wait(t Ticket) error {
+	if err := s.log.Sync(t.synced); err != nil {
+		return err
+	}
+	return s.log.Write(t.written)
+}
+
+// Save makes all that was unlocked before durable.
+func (s *Set) Save() error {
+	began := s.options.Now()
+	if err := s.log.Sync(s.log.Appended()); err != nil {
+		return err
+	}
+	s.savedAt.Store(began.UnixMilli())
+	return nil
+}
+
+// checkRoom updates what Writable returns.
+func (s *Set) checkRoom() {
+	err := s.backlog.overflow(s.logBytes(), s.options.SegmentBytes)
+	if disk, ok := s.store.(interface{ Full() bool }); ok && disk.Full() {
+		err = kv.ErrFull
+	} else if replicas := s.options.Replicas; replicas != nil && err == nil {
+		err = replicas.Room()
+	}
+	if err == nil {
+		s.full.Store(nil)
+		return
+	}
+	s.full.Store(new(fmt.Errorf("commands that add data are refused, reads and deletions go on: %w", err)))
+}
+
+// logTarget writes the log to the store of a single node, or through Replicas.
+type logTarget struct {
+	set    *Set
+	commit func(*kv.Batch) error
+}
+
+func (s *Set) target(ctx context.Context) logTarget {
+	if replicas := s.options.Replicas; replicas != nil {
+		return logTarget{s, func(b *kv.Batch) error { return replicas.Commit(ctx, b) }}
+	}
+	return logTarget{s, func(b *kv.Batch) error { return s.store.Apply(b, kv.NoSync) }}
+}
+
+// Write implements journal.Target.
+func (t logTarget) Write(b *kv.Batch) error {
+	s := t.set
+	s.backlog.throttle(s.log.Bytes(), s.options.SegmentBytes)
+	if err := t.commit(b); err != nil {
+		return t.failed(err)
+	}
+	for _, op := range b.Ops() {
+		s.options.Counters.LoggedBytes.Add(int64(len(op.Value)))
+	}
+	return nil
+}
+
+// Sync implements journal.Target. It syncs even a store whose own setting is an interval.
+func (t logTarget) Sync() error {
+	s := t.set
+	if s.options.Replicas != nil {
+		return nil
+	}
+	if store, ok := s.store.(interface{ SyncLog() error }); ok {
+		return t.failed(store.SyncLog())
+	}
+	return t.failed(s.store.Apply(&kv.Batch{}, kv.Sync))
+}
+
+func (t logTarget) failed(err error) error {
+	if err != nil && !errors.Is(err, kv.ErrFull) {
+		t.set.stop(err)
+	}
+	return err
+}

@@ -1,0 +1,174 @@
+package journal
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+// The log has the rows of keyspace 0, partition 0. Numbers in values are little-endian.
+//
+//	S | 0 u32 | 0 u16 | 'a'               u8 version, u64 next number, i64 stamp
+//	S | 0 u32 | 0 u16 | 'l' | number u64  u8 version, u8 flags, i64 stamp, bytes, u32 CRC-32C
+//
+// A record takes the rows from one with flagFirst to the next with flagLast.
+const (
+	// Prefix begins all keys of the log.
+	Prefix = string(keyspace.Structures) + "\x00\x00\x00\x00\x00\x00"
+
+	markKey   = Prefix + "a"
+	rowPrefix = Prefix + "l"
+	rowsEnd   = Prefix + "m"
+
+	version             = 1
+	flagFirst, flagLast = 1, 2
+
+	markBytes, headBytes, checksumBytes = 17, 10, 4
+
+	// rowBytesMax bounds the bytes of a record in one row: a row has to fit a Raft entry.
+	rowBytesMax = 1 << 20
+	// rowOverhead is added to the size of each row, for its key and the cost of reading it.
+	rowOverhead = 32
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Mark is a place in the log.
+type Mark struct {
+	Next  uint64 // the number of the row that follows; 0: unknown
+	Stamp int64  // of the record before, in Unix milliseconds
+}
+
+// Segment describes the rows that one Read has covered.
+type Segment struct {
+	Mark  Mark   // behind the last whole record
+	Bytes int64  // of the rows before Mark
+	End   uint64 // the number behind the last row, which may be part of an unfinished record
+	More  bool   // Read stopped before the last row
+}
+
+// Trim adds to b the removal of the segment's rows.
+func (s Segment) Trim(b *kv.Batch) {
+	mark := binary.LittleEndian.AppendUint64([]byte{version}, s.Mark.Next)
+	b.Set([]byte(markKey), binary.LittleEndian.AppendUint64(mark, uint64(s.Mark.Stamp)))
+	b.DeleteRange([]byte(rowPrefix), appendKey(nil, s.Mark.Next))
+}
+
+// Read visits the oldest records, until enough returns true. A record is valid during the
+// call. Read reports unreadable and missing rows to damaged, and skips their records.
+func Read(r kv.Reader, enough func() bool, visit func(record []byte) error, damaged func(key []byte, err error)) (Segment, error) {
+	var s Segment
+	value, err := r.Get([]byte(markKey))
+	if err == nil {
+		s.Mark, err = decodeMark(value)
+	}
+	if errors.Is(err, kv.ErrCorrupt) {
+		damaged([]byte(markKey), err)
+	} else if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return s, fmt.Errorf("read the log's mark: %w", err)
+	}
+	s.End = s.Mark.Next
+	reader := reader{Segment: s, visit: visit}
+	err = kv.Walk(r, []byte(rowPrefix), []byte(rowsEnd), damaged, func(key, value []byte) bool {
+		if reader.More = enough(); reader.More {
+			return false
+		}
+		if err := reader.take(key, value); err != nil {
+			damaged(key, err)
+		}
+		return true
+	})
+	if err != nil {
+		return s, fmt.Errorf("read the log: %w", err)
+	}
+	return reader.Segment, nil
+}
+
+// reader joins rows to records.
+type reader struct {
+	Segment
+	visit  func(record []byte) error
+	read   int64
+	record []byte
+	open   bool // record has all rows since a first one
+}
+
+// take consumes a row, and returns the damage that it shows.
+func (r *reader) take(key, value []byte) error {
+	w, err := decodeRow(key, value)
+	if w.number == 0 {
+		return err
+	}
+	r.open = r.open && err == nil && w.number == r.End
+	if err == nil && r.End != 0 && w.number > r.End {
+		err = fmt.Errorf("%w: %d rows of the log are missing", kv.ErrCorrupt, w.number-r.End)
+	}
+	r.End = w.number + 1
+	r.read += int64(len(value)) + rowOverhead
+	if w.flags&flagFirst != 0 {
+		r.record, r.open = r.record[:0], true
+	}
+	if r.open {
+		r.record = append(r.record, w.bytes...)
+		if w.flags&flagLast == 0 {
+			return err
+		}
+		err = errors.Join(err, r.visit(r.record))
+		r.Mark.Stamp, r.open = w.stamp, false
+	}
+	r.Mark.Next, r.Bytes = r.End, r.read
+	return err
+}
+
+// Check verifies a row whose key begins with Prefix.
+func Check(key, value []byte) (err error) {
+	if string(key) == markKey {
+		_, err = decodeMark(value)
+	} else {
+		_, err = decodeRow(key, value)
+	}
+	return err
+}
+
+func decodeMark(value []byte) (Mark, error) {
+	if len(value) != markBytes || value[0] != version {
+		return Mark{}, fmt.Errorf("%w: the log's mark has the wrong size or version", kv.ErrCorrupt)
+	}
+	return Mark{binary.LittleEndian.Uint64(value[1:]), int64(binary.LittleEndian.Uint64(value[9:]))}, nil
+}
+
+type row struct {
+	number uint64
+	flags  byte
+	stamp  int64
+	bytes  []byte
+}
+
+func appendKey(dst []byte, number uint64) []byte {
+	return keyspace.AppendUint64(append(dst, rowPrefix...), number)
+}
+
+// encode overwrites buffer with the row's value.
+func (w row) encode(buffer []byte) []byte {
+	value := binary.LittleEndian.AppendUint64(append(buffer[:0], version, w.flags), uint64(w.stamp))
+	value = append(value, w.bytes...)
+	return binary.LittleEndian.AppendUint32(value, crc32.Checksum(value, castagnoli))
+}
+
+// decodeRow returns the number of a row even if its value is damaged.
+func decodeRow(key, value []byte) (w row, err error) {
+	if len(key) != len(rowPrefix)+8 || string(key[:len(rowPrefix)]) != rowPrefix {
+		return w, fmt.Errorf("%w: not a key of the log", kv.ErrCorrupt)
+	}
+	w.number = binary.BigEndian.Uint64(key[len(rowPrefix):])
+	end := len(value) - checksumBytes
+	if end < headBytes || value[0] != version || crc32.Checksum(value[:end], castagnoli) != binary.LittleEndian.Uint32(value[end:]) {
+		return w, fmt.Errorf("%w: a row of the log has the wrong checksum or version", kv.ErrCorrupt)
+	}
+	w.flags, w.stamp, w.bytes = value[1], int64(binary.LittleEndian.Uint64(value[2:])), value[headBytes:end]
+	return w, nil
+}
