@@ -152,6 +152,13 @@ func (d *disk) Apply(b *kv.Batch, durability kv.Durability) error {
 	return d.Store.Apply(b, durability)
 }
 
+func (d *disk) Scan(lower, upper []byte) (kv.Iterator, error) {
+	if d.dead.Load() {
+		return nil, kv.ErrClosed
+	}
+	return d.Store.Scan(lower, upper)
+}
+
 func (s *site) start(o Options) *process {
 	p := &process{t: s.t, disk: &disk{Store: s.store}}
 	o.HTTP = []commonconfig.HTTPClientOption{commonconfig.WithKeepAlivesDisabled(), commonconfig.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) {

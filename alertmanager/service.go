@@ -52,10 +52,14 @@ func (s *Service) Run(ctx context.Context) error {
 	term, sweep := time.NewTicker(termInterval), time.NewTicker(sweepInterval)
 	defer term.Stop()
 	defer sweep.Stop()
-	for ctx.Err() == nil {
-		if _, err := s.tenant(series.DefaultTenant); err != nil && !errors.Is(err, ErrInactive) {
-			return err
+	for failed := false; ctx.Err() == nil; {
+		// A receiver's certificate may have gone since the file was read. The node goes on.
+		_, err := s.tenant(series.DefaultTenant)
+		fails := err != nil && !errors.Is(err, ErrInactive)
+		if fails && !failed {
+			s.options.Log.Error("embedded Alertmanager not started, trying again", "err", err)
 		}
+		failed = fails
 		select {
 		case <-ctx.Done():
 		case <-term.C:

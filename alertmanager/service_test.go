@@ -169,6 +169,20 @@ func TestACutOffLeaderStaysSilent(t *testing.T) {
 	})
 }
 
+func TestAFailedStartIsTriedAgain(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		var term atomic.Uint64
+		p := s.start(Options{Term: term.Load})
+		p.disk.dead.Store(true)
+		term.Store(1)
+		s.expect(time.Second)
+		contains(t, p.ask(0, "GET", "status", ""), "read the state")
+		p.disk.dead.Store(false)
+		p.send(0, "A", lease)
+		s.expect(flush, "pager firing A")
+	})
+}
+
 func TestAStopWaitsForTheReceiver(t *testing.T) {
 	onSite(t, func(_ *testing.T, s *site) {
 		s.latency.Store(int64(2 * time.Second))
