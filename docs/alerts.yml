@@ -140,6 +140,22 @@ groups:
           action: See the log; this is mostly a full disk.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
+  - name: varve-notifications
+    rules:
+      - alert: VarveNotificationsFail
+        expr: sum by (instance, integration) (increase(alertmanager_notifications_failed_total[15m])) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: A receiver does not take notifications
+          action: The log names the receiver and its answer. Route this alert to a second receiver.
+      - alert: VarveAlertsNotDelivered
+        expr: increase(prometheus_notifications_dropped_total[5m]) > 0 or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: An Alertmanager is unreachable or refuses alerts
+          action: The log names the address or the limit.
   - name: varve-cluster
     rules:
       - alert: VarveNoLeader

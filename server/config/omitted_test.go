@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/docfile"
 )
 
 const prometheusFile = `global:
@@ -128,4 +130,20 @@ func FuzzPrune(f *testing.F) {
 			t.Errorf("a second pass finds %v", second.omitted)
 		}
 	})
+}
+
+func TestTheDocumentedKubePrometheusFile(t *testing.T) {
+	c, err := load(docfile.Read(t, "../../docs/FROM-PROMETHEUS.md", "prometheus.yml"), nil, "--config.file=varve.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sections []string
+	for _, o := range c.Omitted() {
+		if o.Tag == "" {
+			sections = append(sections, o.Name)
+		}
+	}
+	if !slices.Equal(sections, []string{"storage.tsdb", "remote_write"}) || len(c.Scrape.Jobs.JobNames()) != 1 {
+		t.Errorf("jobs %q, left out %v", c.Scrape.Jobs.JobNames(), c.Omitted())
+	}
 }

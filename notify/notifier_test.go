@@ -1,0 +1,112 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/internal/docfile"
+)
+
+// mockAlertmanager returns the documented configuration for a mock, and the bodies that it gets.
+func mockAlertmanager(t *testing.T) (*config.Config, <-chan string) {
+	t.Helper()
+	bodies := make(chan string, 100)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if body, err := io.ReadAll(r.Body); err == nil {
+			bodies <- string(body)
+		}
+	}))
+	t.Cleanup(server.Close)
+	c, err := config.Load(docfile.Read(t, "../docs/ALERTS.md", "outside.yml", "127.0.0.1:9093", server.Listener.Addr().String()), Options{}.withDefaults().Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, bodies
+}
+
+func run(t *testing.T, n *Notifier) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- n.Run(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(stop)
+	return stop
+}
+
+func alertWith(pairs ...string) []*notifier.Alert {
+	return []*notifier.Alert{{Labels: labels.FromStrings(pairs...)}}
+}
+
+func expect(t *testing.T, bodies <-chan string, want string) {
+	t.Helper()
+	select {
+	case got := <-bodies:
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	case <-time.After(time.Minute):
+		t.Fatalf("no request with %s", want)
+	}
+}
+
+func TestAlertsWaitForDiscoveryAndFollowAReload(t *testing.T) {
+	c, first := mockAlertmanager(t)
+	n := New(c.AlertingConfig, Options{ExternalLabels: c.GlobalConfig.ExternalLabels.Map()})
+	n.Send(n.Relabel("blue", alertWith("alertname", "A", TenantLabel, "green")))
+	stop := run(t, n)
+	expect(t, first, `{"alertname":"A","site":"eu","varve_tenant":"blue"}`)
+
+	c, second := mockAlertmanager(t)
+	if err := n.Apply(c.AlertingConfig); err != nil {
+		t.Fatal(err)
+	}
+	n.Send(n.Relabel("", alertWith("alertname", "B", "site", "own")))
+	expect(t, second, `{"alertname":"B","site":"own"}`)
+	if active, dropped := n.Alertmanagers(); len(active) != 1 || len(dropped) != 0 {
+		t.Errorf("active %q, dropped %q", active, dropped)
+	}
+	if stop(); len(first) > 0 {
+		t.Errorf("the removed Alertmanager got %s", <-first)
+	}
+}
+
+func TestNothingIsSentWithoutConfirmation(t *testing.T) {
+	c, bodies := mockAlertmanager(t)
+	answers := make(chan error)
+	n := New(c.AlertingConfig, Options{Confirm: func(context.Context) error { return <-answers }})
+	run(t, n)
+	n.Send(alertWith("alertname", "CutOff"))
+	answers <- errors.New("no majority")
+	n.Send(alertWith("alertname", "Leading"))
+	answers <- nil
+	expect(t, bodies, "Leading")
+}
+
+func TestTheOldestWaitingAlertsAreDropped(t *testing.T) {
+	c, _ := mockAlertmanager(t)
+	n := New(c.AlertingConfig, Options{})
+	n.Send(alertWith("alertname", "Old"))
+	for range QueueMax {
+		n.Send(alertWith("alertname", "New"))
+	}
+	if dropped := testutil.ToFloat64(n.dropped); dropped != 1 || len(n.waiting) != QueueMax || n.waiting[0].Name() != "New" {
+		t.Errorf("%v dropped, %d wait, the first is %s", dropped, len(n.waiting), n.waiting[0])
+	}
+}
