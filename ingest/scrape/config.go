@@ -16,8 +16,6 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/model/labels"
 	yamlv2 "go.yaml.in/yaml/v2"
-
-	_ "github.com/varve-db/varve/ingest/scrape/discoveries" // the kinds that jobs may name
 )
 
 // Config is what a configuration file says about scraping, and the sections on
@@ -42,8 +40,10 @@ type FileError struct {
 	Err  error
 }
 
+// Error names the file.
 func (e *FileError) Error() string { return e.Path + ": " + e.Err.Error() }
 
+// Unwrap returns Err.
 func (e *FileError) Unwrap() error { return e.Err }
 
 // Parse reads the sections that Keys lists. Files that they name are sought in

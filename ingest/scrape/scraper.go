@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/logging"
 
+	"github.com/varve-db/varve/ingest/scrape/discoveries"
 	"github.com/varve-db/varve/series"
 )
 
@@ -98,6 +99,7 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 	}
 	s.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
+		discoveries.RouteLogs(o.Log) // before any discovery starts
 		return discovery.CreateAndRegisterSDMetrics(o.Registerer)
 	})
 	return s

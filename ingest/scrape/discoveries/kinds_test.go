@@ -1,0 +1,20 @@
+package discoveries
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestKindsAreListedAndDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/CONFIGURATION.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range slices.Concat(Linked(), All()) {
+		if !slices.Contains(All(), kind) || !strings.Contains(string(page), "`"+strings.TrimSuffix(kind, Suffix)+"`") {
+			t.Errorf("All or CONFIGURATION.md lacks %s", kind)
+		}
+	}
+}
