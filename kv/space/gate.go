@@ -35,6 +35,7 @@ type hold struct {
 	record     []byte         // the sections since Lock
 	appended   journal.Position
 	lastAlways journal.Position // of the last change to a database with Always
+	abandoned  bool
 }
 
 // Lock takes the lock of all databases, and a new stamp.
@@ -93,7 +94,7 @@ func (s *Set) Ticket() (t Ticket) {
 	}
 	// In a cluster a read waits too, for proof that this node still leads.
 	replicated := s.options.Replicas != nil
-	if len(h.record) > 0 || replicated && (h.used[EverySec] || h.used[Always]) {
+	if len(h.record) > 0 || h.abandoned || replicated && (h.used[EverySec] || h.used[Always]) {
 		t.written = h.appended + 1
 	}
 	if h.used[Always] && !replicated {
@@ -122,6 +123,20 @@ func (s *Set) Unlock() Ticket {
 	clear(h.used[:])
 	s.mu.Unlock()
 	return t
+}
+
+// Abandon keeps the effects since Lock out of the log, and stops the Set: no later Ticket
+// becomes ready. It is for a script that is interrupted halfway. It needs the lock.
+func (s *Set) Abandon() {
+	s.Stop()
+	_ = s.Save() // whoever waits for an earlier write gets its error
+	s.log.Close(kv.ErrClosed)
+	s.hold.abandoned = true
+}
+
+// Prompt reports whether Wait needs no fsync, no other node and no checkpoint.
+func (s *Set) Prompt(t Ticket) bool {
+	return s.Ready(t) || s.options.Replicas == nil && s.log.Synced() >= t.synced && s.logBytes() < backlogSegmentsMax*s.options.SegmentBytes
 }
 
 // Ready reports whether Wait would return nil at once.

@@ -191,7 +191,7 @@ func (s *Set) Close() (err error) {
 		s.running.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.options.Replicas == nil && errors.Is(s.Err(), kv.ErrClosed) {
+		if s.options.Replicas == nil && !s.hold.abandoned && errors.Is(s.Err(), kv.ErrClosed) {
 			err = s.Save()
 		}
 		s.log.Close(kv.ErrClosed)
