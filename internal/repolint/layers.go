@@ -41,6 +41,7 @@ var layers = []layer{
 	{path: "rules/rows", row: 4, step: 1},
 	{path: "rules", row: 4, step: 2},
 	{path: "rules/unittest", row: 4, step: 3},
+	{path: "kv/redis", row: 4},
 	{path: "retention", row: 4},
 	{path: "notify", row: 4},
 	{path: "alertmanager", row: 4},
