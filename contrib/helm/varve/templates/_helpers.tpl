@@ -1,0 +1,53 @@
+{{/* The labels of a StatefulSet's pods leave 52 characters for its name. */}}
+{{- define "varve.name" -}}
+{{- $name := contains "varve" .Release.Name | ternary .Release.Name (printf "%s-varve" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "varve.selector" -}}
+app.kubernetes.io/name: varve
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "varve.labels" -}}
+{{ include "varve.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{/* Namespace and labels of an object. More labels may follow. */}}
+{{- define "varve.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "varve.labels" . | nindent 2 }}
+{{- end -}}
+
+{{- define "varve.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "varve.name" .) "default") -}}
+{{- end -}}
+
+{{- define "varve.scheme" -}}
+{{- .Values.web.tls | ternary "https" "http" -}}
+{{- end -}}
+
+{{/* The DNS names of all pods, separated by commas. */}}
+{{- define "varve.nodes" -}}
+{{- $name := include "varve.name" . -}}
+{{- range $i := until (int .Values.replicas) -}}
+{{- if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc.{{ $.Values.cluster.domain }}
+{{- end -}}
+{{- end -}}
+
+{{/* The Secrets that the pods mount, by their folder below /etc/varve. */}}
+{{- define "varve.secrets" -}}
+{{- $name := include "varve.name" . -}}
+{{- if gt (int .Values.replicas) 1 }}
+cluster: {{ .Values.cluster.existingSecret | default (printf "%s-cluster" $name) | quote }}
+{{- end }}
+{{- if or .Values.alertmanager.config .Values.alertmanager.existingSecret }}
+alertmanager: {{ .Values.alertmanager.existingSecret | default (printf "%s-alertmanager" $name) | quote }}
+{{- end }}
+{{- with .Values.web.existingSecret }}
+web: {{ quote . }}
+{{- end }}
+{{- end -}}

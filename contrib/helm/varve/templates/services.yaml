@@ -1,0 +1,36 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "varve.name" . }}
+  {{- include "varve.metadata" . | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "varve.selector" . | nindent 4 }}
+  ports:
+    - {name: http, targetPort: http, port: {{ .Values.service.port }}}
+    {{- if .Values.redis.enabled }}
+    - {name: redis, targetPort: redis, port: {{ .Values.redis.port }}}
+    {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "varve.name" . }}-nodes
+  {{- include "varve.metadata" . | nindent 2 }}
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  # The nodes must find each other before any of them is ready.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "varve.selector" . | nindent 4 }}
+  ports:
+    - {name: http, targetPort: http, port: 7480}
+    {{- if gt (int .Values.replicas) 1 }}
+    - {name: cluster, targetPort: cluster, port: 7481}
+    {{- end }}

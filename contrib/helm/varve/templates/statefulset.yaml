@@ -1,0 +1,144 @@
+{{- $name := include "varve.name" . }}
+{{- $secrets := include "varve.secrets" . | fromYaml }}
+{{- if and .Values.redis.enabled .Values.redis.protectedMode (not $secrets.web) }}
+{{- fail "redis.enabled would refuse all clients: name users in web.existingSecret, or set redis.protectedMode=false" }}
+{{- end }}
+{{- if and .Values.web.tls (not $secrets.web) }}
+{{- fail "web.tls needs web.existingSecret with the certificate" }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "varve.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # No node of a new cluster is ready until all have started.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "varve.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "varve.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      annotations:
+        checksum/config: {{ list .Values.config .Values.rules .Values.alertmanager.config | toJson | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ include "varve.serviceAccount" . }}
+      enableServiceLinks: false
+      securityContext:
+        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- range list "terminationGracePeriodSeconds" "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" "affinity" }}
+      {{- if index $.Values . }}
+      {{- pick $.Values . | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.affinity }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- include "varve.selector" . | nindent 20 }}
+      {{- end }}
+      containers:
+        - name: varve
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - serve
+            - --storage.path=/data
+            - --http.listen=:7480
+            - --config.file=/etc/varve/config/varve.yml
+            {{- if $secrets.cluster }}
+            - --cluster.join={{ include "varve.nodes" . }}
+            - --cluster.secret-file=/etc/varve/cluster/secret
+            {{- end }}
+            {{- if $secrets.web }}
+            - --web.config.file=/etc/varve/web/web.yml
+            {{- end }}
+            {{- if $secrets.alertmanager }}
+            - --alertmanager.config.file=/etc/varve/alertmanager/alertmanager.yml
+            {{- end }}
+            {{- if .Values.redis.enabled }}
+            - --redis.listen=:6379
+            - --redis.protected-mode={{ .Values.redis.protectedMode }}
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- with .Values.extraEnv }}
+          env:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          ports:
+            - {name: http, containerPort: 7480}
+            {{- if $secrets.cluster }}
+            - {name: cluster, containerPort: 7481}
+            {{- end }}
+            {{- if .Values.redis.enabled }}
+            - {name: redis, containerPort: 6379}
+            {{- end }}
+          {{- if .Values.probes.enabled }}
+          livenessProbe:
+            httpGet: {path: /-/healthy, port: http, scheme: {{ include "varve.scheme" . | upper }}}
+            timeoutSeconds: 5
+            failureThreshold: 12
+          readinessProbe:
+            httpGet: {path: /-/ready, port: http, scheme: {{ include "varve.scheme" . | upper }}}
+            timeoutSeconds: 5
+            periodSeconds: 5
+          {{- end }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/varve/config, readOnly: true}
+            {{- range $folder, $_ := $secrets }}
+            - {name: {{ $folder }}, mountPath: /etc/varve/{{ $folder }}, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - name: config
+          configMap:
+            name: {{ $name }}
+        {{- range $folder, $secret := $secrets }}
+        - name: {{ $folder }}
+          secret:
+            secretName: {{ quote $secret }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- if not .Values.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+  {{- else }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size }}
+  {{- end }}

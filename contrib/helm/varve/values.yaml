@@ -1,0 +1,110 @@
+# 1 is a single node. 3 or 5 form a cluster in which every node has all data.
+replicas: 1
+
+image:
+  # Push the image to a registry of yours and name it here (docs/INSTALL.md).
+  repository: varve
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+fullnameOverride: ""
+
+# The configuration file, as a map: Varve's settings and the sections of a prometheus.yml.
+# A change restarts the pods one at a time. It goes into a ConfigMap, so keep passwords in
+# files (extraVolumes).
+config: {}
+#  retention: {time: 180d}
+#  scrape_configs: []
+
+# Rule files by name, each a map or a text. They are added to rule_files. Helm does not
+# expand the templates in them.
+rules: {}
+#  node.yml:
+#    groups: []
+
+alertmanager:
+  # Either of these turns on the embedded Alertmanager.
+  config: {} # an alertmanager.yml; it goes into a Secret
+  existingSecret: "" # a Secret with the key alertmanager.yml, and the templates that it names
+
+web:
+  # A Secret with the key web.yml (users, tokens, TLS), and the files that it names.
+  # Without one, whoever reaches the Service can read and write.
+  existingSecret: ""
+  tls: false # set it if web.yml turns TLS on
+
+redis:
+  # Serve Redis clients. Needs web.existingSecret, or protectedMode: false.
+  enabled: false
+  port: 6379
+  protectedMode: true
+
+cluster:
+  # A Secret with the key "secret", by which the nodes know each other. By default the chart
+  # generates one and keeps it. Set this if you deploy the output of helm template, as
+  # Argo CD does: there each run generates another secret.
+  existingSecret: ""
+  domain: cluster.local
+
+rbac:
+  # Let kubernetes_sd_configs list targets in all namespaces, and scrape the kubelets.
+  create: false
+serviceAccount:
+  create: true
+  name: ""
+  annotations: {}
+
+persistence:
+  enabled: true # false loses the data with the pod
+  size: 20Gi
+  storageClass: "" # default: the cluster's default class
+
+service:
+  type: ClusterIP
+  port: 7480
+  annotations: {}
+
+serviceMonitor:
+  enabled: false # needs the Prometheus Operator
+  labels: {}
+  # More fields of the endpoint, such as basicAuth or tlsConfig.
+  endpoint:
+    interval: 30s
+
+podDisruptionBudget:
+  enabled: true # lets one node of a cluster be evicted at a time
+
+# Varve sizes its caches and buffers by the memory limit.
+resources:
+  requests: {cpu: 250m, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# A node is healthy but not ready while it replays its log or copies another node's data.
+probes:
+  enabled: true # turn off if web.yml demands client certificates: the kubelet has none
+terminationGracePeriodSeconds: 120
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+affinity: {} # default: the nodes prefer different machines
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+extraArgs: [] # such as --web.enable-admin-api
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
