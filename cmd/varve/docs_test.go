@@ -21,7 +21,7 @@ const root = "../.."
 // documents returns the prose that users read, by path.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
-	paths := []string{root + "/README.md", root + "/CHANGELOG.md"}
+	paths := []string{root + "/README.md", root + "/CHANGELOG.md", root + "/SECURITY.md"}
 	for _, pattern := range []string{"/docs/*.md", "/docs/adr/*.md"} {
 		more, err := filepath.Glob(root + pattern)
 		if err != nil {
