@@ -6,18 +6,18 @@ COPY go.mod go.sum ./
 RUN --mount=type=cache,target=/go/pkg/mod go mod download
 COPY . .
 ARG VERSION=development
+# With TAGS= the build is quicker and has only the common kinds of service discovery.
+ARG TAGS=sd_all
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/varve ./cmd/varve
+    CGO_ENABLED=0 go build -trimpath -tags "${TAGS}" -ldflags "-s -w -X main.version=${VERSION}" -o /out/varve ./cmd/varve
 # Folders of the image below, owned by the user that it runs as.
-RUN mkdir -p /out/data /out/tmp && chmod 1777 /out/tmp
+RUN mkdir -p /out/data /out/tmp
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /usr/local/go/lib/time/zoneinfo.zip /zoneinfo.zip
 COPY --from=build --chown=65532:65532 /out/data /data
-COPY --from=build /out/tmp /tmp
+COPY --from=build --chown=65532:65532 /out/tmp /tmp
 COPY --from=build /out/varve /varve
-ENV ZONEINFO=/zoneinfo.zip
 USER 65532:65532
 VOLUME /data
 EXPOSE 7480

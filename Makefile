@@ -1,7 +1,11 @@
 # Everything here works with only Go installed.
 #
 #   make run       build bin/varve and start it on ./data
-#   make build     bin/varve, static
+#   make build     bin/varve, static; with TAGS=sd_all it has all kinds of service discovery
+#   make release   archives, packages, images and the chart in dist/, with sd_all unless
+#                  TAGS is given; for all systems, or TARGETS='linux/amd64 darwin/arm64'
+#   make test-release  type-check all systems; install and run this machine's release
+#   make test-kubernetes  discovery against a fake API server
 #   make check     formatting, vet, house style, modules
 #   make lint      golangci-lint on code that is new or changed since .ci/lint/since;
 #                  the first time it is compiled, which takes minutes
@@ -29,6 +33,8 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo deve
 DATE    := $(shell git log -1 --format=%cI 2>/dev/null)
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.buildDate=$(DATE)
 BINARY  := bin/varve
+TAGS    :=
+TARGETS :=
 
 # The race detector needs a C compiler; nothing else does. Checks and tests are
 # built with one set of flags, so that they share the build cache; the binary is
@@ -59,13 +65,27 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries web web-browser clean
 
 run: build
 	$(BINARY) serve
 
 build:
-	$(STATIC) go build -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/varve
+	$(STATIC) go build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/varve
+
+# A module of its own: the product does not depend on its packaging.
+release: TAGS := sd_all
+release:
+	rm -rf dist
+	cd contrib/release && $(STATIC) go run . -version '$(VERSION)' -date '$(DATE)' -tags '$(TAGS)' -out '$(CURDIR)/dist' \
+		$(if $(TARGETS),-targets '$(TARGETS)') $(if $(MAINTAINER),-maintainer '$(MAINTAINER)')
+
+# These two share the compiled packages of make build, and those of Kubernetes.
+test-release:
+	cd contrib/release && VARVE_RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 30m .
+
+test-kubernetes:
+	$(STATIC) go test -vet=off -tags sd_kubernetes ./ingest/scrape/discoveries
 
 check:
 	@unformatted=$$(gofmt -l .); \
@@ -162,4 +182,4 @@ web-browser: build
 	cd web/ui && npm ci --no-audit --no-fund && sh test/browser.sh $(CURDIR)/$(BINARY) $(BROWSERPARTS)
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

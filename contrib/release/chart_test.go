@@ -1,0 +1,166 @@
+//go:build linux
+
+package main
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v3/pkg/chart/loader"
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v3/pkg/lint"
+	"helm.sh/helm/v3/pkg/lint/support"
+	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes/scheme"
+	"sigs.k8s.io/yaml"
+)
+
+// otherValues sets what the examples in the chart's folder ci leave alone.
+const otherValues = `
+replicas: 5
+cluster: {existingSecret: mine}
+web: {existingSecret: users, tls: true}
+alertmanager: {existingSecret: routes}
+redis: {enabled: true}
+persistence: {enabled: false}
+serviceAccount: {create: false}
+podDisruptionBudget: {enabled: false}
+service: {annotations: {a: b}}
+resources: null
+rules: {text.yml: "  # indented\ngroups: []\n"}
+affinity: {nodeAffinity: {}}
+tolerations: [{operator: Exists}]
+podLabels: {a: b}
+podAnnotations: {a: b}
+extraArgs: [--web.enable-admin-api]
+extraEnv: [{name: TZ, value: UTC}]
+extraVolumes: [{name: more, emptyDir: {}}]
+extraVolumeMounts: [{name: more, mountPath: /more}]
+`
+
+func exampleValues(t *testing.T, name string) string {
+	return read(t, chartFolder+"/ci/"+name+"-values.yaml")
+}
+
+// template does what helm template does, to the packaged chart.
+func template(t *testing.T, text string) (map[string]string, error) {
+	t.Helper()
+	chart, err := loader.Load(artifact(t, "varve-"+testVersion+".tgz"))
+	must(t, err)
+	values, err := chartutil.ReadValues([]byte(text))
+	must(t, err)
+	if values, err = chartutil.ToRenderValues(chart, values, chartutil.ReleaseOptions{Name: "varve", Namespace: "metrics", IsInstall: true}, nil); err != nil {
+		return nil, err
+	}
+	return engine.Render(chart, values)
+}
+
+// objects holds what a chart installs, by kind/name.
+type objects map[string]any
+
+type serviceMonitor struct {
+	meta.PartialObjectMetadata
+	Spec struct {
+		JobLabel  string
+		Selector  meta.LabelSelector
+		Endpoints []struct{ Port, Scheme, Interval string }
+	}
+}
+
+// render decodes the chart's output into the types of Kubernetes. An unknown field fails the test.
+func render(t *testing.T, values string) objects {
+	t.Helper()
+	files, err := template(t, values)
+	must(t, err)
+	delete(files, "varve/templates/NOTES.txt")
+	all := objects{}
+	for _, text := range files {
+		for document := range strings.SplitSeq(text, "\n---\n") {
+			var head meta.PartialObjectMetadata
+			if must(t, yaml.Unmarshal([]byte(document), &head)); head.Kind == "" {
+				continue
+			}
+			var object any = new(serviceMonitor)
+			if head.Kind != "ServiceMonitor" {
+				object, err = scheme.Scheme.New(head.GroupVersionKind())
+				must(t, err)
+			}
+			must(t, yaml.UnmarshalStrict([]byte(document), object))
+			all[head.Kind+"/"+head.Name] = object
+		}
+	}
+	return all
+}
+
+func (o objects) statefulSet() apps.StatefulSetSpec {
+	return o["StatefulSet/varve"].(*apps.StatefulSet).Spec
+}
+
+func TestChartLintsAndRenders(t *testing.T) {
+	const always = "ConfigMap/varve Service/varve Service/varve-nodes StatefulSet/varve "
+	for name, c := range map[string]struct{ values, want string }{
+		"default":    {"", "ServiceAccount/varve"},
+		"cluster":    {exampleValues(t, "cluster"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve ServiceMonitor/varve"},
+		"monitoring": {exampleValues(t, "monitoring"), "ServiceAccount/varve Secret/varve-alertmanager ClusterRole/varve-metrics ClusterRoleBinding/varve-metrics"},
+		"other":      {otherValues, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			values, err := chartutil.ReadValues([]byte(c.values))
+			must(t, err)
+			for _, message := range lint.All(chartFolder, values, "metrics", true).Messages {
+				if message.Severity > support.InfoSev {
+					t.Error(message)
+				}
+			}
+			o := render(t, c.values)
+			if got, want := slices.Sorted(maps.Keys(o)), slices.Sorted(strings.FieldsSeq(always+c.want)); !slices.Equal(got, want) {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+			pod := o.statefulSet().Template
+			wantAll(t, pod.Spec.Containers[0].Image, "varve:"+testVersion)
+			wantServiceReaches(t, o["Service/varve"].(*core.Service), pod)
+			wantServiceReaches(t, o["Service/varve-nodes"].(*core.Service), pod)
+		})
+	}
+}
+
+func wantServiceReaches(t *testing.T, service *core.Service, pod core.PodTemplateSpec) {
+	if !selects(service.Spec.Selector, pod.Labels) {
+		t.Errorf("%s does not select the pods", service.Name)
+	}
+	for _, port := range service.Spec.Ports {
+		if !slices.ContainsFunc(pod.Spec.Containers[0].Ports, func(p core.ContainerPort) bool { return p.Name == port.TargetPort.StrVal }) {
+			t.Errorf("the pods have no port %s", port.TargetPort.StrVal)
+		}
+	}
+}
+
+func selects(selector, set labels.Set) bool { return selector.AsSelector().Matches(set) }
+
+func TestChartScrapesEachPodOnce(t *testing.T) {
+	o := render(t, exampleValues(t, "cluster"))
+	selector := o["ServiceMonitor/varve"].(*serviceMonitor).Spec.Selector.MatchLabels
+	if selects(selector, o["Service/varve"].(*core.Service).Labels) || !selects(selector, o["Service/varve-nodes"].(*core.Service).Labels) {
+		t.Errorf("%v must select the headless Service alone", selector)
+	}
+}
+
+func TestChartRefusesBadValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"replicas: 2":              "replicas",
+		"persistence: {sise: 1Gi}": "sise",
+		"redis: {enabled: true}":   "redis.protectedMode=false",
+		"web: {tls: true}":         "web.existingSecret",
+		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
+	} {
+		if _, err := template(t, values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", values, err, want)
+		}
+	}
+}

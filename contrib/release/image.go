@@ -1,0 +1,130 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/partial"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+	roots "golang.org/x/crypto/x509roots/fallback/bundle"
+)
+
+// imageUser is the unprivileged user and group of the image.
+const imageUser = 65532
+
+// writeImage writes an OCI image layout as a tar file. It also has the manifest.json that
+// Docker's classic image store needs.
+func (b *bundle) writeImage(w io.Writer) error {
+	var layer bytes.Buffer
+	if err := b.imageFiles().writeTarGzip(&layer, "", b.date); err != nil {
+		return err
+	}
+	image, err := b.image(layer.Bytes())
+	if err != nil {
+		return err
+	}
+	descriptor, err := partial.Descriptor(image)
+	if err != nil {
+		return err
+	}
+	manifest, err := image.Manifest()
+	if err != nil {
+		return err
+	}
+	tag := "varve:" + b.version
+	descriptor.ArtifactType = ""
+	descriptor.Platform = &v1.Platform{OS: b.target.os, Architecture: b.target.arch}
+	descriptor.Annotations = map[string]string{
+		"org.opencontainers.image.ref.name": b.version,
+		"io.containerd.image.name":          "docker.io/library/" + tag, // how runtimes spell a bare name
+	}
+	configPath, layerPath := blobPath(manifest.Config), blobPath(manifest.Layers[0])
+	rawManifest, manifestErr := image.RawManifest()
+	config, configErr := image.RawConfigFile()
+	index, indexErr := json.Marshal(v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{*descriptor}})
+	docker, dockerErr := json.Marshal(tarball.Manifest{{Config: configPath, RepoTags: []string{tag}, Layers: []string{layerPath}}})
+	if err := errors.Join(manifestErr, configErr, indexErr, dockerErr); err != nil {
+		return err
+	}
+	return tree{
+		"oci-layout":          plainFile([]byte(`{"imageLayoutVersion":"1.0.0"}`)),
+		"index.json":          plainFile(index),
+		"manifest.json":       plainFile(docker),
+		blobPath(*descriptor): plainFile(rawManifest),
+		configPath:            plainFile(config),
+		layerPath:             plainFile(layer.Bytes()),
+	}.writeTar(w, "", b.date)
+}
+
+func blobPath(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+
+func (b *bundle) imageFiles() tree {
+	return tree{
+		"varve":          b.files["varve"],
+		"LICENSE":        b.files["LICENSE"],
+		noticesFile:      b.files[noticesFile],
+		"data/":          {mode: 0o750, owner: imageUser},
+		"tmp/":           {mode: 0o1777},
+		"etc/":           {mode: 0o755},
+		"etc/ssl/":       {mode: 0o755},
+		"etc/ssl/certs/": {mode: 0o755},
+
+		"etc/ssl/certs/ca-certificates.crt": plainFile(rootCertificates()),
+	}
+}
+
+// rootCertificates returns Mozilla's roots as PEM, without those that it trusts only under
+// conditions, which PEM cannot express.
+func rootCertificates() []byte {
+	var all []byte
+	for root := range roots.Roots() {
+		if root.Constraint == nil {
+			all = append(all, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return all
+}
+
+// image returns the image with one compressed layer. It runs as the Dockerfile's does.
+func (b *bundle) image(compressed []byte) (v1.Image, error) {
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(compressed)), nil }
+	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
+	if err != nil {
+		return nil, err
+	}
+	created := v1.Time{Time: b.date}
+	scratch := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	configured, err := mutate.ConfigFile(scratch, &v1.ConfigFile{
+		OS: b.target.os, Architecture: b.target.arch, Created: created, RootFS: v1.RootFS{Type: "layers"},
+		Config: v1.Config{
+			User:         fmt.Sprintf("%d:%[1]d", imageUser),
+			Entrypoint:   []string{"/varve"},
+			Cmd:          []string{"serve", "--storage.path=/data", "--http.listen=:7480"},
+			Volumes:      map[string]struct{}{"/data": {}},
+			ExposedPorts: map[string]struct{}{"7480/tcp": {}},
+			Healthcheck: &v1.HealthConfig{
+				Test:     []string{"CMD", "/varve", "health"},
+				Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: time.Minute, Retries: 3,
+			},
+			Labels: map[string]string{
+				"org.opencontainers.image.title":       "Varve",
+				"org.opencontainers.image.description": summary,
+				"org.opencontainers.image.version":     b.version,
+				"org.opencontainers.image.licenses":    license,
+			},
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return mutate.Append(configured, mutate.Addendum{Layer: layer, History: v1.History{Created: created, CreatedBy: "make release"}})
+}

@@ -1,0 +1,74 @@
+//go:build linux
+
+package main
+
+import (
+	"crypto/x509"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/validate"
+)
+
+// unpackImage verifies all digests of the image and extracts its layers.
+func unpackImage(t *testing.T) (root string, config v1.Config) {
+	folder, root := t.TempDir(), t.TempDir()
+	command(t, "tar", "-xf", artifact(t, hostName+".oci.tar"), "-C", folder)
+	index, err := layout.ImageIndexFromPath(folder)
+	must(t, err)
+	must(t, validate.Index(index))
+	listed, err := index.IndexManifest()
+	must(t, err)
+	image, err := index.Image(listed.Manifests[0].Digest)
+	must(t, err)
+	manifest, err := image.Manifest()
+	must(t, err)
+	for _, layer := range manifest.Layers {
+		command(t, "tar", "--numeric-owner", "-xzf", filepath.Join(folder, blobPath(layer)), "-C", root)
+	}
+	must(t, os.Chmod(root, 0o755))
+	file, err := image.ConfigFile()
+	must(t, err)
+	return root, file.Config
+}
+
+func TestImageServesFromItsLayers(t *testing.T) {
+	root, config := unpackImage(t)
+	if !x509.NewCertPool().AppendCertsFromPEM([]byte(read(t, root+"/etc/ssl/certs/ca-certificates.crt"))) {
+		t.Error("the image has no root certificates")
+	}
+	line := slices.Concat(config.Entrypoint, config.Cmd)
+	jail := &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: imageUser, Gid: imageUser}}
+	if os.Geteuid() != 0 {
+		t.Log("only root can run the image in a chroot as its user")
+		jail, line = nil, below(root, line)
+	}
+	n := start(t, jail, line...)
+	n.writeSample()
+	n.wantSample()
+	health := append(below(root, config.Healthcheck.Test[1:]), n.flag)
+	command(t, health[0], health[1:]...)
+	n.stop()
+	if exec.Command(health[0], health[1:]...).Run() == nil {
+		t.Error("the health check passes without a server")
+	}
+}
+
+func TestImageInDockersFormatAgreesWithTheDockerfile(t *testing.T) {
+	image, err := tarball.ImageFromPath(artifact(t, hostName+".oci.tar"), nil)
+	must(t, err)
+	file, err := image.ConfigFile()
+	must(t, err)
+	c := file.Config
+	list := func(words []string) string { return `["` + strings.Join(words, `", "`) + `"]` }
+	wantAll(t, read(t, repository+"/Dockerfile"),
+		"USER "+c.User+"\n", "ENTRYPOINT "+list(c.Entrypoint), "CMD "+list(c.Cmd), "CMD "+list(c.Healthcheck.Test[1:]))
+}

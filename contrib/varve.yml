@@ -1,0 +1,21 @@
+# Settings of Varve. `man varve-serve` lists them all: the flag --retention.time is
+# written here as retention: {time: ...}. Sections of a prometheus.yml are read too.
+#
+# After a change:  varve check-config /etc/varve/varve.yml && systemctl reload varve
+# The log names the settings that need a restart instead.
+
+http:
+  # Only this machine can connect. Set up users or tokens (docs/SECURITY.md) before you
+  # listen on ":7480".
+  listen: 127.0.0.1:7480
+
+retention:
+  time: 90d
+
+# scrape_configs:
+#   - job_name: node
+#     static_configs:
+#       - targets: ["127.0.0.1:9100"]
+
+# rule_files:
+#   - /etc/varve/rules/*.yml
