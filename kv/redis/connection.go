@@ -1,0 +1,217 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/internal/resp"
+	"github.com/varve-db/varve/kv/space"
+)
+
+const (
+	readBytesMin = 4 << 10
+	// stalledAfter is the duration of a write from which requests are read meanwhile.
+	stalledAfter = 50 * time.Millisecond
+	// lingerMax is how long a closing connection discards requests: closing a
+	// socket with unread bytes may lose the last reply.
+	lingerMax = time.Second
+	// promptRoundsMin is the number of rounds without a wait after which the event loop takes over.
+	promptRoundsMin = 64
+)
+
+// socket is a net.Conn, or the file that remains of one after the event loop had it.
+type socket interface {
+	io.ReadWriteCloser
+	SetReadDeadline(time.Time) error
+}
+
+// link moves a session's bytes. It belongs to the connection's goroutine or to an
+// event loop; others may call wake and close.
+type link struct {
+	parser   resp.Parser
+	input    []byte
+	consumed int          // bytes of input that have run
+	sending  []byte       // replies that wait for the ticket or the socket
+	ticket   space.Ticket // of sending
+	more     bool         // input may hold further whole requests
+	last     bool         // the connection closes after sending
+	rounds   int          // in a row that an event loop could have served
+
+	stalled     *time.Timer
+	writing     atomic.Bool
+	doneReading chan struct{}
+
+	mu     sync.Mutex
+	socket socket
+	poke   func() // replaces socket while an event loop has the connection
+	closed bool
+}
+
+// ServeConn answers a client until it leaves, ctx ends or the Server closes. It closes conn.
+func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
+	c := &session{server: s, link: link{socket: conn, doneReading: make(chan struct{}, 1)}}
+	c.about = description{address: conn.RemoteAddr().String(), localAddress: conn.LocalAddr().String(), command: "NULL"}
+	c.reply, c.login.remote = &c.out.Writer, conn.RemoteAddr()
+	defer c.link.close()
+	defer context.AfterFunc(ctx, c.link.close)()
+	if !s.admit(c) {
+		return
+	}
+	defer s.serving.Done()
+	err := c.serve()
+	s.lock()
+	c.release()
+	delete(s.clients.byID, c.about.id)
+	s.unlock()
+	if err == nil {
+		c.link.linger()
+	}
+}
+
+func (s *Server) admit(c *session) bool {
+	s.lock()
+	defer s.unlock()
+	if s.isClosed() {
+		return false
+	}
+	s.serving.Add(1)
+	s.counters.connections++
+	c.about.id, c.about.connected, c.about.active = s.counters.connections, s.uptime(), s.uptime()
+	if len(s.clients.byID) >= s.options.ClientsMax {
+		c.failAndClose(reasonClients, "ERR max number of clients reached")
+		return true
+	}
+	s.clients.byID[c.about.id] = c
+	c.logOut()
+	s.current = nil
+	return true
+}
+
+// serve returns nil when the server ends the connection after a last reply.
+func (c *session) serve() error {
+	s, l := c.server, &c.link
+	for {
+		if l.rounds++; l.rounds > promptRoundsMin && s.loops.serve(c) {
+			l.rounds, l.more = 0, true
+		} else {
+			s.lock()
+			c.process(true)
+			l.ticket = l.ticket.Join(s.unlock())
+		}
+		if !s.set.Prompt(l.ticket) {
+			l.rounds = 0
+		}
+		if err := s.set.Wait(l.ticket); err != nil {
+			s.lock()
+			s.counters.disconnects[reasonLog]++
+			s.unlock()
+			return err
+		}
+		if err := l.write(); err != nil || l.last {
+			return err
+		}
+		if l.more {
+			l.rounds = 0
+		} else if err := l.read(); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *link) pending() []byte { return l.input[l.consumed:] }
+
+// room returns free space behind the input.
+func (l *link) room() []byte {
+	full := len(l.input) == cap(l.input)
+	if l.consumed > 0 {
+		if cap(l.input) > bufferBytesKept && len(l.pending()) < bufferBytesKept/4 {
+			l.input, l.parser.Args = append([]byte(nil), l.pending()...), nil
+		} else {
+			l.input = l.input[:copy(l.input, l.pending())]
+		}
+		l.consumed = 0
+	}
+	if len(l.input) == cap(l.input) || full && cap(l.input) < bufferBytesKept/4 {
+		l.input = slices.Grow(l.input, cap(l.input)+readBytesMin)
+	}
+	return l.input[len(l.input):cap(l.input)]
+}
+
+// read waits for bytes or for wake.
+func (l *link) read() error {
+	n, err := l.socket.Read(l.room())
+	if l.input = l.input[:len(l.input)+n]; n > 0 {
+		return nil
+	} else if errors.Is(err, os.ErrDeadlineExceeded) {
+		return l.socket.SetReadDeadline(time.Time{})
+	}
+	return err
+}
+
+func (l *link) write() error {
+	if len(l.sending) == 0 {
+		return nil
+	}
+	if l.writing.Store(true); l.stalled == nil {
+		l.stalled = time.AfterFunc(stalledAfter, l.readAhead)
+	} else {
+		l.stalled.Reset(stalledAfter)
+	}
+	_, err := l.socket.Write(l.sending)
+	if l.writing.Store(false); !l.stalled.Stop() {
+		l.wake()
+		<-l.doneReading
+		l.more = true
+	}
+	l.sending = emptied(l.sending)
+	return err
+}
+
+// readAhead reads while a write stalls. Many clients send a whole pipeline before
+// they read a reply; both sides would otherwise wait for ever.
+func (l *link) readAhead() {
+	for l.writing.Load() && !l.parser.Guest && len(l.pending()) < inputBytesMax && l.read() == nil {
+	}
+	l.doneReading <- struct{}{}
+}
+
+func (l *link) linger() {
+	if half, ok := l.socket.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+		// The connection closes next, whatever these return.
+		_ = l.socket.SetReadDeadline(time.Now().Add(lingerMax))
+		_, _ = io.Copy(io.Discard, l.socket)
+	}
+}
+
+// wake makes the owner process the session again.
+func (l *link) wake() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.poke != nil {
+		l.poke()
+	} else {
+		_ = l.socket.SetReadDeadline(time.Unix(1, 0)) // a closed socket wakes its reader too
+	}
+}
+
+// close never waits: it closes the connection below TLS, whose farewell may block.
+func (l *link) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed = true; l.poke != nil {
+		l.poke()
+		return
+	}
+	socket := l.socket
+	if secure, ok := socket.(interface{ NetConn() net.Conn }); ok {
+		socket = secure.NetConn()
+	}
+	_ = socket.Close() // it may be closed already
+}

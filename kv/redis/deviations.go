@@ -1,0 +1,56 @@
+package redis
+
+import "strings"
+
+// deviations say where a command of this package differs from Redis 7.0. docs/REDIS.md lists them.
+var deviations = map[string]string{
+	"acl|getuser":      "Knows only the connection's own user, and shows no password.",
+	"acl|list":         "Shows only the connection's own user.",
+	"acl|users":        "Shows only the connection's own user.",
+	"auth":             "Refused inside MULTI.",
+	"bgrewriteaof":     "Same as SAVE.",
+	"bgsave":           "Same as SAVE.",
+	"client|list":      "Has no fd and events; qbuf, qbuf-free, argv-mem, obl and oll are 0. The same holds for CLIENT INFO.",
+	"client|no-evict":  "Changes nothing: clients are never evicted for memory.",
+	"client|pause":     "Keys go on expiring.",
+	"client|reply":     "Refused inside MULTI.",
+	"client|setinfo":   "Accepted, as from Redis 7.2 on.",
+	"client|tracking":  "BCAST sends a message for each change instead of collecting keys. SWAPDB invalidates all keys.",
+	"command|docs":     "Has only groups and subcommands; the summary is the deviation from Redis.",
+	"command|info":     "Has no tips and key specifications. Commands that touch no data have fewer flags and categories.",
+	"config|get":       "Knows the parameters under [CONFIG](#config).",
+	"config|set":       "Memory, eviction and appendfsync apply to the selected database.",
+	"eval":             "See [Scripts](#scripts).",
+	"function|dump":    "The payload is Varve's own.",
+	"function|restore": "Takes only payloads from Varve; move libraries from Redis with FUNCTION LIST WITHCODE and FUNCTION LOAD.",
+	"hello":            "Its AUTH option is refused inside MULTI.",
+	"info":             "Has fewer fields, and avg_ttl is 0. maxmemory and maxmemory_policy are those of the selected database. used_memory_peak is the most that INFO has shown.",
+	"memory|stats":     "Has only totals.",
+	"memory|usage":     "Counts Varve's structures and ignores SAMPLES.",
+	"monitor":          "Shows a command before it runs, so EXEC precedes its commands. Leaves out AUTH and HELLO. Refused inside MULTI.",
+	"publish":          "A client that gets its own message gets it after the reply.",
+	"save":             "Syncs the log and writes no file. Other clients go on meanwhile.",
+	"script|load":      "The least recently used scripts are dropped beyond the [limits](#limits).",
+	"slowlog|get":      "Lists a script, but not the commands inside it. Leaves out AUTH, HELLO and CONFIG SET.",
+	"wait":             "Answers 0 at once. In a cluster every reply has already waited for a majority.",
+	"watch":            "Answers -BUSY while a script is busy.",
+}
+
+const clusterDisabled = "This instance has cluster support disabled"
+
+// refused lists the commands of Redis 7.0 that Varve does not have, and why.
+var refused = []struct {
+	names  []string
+	reason string
+}{
+	{strings.Fields("asking cluster readonly readwrite restore-asking"), clusterDisabled},
+	{strings.Fields("failover psync replconf replicaof sentinel slaveof sync"), "Nodes replicate with --cluster.join"},
+	{strings.Fields("acl|deluser acl|dryrun acl|load acl|log acl|save acl|setuser"), "Users and scopes are set in web.config.file"},
+	{strings.Fields("config|rewrite"), "Lasting settings belong in the configuration file"},
+	{strings.Fields("shutdown"), "Stop the server with SIGTERM"},
+	{strings.Fields("migrate"), "Copy keys with a client"},
+	{strings.Fields("module"), "It cannot load modules"},
+	{strings.Fields("command|getkeysandflags"), "Use COMMAND GETKEYS"},
+	{strings.Fields("latency memory|doctor memory|malloc-stats memory|purge"), "See SLOWLOG, INFO and /metrics"},
+	{strings.Fields("debug lolwut pfdebug pfselftest script|debug"), "The command belongs to the internals of Redis"},
+}

@@ -1,0 +1,98 @@
+package redis
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/kv/memory"
+)
+
+// named returns the commands that args[2:] name, nil for an unknown one, or else all.
+func (t *commandTable) named(args [][]byte) (found []*command) {
+	if len(args) <= 2 {
+		return slices.DeleteFunc(slices.Clone(t.sorted), func(cmd *command) bool { return strings.Contains(cmd.Name, "|") })
+	}
+	for _, name := range args[2:] {
+		found = append(found, t.byName[lower(name)])
+	}
+	return found
+}
+
+func (c *session) commandCount([][]byte) { c.send(len(c.server.commands.named(nil))) }
+
+func (c *session) commandInfo(args [][]byte) { c.send(describeCommands(c.server.commands.named(args))) }
+
+func (c *session) commandDocs(args [][]byte) { c.send(documentCommands(c.server.commands.named(args))) }
+
+func describeCommands(commands []*command) array {
+	described := make(array, len(commands))
+	for i, cmd := range commands {
+		if cmd != nil {
+			described[i] = array{
+				cmd.Name, cmd.Arity, statusSet(cmd.Flags.Names()), cmd.FirstKey, cmd.LastKey, cmd.KeyStep,
+				statusSet(cmd.Categories), stringSet{}, stringSet{}, describeCommands(cmd.children),
+			}
+		}
+	}
+	return described
+}
+
+func documentCommands(commands []*command) (documented pairs) {
+	for _, cmd := range commands {
+		if cmd == nil {
+			continue
+		}
+		entry := pairs{"summary", cmd.Deviation, "group", cmd.Group}
+		if cmd.children != nil {
+			entry = append(entry, "subcommands", documentCommands(cmd.children))
+		}
+		documented = append(documented, cmd.Name, entry)
+	}
+	return documented
+}
+
+func (c *session) commandList(args [][]byte) {
+	filtered := len(args) == 5 && is(args[2], "filterby") && slices.Contains([]string{"module", "aclcat", "pattern"}, lower(args[3]))
+	if len(args) > 2 && !filtered {
+		c.reply.Error(syntaxError)
+		return
+	}
+	var names []string
+	for _, cmd := range c.server.commands.sorted {
+		if !filtered || is(args[3], "pattern") && matchesAnyCase(args[4], cmd.Name) ||
+			is(args[3], "aclcat") && slices.Contains(cmd.Categories, "@"+lower(args[4])) {
+			names = append(names, cmd.Name)
+		}
+	}
+	c.send(names)
+}
+
+func (c *session) commandGetKeys(args [][]byte) {
+	args = args[2:]
+	switch cmd, refusal := c.server.commands.resolve(args); {
+	case cmd == c.server.commands.unknown:
+		c.reply.Error("ERR Invalid command specified")
+	case cmd.FirstKey == 0 && cmd.Flags&memory.MovableKeys == 0 || cmd.Group == "pubsub":
+		c.reply.Error("ERR The command has no key arguments")
+	case refusal != "":
+		c.reply.Error("ERR Invalid number of arguments specified for command")
+	case cmd.has(runsScript):
+		keys, _, _ := splitKeys(args, notInteger)
+		c.send(texts(keys))
+	case len(cmd.Keys(nil, args)) == 0:
+		c.reply.Error("ERR Invalid arguments specified for command")
+	default:
+		c.send(texts(cmd.Keys(nil, args)))
+	}
+}
+
+func (c *session) help(args [][]byte) {
+	parent := c.server.commands.byName[lower(args[0])]
+	lines := []string{spelled(parent.Name) + " <subcommand> [<arg> ...]. Subcommands are:"}
+	for _, cmd := range parent.children {
+		if lines = append(lines, spelled(cmd.Name[len(parent.Name)+1:])); cmd.Deviation != "" {
+			lines = append(lines, "    "+cmd.Deviation)
+		}
+	}
+	sendEach(lines, c.reply.Array, c.reply.Simple)
+}
