@@ -134,6 +134,9 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	}
 	p.writes, p.routes = common.share(p.writes), append(common.share(p.routes), kept.routes()...)
 	alerts.attach(p)
+	if err := withKeyspaces(ctx, n, c, o, p); err != nil {
+		return nil, err
+	}
 	ruler.attach(p)
 	if c.SelfScrape.Interval > 0 {
 		scrape := newSelfScrape(n, c, common.sending(stored))

@@ -19,6 +19,7 @@ func aloneInCluster(t *testing.T) func(*config.Config, *Options) {
 	defer l.Close()
 	return func(c *config.Config, o *Options) {
 		c.Cluster.Join, c.Cluster.Listen, c.Cluster.Name = l.Addr().String(), l.Addr().String(), "n1"
+		c.Redis.Listen = "127.0.0.1:0"
 		o.Now = time.Now
 	}
 }

@@ -139,6 +139,9 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	if !c.Storage.Memory.Auto {
 		n.resources.Memory, n.resources.Source = c.Storage.Memory.Bytes, "storage.memory"
 	}
+	if err := n.resources.setAsideForKeys(c.Redis); err != nil {
+		return nil, fmt.Errorf("check the configuration: %w", err)
+	}
 	limit := limitMemory(n.resources, o.KeepMemoryLimit)
 	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
 	n.registry = newRegistry(o.Build, n.resources)

@@ -463,6 +463,7 @@ paths:
   /api/v1/status/omitted: {get: {tags: [status], summary: Jobs and sections of the configuration that are left out, x-example: 'curl http://127.0.0.1:7480/api/v1/status/omitted', responses: *object}}
   /api/v1/status/access: {get: {tags: [status], summary: 'Who asks, for which tenant, and what they may', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
   /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
+  /api/v1/status/keyspaces: {get: {tags: [status], summary: 'Memory, hits, largest and hottest keys and slow commands of the Redis keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/keyspaces', responses: *object}}
   /api/v1/status/cluster: {get: {tags: [status], summary: 'Nodes of the cluster, who leads, and how far each is', x-example: 'curl http://127.0.0.1:7480/api/v1/status/cluster', responses: *object}}
   /api/v1/status/tsdb:
     get:

@@ -21,6 +21,8 @@ type Resources struct {
 	Memory uint64 // bytes; 0: nothing is known
 	Source string // where Memory was found
 	Files  int    // that may be open, sockets included; 0: nothing is known
+
+	KeyMemory uint64 // bytes that were taken off Memory for the keys of Redis clients
 }
 
 // fallbackMemory is assumed where nothing tells how much there is.

@@ -30,13 +30,15 @@ const (
 	Generic byte = 'K'
 	// Replicated holds the logs that a cluster's nodes keep in common: R | group u16 | ...
 	Replicated byte = 'R'
+	// Catalog says where the rows of a memory keyspace lie: C | name string.
+	Catalog byte = 'C'
+	// Structures holds the log and the rows of the memory keyspaces: S | id u32 | partition u16 | ...
+	Structures byte = 'S'
 )
 
 // Families that are reserved: this version writes none of them, and takes them for sound.
 const (
-	Catalog    byte = 'C' // declared keyspaces
-	Spans      byte = 'H' // stores inside the store
-	Structures byte = 'S' // rows of declared keyspaces
+	Spans byte = 'H' // stores inside the store
 )
 
 // Reserved is the owner of families that this version does not write.
@@ -56,7 +58,7 @@ type Family struct {
 func Families() []Family {
 	return []Family{
 		{Rules, "rules", "rule groups and the state of alerts"},
-		{Catalog, Reserved, "kept for the catalog of keyspaces"},
+		{Catalog, "kv/space", "catalog of the memory keyspaces"},
 		{Generations, "tsdb", "directory of the readable generations"},
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},
 		{Spans, Reserved, "kept for stores inside the store"},
@@ -66,7 +68,7 @@ func Families() []Family {
 		{Node, "tsdb", "node identity and store-wide settings"},
 		{Partitions, "tsdb", "series, postings, chunks and exemplars of partitions"},
 		{Replicated, "cluster/log", "logs that replicas keep in common"},
-		{Structures, Reserved, "kept for rows of declared keyspaces"},
+		{Structures, "kv/space", "log and rows of the memory keyspaces"},
 		{Tenants, "tenant", "names of tenants"},
 		{WriteAhead, "tsdb", "write batches of epochs that are not yet flushed"},
 		{Deletions, "tsdb", "records of deletions"},

@@ -25,6 +25,7 @@ type Config struct {
 	Ingest     Ingest
 	OTLP       OTLP
 	KV         KV
+	Redis      Redis
 	Scrape     Scrape
 	Rules      Rules
 	SelfScrape SelfScrape

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/kv/space"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tsdb"
@@ -64,6 +65,8 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 	families := map[byte]func(key, value []byte) error{
 		keyspace.Alertmanager: alertmanager.CheckRow,
 		keyspace.Rules:        rows.Check,
+		keyspace.Catalog:      space.CheckRow,
+		keyspace.Structures:   space.CheckRow,
 	}
 	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
 		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))

@@ -1,0 +1,146 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/varve-db/varve/kv/space"
+)
+
+// Redis configures the keyspaces that Redis clients use. Without Listen they are not served.
+type Redis struct {
+	Listen        string
+	ProtectedMode bool
+	Databases     int
+	Durability    string
+	MaxMemory     AutoSize
+	Eviction      string
+	Overrides     string // redis.policies
+	ClientsMax    int
+	SlowerThan    time.Duration
+	ScriptTime    time.Duration
+}
+
+func (r *Redis) settings() []Setting {
+	return []Setting{
+		{Name: "redis.listen", Default: "", Help: "Address for Redis clients, such as 127.0.0.1:6379. Users and TLS come from the web configuration. Empty: off.",
+			value: textValue{&r.Listen}},
+		{Name: "redis.protected-mode", Default: "true", Help: "Refuse Redis clients of other machines while the web configuration asks for no credentials.",
+			value: boolValue{&r.ProtectedMode}},
+		{Name: "redis.databases", Default: "16", Help: "Number of databases that SELECT can choose from.",
+			value: countValue{&r.Databases}},
+		{Name: "redis.durability", Default: "everysec", Live: true, Help: "When the log is synced: within a second, or before each reply. With none, keys live in memory only; a change to or from none needs a restart.",
+			value: choiceValue{&r.Durability, []string{"everysec", "always", "none"}}},
+		{Name: "redis.max-memory", Default: "auto", Help: "Memory for the keys of all databases, at most half of storage.memory; auto is a quarter.",
+			value: autoSizeValue{&r.MaxMemory}},
+		{Name: "redis.eviction", Default: "noeviction", Live: true, Help: "Keys that a full database drops: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.",
+			value: textValue{&r.Eviction}},
+		{Name: "redis.policies", Default: "", Live: true, Help: "Exceptions for single databases, separated by spaces or semicolons: 1:durability=always 2:durability=none,max-memory=256MiB,eviction=allkeys-lru",
+			value: textValue{&r.Overrides}},
+		{Name: "redis.max-clients", Default: "10000", Help: "Redis clients that may be connected at a time.",
+			value: countValue{&r.ClientsMax}},
+		{Name: "redis.slower-than", Default: "10ms", Help: "Commands that take longer enter the slow log.",
+			value: durationValue{&r.SlowerThan}},
+		{Name: "redis.script-time", Default: "5s", Help: "How long a script may run before other clients are answered BUSY.",
+			value: durationValue{&r.ScriptTime}},
+	}
+}
+
+// On reports whether the node serves Redis clients.
+func (r Redis) On() bool { return r.Listen != "" }
+
+func (r *Redis) validate(*Config) error {
+	if r.Databases < 1 || r.Databases > space.DatabasesMax {
+		return fmt.Errorf("redis.databases is %d: use 1 to %d", r.Databases, space.DatabasesMax)
+	}
+	_, port, err := net.SplitHostPort(r.Listen)
+	_, policiesErr := r.Policies()
+	return errors.Join(
+		check(!r.On() || err == nil && port != "", "redis.listen is %q: write it as host:port, or :port for all addresses", r.Listen),
+		check(r.MaxMemory.Auto || r.MaxMemory.Bytes >= 1<<20, "redis.max-memory is %s: use 1MiB or more, or auto", FormatSize(r.MaxMemory.Bytes)),
+		check(r.ClientsMax > 0, "redis.max-clients is %d: use 1 or more", r.ClientsMax),
+		check(r.SlowerThan > 0, "redis.slower-than is %s: use 1ms or more", r.SlowerThan),
+		check(r.ScriptTime > 0, "redis.script-time is %s: use 1ms or more", r.ScriptTime),
+		policiesErr,
+	)
+}
+
+// Memory returns the part of a node's memory that is set aside for keys.
+func (r Redis) Memory(node uint64) (uint64, error) {
+	switch {
+	case !r.On():
+		return 0, nil
+	case r.MaxMemory.Auto:
+		return node / 4, nil
+	case r.MaxMemory.Bytes > node/2:
+		return 0, fmt.Errorf("redis.max-memory is %s: use at most %dMiB, half of this node's memory (storage.memory)", FormatSize(r.MaxMemory.Bytes), node/2>>20)
+	}
+	return r.MaxMemory.Bytes, nil
+}
+
+// Policies returns the policy of each database.
+func (r Redis) Policies() ([]space.Policy, error) {
+	durability, err := space.ParseDurability(r.Durability)
+	if err != nil {
+		return nil, fmt.Errorf("redis.durability: %w", err)
+	}
+	common := space.Policy{Durability: durability, Eviction: r.Eviction}
+	if err := common.Validate(); err != nil {
+		return nil, fmt.Errorf("redis.eviction: %w", err)
+	}
+	policies := make([]space.Policy, r.Databases)
+	for n := range policies {
+		policies[n] = common
+	}
+	if err = override(policies, r.Overrides); err == nil {
+		err = space.ValidatePolicies(policies, int64(r.MaxMemory.Bytes))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("redis.policies: %w", err)
+	}
+	return policies, nil
+}
+
+// override applies a text of redis.policies. A field belongs to the last database named before it.
+func override(policies []space.Policy, text string) error {
+	var policy *space.Policy
+	for _, field := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
+		if number, rest, ok := strings.Cut(field, ":"); ok {
+			n, err := strconv.Atoi(number)
+			if err != nil || n < 0 || n >= len(policies) {
+				return fmt.Errorf("%q is not a database from 0 to %d", number, len(policies)-1)
+			}
+			if policy, field = &policies[n], rest; field == "" {
+				continue
+			}
+		}
+		if policy == nil {
+			return fmt.Errorf("%q names no database: write it as 1:durability=always", field)
+		}
+		if err := setPolicyField(policy, field); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func setPolicyField(p *space.Policy, field string) (err error) {
+	switch name, value, _ := strings.Cut(field, "="); {
+	case name == "durability":
+		p.Durability, err = space.ParseDurability(value)
+	case name == "eviction" && value != "":
+		p.Eviction = value
+	case name == "max-memory":
+		var bytes uint64
+		bytes, err = parseSize(value)
+		p.MaxMemory = int64(bytes)
+	default:
+		err = fmt.Errorf("%q gives no value to durability, max-memory or eviction", field)
+	}
+	return err
+}

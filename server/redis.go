@@ -1,0 +1,58 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/keyspaces"
+)
+
+// setAsideForKeys takes the memory of the keyspaces off that by which all else is sized.
+func (r *Resources) setAsideForKeys(c config.Redis) (err error) {
+	r.KeyMemory, err = c.Memory(r.Memory)
+	r.Memory -= r.KeyMemory
+	return err
+}
+
+// withKeyspaces adds the memory keyspaces to the parts of a node. If that fails, it closes them.
+func withKeyspaces(ctx context.Context, n *Node, c config.Config, o opened, p *parts) error {
+	options := keyspaces.Options{
+		Redis: c.Redis, MemoryBytes: int64(n.resources.KeyMemory), Store: o.store, Gate: n.access.gate,
+		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
+	}
+	if o.common != nil {
+		options.Member = o.common.Member
+	}
+	if most := n.resources.Files / redisFileShare; c.Redis.On() && most > 0 && most < options.ClientsMax {
+		n.log.Warn("few files may be open, so fewer Redis clients are served", "files", n.resources.Files, "clients", most, "redis.max-clients", options.ClientsMax)
+		options.ClientsMax = most
+	}
+	service, err := keyspaces.Open(ctx, options)
+	if err != nil {
+		return errors.Join(err, p.close())
+	}
+	status := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, service.Status()) }
+	if c.Redis.On() {
+		status = o.common.lead(join.GroupValues, status)
+	}
+	p.routes = append(p.routes, route{methods: get, path: "/api/v1/status/keyspaces", handle: status, scope: auth.Read, shared: true, bodyBytesMax: bodyless})
+	p.senders = append(p.senders, job{"keyspaces", service.Run}) // keys do not wait for the replay of samples
+	recovered, apply, closeParts := p.recovered, p.apply, p.close
+	p.recovered = func(ctx context.Context) error {
+		if err := recovered(ctx); err != nil {
+			return err
+		}
+		return service.Started(ctx)
+	}
+	p.apply = func(c config.Config) error { return errors.Join(apply(c), service.Reload(c.Redis)) }
+	p.close = func() error { return errors.Join(service.Close(), closeParts()) }
+	return nil
+}
+
+// redisFileShare leaves most file descriptors to HTTP and the store. A relayed client takes two.
+const redisFileShare = 6
