@@ -66,7 +66,7 @@ var layers = []layer{
 
 	{path: "rules/status", row: 2}, // plain types that rules and query/api share
 	{path: "kv/memory", row: 2, step: 1},
-	{path: "kv/space", row: 2, step: 2},
+	{path: "kv/space", row: 3},
 	{path: "index", row: 2},
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},
