@@ -258,7 +258,7 @@ func bitfield(r *request) {
 		return
 	}
 	r.Array(len(fields))
-	changed := false
+	changed, stored := false, false
 	for _, f := range fields {
 		shown, ok := f.wrap(int64(readBits(e.payload(), f.offset, f.width))), true
 		if f.write {
@@ -267,6 +267,7 @@ func bitfield(r *request) {
 				shown = next
 			}
 			changed = r.db.writeBits(&e, f.offset, f.width, uint64(next)) || changed
+			stored = stored || ok
 		}
 		if ok {
 			r.Int(shown)
@@ -274,7 +275,9 @@ func bitfield(r *request) {
 			r.Null()
 		}
 	}
-	if changed {
+	if changed && stored {
 		r.db.announce('$', "setbit", e.key)
+	} else if changed {
+		r.db.changed(e.key) // a refused write still extends the string
 	}
 }

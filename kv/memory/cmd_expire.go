@@ -94,7 +94,8 @@ func ttl(unit timeUnit) func(*request) {
 		case e.expires() == 0:
 			r.Int(-1)
 		default:
-			r.Int((e.expires() - r.origin(unit) + unit.millis/2) / unit.millis)
+			millis := e.expires() - r.origin(unit)
+			r.Int(millis/unit.millis + millis%unit.millis*2/unit.millis)
 		}
 	}
 }

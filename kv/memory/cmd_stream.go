@@ -267,7 +267,6 @@ func xsetid(r *request) {
 	}
 	c := r.lookupCollection(r.args[1], effect.Stream)
 	r.failIf(!c.exists(), errNoKey)
-	r.failIf(last.less(c.stream.maxDeleted), tooSmall+"current max_deleted_entry_id")
 	r.failIf(c.rankAfter(c.order, last) < c.len(), tooSmall+"the target stream top item")
 	if r.failIf(added >= 0 && added < int64(c.len()), "ERR The entries_added specified in XSETID is smaller than the target stream length") {
 		return

@@ -9,6 +9,7 @@ func Deviations() []string {
 		"A reply that can repeat a value (MGET, HMGET, SORT, random members) has at most 256 MiB.",
 		"A score of -0 is stored as 0.",
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
+		"A distance of the geo commands may differ in its last digit.",
 		"A restart resets the idle time and the frequency of every key.",
 		"HELP subcommands have their own wording.",
 	}
@@ -38,5 +39,6 @@ var commandDeviations = map[string]string{
 	"xadd":        deviationTrim,
 	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle time counts from its last delivery.",
 	"xtrim":       deviationTrim,
+	"zscan":       "Scores from 1e17 on always have an exponent; Redis omits it in some small sets.",
 	"zrandmember": deviationRandom,
 }

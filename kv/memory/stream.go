@@ -97,7 +97,7 @@ type group struct {
 
 type consumer struct {
 	name []byte
-	// A read that finds nothing moves seen but not loggedSeen, so polling writes nothing.
+	// Only a delivery logs seen, so polling for pending entries writes nothing.
 	seen, loggedSeen int64
 	pending          arena.Tree // shares its records with the group's
 }
