@@ -11,11 +11,18 @@ import (
 
 const errSameObject = "ERR source and destination objects are the same"
 
-func del(r *request) {
+func del(r *request)    { r.deleteKeys(false) }
+func unlink(r *request) { r.deleteKeys(true) }
+
+func (r *request) deleteKeys(lazily bool) {
 	n := 0
 	for _, key := range r.args[1:] {
 		if e := r.db.peek(key); e.exists() {
-			r.db.remove(&e)
+			if lazily {
+				r.db.unlink(&e)
+			} else {
+				r.db.remove(&e)
+			}
 			r.db.announce('g', "del", key)
 			n++
 		}

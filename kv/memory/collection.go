@@ -37,6 +37,10 @@ type collection struct {
 }
 
 func (db *DB) newCollection(kind effect.Type) *collection {
+	if c := db.recycler.spare[kind]; c != nil {
+		db.recycler.spare[kind] = nil
+		return c
+	}
 	c := &collection{db: db, kind: kind}
 	if kind != effect.Hash && kind != effect.Set {
 		c.order = &arena.Tree{}
@@ -183,7 +187,7 @@ func (c *collection) removeCell(cell []byte) {
 	}
 }
 
-// release frees a collection without an owner.
+// release frees a collection without an owner. The next newCollection may reuse it.
 func (c *collection) release() {
 	a := c.db.arena
 	for ref := range c.records {
@@ -196,7 +200,12 @@ func (c *collection) release() {
 				a.Free(item.Ref)
 			}
 		}
+		*c.stream = stream{}
 	}
+	if c.order != nil {
+		c.order.Clear()
+	}
+	c.bytes, c.db.recycler.spare[c.kind] = 0, c
 }
 
 // announce ends a command's changes: it tells the hooks and removes an emptied key.

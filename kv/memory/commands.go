@@ -51,7 +51,7 @@ var commandTable = map[string][]spec{
 		{"touch", -2, ReadOnly | Fast, onlyKeys, touch},
 		{"ttl", 2, ReadOnly | Fast, oneKey, ttl(inSeconds)},
 		{"type", 2, ReadOnly | Fast, oneKey, keyType},
-		{"unlink", -2, Write | Fast, onlyKeys, del},
+		{"unlink", -2, Write | Fast, onlyKeys, unlink},
 	},
 	"string": {
 		{"append", 3, Write | DenyOOM | Fast, oneKey, appendString},

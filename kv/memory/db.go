@@ -60,10 +60,11 @@ type DB struct {
 	effects     effect.Writer
 	loggedCount int64 // the key count that the effects last gave
 
-	loader  loader
-	evictor evictor
-	stats   statistics
-	request request
+	loader   loader
+	recycler recycler
+	evictor  evictor
+	stats    statistics
+	request  request
 }
 
 // New returns an empty DB. Close frees its memory, which lies outside the Go heap.
@@ -111,9 +112,9 @@ func (db *DB) Tick(stamp Stamp) (more bool) {
 		expired++
 	}
 	shrinking := db.makeRoom() && db.evictor.excess > 0
-	compacting := db.survey()
+	tidying := db.freeUnlinked() || db.survey()
 	db.arena.Sweep()
-	return expired == expiriesMax || shrinking || compacting
+	return expired == expiriesMax || shrinking || tidying
 }
 
 // Flush removes all keys. Metadata stays.
@@ -171,7 +172,7 @@ func (db *DB) setStamp(stamp Stamp) {
 func (db *DB) clear() {
 	db.arena.Reset()
 	db.keys, db.expiries, db.collections, db.vacant = arena.Index{}, arena.Tree{}, nil, nil
-	db.loader, db.evictor = loader{}, evictor{}
+	db.loader, db.evictor, db.recycler = loader{}, evictor{}, recycler{}
 	db.stats.types, db.stats.largest = [effect.Types]usage{}, nil
 }
 

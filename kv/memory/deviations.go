@@ -35,7 +35,6 @@ var commandDeviations = map[string]string{
 	"scan":        deviationCursor,
 	"sort":        "ALPHA compares bytes, whatever the locale.",
 	"srandmember": deviationRandom,
-	"unlink":      "Memory is freed before the reply, as by DEL.",
 	"xadd":        deviationTrim,
 	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle time counts from its last delivery.",
 	"xtrim":       deviationTrim,

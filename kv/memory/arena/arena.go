@@ -212,8 +212,12 @@ func (a *Arena) openPage(id uint32) {
 func (a *Arena) closePage(id uint32) {
 	p := &a.pages[id]
 	open := a.open[p.class]
-	last := open[len(open)-1]
-	open[p.openAt], a.pages[last].openAt = last, p.openAt
+	// Two moves fill the gap, so the page that is being filled stays the last.
+	gap := p.openAt
+	for from := max(gap+1, int32(len(open)-2)); int(from) < len(open); from++ {
+		open[gap], a.pages[open[from]].openAt = open[from], gap
+		gap = from
+	}
 	a.open[p.class], p.openAt = open[:len(open)-1], -1
 }
 

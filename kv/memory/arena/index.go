@@ -162,5 +162,13 @@ func (x *Index) Release(a *Arena) {
 			a.Free(seg.self)
 		}
 	}
-	*x = Index{}
+	*x = Index{small: emptied(x.small)}
+}
+
+// emptied keeps the memory of a short slice for reuse.
+func emptied[T any](s []T) []T {
+	if cap(s) > 16 {
+		return nil
+	}
+	return s[:0]
 }

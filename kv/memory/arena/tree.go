@@ -137,6 +137,9 @@ func (t *Tree) RemoveAt(rank int) Item {
 	return item
 }
 
+// Clear removes all items.
+func (t *Tree) Clear() { *t = Tree{root: node{items: emptied(t.root.items)}} }
+
 func (t *Tree) shrink() {
 	t.count--
 	for len(t.root.children) == 1 {

@@ -91,7 +91,7 @@ func (s *Source) Cells(key []byte, head Head, damaged func(error), visit func(ce
 }
 
 func (s *Source) walk(lower, upper []byte, damaged func(error), visit func(key, value []byte) bool) error {
-	if err := walkRows(s.stored, lower, upper, func(_ []byte, err error) { damaged(err) }, visit); err != nil {
+	if err := kv.Walk(s.stored, lower, upper, func(_ []byte, err error) { damaged(err) }, visit); err != nil {
 		return fmt.Errorf("read keyspace rows: %w", err)
 	}
 	return nil
