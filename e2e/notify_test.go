@@ -18,8 +18,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/prometheus/prometheus/prompb"
 )
 
 const troubleRules = `groups:
@@ -37,9 +35,13 @@ func troubleFlags(t testing.TB, folder string, hook *webhook, more string) []str
 	return []string{"--config.file=" + saveFile(t, folder, "prometheus.yml", main), "--alertmanager.config.file=" + hook.config()}
 }
 
-func (n *node) setTrouble(id string, value float64) {
+// setTrouble repeats its write as a sender does: after several kills in a row the server
+// answers 503 until it has flushed.
+func (n *node) setTrouble(id string, value int) {
 	n.t.Helper()
-	n.write([]prompb.TimeSeries{{Labels: labelsOf("trouble", "id", id), Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: value}}}})
+	wait(n.t, "a sample is taken", func() bool {
+		return n.post("/api/v1/import/prometheus", "text/plain", fmt.Appendf(nil, "trouble{id=%q} %d\n", id, value)).status == http.StatusNoContent
+	})
 }
 
 // TestBothAlertmanagersNotifyAlike resolves an alert while the network is down. With
@@ -147,7 +149,7 @@ func TestNotificationsThroughKills(t *testing.T) {
 	var processor time.Duration
 	for i := range kills {
 		status, id := change(i)
-		n.setTrouble(id, float64(1-i%2))
+		n.setTrouble(id, 1-i%2)
 		time.Sleep(time.Duration(random.Int64N(int64(600 * time.Millisecond))))
 		killed = append(killed, time.Now())
 		n.kill()
