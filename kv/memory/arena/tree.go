@@ -180,7 +180,16 @@ func (n *node) childAt(rank int) (i, within int) {
 
 // search returns how many of the node's items sort before p.
 func (n *node) search(p *probe) int {
+	// A pass over one key in each cache line lets the processor load the lines
+	// together; bisection alone would wait for one after the other.
+	const stride = 4
 	low, high := 0, len(n.items)
+	for low+stride <= high && n.items[low+stride-1].Key < p.Key {
+		low += stride
+	}
+	if low+stride <= high && n.items[low+stride-1].Key > p.Key {
+		high = low + stride - 1
+	}
 	for low < high {
 		middle := int(uint(low+high) >> 1)
 		if item := n.items[middle]; item.Key < p.Key || item.Key == p.Key && p.after(item.Ref) {
