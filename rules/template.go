@@ -19,8 +19,10 @@ const (
 	variables = "{{$labels := .Labels}}{{$externalLabels := .ExternalLabels}}{{$externalURL := .ExternalURL}}{{$value := .Value}}"
 	// separator ends the text of one alert where many are expanded together. It is no UTF-8.
 	separator = "\xff\x00\xff"
-	// stepsMax bounds the loop iterations and nested calls of one template in one round.
-	stepsMax = 1_000_000
+	// A template may take stepsBase loop iterations and nested calls in one round, and
+	// stepsPerAlert more for each alert.
+	stepsBase     = 20_000
+	stepsPerAlert = 200
 	// expandedBytesMax bounds one expanded label or annotation.
 	expandedBytesMax = 64 << 10
 )
@@ -148,6 +150,7 @@ func (e *expansion) execute(ctx context.Context, text string, data any) (string,
 	}
 	expander := template.NewTemplateExpander(ctx, text, "__alert_"+e.alert, data, model.Time(e.at.UnixMilli()), query, &e.group.settings.ExternalURL, nil)
 	expander.Funcs(map[string]any{"step": func() (string, error) {
+		stepsMax := stepsBase + stepsPerAlert*len(e.samples)
 		if e.steps++; e.steps > stepsMax {
 			return "", fmt.Errorf("the template takes more than %d steps", stepsMax)
 		}
