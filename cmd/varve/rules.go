@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/offline"
+	"github.com/varve-db/varve/transfer"
+)
+
+const rulesHelp = `Work with files of recording and alerting rules.
+
+  varve rules check rules.yml
+  varve rules test rules_test.yml
+  varve rules backfill --start=-30d rules.yml
+
+`
+
+const rulesCheckHelp = `Check rule files, as one set. It needs no server.
+
+  varve rules check rules.yml
+  varve rules check --strict 'rules/*.yml'
+
+Exits with 1 if a file is invalid. Warnings are about valid rules that may surprise.
+
+`
+
+const rulesTestHelp = `Run unit tests of rules, in promtool's format, on Varve's engine. It needs no server.
+
+  varve rules test rules_test.yml
+  varve rules test --run=disk 'tests/*.yml'
+
+Exits with 1 if a test fails.
+
+`
+
+const rulesBackfillHelp = `Evaluate recording rules over past data on a server, and store their results there.
+
+  varve rules backfill --start=-30d rules.yml
+  varve rules backfill --start=2026-01 --end=2026-03 --tenant=shop rules.yml
+
+Alerting rules are skipped. Running it again over the same data changes nothing. If the
+server already runs the rules, set --end to the time at which it began to.
+
+`
+
+func (p *program) rulesCommand() *cobra.Command {
+	return newGroup("rules", "check, test and backfill rules", rulesHelp, p.rulesCheckCommand(), p.rulesTestCommand(), p.rulesBackfillCommand())
+}
+
+// withFiles expands the patterns that a shell has left alone, and runs a command on the files.
+func withFiles(run func(ctx context.Context, paths []string) error) func(context.Context, []string) error {
+	return func(ctx context.Context, patterns []string) error {
+		if len(patterns) == 0 {
+			return fmt.Errorf("%w: name at least one file", errUsage)
+		}
+		var paths []string
+		for _, pattern := range patterns {
+			matches, err := filepath.Glob(pattern)
+			if err != nil || len(matches) == 0 {
+				return fmt.Errorf("no file matches %s", pattern)
+			}
+			paths = append(paths, matches...)
+		}
+		return run(ctx, paths)
+	}
+}
+
+func (p *program) rulesCheckCommand() *cobra.Command {
+	var strict bool
+	cmd := newCommand("check FILE...", "check rule files", rulesCheckHelp, withFiles(func(_ context.Context, paths []string) error {
+		warnings, err := offline.CheckRules(p.stdout, paths)
+		if err == nil && strict && warnings > 0 {
+			err = fmt.Errorf("--strict allows no warnings, and there are %d", warnings)
+		}
+		return err
+	}))
+	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
+	return cmd
+}
+
+func (p *program) rulesTestCommand() *cobra.Command {
+	var names []string
+	cmd := newCommand("test FILE...", "run unit tests of rules", rulesTestHelp, withFiles(func(ctx context.Context, paths []string) error {
+		only, err := regexp.Compile(strings.Join(names, "|"))
+		if err != nil {
+			return fmt.Errorf("%w: --run: %w", errUsage, err)
+		}
+		return offline.RunRuleTests(ctx, p.stdout, paths, only)
+	}))
+	cmd.Flags().StringArrayVar(&names, "run", nil, "regular expression for the names of tests; several are alternatives (default: all)")
+	return cmd
+}
+
+func (p *program) rulesBackfillCommand() *cobra.Command {
+	i := importer{stdout: p.stdout, now: time.Now()}
+	if terminal.SizeOf(os.Stderr, os.Getenv).Terminal {
+		i.progress = p.stderr
+	}
+	var interval time.Duration
+	cmd := newCommand("backfill FILE...", "evaluate recording rules over past data", rulesBackfillHelp, withFiles(func(ctx context.Context, paths []string) error {
+		return i.backfill(ctx, paths, interval)
+	}))
+	set := cmd.Flags()
+	bindAddress(set, &i.url, "address of the server")
+	set.StringVar(&i.start, "start", "", "from this time on (required)")
+	set.StringVar(&i.end, "end", "now", "up to this time; a day, month or year is included")
+	bindDuration(set, &interval, "interval", time.Minute, "interval of groups that name none")
+	i.bindSending(set)
+	return cmd
+}
+
+func (i *importer) backfill(ctx context.Context, paths []string, interval time.Duration) error {
+	if i.start == "" || interval < time.Millisecond {
+		return fmt.Errorf("%w: backfill needs --start, as in --start=-30d, and an --interval above 0", errUsage)
+	}
+	f, err := filterOf(nil, i.start, i.end, i.now)
+	if err != nil {
+		return err
+	}
+	if f.End.After(i.now) {
+		f.End = i.now // a query in the future would repeat the newest samples
+	}
+	client, err := i.reach.Client(1)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	from, err := transfer.OpenRules(paths, &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client}, f, interval)
+	if err != nil {
+		return err
+	}
+	return i.send(ctx, from)
+}

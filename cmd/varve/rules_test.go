@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func ruleFile(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "rules.yml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// wantRules runs varve rules and checks its exit code and a part of its output.
+func wantRules(t *testing.T, code int, text string, args ...string) {
+	t.Helper()
+	got, stdout, stderr := ask(t, append([]string{"rules"}, args...)...)
+	if got != code || !strings.Contains(stdout+stderr, text) {
+		t.Errorf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, text, stdout, stderr)
+	}
+}
+
+// TestPromtoolsTestFiles wants promtool's verdict on its own files, and failures for its reasons.
+func TestPromtoolsTestFiles(t *testing.T) {
+	module, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/prometheus/prometheus").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := func(name string) string {
+		return filepath.Join(strings.TrimSpace(string(module)), "cmd", "promtool", "testdata", name+".yml")
+	}
+	for _, name := range []string{
+		"unittest", "long-period", "at-modifier-test", "negative-offset-test", "experimental-functions-test", "no-test-group-interval", "start-time-test",
+	} {
+		wantRules(t, 0, ": ok (tests: ", "test", path(name))
+	}
+	for name, reason := range map[string]string{
+		"bad-input-series": "input series", "bad-promql": "many-to-many", "bad-rules-syntax-test": "could not parse expression",
+		"bad-rules-error-test": "rule joined: found duplicate", "failing": "results differ", "rules_run_extrafields": "not found",
+		"rules_run_no_fuzzy": "results differ",
+	} {
+		wantRules(t, 1, reason, "test", path(name))
+	}
+	for _, name := range []string{"rules_run", "rules_run_fuzzy"} {
+		wantRules(t, 0, "ok (tests: 1)", "test", "--run=correct", path(name))
+		wantRules(t, 1, "results differ", "test", "--run=wrong", path(name))
+	}
+	wantRules(t, 0, "rules: 5", "check", path("rules"))
+	wantRules(t, 1, "error", "check", path("rules-bad"))
+	wantRules(t, 0, "same name and labels", "check", path("prometheus-rules.lint"))
+	wantRules(t, 1, "--strict", "check", "--strict", path("prometheus-rules.lint"))
+}
+
+func TestRulesCommandsNeedFiles(t *testing.T) {
+	for _, command := range []string{"check", "test", "backfill"} {
+		wantRules(t, 2, "at least one file", command)
+		wantRules(t, 1, "no file matches", command, filepath.Join(t.TempDir(), "*.yml"))
+	}
+	wantRules(t, 1, "does not exist", "test", ruleFile(t, "rule_files: [absent.yml]"))
+	wantRules(t, 2, "needs --start", "backfill", ruleFile(t, ""))
+	wantRules(t, 1, "no recording rules", "backfill", "--start=-1h", ruleFile(t, ""))
+	wantRules(t, 1, "uses end()", "backfill", "--start=-1h", ruleFile(t, "groups: [{name: g, rules: [{record: r, expr: up @ end()}]}]"))
+}
+
+// TestBackfill has a rule that reads a later one, and a series that ends between two queries.
+func TestBackfill(t *testing.T) {
+	url := serveVarve(t)
+	start := time.Now().Add(-20 * time.Hour).Truncate(time.Hour)
+	minute := func(n int) int64 { return start.Add(time.Duration(n) * time.Minute).UnixMilli() }
+	input := fmt.Sprintf(`{"metric":{"__name__":"load","host":"a"},"values":[1,2,null,3,null],"timestamps":[%d,%d,%d,%d,%d]}`+"\n",
+		minute(718), minute(719), minute(720), minute(730), minute(731))
+	if _, err := importInto(t, input, "--url="+url, "jsonl", "-"); err != nil {
+		t.Fatal(err)
+	}
+	file := ruleFile(t, `groups:
+- {name: second, labels: {team: x}, rules: [{record: result, expr: double + 1}, {alert: Skipped, expr: load}]}
+- {name: first, rules: [{record: double, expr: load * 2}]}`)
+	want := strings.NewReplacer(`"load","host":"a"`, `"result","host":"a","team":"x"`, "1,2,null,3", "3,5,null,7").Replace(input)
+	for _, from := range []time.Time{start, start.Add(-77 * time.Second)} {
+		wantRules(t, 0, "2 recording rules", "backfill", "--url="+url, "--start="+from.Format(time.RFC3339), file)
+		if got, _, err := exportFrom(t, "--url="+url, `--match={__name__=~"result|ALERTS"}`); err != nil || got != want {
+			t.Errorf("got  %s (%v)\nwant %s", got, err, want)
+		}
+	}
+	colliding := ruleFile(t, `groups: [{name: g, rules: [{record: r, expr: '{__name__=~"load|double"}'}]}]`)
+	wantRules(t, 1, "two results become", "backfill", "--url="+url, "--start=-1d", colliding)
+}

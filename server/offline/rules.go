@@ -1,0 +1,87 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/rules"
+	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/rules/unittest"
+	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// CheckRules reports on the rule files that match the patterns, and fails if one is invalid.
+func CheckRules(out io.Writer, patterns []string) (warnings int, err error) {
+	var s strings.Builder
+	reports, invalid := definition.CheckFiles(patterns), 0
+	for _, r := range reports {
+		for _, err := range r.Errors {
+			fmt.Fprintf(&s, "%s: error: %v\n", r.Path, err)
+		}
+		for _, warning := range r.Warnings {
+			fmt.Fprintf(&s, "%s: warning: %s\n", r.Path, warning)
+		}
+		if warnings += len(r.Warnings); len(r.Errors) > 0 {
+			invalid++
+		} else {
+			fmt.Fprintf(&s, "%s: ok (groups: %d, rules: %d)\n", r.Path, r.Groups, r.Rules)
+		}
+	}
+	if _, err = io.WriteString(out, s.String()); err == nil && invalid > 0 {
+		err = fmt.Errorf("%d of %d rule files are invalid", invalid, len(reports))
+	}
+	return warnings, err
+}
+
+// RunRuleTests runs files of unit tests, reports on each, and fails if a test does. If only is
+// not nil, it selects tests by name.
+func RunRuleTests(ctx context.Context, out io.Writer, paths []string, only *regexp.Regexp) error {
+	failed := 0
+	for _, path := range paths {
+		var s strings.Builder
+		results, err := unittest.RunFile(ctx, path, only, openScratch)
+		if err != nil {
+			fmt.Fprintf(&s, "%s: error: %v\n", path, err)
+		}
+		for _, r := range results {
+			for _, failure := range r.Failures {
+				fmt.Fprintf(&s, "%s: %s failed: %v\n", path, r.Name, failure)
+			}
+		}
+		if s.Len() > 0 {
+			failed++
+		} else {
+			fmt.Fprintf(&s, "%s: ok (tests: %d)\n", path, len(results))
+		}
+		if _, err := io.WriteString(out, s.String()); err != nil {
+			return err
+		}
+	}
+	if failed > 0 {
+		return fmt.Errorf("%d of %d test files failed", failed, len(paths))
+	}
+	return nil
+}
+
+// openScratch implements unittest.Open with a database in memory.
+func openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.Backend, func() error, error) {
+	store := memkv.New(memkv.Options{})
+	db, err := tsdb.Open(ctx, store, tsdb.Options{
+		Now: func() time.Time { return end }, EpochPartitionsMax: math.MaxInt32, BacklogMax: math.MaxInt32,
+	})
+	if err != nil {
+		return nil, nil, errors.Join(err, store.Close())
+	}
+	engine := query.New(query.Options{SubqueryStep: step})
+	backend := local.Rules{DB: db, Engine: func() *query.Engine { return engine }}
+	return backend, func() error { return errors.Join(db.Close(), store.Close()) }, nil
+}

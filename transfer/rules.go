@@ -1,0 +1,223 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/varve-db/varve/rules/definition"
+)
+
+// backfillSteps is how many evaluations of a rule one range query covers.
+const backfillSteps = 720
+
+// backfill is a Source whose samples are the results of recording rules in the past.
+type backfill struct {
+	server *Target
+	filter Filter
+	rules  []recording // each after those that it reads
+}
+
+type recording struct {
+	definition.Inputs
+	name   string
+	labels labels.Labels
+	step   int64 // milliseconds
+}
+
+// rangeDependent finds the functions that mean something else in a range query than in a rule.
+var rangeDependent = regexp.MustCompile(`\b(start|end|step|range)\(\)`)
+
+// OpenRules evaluates the recording rules of files on a server, over the times of a filter.
+// Evaluations lie on the multiples of a group's interval, so a second run yields the same samples.
+// interval is for groups that name none.
+func OpenRules(patterns []string, server *Target, f Filter, interval time.Duration) (Source, error) {
+	if f.Start.IsZero() || f.End.IsZero() {
+		return nil, errNoRange
+	}
+	files := definition.Parser{}.Files(patterns)
+	if err := definition.Errors(files); err != nil {
+		return nil, err
+	}
+	var all []recording
+	for _, file := range files {
+		for _, g := range file.Groups {
+			for i, r := range g.Rules {
+				if r.Record == "" {
+					continue
+				}
+				if call := rangeDependent.FindString(g.Inputs[i].Query); call != "" {
+					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it uses %s", file.Path, r.Record, call)
+				}
+				all = append(all, recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds()})
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil, errors.New("the files have no recording rules")
+	}
+	return &backfill{server, f, inputsFirst(all)}, nil
+}
+
+// inputsFirst puts each rule after the rules of other names that it reads. Apart from that, the
+// order stays.
+func inputsFirst(all []recording) (ordered []recording) {
+	byName := map[string][]int{}
+	for i, r := range all {
+		byName[r.name] = append(byName[r.name], i)
+	}
+	visited := make([]bool, len(all))
+	var visit func(i int)
+	visit = func(i int) {
+		if visited[i] {
+			return
+		}
+		visited[i] = true
+		for _, name := range all[i].Metrics {
+			for _, j := range byName[name] {
+				if name != all[i].name {
+					visit(j)
+				}
+			}
+		}
+		ordered = append(ordered, all[i])
+	}
+	for i := range all {
+		visit(i)
+	}
+	return ordered
+}
+
+// Name implements Source.
+func (b *backfill) Name() string { return fmt.Sprintf("%d recording rules", len(b.rules)) }
+
+// Close implements Source.
+func (b *backfill) Close() error { return nil }
+
+// Parts implements Source: a part is a rule. Import stores one before it reads the next.
+func (b *backfill) Parts(context.Context) ([]Part, error) {
+	parts := make([]Part, len(b.rules))
+	from, to := b.filter.bounds()
+	for i, r := range b.rules {
+		first, last := from+(r.step-from%r.step)%r.step, to-(to%r.step+r.step)%r.step
+		parts[i] = Part{Name: fmt.Sprint(r.name, r.labels, " = ", r.Query), Size: (last-first)/r.step + 1, index: i, from: first, to: last}
+	}
+	return parts, nil
+}
+
+var errOverLimit = errors.New("the server cannot evaluate it")
+
+// Read implements Source. It asks for fewer steps at once while the server refuses a query.
+func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
+	r, p := b.rules[part.index], packer{to: to}
+	for from, steps := part.from, int64(backfillSteps); from <= part.to; {
+		last := min(from+(steps-1)*r.step, part.to)
+		// One step earlier shows the series that end at from.
+		result, err := b.query(ctx, r, max(from-r.step, part.from), last)
+		if errors.Is(err, errOverLimit) && steps > 1 {
+			steps /= 2
+			continue
+		}
+		if err == nil {
+			err = r.pack(&p, result, from, last)
+		}
+		if err != nil {
+			return err
+		}
+		from = last + r.step
+	}
+	return p.flush()
+}
+
+func (b *backfill) query(ctx context.Context, r recording, from, to int64) (model.Matrix, error) {
+	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}}
+	setTime(form, "start", from)
+	setTime(form, "end", to)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, b.server.URL+"/api/v1/query_range", strings.NewReader(form.Encode()))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	reply, err := b.server.HTTP.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = reply.Body.Close() }() // it was only read
+	if reply.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(reply.Body, 4<<10)) // the status says enough without it
+		if reply.StatusCode == http.StatusUnprocessableEntity {
+			return nil, fmt.Errorf("%w: %s", errOverLimit, text)
+		}
+		return nil, fmt.Errorf("status %d: %s", reply.StatusCode, text)
+	}
+	var answer struct{ Data struct{ Result model.Matrix } }
+	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	return answer.Data.Result, nil
+}
+
+// pack adds the points from one time to another, and a stale marker wherever a series ends.
+func (r recording) pack(p *packer, result model.Matrix, from, to int64) error {
+	for _, s := range r.relabel(p.to, result) {
+		p.begin(s.labels)
+		for i, point := range s.points {
+			at, next := int64(point.Timestamp), to+r.step
+			if i+1 < len(s.points) {
+				next = int64(s.points[i+1].Timestamp)
+			}
+			var err error
+			switch {
+			case next == at:
+				err = fmt.Errorf("two results become %s at %s", s.labels, point.Timestamp.Time().UTC().Format(time.RFC3339))
+			case at >= from:
+				err = p.float(at, 0, float64(point.Value))
+			}
+			if err == nil && next > at+r.step {
+				err = p.float(at+r.step, 0, math.Float64frombits(value.StaleNaN))
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+type recorded struct {
+	labels labels.Labels
+	points []model.SamplePair
+}
+
+// relabel gives the series of a result the rule's name and labels, and joins those that become one.
+func (r recording) relabel(to Sink, result model.Matrix) map[string]recorded {
+	joined := make(map[string]recorded, len(result))
+	for _, s := range result {
+		builder := labels.NewBuilder(labels.EmptyLabels())
+		for name, v := range s.Metric {
+			builder.Set(string(name), string(v))
+		}
+		r.labels.Range(func(l labels.Label) { builder.Set(l.Name, l.Value) })
+		ls := builder.Set(model.MetricNameLabel, r.name).Labels()
+		key := ls.String()
+		to.Lost(Loss{Reason: "native_histogram", N: len(s.Histograms), Example: key + ": the answer of a query does not hold them exactly"})
+		points := append(joined[key].points, s.Values...)
+		slices.SortFunc(points, func(a, b model.SamplePair) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
+		joined[key] = recorded{ls, points}
+	}
+	return joined
+}
