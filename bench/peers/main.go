@@ -7,7 +7,7 @@
 // `varve bench ingest`, which treats all alike.
 //
 // Read main.go first, then servers.go and measure.go; for the queries
-// queries.go, questions.go and ask.go.
+// queries.go, questions.go and ask.go; for -what=rules rules.go.
 package main
 
 import (
@@ -42,11 +42,12 @@ type options struct {
 	copies   int
 	start    string
 	queries  queryOptions
+	rules    ruleOptions
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.what, "what", "ingest", "what to measure: ingest or queries")
+	flag.StringVar(&o.what, "what", "ingest", "what to measure: ingest, queries or rules")
 	flag.StringVar(&o.varve, "varve", "bin/varve", "Varve's binary; it also makes the load")
 	flag.StringVar(&o.baseline, "baseline", "", "another binary of Varve, which -only can name as baseline: what has a change cost?")
 	flag.StringVar(&o.binaries, "binaries", "bin/peers", "folder of the peers' binaries; missing ones are built")
@@ -62,6 +63,7 @@ func main() {
 	flag.IntVar(&o.copies, "copies", 4, "targets that send each capture")
 	flag.StringVar(&o.start, "start", "-4h", "when captures begin, before now: so early that they have ended")
 	o.queries.register(flag.CommandLine)
+	o.rules.register(flag.CommandLine)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -89,10 +91,12 @@ func run(ctx context.Context, o options) error {
 	switch o.what {
 	case "ingest":
 		return measureLoads(ctx, o, servers, scratch)
+	case "rules":
+		return measureRules(ctx, o, servers, scratch)
 	case "queries":
 		return measureQueries(ctx, o, servers, scratch)
 	}
-	return fmt.Errorf("-what is %q, it must be ingest or queries", o.what)
+	return fmt.Errorf("-what is %q, it must be ingest, queries or rules", o.what)
 }
 
 func measureLoads(ctx context.Context, o options, servers []server, scratch string) error {

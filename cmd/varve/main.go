@@ -61,6 +61,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.importCommand(),
 		p.exportCommand(),
 		p.checkCommand(),
+		p.rulesCommand(),
 		p.clusterCommand(),
 		p.retentionCommand(),
 		p.healthCommand(),

@@ -94,6 +94,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"http.listen":   "127.0.0.1:1", "storage.epoch-age": "1h", "retention.time": "3d", "http.shutdown-timeout": "7s", "query.queue-wait": "7s", "ingest.max-wait": "7s",
 		"ingest.max-body-bytes": "6MiB", "ingest.max-decoded-bytes": "900MiB", "http.read-header-timeout": "9s", "otlp.translation-strategy": "NoTranslation",
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
+		"rules.enable-api": "false", "rules.alert.warm-up": "7s",
 	}
 	for _, s := range Settings() {
 		if s.Name == "alertmanager.config.file" {
