@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	"github.com/valyala/fasthttp"
 
@@ -22,7 +23,8 @@ func (r *Resources) setAsideForKeys(c config.Redis) (err error) {
 // withKeyspaces adds the memory keyspaces to the parts of a node. If that fails, it closes them.
 func withKeyspaces(ctx context.Context, n *Node, c config.Config, o opened, p *parts) error {
 	options := keyspaces.Options{
-		Redis: c.Redis, MemoryBytes: int64(n.resources.KeyMemory), Store: o.store, Gate: n.access.gate,
+		Redis: c.Redis, MemoryBytes: int64(n.resources.KeyMemory), Gate: n.access.gate,
+		Store: o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
 	if o.common != nil {
@@ -35,6 +37,11 @@ func withKeyspaces(ctx context.Context, n *Node, c config.Config, o opened, p *p
 	service, err := keyspaces.Open(ctx, options)
 	if err != nil {
 		return errors.Join(err, p.close())
+	}
+	for i, r := range p.routes {
+		if r.path == "/api/v1/admin/tsdb/snapshot" {
+			p.routes[i].handle = afterSave(service, r.handle)
+		}
 	}
 	status := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, service.Status()) }
 	if c.Redis.On() {
@@ -52,6 +59,17 @@ func withKeyspaces(ctx context.Context, n *Node, c config.Config, o opened, p *p
 	p.apply = func(c config.Config) error { return errors.Join(apply(c), service.Reload(c.Redis)) }
 	p.close = func() error { return errors.Join(service.Close(), closeParts()) }
 	return nil
+}
+
+// afterSave runs handle once the store has all keys that were acknowledged.
+func afterSave(service *keyspaces.Service, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		if err := service.Save(); err != nil {
+			comeAgain(ctx, err.Error())
+			return
+		}
+		handle(ctx)
+	}
 }
 
 // redisFileShare leaves most file descriptors to HTTP and the store. A relayed client takes two.

@@ -48,11 +48,8 @@ func (b *backlog) report(folded int64, err error) {
 	b.progress.Broadcast()
 }
 
-// overflow returns why checkpoints fail, once the log is too long.
-func (b *backlog) overflow(logBytes, segmentBytes int64) error {
-	if logBytes < backlogSegmentsMax*segmentBytes {
-		return nil
-	}
+// failure returns the error of the last checkpoint.
+func (b *backlog) failure() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err
@@ -60,3 +57,5 @@ func (b *backlog) overflow(logBytes, segmentBytes int64) error {
 
 // logBytes returns the size of the log that waits for a checkpoint.
 func (s *Set) logBytes() int64 { return max(s.log.Bytes()-s.backlog.folded.Load(), 0) }
+
+func (s *Set) logTooLong() bool { return s.logBytes() >= backlogSegmentsMax*s.options.SegmentBytes }

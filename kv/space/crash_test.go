@@ -1,7 +1,9 @@
 package space
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -57,9 +59,13 @@ func TestPowerCuts(t *testing.T) {
 	for _, durability := range []Durability{Always, EverySec} {
 		files, promised := fault.NewCrashableFS(), int64(0)
 		o := Options{Policies: []Policy{{Durability: durability}, {Durability: durability}}, SegmentBytes: 4 << 10, Counters: &Counters{}}
+		var tails [][]byte
 		for round := range size("VARVE_POWER_CUTS", 6) + 1 {
 			passed := t.Run(fmt.Sprint(durability, round), func(t *testing.T) {
-				s := openSet(t, openPebble(t, files, "store"), o)
+				store, first, second := openPebble(t, files, "store"), &tailFile{}, &tailFile{}
+				must(t, Recover(store, tails...))
+				o.TailFiles = [2]io.WriterAt{first, second}
+				s := openSet(t, store, o)
 				s.Lock()
 				kept, err := auditLocked(s)
 				s.Unlock()
@@ -80,6 +86,7 @@ func TestPowerCuts(t *testing.T) {
 				}
 				cut := vfs.CrashCloneCfg{UnsyncedDataPercent: []int{0, 50, 100}[round%3], RNG: r}
 				files = &fault.CrashableFS{MemFS: files.CrashClone(cut)}
+				tails = [][]byte{first.torn(r), second.torn(r)}
 			})
 			if !passed {
 				return
@@ -87,6 +94,28 @@ func TestPowerCuts(t *testing.T) {
 		}
 		t.Logf("%s: %d transactions, %d checkpoints", durability, promised, o.Counters.Checkpoints.Load())
 	}
+}
+
+// tailFile is a file that is never synced.
+type tailFile struct {
+	mu      sync.Mutex
+	content []byte
+}
+
+func (f *tailFile) WriteAt(p []byte, offset int64) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.content = append(f.content, make([]byte, max(int(offset)+len(p)-len(f.content), 0))...)
+	return copy(f.content[offset:], p), nil
+}
+
+// torn returns nothing, or the content with a hole.
+func (f *tailFile) torn(r *rand.Rand) []byte {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	left := bytes.Clone(f.content[:len(f.content)*r.IntN(2)])
+	copy(left[r.IntN(len(left)+1):], make([]byte, 100))
+	return left
 }
 
 func startWriters(s *Set, acknowledged *atomic.Int64) (stop func()) {
@@ -117,7 +146,7 @@ func (n idleNode) Stop()                { _ = n.Close() } // its disk is gone
 
 func TestEverySecLosesLessThanASecond(t *testing.T) {
 	start := func(id sim.Identity) (sim.Node, error) {
-		s, err := Open(id.Disk.Open(), Options{SegmentBytes: 4 << 10})
+		s, err := Open(id.Disk.Open(), Options{TailFiles: [2]io.WriterAt{&tailFile{}, &tailFile{}}})
 		return idleNode{s}, err
 	}
 	sim.Run(t, seeds.Of(t), start, func(t *testing.T, w *sim.World) {

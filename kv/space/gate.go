@@ -1,8 +1,6 @@
 package space
 
 import (
-	"context"
-	"errors"
 	"fmt"
 
 	"github.com/varve-db/varve/kv"
@@ -136,7 +134,7 @@ func (s *Set) Abandon() {
 
 // Prompt reports whether Wait needs no fsync, no other node and no checkpoint.
 func (s *Set) Prompt(t Ticket) bool {
-	return s.Ready(t) || s.options.Replicas == nil && s.log.Synced() >= t.synced && s.logBytes() < backlogSegmentsMax*s.options.SegmentBytes
+	return s.Ready(t) || s.options.Replicas == nil && s.log.Synced() >= t.synced && !s.logTooLong()
 }
 
 // Ready reports whether Wait would return nil at once.
@@ -165,7 +163,10 @@ func (s *Set) Save() error {
 
 // checkRoom updates what Writable returns.
 func (s *Set) checkRoom() {
-	err := s.backlog.overflow(s.logBytes(), s.options.SegmentBytes)
+	var err error
+	if s.logTooLong() {
+		err = s.backlog.failure()
+	}
 	if disk, ok := s.store.(interface{ Full() bool }); ok && disk.Full() {
 		err = kv.ErrFull
 	} else if replicas := s.options.Replicas; replicas != nil && err == nil {
@@ -176,49 +177,4 @@ func (s *Set) checkRoom() {
 		return
 	}
 	s.full.Store(new(fmt.Errorf("commands that add data are refused, reads and deletions go on: %w", err)))
-}
-
-// logTarget writes the log to the store of a single node, or through Replicas.
-type logTarget struct {
-	set    *Set
-	commit func(*kv.Batch) error
-}
-
-func (s *Set) target(ctx context.Context) logTarget {
-	if replicas := s.options.Replicas; replicas != nil {
-		return logTarget{s, func(b *kv.Batch) error { return replicas.Commit(ctx, b) }}
-	}
-	return logTarget{s, func(b *kv.Batch) error { return s.store.Apply(b, kv.NoSync) }}
-}
-
-// Write implements journal.Target.
-func (t logTarget) Write(b *kv.Batch) error {
-	s := t.set
-	s.backlog.throttle(s.log.Bytes(), s.options.SegmentBytes)
-	if err := t.commit(b); err != nil {
-		return t.failed(err)
-	}
-	for _, op := range b.Ops() {
-		s.options.Counters.LoggedBytes.Add(int64(len(op.Value)))
-	}
-	return nil
-}
-
-// Sync implements journal.Target. It syncs even a store whose own setting is an interval.
-func (t logTarget) Sync() error {
-	s := t.set
-	if s.options.Replicas != nil {
-		return nil
-	}
-	if store, ok := s.store.(interface{ SyncLog() error }); ok {
-		return t.failed(store.SyncLog())
-	}
-	return t.failed(s.store.Apply(&kv.Batch{}, kv.Sync))
-}
-
-func (t logTarget) failed(err error) error {
-	if err != nil && !errors.Is(err, kv.ErrFull) {
-		t.set.stop(err)
-	}
-	return err
 }

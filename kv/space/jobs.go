@@ -81,7 +81,15 @@ func (s *Set) runExpiry(ctx context.Context) {
 
 // runSyncs never takes the lock, which a script may hold for long.
 func (s *Set) runSyncs(ctx context.Context) {
-	for pause(ctx, syncInterval) {
+	tick := time.NewTicker(syncInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-s.target.syncDue:
+		}
 		_ = s.Save() // a full disk is tried again; other errors stop the Set
 	}
 }
@@ -102,6 +110,9 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 				continue
 			case <-aged.C:
 			}
+		}
+		if s.target.syncDue != nil {
+			_ = s.target.Sync() // brings the tail into the store; runSyncs tries again
 		}
 		segment, err := checkpoint(ctx, s.store, s.options)
 		s.backlog.report(segment.Bytes, err)

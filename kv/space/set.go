@@ -3,8 +3,8 @@ package space
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -49,6 +49,9 @@ type Options struct {
 	SegmentBytes int64
 	// Replicas is nil on a single node.
 	Replicas Replicas
+	// TailFiles are two empty files, with which EverySec on a single node survives the death of
+	// the process: see journal.Tail and Recover. Without them that is like a power cut.
+	TailFiles [2]io.WriterAt
 	// Counters may be shared by successive Sets.
 	Counters *Counters
 	Now      func() time.Time
@@ -83,6 +86,7 @@ type Set struct {
 	options Options
 	store   kv.Store
 	log     *journal.Writer
+	target  logTarget
 	backlog backlog
 	loaded  chan struct{}
 	full    atomic.Pointer[error] // why data may not grow
@@ -122,7 +126,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	if len(o.Policies) > DatabasesMax {
 		return nil, fmt.Errorf("%d databases, the limit is %d", len(o.Policies), DatabasesMax)
 	}
-	tail, err := checkpointAll(context.Background(), store, o)
+	last, err := checkpointAll(context.Background(), store, o)
 	if err != nil {
 		return nil, err
 	}
@@ -130,15 +134,17 @@ func open(store kv.Store, o Options) (*Set, error) {
 	if err = s.attach(); err == nil {
 		err = s.SetPolicies(o.Policies)
 	}
+	ctx, stop := context.WithCancelCause(context.Background())
+	s.stop, s.cause = stop, func() error { return context.Cause(ctx) }
+	if err == nil {
+		err = s.openLog(ctx, last)
+	}
 	if err != nil {
+		s.Stop()
 		s.closeDatabases()
 		return nil, err
 	}
-	ctx, stop := context.WithCancelCause(context.Background())
-	s.stop, s.cause = stop, func() error { return context.Cause(ctx) }
-	// A log without a mark starts at the clock, above the numbers of any log that was lost.
-	s.log = journal.NewWriter(s.target(ctx), cmp.Or(tail.End, uint64(max(o.Now().UnixMicro(), 1))))
-	s.hold.stamp = memory.Stamp{Now: tail.Mark.Stamp, Seed: o.Random()}
+	s.hold.stamp = memory.Stamp{Now: last.Mark.Stamp, Seed: o.Random()}
 	s.backlog.init()
 	s.savedAt.Store(o.Now().UnixMilli())
 	s.checkRoom()
@@ -191,7 +197,9 @@ func (s *Set) Close() (err error) {
 		s.running.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.options.Replicas == nil && !s.hold.abandoned && errors.Is(s.Err(), kv.ErrClosed) {
+		if s.hold.abandoned {
+			err = s.target.Sync()
+		} else if s.options.Replicas == nil {
 			err = s.Save()
 		}
 		s.log.Close(kv.ErrClosed)

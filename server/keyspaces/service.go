@@ -26,6 +26,7 @@ type Options struct {
 	config.Redis
 	MemoryBytes int64          // for the keys of all databases
 	Store       kv.Store       // this node's own
+	Folder      string         // of the store
 	Member      *member.Member // nil: the node is alone
 	Gate        *auth.Gate
 	Version     string
@@ -86,6 +87,9 @@ func (s *Service) Address() string {
 // Run serves until ctx ends. It closes all connections and syncs the log before it returns.
 func (s *Service) Run(ctx context.Context) error {
 	if s.listener == nil && s.options.Member == nil {
+		if err := RecoverTail(s.options.Store, s.options.Folder); err != nil {
+			s.options.Log.Warn("last writes of Redis clients are not in the store yet", "error", err)
+		}
 		return nil
 	}
 	var running sync.WaitGroup
@@ -140,6 +144,14 @@ func (s *Service) Reload(c config.Redis) error {
 		return fmt.Errorf("redis.policies: %w", err)
 	}
 	s.policies = policies
+	return nil
+}
+
+// Save brings all acknowledged writes into the store, before a snapshot of it is taken.
+func (s *Service) Save() error {
+	if t := s.term.Load(); t != nil && t.lead == nil {
+		return t.set.Save()
+	}
 	return nil
 }
 

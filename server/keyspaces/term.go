@@ -3,6 +3,7 @@ package keyspaces
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/varve-db/varve/cluster/strong"
@@ -28,6 +29,7 @@ type term struct {
 	set    *space.Set
 	server *redis.Server
 	lead   *strong.Term // nil: the node is alone
+	tail   tailFiles    // none in a cluster
 }
 
 // runTerms serves whenever this node may, and checkpoints in between. A failure of the
@@ -75,7 +77,7 @@ func (s *Service) serveTerm(ctx context.Context) error {
 		}
 	}
 	cause := t.set.Err()
-	if errors.Is(cause, kv.ErrNotLeader) {
+	if errors.Is(cause, kv.ErrNotLeader) || errors.Is(cause, kv.ErrClosed) {
 		cause = nil
 	}
 	s.term.Store(nil)
@@ -84,7 +86,8 @@ func (s *Service) serveTerm(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.options.Log.Info("no longer serving the memory keyspaces")
-	return errors.Join(cause, t.set.Close())
+	err = t.set.Close()
+	return errors.Join(cause, err, t.tail.close(err == nil))
 }
 
 func (s *Service) beginTerm(ctx context.Context) (t *term, err error) {
@@ -97,12 +100,17 @@ func (s *Service) beginTerm(ctx context.Context) (t *term, err error) {
 			return nil, errFollows
 		}
 		options.Replicas = t.lead
+	} else {
+		if t.tail, err = openTail(o.Store, o.Folder); err != nil {
+			return nil, err
+		}
+		options.TailFiles = [2]io.WriterAt{t.tail[0], t.tail[1]}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	options.Policies = s.policies
 	if t.set, err = space.Open(o.Store, options); err != nil {
-		return nil, err
+		return nil, errors.Join(err, t.tail.close(true))
 	}
 	t.server = redis.New(t.set, redis.Options{
 		Authenticate: s.authenticate, ClientsMax: o.ClientsMax, SlowerThan: o.SlowerThan, ScriptTime: o.ScriptTime,

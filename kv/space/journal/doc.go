@@ -4,5 +4,5 @@
 // Above: kv/space. Below: kv.Store, whose batches become durable in their order.
 // Concurrency: a Writer's methods may be called together. Read may run beside a Writer.
 // Invariant: after a crash, Read returns a prefix of the records, and each one whole.
-// Read writer.go first, then rows.go.
+// Read writer.go first, then rows.go and tail.go.
 package journal
