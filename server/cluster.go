@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -244,6 +246,10 @@ func (c *clustered) mend(ctx context.Context, err *error) {
 
 // take makes an opened store this member's.
 func (c *clustered) take(ctx context.Context, settings config.Config, store *pebblekv.Store) error {
+	// A founder may have been killed as a single node.
+	if err := keyspaces.RecoverTail(store, filepath.Join(settings.Storage.Path, config.StoreFolder)); err != nil {
+		return err
+	}
 	return c.Take(store, founding(ctx, c.node, settings, store))
 }
 

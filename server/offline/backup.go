@@ -23,6 +23,7 @@ import (
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -198,6 +199,9 @@ func (b Backup) snapshotOffline() (dir string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	if err := keyspaces.RecoverTail(store, from); err != nil {
+		return "", err
+	}
 	dir = filepath.Join(b.Path, config.SnapshotFolder, fmt.Sprintf("backup-%016x", b.Options.Random()))
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return "", fmt.Errorf("make folder: %w", err)

@@ -1,0 +1,195 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/internal/resp"
+)
+
+const (
+	countingWriters = 50
+	// countingPadBytes in each transaction fill a segment of the log in about a thousand.
+	countingPadBytes = 4000
+)
+
+// counting has writers take numbers in transactions, and knows which were acknowledged.
+type counting struct {
+	t         testing.TB
+	addresses []string
+
+	mu       sync.Mutex
+	taken    map[int]bool
+	greatest int
+}
+
+// transaction sends commands inside MULTI, and returns the formatted reply to EXEC.
+func transaction(conn net.Conn, replies *resp.Client, commands ...string) (string, error) {
+	request := resp.AppendRequest(nil, "MULTI")
+	for _, command := range append(commands, "EXEC") {
+		request = resp.AppendRequest(request, strings.Fields(command)...)
+	}
+	err := conn.SetDeadline(time.Now().Add(30 * time.Second))
+	if err == nil {
+		_, err = conn.Write(request)
+	}
+	var reply []byte
+	for i := 0; err == nil && i < len(commands)+2; i++ {
+		reply, err = replies.Receive()
+	}
+	if err != nil {
+		return "", err
+	}
+	return resp.Format(reply), nil
+}
+
+// write starts the writers, which reconnect until they are stopped.
+func (c *counting) write() (stop func()) {
+	var stopped atomic.Bool
+	var writers sync.WaitGroup
+	for w := range countingWriters {
+		writers.Go(func() {
+			for !stopped.Load() {
+				if conn, err := net.Dial("tcp", c.addresses[w%len(c.addresses)]); err == nil {
+					for replies := resp.NewClient(conn); !stopped.Load() && c.take(conn, replies, w); {
+					}
+					_ = conn.Close()
+				}
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+	}
+	stop = func() {
+		stopped.Store(true)
+		writers.Wait()
+	}
+	c.t.Cleanup(stop)
+	return stop
+}
+
+func (c *counting) take(conn net.Conn, replies *resp.Client, writer int) bool {
+	reply, err := transaction(conn, replies, "INCR count", fmt.Sprintf("SET pad%d %0*d", writer, countingPadBytes, 0), "APPEND tally @", "HINCRBY sums all 1")
+	if err != nil {
+		return false
+	}
+	var n int
+	_, err = fmt.Sscanf(reply, "*[:%d", &n)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil || c.taken[n] || reply != fmt.Sprintf("*[:%d +OK :%[1]d :%[1]d]", n) {
+		c.t.Errorf("reply %s; the number was acknowledged before: %v", reply, c.taken[n])
+		return false
+	}
+	c.taken[n], c.greatest = true, max(c.greatest, n)
+	return true
+}
+
+func (c *counting) acknowledged() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.greatest
+}
+
+func (c *counting) advance(by int) {
+	until := c.acknowledged() + by
+	wait(c.t, "writers get on", func() bool { return c.acknowledged() > until || c.t.Failed() })
+}
+
+// kept returns the number of transactions that a server has. Each sets one bit at its own
+// offset of the tally, so the bits show that none is missing in between.
+func (c *counting) kept(address string) (n int) {
+	var reply string
+	wait(c.t, "the keys can be read", func() bool {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			reply, err = transaction(conn, resp.NewClient(conn), "INCRBY count 0", "BITCOUNT tally", "HINCRBY sums all 0")
+			_ = conn.Close()
+		}
+		return err == nil
+	})
+	if _, err := fmt.Sscanf(reply, "*[:%d", &n); err != nil || reply != fmt.Sprintf("*[:%d :%[1]d :%[1]d]", n) {
+		c.t.Fatalf("the keys show no whole prefix of the transactions: %s", reply)
+	}
+	return n
+}
+
+func TestKeyspacesSurviveKills(t *testing.T) {
+	for _, durability := range []string{"always", "everysec"} {
+		t.Run(durability, func(t *testing.T) {
+			address, random := freeAddress(t), dice(t)
+			n := newNode(t, "--redis.listen="+address, "--redis.durability="+durability, "--redis.max-memory=16MiB")
+			kept := 0
+			for round := range killRounds(t) {
+				c := &counting{t: t, addresses: []string{address}, taken: map[int]bool{}, greatest: kept}
+				stop := c.write()
+				c.advance([]int{random.IntN(500), 900 + random.IntN(400)}[round%2]) // the latter ends near a checkpoint
+				n.kill()
+				stop()
+				n.restart()
+				if kept = c.kept(address); kept < c.acknowledged() {
+					t.Fatalf("round %d: %d of %d transactions are left", round, kept, c.acknowledged())
+				}
+			}
+			t.Logf("%d kills, %d transactions", killRounds(t), kept)
+		})
+	}
+}
+
+// The leader is killed, frozen, or replaced by an empty node, in turn.
+func TestKeyspacesSurviveTheLeader(t *testing.T) {
+	nodes, c := newCluster(t, 3, nil, "--redis.max-memory=16MiB"), &counting{t: t, taken: map[int]bool{}}
+	for i, n := range nodes.nodes {
+		c.addresses = append(c.addresses, freeAddress(t))
+		n.more = append(n.more, "--redis.listen="+c.addresses[i])
+	}
+	// The founder was a single node, and was killed.
+	single := newNode(t, "--redis.listen="+c.addresses[0])
+	stop := c.write()
+	c.advance(100)
+	single.kill()
+	nodes.nodes[0].folder = single.folder
+	for _, n := range nodes.nodes {
+		n.start()
+	}
+	nodes.awaitReady()
+	for round := range number(t, "E2E_LEADER_ROUNDS", 2) {
+		c.advance(500)
+		var leader *node
+		wait(t, "a node leads", func() bool { leader = nodes.leader("keyspaces"); return leader != nil })
+		began, frozen := time.Now(), round%3 == 1
+		if frozen {
+			leader.signal(syscall.SIGSTOP)
+		} else {
+			leader.kill()
+		}
+		c.advance(2 * countingWriters)
+		t.Logf("round %d: writes went on after %s", round, time.Since(began).Round(time.Millisecond))
+		if round%3 == 2 {
+			if err := os.RemoveAll(leader.folder); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if frozen {
+			leader.signal(syscall.SIGCONT)
+		} else {
+			leader.restart()
+		}
+		nodes.awaitReady()
+	}
+	stop()
+	for _, address := range c.addresses {
+		if kept := c.kept(address); kept < c.acknowledged() {
+			t.Errorf("%s has %d of %d transactions", address, kept, c.acknowledged())
+		}
+	}
+	t.Logf("%d transactions", c.acknowledged())
+}
