@@ -11,7 +11,7 @@ import { count, unitNames } from './format'
 import { History } from './history'
 import { download, Problem } from './parts'
 import { SplitButtons } from './refine'
-import { Results, useAnswers, useChart, type Actions } from './results'
+import { Explained, Results, useAnswers, useChart, type Actions } from './results'
 import { expressionsMax, type Panel } from './route'
 import { useStored } from './store'
 
@@ -85,7 +85,7 @@ export function PanelView(p: Props) {
       {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
       {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Asking…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
-      {results}
+      {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
     </section>
   )
 }

@@ -16,13 +16,15 @@ import { dots, ExemplarList, type Dot } from './traces'
 interface Failure extends Question { error: Error }
 interface Outcome { answers: Answer[]; failures: Failure[]; tookMs: number }
 
+const nothing: Outcome = { answers: [], failures: [], tookMs: 0 }
+
 // useAnswers asks whenever the questions change. A question that fails leaves the others'
 // answers; if all fail, the last answers stay. underWay counts the panels that wait.
 export function useAnswers(questions: Question[], underWay: { current: number }): Outcome & { cancel?: () => void } {
-  const [outcome, setOutcome] = useState<Outcome>({ answers: [], failures: [], tookMs: 0 })
+  const [outcome, setOutcome] = useState(nothing)
   const [busy, setBusy] = useState<AbortController | null>(null)
   useEffect(() => {
-    if (questions.length === 0) return
+    if (questions.length === 0) return setOutcome(nothing)
     const control = new AbortController()
     const start = performance.now()
     setBusy(control)
@@ -66,7 +68,6 @@ export function Results(p: Props) {
         <div key={a.index}>
           {more.length > 0 && <h2 class="answered">{letter(a.index)}</h2>}
           {view === 'table' && <Table data={a.data} unit={(unit as Unit) || a.units.values} utc={utc} traceURL={traceURL} onFilter={(label, value) => p.onFilter(a.index, label, value)} />}
-          {view === 'plan' && <Explained answer={a} />}
           {view === 'json' && <Raw answer={a} />}
         </div>
       ))}
@@ -112,9 +113,10 @@ function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] 
   return list
 }
 
-function Explained({ answer: { expr, range, data } }: { answer: Answer }) {
+// Explained does not wait for the answer: a query that is slow or over a limit has a plan too.
+export function Explained({ question: { expr, range }, answers }: { question: Question; answers: Answer[] }) {
   const plan = useData(JSON.stringify([expr, range]), (signal) => explain(expr, range.from, range.to, range.step, signal))
-  return plan.error ? <Problem error={plan.error} /> : <Plan explanation={plan.data ?? null} stats={data.stats} />
+  return <Plan explanation={plan.error ? null : (plan.data ?? null)} stats={answers.find((a) => a.expr === expr)?.data.stats} />
 }
 
 const jsonCharactersMax = 500_000

@@ -21,7 +21,7 @@ const byUnit = {
   percent: ['100 * free_bytes / size_bytes', '100 - (free_bytes / size_bytes) * 100'],
   bytes: ['misnamed_seconds', 'topk(3, a_bytes)', 'a_bytes * on (pod) group_left (node) kube_pod_info', 'sum(a_bytes) or vector(0)', 'a_bytes # rate(b_seconds)', 'a_bytes and b_seconds'],
   bytespersecond: ['rate(a_bytes_total[5m])', 'job:a_bytes:rate5m', 'max_over_time(irate(a_bytes_total[5m])[1h:])', 'a_bytes / b_seconds'],
-  persecond: ['rate(a_total[5m])', 'rate(a_seconds_count[5m])', 'rate(latency_bucket[5m])'],
+  persecond: ['rate(a_total[5m])', 'rate(a_total[5m]) or 0 * up', 'rate(a_seconds_count[5m])', 'rate(latency_bucket[5m])'],
   short: [
     'rate(cpu_seconds_total[5m])', 'count(a_bytes)', 'a_bytes / 1024', 'rate(a_bytes_total[5m]) * 8', 'rate(a_total[5m]) * 60', 'a_bytes + b_seconds', 'a_bytes > bool 1',
     'up{job="a_bytes"}', 'a_bytes / b', 'ln(a_bytes)', 'rate(rows_total[5m]) / rate(queries_total[5m])', 'rate(a_sum[5m]) / rate(a_count[5m])',

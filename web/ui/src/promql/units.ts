@@ -134,7 +134,7 @@ function binaryQuantity(e: Binary, described: Described): Quantity {
       return left
     case '+': case '-': case 'or':
       if (leftNumber !== null) return right
-      if (rightNumber !== null) return left
+      if (rightNumber !== null || right.scale === 0) return left // as in "a or 0 * b"
       if (left.scale !== right.scale || left.rates !== right.rates) return unknown
       if (e.op === '-' && left.base === 'timestamp' && right.base === 'timestamp') return { ...left, base: 'seconds' }
       return left.base === right.base ? left : unknown

@@ -178,6 +178,13 @@ async function prometheusLinks(s) {
   await eventually(() => page.url(), `${s.base}#/targets?search=node`, '/targets')
 }
 
+async function planBeforeAnswer(s) {
+  const page = await s.open()
+  await page.route('**/query_range', () => undefined) // never answered
+  await page.goto(`${s.base}#/query?e0=${e(byService)}&v0=plan`)
+  await page.locator('.operator').first().waitFor()
+}
+
 async function looks(s) {
   await inspect(s, 'compare', `#/query?e0=${e(byService)}&e0=${e(latency)}&w0=1&from=now-7d`, '.legend td, .cost', (page) => page.getByRole('button', { name: 'Share' }).click())
   await inspect(s, 'traces', traced, '.values a', (page) => page.getByText('1 exemplar').click())
@@ -185,4 +192,4 @@ async function looks(s) {
 }
 
 export const compare = (s) => withServer(s, { flags: (base) => [`--web.trace-url=${base}tracer/{trace_id}`] },
-  [fill, units, oneGraph, legend, splitAndFilter, times, traces, csv, prometheusLinks, looks])
+  [fill, units, oneGraph, legend, splitAndFilter, times, traces, csv, prometheusLinks, planBeforeAnswer, looks])

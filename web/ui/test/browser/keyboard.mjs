@@ -102,10 +102,10 @@ async function others(s) {
   await page.keyboard.press('Enter')
   await page.getByRole('region', { name: 'Retention' }).locator('tbody tr').first().waitFor()
   await walk(s, page, /^Series/)
-  await page.keyboard.type('demo_nothing')
+  await page.keyboard.type('shop_queue_length')
   await walk(s, page, /^What would go\?$/)
   await page.keyboard.press('Enter')
-  await page.getByRole('button', { name: /Delete samples of 0 series/ }).waitFor()
+  await page.getByRole('button', { name: /Delete samples of 4 series/ }).waitFor()
 
   // The first link goes past the navigation.
   await s.go(page, '#/status')

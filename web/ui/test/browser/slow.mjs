@@ -26,9 +26,10 @@ async function underlines(s) {
   const valid = 'histogram_quantile(0.99, sum by (le) (rate(request_seconds_bucket{job="api"}[5m])))'
   await page.goto(`${s.base}#/query?e0=${e(valid)}&e1=${e(Array(45).fill(valid).join(' + '))}&e2=${e('rate(pod_threads)')}`)
   const marks = (i) => page.locator('.editor').nth(i).locator('.cm-lintRange-error, .cm-lintPoint-error')
-  await marks(2).getByText('threads').waitFor({ state: 'attached' })
+  await marks(2).first().waitFor({ state: 'attached' })
   await page.waitForTimeout(1500)
   for (const i of [0, 1]) s.check((await marks(i).count()) === 0, `the valid expression ${i + 1} is underlined`)
+  await eventually(() => marks(2).allInnerTexts(), /threads/, 'the mark of the wrong argument')
 }
 
 // Times are printed, not judged: the number of rows in the document is what the page promises.

@@ -35,7 +35,7 @@ async function long(s, page) {
   const answer = await fetch(`${s.base}api/v1/query?query=${e(query)}`)
   s.check(answer.ok, `a query of 4 KiB is answered ${answer.status}`)
   await s.go(page, '#/queries')
-  const row = page.getByRole('region', { name: 'Ledger' }).locator('tbody tr', { hasText: 'Show all 4,0' })
+  const row = page.getByRole('region', { name: 'Ledger' }).locator('tbody tr', { hasText: /long long.*Show all 4,0/ })
   const high = async () => (await row.boundingBox()).height
   s.check((await high()) < 300, `a query of 4 KiB is ${await high()} pixels high`)
   await row.getByRole('button').click()
