@@ -19,6 +19,7 @@ const (
 // ProtocolError is a request after which the connection cannot be read further.
 type ProtocolError string
 
+// Error returns the text for the client.
 func (e ProtocolError) Error() string { return "Protocol error: " + string(e) }
 
 // Parser splits a connection's bytes into requests. The zero Parser works.

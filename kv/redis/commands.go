@@ -65,7 +65,7 @@ func serverCommands() []row {
 		{"command|docs", -2, inScripts, (*session).commandDocs},
 		{"command|count", 2, inScripts, (*session).commandCount},
 		{"command|list", -2, inScripts, (*session).commandList},
-		{"command|getkeys", -3, inScripts, (*session).commandGetKeys},
+		{"command|getkeys", -4, inScripts, (*session).commandGetKeys},
 		{"acl|whoami", 2, 0, (*session).aclWhoAmI},
 		{"acl|users", 2, 0, (*session).aclUsers},
 		{"acl|list", 2, 0, (*session).aclList},

@@ -15,7 +15,7 @@ var deviations = map[string]string{
 	"client|pause":     "Keys go on expiring.",
 	"client|reply":     "Refused inside MULTI.",
 	"client|setinfo":   "Accepted, as from Redis 7.2 on.",
-	"client|tracking":  "BCAST sends a message for each change instead of collecting keys. SWAPDB invalidates all keys.",
+	"client|tracking":  "BCAST sends a message for each change instead of collecting keys. SWAPDB invalidates all keys. Read keys are forgotten once no client tracks.",
 	"command|docs":     "Has only groups and subcommands; the summary is the deviation from Redis.",
 	"command|info":     "Has no tips and key specifications. Commands that touch no data have fewer flags and categories.",
 	"config|get":       "Knows the parameters under [CONFIG](#config).",

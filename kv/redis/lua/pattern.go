@@ -72,8 +72,10 @@ func (m *matcher) advance(at int, pattern string) (int, string) {
 		return matchIf(!inItem(m.byteAt(at-1), set) && inItem(m.byteAt(at), set), at), rest
 	case len(pattern) > 1 && pattern[0] == '%' && inClass(pattern[1], 'd'):
 		i := int(pattern[1]) - '1'
-		if i < 0 || i >= len(m.captures) || m.captures[i].end < 0 {
+		if i < 0 || i >= len(m.captures) || m.captures[i].end == captureOpen {
 			m.state.Fail("invalid capture index")
+		} else if m.captures[i].end == capturePosition {
+			return noMatch, ""
 		}
 		earlier := m.text[m.captures[i].start:m.captures[i].end]
 		return matchIf(strings.HasPrefix(m.text[at:], earlier), at+len(earlier)), pattern[2:]

@@ -82,7 +82,10 @@ type Error struct {
 	Cause error
 }
 
+// Error formats the raised value.
 func (e *Error) Error() string { return e.Value.String() }
+
+// Unwrap returns the Cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
 // New returns a State with the standard libraries, which scripts cannot change.

@@ -27,6 +27,7 @@ const (
 
 var kindNames = [...]string{"nil", "boolean", "number", "string", "table", "function", "userdata", "thread", "cell"}
 
+// String returns the name that Lua's type gives.
 func (k Kind) String() string { return kindNames[k] }
 
 // Value is any Lua value; the zero Value is nil. Unlike an interface it holds

@@ -29,6 +29,7 @@ type Environment struct {
 // Error is an error reply that begins with its code.
 type Error string
 
+// Error returns the reply.
 func (e Error) Error() string { return string(e) }
 
 // Script is a compiled script or a function of a library.
