@@ -23,6 +23,8 @@
 #   make bench     Go benchmarks
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
+#   make bench-redis  processor time, latency and memory beside redis-server
+#   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
 #   make web-browser  the application in Chromium, against the built binary; some
 #                     minutes, or BROWSERPARTS=speed alone
@@ -65,7 +67,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -172,6 +174,13 @@ bench-peers: build
 
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)
+
+# BENCH picks from ProcessorTime, Latency, Memory and WhileSaving.
+bench-redis: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(if $(filter .,$(BENCH)),ProcessorTime|Latency|Memory,$(BENCH))' -benchtime 1x ./e2e/redis ./e2e
+
+soak-redis: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
 
 # Everything else takes web/dist as it is; a test says when it is out of date.
 web:

@@ -1,0 +1,15 @@
+// Package redis tests the built binary beside redis-server and under programs
+// that were written for Redis: client libraries, caches and job queues.
+//
+// The tests have the build tag e2e. They need the Debian packages that .ci/run
+// installs, and they install the npm and Go modules of programs/ themselves.
+//
+//	VARVE_BINARY      the server; without it one is built
+//	VARVE_JOBS        jobs for each queue
+//	VARVE_REQUESTS    random requests that are compared with Redis
+//	VARVE_KEYS        keys in BenchmarkMemory
+//	VARVE_LOAD        a part of the names of the rows that BenchmarkProcessorTime runs
+//	VARVE_PLANTED=1   also builds servers with planted bugs, which must be noticed
+//
+// Read server_test.go first.
+package redis
