@@ -258,7 +258,7 @@ func checkCommandLine(words []string) error {
 		return err
 	}
 	if cmd.Name() == "serve" {
-		_, err := config.Load(config.Sources{Args: args, ReadFile: func(string) ([]byte, error) { return nil, nil }})
+		_, err := config.Load(config.Sources{Args: args, ReadFile: readExampleFile})
 		return err
 	}
 	cmd.InitDefaultHelpFlag()
@@ -270,4 +270,12 @@ func checkCommandLine(words []string) error {
 		return fmt.Errorf("%s knows no %q", cmd.Name(), kind)
 	}
 	return nil
+}
+
+// readExampleFile returns the smallest valid content of a file that a document names.
+func readExampleFile(path string) ([]byte, error) {
+	if filepath.Base(path) == "alertmanager.yml" {
+		return []byte("route: {receiver: a}\nreceivers: [{name: a}]\n"), nil
+	}
+	return nil, nil
 }

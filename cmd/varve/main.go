@@ -62,6 +62,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.exportCommand(),
 		p.checkCommand(),
 		p.rulesCommand(),
+		p.checkConfigCommand(),
 		p.clusterCommand(),
 		p.retentionCommand(),
 		p.healthCommand(),

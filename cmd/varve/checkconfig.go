@@ -1,0 +1,100 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/offline"
+)
+
+const checkConfigHelp = `Check a configuration without starting anything: settings, scrape jobs, rule files,
+the Alertmanager's file with its templates, and the web configuration.
+
+  varve check-config prometheus.yml
+  varve check-config prometheus.yml --config.strict
+  varve check-config varve.yml --alertmanager.config.file=alertmanager.yml --web.config.file=web.yml
+
+It takes the flags and the environment of varve serve. A job or section that Varve would
+leave out is a warning, and with --config.strict an error. Exits with 1 after an error.
+`
+
+func (p *program) checkConfigCommand() *cobra.Command {
+	var cmd *cobra.Command
+	cmd = newCommand("check-config [FILE...]", "check a configuration and the files that it names", checkConfigHelp, func(_ context.Context, args []string) error {
+		var flags []string
+		set := config.Flags()
+		err := set.ParseAll(args, func(f *pflag.Flag, value string) error {
+			flags = append(flags, "--"+f.Name+"="+value)
+			return nil
+		})
+		if err != nil {
+			return flagError(cmd, err) // For pflag.ErrHelp, cobra shows the help.
+		}
+		return p.checkConfigs(set.Args(), flags)
+	})
+	return withSettings(cmd)
+}
+
+// checkConfigs checks each file together with the flags, or the flags alone.
+func (p *program) checkConfigs(files, flags []string) error {
+	const fileFlag = "--" + config.FileSetting + "="
+	switch {
+	case len(files)+len(flags) == 0 && !p.has(config.EnvName(config.FileSetting)):
+		return fmt.Errorf("%w: name a file, as in varve check-config prometheus.yml", errUsage)
+	case len(files) == 0:
+		return p.checkConfig(flags)
+	case slices.ContainsFunc(flags, func(flag string) bool { return strings.HasPrefix(flag, fileFlag) }):
+		return fmt.Errorf("%w: unexpected argument %q beside --config.file", errUsage, files[0])
+	}
+	var errs []error
+	for _, file := range files {
+		err := p.checkConfig(append(slices.Clone(flags), fileFlag+file))
+		if err != nil && !strings.Contains(err.Error(), file) {
+			err = fmt.Errorf("%s: %w", file, err)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (p *program) checkConfig(flags []string) error {
+	c, err := config.Load(config.Sources{Args: flags, Env: p.env, ReadFile: p.readFile})
+	if err != nil {
+		return err
+	}
+	var report strings.Builder
+	for _, omitted := range c.Omitted() {
+		fmt.Fprintf(&report, "warning: %s\n", omitted)
+	}
+	_, rulesErr := offline.CheckRules(&report, c.Scrape.Jobs.RuleFiles())
+	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
+	if err = errors.Join(rulesErr, webErr); err == nil {
+		report.WriteString(describeValid(c))
+	}
+	_, writeErr := io.WriteString(p.stdout, terminal.Lines(report.String()))
+	return errors.Join(err, writeErr)
+}
+
+func describeValid(c config.Config) string {
+	var s strings.Builder
+	for _, file := range []string{c.Alertmanager.File, c.Web.ConfigFile} {
+		if file != "" {
+			fmt.Fprintf(&s, "%s: ok\n", file)
+		}
+	}
+	fmt.Fprintf(&s, "%s: ok (scrape jobs: %d)\n", cmp.Or(c.File, "settings"), len(c.Scrape.Jobs.JobNames()))
+	return s.String()
+}

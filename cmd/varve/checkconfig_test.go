@@ -1,0 +1,64 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+var configFiles = map[string]string{
+	"good.yml":     "rule_files: [rules.yml]\nscrape_configs:\n- job_name: node\n",
+	"notepad.yml":  "\ufeffscrape_configs:\r\n- job_name: node\r\n",
+	"empty.yml":    "",
+	"omits.yml":    "remote_write:\n- url: http://127.0.0.1:1\nscrape_configs:\n- job_name: odd\n  odd_sd_configs: [{}]\n",
+	"typo.yml":     "retention:\n  tme: 1y\n",
+	"badrules.yml": "rule_files: [broken.yml]\n",
+	"norules.yml":  "rule_files: [missing.yml]\n",
+	"rules.yml":    "groups:\n- name: a\n  rules:\n  - {alert: Down, expr: up == 0}\n",
+	"broken.yml":   "groups:\n- name: a\n  rules:\n  - {alert: Down, expr: up ==}\n",
+	"routes.yml":   "route: {receiver: pager}\nreceivers: [{name: pager}]\n",
+	"lost.yml":     "route: {receiver: nobody}\nreceivers: [{name: pager}]\n",
+	"web.yml":      "tls_server_config: {cert_file: gone.crt, key_file: gone.key}\n",
+}
+
+func TestCheckConfig(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range configFiles {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		env, args   string
+		code        int
+		out, errors string
+	}{
+		{"", "good.yml", exitOK, "rules.yml: ok (groups: 1, rules: 1)", ""},
+		{"", "--config.file good.yml", exitOK, "good.yml: ok (scrape jobs: 1)\n", ""},
+		{"VARVE_CONFIG_FILE=good.yml", "", exitOK, "good.yml: ok", ""},
+		{"", "notepad.yml", exitOK, "scrape jobs: 1", ""},
+		{"", "empty.yml", exitOK, "scrape jobs: 0", ""},
+		{"", "omits.yml", exitOK, "warning: omits.yml:1", ""},
+		{"", "omits.yml", exitOK, "odd_sd_configs", ""},
+		{"", "--config.strict omits.yml", exitFailed, "", "remote_write"},
+		{"", "typo.yml good.yml", exitFailed, "good.yml: ok", "typo.yml:2"},
+		{"", "badrules.yml", exitFailed, "broken.yml", "badrules.yml"},
+		{"", "norules.yml", exitFailed, "missing.yml", "norules.yml"},
+		{"", "absent.yml", exitFailed, "", "absent.yml"},
+		{"", "--alertmanager.config.file=routes.yml", exitOK, "routes.yml: ok", ""},
+		{"", "good.yml --alertmanager.config.file=lost.yml", exitFailed, "", "nobody"},
+		{"", "good.yml --web.config.file=web.yml", exitFailed, "", "gone.crt"},
+		{"VARVE_RETENTION_TIME=long", "good.yml", exitFailed, "", "VARVE_RETENTION_TIME"},
+		{"", "", exitUsage, "", "name a file"},
+		{"", "good.yml --config.file=typo.yml", exitUsage, "", "unexpected argument"},
+		{"", "good.yml --config.strikt", exitUsage, "", "did you mean --config.strict?"},
+	} {
+		code, out, errs := call(t, strings.Fields(c.env), strings.Fields("check-config "+c.args)...)
+		if code != c.code || !strings.Contains(out, c.out) || !strings.Contains(errs, c.errors) {
+			t.Errorf("%s check-config %s: exit %d, output %q, errors %q; want %d, %q, %q", c.env, c.args, code, out, errs, c.code, c.out, c.errors)
+		}
+	}
+	if entries, err := os.ReadDir("."); err != nil || len(entries) != len(configFiles) {
+		t.Errorf("the checks left files behind: %v (%v)", entries, err)
+	}
+}
