@@ -84,7 +84,7 @@ release:
 
 # These two share the compiled packages of make build, and those of Kubernetes.
 test-release:
-	cd contrib/release && VARVE_RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 30m .
+	cd contrib/release && RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 30m .
 
 test-kubernetes:
 	$(STATIC) go test -vet=off -tags sd_kubernetes ./ingest/scrape/discoveries

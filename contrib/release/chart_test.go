@@ -3,7 +3,9 @@
 package main
 
 import (
+	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -102,6 +104,28 @@ func (o objects) statefulSet() apps.StatefulSetSpec {
 	return o["StatefulSet/varve"].(*apps.StatefulSet).Spec
 }
 
+// mount writes a pod's ConfigMap and Secrets below a new root, and returns its flags for that root.
+func (o objects) mount(t *testing.T) []string {
+	root, pod := t.TempDir(), o.statefulSet().Template.Spec
+	folders := map[string]string{}
+	for _, m := range pod.Containers[0].VolumeMounts {
+		folders[m.Name] = m.MountPath
+	}
+	for _, v := range pod.Volumes {
+		switch {
+		case v.ConfigMap != nil:
+			for name, text := range o["ConfigMap/"+v.ConfigMap.Name].(*core.ConfigMap).Data {
+				write(t, filepath.Join(root, folders[v.Name], name), text)
+			}
+		case v.Secret != nil:
+			for name, text := range o["Secret/"+v.Secret.SecretName].(*core.Secret).Data {
+				write(t, filepath.Join(root, folders[v.Name], name), string(text))
+			}
+		}
+	}
+	return below(root, pod.Containers[0].Args[1:])
+}
+
 func TestChartLintsAndRenders(t *testing.T) {
 	const always = "ConfigMap/varve Service/varve Service/varve-nodes StatefulSet/varve "
 	for name, c := range map[string]struct{ values, want string }{
@@ -162,5 +186,45 @@ func TestChartRefusesBadValues(t *testing.T) {
 		if _, err := template(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", values, err, want)
 		}
+	}
+}
+
+func TestChartConfigurationPassesCheckConfig(t *testing.T) {
+	o := render(t, exampleValues(t, "monitoring"))
+	wantAll(t, o["ConfigMap/varve"].(*core.ConfigMap).Data["rules-targets.yml"], "{{ $labels.pod }}")
+	report := command(t, artifact(t, hostName+"/varve"), append([]string{"check-config"}, o.mount(t)...)...)
+	wantAll(t, report, "scrape jobs: 1", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml")
+	if maps.Equal(o.statefulSet().Template.Annotations, render(t, "").statefulSet().Template.Annotations) {
+		t.Error("another configuration does not restart the pods")
+	}
+}
+
+// TestChartFormsACluster runs the three pods' command lines, with ports of this machine in
+// place of their DNS names.
+func TestChartFormsACluster(t *testing.T) {
+	o := render(t, exampleValues(t, "cluster"))
+	set := o.statefulSet()
+	if set.PodManagementPolicy != apps.ParallelPodManagement || !o["Service/"+set.ServiceName].(*core.Service).Spec.PublishNotReadyAddresses {
+		t.Error("the pods would wait for each other")
+	}
+	var names, addresses []string
+	for i := range *set.Replicas {
+		names = append(names, fmt.Sprintf("varve-%d.%s.metrics.svc.cluster.local", i, set.ServiceName))
+		addresses = append(addresses, freeAddress(t))
+	}
+	var nodes []*node
+	for i, address := range addresses {
+		flags := o.mount(t)
+		join := slices.Index(flags, "--cluster.join="+strings.Join(names, ","))
+		if join < 0 {
+			t.Fatalf("%q does not join %q", flags, names)
+		}
+		flags[join] = "--cluster.join=" + strings.Join(addresses, ",")
+		local := []string{fmt.Sprintf("--cluster.name=varve-%d", i), "--cluster.listen=" + address, "--redis.listen=" + freeAddress(t)}
+		nodes = append(nodes, start(t, nil, slices.Concat([]string{artifact(t, hostName+"/varve"), "serve"}, flags, local)...))
+	}
+	nodes[0].writeSample()
+	for _, n := range nodes {
+		n.wantSample()
 	}
 }

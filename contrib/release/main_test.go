@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 func releaseForHost(out string) error {
 	return run(context.Background(), []string{
 		"-version=v" + testVersion, "-date=2026-01-02T03:04:05Z", "-targets=linux/" + runtime.GOARCH,
-		"-tags=" + os.Getenv("VARVE_RELEASE_TAGS"), "-out=" + out,
+		"-tags=" + os.Getenv("RELEASE_TAGS"), "-out=" + out,
 	}, io.Discard)
 }
 

@@ -26,7 +26,7 @@ func TestAllTargetsTypeCheck(t *testing.T) {
 			roots, err := packages.Load(&packages.Config{
 				Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps,
 				Dir:  repository, Env: append(os.Environ(), target.environment()...),
-				BuildFlags: []string{"-tags=" + os.Getenv("VARVE_RELEASE_TAGS")},
+				BuildFlags: []string{"-tags=" + os.Getenv("RELEASE_TAGS")},
 			}, mainPackage)
 			if err != nil {
 				t.Fatal(err)
