@@ -2,7 +2,6 @@ package alertmanager
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -20,18 +19,15 @@ import (
 //
 //  1. The dispatcher flushes a group into Exec. The library drops muted alerts and
 //     compares the others with the log.
-//  2. guard.Notify waits for the alerts' rows. A restart flushes the group again.
+//  2. guard.Notify stores the alerts and an intent. A restart notifies the group's
+//     state, whatever that is by then.
 //  3. It confirms that this node leads, and calls the receiver. A restart sends the
 //     notification a second time.
-//  4. The journal stores the log entry at once. A restart finds nothing to send.
+//  4. The journal replaces the intent by the log entry. A restart finds nothing to send.
 //  5. Exec removes the resolved alerts that all their groups have delivered.
 
-const (
-	// drainMax is how long a reload or a stop waits for a receiver's answer.
-	drainMax = 3 * time.Second
-	// groupSweepInterval is how often the dispatcher frees empty groups.
-	groupSweepInterval = 30 * time.Second
-)
+// groupSweepInterval is how often the dispatcher frees empty groups.
+const groupSweepInterval = 30 * time.Second
 
 // pipeline groups and sends a tenant's alerts by one configuration.
 type pipeline struct {
@@ -56,17 +52,16 @@ func startPipeline(t *tenantState, r *routing) *pipeline {
 			route.RouteOpts.GroupBy[name] = struct{}{}
 		}
 	})
-	guarded := map[string][]notify.Integration{}
+	receivers := map[string][]notify.Integration{}
 	for name, integrations := range r.receivers {
-		guarded[name] = make([]notify.Integration, len(integrations))
+		receivers[name] = make([]notify.Integration, len(integrations))
 		for i := range integrations {
-			inner := &integrations[i]
-			guarded[name][i] = notify.NewIntegration(guard{inner, t.session}, inner, inner.Name(), inner.Index(), name)
+			receivers[name][i] = guarded(t, name, &integrations[i])
 		}
 	}
 	p.inhibitor = inhibit.NewInhibitor(t.alerts, r.file.InhibitRules, t.log, eventrecorder.NopRecorder())
 	noWait := func() time.Duration { return 0 }
-	p.stages = t.session.metrics.stages.New(guarded, noWait, p.inhibitor, t.silencer, r.intervals, t.notified, nil)
+	p.stages = t.session.metrics.stages.New(receivers, noWait, p.inhibitor, t.silencer, r.intervals, t.notified, nil)
 	timeout := func(groupInterval time.Duration) time.Duration { return max(groupInterval, notify.MinTimeout) }
 	p.dispatcher = dispatch.NewDispatcher(t.alerts, p.route, p, r.intervals, timeout, groupSweepInterval, nil,
 		t.log, eventrecorder.NopRecorder(), t.dispatcherMetrics, r.templates)
@@ -131,28 +126,4 @@ func (p *pipeline) stop() {
 	p.mu.Unlock()
 	p.running.Wait()
 	p.alerts.detach()
-}
-
-// guard stands before each attempt to call a receiver.
-type guard struct {
-	receiver notify.Notifier
-	session  *session
-}
-
-// Notify implements notify.Notifier.
-func (g guard) Notify(ctx context.Context, alerts ...*alert.Alert) notify.NotifyVerdict {
-	g.session.journal.trySync()
-	if err := errors.Join(g.session.confirm(ctx), ctx.Err()); err != nil {
-		return notify.Retry(0, err, notify.DefaultReason)
-	}
-	// A request that is cut off has to be sent again, so it may outlast ctx by drainMax.
-	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(drainMax, cancel) })()
-	if deadline, ok := ctx.Deadline(); ok {
-		var release context.CancelFunc
-		request, release = context.WithDeadline(request, deadline)
-		defer release()
-	}
-	return g.receiver.Notify(request, alerts...)
 }

@@ -183,6 +183,31 @@ func TestAFailedStartIsTriedAgain(t *testing.T) {
 	})
 }
 
+// The receiver has a notification that the log lacks, and the alert has changed since.
+func TestAChangeDuringAnUnansweredRequestIsNotified(t *testing.T) {
+	onSite(t, func(_ *testing.T, s *site) {
+		s.latency.Store(int64(5 * time.Second))
+		p := s.start(Options{})
+		p.send(0, "A", day)
+		s.expect(11*time.Second, "pager firing A")
+		p.send(0, "A", 0)
+		s.expect(writeInterval)
+		p.kill()
+		p = s.start(Options{})
+		s.expect(flush, "pager resolved A")
+
+		p.send(0, "B", day)
+		s.expect(flush, "pager firing B")
+		p.send(0, "B", 0)
+		s.expect(10*time.Second, "pager resolved B")
+		p.send(0, "B", day)
+		s.expect(writeInterval)
+		p.kill()
+		s.start(Options{})
+		s.expect(flush, "pager firing B")
+	})
+}
+
 func TestAStopWaitsForTheReceiver(t *testing.T) {
 	onSite(t, func(_ *testing.T, s *site) {
 		s.latency.Store(int64(2 * time.Second))
