@@ -27,7 +27,7 @@ func BenchmarkUsage(b *testing.B) {
 		found := 0
 		err = q.Usage(b.Context(), nil, func(_ labels.Labels, use series.Usage) error {
 			found++
-			bytes += use.SampleBytes + use.IndexBytes
+			bytes += use.DiskBytes
 			return nil
 		})
 		if err != nil || q.Close() != nil || found != 200*pods {

@@ -19,8 +19,8 @@ func TestLimitKeepsTheLargestChanges(t *testing.T) {
 		// A pod changes by its number: even ones grow, odd ones shrink. Small numbers are largest.
 		ls, base := labels.FromStrings("__name__", "up", "pod", strconv.Itoa(pod)), float64(10*(pods-pod))
 		larger := Period(pod % 2)
-		err := errors.Join(tally.Visitor(larger)(ls, series.Usage{SampleBytes: base, IndexBytes: float64(pod)}),
-			tally.Visitor(1-larger)(ls, series.Usage{SampleBytes: base}))
+		err := errors.Join(tally.Visitor(larger)(ls, series.Usage{DiskBytes: base + float64(pod)}),
+			tally.Visitor(1-larger)(ls, series.Usage{DiskBytes: base}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -70,7 +70,7 @@ func NewTally(hold func(bytes int64) error) *Tally {
 // Visitor returns a visitor that counts series for a period.
 func (t *Tally) Visitor(p Period) Visitor {
 	return func(ls labels.Labels, use series.Usage) error {
-		one := sum{1, use.Samples, use.SampleBytes + use.IndexBytes}
+		one := sum{1, use.Samples, use.DiskBytes}
 		t.total[p].include(one)
 		ls.Range(func(l labels.Label) { t.pair(l)[p].include(one) })
 		if t.owed < holdBytes {

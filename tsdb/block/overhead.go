@@ -7,6 +7,7 @@ type Overhead struct {
 	IndexPerSeries   float64 // bytes of labels and postings
 	WindowsPerSeries float64 // bytes of downsampled windows
 	TimesPerSample   float64 // bytes of the timestamp columns of a sealed generation
+	Saved            float64 // share of the encoded samples that the store's compression saves
 }
 
 // Overhead measures the shared rows. It is zero if the store does not know its disk usage.
@@ -28,8 +29,9 @@ func (r *Reader) Overhead() (Overhead, error) {
 	case summary.Derived != nil:
 		o.WindowsPerSeries = (size[familyWindows] + size[familyTimes] + size[familyHistograms]) / float64(r.ordinals)
 	case r.Sealed() && size[familyTimes] > 0 && summary.Samples > 0:
-		share := size[familyTimes] / (size[familyTimes] + size[familyValues] + size[familyHistograms])
-		o.TimesPerSample = share * float64(summary.ChunkBytes) / float64(summary.Samples)
+		stored := size[familyTimes] + size[familyValues] + size[familyHistograms]
+		o.TimesPerSample = size[familyTimes] / stored * float64(summary.ChunkBytes) / float64(summary.Samples)
+		o.Saved = max(0, 1-stored/float64(summary.ChunkBytes))
 	}
 	return o, nil
 }

@@ -142,7 +142,7 @@ func (s usageSource) addWindows(use *series.Usage, e *entry) {
 		first, last := max(summary.MinTime, s.mint), min(summary.MaxTime, s.maxt)
 		share := float64(last-first+1) / float64(summary.MaxTime-summary.MinTime+1)
 		use.SampleBytes += share * s.overheads[row.reader].WindowsPerSeries
-		use.IndexBytes += share * s.overheads[row.reader].IndexPerSeries
+		use.DiskBytes += share * (s.overheads[row.reader].WindowsPerSeries + s.overheads[row.reader].IndexPerSeries)
 		use.First, use.Last = min(use.First, first), max(use.Last, last)
 	}
 }
@@ -167,10 +167,15 @@ func (s usageSource) addSamples(ctx context.Context, use *series.Usage, r *Colum
 		disjoint = disjoint && c.reader >= 0 && c.MinTime > stored.Last
 		stored.Samples += int64(c.Count)
 		stored.First, stored.Last = min(stored.First, c.MinTime), max(stored.Last, c.MaxTime)
-		stored.SampleBytes += float64(len(c.Data))
+		bytes := float64(len(c.Data))
 		if c.sealed >= 0 {
-			stored.SampleBytes += r.cursors[c.reader].EntryBytes(&r.entries[c.sealed]) + float64(c.Count)*s.overheads[c.reader].TimesPerSample
+			bytes = r.cursors[c.reader].EntryBytes(&r.entries[c.sealed]) + float64(c.Count)*s.overheads[c.reader].TimesPerSample
 		}
+		stored.SampleBytes += bytes
+		if c.reader >= 0 {
+			bytes *= 1 - s.overheads[c.reader].Saved
+		}
+		stored.DiskBytes += bytes
 	}
 	if !disjoint || stored.First < r.mint || stored.Last > s.maxt {
 		if err := r.recount(ctx, i, &stored); err != nil {
@@ -181,10 +186,10 @@ func (s usageSource) addSamples(ctx context.Context, use *series.Usage, r *Colum
 		return nil
 	}
 	for _, row := range e.rows {
-		stored.IndexBytes += s.overheads[row.reader].IndexPerSeries
+		stored.DiskBytes += s.overheads[row.reader].IndexPerSeries
 	}
 	if len(e.rows) == 0 { // only in memory
-		stored.IndexBytes = float64(e.labels.ByteSize())
+		stored.DiskBytes += float64(e.labels.ByteSize())
 	}
 	*use = stored
 	return nil
@@ -196,7 +201,8 @@ func (r *ColumnReader) recount(ctx context.Context, i int, use *series.Usage) er
 	if err != nil {
 		return err
 	}
-	use.SampleBytes *= float64(c.Len()) / float64(max(use.Samples, 1))
+	share := float64(c.Len()) / float64(max(use.Samples, 1))
+	use.SampleBytes, use.DiskBytes = share*use.SampleBytes, share*use.DiskBytes
 	use.Samples, use.First, use.Last = int64(c.Len()), math.MaxInt64, math.MinInt64
 	if n := len(c.Times); n > 0 {
 		use.First, use.Last = c.Times[0], c.Times[n-1]
