@@ -1,7 +1,7 @@
 // The cardinality page: what the series of each day take, and what is in memory now.
 
 import { ofNode, useAccess } from './access'
-import { get, type Block, type Cardinality, type NameValue } from './api'
+import { get, type Block, type Cardinality, type NameValue, type QueryData } from './api'
 import { choiceNames, Daily, rowsDefault, type Choices } from './daily'
 import { count, formatNumber, quoted } from './format'
 import { Bars, Card, Facts, Problem, useData } from './parts'
@@ -12,15 +12,40 @@ import { countBy, narrow, tableLink } from './usage'
 
 const open = (expr: string) => { location.hash = tableLink(expr) }
 
-// reach is a range that covers the series born in the last hour and all samples in memory.
-const reach = (head?: Cardinality['headStats']) => `${2 + (head?.minTime ? Math.max(0, Math.floor((Date.now() - head.minTime) / 3_600_000)) : 0)}h`
+// hasSamples is true after an error too: the page that follows says what is wrong.
+const hasSamples = (match: string[], range: string) =>
+  get<QueryData>('query', { query: countBy('__name__', match, range), limit: 1 }).then((r) => r.data.result.length > 0, () => true)
 
-const toMetric = (n: string) => { location.hash = formatRoute('explore', new URLSearchParams({ search: n, metric: n })) }
+// reach finds a range in which selectors have samples. A series in memory may have ended an hour
+// ago, or come from an import of last month.
+async function reach(match: string[]): Promise<string> {
+  for (const range of ['2h', '2d', '30d']) {
+    if (await hasSamples(match, range)) return range
+  }
+  return '10y'
+}
 
-async function openPair(pair: string, range: string) {
+async function toSeries(name: string) {
+  const selector = narrow('', '__name__', '=', name)
+  open(`last_over_time(${selector}[${await reach([selector])}])`)
+}
+
+async function toLabel(name: string) {
+  const match = [narrow('', name, '!=', '')]
+  open(countBy(name, match, await reach(match)))
+}
+
+async function toPair(pair: string) {
   // Which = ends the name is known by the names there are.
   const names = pair.split('=').length > 2 ? await get<string[]>('labels').then((r) => r.data, () => []) : []
-  open(countBy('__name__', selectors(pair, names), range))
+  const match = selectors(pair, names)
+  open(countBy('__name__', match, await reach(match)))
+}
+
+// toMetric explores a metric if it has samples in the hour that the explore page shows.
+async function toMetric(name: string) {
+  if (await hasSamples([narrow('', '__name__', '=', name)], '1h')) location.hash = formatRoute('explore', new URLSearchParams({ search: name, metric: name }))
+  else await toSeries(name)
 }
 
 // selectors reads name=value, of which both parts may have a = in them: one for each of
@@ -71,9 +96,6 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
   const born = data?.churn
   const hours = born ? Math.max(1, (Date.now() - Date.parse(born.since)) / 3_600_000) : 1
   const bytes = bytesByMetric(blocks.data?.blocks ?? [])
-  const toSeries = (name: string) => open(`last_over_time(${narrow('', '__name__', '=', name)}[${reach(h)}])`)
-  const toLabel = (name: string) => open(countBy(name, [narrow('', name, '!=', '')], reach(h)))
-  const toPair = (pair: string) => openPair(pair, reach(h))
   const toDay = (name: string) => {
     choose({ date: largestDay(blocks.data!.blocks, name), match: narrow('', '__name__', '=', name), label: '', compare: '' })
     scrollTo(0, 0)

@@ -26,7 +26,7 @@ export function Daily({ choices, choose }: Chooser) {
   const date = choices.date || data?.report.date || ''
   return (
     <section aria-label="By day" aria-busy={loading}>
-      <Card title="By day (UTC)" aside={loading && <span class="spinner" role="status" aria-label="Counting" />}>
+      <Card title="By day (UTC)" aside={<span class="note">{loading && <span class="spinner" role="status" aria-label="Counting" />} Bars: all series on disk, with downsampled copies</span>}>
         <Days days={days.data?.days ?? []} choices={{ ...choices, date }} choose={choose} />
         <Controls choices={{ ...choices, date }} choose={choose} again={again} />
         <Problem error={error ?? days.error} />
@@ -49,7 +49,7 @@ function Days({ days, choices, choose }: Chooser & { days: StoredDay[] }) {
   return (
     <div class="days" ref={strip} role="group" aria-label="Disk space of all series">
       {days.map((d) => (
-        <button key={d.date} type="button" title={`${d.date}: disk space of all series, downsampled data included`} aria-pressed={d.date === choices.date}
+        <button key={d.date} type="button" title={d.date} aria-pressed={d.date === choices.date}
           class={d.date === choices.compare ? 'baseline' : ''} onClick={() => choose({ date: d.date })}>
           <span>{formatAmount(d.bytes, 'bytes')}</span><i style={{ height: `${2 + (d.bytes / most) * 46}px` }} /><span>{d.date.slice(5)}</span>
         </button>
@@ -105,7 +105,7 @@ function Report({ report, choices, choose }: Chooser & { report: UsageReport }) 
       </div>
       <p class="note">
         {compared && `The largest changes from ${report.compare} come first. `}Choose a name to look inside it.
-        Bytes are estimates of samples and index. They shrink when a day is sealed.
+        Bytes are estimates of samples and index, without downsampled copies. They shrink when a day is sealed.
       </p>
     </>
   )

@@ -63,13 +63,13 @@ export function Deletions() {
   const edited = (set: (v: string) => void) => (e: { currentTarget: HTMLInputElement }) => { set(e.currentTarget.value); forget() }
   return (
     <Card title="Deletions">
-      <div class="toolbar">
-        <label>Series <input value={selector} placeholder='up{job="old"}' spellcheck={false} onInput={edited(setSelector)} /></label>
+      <form class="toolbar" onSubmit={(e) => { e.preventDefault(); void look() }}>
+        <label class="selector">Series <input value={selector} placeholder='up{job="old"}' spellcheck={false} onInput={edited(setSelector)} /></label>
         <label>From <input value={from} placeholder="the beginning" onInput={edited(setFrom)} /></label>
         <label>To <input value={to} placeholder="the end" onInput={edited(setTo)} /></label>
-        <button type="button" disabled={busy || selector.trim() === ''} onClick={() => void look()}>What would go?</button>
+        <button type="submit" disabled={busy || selector.trim() === ''}>What would go?</button>
         {busy && <span class="spinner" role="status" aria-label="Working" />}
-      </div>
+      </form>
       <Problem error={failed ?? error} />
       {found && <Previewed preview={found} utc={utc} busy={busy} onDelete={() => void remove(found.selection)} />}
       {(data?.deletions.length ?? 0) > 0 && (

@@ -59,14 +59,14 @@ export function Retention() {
         <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} This was a look only.</p>
         <div class="scroll" tabIndex={0} role="region" aria-label="Retention">
           <table class="result stacked-rows">
-            <thead><tr><th>Policy</th><th>Keeps</th><th class="number">Partitions</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes, about</th></tr></thead>
+            <thead><tr><th>Policy</th><th>Keeps</th><th class="number">Partitions</th><th class="number">Series × partitions</th><th class="number">Samples</th><th class="number">Bytes, about</th></tr></thead>
             <tbody>
               {report.policies.map((p, i) => (
                 <tr key={i}>
                   <td class="line"><code>{subject(report, i)}</code></td>
                   <td data-label="Keeps">{p.keep}</td>
                   <td class="number" data-label="Partitions">{count(p.partitions)}</td>
-                  <td class="number" data-label="Series">{count(p.series)}</td>
+                  <td class="number" data-label="Series × partitions">{count(p.series)}</td>
                   <td class="number" data-label="Samples">{count(p.samples)}</td>
                   <td class="number" data-label="Bytes, about">{formatNumber(p.bytesEstimated, 'bytes')}</td>
                 </tr>

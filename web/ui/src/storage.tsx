@@ -57,7 +57,8 @@ function Stored({ maySeal }: { maySeal: boolean }) {
   const disk = useData('disk', (signal) => get<DiskStatus>('status/disk', {}, signal), 10000)
   const all = partitions(data?.blocks ?? [])
   const sum = (f: (p: Partition) => number) => all.reduce((n, p) => n + f(p), 0)
-  const [samples, bytes] = [sum((p) => p.samples), sum((p) => p.bytes)]
+  const ofSamples = (field: 'samples' | 'bytes') => sum((p) => (p.resolution === 'raw' ? p[field] : 0))
+  const [samples, bytes] = [ofSamples('samples'), sum((p) => p.bytes)]
   const most = Math.max(1, ...all.map((p) => p.bytes))
   const seal = async () => {
     setDone('Sealing…')
@@ -77,7 +78,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <Problem error={error} />
       <Facts rows={[
         ['On disk', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(bytes, 'bytes')], ['Samples on disk', formatNumber(samples, 'short')],
-        ['Bytes a sample', samples > 0 ? (bytes / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
+        ['Bytes a sample', samples > 0 ? (ofSamples('bytes') / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
         ['Samples in memory', formatNumber(own.data?.get('varve_tsdb_head_samples'), 'short')],
       ]} />
       <div class="columns even">

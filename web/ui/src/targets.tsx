@@ -1,7 +1,7 @@
 // The targets page: what this server scrapes, and how that goes.
 
 import { get, type Target } from './api'
-import { formatNumber, visible } from './format'
+import { count, formatNumber, visible } from './format'
 import { OmittedJobs } from './omitted'
 import { Card, Facts, Problem, useData } from './parts'
 import { replaceRoute, type Route } from './route'
@@ -21,15 +21,20 @@ export function chosen(all: Target[], health: string, text: string): Target[] {
     .sort((a, b) => trouble(a) - trouble(b) || a.scrapePool.localeCompare(b.scrapePool) || a.scrapeUrl.localeCompare(b.scrapeUrl))
 }
 
+// rowsStep is how many more targets are drawn at a time. Discovery can find thousands.
+const rowsStep = 100
+
 export function TargetsPage({ route }: { route: Route }) {
   const [utc] = useUTC()
   const [health, setHealth] = useState(route.parameters.get('health') ?? '')
   const [text, setText] = useState(route.parameters.get('search') ?? '')
+  const [rows, setRows] = useState(rowsStep)
   const { data, error } = useData('targets', (signal) => get<{ activeTargets: Target[] }>('targets', { state: 'active' }, signal), 5000)
   const all = data?.activeTargets ?? []
   const show = (h: string, t: string) => {
     setHealth(h)
     setText(t)
+    setRows(rowsStep)
     replaceRoute('targets', new URLSearchParams({ ...(h && { health: h }), ...(t && { search: t }) }))
   }
   const when = (v: string) => (v && !v.startsWith('0001') ? formatTime(Math.floor(Date.parse(v) / 1000) * 1000, utc) : 'not yet')
@@ -54,7 +59,7 @@ export function TargetsPage({ route }: { route: Route }) {
             <table class="result stacked-rows">
               <thead><tr><th>Job</th><th>Address</th><th>Health</th><th>Last scrape</th><th class="number">Took</th><th>Labels</th><th>Error</th></tr></thead>
               <tbody>
-                {shown.map((t) => (
+                {shown.slice(0, rows).map((t) => (
                   <tr key={t.scrapePool + t.scrapeUrl + JSON.stringify(t.labels)}>
                     <td class="lead">{t.scrapePool}</td><td class="line">{t.scrapeUrl}</td><td class="lead"><em class={'state ' + t.health}>{t.health}</em></td>
                     <td class="when" data-label="Last scrape">{when(t.lastScrape)}</td><td class="number" data-label="Took">{formatNumber(t.lastScrapeDuration, 'seconds')}</td>
@@ -65,6 +70,7 @@ export function TargetsPage({ route }: { route: Route }) {
             </table>
           </div>
         )}
+        {shown.length > rows && <p class="note">The first {count(rows)} of {count(shown.length)} targets. <button type="button" onClick={() => setRows(rows + rowsStep)}>Show more</button></p>}
       </Card>
     </>
   )

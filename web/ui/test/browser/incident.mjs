@@ -51,6 +51,9 @@ async function culprit(s, page) {
   await firstRow(page, 'Labels', 'room').waitFor()
   await page.locator('.card', { hasText: 'Labels with the most new values' }).getByText('run_id').click()
   await result(page, /r\d+/)
+  await page.goBack() // imported series are new in memory, but their samples are old
+  await page.locator('.card', { hasText: 'Born in the last hour, by metric' }).getByText('checkout_attempts_total').click()
+  await result(page, 's1000')
 }
 
 async function selector(s, page) {

@@ -42,6 +42,15 @@ async function targets(s) {
   s.check((await page.locator('.state.down').count()) === 1, 'the target that is not there is not down')
   await page.getByLabel('Health').selectOption('up')
   s.check((await page.locator('.state.down').count()) === 0 && (await page.locator('.state.up').count()) === 1, 'the choice of a health changes nothing')
+
+  const activeTargets = Array.from({ length: 5000 }, (_, i) => ({ labels: { pod: `p${i}` }, scrapePool: 'pods', scrapeUrl: `pod-${i}`, health: i === 4321 ? 'down' : 'up', lastError: '', lastScrape: '', lastScrapeDuration: 0 }))
+  await page.route(/api\/v1\/targets/, (route) => route.fulfill({ json: { status: 'success', data: { activeTargets } } }))
+  await s.go(page, '#/targets')
+  await page.getByRole('button', { name: 'Show more' }).click()
+  const rows = await page.locator('tbody tr').allInnerTexts()
+  s.check(rows.length === 200 && rows[0].includes('pod-4321'), `${rows.length} of 5,000 targets are drawn, first ${rows[0]}`)
+  await page.getByLabel('Search targets').fill('p4999')
+  await page.getByText('pod-4999').waitFor()
   await page.context().close()
 }
 
@@ -50,7 +59,8 @@ async function storage(s) {
   await s.go(page, '#/storage')
   await page.getByRole('button', { name: 'Seal now' }).click()
   await page.getByText('samples sealed').waitFor()
-  s.check((await page.locator('.lanes .lane').count()) >= 4, 'the timeline has no lane of each resolution')
+  await fetch(s.base + 'api/v1/admin/tsdb/downsample', { method: 'POST' }) // the job takes up to a minute to begin
+  await page.locator('.lanes .lane').nth(3).waitFor()
   s.check((await page.locator('.remarks li').count()) > 2, 'nothing is said of health')
   s.check((await page.getByRole('region', { name: 'Partitions' }).locator('tbody tr').count()) > 8, 'there are few partitions')
 
@@ -80,8 +90,7 @@ async function storage(s) {
 async function status(s) {
   const page = await s.open()
   await s.go(page, pages.status)
-  const text = await page.locator('main').innerText()
-  for (const part of ['Memory limit', 'Goroutines', 'scrape_interval: 2s', 'query.max-samples', 'storage.path']) s.check(text.includes(part), `the status does not tell ${part}`)
+  for (const part of ['Memory limit', 'Goroutines', 'scrape_interval: 2s', 'query.max-samples', 'storage.path']) await page.locator('main', { hasText: part }).waitFor()
   await page.context().close()
 }
 

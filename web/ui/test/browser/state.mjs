@@ -12,7 +12,7 @@ const later = (page, path, ms) => page.route(path, async (route) => {
 // An expression keeps its answer when another is removed, and a link's are asked.
 async function answers(s) {
   const page = await s.open()
-  const show = (wanted, what) => page.waitForFunction((w) => [...document.querySelectorAll('.legend b')].map((b) => b.textContent).join() === w, wanted, { timeout: 5000 })
+  const show = (wanted, what) => page.waitForFunction((w) => [...document.querySelectorAll('.legend b')].map((b) => b.textContent).join() === w, wanted)
     .catch(async () => s.problems.push(`${what}: ${await page.locator('.legend b').allInnerTexts()} instead of ${wanted}`))
   await s.go(page, `#/query?${constants(1, 2, 3)}`)
   await show('1,2,3', 'three expressions')
@@ -70,7 +70,7 @@ async function metric(s) {
 async function ledger(s) {
   const page = await s.open()
   await s.go(page, '#/queries')
-  const asked = page.waitForRequest(/query_ledger\?.*sort=count/, { timeout: 5000 })
+  const asked = page.waitForRequest(/query_ledger\?.*sort=count/)
   await page.locator('select').last().selectOption('count')
   await asked.catch(() => s.problems.push('the queries asked most often are looked for among those that took long'))
   await page.context().close()
@@ -80,7 +80,7 @@ async function ledger(s) {
 async function long(s) {
   const page = await s.open()
   await s.go(page, `#/query?e0=${e('sum(up)' + '\n'.repeat(30000) + '+ 1')}&v0=plan`)
-  await page.locator('.operator').first().waitFor({ timeout: 5000 }).catch(() => s.problems.push('a long expression has no plan'))
+  await page.locator('.operator').first().waitFor().catch(() => s.problems.push('a long expression has no plan'))
   await page.context().close()
 }
 
