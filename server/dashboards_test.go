@@ -3,6 +3,8 @@ package server
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -134,23 +136,66 @@ func (n *testNode) panelFault(expr, legend string) string {
 const dashboardScrapeInterval = time.Second
 
 func TestNoEmptyPanelOnANode(t *testing.T) {
+	t.Parallel()
 	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
-		c.SelfScrape.Interval, c.Web.EnableAdminAPI, o.Now = dashboardScrapeInterval, true, running()
+		withRedis(c, o)
+		c.SelfScrape.Interval, o.Now = dashboardScrapeInterval, running()
 	})
-	wantNoEmptyPanel(t, n, "varve", 1)
-	eventually(t, "writes between two scrapes", func() string {
+	for _, name := range []string{"varve", "rules", "keyspaces"} {
+		wantNoEmptyPanel(t, n, name, 1)
+	}
+	client := n.redis()
+	eventually(t, "work between two scrapes", func() string {
+		client.want("SET a b", "OK").want("GET a", "b").want("INCR a", "not an integer")
 		n.write("/api/v1/write", writeRequest(t, "a", noon, 2)).want(t, "write", 204, "")
-		return n.panelFault(`rate(varve_server_request_seconds_count{route=~".*write"}[5m]) > 0`, "")
+		return n.panelFault(`rate(varve_server_request_seconds_count{route=~".*write"}[5m]) > 0 and on () rate(varve_redis_command_errors_total[5m]) > 0`, "")
 	})
 	n.do("POST", "/api/v1/admin/tsdb/flush", "").want(t, "flush", 204, "")
 	wantNoEmptyPanel(t, n, "varve", 1, "Samples by protocol", "Write requests by code", "Time of a write, by route", "Queries",
 		"Requests by handler", "Time to the first byte", "Epochs", "Bytes per flushed sample", "Fsync of the log")
+	wantNoEmptyPanel(t, n, "keyspaces", 1, "Commands", "Hit rate", "Most frequent commands", "Mean time of a command", "Errors and slow commands")
+}
+
+// TestNoEmptyPanelWithAlerts has a rule that fires, one that fails, and both kinds of
+// Alertmanager. Their receiver refuses everything.
+func TestNoEmptyPanelWithAlerts(t *testing.T) {
+	t.Parallel()
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	defer receiver.Close()
+	folder := t.TempDir()
+	for name, text := range map[string]string{
+		"prometheus.yml":   fmt.Sprintf("rule_files: [rules.yml]\nalerting: {alertmanagers: [{static_configs: [{targets: [%q]}]}]}", receiver.Listener.Addr()),
+		"alertmanager.yml": fmt.Sprintf("route: {receiver: r, group_wait: 0s, group_interval: 1s}\nreceivers: [{name: r, webhook_configs: [{url: %q}]}]", receiver.URL),
+		"rules.yml":        "groups: [{name: g, interval: 1s, rules: [{alert: A, expr: vector(1)}, {record: ambiguous, expr: vector(1) + on () go_gc_duration_seconds}]}]",
+	} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	loaded, err := config.Load(config.Sources{ReadFile: os.ReadFile, Args: []string{
+		"--config.file=" + filepath.Join(folder, "prometheus.yml"), "--alertmanager.config.file=" + filepath.Join(folder, "alertmanager.yml"),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		c.Scrape, c.Alertmanager, c.SelfScrape.Interval, o.Now = loaded.Scrape, loaded.Alertmanager, dashboardScrapeInterval, time.Now
+	})
+	wantNoEmptyPanel(t, n, "rules", 1, "Firing alerts", "Rules", "Unloadable sources", "Alertmanagers", "Evaluations", "Failed evaluations",
+		"Share of the interval used", "Failed writes", "Alerts by state", "Alerts sent", "Send queue", "Alerts and silences", "Notifications", "Failed notifications")
+	n.stop()
 }
 
 func TestNoEmptyPanelOnACluster(t *testing.T) {
-	n := startCluster(t, func(_ string, c *config.Config, _ *Options) { c.SelfScrape.Interval = dashboardScrapeInterval }).nodes[1]
+	t.Parallel()
+	n := startCluster(t, func(_ string, c *config.Config, o *Options) {
+		withRedis(c, o)
+		c.SelfScrape.Interval = dashboardScrapeInterval
+	}).nodes[1]
 	wantNoEmptyPanel(t, n, "cluster", 3, "Entries that members lack", "Fsync, p99", "Queries")
-	wantNoEmptyPanel(t, n, "varve", 3)
+	for _, name := range []string{"varve", "rules", "keyspaces"} {
+		wantNoEmptyPanel(t, n, name, 3)
+	}
 }
 
 func TestNoEmptyPanelOfNodeExporter(t *testing.T) {

@@ -260,7 +260,8 @@ func TestStopCancelsNothingThatFinishes(t *testing.T) {
 
 // TestMetricsAreDocumented lists every metric that the parts of a node register.
 func TestMetricsAreDocumented(t *testing.T) {
-	n := startFull(t, t.TempDir(), withAlertmanager(t, aloneInCluster(t)))
+	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, o *Options) { aloneInCluster(t)(c, o); withRedis(c, o) }))
+	eventually(t, "the Redis server, which has metrics of its own", func() string { return n.redis().lacks("PING", "PONG") })
 	all := make(chan *prometheus.Desc)
 	go func() { n.registry.Describe(all); close(all) }()
 	rows := map[string]string{}

@@ -7,6 +7,7 @@ import { RulesPage } from './alerting/rules'
 import { CardinalityPage } from './cardinality'
 import { ClusterPage } from './cluster'
 import { ExplorePage } from './explore'
+import { KeyspacesPage } from './keyspaces'
 import { followPrometheusLink } from './prometheus'
 import { QueriesPage } from './queries'
 import { QueryPage } from './query'
@@ -19,7 +20,7 @@ import 'uplot/dist/uPlot.min.css'
 import './style.css'
 
 const titles: Record<Page, string> = {
-  query: 'Query', explore: 'Explore', alerts: 'Alerts', rules: 'Rules', cardinality: 'Cardinality', storage: 'Storage', queries: 'Queries', targets: 'Targets', cluster: 'Cluster', status: 'Status',
+  query: 'Query', explore: 'Explore', alerts: 'Alerts', rules: 'Rules', cardinality: 'Cardinality', storage: 'Storage', keyspaces: 'Keyspaces', queries: 'Queries', targets: 'Targets', cluster: 'Cluster', status: 'Status',
 }
 
 function App() {
@@ -65,6 +66,7 @@ function App() {
         {route.page === 'rules' && <RulesPage route={route} />}
         {route.page === 'cardinality' && <CardinalityPage />}
         {route.page === 'storage' && <StoragePage />}
+        {route.page === 'keyspaces' && <KeyspacesPage route={route} />}
         {route.page === 'queries' && <QueriesPage />}
         {route.page === 'targets' && <TargetsPage route={route} />}
         {route.page === 'cluster' && <ClusterPage />}

@@ -14,6 +14,7 @@ import { write } from './browser/data.mjs'
 import { doors } from './browser/doors.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
+import { keyspaces } from './browser/keyspaces.mjs'
 import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
 import { queryPage } from './browser/query.mjs'
@@ -27,7 +28,7 @@ import { texts } from './browser/texts.mjs'
 
 const s = await session(process.argv[2] ?? 'http://127.0.0.1:7480/', process.argv[3])
 await write(s.base)
-const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
+const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, keyspaces, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue

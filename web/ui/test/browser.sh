@@ -13,7 +13,7 @@ cat >"$folder/varve.yml" <<END
 global: {scrape_interval: 2s, scrape_timeout: 1s}
 scrape_configs:
   - {job_name: itself, static_configs: [{targets: ["127.0.0.1:$port"], labels: {zone: a}}]}
-  - {job_name: nobody, static_configs: [{targets: ["127.0.0.1:1"]}]}
+  - {job_name: nobody, static_configs: [{targets: ["127.0.0.1:$(free)"]}]}
 END
 "$binary" serve --config.file="$folder/varve.yml" --http.listen="127.0.0.1:$port" --storage.path="$folder/data" \
 	--web.enable-admin-api --web.route-prefix=/behind/a/proxy --downsample.widths=5m,1h --self-scrape.interval=2s 2>"$folder/log" &
