@@ -2,7 +2,9 @@ package journal
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -74,6 +76,19 @@ func TestAMissingRowCostsItsRecord(t *testing.T) {
 			}
 		}
 		consume(t, target, 1, 1, 2)
+	}
+}
+
+func TestARowOfALaterVersionIsNotSkipped(t *testing.T) {
+	store, value := memkv.New(memkv.Options{}), make([]byte, headBytes)
+	value[0] = version + 1
+	var b kv.Batch
+	b.Set(appendKey(nil, 1), binary.LittleEndian.AppendUint32(value, crc32.Checksum(value, castagnoli)))
+	if err := store.Apply(&b, kv.Sync); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(store, func() bool { return false }, nil, nil); !errors.Is(err, kv.ErrNewerFormat) {
+		t.Error(err)
 	}
 }
 

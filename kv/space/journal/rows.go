@@ -73,16 +73,19 @@ func Read(r kv.Reader, enough func() bool, visit func(record []byte) error, dama
 	}
 	s.End = s.Mark.Next
 	reader := reader{Segment: s, visit: visit}
+	var newer error
 	err = kv.Walk(r, []byte(rowPrefix), []byte(rowsEnd), damaged, func(key, value []byte) bool {
 		if reader.More = enough(); reader.More {
 			return false
 		}
-		if err := reader.take(key, value); err != nil {
+		if err := reader.take(key, value); errors.Is(err, kv.ErrNewerFormat) {
+			newer = err
+		} else if err != nil {
 			damaged(key, err)
 		}
-		return true
+		return newer == nil
 	})
-	if err != nil {
+	if err = errors.Join(err, newer); err != nil {
 		return s, fmt.Errorf("read the log: %w", err)
 	}
 	return reader.Segment, nil
@@ -166,8 +169,11 @@ func decodeRow(key, value []byte) (w row, err error) {
 	}
 	w.number = binary.BigEndian.Uint64(key[len(rowPrefix):])
 	end := len(value) - checksumBytes
-	if end < headBytes || value[0] != version || crc32.Checksum(value[:end], castagnoli) != binary.LittleEndian.Uint32(value[end:]) {
-		return w, fmt.Errorf("%w: a row of the log has the wrong checksum or version", kv.ErrCorrupt)
+	if end < headBytes || crc32.Checksum(value[:end], castagnoli) != binary.LittleEndian.Uint32(value[end:]) {
+		return w, fmt.Errorf("%w: a row of the log has the wrong checksum", kv.ErrCorrupt)
+	}
+	if value[0] != version {
+		return w, fmt.Errorf("a row of the log has version %d: %w", value[0], kv.ErrNewerFormat)
 	}
 	w.flags, w.stamp, w.bytes = value[1], int64(binary.LittleEndian.Uint64(value[2:])), value[headBytes:end]
 	return w, nil
