@@ -28,7 +28,7 @@ type period struct{ from, to int64 }
 func BenchmarkLatencyWhileSaving(b *testing.B) {
 	b.Run("varve", func(b *testing.B) {
 		address := freeAddress(b)
-		n := newNode(b, "--redis.listen="+address, "--storage.memory=2GiB", "--log.level=debug")
+		n := newNode(b, "--redis.listen="+address, "--storage.memory=1GiB", "--log.level=debug")
 		requests := timedSets(b, address)
 		var saves []period
 		for _, line := range regexp.MustCompile(`time=(\S+) .*keyspaces checkpointed" took=(\S+)`).FindAllStringSubmatch(n.output.String(), -1) {

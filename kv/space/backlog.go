@@ -7,7 +7,7 @@ import (
 
 // backlogSegmentsMax bounds the log, and with it the time of a start. Above it writers wait
 // for checkpoints. While those fail, commands that add data are refused instead.
-const backlogSegmentsMax = 3
+const backlogSegmentsMax = 2
 
 // backlog connects the writer of the log with the job that checkpoints it.
 type backlog struct {

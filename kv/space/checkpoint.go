@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/varve-db/varve/kv"
@@ -112,6 +113,7 @@ func (f *folder) commit(store kv.Store, segment journal.Segment, damaged func([]
 		batch.Set(entry.key(), entry.encode())
 	}
 	segment.Trim(&batch)
+	ownOps := len(batch.Ops())
 	for _, id := range slices.Sorted(maps.Keys(f.folds)) {
 		if err := f.folds[id].Write(store, &batch); err != nil {
 			return err
@@ -121,5 +123,36 @@ func (f *folder) commit(store kv.Store, segment journal.Segment, damaged func([]
 		}
 		delete(f.folds, id)
 	}
-	return store.Apply(&batch, kv.NoSync)
+	if err := store.Apply(&batch, kv.NoSync); err != nil {
+		return err
+	}
+	if c, ok := store.(collector); ok {
+		reportGarbage(c, batch.Ops()[ownOps:])
+	}
+	return nil
+}
+
+// collector is a store that frees space sooner if it is told where garbage is.
+type collector interface {
+	kv.SpaceUser
+	Garbage(key []byte, size int)
+	Full() bool
+}
+
+// deletedBytesGuess stands for the size of a deleted row, which a checkpoint does not read.
+const deletedBytesGuess = 256 << 10
+
+// reportGarbage names deleted spans, and on a full disk single rows too. An idle store would
+// keep their space.
+func reportGarbage(c collector, ops []kv.Op) {
+	full := c.Full()
+	for _, op := range ops {
+		if op.Kind == kv.OpDelete && full {
+			c.Garbage(op.Key, deletedBytesGuess)
+		} else if op.Kind == kv.OpDeleteRange {
+			if size, err := c.Usage(op.Key, op.Value); err == nil && size > 0 {
+				c.Garbage(op.Key, int(min(size, math.MaxInt32)))
+			}
+		}
+	}
 }

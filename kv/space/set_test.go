@@ -224,7 +224,7 @@ func TestCommandsGoOnDuringACheckpointUntilTheLogIsTooLong(t *testing.T) {
 		}}
 		s := openSet(t, store, Options{SegmentBytes: 10_000})
 		do(t, s, 0, fmt.Sprintf("SET first %010000d", 0))
-		time.Sleep(2 * time.Second)
+		do(t, s, 0, "SET second asks-for-a-checkpoint")
 		synctest.Wait()
 		if !s.TryLock() {
 			close(release)
@@ -239,8 +239,8 @@ func TestCommandsGoOnDuringACheckpointUntilTheLogIsTooLong(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := written.Load(); n < 15 || n > 20 {
-			t.Errorf("%d kB were written behind the checkpoint; want two segments", n)
+		if n := written.Load(); n < 8 || n > 11 {
+			t.Errorf("%d kB were written behind the checkpoint; want one segment", n)
 		}
 		want(t, s, 0, "STRLEN first", "10000")
 		close(release)
