@@ -23,7 +23,7 @@ const (
 	// socket with unread bytes may lose the last reply.
 	lingerMax = time.Second
 	// promptRoundsMin is the number of rounds without a wait after which the event loop takes over.
-	promptRoundsMin = 64
+	promptRoundsMin = 32
 )
 
 // socket is a net.Conn, or the file that remains of one after the event loop had it.
@@ -42,7 +42,7 @@ type link struct {
 	ticket   space.Ticket // of sending
 	more     bool         // input may hold further whole requests
 	last     bool         // the connection closes after sending
-	rounds   int          // in a row that an event loop could have served
+	rounds   int          // in a row that an event loop could have served; 0 before a command that waits
 
 	stalled     *time.Timer
 	writing     atomic.Bool
@@ -101,6 +101,7 @@ func (c *session) serve() error {
 		if l.rounds++; l.rounds > promptRoundsMin && s.loops.serve(c) {
 			l.rounds, l.more = 0, true
 		} else {
+			l.rounds %= promptRoundsMin + 1
 			s.lock()
 			c.process(true)
 			l.ticket = l.ticket.Join(s.unlock())
@@ -118,7 +119,7 @@ func (c *session) serve() error {
 			return err
 		}
 		if l.more {
-			l.rounds = 0
+			continue
 		} else if err := l.read(); err != nil {
 			return err
 		}

@@ -53,6 +53,10 @@ func (c *session) runRequests(mayWait bool) (more bool) {
 			l.consumed += size
 			continue
 		}
+		if count%memory.PrefetchMax == 0 && size < len(l.pending()) {
+			s.prefetch.collect(c, memory.PrefetchMax)
+			s.prefetch.load(c)
+		}
 		cmd, refusal := s.commands.resolve(l.parser.Args)
 		if c.pausedFor(cmd) {
 			break

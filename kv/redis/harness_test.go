@@ -21,7 +21,9 @@ type fixture struct {
 	inLoop  bool // connections are busy enough for the event loop when dial returns them
 }
 
-func start(t testing.TB, options Options) *fixture { return startOn(t, memkv.New(memkv.Options{}), options) }
+func start(t testing.TB, options Options) *fixture {
+	return startOn(t, memkv.New(memkv.Options{}), options)
+}
 
 func startOn(t testing.TB, store kv.Store, options Options) *fixture {
 	t.Helper()

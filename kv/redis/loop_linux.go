@@ -7,15 +7,21 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varve-db/varve/kv/memory"
 )
 
 const (
 	loopsMax     = 4
 	coresPerLoop = 4
 	eventsMax    = 128
+	// yieldEvery stays below the 10 ms after which Go preempts a goroutine. Each
+	// preemption in a system call makes the runtime's monitor poll every 20 µs.
+	yieldEvery = 8 * time.Millisecond
 )
 
 // eventLoops serve busy connections with one read and one write a round, without
@@ -54,7 +60,7 @@ type member struct {
 func (e *eventLoops) serve(c *session) bool {
 	l := &c.link
 	source, ok := l.socket.(syscall.Conn)
-	if l.rounds = 0; !ok {
+	if !ok {
 		return false
 	}
 	loop, err := e.loopFor(c)
@@ -161,7 +167,11 @@ func (e *eventLoop) interruptLocked() {
 func (e *eventLoop) run() {
 	defer e.close()
 	events := make([]unix.EpollEvent, eventsMax)
-	for {
+	for yielded := e.server.uptime(); ; {
+		if now := e.server.uptime(); now-yielded > yieldEvery {
+			yielded = now
+			runtime.Gosched()
+		}
 		n, _ := unix.EpollWait(e.epoll, events, -1) // -1 after a signal
 		for _, event := range events[:max(n, 0)] {
 			if m := e.members[event.Fd]; m != nil {
@@ -203,7 +213,9 @@ func (e *eventLoop) takePoked() bool {
 
 func (e *eventLoop) read(m *member) {
 	l := &m.link
-	if n, errno := transfer(unix.SYS_RECVFROM, m.fd, l.room()); n > 0 {
+	if l.more { // it is poked, and reads on when its input has run
+		return
+	} else if n, errno := transfer(unix.SYS_RECVFROM, m.fd, l.room()); n > 0 {
 		l.input = l.input[:len(l.input)+n]
 		e.schedule(m)
 	} else if errno != unix.EAGAIN {
@@ -220,8 +232,14 @@ func (e *eventLoop) schedule(m *member) {
 func (e *eventLoop) answer() {
 	s, round := e.server, slices.DeleteFunc(e.round, func(m *member) bool { return m.left })
 	s.lock()
-	for _, m := range round {
-		m.process(false)
+	for group := range slices.Chunk(round, memory.PrefetchMax) {
+		for _, m := range group {
+			s.prefetch.collect(m.session, 1)
+		}
+		s.prefetch.load(group[0].session)
+		for _, m := range group {
+			m.process(false)
+		}
 	}
 	ticket := s.unlock()
 	for _, m := range round {
@@ -235,8 +253,10 @@ func (e *eventLoop) answer() {
 				l.sending = l.sending[max(n, 0):]
 			}
 		}
-		if !ready || len(l.sending) > 0 || l.more || l.last {
+		if !ready || len(l.sending) > 0 || l.rounds == 0 || l.last {
 			e.giveBack(m)
+		} else if l.more {
+			e.poke(m)
 		}
 	}
 	clear(round)

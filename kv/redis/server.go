@@ -57,6 +57,7 @@ type Server struct {
 	settings  settings
 	slow      slowLog
 	counters  counters
+	prefetch  prefetcher
 }
 
 // database lists the sessions that wait for changes to a database's keys.

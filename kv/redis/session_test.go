@@ -250,3 +250,22 @@ func BenchmarkPipeline(b *testing.B) {
 		})
 	}
 }
+
+// The pipelines are longer than one hold of the lock, and the database is large enough to be prefetched.
+func TestLongPipelinesKeepTheirOrder(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, inLoop bool) {
+		f := start(t, Options{})
+		f.inLoop = inLoop
+		c := f.dial()
+		var requests []byte
+		for n := range 3 * holdCommandsMax {
+			requests = resp.AppendRequest(requests, "INCRBY", strconv.Itoa(n), strconv.Itoa(n))
+		}
+		for pass := 1; pass <= 2; pass++ {
+			c.SendRaw(requests)
+			for n := range 3 * holdCommandsMax {
+				c.Expect(fmt.Sprint(":", pass*n))
+			}
+		}
+	})
+}
