@@ -132,6 +132,9 @@ func (c *comparison) run(args [][]byte) value {
 	}
 	c.redis.queue(memorytest.Args("publish", endChannel, ""))
 	c.steps = append(c.steps, s)
+	if cmd.Name == "pfadd" && strings.HasPrefix(got.raw, "-INVALIDOBJ") {
+		c.run(memorytest.Args("del", string(args[1]))) // a listed deviation: Redis has added some elements
+	}
 	return got
 }
 

@@ -30,6 +30,7 @@ var commandDeviations = map[string]string{
 	"hrandfield":  deviationRandom,
 	"lcs":         "The product of the two lengths is at most 32 million.",
 	"object":      "ENCODING names what Redis would choose for the value if it were stored anew. REFCOUNT is always 1.",
+	"pfadd":       "A corrupt HyperLogLog stays unchanged; Redis may add some elements before it fails.",
 	"rename":      deviationRename,
 	"renamenx":    deviationRename,
 	"restore":     deviationDump,
