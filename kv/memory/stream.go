@@ -335,7 +335,8 @@ func (c *collection) removeStreamCell(cell []byte) {
 // countFields returns the number of names and values of an entry, or 0 if it is malformed.
 func countFields(fields []byte) int {
 	n := 0
-	for ok := true; len(fields) > 0; n += 2 {
+	for ; len(fields) > 0; n += 2 {
+		var ok bool
 		_, fields, _ = effect.CutField(fields)
 		if _, fields, ok = effect.CutField(fields); !ok {
 			return 0
