@@ -179,11 +179,16 @@ func (s *running) prepare(r *fasthttp.Request, q question, end time.Time) {
 		form[name] = values
 	}
 	r.Reset()
-	if q.kind == labelValues {
+	end = end.Add(-q.ago)
+	if q.kind == labelValues || q.kind == labelNames {
+		path := "/api/v1/labels?"
+		if q.kind == labelValues {
+			path = "/api/v1/label/" + q.label + "/values?"
+		}
 		form.Set("match[]", q.query)
 		form.Set("start", seconds(end.Add(-q.span)))
 		form.Set("end", seconds(end))
-		r.SetRequestURI(s.process.base + "/api/v1/label/pod/values?" + form.Encode())
+		r.SetRequestURI(s.process.base + path + form.Encode())
 		return
 	}
 	form.Set("query", q.query)

@@ -26,6 +26,8 @@ type queryOptions struct {
 	repeats    int
 	repeatsMin int
 	budget     time.Duration
+	scale      float64
+	quiet      int
 
 	hosts, cpuHosts, bucketHosts int
 	span, cpuSpan                time.Duration
@@ -33,7 +35,9 @@ type queryOptions struct {
 }
 
 func (o *queryOptions) register(f *flag.FlagSet) {
-	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter and big besides")
+	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter, big and those of sets.go besides")
+	f.Float64Var(&o.scale, "scale", 1, "queries: share of their full size that the sets of sets.go have")
+	f.IntVar(&o.quiet, "quiet", settleQuiet, "queries: seconds for which the servers are idle before they are asked")
 	f.StringVar(&o.match, "match", "", "queries: ask only those whose title or text matches this regular expression")
 	f.StringVar(&o.output, "json", "", "queries: file for everything that was measured")
 	f.StringVar(&o.varveFlags, "varve-flags", "", "queries: further flags of varve serve, separated by spaces")
@@ -120,28 +124,17 @@ const (
 var errAnswers = errors.New("answers differ from Prometheus's, or are missing")
 
 func measureQueries(ctx context.Context, o options, servers []server, scratch string) error {
-	match, err := regexp.Compile(o.queries.match)
-	if err != nil {
+	if _, err := regexp.Compile(o.queries.match); err != nil {
 		return fmt.Errorf("parse -match: %w", err)
 	}
 	var reports []setReport
 	for name := range strings.SplitSeq(o.queries.sets, ",") {
-		set, err := o.queries.dataSet(name)
-		if err != nil {
-			return err
-		}
-		var chosen []question
-		for _, q := range questionsOf(name) {
-			if match.MatchString(q.title) || match.MatchString(q.query) {
-				chosen = append(chosen, q)
-			}
-		}
-		if len(chosen) == 0 {
-			continue
-		}
-		r, err := measureSet(ctx, o, set, chosen, arrange(servers, o.queries, filepath.Join(scratch, name)))
+		r, err := measureNamed(ctx, o, name, arrange(servers, o.queries, filepath.Join(scratch, name)))
 		if err != nil {
 			return fmt.Errorf("measure data set %s: %w", name, err)
+		}
+		if len(r.Outcomes) == 0 {
+			continue
 		}
 		reports = append(reports, r)
 		fmt.Println(setTable(r))
@@ -149,7 +142,9 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 			return err
 		}
 	}
-	fmt.Println(memoryTable(reports))
+	if len(reports) > 0 {
+		fmt.Println(memoryTable(reports))
+	}
 	return judge(reports)
 }
 
@@ -176,55 +171,56 @@ func arrange(servers []server, o queryOptions, dir string) []*running {
 // measureSet starts the servers, gives each the data, and asks.
 func measureSet(ctx context.Context, o options, set bench.DataSet, questions []question, servers []*running) (setReport, error) {
 	r := setReport{Set: set.Name, Series: set.Series, Samples: set.Samples()}
-	defer func() {
-		for _, s := range servers {
-			if s.process != nil {
-				s.process.kill()
-			}
-			if err := os.RemoveAll(s.dir); err != nil {
-				fmt.Fprintln(os.Stderr, "peers:", err)
-			}
-		}
-	}()
 	end := time.Now().Truncate(minute)
 	for _, s := range servers {
 		if err := s.load(ctx, o, set, end); err != nil {
 			return r, fmt.Errorf("load %s: %w", s.name, err)
 		}
 	}
-	err := askEvery(ctx, o.queries, &r, asItLies, questions, servers, end)
-	if err != nil {
-		return r, err
+	err := askAndSeal(ctx, o.queries, &r, questions, servers, end)
+	return r, err
+}
+
+// askAndSeal asks the questions, has Varve seal its data, and asks again.
+func askAndSeal(ctx context.Context, o queryOptions, r *setReport, questions []question, servers []*running, end time.Time) error {
+	if err := askEvery(ctx, o, r, asItLies, questions, servers, end); err != nil {
+		return err
 	}
 	for _, s := range servers {
-		if s.name != "varve" {
+		if !s.isVarve() {
 			continue
 		}
 		began := time.Now()
 		if _, err := s.flush(ctx, s.process.base, s.dir); err != nil {
-			return r, fmt.Errorf("seal: %w", err)
+			return fmt.Errorf("seal: %w", err)
 		}
-		r.Sealing = time.Since(began).Seconds()
-		if err := askEvery(ctx, o.queries, &r, sealed, questions, servers, end); err != nil {
-			return r, err
+		if s.name == "varve" {
+			r.Sealing = time.Since(began).Seconds()
 		}
 	}
+	if r.Sealing > 0 {
+		if err := askEvery(ctx, o, r, sealed, questions, servers, end); err != nil {
+			return err
+		}
+	}
+	return r.addMemory(servers)
+}
+
+// addMemory completes the report with each server's peak memory.
+func (r *setReport) addMemory(servers []*running) (err error) {
 	for _, s := range servers {
 		if s.memory.Asking, err = bench.PeakMemory(s.process.pid()); err != nil {
-			return r, err
+			return err
 		}
 		r.Memory = append(r.Memory, s.memory)
 	}
-	return r, nil
+	return nil
 }
 
 // load starts the server and sends it the data set.
 func (s *running) load(ctx context.Context, o options, set bench.DataSet, end time.Time) error {
-	if err := os.MkdirAll(s.dir, 0o755); err != nil {
-		return err
-	}
-	var err error
-	if s.process, err = start(ctx, s.server, s.dir); err != nil {
+	err := s.open(ctx)
+	if err != nil {
 		return err
 	}
 	s.memory.Load, err = set.Load(ctx, bench.DataOptions{
@@ -247,7 +243,7 @@ func (s *running) load(ctx context.Context, o options, set bench.DataSet, end ti
 
 // askEvery asks all questions of Varve's data in one state.
 func askEvery(ctx context.Context, o queryOptions, r *setReport, state string, questions []question, servers []*running, end time.Time) error {
-	if err := settle(ctx, servers); err != nil {
+	if err := settle(ctx, servers, o.quiet); err != nil {
 		return err
 	}
 	for _, q := range questions {
@@ -272,9 +268,9 @@ const (
 )
 
 // settle waits until no server is merging or compacting.
-func settle(ctx context.Context, servers []*running) error {
+func settle(ctx context.Context, servers []*running, watches int) error {
 	deadline := time.Now().Add(settleLimit)
-	for quiet := 0; quiet < settleQuiet && time.Now().Before(deadline); {
+	for quiet := 0; quiet < watches && time.Now().Before(deadline); {
 		busy, err := busiest(ctx, servers)
 		if err != nil {
 			return err
@@ -329,6 +325,7 @@ func newOutcome(q question, state string, results []asked) outcome {
 		case len(r.Millis) == 0:
 		case r.Server == "varve":
 			own = r
+		case r.Server == "baseline" && len(results) > 2:
 		case peer == nil || r.Median < peer.Median:
 			peer = r
 		}

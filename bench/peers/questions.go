@@ -16,6 +16,7 @@ const (
 	rangeQuery   kind = "range"
 	instantQuery kind = "instant"
 	labelValues  kind = "label values"
+	labelNames   kind = "label names"
 )
 
 // question is one row of the table.
@@ -24,6 +25,8 @@ type question struct {
 	title  string
 	kind   kind
 	query  string
+	label  string        // whose values are asked for
+	ago    time.Duration // from the end of the range to the end of the data
 	span   time.Duration
 	step   time.Duration
 	target float64 // of Varve's time to that of the faster peer
@@ -92,7 +95,7 @@ func podQuestions() []question {
 		{title: "count of all series", query: `count({__name__=~".+"})`, target: 0.1},
 		{title: "count by namespace", query: `count by (namespace) ({__name__=~".+"})`, target: 0.13},
 		{title: "one pod", query: fmt.Sprintf(`{pod=%q}`, bench.PodName(7)), target: 0.45},
-		{title: "pods of a job", kind: labelValues, query: `{job="job-07"}`, span: hour, target: 0.15},
+		{title: "pods of a job", kind: labelValues, label: "pod", query: `{job="job-07"}`, span: hour, target: 0.15},
 		{title: "unanchored regular expression", query: `count({pod=~".*a7.*"})`, target: 0.15},
 	}
 	for i := range all {

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+)
+
+// scenario measures a set that brings its own load. The servers are not started yet; the
+// caller stops them and removes their folders. A scenario without outcomes prints its own
+// table.
+type scenario func(ctx context.Context, o options, servers []*running) (setReport, error)
+
+// scenarioNamed returns the scenario of a set, nil for a plain data set.
+func scenarioNamed(name string) scenario {
+	return map[string]scenario{
+		// Series that come and go, and dashboards.
+
+		// Long ranges, and the newest samples.
+
+		// Restarts, and many tenants.
+	}[name]
+}
+
+// measureNamed measures one set. The report is empty if -match leaves no question.
+func measureNamed(ctx context.Context, o options, name string, servers []*running) (setReport, error) {
+	defer discard(servers)
+	if measure := scenarioNamed(name); measure != nil {
+		return measure(ctx, o, servers)
+	}
+	set, err := o.queries.dataSet(name)
+	if err != nil {
+		return setReport{}, err
+	}
+	chosen := o.queries.chosen(questionsOf(name))
+	if len(chosen) == 0 {
+		return setReport{}, nil
+	}
+	return measureSet(ctx, o, set, chosen, servers)
+}
+
+// chosen returns the questions that -match selects.
+func (o queryOptions) chosen(all []question) []question {
+	match := regexp.MustCompile(o.match) // measureQueries has checked it
+	return slices.DeleteFunc(slices.Clone(all), func(q question) bool { return !match.MatchString(q.title) && !match.MatchString(q.query) })
+}
+
+// scaled applies -scale to a scenario's full size.
+func (o queryOptions) scaled(n int) int { return max(1, int(float64(n)*o.scale)) }
+
+// isVarve reports whether the server is Varve or its baseline.
+func (s *running) isVarve() bool { return s.name == "varve" || s.name == "baseline" }
+
+// open starts the server on its folder, with further flags.
+func (s *running) open(ctx context.Context, flags ...string) (err error) {
+	if err := os.MkdirAll(s.dir, 0o755); err != nil {
+		return err
+	}
+	flagged := s.server
+	flagged.args = func(dir, address string) []string { return append(s.args(dir, address), flags...) }
+	s.process, err = start(ctx, flagged, s.dir)
+	return err
+}
+
+// discard stops the servers and removes their folders.
+func discard(servers []*running) {
+	for _, s := range servers {
+		if s.process != nil {
+			s.process.kill()
+			s.process = nil
+		}
+		if err := os.RemoveAll(s.dir); err != nil {
+			fmt.Fprintln(os.Stderr, "peers:", err)
+		}
+	}
+}
