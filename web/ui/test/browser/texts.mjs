@@ -45,7 +45,7 @@ async function long(s, page) {
 
 async function damage(s, page) {
   await s.go(page, '#/status')
-  await page.getByRole('region', { name: 'Memory' }).getByText('queries').waitFor()
+  await page.getByRole('region', { name: 'Memory' }).getByText('queries', { exact: true }).waitFor()
   s.check((await page.getByRole('heading', { name: 'Damaged data' }).count()) === 0, 'damage is told where there is none')
   await page.route('**/metrics', (route) => route.fulfill({ body: 'varve_tsdb_damaged_rows_total 12\nvarve_kv_set_aside_bytes 4096\n' }))
   const part = { tenant: 0, generation: 3, resolution: 'raw', start: Date.UTC(2026, 2, 1), part: 'samples' }
