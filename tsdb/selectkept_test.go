@@ -205,3 +205,54 @@ func TestNewestSamplesAreKept(t *testing.T) {
 		}
 	}
 }
+
+// TestKeptSelectionsFollowFlushes selects from an unsealed generation while flushes add samples
+// and series to it, at last more than are always kept.
+func TestKeptSelectionsFollowFlushes(t *testing.T) {
+	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+	for round, n := range []int{2, 2, 2, 3, 3, 9000} {
+		now := testNow.UnixMilli() + int64(round)
+		var batch series.Batch
+		for i := range n {
+			batch.AddSeries(labels.FromStrings("__name__", "m", "s", fmt.Sprint(i)))
+			batch.AddSample(now, 0, float64(i))
+		}
+		if _, err := db.Append(t.Context(), series.DefaultTenant, &batch); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // from memory, then from rows
+			wantNumberedSeries(t, db, now, n)
+			wantNumberedSeries(t, db, now, n)
+			for range 2 { // the second flush takes the epoch out of memory
+				appendPoints(t, db, labels.FromStrings("__name__", "other"), point{now, 0})
+				if err := db.Flush(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	if kept := db.readable.Facts.Bytes(); kept < 2*9000*30 {
+		t.Errorf("%d bytes do not hold both large selections", kept)
+	}
+}
+
+// wantNumberedSeries checks that m has n series, each with the value of its label s at a time.
+func wantNumberedSeries(t *testing.T, db *DB, at int64, n int) {
+	t.Helper()
+	q, err := db.Querier(series.DefaultTenant, at, at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = q.Close() }()
+	set, err := q.SelectColumns(t.Context(), at, at, matcher(t, labels.MatchEqual, "__name__", "m"))
+	if err != nil || set.Len() != n {
+		t.Fatalf("not %d series (%v)", n, err)
+	}
+	reader := set.Reader()
+	defer reader.Close()
+	for i := range n {
+		if c, err := reader.Read(t.Context(), i); err != nil || len(c.Values) != 1 || set.Labels(i).Get("s") != fmt.Sprint(c.Values[0]) {
+			t.Fatalf("%s has %v, %v", set.Labels(i), c, err)
+		}
+	}
+}

@@ -19,8 +19,8 @@ import (
 // Facts keeps what sealed generations say about many of their series at once, what was
 // selected from them, and the cells of few series, so that it is not read and decoded for
 // each question again. That never changes, as a sealed generation does not. Series found
-// in memory are kept besides. When memory is spent, that goes which was of use longest
-// ago. It may be used by several goroutines.
+// in memory and in unsealed generations are kept besides. When memory is spent, that goes
+// which was of use longest ago. It may be used by several goroutines.
 type Facts struct {
 	max int // bytes
 
@@ -188,8 +188,10 @@ type ValueColumn struct {
 // its values to be kept as a column: else reading the postings is as fast.
 const valueSeriesMin = 8
 
-// With makes r keep facts, if its generation is sealed, and use those that are kept.
+// With makes r keep facts and use those that are kept. Of a generation that is not sealed it
+// keeps only selections.
 func (r *Reader) With(facts *Facts) *Reader {
+	r.selections = facts
 	if r.Sealed() {
 		r.facts = facts
 	}
@@ -342,13 +344,24 @@ func (e *Ends) Learn(ordinal uint32, t, maxt int64, stale bool) {
 	e.of[ordinal].Store(code)
 }
 
-// Selected are series of a sealed generation, in the order of their labels.
+// Selected are series of a generation, in the order of their labels.
 type Selected struct {
 	Ordinals []uint32
 	Labels   []labels.Labels
 	// Newest are their newest samples, as far as something has found them out; made by
-	// Keep.
+	// Keep, for a sealed generation only.
 	Newest []Newest
+	// among is how many series the generation had. Flushes only add series, so the selection
+	// holds while that number does.
+	among uint32
+}
+
+// NewestAt returns what is known of the newest sample of series i; nil if that may change.
+func (s *Selected) NewestAt(i int) *Newest {
+	if s.Newest == nil {
+		return nil
+	}
+	return &s.Newest[i]
 }
 
 // Newest is the newest sample of a series of a sealed generation, a float. It is
@@ -375,36 +388,45 @@ func (n *Newest) Known() (t int64, bits uint64, ok bool) {
 	return t, n.bits.Load(), t != 0
 }
 
-// selectedMax is how many series a selection has at most that is kept.
-const selectedMax = 8192
+const (
+	// A selection of up to selectedFew series is always kept. A larger one needs free room, and
+	// each of its series is assumed to take selectedBytes.
+	selectedFew   = 8192
+	selectedBytes = 320
+)
 
 // KeepsSelection reports whether a selection of n series may be kept.
-func KeepsSelection(n int) bool { return n <= selectedMax }
+func (f *Facts) KeepsSelection(n int) bool { return n <= selectedFew || f.admits(n*selectedBytes) }
 
 // Selected returns the series that matchers, which text stands for, have selected;
 // nil if they are not kept.
 func (r *Reader) Selected(text string) *Selected {
-	if r.facts == nil {
+	if r.selections == nil {
 		return nil
 	}
-	s, _ := r.facts.get(factKey{r.generation.ID, factSelection, text}).(*Selected)
-	return s
+	if s, ok := r.selections.get(factKey{r.generation.ID, factSelection, text}).(*Selected); ok && s.among == r.ordinals {
+		return s
+	}
+	return nil
 }
 
 // Keeps reports whether a selection of n series may be kept.
-func (r *Reader) Keeps(n int) bool { return r.facts != nil && KeepsSelection(n) }
+func (r *Reader) Keeps(n int) bool { return r.selections != nil && r.selections.KeepsSelection(n) }
 
-// Keep keeps what matchers have selected: copies of the labels, and the ordinals. It
-// returns what is kept, which somebody else may have found first.
+// Keep keeps what matchers have selected, in place of what they had before: copies of the
+// labels, and the ordinals. It returns what is kept.
 func (r *Reader) Keep(text string, s *Selected) *Selected {
-	s.Newest = make([]Newest, len(s.Ordinals))
+	if s.among = r.ordinals; r.Sealed() {
+		s.Newest = make([]Newest, len(s.Ordinals))
+	}
 	bytes := int(unsafe.Sizeof(Newest{})) * len(s.Newest)
 	s.Labels = slices.Clone(s.Labels)
 	for i, ls := range s.Labels {
 		s.Labels[i] = ls.Copy()
 		bytes += int(unsafe.Sizeof(ls)) + 4 + int(ls.ByteSize())
 	}
-	return r.facts.put(factKey{r.generation.ID, factSelection, text}, s, bytes).(*Selected)
+	r.selections.replace(factKey{r.generation.ID, factSelection, text}, s, bytes)
+	return s
 }
 
 // cellRows are the rows that a cursor found for a series, and the last one that has
@@ -471,12 +493,17 @@ func (f *Facts) KeepFound(tenant series.TenantID, text string, found *Found) {
 	for _, ls := range found.Labels {
 		bytes += int(unsafe.Sizeof(ls)) + 2*int(unsafe.Sizeof(index.Ref(0))) + int(ls.ByteSize())
 	}
+	f.replace(key, found, bytes)
+}
+
+// replace keeps a value in place of the one that key has.
+func (f *Facts) replace(key factKey, value any, bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if at := f.kept[key]; at != nil {
 		f.drop(at)
 	}
-	f.putLocked(key, found, bytes)
+	f.putLocked(key, value, bytes)
 }
 
 // values visits the postings rows of the label's values that begin with prefix

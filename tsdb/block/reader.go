@@ -19,6 +19,7 @@ type Reader struct {
 	ordinals   uint32 // that the flushes know
 	lastFlush  uint32
 	facts      *Facts // nil if none are kept
+	selections *Facts // the same, also of a generation that is not sealed
 }
 
 // NewReader returns a reader of the flushes that g lists.

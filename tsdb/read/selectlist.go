@@ -133,7 +133,7 @@ func (b *selectionBuilder) addAgain() {
 		from := len(rows)
 		rows = append(rows, list[i].rows...)
 		for _, k := range b.again {
-			rows = append(rows, rowPlace{k.reader, k.Ordinals[i], &k.Newest[i]})
+			rows = append(rows, rowPlace{k.reader, k.Ordinals[i], k.NewestAt(i)})
 		}
 		list[i].rows = rows[from:len(rows):len(rows)]
 	}

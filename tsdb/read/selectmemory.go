@@ -11,6 +11,9 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
+// rankedMin is above how many series the index sorts faster than a comparison of their labels.
+const rankedMin = 8192
+
 // addMemory adds series in memory that text selects.
 func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 	from, tenant := b.q.storage, b.q.tenant
@@ -27,11 +30,13 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		}
 		return nil
 	}
-	keeps := block.KeepsSelection(len(refs))
+	keeps, matched := from.Facts.KeepsSelection(len(refs)), refs
 	if keeps {
+		refs = slices.Clone(matched)
 		b.arena = labelArena{} // no others share their memory
 		defer func() { b.arena = labelArena{} }()
-	} else {
+	}
+	if !keeps || len(refs) > rankedMin {
 		from.Series.SortByLabels(refs)
 	}
 	err := from.Series.EachLabels(refs, func(i int, ls series.Labels) error {
@@ -41,7 +46,7 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		return err
 	}
 	order(b.list)
-	found := &block.Found{Refs: make([]index.Ref, len(refs)), Labels: make([]labels.Labels, len(refs)), Matched: refs, Freed: freed}
+	found := &block.Found{Refs: refs, Labels: make([]labels.Labels, len(refs)), Matched: matched, Freed: freed}
 	for i := range b.list {
 		found.Refs[i], found.Labels[i] = b.list[i].ref, b.list[i].labels
 	}

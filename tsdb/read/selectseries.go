@@ -173,7 +173,7 @@ func (b *selectionBuilder) keep(r *generationReader, text string) {
 	}
 	kept := r.Keep(text, s)
 	for i := range b.list {
-		b.list[i].rows[0].newest = &kept.Newest[i]
+		b.list[i].rows[0].newest = kept.NewestAt(i)
 	}
 }
 
@@ -187,7 +187,7 @@ func (b *selectionBuilder) addKept(reader int, kept *block.Selected) error {
 	b.list = make([]entry, 0, len(kept.Ordinals))
 	places := make([]rowPlace, len(kept.Ordinals))
 	for i, ordinal := range kept.Ordinals {
-		places[i] = rowPlace{int32(reader), ordinal, &kept.Newest[i]}
+		places[i] = rowPlace{int32(reader), ordinal, kept.NewestAt(i)}
 		if err := b.append(entry{labels: kept.Labels[i], rows: places[i : i+1 : i+1]}); err != nil {
 			return err
 		}
