@@ -217,6 +217,9 @@ func (e *Engine) account(ctx context.Context, q *running, err error) error {
 	}
 	took, work := time.Since(q.since), q.work()
 	e.metrics.ended(q.request, work, took, err)
+	if e.options.LedgerMax < 0 {
+		return err
+	}
 	e.ledger.Record(q.request.Query, q.request.Origin, ledger.Cost{
 		Seconds: took.Seconds(), CPUSeconds: work.Busy.Seconds(), Samples: work.Samples, Bytes: work.Bytes, Series: work.Series, Failed: err != nil,
 	})

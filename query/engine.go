@@ -43,6 +43,7 @@ type Engine struct {
 func New(options Options) *Engine {
 	o := options.withDefaults()
 	e := &Engine{options: o, parser: o.parser(), features: features.NewRegistry(), slots: exec.NewSlots(0)}
+	e.expressions = expressions{most: o.ParsedMax, bytesMax: o.ParsedBytesMax}
 	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.metrics = newMetrics(o.Registerer, e.gate)

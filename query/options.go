@@ -52,7 +52,11 @@ type Options struct {
 	CacheBytes   int64
 	CacheCostMin time.Duration
 
-	// LedgerMax is how many entries the ledger of costs keeps; default 1,000.
+	// ParsedMax is how many recent queries stay parsed, default 256, and ParsedBytesMax how
+	// long each may be, default 1 KiB.
+	ParsedMax, ParsedBytesMax int
+
+	// LedgerMax is how many entries the ledger of costs keeps; default 1,000, none below zero.
 	LedgerMax int
 
 	// NoExperimentalFunctions refuses what Prometheus calls experimental

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"sync"
@@ -18,6 +19,8 @@ import (
 type expressions struct {
 	mu          sync.Mutex
 	recent, old map[string]parser.Expr // old ones go when there are as many recent ones
+	// most and bytesMax replace expressionsMax and expressionBytesMax, unless they are 0.
+	most, bytesMax int
 }
 
 const (
@@ -45,7 +48,7 @@ var timely = regexp.MustCompile(`(?i)\b(start|end|range|step)\b`)
 // put remembers what Prometheus's engine has prepared of a text, if that does not depend
 // on the times of the query. The engine must not evaluate it: it writes to it.
 func (e *expressions) put(text string, expr parser.Expr) {
-	if len(text) > expressionBytesMax || timely.MatchString(text) {
+	if len(text) > cmp.Or(e.bytesMax, expressionBytesMax) || timely.MatchString(text) {
 		return
 	}
 	e.mu.Lock()
@@ -54,7 +57,7 @@ func (e *expressions) put(text string, expr parser.Expr) {
 }
 
 func (e *expressions) putLocked(text string, expr parser.Expr) {
-	if len(e.recent) >= expressionsMax {
+	if len(e.recent) >= cmp.Or(e.most, expressionsMax) {
 		e.old, e.recent = e.recent, nil
 	}
 	if e.recent == nil {

@@ -19,6 +19,12 @@ import (
 // ruleSlotsMin keeps a few slow rules from holding up all others on a small machine.
 const ruleSlotsMin = 4
 
+// Bounds of the expressions that stay parsed from round to round.
+const (
+	parsedRulesMax     = 16 << 10
+	parsedRuleBytesMax = 2 << 10
+)
+
 // ruling evaluates the node's rules. They have an engine of their own, so that the queries of
 // users cannot take their slots.
 type ruling struct {
@@ -62,6 +68,7 @@ func (r *ruling) apply(c config.Config) {
 	jobs := c.Scrape.Jobs
 	options := queryLimits(r.node, c, r.memory)
 	options.ConcurrentMax, options.SubqueryStep = 2*r.slots, jobs.EvaluationInterval()
+	options.ParsedMax, options.ParsedBytesMax, options.LedgerMax = parsedRulesMax, parsedRuleBytesMax, -1
 	engine := query.New(options)
 	r.engine.Store(engine)
 	r.Apply(rules.Settings{
