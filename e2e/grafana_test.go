@@ -137,7 +137,7 @@ func checkBuildInfo(t *testing.T, n *node) {
 		var info map[string]any
 		unmarshal(t, r.want(t, "buildinfo", 200).envelope(t).Data, &info)
 		for name, v := range info {
-			if _, text := v.(string); !text {
+			if _, text := v.(string); !text && name != "features" {
 				t.Errorf("buildinfo: %s is %v, not a string", name, v)
 			}
 		}
@@ -145,8 +145,8 @@ func checkBuildInfo(t *testing.T, n *node) {
 		if _, err := fmt.Sscanf(fmt.Sprint(info["version"]), "%d.%d.%d", &major, &minor, &patch); err != nil || major < 3 {
 			t.Errorf("buildinfo: version %v is not one of Prometheus 3: %v", info["version"], err)
 		}
-		if _, there := info["features"]; there {
-			t.Error("buildinfo: features would make Grafana look for a ruler")
+		if features, _ := info["features"].(map[string]any); features["ruler_config_api"] != "true" {
+			t.Error("buildinfo: without this feature Grafana does not edit rules")
 		}
 	}
 }

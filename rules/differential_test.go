@@ -61,8 +61,8 @@ type reference struct {
 	head   *promtsdb.Head
 	groups []*promrules.Group
 	sent   []*notifier.Alert
-	// recorded are the series written since Varve's last restart.
-	recorded map[uint64]bool
+	// remembered are the written series that Varve's restarts have not forgotten.
+	remembered map[uint64]labels.Labels
 	// collided are series to which two rules gave different values at one time. Prometheus keeps
 	// the first and Varve the greater, so they are not compared.
 	collided []*signal
@@ -75,7 +75,7 @@ func newReference(t *testing.T, path string) (*reference, []error) {
 	must(t, err)
 	must(t, head.Init(0))
 	t.Cleanup(func() { must(t, head.Close()) })
-	r := &reference{head: head, recorded: map[uint64]bool{}}
+	r := &reference{head: head, remembered: map[uint64]labels.Labels{}}
 	engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e7, Timeout: time.Hour, NoStepSubqueryIntervalFn: func(int64) int64 { return 60_000 }})
 	groups, errs := promrules.NewManager(&promrules.ManagerOptions{
 		QueryFunc: promrules.EngineQueryFunc(engine, r), AppendableV2: r, NotifyFunc: promrules.SendAlerts(r, ""), ExternalURL: &url.URL{},
@@ -99,18 +99,31 @@ func (r *reference) AppenderV2(ctx context.Context) storage.AppenderV2 {
 	return forgetful{r.head.AppenderV2(ctx), r}
 }
 
-// forgetful drops the stale markers that neither server writes: those of recorded series that
-// ended during a restart.
+// forget keeps only the series of rules that have alerts, as a restart of Varve does.
+func (r *reference) forget() {
+	active := map[string]bool{}
+	for _, g := range r.groups {
+		for _, rule := range g.AlertingRules() {
+			active[rule.Name()] = active[rule.Name()] || rule.ActiveAlertsCount() > 0
+		}
+	}
+	maps.DeleteFunc(r.remembered, func(_ uint64, ls labels.Labels) bool {
+		return !strings.HasPrefix(ls.Get("__name__"), alertsMetric) || !active[ls.Get(labels.AlertName)]
+	})
+}
+
+// forgetful drops the stale markers of forgotten series. A Prometheus that restarts does not
+// write them either.
 type forgetful struct {
 	storage.AppenderV2
 	*reference
 }
 
 func (f forgetful) Append(ref storage.SeriesRef, ls labels.Labels, st, at int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, o storage.AOptions) (storage.SeriesRef, error) {
-	if value.IsStaleNaN(v) && !f.recorded[ls.Hash()] && !strings.HasPrefix(ls.Get("__name__"), alertsMetric) {
+	if _, known := f.remembered[ls.Hash()]; value.IsStaleNaN(v) && !known {
 		return 0, nil
 	}
-	f.recorded[ls.Hash()] = true
+	f.remembered[ls.Hash()] = ls
 	ref, err := f.AppenderV2.Append(ref, ls, st, at, v, h, fh, o)
 	if errors.Is(err, storage.ErrDuplicateSampleForTimestamp) {
 		f.collided, err = append(f.collided, &signal{labels: ls}), nil
@@ -133,7 +146,7 @@ func compareRun(t *testing.T, path string, ref *reference, total *tally) {
 			at = at.Add(time.Duration(random.IntN(8)) * time.Minute)
 			n.start()
 			must(t, n.DB.Flush(t.Context()))
-			clear(ref.recorded)
+			ref.forget()
 			total.restarts++
 		}
 		for range 2 {

@@ -19,7 +19,6 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
-	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
@@ -120,8 +119,7 @@ func simulate(t *testing.T, test func(t *testing.T, n *node)) {
 func (n *node) start() {
 	db, err := tsdb.Open(n.t.Context(), n.disk, tsdb.Options{Now: n.options.Now})
 	must(n.t, err)
-	engine := query.New(query.Options{})
-	n.Rules, n.registry = local.Rules{DB: db, Engine: func() *query.Engine { return engine }}, prometheus.NewRegistry()
+	n.Rules, n.registry = local.NewRules(db, time.Minute), prometheus.NewRegistry()
 	n.options.Registerer = n.registry
 	n.Ruler = New(n, n.disk, n.options)
 	n.reload()

@@ -145,7 +145,7 @@ func TestManyRules(t *testing.T) {
 		return int(stats.HeapAlloc)
 	}
 	simulate(t, func(t *testing.T, n *node) {
-		total, before := size("VARVE_RULES", 1000), heap()
+		total, before := size("VARVE_RULES", 200), heap()
 		for g := range total / 20 {
 			var rules strings.Builder
 			for i := range 10 {

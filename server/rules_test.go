@@ -236,3 +236,20 @@ func TestOneNodeOfAClusterEvaluatesRules(t *testing.T) {
 		n.shows(rulesPath+"/a%2Fb/g", "expr: nothing", team...)
 	}
 }
+
+func TestRulesReadDownsampledWindows(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		c.Web.EnableAdminAPI, c.Downsample.Widths, o.Now = true, [2]time.Duration{5 * time.Minute, time.Hour}, running()
+	})
+	n.write("/api/v1/write", writeRequest(t, "a", noon.Add(-48*time.Hour), 100)).want(t, "write", 204, "")
+	n.answered(200, "POST", "/api/v1/admin/tsdb/seal", "")
+	n.answered(200, "POST", "/api/v1/admin/tsdb/downsample", "")
+	n.answered(202, "POST", rulesPath+"/x", "{name: g, interval: 1s, rules: [{record: weekly, expr: 'count_over_time(a[7d])'}]}")
+	n.shows("/api/v1/rules", `"health":"ok"`)
+	n.get("/api/v1/query?query=weekly").want(t, "the result", 200, `"100"`)
+	var report status.Report
+	n.get("/api/v1/rules").data(t, &report)
+	if read := report.Groups[0].Rules[0].SamplesRead; read >= 100 {
+		t.Errorf("it read %d samples in place of their windows", read)
+	}
+}

@@ -20,6 +20,12 @@ type Rules struct {
 	Engine func() *query.Engine
 }
 
+// NewRules returns db with an engine of default limits. Subqueries without a step use step.
+func NewRules(db *tsdb.DB, step time.Duration) Rules {
+	engine := query.New(query.Options{SubqueryStep: step})
+	return Rules{DB: db, Engine: func() *query.Engine { return engine }}
+}
+
 // Query evaluates an instant query. A scalar becomes a sample without labels.
 func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
 	result, err := r.Engine().Run(ctx, New(r.DB, tenant), query.Request{Query: text, Start: at})
@@ -29,7 +35,7 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 	defer result.Close()
 	switch v := result.Value.(type) {
 	case promql.Scalar:
-		return promql.Vector{{T: v.T, F: v.V}}, result.Work.Samples, nil
+		return promql.Vector{{T: v.T, F: v.V}}, result.Work.Decoded + result.Work.Windows, nil
 	case promql.Vector:
 		// Close frees the points of range results. A vector only shares its histograms.
 		for i := range v {
@@ -37,7 +43,7 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 				v[i].H = v[i].H.Copy()
 			}
 		}
-		return v, result.Work.Samples, nil
+		return v, result.Work.Decoded + result.Work.Windows, nil
 	}
 	return nil, 0, errors.New("rule result is not a vector or scalar")
 }

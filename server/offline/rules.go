@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/kv/memkv"
-	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/unittest"
@@ -81,7 +80,5 @@ func openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.
 	if err != nil {
 		return nil, nil, errors.Join(err, store.Close())
 	}
-	engine := query.New(query.Options{SubqueryStep: step})
-	backend := local.Rules{DB: db, Engine: func() *query.Engine { return engine }}
-	return backend, func() error { return errors.Join(db.Close(), store.Close()) }, nil
+	return local.NewRules(db, step), func() error { return errors.Join(db.Close(), store.Close()) }, nil
 }
