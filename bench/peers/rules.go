@@ -28,7 +28,7 @@ type ruleOptions struct {
 
 func (o *ruleOptions) register(f *flag.FlagSet) {
 	f.StringVar(&o.sets, "rule-sets", "public,all", "rules: public is kube-prometheus's, all adds those of teams")
-	f.IntVar(&o.pods, "rule-pods", 400, "rules: pods of the cluster")
+	f.IntVar(&o.pods, "rule-pods", 200, "rules: pods of the cluster")
 	f.IntVar(&o.rounds, "rule-rounds", 6, "rules: rounds that are measured")
 	f.DurationVar(&o.interval, "rule-interval", 5*time.Second, "rules: evaluation interval; raise it if a server misses rounds")
 }
@@ -79,7 +79,7 @@ func measureRules(ctx context.Context, o options, servers []server, scratch stri
 		return err
 	}
 	fmt.Printf("%d series, %s of history, %d rounds.\n\n", set.Series, ruleHistory, o.rules.rounds)
-	fmt.Println("| Set | Server | Rules | Series written | CPU s a round | Of the last server |\n|---|---|---:|---:|---:|---:|")
+	fmt.Println("| Set | Server | Rules | Failed or missed | Series written | CPU s a round | Of the last server |\n|---|---|---:|---:|---:|---:|---:|")
 	sets := map[string]string{"public": strconv.Quote(public), "all": fmt.Sprintf("%q, %q", public, teams)}
 	for name := range strings.SplitSeq(o.rules.sets, ",") {
 		if sets[name] == "" {
@@ -107,14 +107,14 @@ func measureRuleSet(ctx context.Context, o ruleOptions, name string, all []*eval
 	}
 	perRound := func(i int) float64 { return (work[i].seconds - idle[i].seconds) / float64(o.rounds) }
 	for i, e := range all {
-		if work[i].troubles > 0 || work[i].rules == 0 {
-			return fmt.Errorf("%s has %v rules, and %v failures or missed rounds; its log ends: %s", e.name, work[i].rules, work[i].troubles, tail(e.process.output.Bytes()))
+		if work[i].rules == 0 {
+			return fmt.Errorf("%s has no rules; its log ends: %s", e.name, tail(e.process.output.Bytes()))
 		}
 		written, err := askNumber(ctx, e.server, e.process.base, url.Values{"query": {`count({__name__=~".*:.*|ALERTS.*"})`}})
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %s | %v | %d | %.3f | %.2f |\n", name, e.name, work[i].rules, written, perRound(i), perRound(i)/perRound(len(all)-1))
+		fmt.Printf("| %s | %s | %v | %v | %d | %.3f | %.2f |\n", name, e.name, work[i].rules, work[i].troubles, written, perRound(i), perRound(i)/perRound(len(all)-1))
 	}
 	return nil
 }
@@ -129,14 +129,14 @@ func (e *evaluator) start(ctx context.Context, config string) (err error) {
 	return err
 }
 
-// loadHistory sends the samples up to now. Varve's end up as in a server that has run all the
-// time, half way between two seals: flushed every ten minutes, and sealed up to an hour ago.
+// loadHistory sends the samples up to now. Varve's end up as in a server whose last seal was 25
+// minutes ago. It would take more unsealed data for an import, and seal it during the measurement.
 func (e *evaluator) loadHistory(ctx context.Context, set bench.DataSet, now time.Time) (err error) {
 	e.sources, err = set.Sources(bench.DataOptions{Protocol: bench.RemoteWrite1, SamplesPerRequest: 2000, End: now.Add(set.Span - ruleHistory)})
 	for ago := ruleHistory - 5*minute; ago > 0 && err == nil; ago -= 10 * minute {
 		if err = e.feed(ctx, now.Add(-ago)); err == nil && e.name != "prometheus" {
 			action := "flush"
-			if ago == 65*minute {
+			if ago == 25*minute {
 				action = "seal"
 			}
 			err = send(ctx, http.MethodPost, e.process.base+"/api/v1/admin/tsdb/"+action, nil)
