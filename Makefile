@@ -23,6 +23,7 @@
 #   make bench     Go benchmarks
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
+#   make bench-rules    the same rules on Varve and Prometheus
 #   make bench-redis  processor time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
@@ -67,7 +68,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-redis soak-redis web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -173,6 +174,9 @@ bench:
 # The peers are a module of their own: the product never depends on them.
 bench-peers: build
 	cd bench/peers && $(STATIC) go run . --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) $(PEERFLAGS)
+
+bench-rules: build
+	cd bench/peers && $(STATIC) go run . --what rules --only varve,prometheus --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) $(RULEFLAGS)
 
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)

@@ -218,3 +218,26 @@ groups:
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
+  - name: varve-rules
+    rules:
+      - alert: VarveRulesNotLoaded
+        expr: varve_rules_source_errors > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A rule file or a stored group cannot be loaded
+          action: Correct what the Rules page names, then reload.
+      - alert: VarveRulesFailing
+        expr: increase(varve_rules_evaluation_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Rules fail, so results and alerts may be missing
+          action: Read their errors on the Rules page.
+      - alert: VarveRulesLate
+        expr: increase(varve_rules_group_iterations_missed_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A rule group takes longer than its interval
+          action: Split the group, or raise its interval. The Rules page names its slowest rule.

@@ -21,7 +21,7 @@ import (
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/server/local/backend"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -53,7 +53,7 @@ func (d *disk) Apply(b *kv.Batch, durability kv.Durability) error {
 // node is a ruler over a real database and engine. Two queries are special: "switch" returns one
 // sample while the switch is on, and "slow" takes 150 seconds.
 type node struct {
-	local.Rules
+	backend.Rules
 	*Ruler
 	t        testing.TB
 	disk     *disk
@@ -119,7 +119,7 @@ func simulate(t *testing.T, test func(t *testing.T, n *node)) {
 func (n *node) start() {
 	db, err := tsdb.Open(n.t.Context(), n.disk, tsdb.Options{Now: n.options.Now})
 	must(n.t, err)
-	n.Rules, n.registry = local.NewRules(db, time.Minute), prometheus.NewRegistry()
+	n.Rules, n.registry = backend.NewRules(db, time.Minute), prometheus.NewRegistry()
 	n.options.Registerer = n.registry
 	n.Ruler = New(n, n.disk, n.options)
 	n.reload()

@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/server/local/backend"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -39,8 +39,8 @@ type ruling struct {
 
 func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts *alerting) *ruling {
 	r := &ruling{node: n, common: o.common, known: o.known, memory: shared, slots: cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))}
-	backend := ruleBackend{local.Rules{DB: o.db, Engine: r.engine.Load}, o.known}
-	r.Ruler = rules.New(backend, o.common.rows(o.store), rules.Options{
+	samples := ruleBackend{backend.Rules{DB: o.db, Engine: r.engine.Load}, o.known}
+	r.Ruler = rules.New(samples, o.common.rows(o.store), rules.Options{
 		Send: alerts.send, Term: o.common.term, Confirm: o.common.confirm,
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
 		LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
@@ -88,7 +88,7 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // ruleBackend counts results as the tenant's samples. The database holds them to the tenant's
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
-	local.Rules
+	backend.Rules
 	known *tenant.Registry
 }
 

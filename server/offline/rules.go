@@ -14,7 +14,7 @@ import (
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/unittest"
-	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/server/local/backend"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -80,5 +80,5 @@ func openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.
 	if err != nil {
 		return nil, nil, errors.Join(err, store.Close())
 	}
-	return local.NewRules(db, step), func() error { return errors.Join(db.Close(), store.Close()) }, nil
+	return backend.NewRules(db, step), func() error { return errors.Join(db.Close(), store.Close()) }, nil
 }

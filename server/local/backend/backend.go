@@ -1,4 +1,8 @@
-package local
+// Package backend joins the local database and a query engine into what rules read and write.
+//
+// Above: server, server/offline. Below: query, server/local, tsdb.
+// Concurrency: everything may be called together.
+package backend
 
 import (
 	"context"
@@ -10,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/local"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -28,7 +33,7 @@ func NewRules(db *tsdb.DB, step time.Duration) Rules {
 
 // Query evaluates an instant query. A scalar becomes a sample without labels.
 func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
-	result, err := r.Engine().Run(ctx, New(r.DB, tenant), query.Request{Query: text, Start: at})
+	result, err := r.Engine().Run(ctx, local.New(r.DB, tenant), query.Request{Query: text, Start: at})
 	if err != nil {
 		return nil, 0, err
 	}
