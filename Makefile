@@ -43,8 +43,9 @@ TARGETS :=
 # built with one set of flags, so that they share the build cache; the binary is
 # static.
 RACE := $(shell command -v $${CC:-cc} >/dev/null 2>&1 && echo -race)
-TEST := CGO_ENABLED=$(if $(RACE),1,0)
-STATIC := CGO_ENABLED=0 GOFLAGS="$(shell go env GOFLAGS) -trimpath"
+FLAGS := $(shell go env GOFLAGS) -trimpath
+TEST := CGO_ENABLED=$(if $(RACE),1,0) GOFLAGS="$(FLAGS)"
+STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
 
 FUZZTIME ?= 20s
 ROUNDS   ?= 20
@@ -102,7 +103,7 @@ check:
 
 # With the flags of the tests, whose compiled packages it reads.
 lint:
-	$(TEST) GOFLAGS="$(shell go env GOFLAGS) $(RACE)" .ci/lint/run
+	$(TEST) GOFLAGS="$(FLAGS) $(RACE)" .ci/lint/run
 
 types: web/ui/node_modules/.package-lock.json
 	cd web/ui && node_modules/.bin/tsc --noEmit
@@ -110,12 +111,13 @@ types: web/ui/node_modules/.package-lock.json
 web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 	cd web/ui && npm ci --ignore-scripts --no-audit --no-fund
 
+# make check has vet.
 test:
-	$(TEST) go test $(RACE) -timeout 12m $(PACKAGES)
-	$(if $(and $(RACE),$(filter ./...,$(PACKAGES))),$(TEST) go test -timeout 12m $(SEQUENTIAL))
+	$(TEST) go test $(RACE) -vet=off -timeout 12m $(PACKAGES)
+	$(if $(and $(RACE),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
 
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -tags e2e -count=1 -timeout 10m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -count=1 -timeout 10m ./e2e/...
 
 overload: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OVERLOAD_SECONDS=60 $(STATIC) go test -tags e2e -count=1 -run '^TestOverload$$' -v ./e2e
