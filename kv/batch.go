@@ -1,5 +1,7 @@
 package kv
 
+import "slices"
+
 // Batch collects writes for one Apply, in order. It refers to the caller's
 // bytes without copying them: they must stay unchanged until Apply has returned.
 type Batch struct {
@@ -36,6 +38,9 @@ func (b *Batch) Delete(key []byte) { b.ops = append(b.ops, Op{OpDelete, key, nil
 func (b *Batch) DeleteRange(lower, upper []byte) {
 	b.ops = append(b.ops, Op{OpDeleteRange, lower, upper})
 }
+
+// Grow makes room for n more writes.
+func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }
 
 // Ops returns the writes in order.
 func (b *Batch) Ops() []Op { return b.ops }

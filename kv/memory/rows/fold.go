@@ -16,6 +16,7 @@ const (
 type Fold struct {
 	prefix   []byte
 	changes  map[string]*change
+	strings  stringRows        // keys without a change
 	meta     map[string][]byte // nil values are removals
 	keyCount int64             // negative while unchanged
 	flushed  bool
@@ -66,7 +67,7 @@ func (f *Fold) Add(effects []byte) error {
 	for r.Next() {
 		switch r.Op {
 		case effect.Flush:
-			f.changes, f.flushed = map[string]*change{}, true
+			f.changes, f.strings, f.flushed = map[string]*change{}, stringRows{}, true
 			f.size += changeOverhead
 		case effect.SetKeyCount:
 			f.keyCount, f.size = r.Number, max(f.size, 1)
@@ -83,7 +84,10 @@ func (f *Fold) Add(effects []byte) error {
 func (f *Fold) addToKey(e *effect.Effect) {
 	c := f.changes[string(e.Key)]
 	if c == nil {
-		c = &change{}
+		if f.addString(e) {
+			return
+		}
+		c = f.newChange(e.Key)
 		f.changes[string(e.Key)] = c
 		f.size += changeOverhead + len(e.Key)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -36,7 +37,10 @@ func (f *Fold) Write(stored kv.Reader, batch *kv.Batch) error {
 	slices.SortFunc(order, func(a, b ordered) int { return cmp.Compare(a.hash, b.hash) })
 	w := rowWriter{prefix: f.prefix, stored: stored, batch: batch}
 	f.skipped = 0
+	strings := f.strings.sorted()
+	batch.Grow(len(strings) + len(order) + len(f.meta) + 1)
 	for _, next := range order {
+		strings = f.strings.writeUpTo(batch, strings, next.hash)
 		w.key = append(w.key[:0], next.key...)
 		err := w.writeKey(next.change)
 		if errors.Is(err, kv.ErrCorrupt) || errors.Is(err, kv.ErrNotFound) {
@@ -45,6 +49,7 @@ func (f *Fold) Write(stored kv.Reader, batch *kv.Batch) error {
 			return fmt.Errorf("fold key %.64q: %w", next.key, err)
 		}
 	}
+	f.strings.writeUpTo(batch, strings, math.MaxUint64)
 	for _, name := range slices.Sorted(maps.Keys(f.meta)) {
 		if key := append(extend(f.prefix, tagMeta), name...); f.meta[name] == nil {
 			batch.Delete(key)
