@@ -80,15 +80,15 @@ func backgroundSaves(b *testing.B, control *resp.Client) (saves []period) {
 	return saves
 }
 
-// timedSets has 50 clients write 100 bytes to a million random keys, as fast as they can.
+// timedSets has 50 clients write 500 bytes to 300,000 random keys, as fast as they can.
 func timedSets(b *testing.B, address string) []period {
 	var clients sync.WaitGroup
-	all, value, until := make([][]period, 50), strings.Repeat("v", 100), time.Now().Add(pauseLoadTime)
+	all, value, until := make([][]period, 50), strings.Repeat("v", 500), time.Now().Add(pauseLoadTime)
 	for i := range all {
 		c, random := awaitRESP(b, address), rand.New(rand.NewPCG(uint64(i), 0))
 		clients.Go(func() {
 			for began := time.Now(); began.Before(until); began = time.Now() {
-				if reply, err := c.Do("SET", strconv.Itoa(random.IntN(1_000_000)), value); string(reply) != "+OK\r\n" {
+				if reply, err := c.Do("SET", strconv.Itoa(random.IntN(300_000)), value); string(reply) != "+OK\r\n" {
 					b.Errorf("%q, %v", reply, err)
 					return
 				}
