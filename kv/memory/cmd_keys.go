@@ -147,8 +147,8 @@ func copyKey(r *request) {
 }
 
 func (r *request) otherDatabase(i int) *DB {
-	r.between(i, math.MinInt32, math.MaxInt32)
-	r.failIf(r.call.Other == nil, "ERR DB index is out of range")
+	n := r.between(i, math.MinInt32, math.MaxInt32)
+	r.failIf(n < 0 || r.call.Other == nil, "ERR DB index is out of range")
 	return r.call.Other
 }
 
@@ -158,7 +158,8 @@ func (r *request) copyTo(target *DB, from *entry, key []byte, replace bool) bool
 	}
 	if target != r.db {
 		target.setStamp(r.db.stamp)
-		if r.checkLoad(target.load(key)); r.failIf(!r.call.AllowOOM && !target.makeRoom(), OOM) {
+		r.checkEffects(target)
+		if r.checkLoad(target.load(key)); r.failIf(!r.roomIn(target), OOM) {
 			return false
 		}
 	}

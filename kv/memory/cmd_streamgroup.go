@@ -56,6 +56,7 @@ func (r *request) subcommandGroup(c *collection) *group {
 }
 
 func xgroupCreate(r *request) {
+	r.checkReaderName(3)
 	read, create := r.groupOptions()
 	c := r.groupStream(create)
 	r.failSubcommandIf(len(r.args) > 8)
@@ -99,6 +100,7 @@ func xgroupDestroy(r *request) {
 }
 
 func xgroupCreateconsumer(r *request) {
+	r.checkReaderName(4)
 	c := r.groupStream(false)
 	if g := r.subcommandGroup(c); g != nil && r.flag(g.consumers[string(r.args[4])] == nil) {
 		r.consumer(c, g, r.args[4])
@@ -256,13 +258,17 @@ func (r *request) claimOptions(first int, o *claimOptions) {
 }
 
 func xclaim(r *request) {
+	r.checkReaderName(3)
 	c, g := r.streamGroup()
 	o := claimOptions{minIdle: r.atLeast(4, math.MinInt64, "ERR Invalid min-idle-time argument for XCLAIM"), time: r.now(), deliveries: -1}
 	optionsAt := 5
 	for optionsAt < len(r.args) && isStreamID(r.args[optionsAt]) {
 		optionsAt++
 	}
-	if r.claimOptions(optionsAt, &o); r.failed() {
+	if r.claimOptions(optionsAt, &o); !o.justID {
+		r.checkClaimSize(c, 5, optionsAt)
+	}
+	if r.failed() {
 		return
 	}
 	if g.last.less(o.last) {
@@ -312,6 +318,7 @@ func (r *request) claim(c *collection, g *group, id streamID, o *claimOptions) (
 }
 
 func xautoclaim(r *request) {
+	r.checkReaderName(3)
 	const errCount, attemptsPerEntry = "ERR COUNT must be > 0", 10
 	o := claimOptions{minIdle: r.atLeast(4, math.MinInt64, "ERR Invalid min-idle-time argument for XAUTOCLAIM"), time: r.now(), deliveries: -1}
 	start, count := r.startID(5), int64(100)

@@ -38,6 +38,7 @@ func (r *request) readOptions() readOptions {
 		case r.option(&i, "group", 2):
 			o.groupAt = i - 1
 			r.failIf(!grouped, "ERR The GROUP"+onlyGroups)
+			r.checkReaderName(i)
 		case r.is(i, "noack"):
 			o.noAck = true
 			r.failIf(!grouped, "ERR The NOACK"+onlyGroups)
@@ -87,7 +88,8 @@ func xread(r *request) {
 	for i := 0; i < o.keys && !r.failed(); i++ {
 		cursors = append(cursors, r.streamCursor(&o, o.keysAt+i))
 	}
-	// Only a plain read can repeat itself, and only that can be refused this late.
+	r.checkHistorySize(cursors)
+	// A plain read changes nothing, so it can be refused this late.
 	for i, s := range cursors {
 		if r.failIf(s.group == nil && len(r.Buf)-r.start > repeatedBytesMax, errReplySize) {
 			return

@@ -73,7 +73,7 @@ func New(options Options) *DB {
 	db.random = rand.New(&db.source)
 	db.effects.Muted = options.NoEffects
 	db.absent = db.newCollection(effect.Stream)
-	db.request.db = db
+	db.request.db, db.request.effectBytesMax = db, effectBytesMax
 	return db
 }
 

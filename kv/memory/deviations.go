@@ -6,7 +6,8 @@ func Deviations() []string {
 		"A key has at most 64 KiB and a string at most 64 MiB, so a bitmap has at most 2^29 bits.",
 		"Where Redis promises no order, Varve's order differs: keys, sets, and hashes that have had more than 128 fields. " +
 			"Smaller hashes keep the order of insertion, after a restart only up to 8 KiB. Sets of up to 512 integers are sorted.",
-		"A reply that can repeat a value (MGET, HMGET, SORT, XREAD, random members) has at most 256 MiB.",
+		"A reply that can repeat a value (MGET, HMGET, SORT, XREAD, XCLAIM, random members) has at most 256 MiB.",
+		"The name of a consumer or of its group has at most 1 KiB.",
 		"A score of -0 is stored as 0.",
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
 		"A distance of the geo commands may differ in its last digit.",

@@ -182,15 +182,20 @@ func (db *DB) attach(e *entry, c *collection, expires int64) {
 	binary.LittleEndian.PutUint32(db.reshape(e, c.kind, expires, handleBytes, 0), handle)
 	c.owner = e.ref
 	c.account()
-	db.effects.Append(effect.CreateCollection, e.key, int64(c.kind), nil, nil)
-	if expires != 0 {
-		db.effects.Append(effect.SetExpiry, e.key, expires, nil, nil)
-	}
-	if !db.effects.Muted && !c.empty() {
-		c.cells(func(cell, value []byte) { c.log(effect.AddCell, cell, value) })
-	}
+	c.logWhole(e.key, expires)
 	if c.order != nil {
 		db.wake(e.key)
+	}
+}
+
+// logWhole logs the creation of the collection with all its cells.
+func (c *collection) logWhole(key []byte, expires int64) {
+	c.db.effects.Append(effect.CreateCollection, key, int64(c.kind), nil, nil)
+	if expires != 0 {
+		c.db.effects.Append(effect.SetExpiry, key, expires, nil, nil)
+	}
+	if !c.db.effects.Muted && !c.empty() {
+		c.cells(func(cell, value []byte) { c.log(effect.AddCell, cell, value) })
 	}
 }
 

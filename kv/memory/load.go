@@ -10,6 +10,10 @@ import (
 	"github.com/varve-db/varve/kv/memory/rows"
 )
 
+// gapRemovalsMax bounds the removed keys that a loader remembers after its walk. It
+// then gives up the keys in gaps.
+const gapRemovalsMax = 1 << 20
+
 // loader brings stored keys into memory after a start.
 //
 // A command loads its keys before it runs. So a key whose rows are stale is in
@@ -20,11 +24,20 @@ type loader struct {
 	cursor    []byte
 	remaining int64               // stored keys not yet loaded
 	excluded  map[string]struct{} // removed or damaged since Attach
+	walked    bool                // only keys in the source's gaps are left
+}
+
+// covers reports whether the source may have a key that is not loaded.
+func (l *loader) covers(key []byte) bool {
+	return l.source != nil && (!l.walked || l.source.InGap(key))
 }
 
 func (l *loader) exclude(key []byte) {
-	if l.source != nil {
-		l.excluded[string(key)] = struct{}{}
+	if !l.covers(key) {
+		return
+	}
+	if l.excluded[string(key)] = struct{}{}; l.walked && len(l.excluded) > gapRemovalsMax {
+		*l = loader{}
 	}
 }
 
@@ -47,8 +60,8 @@ func (db *DB) Attach(source *rows.Source) error {
 	return err
 }
 
-// Loaded reports whether all keys are in memory.
-func (db *DB) Loaded() bool { return db.loader.source == nil }
+// Loaded reports whether all keys that a walk can find are in memory.
+func (db *DB) Loaded() bool { return db.loader.source == nil || db.loader.walked }
 
 // Warm loads up to n more keys, and fewer if they are large. It may be retried after an error.
 func (db *DB) Warm(n int) (done bool, err error) {
@@ -75,7 +88,9 @@ func (db *DB) Warm(n int) (done bool, err error) {
 	if err = cmp.Or(err, failure); err != nil {
 		return false, err
 	}
-	if db.loader.cursor = next; next == nil {
+	if db.loader.cursor = next; next == nil && db.loader.source.HasGaps() {
+		db.loader.walked, db.loader.remaining = true, 0
+	} else if next == nil {
 		db.loader = loader{}
 	}
 	return db.Loaded(), nil
@@ -88,7 +103,7 @@ func (db *DB) loadAll() error {
 
 // load brings one key into memory if it is stored.
 func (db *DB) load(key []byte) error {
-	if db.Loaded() || !db.needs(key) {
+	if !db.loader.covers(key) || !db.needs(key) {
 		return nil
 	}
 	head, found, err := db.loader.source.Head(key, func(err error) { db.loseKey(key, err) })
@@ -141,5 +156,16 @@ func (db *DB) reportDamage(key []byte, err error) {
 	db.stats.damaged++
 	if db.options.Damaged != nil {
 		db.options.Damaged(key, err)
+	}
+}
+
+// Rewrite logs the whole value of a key that is in memory, which replaces its stored rows.
+func (db *DB) Rewrite(key []byte) {
+	e := db.find(key)
+	if c := db.collection(&e); c != nil {
+		db.effects.Append(effect.RemoveCollection, key, 0, nil, nil)
+		c.logWhole(key, e.expires())
+	} else if e.exists() {
+		db.effects.Append(effect.SetString, key, e.expires(), nil, e.payload())
 	}
 }

@@ -26,7 +26,7 @@ type Call struct {
 	CanBlock bool
 	// Retry says that the command was blocked before.
 	Retry bool
-	// AllowOOM runs the command without eviction, even above the memory limit.
+	// AllowOOM runs the command without eviction, up to 256 MiB above the memory limit.
 	AllowOOM bool
 	// Other is the database that Command.OtherDatabase names, or nil if there is none.
 	Other *DB
@@ -66,6 +66,8 @@ type request struct {
 	refusal string
 	blocked bool
 
+	effectBytesMax int
+
 	// Scratch memory, reused by the next command.
 	text []byte
 	refs []arena.Ref
@@ -99,9 +101,10 @@ func (r *request) admit() bool {
 	if r.cmd.Flags&Write != 0 {
 		tooLong := func(arg []byte) bool { return len(arg) > keyBytesMax }
 		r.failIf(slices.ContainsFunc(r.args, tooLong) && slices.ContainsFunc(r.cmd.Keys(nil, r.args), tooLong), errKeySize)
-		r.failIf(r.cmd.Flags&DenyOOM != 0 && !r.call.AllowOOM && !r.call.Retry && !r.db.makeRoom(), OOM)
+		r.checkEffects(r.db)
+		r.failIf(r.cmd.Flags&DenyOOM != 0 && !r.call.Retry && !r.roomIn(r.db), OOM)
 	}
-	if !r.db.Loaded() {
+	if r.db.loader.source != nil {
 		if r.cmd.Flags&WholeKeyspace != 0 {
 			r.checkLoad(r.db.loadAll())
 		}
@@ -233,7 +236,9 @@ func (r *request) block(first, n int, timeout int64) {
 		for i, arg := range r.args {
 			args[i] = bytes.Clone(arg)
 		}
-		r.call.Wait = Wait{Keys: slices.Clone(args[first : first+n]), Timeout: timeout, Args: args}
+		keys := slices.Clone(args[first : first+n])
+		slices.SortFunc(keys, bytes.Compare)
+		r.call.Wait = Wait{Keys: slices.CompactFunc(keys, bytes.Equal), Timeout: timeout, Args: args}
 	}
 }
 

@@ -106,8 +106,8 @@ func (d *disk) checkpoint(effects []byte) {
 	must(d.t, d.fold.Add(effects))
 	must(d.t, d.fold.Write(d.store, &batch))
 	must(d.t, d.store.Apply(&batch, kv.NoSync))
-	if d.fold.Skipped() != 0 {
-		d.t.Fatalf("the fold skipped %d keys", d.fold.Skipped())
+	if len(d.fold.Skipped()) != 0 {
+		d.t.Fatalf("the fold skipped %q", d.fold.Skipped())
 	}
 	d.fold.Reset()
 }

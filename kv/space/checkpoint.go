@@ -32,8 +32,8 @@ func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segm
 	}
 }
 
-// checkpoint replaces the oldest segment of the log by rows, in one batch. The batch needs no
-// sync: a crash that loses it brings the segment back.
+// checkpoint replaces the oldest segment of the log by rows. Its batches need no sync: a crash
+// that loses the last one brings the segment back.
 func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
 	began := o.Now()
 	f := folder{folds: map[uint32]*rows.Fold{}, catalog: map[int]catalogEntry{}}
@@ -43,7 +43,7 @@ func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment
 		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
 	}
 	if err == nil {
-		err = f.commit(store, segment, o.damaged)
+		err = f.commit(store, segment, o)
 	}
 	if err != nil {
 		o.Counters.CheckpointFailures.Add(1)
@@ -104,32 +104,24 @@ func (f *folder) addSection(id uint32, body []byte) error {
 	return err
 }
 
-var errUnfolded = errors.New("changes to a key are lost, because its row is damaged or missing")
+var errUnfolded = errors.New("changes to a key cannot be stored, because its row is damaged or missing")
 
-func (f *folder) commit(store kv.Store, segment journal.Segment, damaged func([]byte, error)) error {
-	var batch kv.Batch
-	batch.UseReserve() // the rows take the place of the log
-	for _, entry := range f.catalog {
-		batch.Set(entry.key(), entry.encode())
-	}
-	segment.Trim(&batch)
-	ownOps := len(batch.Ops())
+func (f *folder) commit(store kv.Store, segment journal.Segment, o Options) error {
+	p := parts{store: store, segment: segment, bytesMax: partSegments * o.SegmentBytes}
 	for _, id := range slices.Sorted(maps.Keys(f.folds)) {
-		if err := f.folds[id].Write(store, &batch); err != nil {
+		if err := f.folds[id].WriteInParts(store, &p.batch, p.drain); err != nil {
 			return err
 		}
-		for range f.folds[id].Skipped() {
-			damaged(rowPrefix(id), errUnfolded)
+		for _, key := range f.folds[id].Skipped() {
+			o.damaged([]byte(key), errUnfolded)
+			o.repairs.add(id, key)
 		}
 		delete(f.folds, id)
 	}
-	if err := store.Apply(&batch, kv.NoSync); err != nil {
-		return err
+	for _, entry := range f.catalog {
+		p.batch.Set(entry.key(), entry.encode())
 	}
-	if c, ok := store.(collector); ok {
-		reportGarbage(c, batch.Ops()[ownOps:])
-	}
-	return nil
+	return p.finish()
 }
 
 // collector is a store that frees space sooner if it is told where garbage is.

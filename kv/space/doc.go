@@ -5,7 +5,7 @@
 //  1. A caller takes the one lock of a Set and runs commands on its databases.
 //  2. Unlock appends their effects to the log as a unit, and returns a Ticket.
 //  3. Wait holds the reply until the log is written, synced, or on a majority of nodes.
-//  4. A checkpoint later folds the log into rows and trims it, in one batch. It reads only the
+//  4. A checkpoint later folds the log into rows and trims it. It reads only the
 //     store, so it needs no lock, and its rows are never ahead of the log.
 //
 // Open checkpoints what the log still has, then loads keys on demand and in the background.

@@ -33,6 +33,7 @@ type hold struct {
 	record     []byte         // the sections since Lock
 	appended   journal.Position
 	lastAlways journal.Position // of the last change to a database with Always
+	writes     bool             // a command since Lock meant to change a durable database
 	abandoned  bool
 }
 
@@ -73,6 +74,12 @@ func (s *Set) DB(n int) *memory.DB {
 	return d.db
 }
 
+// NoteWrite says that a command means to change database n. Its reply then waits for earlier
+// writes even if it changes nothing: it may be the retry of one. It needs the lock.
+func (s *Set) NoteWrite(n int) {
+	s.hold.writes = s.hold.writes || s.database(n).policy.Durability != None
+}
+
 // Writable returns an error while database n may not grow, because the disk is full or
 // checkpoints fail. It needs the lock.
 func (s *Set) Writable(n int) error {
@@ -94,6 +101,8 @@ func (s *Set) Ticket() (t Ticket) {
 	replicated := s.options.Replicas != nil
 	if len(h.record) > 0 || h.abandoned || replicated && (h.used[EverySec] || h.used[Always]) {
 		t.written = h.appended + 1
+	} else if h.writes {
+		t.written = h.appended
 	}
 	if h.used[Always] && !replicated {
 		t.synced = h.lastAlways
@@ -112,13 +121,14 @@ func (s *Set) recordLocked(id uint32, durability Durability, body []byte) {
 // Unlock appends all effects since Lock to the log. A crash keeps all of them or none.
 func (s *Set) Unlock() Ticket {
 	h, t := &s.hold, s.Ticket()
-	if t.written > 0 {
+	if t.written > h.appended {
 		h.appended = s.log.Append(h.record, h.stamp.Now)
 		if h.record = h.record[:0]; cap(h.record) > keptBytesMax {
 			h.record = nil
 		}
 	}
 	clear(h.used[:])
+	h.writes = false
 	s.mu.Unlock()
 	return t
 }

@@ -59,6 +59,7 @@ func (s *Set) runExpiry(ctx context.Context) {
 		s.checkRoom()
 		s.Lock()
 		s.divideMemoryLocked()
+		s.repairLocked()
 		wait = expiryInterval
 		for _, d := range s.databases {
 			if d.db.Tick(s.Stamp()) {

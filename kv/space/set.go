@@ -57,6 +57,8 @@ type Options struct {
 	Now      func() time.Time
 	Random   func() uint64
 	Log      *slog.Logger
+
+	repairs repairQueue // of the Set that checkpoints
 }
 
 func (o Options) withDefaults() Options {
@@ -130,6 +132,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.repairs = make(repairQueue, repairsMax)
 	s := &Set{options: o, store: store, loaded: make(chan struct{})}
 	if err = s.attach(); err == nil {
 		err = s.SetPolicies(o.Policies)

@@ -22,7 +22,7 @@ type Fold struct {
 	flushed  bool
 	size     int
 	sequence int // of the last cell added
-	skipped  int
+	skipped  []string
 }
 
 // change is what happened to one key.
@@ -92,6 +92,9 @@ func (f *Fold) addToKey(e *effect.Effect) {
 		f.size += changeOverhead + len(e.Key)
 	}
 	f.size -= cap(c.body)
+	if e.Op == effect.SetString && cap(c.body) > 2*len(e.Value)+smallStringBytesMax {
+		c.body = nil // too large to reuse
+	}
 	switch e.Op {
 	case effect.SetString:
 		f.replace(c, effect.String)

@@ -5,7 +5,7 @@
 // kv/memory/effect. Concurrency: a Fold or Source belongs to one goroutine at a
 // time. A Fold needs neither the keyspace's memory nor its lock.
 // Invariant: the rows are the exact state after the last effect folded, provided
-// that each Fold's batch is applied atomically.
+// that all of each Fold's batch is applied.
 // Read rows.go first, then fold.go and source.go.
 package rows
 

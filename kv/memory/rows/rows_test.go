@@ -75,8 +75,8 @@ func TestMissingHeadCostsOneKey(t *testing.T) {
 	var w effect.Writer
 	w.Append(effect.SetExpiry, []byte("lost"), 1, nil, nil)
 	w.Append(effect.SetString, []byte("other"), 0, nil, nil)
-	if f, ops := foldOntoNothing(t, &w); f.Skipped() != 1 || len(ops) != 1 {
-		t.Errorf("skipped %d keys and wrote %d rows", f.Skipped(), len(ops))
+	if f, ops := foldOntoNothing(t, &w); len(f.Skipped()) != 1 || len(ops) != 1 {
+		t.Errorf("skipped %q and wrote %d rows", f.Skipped(), len(ops))
 	}
 }
 

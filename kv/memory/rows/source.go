@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/varve-db/varve/kv"
 )
@@ -14,7 +15,11 @@ import (
 type Source struct {
 	stored kv.Reader
 	prefix []byte
+	gaps   []gap // that Heads has skipped
 }
+
+// gap is a span of rows that a damaged block keeps a walk from reading.
+type gap struct{ lower, upper []byte }
 
 // NewSource returns a Source for the rows below prefix.
 func NewSource(stored kv.Reader, prefix []byte) *Source {
@@ -58,8 +63,11 @@ func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage e
 	if cursor == nil {
 		cursor = extend(s.prefix, tagHead)
 	}
-	damaged := func(err error) { visit(nil, Head{}, err) }
-	err = s.walk(cursor, extend(s.prefix, tagHead+1), damaged, func(rowKey, row []byte) bool {
+	damaged := func(last []byte, err error) {
+		s.gaps = append(s.gaps, gap{bytes.Clone(last), kv.BehindDamage(err)})
+		visit(nil, Head{}, err)
+	}
+	err = kv.Walk(s.stored, cursor, extend(s.prefix, tagHead+1), damaged, func(rowKey, row []byte) bool {
 		var head Head
 		key, err := decodeHeadKey(rowKey[len(s.prefix)+1:])
 		if err == nil {
@@ -70,7 +78,22 @@ func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage e
 		}
 		return next == nil
 	})
-	return next, err
+	if err != nil {
+		return nil, fmt.Errorf("read keyspace rows: %w", err)
+	}
+	return next, nil
+}
+
+// HasGaps reports whether Heads has skipped a damaged block.
+func (s *Source) HasGaps() bool { return len(s.gaps) > 0 }
+
+// InGap reports whether Heads may have missed a key. Head still finds it if it was
+// written after the damaged block.
+func (s *Source) InGap(key []byte) bool {
+	rowKey := appendHeadKey(nil, s.prefix, key)
+	return slices.ContainsFunc(s.gaps, func(g gap) bool {
+		return bytes.Compare(g.lower, rowKey) <= 0 && bytes.Compare(rowKey, g.upper) < 0
+	})
 }
 
 // Cells visits the cells of a collection: in the order of insertion if they are

@@ -16,10 +16,20 @@ import (
 	"github.com/varve-db/varve/kv/memory/effect"
 )
 
+// spareWrites is room in a batch for the key count and for the caller's own rows.
+const spareWrites = 8
+
 // Write appends to batch what brings the rows in stored up to date. The caller
 // applies the batch atomically and then calls Reset. Write changes no folded
 // state, so it may be called again after a failure.
 func (f *Fold) Write(stored kv.Reader, batch *kv.Batch) error {
+	return f.WriteInParts(stored, batch, func() error { return nil })
+}
+
+// WriteInParts is Write that calls drain between keys. Drain may apply the batch, in
+// any pieces, and reset it. After an interruption, only a Fold of exactly the same
+// effects brings the rows into a valid state.
+func (f *Fold) WriteInParts(stored kv.Reader, batch *kv.Batch, drain func() error) error {
 	if f.flushed {
 		batch.DeleteRange(extend(f.prefix, tagCell), extend(f.prefix, tagCell+1))
 		batch.DeleteRange(extend(f.prefix, tagHead), extend(f.prefix, tagHead+1))
@@ -36,17 +46,20 @@ func (f *Fold) Write(stored kv.Reader, batch *kv.Batch) error {
 	}
 	slices.SortFunc(order, func(a, b ordered) int { return cmp.Compare(a.hash, b.hash) })
 	w := rowWriter{prefix: f.prefix, stored: stored, batch: batch}
-	f.skipped = 0
+	f.skipped = nil
 	strings := f.strings.sorted()
-	batch.Grow(len(strings) + len(order) + len(f.meta) + 1)
+	batch.Grow(len(strings) + len(order) + len(f.meta) + spareWrites)
 	for _, next := range order {
 		strings = f.strings.writeUpTo(batch, strings, next.hash)
 		w.key = append(w.key[:0], next.key...)
 		err := w.writeKey(next.change)
 		if errors.Is(err, kv.ErrCorrupt) || errors.Is(err, kv.ErrNotFound) {
-			f.skipped++
+			f.skipped = append(f.skipped, next.key)
 		} else if err != nil {
 			return fmt.Errorf("fold key %.64q: %w", next.key, err)
+		}
+		if err := drain(); err != nil {
+			return err
 		}
 	}
 	f.strings.writeUpTo(batch, strings, math.MaxUint64)
@@ -63,9 +76,9 @@ func (f *Fold) Write(stored kv.Reader, batch *kv.Batch) error {
 	return nil
 }
 
-// Skipped returns how many keys the last Write could not update, because their
+// Skipped returns the keys that the last Write could not update, because their
 // stored rows are damaged or missing.
-func (f *Fold) Skipped() int { return f.skipped }
+func (f *Fold) Skipped() []string { return f.skipped }
 
 // rowWriter writes the rows of one key after another.
 type rowWriter struct {

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 //
 //	S | 0 u32 | 0 u16 | 'a'               u8 version, u64 next number, i64 stamp
 //	S | 0 u32 | 0 u16 | 'l' | number u64  u8 version, u8 flags, i64 stamp, bytes, u32 CRC-32C
+//	S | 0 u32 | 0 u16 | 'p'                like 'a': the end of a segment that is folded in part
 //
 // A record takes the rows from one with flagFirst to the next with flagLast.
 const (
@@ -21,6 +23,7 @@ const (
 	Prefix = string(keyspace.Structures) + "\x00\x00\x00\x00\x00\x00"
 
 	markKey   = Prefix + "a"
+	pinKey    = Prefix + "p"
 	rowPrefix = Prefix + "l"
 	rowsEnd   = Prefix + "m"
 
@@ -49,43 +52,97 @@ type Segment struct {
 	Bytes int64  // of the rows before Mark
 	End   uint64 // the number behind the last row, which may be part of an unfinished record
 	More  bool   // Read stopped before the last row
+
+	pinned bool
+}
+
+// Pin adds to b a row that makes Read return this same segment until it is trimmed.
+func (s *Segment) Pin(b *kv.Batch) {
+	s.pinned = true
+	b.Set([]byte(pinKey), s.Mark.encode())
 }
 
 // Trim adds to b the removal of the segment's rows.
 func (s Segment) Trim(b *kv.Batch) {
-	mark := binary.LittleEndian.AppendUint64([]byte{version}, s.Mark.Next)
-	b.Set([]byte(markKey), binary.LittleEndian.AppendUint64(mark, uint64(s.Mark.Stamp)))
+	b.Set([]byte(markKey), s.Mark.encode())
+	if s.pinned {
+		b.Delete([]byte(pinKey))
+	}
 	b.DeleteRange([]byte(rowPrefix), appendKey(nil, s.Mark.Next))
 }
 
 // Read visits the oldest records, until enough returns true. A record is valid during the
 // call. Read reports unreadable and missing rows to damaged, and skips their records.
+// A pinned segment is read whole, whatever enough returns.
 func Read(r kv.Reader, enough func() bool, visit func(record []byte) error, damaged func(key []byte, err error)) (Segment, error) {
-	var s Segment
-	value, err := r.Get([]byte(markKey))
-	if err == nil {
-		s.Mark, err = decodeMark(value)
+	pin, pinned, err := readMark(r, pinKey, damaged)
+	if err != nil {
+		return Segment{}, err
 	}
-	if errors.Is(err, kv.ErrCorrupt) {
-		damaged([]byte(markKey), err)
-	} else if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return s, fmt.Errorf("read the log's mark: %w", err)
+	s, err := readUntil(r, func(at Mark) bool {
+		if pin.Next != 0 {
+			return at.Next >= pin.Next
+		}
+		return enough()
+	}, visit, damaged)
+	s.pinned = pinned
+	return s, err
+}
+
+// readMark returns the zero Mark for a row that is absent or damaged.
+func readMark(r kv.Reader, key string, damaged func([]byte, error)) (m Mark, found bool, err error) {
+	value, err := r.Get([]byte(key))
+	if err == nil {
+		m, err = decodeMark(value)
+	}
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		return m, false, nil
+	case errors.Is(err, kv.ErrCorrupt):
+		damaged([]byte(key), err)
+	case err != nil:
+		return m, false, fmt.Errorf("read the log's mark: %w", err)
+	}
+	return m, true, nil
+}
+
+func readUntil(r kv.Reader, enough func(Mark) bool, visit func([]byte) error, damaged func([]byte, error)) (s Segment, err error) {
+	if s.Mark, _, err = readMark(r, markKey, damaged); err != nil {
+		return s, err
 	}
 	s.End = s.Mark.Next
 	reader := reader{Segment: s, visit: visit}
-	var newer error
-	err = kv.Walk(r, []byte(rowPrefix), []byte(rowsEnd), damaged, func(key, value []byte) bool {
-		if reader.More = enough(); reader.More {
+	var failure error
+	take := func(key, value []byte) bool {
+		if reader.More = reader.Bytes > 0 && enough(reader.Mark); reader.More {
 			return false
 		}
 		if err := reader.take(key, value); errors.Is(err, kv.ErrNewerFormat) {
-			newer = err
+			failure = err
 		} else if err != nil {
 			damaged(key, err)
 		}
-		return newer == nil
+		return failure == nil
+	}
+	// A damaged block hides from a walk the newer rows in its span too. Those are read by number.
+	var fetched []byte
+	fetch := func(last []byte, damage error) {
+		for damaged(last, damage); failure == nil; {
+			key := appendKey(nil, reader.End)
+			value, err := r.Get(key)
+			if !errors.Is(err, kv.ErrNotFound) && !errors.Is(err, kv.ErrCorrupt) {
+				failure = err
+			}
+			if err != nil || reader.End == 0 || !take(key, value) {
+				return
+			}
+			fetched = key
+		}
+	}
+	err = kv.Walk(r, []byte(rowPrefix), []byte(rowsEnd), fetch, func(key, value []byte) bool {
+		return failure == nil && (bytes.Compare(key, fetched) <= 0 || take(key, value))
 	})
-	if err = errors.Join(err, newer); err != nil {
+	if err = errors.Join(err, failure); err != nil {
 		return s, fmt.Errorf("read the log: %w", err)
 	}
 	return reader.Segment, nil
@@ -129,12 +186,16 @@ func (r *reader) take(key, value []byte) error {
 
 // Check verifies a row whose key begins with Prefix.
 func Check(key, value []byte) (err error) {
-	if string(key) == markKey {
+	if string(key) == markKey || string(key) == pinKey {
 		_, err = decodeMark(value)
 	} else {
 		_, err = decodeRow(key, value)
 	}
 	return err
+}
+
+func (m Mark) encode() []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64([]byte{version}, m.Next), uint64(m.Stamp))
 }
 
 func decodeMark(value []byte) (Mark, error) {

@@ -1,0 +1,54 @@
+package memory
+
+const (
+	// overdraftBytesMax is how far a transaction or script may exceed the memory limit. A short
+	// command such as SETRANGE or COPY can add 64 MiB and more.
+	overdraftBytesMax = 256 << 20
+	// effectBytesMax bounds the effects of a transaction or script, which wait in memory.
+	effectBytesMax = 512 << 20
+	// readerNameBytesMax bounds the names of groups and consumers, which every delivery repeats.
+	readerNameBytesMax = 1024
+)
+
+// roomIn reports whether the command may add data to db. It evicts if necessary.
+func (r *request) roomIn(db *DB) bool {
+	return r.call.AllowOOM && db.used()-db.options.MaxMemory-db.evictor.excess <= overdraftBytesMax || db.makeRoom()
+}
+
+// checkEffects refuses a further write of a transaction or script that has logged too much in db.
+func (r *request) checkEffects(db *DB) {
+	r.failIf(r.call.AllowOOM && !r.call.Retry && db.effects.Len() > r.effectBytesMax,
+		"ERR the transaction or script has written more than the limit of 512 MiB")
+}
+
+func (r *request) checkReaderName(i int) {
+	r.failIf(len(r.args[i]) > readerNameBytesMax, "ERR name of a group or consumer is longer than the limit of 1024 bytes")
+}
+
+// checkClaimSize refuses an XCLAIM whose IDs, the arguments [from, to), make too large a reply.
+func (r *request) checkClaimSize(c *collection, from, to int) {
+	var size int64
+	for i := from; i < to; i++ {
+		if _, ref := c.findID(c.order, r.exactID(i)); ref != 0 {
+			size += r.db.arena.Size(ref)
+		}
+	}
+	r.failIf(size > repeatedBytesMax, errReplySize)
+}
+
+// checkHistorySize refuses an XREADGROUP that reads the pending entries of a stream too often.
+// Each repetition counts with the size of its whole stream.
+func (r *request) checkHistorySize(cursors []streamCursor) {
+	var size int64
+	seen := map[*collection]bool{}
+	for _, s := range cursors {
+		if s.group == nil || s.after == lastStreamID {
+			continue
+		}
+		if seen[s.collection] {
+			size += s.bytes
+		}
+		seen[s.collection] = true
+	}
+	r.failIf(size > repeatedBytesMax, errReplySize)
+}
