@@ -220,6 +220,9 @@ func (c *session) execute(cmd *command, args [][]byte) memory.Outcome {
 		}
 	}
 	db := set.DB(c.database)
+	if cmd.Flags&memory.Write != 0 {
+		set.NoteWrite(c.database)
+	}
 	if cmd.Flags&memory.CrossDatabase != 0 {
 		if n, named := cmd.data.OtherDatabase(args); !named {
 			call.Other = db

@@ -20,9 +20,27 @@ func (t *commandTable) named(args [][]byte) (found []*command) {
 
 func (c *session) commandCount([][]byte) { c.send(len(c.server.commands.named(nil))) }
 
-func (c *session) commandInfo(args [][]byte) { c.send(describeCommands(c.server.commands.named(args))) }
+func (c *session) commandInfo(args [][]byte) {
+	if c.fewNames(args) {
+		c.send(describeCommands(c.server.commands.named(args)))
+	}
+}
 
-func (c *session) commandDocs(args [][]byte) { c.send(documentCommands(c.server.commands.named(args))) }
+func (c *session) commandDocs(args [][]byte) {
+	if c.fewNames(args) {
+		c.send(documentCommands(c.server.commands.named(args)))
+	}
+}
+
+// fewNames answers with an error if args name too many commands. Each may take kilobytes to describe.
+func (c *session) fewNames(args [][]byte) bool {
+	const namesMax = 1000
+	if len(args)-2 > namesMax {
+		c.failf("ERR too many commands to describe: the limit is %d names", namesMax)
+		return false
+	}
+	return true
+}
 
 func describeCommands(commands []*command) array {
 	described := make(array, len(commands))
