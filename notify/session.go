@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"reflect"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/notifier"
 )
 
@@ -19,6 +22,8 @@ const drainMax = 3 * time.Second
 // session is Prometheus's notifier and its discovery at work.
 type session struct {
 	sender   *notifier.Manager
+	sets     config.AlertmanagerConfigs // in force
+	stopping chan struct{}
 	found    *discovery.Manager
 	cancel   context.CancelFunc // ends discovery and all requests
 	inFlight sync.RWMutex       // each request holds it for reading
@@ -32,14 +37,14 @@ func startSession(o Options) (*session, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &session{cancel: cancel}
+	s := &session{cancel: cancel, stopping: make(chan struct{})}
 	s.found = discovery.NewManager(ctx, o.Log, o.Registerer, metrics, discovery.Name("notify"), discovery.Updatert(discoveryInterval))
 	if s.found == nil {
 		cancel()
 		return nil, errors.New("its metrics cannot be registered")
 	}
-	s.sender = notifier.NewManager(&notifier.Options{
-		QueueCapacity: QueueMax, DrainOnShutdown: true, Registerer: o.Registerer,
+	options := &notifier.Options{
+		QueueCapacity: QueueMax, Registerer: o.Registerer,
 		Do: func(limited context.Context, client *http.Client, request *http.Request) (*http.Response, error) {
 			s.inFlight.RLock()
 			defer s.inFlight.RUnlock()
@@ -51,17 +56,64 @@ func startSession(o Options) (*session, error) {
 			}
 			return client.Do(request.WithContext(limited))
 		},
-	}, model.UTF8Validation, o.Log)
+	}
+	s.sender = notifier.NewManager(options, model.UTF8Validation, o.Log)
 	s.finding.Go(func() { _ = s.found.Run() }) // its error is that its context ended
-	s.sending.Go(func() { s.sender.Run(s.found.SyncCh()) })
+	targets := make(chan map[string][]*targetgroup.Group)
+	s.sending.Go(func() { s.sender.Run(targets) })
+	s.sending.Go(func() {
+		s.relay(targets)
+		// With this option the library also drains the queue of a removed Alertmanager, under
+		// its lock. One that hangs would hold up all others, so the option is set last.
+		options.DrainOnShutdown = true
+		s.sender.Stop()
+	})
 	return s, nil
+}
+
+// relay passes on what discovery finds until the session stops. It returns when the sender has
+// applied all of it.
+func (s *session) relay(to chan<- map[string][]*targetgroup.Group) {
+	for {
+		select {
+		case targets := <-s.found.SyncCh():
+			to <- targets
+		case <-s.stopping:
+			to <- nil
+			return
+		}
+	}
+}
+
+func applySets(to *notifier.Manager, sets config.AlertmanagerConfigs) error {
+	return to.ApplyConfig(&config.Config{AlertingConfig: config.AlertingConfig{AlertmanagerConfigs: sets}})
+}
+
+// renewClients returns sets with another timeout where the client's settings have changed. The
+// library compares sets with their secrets hidden, and would keep a client with the old password.
+func (s *session) renewClients(sets config.AlertmanagerConfigs) config.AlertmanagerConfigs {
+	interim := slices.Clone(sets)
+	for i, set := range sets {
+		if i >= len(s.sets) || !reflect.DeepEqual(set.HTTPClientConfig, s.sets[i].HTTPClientConfig) || !reflect.DeepEqual(set.SigV4Config, s.sets[i].SigV4Config) {
+			other := *set
+			other.Timeout += model.Duration(time.Millisecond)
+			interim[i] = &other
+		}
+	}
+	return interim
 }
 
 // apply passes on the sets alone: Notifier.Relabel has done the rest of the section.
 func (s *session) apply(sets config.AlertmanagerConfigs) error {
-	if err := s.sender.ApplyConfig(&config.Config{AlertingConfig: config.AlertingConfig{AlertmanagerConfigs: sets}}); err != nil {
+	// A manager that fails halfway sends to none of the sets that it has passed, so a spare one
+	// tries first.
+	if err := applySets(notifier.NewManager(&notifier.Options{}, model.UTF8Validation, nil), sets); err != nil {
 		return err
 	}
+	if err := errors.Join(applySets(s.sender, s.renewClients(sets)), applySets(s.sender, sets)); err != nil {
+		return err
+	}
+	s.sets = sets
 	discoveries := map[string]discovery.Configs{}
 	for name, set := range sets.ToMap() {
 		discoveries[name] = set.ServiceDiscoveryConfigs
@@ -71,7 +123,7 @@ func (s *session) apply(sets config.AlertmanagerConfigs) error {
 
 func (s *session) stop() {
 	defer time.AfterFunc(drainMax, s.cancel).Stop()
-	s.sender.Stop()
+	close(s.stopping)
 	s.sending.Wait()
 	s.inFlight.Lock()
 	s.cancel()
