@@ -40,12 +40,12 @@ type waiting struct {
 	hint bool
 }
 
-func newAlerting(r rulefmt.Rule, ruleLabels labels.Labels) *alerting {
+func newAlerting(r rulefmt.Rule, ruleLabels labels.Labels, stored bool) *alerting {
 	none, annotations := labels.EmptyLabels(), labels.FromMap(r.Annotations)
 	return &alerting{
 		machine: promrules.NewAlertingRule(r.Alert, noExpression, time.Duration(r.For), time.Duration(r.KeepFiringFor),
 			none, none, none, "", true, slog.New(slog.DiscardHandler)),
-		labels: newFields(ruleLabels), annotations: newFields(annotations), annotationTexts: annotations,
+		labels: newFields(ruleLabels, stored), annotations: newFields(annotations, stored), annotationTexts: annotations,
 		waiting: map[uint64]*waiting{},
 	}
 }

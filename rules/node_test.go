@@ -50,8 +50,8 @@ func (d *disk) Apply(b *kv.Batch, durability kv.Durability) error {
 	return kv.ErrUnconfirmed
 }
 
-// node is a ruler over a real database and engine. Two queries are special: "switch" returns one
-// sample while the switch is on, and "slow" takes 150 seconds.
+// node is a ruler over a real database and engine. Three queries are special: "switch" returns one
+// sample while the switch is on, "defect" panics, and "slow" takes 150 seconds.
 type node struct {
 	backend.Rules
 	*Ruler
@@ -149,6 +149,8 @@ func (n *node) wait(minutes int) {
 
 func (n *node) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
 	switch {
+	case text == "defect":
+		panic("a defect of the engine")
 	case text == "slow":
 		time.Sleep(150 * time.Second)
 	case text == "switch" && n.failing.Load():

@@ -65,7 +65,7 @@ func newRules(d *definition.Group) []*rule {
 		if text.Alert == "" {
 			r.recording = promrules.NewRecordingRule(r.name, noExpression, r.labels)
 		} else {
-			r.alerting = newAlerting(text, r.labels)
+			r.alerting = newAlerting(text, r.labels, d.Stored)
 			r.inputs.Unnamed = r.inputs.Unnamed || r.alerting.queries()
 		}
 		list[i] = r

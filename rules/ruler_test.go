@@ -163,3 +163,13 @@ func TestManyRules(t *testing.T) {
 		}
 	})
 }
+
+func TestAPanicFailsOnlyItsRule(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.define("{record: r, expr: defect}, {alert: A, expr: switch}")
+		n.expect(10, "firing", "firing")
+		if got := n.metric("evaluation_failures_total"); got != 10 {
+			t.Errorf("%v failures", got)
+		}
+	})
+}

@@ -31,17 +31,30 @@ const (
 type field struct {
 	name, text string
 	templated  bool
+	// bounded says that the template counts its bytes.
+	bounded bool
 }
 
-func newFields(pairs labels.Labels) (fields []field) {
+func newFields(pairs labels.Labels, bounded bool) (fields []field) {
 	pairs.Range(func(l labels.Label) {
-		f := field{l.Name, l.Value, strings.Contains(l.Value, "{{")}
+		f := field{l.Name, l.Value, strings.Contains(l.Value, "{{"), bounded}
 		if f.templated {
-			f.text = countSteps(variables + f.text)
+			if f.text = variables + f.text; bounded {
+				f.text = countBytes(f.text)
+			}
+			f.text = countSteps(f.text)
 		}
 		fields = append(fields, f)
 	})
 	return fields
+}
+
+// parseTemplate returns the templates that text defines, and text itself under the name separator.
+func parseTemplate(text string) (map[string]*parse.Tree, error) {
+	root, trees := parse.New(separator), map[string]*parse.Tree{}
+	root.Mode = parse.SkipFuncCheck
+	_, err := root.Parse(text, "", "", trees)
+	return trees, err
 }
 
 // countSteps calls step at the start of every loop body and every nested template. Nothing else
@@ -50,9 +63,8 @@ func countSteps(text string) string {
 	if !strings.Contains(text, "range") && !strings.Contains(text, "template") {
 		return text
 	}
-	root, trees := parse.New(separator), map[string]*parse.Tree{}
-	root.Mode = parse.SkipFuncCheck
-	if _, err := root.Parse(text, "", "", trees); err != nil {
+	trees, err := parseTemplate(text)
+	if err != nil {
 		return text // its expansion reports the error
 	}
 	var starts []parse.Pos
@@ -96,6 +108,7 @@ type expansion struct {
 	samples promql.Vector
 	data    []any // of each sample, made on demand
 	steps   int
+	bytes   *allowance // nil: they are not counted
 }
 
 // fields returns the value of each field for each sample.
@@ -108,7 +121,8 @@ func (e *expansion) fields(ctx context.Context, fields []field) [][]string {
 		}
 		values[i] = e.field(ctx, f)
 		for j, value := range values[i] {
-			values[i][j] = strings.ToValidUTF8(value[:min(len(value), expandedBytesMax)], "\uFFFD")
+			// The copy frees what is cut off.
+			values[i][j] = strings.ToValidUTF8(strings.Clone(value[:min(len(value), expandedBytesMax)]), "\uFFFD")
 		}
 	}
 	return values
@@ -124,12 +138,12 @@ func (e *expansion) field(ctx context.Context, f field) []string {
 			e.data = append(e.data, template.AlertTemplateData(s.Metric.Map(), settings.ExternalLabels, address, s))
 		}
 	}
-	e.steps = 0
+	e.reset(f)
 	all, err := e.execute(ctx, `{{range .}}{{block "\xff" .}}`+f.text+separator+"{{end}}{{end}}", e.data)
 	if values := strings.Split(all, separator); err == nil && len(values) == len(e.data)+1 {
 		return values[:len(e.data)]
 	}
-	e.steps = 0
+	e.reset(f)
 	values := make([]string, len(e.data))
 	var failure error
 	for i, data := range e.data {
@@ -141,6 +155,13 @@ func (e *expansion) field(ctx context.Context, f field) []string {
 		e.group.problem = fmt.Errorf("template %q of alert %s: %w", f.name, e.alert, failure)
 	}
 	return values
+}
+
+// reset gives a field all its steps and bytes.
+func (e *expansion) reset(f field) {
+	if e.steps, e.bytes = 0, nil; f.bounded {
+		e.bytes = &allowance{limit: bytesBase + bytesPerAlert*len(e.samples)}
+	}
 }
 
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
@@ -156,5 +177,8 @@ func (e *expansion) execute(ctx context.Context, text string, data any) (string,
 		}
 		return "", ctx.Err()
 	}})
+	if e.bytes != nil {
+		expander.Funcs(e.bytes.functions())
+	}
 	return expander.Expand()
 }

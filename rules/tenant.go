@@ -2,7 +2,9 @@ package rules
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -48,7 +50,14 @@ func newTenant(env *environment, id series.TenantID) *tenant {
 
 // query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
 // leave room for the others.
-func (t *tenant) query(ctx context.Context, text string, at time.Time) (promql.Vector, int64, error) {
+func (t *tenant) query(ctx context.Context, text string, at time.Time) (result promql.Vector, read int64, err error) {
+	// A stored rule runs again after a restart, so its panic would keep the node down.
+	defer func() {
+		if cause := recover(); cause != nil {
+			t.env.Log.Error("query of a rule panicked", "query", text, "cause", cause, "stack", string(debug.Stack()))
+			err = fmt.Errorf("internal error: %v", cause)
+		}
+	}()
 	for _, slots := range []chan struct{}{t.slots, t.env.slots} {
 		select {
 		case slots <- struct{}{}:
@@ -57,7 +66,7 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time) (promql.V
 			return nil, 0, ctx.Err()
 		}
 	}
-	result, read, err := t.env.backend.Query(ctx, t.id, text, at)
+	result, read, err = t.env.backend.Query(ctx, t.id, text, at)
 	t.env.metrics.samplesRead.Add(float64(read))
 	return result, read, err
 }
