@@ -47,13 +47,21 @@ func (m *Member) Upgraded() error {
 	}
 	known := running.members.List()
 	for _, peer := range m.samples.Log().Status().Members {
-		i := slices.IndexFunc(known, func(other cluster.Member) bool { return other.RaftID == peer.ID })
-		switch {
-		case i >= 0 && known[i].Level < level:
-			return fmt.Errorf("%w: %s runs %s", ErrMixedVersions, known[i].Name, known[i].Version)
-		case i < 0 && m.options.Now().Sub(peer.Heard) < cluster.DownAfter:
-			return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, peer.Address)
+		if err := peerUpgraded(known, peer.ID, peer.Address, m.options.Now().Sub(peer.Heard)); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// peerUpgraded judges one member of the log by what the gossip knows.
+func peerUpgraded(known []cluster.Member, id uint64, address string, silent time.Duration) error {
+	i := slices.IndexFunc(known, func(other cluster.Member) bool { return other.RaftID == id })
+	switch {
+	case i >= 0 && known[i].Level < level:
+		return fmt.Errorf("%w: %s runs %s", ErrMixedVersions, known[i].Name, known[i].Version)
+	case i < 0 && silent < cluster.DownAfter:
+		return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, address)
 	}
 	return nil
 }

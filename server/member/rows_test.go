@@ -1,0 +1,25 @@
+package member
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+)
+
+func TestRowsWaitForOlderMembers(t *testing.T) {
+	known := []cluster.Member{{Node: cluster.Node{RaftID: 1, Level: level - 1}}, {Node: cluster.Node{RaftID: 2, Level: level}}, {Node: cluster.Node{RaftID: 3, Level: level + 1}}}
+	for name, c := range map[string]struct {
+		id     uint64
+		silent time.Duration
+		want   error
+	}{
+		"older": {1, 0, ErrMixedVersions}, "older and down": {1, time.Hour, ErrMixedVersions}, "same": {2, 0, nil}, "newer": {3, 0, nil},
+		"unknown": {4, 0, ErrMixedVersions}, "unknown and down": {4, cluster.DownAfter, nil},
+	} {
+		if err := peerUpgraded(known, c.id, "peer", c.silent); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
