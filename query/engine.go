@@ -47,7 +47,9 @@ func New(options Options) *Engine {
 	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.metrics = newMetrics(o.Registerer, e.gate)
-	e.memory = o.Memory.Use("queries")
+	if e.memory = o.MemoryUse; e.memory == nil {
+		e.memory = o.Memory.Use("queries")
+	}
 	e.ledger = ledger.New(e.parser, ledger.Options{EntriesMax: o.LedgerMax, Now: o.Now})
 	if o.CacheBytes > 0 {
 		e.results = newResults(o.CacheBytes, max(o.CacheCostMin, 0), o.Registerer)

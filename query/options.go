@@ -45,6 +45,8 @@ type Options struct {
 
 	// Memory is what all requests share; nil bounds nothing but each for itself.
 	Memory *memory.Budget
+	// MemoryUse is what the engine charges; default: the use "queries" of Memory.
+	MemoryUse *memory.Use
 
 	// CacheBytes is how much memory results of range queries may take that are kept
 	// for the next time; none by default. What took less than CacheCostMin and some

@@ -26,7 +26,7 @@ const (
 )
 
 // ruling evaluates the node's rules. They have an engine of their own, so that the queries of
-// users cannot take their slots.
+// users cannot take their slots or all of their memory.
 type ruling struct {
 	*rules.Ruler
 	node   *Node
@@ -69,6 +69,7 @@ func (r *ruling) apply(c config.Config) {
 	options := queryLimits(r.node, c, r.memory)
 	options.ConcurrentMax, options.SubqueryStep = 2*r.slots, jobs.EvaluationInterval()
 	options.ParsedMax, options.ParsedBytesMax, options.LedgerMax = parsedRulesMax, parsedRuleBytesMax, -1
+	options.MemoryUse = r.memory.Use("rules").Prefer()
 	engine := query.New(options)
 	r.engine.Store(engine)
 	r.Apply(rules.Settings{

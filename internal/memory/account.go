@@ -34,7 +34,11 @@ func (u *Use) Open(done <-chan struct{}) *Account {
 	defer b.mu.Unlock()
 	b.last++
 	u.accounts++
-	return &Account{use: u, number: b.last, done: done, request: true}
+	a := &Account{use: u, number: b.last, done: done, request: true}
+	if u.preferred {
+		a.number = 0 // counts as the oldest
+	}
+	return a
 }
 
 // Lasting returns an account of what is held by no single request, and is charged by Add

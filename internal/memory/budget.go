@@ -77,10 +77,22 @@ type Use struct {
 	name   string
 
 	// Guarded by budget.mu.
-	granted  int64
-	peak     int64
-	accounts int
-	refused  uint64
+	granted   int64
+	peak      int64
+	accounts  int
+	refused   uint64
+	preferred bool
+}
+
+// Prefer keeps other work from starving u, and returns u. Its requests may together hold an
+// eighth of the limit, whatever others hold. For more they wait at the head of the queue.
+func (u *Use) Prefer() *Use {
+	if u != nil {
+		u.budget.mu.Lock()
+		defer u.budget.mu.Unlock()
+		u.preferred = true
+	}
+	return u
 }
 
 // Use returns the kind of work with that name, which is made when it is new. A nil

@@ -16,6 +16,9 @@ const (
 	turnBytes    = 512 << 20
 )
 
+// preferredReserve is the part of the limit that a preferred Use may always hold.
+const preferredReserve = 8
+
 // turns is how many large requests may begin beside each other.
 func (b *Budget) turns() int { return 1 + int(b.limit/turnBytes) }
 
@@ -82,6 +85,7 @@ func (b *Budget) passLocked(a *Account) bool {
 			fits = total <= b.limit-b.limit/smallReserve
 		}
 	}
+	fits = fits || a.use.preferred && a.use.granted+missing <= b.limit/preferredReserve
 	if fits {
 		b.grantLocked(a, missing)
 	}

@@ -1,0 +1,40 @@
+package memory
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+)
+
+func TestPreferredWorkHasABoundedReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(80*mib, Options{})
+		queries, rules := b.Use("queries"), b.Use("rules").Prefer()
+		for i, step := range []struct {
+			use   *Use
+			bytes int64
+			want  error
+		}{{queries, 80 * mib, nil}, {queries, 5 * mib, ErrBusy}, {rules, 5 * mib, nil}, {rules, 5 * mib, nil}, {rules, 5 * mib, ErrBusy}} {
+			if err := step.use.Open(nil).Take(step.bytes); !errors.Is(err, step.want) {
+				t.Errorf("step %d: got %v, want %v", i, err, step.want)
+			}
+		}
+	})
+}
+
+func TestPreferredWorkWaitsAtTheHeadOfTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(80*mib, Options{})
+		holder := b.Use("queries").Open(nil)
+		holder.Add(80 * mib)
+		query, rule := make(chan error), make(chan error)
+		go func() { query <- b.Use("queries").Open(nil).Take(60 * mib) }()
+		synctest.Wait()
+		go func() { rule <- b.Use("rules").Prefer().Open(nil).Take(60 * mib) }()
+		synctest.Wait()
+		holder.Close()
+		if ruleErr, queryErr := <-rule, <-query; ruleErr != nil || !errors.Is(queryErr, ErrBusy) {
+			t.Errorf("rule: %v, query: %v", ruleErr, queryErr)
+		}
+	})
+}
