@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/prompb"
 
 	"github.com/varve-db/varve/rules/definition"
 )
@@ -143,8 +145,8 @@ func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 	return p.flush()
 }
 
-func (b *backfill) query(ctx context.Context, r recording, from, to int64) (model.Matrix, error) {
-	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}}
+func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]recorded, error) {
+	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}, "histograms": {"exact"}}
 	setTime(form, "start", from)
 	setTime(form, "end", to)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, b.server.URL+"/api/v1/query_range", strings.NewReader(form.Encode()))
@@ -164,16 +166,46 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64) (mode
 		}
 		return nil, fmt.Errorf("status %d: %s", reply.StatusCode, text)
 	}
-	var answer struct{ Data struct{ Result model.Matrix } }
+	var answer struct{ Data rangeAnswer }
 	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
-	return answer.Data.Result, nil
+	return answer.Data.series()
+}
+
+type rangeAnswer struct {
+	Result          model.Matrix
+	ExactHistograms [][][]byte // by series and point
+}
+
+func (a rangeAnswer) series() ([]recorded, error) {
+	list := make([]recorded, len(a.Result))
+	for i, s := range a.Result {
+		builder := labels.NewBuilder(labels.EmptyLabels())
+		for name, v := range s.Metric {
+			builder.Set(string(name), string(v))
+		}
+		list[i].labels = builder.Labels()
+		for _, pair := range s.Values {
+			list[i].points = append(list[i].points, recordedPoint{SamplePair: pair})
+		}
+		for j := range s.Histograms {
+			if i >= len(a.ExactHistograms) || j >= len(a.ExactHistograms[i]) {
+				return nil, errors.New("the server does not return native histograms exactly: upgrade it")
+			}
+			var h prompb.Histogram
+			if err := h.Unmarshal(a.ExactHistograms[i][j]); err != nil {
+				return nil, fmt.Errorf("read a histogram of %s: %w", s.Metric, err)
+			}
+			list[i].points = append(list[i].points, recordedPoint{model.SamplePair{Timestamp: model.Time(h.Timestamp)}, h.ToFloatHistogram()})
+		}
+	}
+	return list, nil
 }
 
 // pack adds the points from one time to another, and a stale marker wherever a series ends.
-func (r recording) pack(p *packer, result model.Matrix, from, to int64) error {
-	for _, s := range r.relabel(p.to, result) {
+func (r recording) pack(p *packer, result []recorded, from, to int64) error {
+	for _, s := range r.relabel(result) {
 		p.begin(s.labels)
 		for i, point := range s.points {
 			at, next := int64(point.Timestamp), to+r.step
@@ -184,6 +216,8 @@ func (r recording) pack(p *packer, result model.Matrix, from, to int64) error {
 			switch {
 			case next == at:
 				err = fmt.Errorf("two results become %s at %s", s.labels, point.Timestamp.Time().UTC().Format(time.RFC3339))
+			case at >= from && point.native != nil:
+				err = p.histogram(at, 0, nil, point.native)
 			case at >= from:
 				err = p.float(at, 0, float64(point.Value))
 			}
@@ -200,23 +234,24 @@ func (r recording) pack(p *packer, result model.Matrix, from, to int64) error {
 
 type recorded struct {
 	labels labels.Labels
-	points []model.SamplePair
+	points []recordedPoint
+}
+
+type recordedPoint struct {
+	model.SamplePair
+	native *histogram.FloatHistogram // nil for a float
 }
 
 // relabel gives the series of a result the rule's name and labels, and joins those that become one.
-func (r recording) relabel(to Sink, result model.Matrix) map[string]recorded {
+func (r recording) relabel(result []recorded) map[string]recorded {
 	joined := make(map[string]recorded, len(result))
 	for _, s := range result {
-		builder := labels.NewBuilder(labels.EmptyLabels())
-		for name, v := range s.Metric {
-			builder.Set(string(name), string(v))
-		}
+		builder := labels.NewBuilder(s.labels)
 		r.labels.Range(func(l labels.Label) { builder.Set(l.Name, l.Value) })
 		ls := builder.Set(model.MetricNameLabel, r.name).Labels()
 		key := ls.String()
-		to.Lost(Loss{Reason: "native_histogram", N: len(s.Histograms), Example: key + ": the answer of a query does not hold them exactly"})
-		points := append(joined[key].points, s.Values...)
-		slices.SortFunc(points, func(a, b model.SamplePair) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
+		points := append(joined[key].points, s.points...)
+		slices.SortFunc(points, func(a, b recordedPoint) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
 		joined[key] = recorded{ls, points}
 	}
 	return joined

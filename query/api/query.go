@@ -146,6 +146,7 @@ func (a *API) ask(ctx context.Context, c *call, request query.Request, limit int
 			return append(dst, `,"result":`...)
 		}),
 		valuePart(value),
+		exactHistograms(c.params, value),
 		text(func(dst []byte) []byte {
 			if c.params.get("stats") != "" {
 				dst = appendStats(append(dst, `,"stats":`...), result)
