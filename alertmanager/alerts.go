@@ -59,7 +59,11 @@ type subscriber struct {
 // restore takes an alert from its row. Nobody could renew a firing alert while the node
 // was down, so it must not count as resolved at once.
 func (s *alertStore) restore(stored storedAlert, bytes int) {
-	grace := time.Now().Add(min(stored.EndsAt.Sub(stored.UpdatedAt), restartGrace))
+	lifetime, wait := stored.EndsAt.Sub(stored.UpdatedAt), restartGrace
+	if stored.GeneratorURL != "" {
+		wait += lifetime / 4 // a rule gives its alerts four of its intervals
+	}
+	grace := time.Now().Add(min(lifetime, wait))
 	if !stored.Ended && stored.EndsAt.Before(grace) {
 		stored.EndsAt = grace
 	}

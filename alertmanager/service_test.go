@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/kv"
 )
@@ -323,5 +324,19 @@ func TestManyAlertsResolveAfterAKill(t *testing.T) {
 		if left := strings.Count(s.rowKinds(), "a"); len(firing) != count || len(resolved) != count || left > 0 {
 			t.Errorf("of %d alerts %d fired, %d resolved, %d have rows", count, len(firing), len(resolved), left)
 		}
+	})
+}
+
+func TestALongStopWaitsForARuleWithALongInterval(t *testing.T) {
+	onSite(t, func(_ *testing.T, s *site) {
+		const interval = 10 * time.Minute
+		p := s.start(Options{})
+		p.Put(0, []model.Alert{{Labels: model.LabelSet{"alertname": "Slow"}, StartsAt: time.Now(), EndsAt: time.Now().Add(4 * interval), GeneratorURL: "/graph"}})
+		s.expect(flush, "pager firing Slow")
+		p.kill()
+		s.expect(time.Hour)
+		s.start(Options{})
+		s.expect(interval + flush)
+		s.expect(interval, "pager resolved Slow")
 	})
 }
