@@ -70,12 +70,20 @@ func modelLabels(from labels.Labels) model.LabelSet {
 func (a *alerting) embeddedRoutes() []route {
 	const v2 = alertmanagerPath + "/api/v2/"
 	serve := a.common.lead(join.GroupSamples, a.serveEmbedded)
+	// The token of a mere sender must not be able to mute alerts.
+	silence := func(ctx *fasthttp.RequestCtx) {
+		if who := callerOf(ctx).identity; !who.May(auth.Read) {
+			forbidden(ctx, "changing silences needs the scopes read and write, and "+who.Name+" does not have read")
+			return
+		}
+		serve(ctx)
+	}
 	routes := []route{
 		{methods: get, path: alertmanagerPath, handle: redirectTo("alerts"), scope: auth.Read, bodyBytesMax: bodyless},
 		{methods: get, path: alertmanagerPath + "/", handle: redirectTo("../alerts"), scope: auth.Read, bodyBytesMax: bodyless},
 		{methods: post, path: v2 + "alerts", handle: serve, scope: auth.Write, bodyBytesMax: alertsBodyBytesMax},
-		{methods: post, path: v2 + "silences", handle: serve, scope: auth.Write, bodyBytesMax: bodyless},
-		{methods: []string{fasthttp.MethodDelete}, path: v2 + "silence/{id}", handle: serve, scope: auth.Write, bodyBytesMax: bodyless},
+		{methods: post, path: v2 + "silences", handle: silence, scope: auth.Write, bodyBytesMax: bodyless},
+		{methods: []string{fasthttp.MethodDelete}, path: v2 + "silence/{id}", handle: silence, scope: auth.Write, bodyBytesMax: bodyless},
 	}
 	for _, path := range []string{"status", "receivers", "alerts", "alerts/groups", "silences", "silence/{id}"} {
 		routes = append(routes, route{methods: get, path: v2 + path, handle: serve, scope: auth.Read, bodyBytesMax: bodyless})

@@ -86,3 +86,15 @@ func TestEmbeddedAlertmanager(t *testing.T) {
 	}
 	n.stop()
 }
+
+func TestASenderMayAlertButNotSilence(t *testing.T) {
+	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, _ *Options) { c.Web.ConfigFile = guarded(t) }))
+	const v2 = "/alertmanager/api/v2/"
+	const silence = `{"matchers":[{"name":"a","value":"b","isRegex":false}],"startsAt":"2000-01-01T00:00:00Z","endsAt":"2099-01-01T00:00:00Z","createdBy":"x","comment":"x"}`
+	sender := []string{"Authorization", "Bearer " + tokenOf("write")}
+	n.do("POST", v2+"alerts", `[{"labels":{"alertname":"A"}}]`, sender...).want(t, "an alert", 200, "")
+	n.do("POST", v2+"silences", silence, sender...).want(t, "a silence", 403, "read and write")
+	n.do("DELETE", v2+"silence/x", "", sender...).want(t, "its end", 403, "read and write")
+	n.do("POST", v2+"silences", silence, "Authorization", "Bearer "+tokenOf("team")).want(t, "with both scopes", 200, "silenceID")
+	n.stop()
+}
