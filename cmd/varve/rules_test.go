@@ -93,3 +93,13 @@ func TestBackfill(t *testing.T) {
 	colliding := ruleFile(t, `groups: [{name: g, rules: [{record: r, expr: '{__name__=~"load|double"}'}]}]`)
 	wantRules(t, 1, "two results become", "backfill", "--url="+url, "--start=-1d", colliding)
 }
+
+func TestRulesCommandsNameInvisibleMistakes(t *testing.T) {
+	for text, want := range map[string]string{
+		"groups:\n\t- name: g": "line 2: the line is indented with a tab", "```yaml\ngroups: []\n```": "code fence",
+		"groups:\n- name:\u00a0g\n  rules: []": "line 2: the line has a non-breaking space",
+	} {
+		wantRules(t, 1, want, "check", ruleFile(t, text))
+		wantRules(t, 1, want, "test", ruleFile(t, text))
+	}
+}

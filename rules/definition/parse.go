@@ -93,7 +93,7 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 	}
 	// rulefmt reads on after a syntax error, which the YAML decoder does not always survive.
 	if err := yaml.Unmarshal(text, new(yaml.Node)); err != nil {
-		return nil, []error{err}
+		return nil, []error{intake.ExplainYAML(text, err)}
 	}
 	parsed, errs := rulefmt.Parse(text, false, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
 	if len(errs) > 0 {
@@ -131,6 +131,7 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the text is empty: send a group with name and rules")
 	case err != nil:
+		err = intake.ExplainYAML(text, err)
 	case !sent.Groups.IsZero(), moreDocuments(text):
 		err = errors.New("send one group at a time, with name and rules at the top")
 	case len(sent.SourceTenants) > 0:

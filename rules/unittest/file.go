@@ -80,7 +80,7 @@ func readFile(path string) (f file, err error) {
 		text, err = intake.Whole(text)
 	}
 	if err == nil {
-		err = yaml.UnmarshalStrict(text, &f)
+		err = intake.ExplainYAML(text, yaml.UnmarshalStrict(text, &f))
 	}
 	f.Interval = cmp.Or(f.Interval, model.Duration(time.Minute))
 	return f, err

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -158,36 +157,11 @@ func (w *flowWriter) scalar(n *yaml.Node) error {
 	return nil
 }
 
-var syntaxLine = regexp.MustCompile(`^line (\d+): `)
-
-// syntaxError says what is wrong with a file that is no YAML. The package names the
-// line, or the one before, and not always the cause.
+// syntaxError says what is wrong with a file that is no YAML.
 func syntaxError(path string, content []byte, err error) error {
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
-	number := 1 // which it leaves out
-	if m := syntaxLine.FindStringSubmatch(text); m != nil {
-		number, _ = strconv.Atoi(m[1]) // digits
-		text = strings.TrimPrefix(text, m[0])
+	line, text, explained := intake.YAMLSyntax(content, err)
+	if explained {
+		return fmt.Errorf("%s:%d: %s", path, line, text)
 	}
-	lines := bytes.Split(content, []byte("\n"))
-	for at := max(number-1, 1); at <= min(number+1, len(lines)); at++ {
-		if hint := oddity(lines[at-1]); hint != "" {
-			return fmt.Errorf("%s:%d: %s (%s)", path, at, hint, text)
-		}
-	}
-	return fmt.Errorf("%s: line %d: %s", path, number, text)
-}
-
-// oddity says what of a line looks right and is not.
-func oddity(line []byte) string {
-	indent := line[:len(line)-len(bytes.TrimLeft(line, " \t\u00a0"))]
-	switch {
-	case bytes.ContainsRune(indent, '\t'):
-		return "the line is indented with a tab: use spaces"
-	case bytes.ContainsRune(line, '\u00a0'):
-		return "the line has a non-breaking space (U+00A0): use a space"
-	case bytes.ContainsAny(line, "“”„‟‘’‚"):
-		return "the line has quotation marks of a word processor: use \" or '"
-	}
-	return ""
+	return fmt.Errorf("%s: line %d: %s", path, line, text)
 }
