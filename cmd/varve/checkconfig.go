@@ -41,7 +41,7 @@ func (p *program) checkConfigCommand() *cobra.Command {
 			return nil
 		})
 		if err != nil {
-			return flagError(cmd, err) // For pflag.ErrHelp, cobra shows the help.
+			return fmt.Errorf("%w%s", flagError(cmd, err), config.PrometheusAdvice(args)) // For pflag.ErrHelp, cobra shows the help.
 		}
 		return p.checkConfigs(set.Args(), flags)
 	})
