@@ -1,0 +1,41 @@
+package discoveries_test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/ingest/scrape/discoveries"
+	"github.com/varve-db/varve/server/config"
+)
+
+// TestOperatorConfiguration only parses: it starts no discovery.
+func TestOperatorConfiguration(t *testing.T) {
+	c, err := config.Load(config.Sources{Args: []string{"--config.file=testdata/operator.yml"}, ReadFile: os.ReadFile})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sections []string
+	tagged, wantTagged := 0, 14 // all jobs but the probe, and the Alertmanagers
+	if slices.Contains(discoveries.Linked(), "kubernetes_sd_configs") {
+		wantTagged = 0
+	}
+	for _, o := range c.Omitted() {
+		if o.Tag == "" {
+			sections = append(sections, o.Name)
+		} else {
+			tagged++
+		}
+	}
+	want := []string{"global.query_log_file", "runtime", "storage.tsdb", "storage.exemplars", "remote_write", "otlp.promote_resource_attributes"}
+	if jobs := c.Scrape.Jobs; !slices.Equal(sections, want) || tagged != wantTagged || len(jobs.JobNames()) != 14 || len(jobs.RuleFiles()) != 2 {
+		t.Errorf("jobs %q, left out %v", jobs.JobNames(), c.Omitted())
+	}
+	shown := c.YAML()
+	for text, want := range map[string]bool{"regex: 0;|.+;.+": true, "replacement: ${1}": true, `replacement: ""`: true, "/metrics/cadvisor": true, "hidden-": false} {
+		if strings.Contains(shown, text) != want {
+			t.Errorf("%q shown: want %t", text, want)
+		}
+	}
+}
