@@ -90,6 +90,7 @@ test-release:
 
 test-kubernetes:
 	$(STATIC) go test -vet=off -tags sd_kubernetes ./ingest/scrape/discoveries
+	$(STATIC) go test -vet=off -tags sd_kubernetes -run "Operator|Kube|MissingKind" ./server/config
 
 check:
 	@unformatted=$$(gofmt -l .); \

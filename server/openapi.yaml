@@ -157,6 +157,7 @@ paths:
         - {name: start, in: query, required: true, schema: {type: string}, example: '1893452400'}
         - {name: end, in: query, required: true, schema: {type: string}, example: '2029-12-31T23:00:00Z'}
         - {name: step, in: query, required: true, schema: {type: string}, example: 15s}
+        - {name: histograms, in: query, schema: {type: string, enum: [exact]}, description: Adds native histograms without loss as data.exactHistograms.}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/lookback'}
         - {$ref: '#/components/parameters/limit'}

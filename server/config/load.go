@@ -29,7 +29,7 @@ func Load(from Sources) (Config, error) {
 	if err := set.Parse(from.Args); err != nil {
 		var unknown *pflag.NotExistError
 		if errors.As(err, &unknown) {
-			err = fmt.Errorf("%w%s", err, Suggest(unknown.GetSpecifiedName(), settingNames()))
+			err = fmt.Errorf("%w%s%s", err, Suggest(unknown.GetSpecifiedName(), settingNames()), PrometheusAdvice(from.Args))
 		}
 		return Config{}, err
 	}
@@ -66,6 +66,9 @@ func Load(from Sources) (Config, error) {
 	}
 	if err := c.fill(flags, env, file); err != nil {
 		return Config{}, err
+	}
+	if c.Web.RoutePrefix == "/" { // as Prometheus writes none
+		c.Web.RoutePrefix = ""
 	}
 	if err := c.Alertmanager.load(from.ReadFile); err != nil {
 		return Config{}, err

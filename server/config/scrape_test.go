@@ -143,7 +143,7 @@ func TestWhatLooksLikeYAMLIsNamed(t *testing.T) {
 		"storage: &x\n  path: *x\n":                   "varve.yml:2: it is nested more than 100 deep",
 		"storage:\n  memory: 1GiB\nretention.time:\u00a030d\nglobal:\n  scrape_interval: 30s\n": "varve.yml:3: the line has a non-breaking space",
 		"a: 1\nglobal:\n  external_labels: {site: K\xf6ln}\n":                                   "varve.yml:3: the text is not in UTF-8",
-		"```yaml\na: 1\n": "varve.yml: line 1: ",
+		"```yaml\na: 1\n": "varve.yml:1: the line is a Markdown code fence",
 		bomb:              "MiB with what its aliases name",
 		"# a\r\r\n# b\r\r\nscrape_configs:\r\r\n- jobname: a": `varve.yml:4: unknown field "jobname"`,
 	} {

@@ -1,24 +1,21 @@
-package discoveries_test
+package config
 
 import (
 	"os"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/varve-db/varve/ingest/scrape/discoveries"
-	"github.com/varve-db/varve/server/config"
 )
 
 // TestOperatorConfiguration only parses: it starts no discovery.
 func TestOperatorConfiguration(t *testing.T) {
-	c, err := config.Load(config.Sources{Args: []string{"--config.file=testdata/operator.yml"}, ReadFile: os.ReadFile})
+	c, err := Load(Sources{Args: []string{"--config.file=testdata/operator.yml"}, ReadFile: os.ReadFile})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var sections []string
 	tagged, wantTagged := 0, 14 // all jobs but the probe, and the Alertmanagers
-	if slices.Contains(discoveries.Linked(), "kubernetes_sd_configs") {
+	if slices.Contains(Discoveries(), "kubernetes_sd_configs") {
 		wantTagged = 0
 	}
 	for _, o := range c.Omitted() {
