@@ -210,10 +210,11 @@ func decodeFloats(times []int64, values []float64, src []byte) (n, at int, err e
 	src = src[:min(cap(src), size+FloatBytesMax)]
 	for n = 1; n < len(times) && at < size; n++ {
 		if at+FloatBytesMax <= len(src) {
-			header := src[at]
+			sample := (*[FloatBytesMax]byte)(src[at:]) // one bounds check for all loads
+			header := sample[0]
 			h := &floatHeaders[header]
-			u = binary.LittleEndian.Uint64(src[at+1:]) & h.timeMask
-			x = binary.LittleEndian.Uint64(src[at+int(h.value):]) & h.valueMask << (h.shift & 63)
+			u = binary.LittleEndian.Uint64(sample[1:]) & h.timeMask
+			x = binary.LittleEndian.Uint64(sample[min(h.value, 9):]) & h.valueMask << (h.shift & 63)
 			end := at + int(floatSizes[header])
 			if end == at || end > size {
 				return n, at, badFloat(src, at)

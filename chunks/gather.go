@@ -19,6 +19,8 @@ type Gatherer struct {
 	int     histogram.Histogram
 	float   histogram.FloatHistogram
 	compact compactor
+	times   []int64 // that JoinTail has set aside
+	values  []float64
 }
 
 // Begin starts another series; the histograms handed out so far are no longer

@@ -51,6 +51,9 @@ type Facts struct {
 
 // FactsOf finds out what there is to know of values.
 func FactsOf(values []float64) Facts {
+	if risingIntegers(values) {
+		return Facts{Plain: true, Rising: true, Whole: true}
+	}
 	f, last := Facts{Plain: true, Rising: true, Whole: true}, math.Inf(-1)
 	for _, v := range values {
 		if v-v != 0 || v == 0 && math.Signbit(v) {
@@ -61,6 +64,19 @@ func FactsOf(values []float64) Facts {
 		last = v
 	}
 	return f
+}
+
+// risingIntegers recognizes a counter with one branch a value.
+func risingIntegers(values []float64) bool {
+	last := int64(0)
+	for _, v := range values {
+		n := int64(v)
+		if (math.Float64bits(float64(n))^math.Float64bits(v))|uint64(n|(n-last))>>63 != 0 {
+			return false
+		}
+		last = n
+	}
+	return last <= exactIntMax
 }
 
 // Before returns what is known of values that f is about, last being the last of

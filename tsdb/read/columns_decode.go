@@ -214,7 +214,7 @@ func (r *ColumnReader) decodeMixed(total int) (at int, err error) {
 	}
 	r.times.scratch = out.Times
 	r.trim()
-	r.times.keep(out)
+	r.times.keepWithRhythm(out)
 	return 0, nil
 }
 
@@ -222,6 +222,9 @@ func (r *ColumnReader) decodeMixed(total int) (at int, err error) {
 func (r *ColumnReader) decodeGroup(at, n int) error {
 	if s := &r.sources[at]; n == 1 && s.Encoding == chunks.EncFloat {
 		return r.appendFloats(s)
+	}
+	if group := r.sources[at : at+n]; n > 1 && r.onlyFloats(group) {
+		return r.joinFloats(group)
 	}
 	r.chunks = r.chunks[:0]
 	end := r.sources[at].MaxTime
@@ -244,7 +247,42 @@ func (r *ColumnReader) decodeGroup(at, n int) error {
 	return r.gatherer.Append(&r.out, r.chunks, r.mint, r.set.maxt)
 }
 
-// appendFloats appends a chunk of floats that overlaps nothing.
+// onlyFloats reports whether sources, and those decoded before, have no start timestamps,
+// and sources have no histograms.
+func (r *ColumnReader) onlyFloats(sources []source) bool {
+	for i := range sources {
+		s := &sources[i]
+		if s.Encoding != chunks.EncFloat && s.Encoding != chunks.EncColumns || len(s.Starts) > 0 || s.sealed >= 0 && r.entries[s.sealed].HasStarts {
+			return false
+		}
+	}
+	return len(r.out.Starts) == 0
+}
+
+// joinFloats appends sources of floats that overlap, mostly by a scrape that was sent twice.
+func (r *ColumnReader) joinFloats(sources []source) (err error) {
+	out := &r.out
+	for i := range sources {
+		s, before := &sources[i], len(out.Times)
+		switch {
+		case s.MaxTime < r.mint || s.MinTime > r.set.maxt:
+		case s.sealed >= 0:
+			err = r.appendSealed(s)
+		case s.Encoding == chunks.EncFloat:
+			err = r.appendFloats(s)
+		default:
+			out.Times, out.Values = append(out.Times, s.Times...), append(out.Values, s.Values...)
+		}
+		if err != nil {
+			return err
+		}
+		r.gatherer.JoinTail(out, before)
+	}
+	r.gatherer.Pass()
+	return nil
+}
+
+// appendFloats appends a chunk of floats.
 func (r *ColumnReader) appendFloats(s *source) error {
 	times, values, err := chunks.DecodeFloats(r.out.Times, r.out.Values, s.Data, s.Count)
 	if err != nil {
@@ -255,7 +293,7 @@ func (r *ColumnReader) appendFloats(s *source) error {
 	return nil
 }
 
-// appendSealed appends a run of sealed floats that overlaps nothing.
+// appendSealed appends a run of sealed floats.
 func (r *ColumnReader) appendSealed(s *source) error {
 	e, out := &r.entries[s.sealed], &r.out
 	c := r.cursors[s.reader]

@@ -65,3 +65,16 @@ func (s *sharedTimes) keep(c *chunks.Columns) {
 		s.scratch, s.spare = s.spare, s.scratch
 	}
 }
+
+// keepWithRhythm is keep for times whose rhythm is not known. It finds the rhythm once for
+// all neighbours with the same times.
+func (s *sharedTimes) keepWithRhythm(c *chunks.Columns) {
+	if len(c.Times) == 0 {
+		return
+	}
+	if s.settle(c) {
+		s.scratch, s.spare = s.spare, s.scratch
+		s.rhythm = column.RhythmOf(c.Times)
+	}
+	c.Rhythm = s.rhythm
+}
