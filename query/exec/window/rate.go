@@ -70,7 +70,8 @@ func fewSeconds(ms int64) float64 {
 // grows when it is extended to the window's ends: 0 where there are fewer than two.
 type growth struct {
 	factors   []float64
-	perSecond bool // they are divided by the seconds of the range
+	perSecond bool      // they are divided by the seconds of the range
+	stretches []stretch // only where no steps are steady
 }
 
 // growthOf returns the growth of all steps but those in (from, to).
@@ -80,6 +81,9 @@ func (b *Bounds) growthOf(s *Samples, perSecond bool, from, to int) []float64 {
 		return g.factors
 	}
 	g.perSecond = perSecond
+	if b.steady.from >= b.steady.to {
+		g.stretches = b.findStretches(g.stretches[:0])
+	}
 	factors := grown(&g.factors, len(b.From))
 	if from < to {
 		from++
@@ -131,6 +135,9 @@ func (b *Bounds) fillLate(factors []float64, s *Samples) bool {
 func (b *Bounds) fillGrowth(factors []float64, s *Samples, from, to int) {
 	span := b.rangeSeconds()
 	closes := b.Ref(from)
+	// Between two gaps most windows have the edges of the one before, and so its factor.
+	var factor float64
+	var knownAfter, knownBefore, knownApart int64
 	for i := from; i < to; i, closes = i+1, closes+b.Step {
 		from, to := b.From[i], b.To[i]
 		if to-from < 2 {
@@ -139,7 +146,11 @@ func (b *Bounds) fillGrowth(factors []float64, s *Samples, from, to int) {
 		}
 		first, last, apart := s.Time(int(from)), s.Time(int(to)-1), int64(to-from)-1
 		after, before, between := first-(closes-b.Range), closes-last, last-first
-		var factor float64
+		if after == knownAfter && before == knownBefore && apart == knownApart {
+			factors[i] = factor
+			continue
+		}
+		knownAfter, knownBefore, knownApart = after, before, apart
 		// Mostly neither end is beyond newEdge's limit, nor near it.
 		if float64(max(after, before))*float64(apart) < float64(between)*1.099 {
 			interval := seconds(between)
@@ -200,6 +211,9 @@ func counterIncrease(dst []float64, s Samples, b *Bounds, scratch *Scratch, perS
 		c.steadyIncreases(dst[from:to], from)
 	} else if from, to = b.steady.from, b.steady.to; from < to {
 		c.lateIncreases(dst[:to], from)
+	} else {
+		c.stretchIncreases(dst)
+		return
 	}
 	c.increases(dst, 0, from)
 	c.increases(dst, to, len(dst))

@@ -77,8 +77,13 @@ func (b *Bounds) Set(s Samples, start, step, span int64, n int) {
 		clear(b.From)
 		clear(b.To)
 	} else {
-		s.after(b.From, start-span, step)
 		s.after(b.To, start, step)
+		own := n
+		if step > 0 && span%step == 0 && span/step < int64(n) { // a window opens where an earlier one closes
+			own = int(span / step)
+		}
+		s.after(b.From[:own], start-span, step)
+		copy(b.From[own:], b.To)
 	}
 	b.looks()
 }
