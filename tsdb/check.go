@@ -333,10 +333,10 @@ func (c *checker) generation(id block.ID, size int64) error {
 	if err != nil {
 		return err
 	}
-	if !v.Readable {
-		c.report.Dropped++
-	} else {
+	if v.Readable {
 		c.report.Generations++
+	} else if !id.IsMonth() {
+		c.report.Dropped++
 	}
 	if v.Sealed {
 		c.report.Sealed++

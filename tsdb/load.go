@@ -52,6 +52,9 @@ func (u *upkeep) loadGenerations(ctx context.Context) (readable []block.Generati
 	}
 	for _, id := range orphans {
 		u.generations.next = max(u.generations.next, id.Generation+1)
+		if id.IsMonth() {
+			continue
+		}
 		lower, upper := id.Span()
 		if err := u.store.Excise(ctx, lower, upper); err != nil {
 			return nil, nil, fmt.Errorf("remove dropped %s: %w", id, err)
@@ -63,7 +66,7 @@ func (u *upkeep) loadGenerations(ctx context.Context) (readable []block.Generati
 			v.Set(g)
 		}
 	})
-	return readable, damaged, nil
+	return readable, damaged, u.loadMonths(ctx, listed.Orphans)
 }
 
 // listGenerations reads the directory. Where that cannot be read, all generations with a

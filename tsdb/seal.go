@@ -144,7 +144,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 		s.Taker = erased
 	}
 	for _, g := range v.Generations {
-		if g.Partition() == p && (plan.all || g.Flushes[0].Sealed == nil) {
+		if plan.takes(g) {
 			s.Inputs = append(s.Inputs, compact.Input{Reader: block.NewReader(u.store, g.Generation), Held: g})
 		}
 	}
@@ -158,7 +158,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	defer u.jobs.Sealing.End()
 	sealed, err := s.Run(ctx)
 	if err == nil {
-		err = u.commitSeal(ctx, sealResult{merge: &s, generation: sealed, erased: erased})
+		err = u.commitSeal(ctx, sealResult{merge: &s, generation: sealed, erased: erased, early: plan.early})
 	}
 	if errors.Is(err, errDropped) {
 		return report, nil
@@ -174,7 +174,9 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 		u.metadata.Forget()
 	}
 	delete(u.sealRests, p)
-	u.lastSeal[p] = started
+	if !plan.early {
+		u.lastSeal[p] = started
+	}
 	report.Inputs = len(s.Inputs)
 	report.Series, report.Samples = uint64(sealed.Flushes[0].NewSeries), sealed.Flushes[0].Samples
 	report.BytesIn, report.Conflicts, report.SetAside = s.BytesIn, s.Conflicts, s.SetAside
@@ -224,6 +226,7 @@ type sealResult struct {
 	merge      *compact.Merge
 	generation block.Generation
 	erased     *erased // what was taken out for its age; nil: nothing was
+	early      bool
 }
 
 // empty reports whether nothing is left: then the inputs only go.
@@ -291,7 +294,7 @@ func (u *upkeep) switchTo(results []sealResult, more func(*kv.Batch), show func(
 		v.Generations = slices.DeleteFunc(v.Generations, func(g *view.Generation) bool { return gone[g.ID] })
 		for _, r := range kept {
 			if !r.empty() {
-				v.Set(r.generation)
+				v.Set(r.generation).Early = r.early
 			}
 		}
 		for _, g := range outlast {

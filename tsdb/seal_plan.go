@@ -16,7 +16,13 @@ type sealPlan struct {
 	all   bool // merge the sealed generations too
 	level column.Level
 	due   bool // by itself, so that queries go first
+	early bool // leave the results of other early seals alone
 	again bool // even if there is nothing to merge
+}
+
+// takes reports whether a generation is an input of the seal.
+func (p sealPlan) takes(g *view.Generation) bool {
+	return g.Partition() == p.Partition && (p.all || g.Flushes[0].Sealed == nil || g.Early && !p.early)
 }
 
 // planSeals decides which partitions of the view are due.
@@ -29,6 +35,7 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 	seals := make(map[view.Partition]time.Time, len(u.lastSeal)) // of partitions that are left
 	defer func() { u.lastSeal = seals }()
 	var plans []sealPlan
+	flushed := !u.epochs.recovering() && u.current.Frozen() <= 0
 	for i := 0; i < len(v.Generations); {
 		p := v.Generations[i].Partition()
 		last, known := u.lastSeal[p]
@@ -43,6 +50,8 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 		for ; i < len(v.Generations) && v.Generations[i].Partition() == p; i++ {
 			countIn(&s, v.Generations[i], now)
 		}
+		// Wait until the replayed log is flushed too: one seal takes both.
+		s.Restarted = s.Restarted && flushed
 		if s.Ended && s.Open > 0 {
 			e := u.lifetimes.ExpiryAt(p.Tenant, block.Raw, u.lifetimes.Now())
 			s.Expired = p.Start+u.width.Milliseconds() <= e.First && u.windows.Awaited(v, p, now)
@@ -53,6 +62,8 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 		switch s.Need() {
 		case compact.NeedUnsealed:
 			plans = append(plans, sealPlan{Partition: p, level: column.Fast, due: true})
+		case compact.NeedEarly:
+			plans = append(plans, sealPlan{Partition: p, level: column.Fast, due: true, early: true})
 		case compact.NeedAll:
 			plans = append(plans, sealPlan{Partition: p, all: true, level: column.Balanced, due: true})
 		}
@@ -64,10 +75,16 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 func countIn(s *compact.State, g *view.Generation, now time.Time) {
 	if g.Flushes[0].Sealed != nil {
 		s.Sealed++
+		if g.Early {
+			s.Early++
+		}
 	} else {
 		s.Open++
+		s.RowsRead += g.RowsRead.Load()
 		s.Gathered += g.Gathered
-		if !g.Flushed.IsZero() {
+		if g.Flushed.IsZero() {
+			s.Restarted = true
+		} else {
 			s.Quiet = min(s.Quiet, now.Sub(g.Flushed))
 		}
 	}
@@ -76,6 +93,7 @@ func countIn(s *compact.State, g *view.Generation, now time.Time) {
 			s.SealedSamples += f.Samples
 		} else {
 			s.Flushes++
+			s.OpenSeries += uint64(f.NewSeries)
 			s.OpenSamples += f.Samples
 		}
 	}

@@ -39,7 +39,7 @@ func (r *rowRemover) Remove(g block.Generation) {
 // that of the log too: then all is excised.
 func (r *rowRemover) excise(ctx context.Context, g block.Generation) error {
 	from, upper := g.ID.Span()
-	if r.sealsWanted.Load() > 0 {
+	if r.sealsWanted.Load() > 0 || g.ID.IsMonth() { // a month must go at once, with its manifest
 		return r.store.Excise(ctx, from, upper)
 	}
 	var batch kv.Batch

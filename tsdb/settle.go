@@ -73,6 +73,9 @@ const lossMetricsMax = 1000
 // afterwards no row is damaged, and none refers to one that is missing. Partitions of
 // which something is gone are written anew with what can be read of them.
 func Settle(ctx context.Context, store Store, o SettleOptions) (found Settled, err error) {
+	if err := removeMonths(ctx, store); err != nil {
+		return found, fmt.Errorf("remove months: %w", err)
+	}
 	if o.Relist {
 		if err := relist(ctx, store); err != nil {
 			return found, fmt.Errorf("list generations again: %w", err)
@@ -250,7 +253,7 @@ func (s *settlement) vanished(gone [][]byte, known []Loss) (lost []Loss, err err
 	for _, key := range gone {
 		id, ok := block.IDOf(key)
 		p := view.Partition{Tenant: id.Tenant, Start: id.Start}
-		if ok && !told[p] && len(p.Of(v.Generations))+len(p.Of(v.Derived)) == 0 {
+		if ok && !id.IsMonth() && !told[p] && len(p.Of(v.Generations))+len(p.Of(v.Derived)) == 0 {
 			told[p] = true
 			loss := s.loss(p)
 			loss.Whole = true

@@ -22,6 +22,7 @@ type Storage struct {
 	PartitionWidth time.Duration
 	EpochAge       time.Duration
 	FutureBound    time.Duration
+	MonthCopies    bool
 }
 
 // Sync says when a write is acknowledged: after its own fsync when Interval is
@@ -44,6 +45,8 @@ func (s *Storage) settings() []Setting {
 			value: durationValue{&s.EpochAge}},
 		{Name: "storage.future-bound", Default: "10m", Help: "How far ahead of this machine's clock a sample may be; later ones are refused.",
 			value: durationValue{&s.FutureBound}},
+		{Name: "storage.month-copies", Default: "true", Live: true, Help: "Keep a merged copy of days with few samples a series, for faster queries over months. It takes up to as much disk space as those days. There are no copies while retention.size is set.",
+			value: boolValue{&s.MonthCopies}},
 	}
 }
 

@@ -30,6 +30,7 @@ func (s Source) Columns(mint, maxt int64) (exec.Querier, error) {
 	if err != nil {
 		return nil, err
 	}
+	q.UseMonths()
 	return querier{q}, nil
 }
 

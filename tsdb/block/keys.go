@@ -37,6 +37,9 @@ func (id ID) String() string {
 	if id.Resolution != Raw {
 		text += fmt.Sprintf(", windows of %s", id.WindowWidth())
 	}
+	if id.IsMonth() {
+		text += ", month copy"
+	}
 	return text
 }
 

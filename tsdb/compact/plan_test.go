@@ -16,6 +16,7 @@ func TestNeed(t *testing.T) {
 		{"live, young", State{Since: 110 * m, Open: 1, Flushes: 11, OpenSamples: 11, Gathered: 108 * m}, NeedNothing},
 		{"live, two hours", State{Since: 2 * h, Open: 1, Flushes: 11, OpenSamples: 11, Gathered: 108 * m}, NeedUnsealed},
 		{"live, twelve flushes", State{Since: 119 * m, Open: 1, Flushes: 12, OpenSamples: 12, Gathered: 118 * m}, NeedUnsealed},
+		{"after a restart", State{Restarted: true, Open: 1, Flushes: 1, OpenSamples: 1, Sealed: 5, SealedSamples: 800}, NeedUnsealed},
 		{"sealed already", State{Since: 5 * h, Sealed: 2, SealedSamples: 10}, NeedNothing},
 
 		{"import into today", State{Since: m, Open: 1, Flushes: 1, OpenSamples: 100, Gathered: 6 * h}, NeedUnsealed},

@@ -197,6 +197,7 @@ func (r *ColumnReader) loadReader(reader int, entries []entry) error {
 		if f.MinTime > r.set.maxt || f.MaxTime < r.set.mint {
 			continue
 		}
+		g.held.RowsRead.Add(uint64(len(r.ordinals)))
 		err := g.Chunks(f.Flush, r.ordinals, func(i int, row []byte) error {
 			return r.addRow(i, row, source{reader: reader, flush: int64(f.Flush), sealed: -1}, g.held.ID.Start, r.set.lists[reader]+k)
 		})

@@ -14,7 +14,7 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 	s := &WindowSet{}
 	stored, late := q.storedGenerations(&r)
 	if len(stored) > 0 {
-		source, err := q.selectStored(ctx, stored, ms)
+		source, err := q.selectStored(ctx, q.windowMonths(stored, &r), ms)
 		if err != nil {
 			return nil, err
 		}

@@ -56,7 +56,7 @@ func (c *Current) Release(v *View) {
 			c.mu.Unlock()
 		}
 	}
-	for _, g := range v.All() {
+	for _, g := range v.held() {
 		if g.refs.Add(-1) == 0 && g.Dropped.Load() {
 			c.remover.Remove(g.Generation)
 		}
@@ -71,14 +71,16 @@ func (c *Current) Swap(change func(*View)) {
 	if old != nil {
 		next.Epochs = slices.Clone(old.Epochs)
 		next.Generations, next.Derived = slices.Clone(old.Generations), slices.Clone(old.Derived)
+		next.Months = slices.Clone(old.Months)
 	}
 	change(next)
+	next.dropOutdatedMonths()
 	next.refs.Store(1)
 	for _, e := range next.Epochs {
 		e.refs.Add(1)
 		c.alive[e.ID] = struct{}{}
 	}
-	for _, g := range next.All() {
+	for _, g := range next.held() {
 		g.refs.Add(1)
 	}
 	c.view = next

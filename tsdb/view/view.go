@@ -15,6 +15,7 @@ type View struct {
 	Epochs      []*Epoch      // ascending; the last is open
 	Generations []*Generation // of samples, in key order
 	Derived     []*Generation // of windows, in key order
+	Months      []Month       // copies of both kinds
 }
 
 // list returns the generations among which id is.
@@ -47,6 +48,10 @@ type Generation struct {
 	// did so last: data time, summed over the flushes.
 	Gathered time.Duration
 	Flushed  time.Time
+	// RowsRead counts the flushed rows that queries have read.
+	RowsRead *atomic.Uint64
+	// Early marks the result of an early seal. The next regular seal takes it in.
+	Early bool
 }
 
 // Partition returns what the generation is of.
@@ -101,10 +106,10 @@ func (v *View) Set(g block.Generation) *Generation {
 	})
 	if found {
 		old := (*list)[i]
-		(*list)[i] = &Generation{Generation: g, refs: old.refs, Dropped: old.Dropped, Gathered: old.Gathered, Flushed: old.Flushed}
+		(*list)[i] = &Generation{Generation: g, refs: old.refs, Dropped: old.Dropped, Gathered: old.Gathered, Flushed: old.Flushed, RowsRead: old.RowsRead}
 		return (*list)[i]
 	}
-	added := &Generation{Generation: g, refs: new(atomic.Int64), Dropped: new(atomic.Bool)}
+	added := &Generation{Generation: g, refs: new(atomic.Int64), Dropped: new(atomic.Bool), RowsRead: new(atomic.Uint64)}
 	*list = slices.Insert(*list, i, added)
 	return added
 }
