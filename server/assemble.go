@@ -110,7 +110,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 		senders:   append(common.jobs(flushes), job{"scrape", scraper.Run}, job{"pace", pace{n.resources.Cores}.run}),
 		recovered: common.recovered(db),
 		routes:    dataRoutes(common.admin(newAdmin(n, c, db, store)), reads, queries, spaces),
-		jobs:      []job{{"seals", db.RunSeals}, {"downsampling", downsample.New(db, downsample.Options{Log: n.log}).Run}, {"retention", kept.forget.Run}, {"sweep", (&sweep{spaces: spaces, now: kept.forget.Believed, log: n.log}).run}},
+		jobs:      []job{{"seals", db.RunSeals}, {"months", tsdb.NewMonths(db, kept.wantsMonths).Run}, {"downsampling", downsample.New(db, downsample.Options{Log: n.log}).Run}, {"retention", kept.forget.Run}, {"sweep", (&sweep{spaces: spaces, now: kept.forget.Believed, log: n.log}).run}},
 		leave:     common.leave,
 		cancel:    reads.Close,
 		apply: func(c config.Config) error {

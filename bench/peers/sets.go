@@ -19,6 +19,8 @@ func scenarioNamed(name string) scenario {
 		// Series that come and go, and dashboards.
 
 		// Long ranges, and the newest samples.
+		"year": measureYear,
+		"live": measureLive,
 
 		// Restarts, and many tenants.
 	}[name]
