@@ -131,8 +131,9 @@ func (c *session) auth(args [][]byte) {
 }
 
 func (c *session) hello(args [][]byte) {
-	version, ok := int64(2+oneIf(c.out.RESP3)), true
+	version := int64(2 + oneIf(c.out.RESP3))
 	if len(args) > 1 {
+		var ok bool
 		if version, ok = c.integer(args[1], "ERR Protocol version is not an integer or out of range"); !ok {
 			return
 		}
