@@ -184,7 +184,7 @@ bench-rules: build
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)
 
-# BENCH picks from ProcessorTime, Latency, Memory and WhileSaving.
+# BENCH picks from ProcessorTime, OneClient, Memory and WhileSaving.
 bench-redis: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(if $(filter .,$(BENCH)),ProcessorTime|Latency|Memory,$(BENCH))' -benchtime 1x ./e2e/redis ./e2e
 

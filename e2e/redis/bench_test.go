@@ -107,8 +107,8 @@ func (l load) measure(t testing.TB, binary string) (micros figures) {
 	return micros
 }
 
-// BenchmarkLatency needs a machine that does nothing else.
-func BenchmarkLatency(b *testing.B) {
+// BenchmarkLatencyAtOneClient needs a machine that does nothing else.
+func BenchmarkLatencyAtOneClient(b *testing.B) {
 	binary := varveBinary(b)
 	printHeader("Latency at one client, µs (p99 below 100)")
 	for _, suffix := range []string{"", ", logged"} {

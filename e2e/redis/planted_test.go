@@ -30,7 +30,9 @@ func TestPlantedPauseMissesTheLatencyTarget(t *testing.T) {
 	binary := plant(t, "kv/redis/dispatch.go", "end := s.uptime()",
 		"end := s.uptime(); for cmd.counts.calls%50 == 0 && s.uptime()-end < 100*time.Microsecond {}")
 	_, p99 := startPair(t, binary, false).latency("GET", "key")
-	if p99.print("GET p99 with a pause in 2 % of commands", 1.2); p99[1] < 100 {
+	if p99.print("GET p99 with a pause in 2 % of commands", 1.2); p99[0] >= 100 {
+		t.Skip("the machine is too busy: Redis misses 100 µs too")
+	} else if p99[1] < 100 || p99.ratio() <= 1.2 {
 		t.Error("the pause went unnoticed")
 	}
 }
@@ -43,11 +45,11 @@ func TestPlantedFlushMissesTheProcessorTarget(t *testing.T) {
 }
 
 // Job ids are unique, so the direction of a search does not matter. This LREM
-// removes what lies at the list's far end.
+// removes what lies at the list's far end. Only BullMQ recovers jobs from such a list.
 func TestPlantedLremLosesJobs(t *testing.T) {
 	binary := plant(t, "kv/memory/cmd_list.go", "rank := c.search(r.args[3], side, from, to)", "rank := to - 1; if rank < from { rank = -1 }")
 	for _, q := range queues(installPrograms(t)) {
-		if q.slots == 0 && q.run(t, binary, 600, 15*time.Second) == 0 {
+		if q.name == "bullmq" && q.run(t, binary, 600, 15*time.Second) == 0 {
 			t.Errorf("%s lost no job", q.name)
 		}
 	}
