@@ -18,22 +18,8 @@ var tailNames = [2]string{"KEYSPACES-TAIL-A", "KEYSPACES-TAIL-B"}
 // RecoverTail moves the last writes of a killed process into the store, whose files are in
 // folder. Whoever copies a store that no Service uses calls it first.
 func RecoverTail(store kv.Store, folder string) error {
-	var paths []string
-	var contents [][]byte
-	for _, name := range tailNames {
-		path := filepath.Join(folder, name)
-		content, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return fmt.Errorf("read the tail of the keyspaces' log: %w", err)
-		}
-		paths, contents = append(paths, path), append(contents, content)
-	}
-	if len(paths) == 0 {
-		return nil
-	}
-	if err := space.Recover(store, contents...); err != nil {
+	paths, err := CopyTail(store, folder)
+	if err != nil {
 		return err
 	}
 	for _, path := range paths {
@@ -46,6 +32,26 @@ func RecoverTail(store kv.Store, folder string) error {
 		}
 	}
 	return nil
+}
+
+// CopyTail is RecoverTail that leaves the files as they are. It returns their paths.
+func CopyTail(store kv.Store, folder string) ([]string, error) {
+	var paths []string
+	var contents [][]byte
+	for _, name := range tailNames {
+		path := filepath.Join(folder, name)
+		content, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return nil, fmt.Errorf("read the tail of the keyspaces' log: %w", err)
+		}
+		paths, contents = append(paths, path), append(contents, content)
+	}
+	if len(paths) == 0 {
+		return nil, nil
+	}
+	return paths, space.Recover(store, contents...)
 }
 
 func createEmpty(path string) (*os.File, error) {

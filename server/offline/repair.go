@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -63,6 +64,9 @@ func (r Repair) Run(ctx context.Context) (err error) {
 	gone, options := weighLoss(old.Lost())
 	fmt.Fprintf(r.Progress, "\rrepairing, which takes up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
 	err = old.Build(ctx, func(store *pebblekv.Store) error {
+		if _, err := keyspaces.CopyTail(store, filepath.Join(r.Path, config.StoreFolder)); err != nil {
+			return err
+		}
 		found, err := tsdb.Settle(ctx, store, options)
 		report.Lost, report.Log = append(report.Lost, found.Lost...), append(report.Log, found.Log...)
 		report.Nameless = found.Nameless
