@@ -28,11 +28,18 @@ groups:
           summary: At this rate the disk reserve is reached within a day
           action: Enlarge the disk, or bound the data with `retention.size` or `retention.time`; the cardinality page shows what grows.
       - alert: VarveDamagedData
-        expr: varve_tsdb_damaged_rows_total > 0 or varve_kv_corrupt_tables_total > 0
+        expr: varve_tsdb_damaged_rows_total > 0 or varve_kv_corrupt_tables_total > 0 or varve_space_damaged_rows_total > 0
         labels: {severity: critical}
         annotations:
           summary: Damaged rows were met and left out of answers
           action: See OPERATIONS, *Damaged data*.
+      - alert: VarveCheckpointsFail
+        expr: increase(varve_space_checkpoint_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Checkpoints of Redis keys fail, and writes are refused once their log is full
+          action: The server's log says why; see KEYSPACES.
       - alert: VarveRequestsFail
         expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[5m])) > 0.1
         for: 5m
