@@ -176,12 +176,20 @@ func (c *condition) always(series int) bool {
 	return c.total == series
 }
 
-// each calls do with all series that satisfy the base.
+// each calls do with the series that satisfy the base. It may leave out some that fail
+// another condition.
 func (s *search) each(do func(candidates []Ref)) {
 	if s.base >= 0 {
 		var one [1]Ref
+		var passed []Ref
+		filter := s.prefilter()
 		for _, id := range s.conditions[s.base].ids {
-			do(s.table.pairs.postings(id, &one))
+			candidates := s.table.pairs.postings(id, &one)
+			if filter != nil {
+				passed = slices.DeleteFunc(append(passed[:0], candidates...), func(ref Ref) bool { return !filter.has(ref) })
+				candidates = passed
+			}
+			do(candidates)
 		}
 		return
 	}
