@@ -48,6 +48,8 @@ const (
 	factCells                     // *cellTable; of windows
 	factFound                     // *Found; the ID has the tenant alone
 	factRows                      // *cellRows; the name is made by rowsName
+	factLabels                    // []string; the name is made by SearchLabels
+	factSpans                     // []atomic.Uint32; the name is made by Activity.page
 )
 
 type fact struct {
@@ -328,6 +330,11 @@ func (e *Ends) Within(ordinal uint32, mint, maxt int64) (present, known bool) {
 		return false, false
 	}
 	return t >= mint && code&1 == 0, true
+}
+
+// Reaches reports whether the newest sample of a series, which is known, is at mint or later.
+func (e *Ends) Reaches(ordinal uint32, mint int64) bool {
+	return e.max-int64(e.of[ordinal].Load()>>1)+1 >= mint
 }
 
 // Learn takes note of the newest sample of a series, a float, that a search up to

@@ -27,6 +27,7 @@ type sealedCensus struct {
 	number   int // of the reader
 	reader   *generationReader
 	ends     *block.Ends
+	activity *block.Activity // nil: all series are in the range
 	ordinals []uint32
 	groups   *block.Groups // nil: the label sets give the groups
 	present  []bool        // by ordinal, with groups
@@ -51,6 +52,7 @@ func (n *census) ofSealed(number int) (_ []index.CensusGroup, ok bool, err error
 	}
 	defer n.close()
 	s.ordinals, s.ends = found.ToArray(), s.reader.Ends()
+	s.activity = n.q.activity(s.reader, n.mint, n.maxt)
 	if err := s.group(); err != nil {
 		return nil, true, err
 	}
@@ -123,9 +125,6 @@ func (s *sealedCensus) work(int) {
 
 // take counts a part.
 func (s *sealedCensus) take(r *censusReader, ordinals []uint32, tally *sealedTally) error {
-	if err := s.charge(len(ordinals)); err != nil {
-		return err
-	}
 	counted, err := s.countedOf(r, ordinals)
 	if err != nil {
 		return err
@@ -151,6 +150,7 @@ func (s *sealedCensus) take(r *censusReader, ordinals []uint32, tally *sealedTal
 // next call. What is known of the newest samples is not read.
 func (s *sealedCensus) countedOf(r *censusReader, ordinals []uint32) ([]uint32, error) {
 	r.counted, r.asked = r.counted[:0], r.asked[:0]
+	ended := 0 // by a stale marker in the range
 	for _, ordinal := range ordinals {
 		present, known := s.ends.Within(ordinal, s.mint, s.maxt)
 		switch {
@@ -158,7 +158,19 @@ func (s *sealedCensus) countedOf(r *censusReader, ordinals []uint32) ([]uint32, 
 			r.asked = append(r.asked, ordinal)
 		case present:
 			r.counted = append(r.counted, ordinal)
+		case s.ends.Reaches(ordinal, s.mint):
+			ended++
 		}
+	}
+	if s.activity != nil && len(r.asked) > 0 {
+		active, err := appendActive(r.asked[:0], s.activity, r.asked)
+		if err != nil {
+			return nil, err
+		}
+		r.asked = active
+	}
+	if err := s.charge(len(r.counted) + ended + len(r.asked)); err != nil {
+		return nil, err
 	}
 	s.points.Add(int64(len(r.counted)))
 	if len(r.asked) == 0 {

@@ -60,17 +60,3 @@ func (q *Querier) addOutlasting(ctx context.Context, s *selection, ms []*labels.
 	}
 	return nil
 }
-
-// addStrings asks the queriers of outlasting, and adds what they answer to a set.
-func (q *Querier) addStrings(set map[string]struct{}, ask func(w *Querier) ([]string, error)) error {
-	for _, w := range q.outlasting() {
-		found, err := ask(w)
-		if err != nil {
-			return err
-		}
-		for _, s := range found {
-			set[s] = struct{}{}
-		}
-	}
-	return nil
-}

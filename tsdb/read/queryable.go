@@ -2,21 +2,14 @@ package read
 
 import (
 	"context"
-	"maps"
-	"math"
 	"slices"
-	"strings"
 
-	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/tsdb/block"
-	"github.com/varve-db/varve/tsdb/view"
 )
 
 // Opener opens queriers.
@@ -127,113 +120,4 @@ func (s selected) Labels() labels.Labels { return s.loader.selection.entries[s.a
 // Iterator implements storage.Series.
 func (s selected) Iterator(old chunkenc.Iterator) chunkenc.Iterator {
 	return s.loader.iterator(s.at, old)
-}
-
-// LabelNames implements storage.LabelQuerier.
-func (q *Querier) LabelNames(ctx context.Context, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
-	names := map[string]struct{}{}
-	err := q.addStrings(names, func(w *Querier) ([]string, error) {
-		found, _, err := w.LabelNames(ctx, nil, ms...)
-		return found, err
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	if len(ms) > 0 {
-		s, err := q.selectSeries(ctx, q.mint, q.maxt, ms)
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, e := range s.entries {
-			e.labels.Range(func(l labels.Label) { names[l.Name] = struct{}{} })
-		}
-		return sorted(names, hints), q.Warnings(), nil
-	}
-	for i := range q.readers {
-		if err := q.tolerate(q.readers[i].LabelNames(names), q.readers[i].held.ID, DamagedIndex); err != nil {
-			return nil, nil, err
-		}
-	}
-	if epochs := q.memory(math.MinInt64, math.MaxInt64); len(epochs) > 0 {
-		q.storage.Series.LabelNames(q.tenant, uint32(epochs[0].ID), names)
-	}
-	return sorted(names, hints), q.Warnings(), nil
-}
-
-// LabelValues implements storage.LabelQuerier.
-func (q *Querier) LabelValues(ctx context.Context, name string, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
-	values := map[string]struct{}{}
-	err := q.addStrings(values, func(w *Querier) ([]string, error) {
-		found, _, err := w.LabelValues(ctx, name, nil, ms...)
-		return found, err
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	for i := range q.readers {
-		if err := ctx.Err(); err != nil {
-			return nil, nil, err
-		}
-		if err := q.tolerate(q.readerValues(&q.readers[i], name, ms, values), q.readers[i].held.ID, DamagedIndex); err != nil {
-			return nil, nil, err
-		}
-	}
-	if epochs := q.memory(math.MinInt64, math.MaxInt64); len(epochs) > 0 {
-		if len(ms) == 0 {
-			q.storage.Series.LabelValues(q.tenant, name, uint32(epochs[0].ID), values)
-		} else {
-			q.memoryValues(epochs, name, ms, values)
-		}
-	}
-	return sorted(values, hints), q.Warnings(), nil
-}
-
-// memoryValues adds the label's values among the series that satisfy ms and may have
-// samples in epochs, of which there is one at least.
-func (q *Querier) memoryValues(epochs []*view.Epoch, name string, ms []*labels.Matcher, values map[string]struct{}) {
-	table := q.storage.Series
-	// Mostly one series of each value tells that the value is there.
-	found := table.MatchValues(q.tenant, ms, uint32(epochs[0].ID), name)
-	n := len(found)
-	if found = overlapping(epochs, found, q.mint, q.maxt); len(found) < n {
-		found = q.matching(epochs, q.mint, q.maxt, ms)
-	}
-	table.ValuesOf(name, found, values)
-}
-
-// readerValues adds the label's values among the series of a generation that
-// satisfy ms.
-func (q *Querier) readerValues(r *generationReader, name string, ms []*labels.Matcher, values map[string]struct{}) error {
-	if len(ms) == 0 {
-		return r.LabelValues(name, nil, values)
-	}
-	found, pending, err := r.Match(index.Prepare(ms))
-	if err != nil {
-		return err
-	}
-	const oneByOne, fewSeries = 128, 4096
-	if len(pending) == 0 && found.GetCardinality() > oneByOne {
-		if ok, err := r.ValuesWithin(name, found, values); ok || err != nil {
-			return err
-		}
-	}
-	if len(pending) > 0 || found.GetCardinality() <= fewSeries {
-		return r.Labels(found.ToArray(), func(_ int, ls series.Labels) error {
-			if value := ls.Get(name); len(value) > 0 && block.Accepts(pending, ls) {
-				values[string(value)] = struct{}{}
-			}
-			return nil
-		})
-	}
-	return r.LabelValues(name, (*roaring.Bitmap)(found), values)
-}
-
-// sorted returns the keys of set in order, at most as many as hints allow.
-func sorted(set map[string]struct{}, hints *storage.LabelHints) []string {
-	out := slices.Sorted(maps.Keys(set))
-	for i := range out {
-		out[i] = strings.Clone(out[i])
-	}
-	limited, _ := hints.ApplyLimit(out)
-	return limited
 }

@@ -22,6 +22,8 @@ type selectionBuilder struct {
 	again   []keptPlaces // of generations that have the series of the last list
 	list    []entry      // being built
 	rows    []rowPlace
+
+	activity *block.Activity // of the generation being added; nil: all its series count
 }
 
 // keptPlaces are what was selected before from one of the querier's readers.

@@ -24,6 +24,7 @@ func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labe
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+		b.activity = q.activity(&q.readers[i], mint, maxt)
 		if err := q.tolerate(b.addReader(i, prepared, text), q.readers[i].held.ID, DamagedIndex); err != nil {
 			return nil, err
 		}
@@ -129,68 +130,4 @@ func matchersText(ms []*labels.Matcher) string {
 		text.WriteByte(',')
 	}
 	return text.String()
-}
-
-// addReader adds the series of a generation; text stands for ms.
-func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string) error {
-	r := &b.q.readers[reader]
-	if kept := r.Selected(text); kept != nil {
-		return b.addKept(reader, kept)
-	}
-	found, pending, err := r.Match(ms)
-	if err != nil {
-		return err
-	}
-	ordinals := found.ToArray()
-	if len(pending) == 0 {
-		b.list = make([]entry, 0, len(ordinals))
-	}
-	places := make([]rowPlace, len(ordinals)) // one allocation for all entries
-	err = r.Labels(ordinals, func(i int, ls series.Labels) error {
-		if i%4096 == 4095 {
-			if err := b.ctx.Err(); err != nil {
-				return err
-			}
-		}
-		if !block.Accepts(pending, ls) {
-			return nil
-		}
-		places[i] = rowPlace{reader: int32(reader), ordinal: ordinals[i]}
-		return b.add(ls, entry{rows: places[i : i+1 : i+1]})
-	})
-	if err == nil && r.Keeps(len(b.list)) {
-		b.keep(r, text)
-	}
-	return err
-}
-
-// keep keeps the list, which is all that text selects of a generation.
-func (b *selectionBuilder) keep(r *generationReader, text string) {
-	order(b.list) // buckets are not: their numbers are in the order of bounds
-	s := &block.Selected{Ordinals: make([]uint32, len(b.list)), Labels: make([]labels.Labels, len(b.list))}
-	for i := range b.list {
-		s.Ordinals[i], s.Labels[i] = b.list[i].rows[0].ordinal, b.list[i].labels
-	}
-	kept := r.Keep(text, s)
-	for i := range b.list {
-		b.list[i].rows[0].newest = kept.NewestAt(i)
-	}
-}
-
-// addKept adds the series of a generation that were selected before.
-func (b *selectionBuilder) addKept(reader int, kept *block.Selected) error {
-	same := func(e entry, ls labels.Labels) bool { return labels.Equal(e.labels, ls) }
-	if n := len(b.lists); n > 0 && slices.EqualFunc(b.lists[n-1], kept.Labels, same) {
-		b.again = append(b.again, keptPlaces{int32(reader), kept})
-		return nil
-	}
-	b.list = make([]entry, 0, len(kept.Ordinals))
-	places := make([]rowPlace, len(kept.Ordinals))
-	for i, ordinal := range kept.Ordinals {
-		places[i] = rowPlace{int32(reader), ordinal, kept.NewestAt(i)}
-		if err := b.append(entry{labels: kept.Labels[i], rows: places[i : i+1 : i+1]}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,0 +1,213 @@
+package block
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/varve-db/varve/chunks"
+)
+
+// Activity tells which series of a generation have samples in a time range.
+//
+// A generation consists of periods: its slices if it is sealed, else its flushes. The first
+// query that asks for a series in a period reads the times of its first and last sample
+// there, from rows that it would read anyway. They stay in Facts, four bytes a series.
+// The rows of a period never change. Several goroutines may use an Activity.
+type Activity struct {
+	reader  *Reader
+	facts   *Facts
+	times   *TimesCache
+	periods []period // that overlap the range
+}
+
+// period is a slice or a flush. Its time is divided into ticks, numbered from 1.
+type period struct {
+	number   uint32
+	series   uint32 // higher ordinals came with later flushes
+	min, max int64  // milliseconds, inclusive
+	from, to uint32 // ticks of the range that is asked for
+}
+
+// A span is the tick of a series' first sample in the high half, that of its last in the low.
+const (
+	spanUnknown = 0
+	spanNone    = math.MaxUint16 << 16
+	ticksMax    = math.MaxUint16 - 1
+	// spanPage is how many neighbouring series share an entry of Facts.
+	spanPage = 1024
+)
+
+func (p *period) tick(t int64) uint32 {
+	return uint32((min(max(t, p.min), p.max)-p.min)/((p.max-p.min)/ticksMax+1)) + 1
+}
+
+func (p *period) widen(span uint32, first, last int64) uint32 {
+	return min(span>>16, p.tick(first))<<16 | max(span&math.MaxUint16, p.tick(last))
+}
+
+func (p *period) overlaps(span uint32) bool { return span>>16 <= p.to && span&math.MaxUint16 >= p.from }
+
+// Activity returns the activity in [mint, maxt] of some of the generation's flushes. It is
+// nil where all series count: the range covers the generation, or that holds windows.
+func (r *Reader) Activity(flushes []Summary, mint, maxt int64, facts *Facts, times *TimesCache) *Activity {
+	outside := func(f Summary) bool { return f.MinTime < mint || f.MaxTime > maxt }
+	if r.generation.ID.Resolution != Raw || !slices.ContainsFunc(r.generation.Flushes, outside) {
+		return nil
+	}
+	a := &Activity{reader: r, facts: facts, times: times}
+	include := func(p period) {
+		if p.min <= p.max && p.min <= maxt && p.max >= mint {
+			p.from, p.to = p.tick(mint), p.tick(maxt)
+			a.periods = append(a.periods, p)
+		}
+	}
+	for _, f := range flushes {
+		if f.Sealed == nil {
+			include(period{number: f.Flush, series: f.FirstOrdinal + f.NewSeries, min: f.MinTime, max: f.MaxTime})
+			continue
+		}
+		plan := f.Sealed.Slices
+		for slice, last := plan.of(mint), plan.of(maxt); slice <= last; slice++ {
+			p := period{number: uint32(slice), series: r.ordinals, min: f.MinTime, max: f.MaxTime}
+			if slice > 0 {
+				p.min = plan.end(slice - 1)
+			}
+			if slice < plan.Count-1 {
+				p.max = plan.end(slice) - 1
+			}
+			include(p)
+		}
+	}
+	return a
+}
+
+// Mark sets active[i] if the span of series ordinals[i] in a period overlaps the range,
+// to within a tick. It also marks series in damaged rows, so that reading them warns.
+// It returns how many are marked; active must begin cleared.
+func (a *Activity) Mark(ordinals []uint32, active []bool) (marked int, err error) {
+	var unknown []unknownSpan
+	for at := len(a.periods) - 1; at >= 0 && marked < len(ordinals); at-- {
+		p := &a.periods[at]
+		unknown = unknown[:0]
+		var page []atomic.Uint32
+		number := uint32(math.MaxUint32)
+		for i, ordinal := range ordinals {
+			if active[i] || ordinal >= p.series {
+				continue
+			}
+			if ordinal/spanPage != number {
+				number = ordinal / spanPage
+				page = a.page(p, number)
+			}
+			if page == nil {
+				unknown = append(unknown, unknownSpan{i, nil})
+			} else if span := page[ordinal%spanPage].Load(); span == spanUnknown {
+				unknown = append(unknown, unknownSpan{i, &page[ordinal%spanPage]})
+			} else if p.overlaps(span) {
+				active[i] = true
+				marked++
+			}
+		}
+		n, err := a.learn(p, unknown, ordinals, active)
+		if err != nil {
+			return 0, err
+		}
+		marked += n
+	}
+	return marked, nil
+}
+
+// unknownSpan is a series whose span has to be read.
+type unknownSpan struct {
+	at   int            // in the caller's ordinals
+	slot *atomic.Uint32 // nil if Facts has no room
+}
+
+// page returns the spans of neighbouring series, nil if Facts has no room for them.
+func (a *Activity) page(p *period, number uint32) []atomic.Uint32 {
+	var name [8]byte
+	binary.LittleEndian.PutUint64(name[:], uint64(p.number)<<32|uint64(number))
+	id := a.reader.generation.ID
+	if kept, ok := a.facts.get(factKey{id, factSpans, string(name[:])}).([]atomic.Uint32); ok {
+		return kept
+	}
+	n := int(min(spanPage, p.series-number*spanPage))
+	if !a.facts.admits(4 * n) {
+		return nil
+	}
+	return a.facts.put(factKey{id, factSpans, string(name[:])}, make([]atomic.Uint32, n), 4*n).([]atomic.Uint32)
+}
+
+// learn reads and keeps unknown spans, and marks their series as Mark does.
+func (a *Activity) learn(p *period, unknown []unknownSpan, ordinals []uint32, active []bool) (marked int, err error) {
+	if len(unknown) == 0 {
+		return 0, nil
+	}
+	slices.SortFunc(unknown, func(x, y unknownSpan) int { return cmp.Compare(ordinals[x.at], ordinals[y.at]) })
+	wanted, spans := make([]uint32, len(unknown)), make([]uint32, len(unknown))
+	for i, u := range unknown {
+		wanted[i], spans[i] = ordinals[u.at], spanNone
+	}
+	err = a.readSpans(p, wanted, spans)
+	damaged := IsDamage(err)
+	if err != nil && !damaged {
+		return 0, err
+	}
+	for i, u := range unknown {
+		if !damaged && u.slot != nil {
+			u.slot.Store(spans[i])
+		}
+		if damaged || p.overlaps(spans[i]) {
+			active[u.at] = true
+			marked++
+		}
+	}
+	return marked, nil
+}
+
+// readSpans widens spans by the samples that ascending ordinals have in a period.
+func (a *Activity) readSpans(p *period, ordinals, spans []uint32) error {
+	r := a.reader
+	var list []chunks.Chunk
+	visit := func(i int, row []byte) (err error) {
+		list, err = chunks.DecodeList(list[:0], row, r.generation.ID.Start, 0)
+		for k := range list {
+			spans[i] = p.widen(spans[i], list[k].MinTime, list[k].MaxTime)
+		}
+		return err
+	}
+	if !r.Sealed() {
+		return r.Chunks(p.number, ordinals, visit)
+	}
+	scratch := spanScratches.Get().(*SealedScratch)
+	defer func() {
+		scratch.Reset()
+		scratch.Shared = nil
+		spanScratches.Put(scratch)
+	}()
+	scratch.Shared = a.times
+	c, err := r.NewSealedCursor(p.min, p.max, scratch)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // Entries has returned every error
+	var entries []SealedEntry
+	for i, ordinal := range ordinals {
+		if entries, err = c.Entries(entries[:0], ordinal); err != nil {
+			return err
+		}
+		if n := len(entries); n > 0 {
+			spans[i] = p.widen(spans[i], entries[0].First, entries[n-1].Last)
+		}
+	}
+	if !c.HasHistograms() {
+		return nil
+	}
+	return new(SealedReader).Histograms(r, ordinals, Range{Min: p.min, Max: p.max, Charge: func(int64) error { return nil }}, visit)
+}
+
+var spanScratches = sync.Pool{New: func() any { return new(SealedScratch) }}

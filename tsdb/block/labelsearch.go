@@ -1,0 +1,153 @@
+package block
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"unsafe"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
+)
+
+// LabelQuery asks for label names or values among the series that satisfy matchers.
+type LabelQuery struct {
+	Matchers []index.Matcher
+	Text     string // stands for the matchers
+	Names    bool   // names are wanted, else the values of Label
+	Label    string
+}
+
+const (
+	// labelSetsAlways and labelSetsMax are up to how many series reading their label sets
+	// beats a column of values, and the postings.
+	labelSetsAlways = 128
+	labelSetsMax    = 4096
+)
+
+// SearchLabels returns the sorted answer to q, which must not be changed. Complete answers
+// stay in facts. With an error it returns what it found before.
+func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) ([]string, error) {
+	name := strconv.AppendUint(nil, uint64(r.lastFlush), 10) // a later flush brings more series
+	name = strconv.AppendQuote(strconv.AppendBool(name, q.Names), q.Label)
+	key := factKey{r.generation.ID, factLabels, string(name) + q.Text}
+	if kept, ok := facts.get(key).([]string); ok {
+		return kept, nil
+	}
+	set := map[string]struct{}{}
+	err := r.searchLabels(ctx, q, set)
+	list, bytes := slices.Sorted(maps.Keys(set)), 0
+	for _, s := range list {
+		bytes += len(s) + int(unsafe.Sizeof(s))
+	}
+	if err == nil && facts.admits(bytes) {
+		facts.put(key, list, bytes)
+	}
+	return list, err
+}
+
+func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]struct{}) error {
+	if len(q.Matchers) == 0 {
+		if q.Names {
+			return r.LabelNames(set)
+		}
+		return r.LabelValues(q.Label, nil, set)
+	}
+	found, pending, err := r.Match(q.Matchers)
+	if err != nil {
+		return err
+	}
+	switch n := found.GetCardinality(); {
+	case len(pending) > 0 || n <= labelSetsAlways:
+	case n == uint64(r.ordinals):
+		q.Matchers = nil
+		return r.searchLabels(ctx, q, set)
+	case !q.Names:
+		if ok, err := r.ValuesWithin(q.Label, found, set); ok || err != nil {
+			return err
+		}
+		if n > labelSetsMax {
+			return r.LabelValues(q.Label, found, set)
+		}
+	case n > labelSetsMax:
+		if complete, err := r.namesWithin(found, set); complete || err != nil && !IsDamage(err) {
+			return err
+		}
+	}
+	return r.Labels(found.ToArray(), func(i int, ls series.Labels) error {
+		if Accepts(pending, ls) {
+			q.collect(ls, set)
+		}
+		if i%labelSetsMax == 0 {
+			return ctx.Err()
+		}
+		return nil
+	})
+}
+
+// collect adds what q asks of a label set.
+func (q LabelQuery) collect(ls series.Labels, set map[string]struct{}) {
+	for len(ls) > 0 {
+		text, value, rest, ok := ls.CutPair()
+		if ls = rest; !ok {
+			return
+		}
+		if !q.Names {
+			if string(text) != q.Label {
+				continue
+			}
+			text, ls = value, nil
+		}
+		if _, known := set[string(text)]; !known && len(text) > 0 {
+			set[string(text)] = struct{}{}
+		}
+	}
+}
+
+// namesWithin adds the label names of some series. It reads the postings of each name until
+// one meets them, and gives up after as many rows as there are series.
+func (r *Reader) namesWithin(within *roaring.Bitmap, names map[string]struct{}) (complete bool, err error) {
+	all := map[string]struct{}{}
+	if err := r.LabelNames(all); err != nil {
+		return false, err
+	}
+	// One series has most of the names.
+	err = r.Labels([]uint32{within.Minimum()}, func(_ int, ls series.Labels) error {
+		LabelQuery{Names: true}.collect(ls, names)
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+	it, err := r.store.Scan(r.key(familyPostings), r.key(familyPostings+1))
+	if err != nil {
+		return false, err
+	}
+	defer it.Close()
+	m, dense, rows := matching{reader: r, it: it}, ordinalSetOf(within, r.ordinals), within.GetCardinality()
+	for name := range all {
+		if _, known := names[name]; known {
+			continue
+		}
+		err := m.values(name, "", func([]byte) bool { return true }, func(row []byte) error {
+			met, err := dense.meets(row, r.ordinals)
+			if met {
+				names[name] = struct{}{}
+			}
+			if rows--; err == nil && (met || rows == 0) {
+				return errEnough
+			}
+			return err
+		})
+		if err != nil && err != errEnough {
+			return false, err
+		}
+		if rows == 0 {
+			return false, nil
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,156 @@
+package read
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// activity returns which series of a generation have samples in [mint, maxt], nil for all.
+func (q *Querier) activity(r *generationReader, mint, maxt int64) *block.Activity {
+	return r.Activity(r.flushes, mint, maxt, q.storage.Facts, q.storage.Times)
+}
+
+// addReader adds the series of a generation that are active; text stands for ms. Only
+// these are charged to the budget.
+//
+// A small selection of a sealed generation is kept whole, and filtered for each range.
+// Others are filtered before their labels are read.
+func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string) error {
+	r := &b.q.readers[reader]
+	if kept := r.Selected(text); kept != nil {
+		return b.addKept(reader, kept, b.activity)
+	}
+	found, pending, err := r.Match(ms)
+	if err != nil {
+		return err
+	}
+	if r.Keeps(int(found.GetCardinality())) {
+		return b.keep(reader, found.ToArray(), pending, text)
+	}
+	ordinals, err := b.activeOrdinals(found)
+	if err != nil || len(ordinals) == 0 {
+		return err
+	}
+	if !r.Keeps(len(ordinals)) {
+		return b.addOrdinals(reader, ordinals, pending)
+	}
+	// All ranges that leave the same series share a kept selection.
+	text += ordinalsName(ordinals)
+	if kept := r.Selected(text); kept != nil {
+		return b.addKept(reader, kept, nil)
+	}
+	return b.keep(reader, ordinals, pending, text)
+}
+
+// ordinalsName returns a suffix that tells lists of ordinals apart, and that no text of
+// matchers has.
+func ordinalsName(ordinals []uint32) string {
+	encoded := make([]byte, 0, 4*len(ordinals))
+	for _, ordinal := range ordinals {
+		encoded = binary.LittleEndian.AppendUint32(encoded, ordinal)
+	}
+	hash := xxh3.Hash128(encoded).Bytes()
+	return "\x00" + string(hash[:])
+}
+
+// activeOrdinals returns the active series among found.
+func (b *selectionBuilder) activeOrdinals(found *roaring.Bitmap) (ordinals []uint32, err error) {
+	if b.activity == nil {
+		return found.ToArray(), nil
+	}
+	batch := make([]uint32, min(found.GetCardinality(), sealedPart))
+	for it := found.ManyIterator(); ; {
+		n := it.NextMany(batch)
+		if err := b.ctx.Err(); err != nil || n == 0 {
+			return ordinals, err
+		}
+		if ordinals, err = appendActive(ordinals, b.activity, batch[:n]); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// appendActive appends the active series of a batch of at most sealedPart. dst may be
+// batch[:0].
+func appendActive(dst []uint32, activity *block.Activity, batch []uint32) ([]uint32, error) {
+	var marks [sealedPart]bool
+	active := marks[:len(batch)]
+	if _, err := activity.Mark(batch, active); err != nil {
+		return nil, err
+	}
+	for i, is := range active {
+		if is {
+			dst = append(dst, batch[i])
+		}
+	}
+	return dst, nil
+}
+
+// addOrdinals reads the labels of series, and adds those that satisfy pending.
+func (b *selectionBuilder) addOrdinals(reader int, ordinals []uint32, pending []index.Matcher) error {
+	if len(pending) == 0 {
+		b.list = make([]entry, 0, len(ordinals))
+	}
+	places := make([]rowPlace, len(ordinals)) // one allocation for all entries
+	return b.q.readers[reader].Labels(ordinals, func(i int, ls series.Labels) error {
+		if !block.Accepts(pending, ls) {
+			return nil
+		}
+		places[i] = rowPlace{reader: int32(reader), ordinal: ordinals[i]}
+		return b.add(ls, entry{rows: places[i : i+1 : i+1]})
+	})
+}
+
+// keep keeps the series that satisfy pending under the name text, and adds the active ones.
+func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.Matcher, text string) error {
+	all := selectionBuilder{q: b.q, ctx: b.ctx}
+	if err := all.addOrdinals(reader, ordinals, pending); err != nil {
+		b.list = all.list // what damage has left
+		return err
+	}
+	order(all.list) // buckets are not: their numbers are in the order of bounds
+	s := &block.Selected{Ordinals: make([]uint32, len(all.list)), Labels: make([]labels.Labels, len(all.list))}
+	for i, e := range all.list {
+		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
+	}
+	return b.addKept(reader, b.q.readers[reader].Keep(text, s), b.activity)
+}
+
+// addKept adds the active series of a kept selection.
+func (b *selectionBuilder) addKept(reader int, kept *block.Selected, activity *block.Activity) (err error) {
+	count := len(kept.Ordinals)
+	var active []bool
+	if activity != nil {
+		active = make([]bool, count)
+		if count, err = activity.Mark(kept.Ordinals, active); err != nil {
+			return err
+		}
+	}
+	all := count == len(kept.Ordinals)
+	same := func(e entry, ls labels.Labels) bool { return labels.Equal(e.labels, ls) }
+	if n := len(b.lists); all && n > 0 && slices.EqualFunc(b.lists[n-1], kept.Labels, same) {
+		b.again = append(b.again, keptPlaces{int32(reader), kept})
+		return nil
+	}
+	b.list = make([]entry, 0, count)
+	places := make([]rowPlace, count)
+	for i, ordinal := range kept.Ordinals {
+		if !all && !active[i] {
+			continue
+		}
+		places[0] = rowPlace{int32(reader), ordinal, kept.NewestAt(i)}
+		if err := b.append(entry{labels: kept.Labels[i], rows: places[:1:1]}); err != nil {
+			return err
+		}
+		places = places[1:]
+	}
+	return nil
+}
