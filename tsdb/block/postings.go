@@ -3,6 +3,7 @@ package block
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"math"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -20,37 +21,62 @@ const (
 	postingsRunsMax = 64 // above, a bitmap is smaller or as small
 )
 
-// runs collects ascending ordinals.
-type runs struct{ list []ordinalRun }
+// runs collects ascending ordinals. A seal holds several runs for each series, so all but
+// the last are packed as in a row.
+type runs struct {
+	packed []byte
+	end    uint32 // of the last packed run
+	count  uint32
+	last   ordinalRun
+}
 
 // ordinalRun is the ordinals in [first, end).
 type ordinalRun struct{ first, end uint32 }
 
 func (r *runs) add(ordinal uint32) {
-	if n := len(r.list); n > 0 && r.list[n-1].end == ordinal {
-		r.list[n-1].end++
+	if r.count > 0 && r.last.end == ordinal {
+		r.last.end++
 		return
 	}
-	r.list = append(r.list, ordinalRun{ordinal, ordinal + 1})
+	r.packed, r.end = r.appendLast(r.packed), r.last.end
+	r.last = ordinalRun{ordinal, ordinal + 1}
+	r.count++
+}
+
+func (r *runs) appendLast(dst []byte) []byte {
+	if r.count == 0 {
+		return dst
+	}
+	dst = binary.AppendUvarint(dst, uint64(r.last.first-r.end))
+	return binary.AppendUvarint(dst, uint64(r.last.end-r.last.first-1))
+}
+
+// all yields the runs in order.
+func (r *runs) all() iter.Seq[ordinalRun] {
+	return func(yield func(ordinalRun) bool) {
+		var run ordinalRun
+		for b := r.appendLast(r.packed); len(b) > 0; {
+			gap, n := binary.Uvarint(b)
+			length, m := binary.Uvarint(b[n:])
+			run.first = run.end + uint32(gap)
+			run.end = run.first + uint32(length) + 1
+			if b = b[n+m:]; !yield(run) {
+				return
+			}
+		}
+	}
 }
 
 // append appends the row to dst.
 func (r *runs) append(dst []byte) ([]byte, error) {
-	if len(r.list) <= postingsRunsMax {
-		dst = append(dst, postingsRuns)
-		end := uint32(0)
-		for _, run := range r.list {
-			dst = binary.AppendUvarint(dst, uint64(run.first-end))
-			dst = binary.AppendUvarint(dst, uint64(run.end-run.first-1))
-			end = run.end
-		}
-		return dst, nil
+	if r.count <= postingsRunsMax {
+		return r.appendLast(append(append(dst, postingsRuns), r.packed...)), nil
 	}
 	// Short runs are added in bulk: range by range costs a merge each.
 	const longRun = 256
 	bitmap := roaring.New()
 	var pending []uint32
-	for _, run := range r.list {
+	for run := range r.all() {
 		if run.end-run.first >= longRun {
 			bitmap.AddMany(pending)
 			pending = pending[:0]
