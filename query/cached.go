@@ -24,6 +24,7 @@ import (
 // results are those of range queries, kept for the next time.
 type results struct {
 	cache   *cache.Cache
+	shared  *sharedReads
 	costMin time.Duration
 	metrics *resultMetrics
 
@@ -36,7 +37,7 @@ type results struct {
 const sourcesMax = 1024
 
 func newResults(bytesMax int64, costMin time.Duration, registerer prometheus.Registerer) *results {
-	r := &results{cache: cache.New(bytesMax), costMin: costMin, sources: map[cache.Changes]int{}}
+	r := &results{cache: cache.New(bytesMax), shared: newSharedReads(bytesMax), costMin: costMin, sources: map[cache.Changes]int{}}
 	r.metrics = newResultMetrics(registerer, r.cache)
 	return r
 }
@@ -125,7 +126,10 @@ func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Anno
 	}
 	earliest := k.earliest(w.Querier)
 	if entry := k.cache.Get(k.key); entry != nil {
+		view := w.Querier
+		w.Querier = sharing{view, k, earliest}
 		matrix, notes, err := k.extend(ctx, entry, w, earliest)
+		w.Querier = view
 		k.cache.Release(entry)
 		if err == nil {
 			return matrix, notes, nil
