@@ -172,13 +172,13 @@ func (p *pairTable) postingsLen(id pairID) int {
 	return len(p.postings(id, &one))
 }
 
-// filter drops from the postings of id the refs for which dead is true, and the
+// filter drops from the postings of id the refs that are in dead, and the
 // pair itself when none is left.
-func (p *pairTable) filter(id pairID, dead func(Ref) bool) {
+func (p *pairTable) filter(id pairID, dead refSet) {
 	e := &p.entries[id]
 	e.dirty = false
 	if e.list == 0 {
-		if dead(e.first) {
+		if dead.has(e.first) {
 			p.remove(id)
 		}
 		return
@@ -186,7 +186,7 @@ func (p *pairTable) filter(id pairID, dead func(Ref) bool) {
 	list := p.lists[e.list-1]
 	kept := list[:0]
 	for _, ref := range list {
-		if !dead(ref) {
+		if !dead.has(ref) {
 			kept = append(kept, ref)
 		}
 	}

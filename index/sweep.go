@@ -100,7 +100,9 @@ func (t *Table) leave(tenant series.TenantID) {
 // unpost removes dead series from the postings of their pairs.
 func (t *Table) unpost(dead []Ref) {
 	var dirty []pairID
+	gone := make(refSet, t.top/64+1)
 	for _, ref := range dead {
+		gone[ref/64] |= 1 << (ref % 64)
 		e := t.entry(ref)
 		for _, id := range t.lists.get(e.labels, int(e.count)) {
 			if p := &t.pairs.entries[id]; !p.dirty {
@@ -111,8 +113,6 @@ func (t *Table) unpost(dead []Ref) {
 		t.lists.release(e.labels, int(e.count))
 		e.count = 0
 	}
-	// A dead series that waits for a later batch still has its labels.
-	gone := func(ref Ref) bool { e := t.entry(ref); return !e.live && e.count == 0 }
 	for _, id := range dirty {
 		t.pairs.filter(id, gone)
 	}
