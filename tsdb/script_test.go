@@ -335,5 +335,6 @@ func (s *script) damage(d *datadriven.TestData) (string, error) {
 			batch.Set(slices.Clone(key), []byte{0xff, 0xff, 0xff})
 		}
 	}
+	s.db.readable.Facts.Forget() // kept selections would hide the damage
 	return fmt.Sprintf("%d rows\n", len(batch.Ops())), s.store.Apply(&batch, kv.NoSync)
 }

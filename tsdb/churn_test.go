@@ -1,0 +1,174 @@
+package tsdb
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// podLife is a series with a sample every ten seconds from first to last.
+type podLife struct {
+	labels      labels.Labels
+	first, last int64
+}
+
+const podInterval = 10_000
+
+// appendPods writes n series that begin all over yesterday. Some are native histograms.
+func appendPods(t *testing.T, db *DB, r *rand.Rand, n, samples int) (pods []podLife) {
+	var batch series.Batch
+	for i := range n {
+		pairs := []string{"__name__", fmt.Sprint("m", min(i%9, 1)), "pod", fmt.Sprint("p", r.Uint32()), "job", fmt.Sprint("j", i%5)}
+		if i%900 == 0 || i%1700 == 1 {
+			pairs = append(pairs, fmt.Sprint("rare", r.Uint32()), "x")
+		}
+		p := podLife{labels: labels.FromStrings(pairs...)}
+		p.first = db.window(testNow.UnixMilli()) - dayMillis + int64(r.IntN(8640-samples))*podInterval
+		p.last = p.first + int64(samples-1)*podInterval
+		batch.AddSeries(p.labels)
+		for at := p.first; at <= p.last; at += podInterval {
+			if i%100 == 3 {
+				batch.AddHistogram(series.Histogram{Timestamp: at, Int: tsdbutil.GenerateTestHistogram(1)})
+			} else {
+				batch.AddSample(at, 0, 1)
+			}
+		}
+		pods = append(pods, p)
+	}
+	mustAppend(t, db, series.DefaultTenant, &batch)
+	return pods
+}
+
+// TestChurnedDay selects from short-lived series in flushes, sealed, and without room for
+// facts. Exactly the series of the range must be found and charged.
+func TestChurnedDay(t *testing.T) {
+	for name, size := range map[string]struct{ series, samples int }{"many series": {4700, 2}, "several slices": {10, 3000}} {
+		t.Run(name, func(t *testing.T) {
+			db, r := openDB(t, memkv.New(memkv.Options{}), testOptions()), rand.New(rand.NewPCG(24, 3))
+			var pods []podLife
+			check := func() {
+				for _, ms := range [][]*labels.Matcher{
+					{matcher(t, labels.MatchEqual, "__name__", "m1")},
+					{matcher(t, labels.MatchEqual, "__name__", "m0"), matcher(t, labels.MatchNotEqual, "job", "j2")},
+					{matcher(t, labels.MatchRegexp, "job", ".+")},
+				} {
+					matching := slices.DeleteFunc(slices.Clone(pods), func(p podLife) bool { return !labels.Selector(ms).Matches(p.labels) })
+					checkPodLabels(t, db, matching, ms)
+					p, width := matching[r.IntN(len(matching))], int64(r.IntN(300))*podInterval
+					for _, mint := range []int64{p.last, p.last, p.last + podInterval, p.first - width, p.first - width - podInterval} {
+						checkActivePods(t, db, matching, [2]int64{mint, mint + width}, ms)
+					}
+				}
+			}
+			for range 2 {
+				pods = append(pods, appendPods(t, db, r, size.series, size.samples)...)
+				mustFlush(t, db)
+				db.letFlushedGo()
+				check()
+			}
+			if _, err := db.Seal(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			check()
+			db.readable.Facts = block.NewFacts(0)
+			check()
+		})
+	}
+}
+
+func checkActivePods(t *testing.T, db *DB, pods []podLife, within [2]int64, ms []*labels.Matcher) {
+	t.Helper()
+	mint, maxt := within[0], within[1]
+	want := map[string]int{}
+	for _, p := range pods {
+		if p.first <= maxt && p.last >= mint {
+			want[p.labels.String()] = int((min(p.last, maxt)-max(p.first, mint))/podInterval) + 1
+		}
+	}
+	q, err := db.Querier(series.DefaultTenant, mint, maxt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	set, err := q.SelectColumns(series.WithBudget(t.Context(), &countingBudget{most: len(want)}), mint, maxt, ms...)
+	if err != nil {
+		t.Fatalf("%v in %v with a limit of %d series: %v", ms, within, len(want), err)
+	}
+	reader, got := set.Reader(), map[string]int{}
+	defer reader.Close()
+	for i := range set.Len() {
+		c, err := reader.Read(t.Context(), i)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got[set.Labels(i).String()] = c.Len()
+	}
+	if !maps.Equal(got, want) {
+		t.Fatalf("%v in %v: %v, want %v", ms, within, got, want)
+	}
+	counted, ok, err := q.Census(series.WithBudget(t.Context(), &countingBudget{most: len(want)}), Census{
+		From: mint - 1, To: maxt, Matchers: ms, Points: func([]byte) (int64, error) { return 1, nil },
+		Run: func(_ int, work func(int)) error { work(0); return nil },
+	})
+	if err != nil || ok && counted.Points != int64(len(want)) {
+		t.Fatalf("%v in %v: counted %d of %d: %v", ms, within, counted.Points, len(want), err)
+	}
+}
+
+func checkPodLabels(t *testing.T, db *DB, pods []podLife, ms []*labels.Matcher) {
+	t.Helper()
+	want := map[string][]string{}
+	for _, p := range pods {
+		p.labels.Range(func(l labels.Label) { want[l.Name] = append(want[l.Name], l.Value) })
+	}
+	q, err := db.Querier(series.DefaultTenant, math.MinInt64, math.MaxInt64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	for _, label := range []string{"job", "pod", "job", "none"} {
+		names, _, err := q.LabelNames(t.Context(), nil, ms...)
+		if err != nil || !slices.Equal(names, slices.Sorted(maps.Keys(want))) {
+			t.Fatalf("names of %v: %v, %v", ms, names, err)
+		}
+		slices.Sort(want[label])
+		values, _, err := q.LabelValues(t.Context(), label, nil, ms...)
+		if err != nil || !slices.Equal(values, slices.Compact(slices.Clone(want[label]))) {
+			t.Fatalf("%d wrong values of %s in %v: %v", len(values), label, ms, err)
+		}
+		clear(values) // the list is the caller's
+	}
+}
+
+func TestChurningEpochs(t *testing.T) {
+	const n = 10_000
+	for name, c := range map[string]struct {
+		age  func(i int64) int64 // of the sample of series i, milliseconds
+		want bool
+	}{
+		"import of short-lived pods": {func(i int64) int64 { return (n - i) * 500 }, true},
+		"ten minutes of live pods":   {func(i int64) int64 { return (n - i) * 60 }, false},
+		"import beside live senders": {func(i int64) int64 { return i / (n / 2) * dayMillis }, false},
+	} {
+		db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+		var batch series.Batch
+		for i := range int64(n) {
+			batch.AddSeries(labels.FromStrings("__name__", fmt.Sprint("m", i)))
+			batch.AddSample(testNow.UnixMilli()-c.age(i), 0, 1)
+		}
+		mustAppend(t, db, series.DefaultTenant, &batch)
+		if got := db.epoch.Churning(n / 2); got != c.want || db.epoch.Churning(2*n) {
+			t.Errorf("%s: churning is %v", name, got)
+		}
+	}
+}
