@@ -193,9 +193,12 @@ func difference(x, y float64) float64 {
 	return d
 }
 
-// compareAll compares every answer with Prometheus's.
+// compareAll compares every answer with Prometheus's, or else with the baseline's.
 func compareAll(servers []*running, results []asked, answers []answer) {
 	reference := slices.IndexFunc(servers, func(s *running) bool { return s.name == "prometheus" })
+	if reference < 0 {
+		reference = slices.IndexFunc(servers, func(s *running) bool { return s.name == "baseline" })
+	}
 	if reference < 0 || results[reference].Error != "" {
 		return
 	}

@@ -17,6 +17,8 @@ type scenario func(ctx context.Context, o options, servers []*running) (setRepor
 func scenarioNamed(name string) scenario {
 	return map[string]scenario{
 		// Series that come and go, and dashboards.
+		"variables": measureVariables,
+		"churn":     measureChurn,
 
 		// Long ranges, and the newest samples.
 		"year": measureYear,
