@@ -95,6 +95,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"ingest.max-body-bytes": "6MiB", "ingest.max-decoded-bytes": "900MiB", "http.read-header-timeout": "9s", "otlp.translation-strategy": "NoTranslation",
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
 		"rules.enable-api": "false", "rules.alert.warm-up": "7s",
+		"redis.listen": "127.0.0.1:2", "redis.protected-mode": "false", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 	}
 	for _, s := range Settings() {
 		if s.Name == "alertmanager.config.file" {

@@ -40,7 +40,7 @@ func (r *Redis) settings() []Setting {
 			value: autoSizeValue{&r.MaxMemory}},
 		{Name: "redis.eviction", Default: "noeviction", Live: true, Help: "Keys that a full database drops: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.",
 			value: textValue{&r.Eviction}},
-		{Name: "redis.policies", Default: "", Live: true, Help: "Exceptions for single databases, separated by spaces or semicolons: 1:durability=always 2:durability=none,max-memory=256MiB,eviction=allkeys-lru",
+		{Name: "redis.policies", Default: "", Live: true, Help: "Exceptions for single databases, such as 1:durability=always 2:durability=none,max-memory=256MiB,eviction=allkeys-lru (separate databases by spaces or semicolons).",
 			value: textValue{&r.Overrides}},
 		{Name: "redis.max-clients", Default: "10000", Help: "Redis clients that may be connected at a time.",
 			value: countValue{&r.ClientsMax}},
