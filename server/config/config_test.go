@@ -94,8 +94,8 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"http.listen":   "127.0.0.1:1", "storage.epoch-age": "1h", "retention.time": "3d", "http.shutdown-timeout": "7s", "query.queue-wait": "7s", "ingest.max-wait": "7s",
 		"ingest.max-body-bytes": "6MiB", "ingest.max-decoded-bytes": "900MiB", "http.read-header-timeout": "9s", "otlp.translation-strategy": "NoTranslation",
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
-		"rules.enable-api": "false", "rules.alert.warm-up": "7s",
-		"redis.listen": "127.0.0.1:2", "redis.protected-mode": "false", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
+		"rules.alert.warm-up": "7s",
+		"redis.listen":        "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 	}
 	for _, s := range Settings() {
 		if s.Name == "alertmanager.config.file" {
@@ -104,6 +104,9 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		text, ok := special[s.Name]
 		if !ok {
 			text = other[s.Type()]
+		}
+		if s.Default == "true" {
+			text = "false"
 		}
 		parts := strings.Split(s.Name, ".")
 		yaml := ""
