@@ -44,8 +44,8 @@ func (s *running) sendFleet(ctx context.Context, o options, f fleet) (time.Time,
 	return time.UnixMilli(r.LastTime).Add(f.interval), err
 }
 
-// endLoading records the peak memory so far, and begins a new peak.
-func (s *running) endLoading() (err error) {
+// recordLoadingPeak records the peak memory so far, and begins a new peak.
+func (s *running) recordLoadingPeak() (err error) {
 	if s.memory.Loading, err = bench.PeakMemory(s.process.pid()); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func measureVariables(ctx context.Context, o options, servers []*running) (setRe
 			end, err = s.sendFleet(ctx, o, f)
 		}
 		if err == nil {
-			err = s.endLoading()
+			err = s.recordLoadingPeak()
 		}
 		if err != nil {
 			return r, err
@@ -115,7 +115,7 @@ func measureChurn(ctx context.Context, o options, servers []*running) (setReport
 				return r, err
 			}
 		}
-		if err := s.endLoading(); err != nil {
+		if err := s.recordLoadingPeak(); err != nil {
 			return r, err
 		}
 	}
