@@ -95,12 +95,17 @@ func (s *running) sendBodies(ctx context.Context, source bench.Source) error {
 }
 
 // endLoading makes all samples visible, and records what loading them cost.
-func (s *running) endLoading(ctx context.Context) (err error) {
+func (s *running) endLoading(ctx context.Context) error {
 	if s.name == "victoria-metrics" {
 		if err := send(ctx, http.MethodPost, s.process.base+"/internal/force_flush", nil); err != nil {
 			return err
 		}
 	}
+	used, err := bench.CPUTime(s.process.pid())
+	if err != nil {
+		return err
+	}
+	s.memory.Load.Server.CPUSeconds = used.Seconds()
 	if s.memory.Loading, err = bench.PeakMemory(s.process.pid()); err != nil {
 		return err
 	}
