@@ -94,7 +94,7 @@ func (c *churn) name(tenant series.TenantID, name []byte) []byte {
 }
 
 // Churn returns what came for a tenant in the last hour, at most limit entries a
-// list. Series that a restart brought back came, too.
+// list. Series that Replay brought back do not count.
 func (t *Table) Churn(tenant series.TenantID, limit int) Churn {
 	now := churnNumber(t.now())
 	out := Churn{Since: time.Unix(0, (now-churnSlots+1)*int64(churnSlotTime)).UTC()}

@@ -52,6 +52,8 @@ type Table struct {
 	steps steps
 	churn churn
 	dead  []Ref // removed from slots, still in postings
+
+	requests requestCache
 }
 
 // entry is the pointer-free state of one series.
@@ -68,6 +70,7 @@ type entry struct {
 	tenant     series.TenantID
 	count      uint16 // labels
 	live       bool
+	current    bool // see MarkCurrent
 }
 
 // see notes that a request of epoch named the series. A request of an epoch that
@@ -197,6 +200,7 @@ func (t *Table) create(tenant series.TenantID, batch *series.Batch, epoch uint32
 	births := t.churn.slot(now)
 	sample := uint64(1 + n.misses/churnLookedAt)
 	var last Ref
+	in := interner{births: births}
 	comer := Newcomer{table: t, tenant: tenant}
 	for i, ref := range refs {
 		if ref == 0 {
@@ -207,7 +211,7 @@ func (t *Table) create(tenant series.TenantID, batch *series.Batch, epoch uint32
 					last = 0
 					continue
 				}
-				ref = t.add(hash, tenant, ls, births)
+				ref = t.add(hash, tenant, ls, &in)
 				t.entry(ref).seen.Store(epoch)
 				t.churn.born(births, tenant, ls, hash, sample)
 				created++
@@ -257,7 +261,7 @@ func (t *Table) equal(e *entry, ls series.Labels) bool {
 }
 
 // add creates a series. ls must be without Fault.
-func (t *Table) add(hash uint64, tenant series.TenantID, ls series.Labels, births *churnSlot) Ref {
+func (t *Table) add(hash uint64, tenant series.TenantID, ls series.Labels, in *interner) Ref {
 	var ref Ref
 	if len(t.free) == 0 && len(t.vacant) > 0 {
 		t.reopen()
@@ -271,26 +275,13 @@ func (t *Table) add(hash uint64, tenant series.TenantID, ls series.Labels, birth
 			t.pages = append(t.pages, new([PageRefs]entry))
 		}
 	}
-	var scratch [64]pairID
-	ids := scratch[:0]
-	for rest := ls; len(rest) > 0; {
-		name, _, after, ok := rest.CutPair()
-		if !ok {
-			break
-		}
-		pairs := t.pairs.live
-		ids = append(ids, t.pairs.intern(name, rest[:len(rest)-len(after)]))
-		if t.pairs.live != pairs {
-			t.churn.value(births, tenant, name)
-		}
-		rest = after
-	}
+	ids := in.intern(t, tenant, ls)
 	for _, id := range ids {
 		t.pairs.post(id, ref)
 	}
 	e := t.entry(ref)
 	e.hash, e.tenant, e.count, e.live = hash, tenant, uint16(len(ids)), true
-	e.labels = t.lists.put(ids)
+	e.labels, e.current = t.lists.put(ids), false
 	e.follower.Store(0)
 	e.registered.Store(0)
 	e.seen.Store(0)
@@ -301,9 +292,11 @@ func (t *Table) add(hash uint64, tenant series.TenantID, ls series.Labels, birth
 	return ref
 }
 
+// insertSlot enters a series whose entry is live already.
 func (t *Table) insertSlot(hash uint64, ref Ref) {
 	if (t.live+1)*4 > len(t.slots)*3 {
 		t.growSlots()
+		return
 	}
 	placeSlot(t.slots, hash, ref)
 }
@@ -317,11 +310,15 @@ func placeSlot(slots []slot, hash uint64, ref Ref) {
 	slots[i] = slot{uint32(hash >> 32), ref}
 }
 
+// growSlots places all live series in a table of twice the size. It reads the entries in
+// order, which saves a cache miss for each.
 func (t *Table) growSlots() {
 	grown := make([]slot, 2*len(t.slots))
-	for _, s := range t.slots {
-		if s.ref != 0 {
-			placeSlot(grown, t.entry(s.ref).hash, s.ref)
+	for p, page := range t.pages {
+		for i := range page {
+			if e := &page[i]; e.live {
+				placeSlot(grown, e.hash, Ref(p<<pageBits|i))
+			}
 		}
 	}
 	t.slots = grown

@@ -23,6 +23,7 @@ type Walk struct {
 	// spelling is how last was spelled, nil if that is not known. It is a part of
 	// the request.
 	spelling []byte
+	repeat   repetition
 }
 
 // walkRun is how many calls hold the table's lock in one go.

@@ -80,7 +80,7 @@ type replayer struct {
 	records int
 	lost    logLosses
 
-	labels  series.Batch
+	labels  []series.Labels
 	found   []index.Ref
 	epoch   *view.OpenEpoch
 	current renumbered // the log's references, in this epoch
@@ -192,7 +192,7 @@ func (r *replayer) resolve(l *loggedRecord) {
 	l.epoch.Note(l.Origin, l.Counter)
 	r.records++
 	if len(l.Registrations) > 0 {
-		r.labels.Reset()
+		r.labels = r.labels[:0]
 		l.Registrations = slices.DeleteFunc(l.Registrations, func(g wal.Registration) bool {
 			if g.Aside {
 				r.current.set(g.Ref, asideRef)
@@ -201,9 +201,9 @@ func (r *replayer) resolve(l *loggedRecord) {
 			return g.Aside
 		})
 		for _, g := range l.Registrations {
-			r.labels.AddEncodedRow(g.Labels)
+			r.labels = append(r.labels, g.Labels)
 		}
-		r.found = r.table.Restore(l.Tenant, &r.labels, uint32(r.epoch.ID), r.found[:0])
+		r.found = r.table.Replay(l.Tenant, r.labels, uint32(r.epoch.ID), r.found[:0])
 		for i, g := range l.Registrations {
 			r.current.set(g.Ref, r.found[i])
 		}

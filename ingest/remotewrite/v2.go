@@ -21,8 +21,16 @@ func (d *Decoder) V2(dst *series.Batch, body []byte, rules series.LabelRules) er
 	if k := dst.Known(); k != nil {
 		defer k.Rest()
 	}
+	repeater := d.recall(body[:first])
 	for i := first; i < len(body); {
 		start := i
+		if end := shortSeriesEnd(body, i); end > 0 && repeater != nil {
+			if err := d.usualSeriesV2(repeater, body[:end], start); err != nil {
+				return err
+			}
+			i = end
+			continue
+		}
 		t, at := readTag(body, i)
 		i = skip(body, at, t)
 		if t != of(5, wireBytes) {
@@ -32,6 +40,9 @@ func (d *Decoder) V2(dst *series.Batch, body []byte, rules series.LabelRules) er
 		if err := d.seriesV2(body[:to], from, start); err != nil {
 			return err
 		}
+	}
+	if repeater != nil {
+		repeater.Remember()
 	}
 	return nil
 }
@@ -43,6 +54,10 @@ func (d *Decoder) readSymbols(body []byte) (first int, err error) {
 	d.seen, d.nameSymbol = d.seen[:0], 0
 	first, names := -1, 0
 	for i := 0; i < len(body); {
+		if end := shortSeriesEnd(body, i); end > 0 && first >= 0 {
+			i = end
+			continue
+		}
 		start := i
 		t, at := readTag(body, i)
 		if at < 0 {
