@@ -2,11 +2,9 @@ package tsdb
 
 import (
 	"encoding/hex"
-	"fmt"
 
 	"github.com/prometheus/common/model"
 
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
@@ -50,15 +48,15 @@ func (c *catalog) Blocks() ([]Block, error) {
 		return nil, err
 	}
 	defer c.readable.Views.Release(v)
-	usage, _ := c.readable.Rows.(kv.SpaceUser)
+	all := v.All()
+	sizes, err := measureHeld(c.readable.Rows, all)
+	if err != nil {
+		return nil, err
+	}
 	var out []Block
-	for _, g := range v.All() {
+	for i, g := range all {
 		b := describeBlock(g)
-		if usage != nil {
-			if b.Stats.Bytes, err = usage.Usage(g.ID.Span()); err != nil && !block.IsDamage(err) {
-				return nil, fmt.Errorf("measure %s: %w", g.ID, err)
-			}
-		}
+		b.Stats.Bytes = sizes[i]
 		out = append(out, b)
 	}
 	return out, nil

@@ -1,14 +1,12 @@
 package tsdb
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -21,18 +19,18 @@ func (c *catalog) Days(tenant series.TenantID) ([]series.DayUsage, error) {
 		return nil, err
 	}
 	defer c.readable.Views.Release(v)
-	store, measures := c.readable.Rows.(kv.SpaceUser)
+	own := slices.DeleteFunc(v.All(), func(g *view.Generation) bool { return g.ID.Tenant != tenant })
+	sizes, err := measureHeld(c.readable.Rows, own)
+	if err != nil {
+		return nil, err
+	}
+	_, measures := c.readable.Rows.(kv.SpaceUser)
 	bytes := map[int64]float64{}
-	for _, g := range v.All() {
-		if g.ID.Tenant != tenant {
-			continue
-		}
+	for i, g := range own {
 		b := describeBlock(g)
 		size := b.Stats.ChunkBytes
 		if measures {
-			if size, err = store.Usage(g.ID.Span()); err != nil && !block.IsDamage(err) {
-				return nil, fmt.Errorf("measure %s: %w", g.ID, err)
-			}
+			size = sizes[i]
 		}
 		first, end := max(b.MinTime, g.ID.Start), min(b.MaxTime+1, g.End())
 		for start := view.StartOf(first, day); start < end && first < end; start += day {

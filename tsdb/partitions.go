@@ -6,6 +6,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/read"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -42,8 +43,11 @@ func (c *catalog) Partitions() ([]Partition, error) {
 
 // describePartitions describes the partitions of generations, which are in key order.
 func describePartitions(store kv.Reader, all []block.Generation) (out []Partition, err error) {
-	usage, _ := store.(kv.SpaceUser)
-	for _, g := range all {
+	sizes, err := measureGenerations(store, all)
+	if err != nil {
+		return nil, err
+	}
+	for i, g := range all {
 		if n := len(out); n == 0 || !out[n-1].has(g.ID) {
 			out = append(out, Partition{Tenant: g.ID.Tenant, Resolution: g.ID.Resolution, Start: g.ID.Start, End: view.EndOf(g)})
 		}
@@ -54,15 +58,78 @@ func describePartitions(store kv.Reader, all []block.Generation) (out []Partitio
 			p.Series += uint64(f.NewSeries)
 			p.Samples += f.Samples
 		}
-		if usage != nil {
-			n, err := usage.Usage(g.ID.Span())
-			if err != nil {
-				return nil, fmt.Errorf("measure %s: %w", g.ID, err)
-			}
-			p.Bytes += n
-		}
+		p.Bytes += sizes[i]
 	}
 	return out, nil
+}
+
+const (
+	// smallBytesMax is the weight up to which generations and partitions count as small.
+	smallBytesMax = 128 << 10
+	// measuredAloneMax is up to how many generations each one is measured by itself.
+	measuredAloneMax = 8
+)
+
+// generationWeight estimates the uncompressed bytes of a generation. It is never 0.
+func generationWeight(g block.Generation) uint64 {
+	const itemBytes = 128 // of a series or an exemplar
+	weight := uint64(1)
+	for i := range g.Flushes {
+		f := &g.Flushes[i]
+		weight += f.ChunkBytes + itemBytes*(uint64(f.NewSeries)+f.Exemplars)
+	}
+	return weight
+}
+
+// measureGenerations estimates the disk space of each generation. The store counts whole
+// blocks, which small generations share. So a tenant's neighbouring small ones are measured
+// together, and divide the result by weight. With an error of damage, the other sizes are valid.
+func measureGenerations(store kv.Reader, all []block.Generation) ([]uint64, error) {
+	sizes := make([]uint64, len(all))
+	var damage error
+	usage, ok := store.(kv.SpaceUser)
+	for from, to := 0, 0; ok && from < len(all); from = to {
+		first, weight := all[from].ID, generationWeight(all[from])
+		shared := len(all) > measuredAloneMax && weight <= smallBytesMax
+		for to++; shared && to < len(all); to++ {
+			id, next := all[to].ID, generationWeight(all[to])
+			if monthBefore(id) != monthBefore(first) || next > smallBytesMax {
+				break
+			}
+			weight += next
+		}
+		_, upper := all[to-1].ID.Span()
+		n, err := usage.Usage(first.Prefix(), upper)
+		if err != nil {
+			if damage = fmt.Errorf("measure %s: %w", first, err); !block.IsDamage(err) {
+				return nil, damage
+			}
+		}
+		for i := from; i < to; i++ {
+			sizes[i] = uint64(float64(generationWeight(all[i])) / float64(weight) * float64(n))
+		}
+	}
+	return sizes, damage
+}
+
+// monthBefore names the last month copy whose keys would precede those of id. A measured span
+// must not include a copy, or retention by size would count it.
+func monthBefore(id block.ID) block.ID {
+	id.Start--
+	return compact.MonthID(id)
+}
+
+// measureHeld is measureGenerations for display: damage gives sizes of 0.
+func measureHeld(store kv.Reader, held []*view.Generation) ([]uint64, error) {
+	all := make([]block.Generation, len(held))
+	for i, g := range held {
+		all[i] = g.Generation
+	}
+	sizes, err := measureGenerations(store, all)
+	if block.IsDamage(err) {
+		err = nil
+	}
+	return sizes, err
 }
 
 // has reports whether a generation belongs to the partition.

@@ -43,15 +43,14 @@ func (u *upkeep) Seal(ctx context.Context) ([]SealReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	var list []view.Partition
+	var plans []sealPlan
 	for _, g := range v.Generations {
-		list = append(list, view.Partition{Tenant: g.ID.Tenant, Start: g.ID.Start})
+		plans = append(plans, sealPlan{Partition: g.Partition(), all: true, level: column.Balanced})
 	}
 	u.current.Release(v)
-	var reports []SealReport
-	var failed error
-	for _, p := range slices.Compact(list) {
-		r, err := u.sealPartition(ctx, sealPlan{Partition: p, all: true, level: column.Balanced})
+	reports, plans, failed := u.sealSmall(ctx, slices.Compact(plans))
+	for _, p := range plans {
+		r, err := u.sealPartition(ctx, p)
 		failed = errors.Join(failed, err)
 		if ctx.Err() != nil {
 			break
@@ -95,7 +94,7 @@ func (u *upkeep) SealDue(ctx context.Context) error {
 	}
 	plans := u.planSeals(v, u.now())
 	u.current.Release(v)
-	var failed error
+	_, plans, failed := u.sealSmall(ctx, plans)
 	for _, p := range plans {
 		if ctx.Err() != nil {
 			break

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/varve-db/varve/kv"
@@ -19,6 +20,8 @@ type rowRemover struct {
 	facts *block.Facts
 	// sealsWanted is above 0 while somebody waits for a seal.
 	sealsWanted *atomic.Int64
+	// grouped has the IDs of the inputs of group seals, until their rows are removed.
+	grouped sync.Map
 }
 
 // Remove implements remover.
@@ -39,6 +42,11 @@ func (r *rowRemover) Remove(g block.Generation) {
 // that of the log too: then all is excised.
 func (r *rowRemover) excise(ctx context.Context, g block.Generation) error {
 	from, upper := g.ID.Span()
+	if _, small := r.grouped.LoadAndDelete(g.ID); small { // an excise would split a shared table, and free nothing
+		var batch kv.Batch
+		batch.DeleteRange(from, upper)
+		return r.store.Apply(&batch, kv.NoSync)
+	}
 	if r.sealsWanted.Load() > 0 || g.ID.IsMonth() { // a month must go at once, with its manifest
 		return r.store.Excise(ctx, from, upper)
 	}

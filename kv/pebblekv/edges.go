@@ -14,7 +14,16 @@ import (
 // does so too, to find where what is left ends, but takes a row that it cannot read for
 // none: all that is left on that side would go with the span.
 func (s *Store) readEdges(ctx context.Context, spans ...pebble.KeyRange) error {
-	levels, err := s.db.SSTables()
+	hull := spans[0]
+	for _, span := range spans[1:] {
+		if bytes.Compare(span.Start, hull.Start) < 0 {
+			hull.Start = span.Start
+		}
+		if bytes.Compare(span.End, hull.End) > 0 {
+			hull.End = span.End
+		}
+	}
+	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(hull.Start, hull.End))
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,8 @@ func (w *Writer) AddFlush(f *Flush) (s Summary, conflicts int, err error) {
 	if err != nil {
 		return s, conflicts, fmt.Errorf("write chunks of %s: %w", f.ID, err)
 	}
-	apart := w.open != nil && w.open.Size() > chunkTableBytesMin
+	// The table may be large only because it holds many small partitions.
+	apart := w.open != nil && w.open.Size() > chunkTableBytesMin && s.ChunkBytes > chunkTableBytesMin/4
 	if apart {
 		if err := w.Cut(); err != nil {
 			return s, conflicts, err

@@ -2,6 +2,7 @@ package view
 
 import (
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/varve-db/varve/kv"
@@ -11,9 +12,13 @@ import (
 // Derivation returns what a generation of windows was made of.
 func (g *Generation) Derivation() *block.Derived { return g.Flushes[0].Derived }
 
-// Of returns those of a list that belong to a partition.
+// Of returns those of a list that belong to a partition. The list is in key order.
 func (p Partition) Of(list []*Generation) (out []*Generation) {
-	for _, g := range list {
+	first := sort.Search(len(list), func(i int) bool { return list[i].ID.Tenant >= p.Tenant })
+	for _, g := range list[first:] {
+		if g.ID.Tenant != p.Tenant {
+			break
+		}
 		if g.Partition() == p {
 			out = append(out, g)
 		}
