@@ -141,11 +141,7 @@ func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.
 		return outcome, later, nil
 	}
 	s.register = db.table.Registered(s.refs, epoch, s.register[:0])
-	counter := db.counter.Add(1)
-	e.Note(ownOrigin, counter)
-	s.payload = s.writer.Append(s.payload[:0], wal.Header{
-		Origin: ownOrigin, Counter: counter, Clock: db.clocks.tick(), Tenant: tenant,
-	}, batch, s.refs, s.register)
+	db.encodeRecord(e, tenant, batch, s)
 	s.key = keyspace.AppendUint64(keyspace.AppendUint64(append(s.key[:0], keyspace.WriteAhead), e.ID), e.Sequence.Add(1))
 
 	s.batch.Reset()
@@ -165,6 +161,18 @@ func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.
 		db.wakeUp()
 	}
 	return outcome, later, nil
+}
+
+// encodeRecord numbers a batch and puts its record for the own log into s.payload.
+func (db *DB) encodeRecord(e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, s *appendScratch) {
+	counter := db.counter.Add(1)
+	e.Note(ownOrigin, counter)
+	s.payload = s.writer.Append(s.payload[:0], wal.Header{
+		Origin: ownOrigin, Counter: counter, Clock: db.clocks.tick(), Tenant: tenant,
+	}, batch, s.refs, s.register)
+	if db.options.CompressLog {
+		s.payload = s.writer.Compress(s.payload)
+	}
 }
 
 // tick advances the hybrid logical clock (Kulkarni et al., 2014): milliseconds

@@ -62,6 +62,9 @@ type Options struct {
 	// BacklogMax bounds the frozen epochs that wait to be flushed; beyond it
 	// Append returns ErrBacklog. Default 4.
 	BacklogMax int
+	// CompressLog compresses large records of the database's own log. Records of a shared
+	// log stay plain, because a replica of the first release could not read them.
+	CompressLog bool
 	// Quota bounds the series of tenants; nil: nothing does.
 	Quota Quota
 	// Shared is the log that replicas have in common; nil: the database keeps one of its own.

@@ -37,7 +37,7 @@ func TestDayOfWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes in eleven million samples")
 	}
-	bytes, sealed := day(t, daySeries)
+	bytes, sealed := day(t, daySeries, false)
 	total := 0.0
 	for _, part := range dayParts {
 		total += bytes[part]
@@ -49,8 +49,13 @@ func TestDayOfWrites(t *testing.T) {
 
 // BenchmarkDayOfWrites reports what TestDayOfWrites bounds.
 func BenchmarkDayOfWrites(b *testing.B) {
+	b.Run("plain", func(b *testing.B) { benchmarkDay(b, false) })
+	b.Run("compressed", func(b *testing.B) { benchmarkDay(b, true) })
+}
+
+func benchmarkDay(b *testing.B, compress bool) {
 	for b.Loop() {
-		bytes, sealed := day(b, daySeries)
+		bytes, sealed := day(b, daySeries, compress)
 		total := 0.0
 		for _, part := range dayParts {
 			b.ReportMetric(bytes[part], part+"-B/sample")
@@ -66,7 +71,7 @@ var dayParts = []string{"log", "flush", "seal", "compaction", "other"}
 
 // day returns the bytes a sample that each part wrote, and how often a sample was
 // written into sealed rows.
-func day(t testing.TB, n int) (bytes map[string]float64, sealed float64) {
+func day(t testing.TB, n int, compress bool) (bytes map[string]float64, sealed float64) {
 	counting := &countingFS{FS: vfs.Default, pages: map[string]int64{}, work: "flush"}
 	store, err := pebblekv.Open(t.TempDir(), pebblekv.Options{FS: counting, Reserve: -1})
 	if err != nil {
@@ -75,7 +80,7 @@ func day(t testing.TB, n int) (bytes map[string]float64, sealed float64) {
 	defer store.Close()
 	now := time.Date(2026, 1, 4, 0, 0, 0, 0, time.UTC)
 	registry := prometheus.NewRegistry()
-	db, err := Open(context.Background(), store, Options{Now: func() time.Time { return now }, Registerer: registry})
+	db, err := Open(context.Background(), store, Options{Now: func() time.Time { return now }, Registerer: registry, CompressLog: compress})
 	if err != nil {
 		t.Fatal(err)
 	}

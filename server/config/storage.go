@@ -20,6 +20,7 @@ type Storage struct {
 	Memory         AutoSize
 	DiskReserve    AutoSize
 	PartitionWidth time.Duration
+	LogCompression bool
 	EpochAge       time.Duration
 	FutureBound    time.Duration
 	MonthCopies    bool
@@ -35,6 +36,8 @@ func (s *Storage) settings() []Setting {
 			value: textValue{&s.Path}},
 		{Name: "storage.sync", Default: "fsync", Help: "When a write is acknowledged: after its fsync (fsync), or before, with an fsync at every interval (interval:100ms): faster on slow disks, and a crash of the process or the machine loses up to one interval.",
 			value: syncValue{&s.Sync}},
+		{Name: "storage.log-compression", Default: "false", Help: "Compress the samples in the log with zstd: fewer bytes written, more processor time. It has no effect in a cluster. The first release cannot read such a log.",
+			value: boolValue{&s.LogCompression}},
 		{Name: "storage.memory", Default: "auto", Help: "Memory that the node sizes its buffers, caches and garbage collector for. auto is what the machine or the container allows.",
 			value: autoSizeValue{&s.Memory}},
 		{Name: "storage.disk-reserve", Default: "auto", Help: "Free disk space below which writes are answered 503 while reads and retention go on.",

@@ -26,7 +26,8 @@ var ErrCorrupt = errors.New("corrupt log record")
 // order of sequence knows the labels of every reference.
 //
 //	version        u8       1
-//	flags          u8       bit 0: the registrations are compressed with s2
+//	flags          u8       bit 0: the registrations are compressed with s2;
+//	                        bit 1: all behind the tenant is compressed, see compress.go
 //	origin         uvarint  0: the node and incarnation that own the folder
 //	counter        uvarint  of the origin's batches
 //	clock          uvarint  hybrid logical clock: milliseconds << 16 | count
@@ -43,6 +44,7 @@ var ErrCorrupt = errors.New("corrupt log record")
 const (
 	recordVersion    = 1
 	recordCompressed = 1
+	recordPacked     = 2
 
 	registrationCompressMin = 256 // bytes, below which compression is not tried
 )
@@ -265,6 +267,7 @@ type Record struct {
 	Refs          []index.Ref
 	Batch         series.Batch
 	plain         []byte // registrations, not compressed
+	body          []byte // of a compressed record
 }
 
 // Registration tells the labels of a reference.
@@ -297,7 +300,7 @@ func DecodeHeader(src []byte) (h Header, err error) {
 
 // read reads the header of a record and returns a reader of what follows.
 func (h *Header) read(src []byte) (*reader, error) {
-	if len(src) < 2 || src[0] != recordVersion || src[1]&^recordCompressed != 0 {
+	if len(src) < 2 || src[0] != recordVersion || src[1]&^(recordCompressed|recordPacked) != 0 {
 		return nil, fmt.Errorf("%w: %d bytes of an unknown version", ErrCorrupt, len(src))
 	}
 	r := &reader{fields.New(src)}
@@ -319,6 +322,12 @@ func (rec *Record) Decode(src []byte) error {
 	r, err := rec.read(src)
 	if err != nil {
 		return err
+	}
+	if src[1]&recordPacked != 0 {
+		if rec.body, err = decompress(rec.body, src[r.At():]); err != nil {
+			return err
+		}
+		r.Reader = fields.New(rec.body)
 	}
 	number := r.Uvarint()
 	block := r.Take(r.Uvarint())

@@ -355,6 +355,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	for seed := range uint64(20) {
 		b, refs, register := randomRecordBatch(rand.New(rand.NewPCG(seed, 6)))
 		f.Add(w.Append(nil, Header{Counter: seed}, b, refs, register))
+		f.Add(w.Compress(w.Append(nil, Header{}, b, refs, register)))
 	}
 	f.Add([]byte{1, 1, 0, 0, 0, 0, 1, 5, 0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, src []byte) {
@@ -369,7 +370,7 @@ func FuzzDecodeRecord(f *testing.F) {
 			return
 		}
 		// Rows and samples take at least a byte each.
-		if n := len(rec.Batch.Rows) + len(rec.Batch.Timestamps) + len(rec.Batch.Histograms) + len(rec.Batch.Exemplars); n > 2*len(src) {
+		if n := len(rec.Batch.Rows) + len(rec.Batch.Timestamps) + len(rec.Batch.Histograms) + len(rec.Batch.Exemplars); n > 2*max(len(src), len(rec.body)) {
 			t.Fatalf("%d elements out of %d bytes", n, len(src))
 		}
 		// What was decoded survives another round. Rows of one ref may merge.
