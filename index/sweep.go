@@ -1,6 +1,10 @@
 package index
 
-import "github.com/varve-db/varve/series"
+import (
+	"slices"
+
+	"github.com/varve-db/varve/series"
+)
 
 // sweepBatch bounds how many series are removed under one hold of the lock.
 const sweepBatch = 16384
@@ -9,7 +13,30 @@ const sweepBatch = 16384
 // passes them to removed before their references can be handed out again. It
 // postpones the work until enough has come together to be worth it.
 func (t *Table) Sweep(oldest uint32, removed func([]Ref)) (swept int) {
-	t.collectDead(oldest)
+	return t.SweepExcept(oldest, Grace{}, removed)
+}
+
+// Grace exempts series from a sweep: those marked by MarkCurrent and seen in the epoch
+// Since or later, SeriesMax at most.
+type Grace struct {
+	Since     uint32
+	SeriesMax int
+}
+
+// MarkCurrent marks series that receive samples of the present.
+func (t *Table) MarkCurrent(refs []Ref) {
+	for batch := range slices.Chunk(refs, sweepBatch) {
+		t.mu.Lock()
+		for _, ref := range batch {
+			t.entry(ref).current = true
+		}
+		t.mu.Unlock()
+	}
+}
+
+// SweepExcept is Sweep, but keeps the series that grace exempts.
+func (t *Table) SweepExcept(oldest uint32, grace Grace, removed func([]Ref)) (swept int) {
+	t.collectDead(oldest, grace)
 	t.mu.RLock()
 	enough := len(t.dead) >= max(256, t.live/16)
 	t.mu.RUnlock()
@@ -22,6 +49,7 @@ func (t *Table) Sweep(oldest uint32, removed func([]Ref)) (swept int) {
 		n := min(len(t.dead), sweepBatch)
 		if n == 0 {
 			t.trim()
+			t.requests.clear()
 			t.mu.Unlock()
 			return swept
 		}
@@ -41,7 +69,7 @@ func (t *Table) Sweep(oldest uint32, removed func([]Ref)) (swept int) {
 func (t *Table) Freed() uint64 { return t.freed.Load() }
 
 // collectDead takes out of the hash table what no epoch from oldest on has seen.
-func (t *Table) collectDead(oldest uint32) {
+func (t *Table) collectDead(oldest uint32, grace Grace) {
 	t.mu.RLock()
 	pages := len(t.pages)
 	t.mu.RUnlock()
@@ -51,6 +79,10 @@ func (t *Table) collectDead(oldest uint32) {
 		for i := range page {
 			e := &page[i]
 			if e.live && !e.seenSince(oldest) {
+				if e.current && grace.SeriesMax > 0 && e.seenSince(grace.Since) {
+					grace.SeriesMax--
+					continue
+				}
 				ref := Ref(p<<pageBits | i)
 				t.removeSlot(e.hash, ref)
 				e.live = false

@@ -188,6 +188,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Width: c.Storage.PartitionWidth, Retention: c.Retention.Time, AheadMax: c.Storage.FutureBound,
 		EpochAgeMax:   c.Storage.EpochAge,
+		CompressLog:   c.Storage.LogCompression,
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax), Yield: o.Yield, Quota: o.Quota, Shared: o.Shared,
 	})
 }

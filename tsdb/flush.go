@@ -57,7 +57,7 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 // of it, and the mark that it is flushed, become durable and visible at once.
 func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 	started := u.now()
-	parts, err := u.split(e.Epoch)
+	parts, err := u.split(e.Epoch, u.presentFrom(e))
 	if err != nil {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
@@ -80,8 +80,8 @@ func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 	if err := u.dropLog(e.ID); err != nil {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
-	u.generations.trim()
-	swept := u.table.Sweep(uint32(u.current.OldestEpoch()), u.generations.forget)
+	u.generations.trim(view.StartOf(started.UnixMilli(), u.width.Milliseconds()))
+	swept := u.table.SweepExcept(uint32(u.current.OldestEpoch()), u.graceAfter(e, started), u.generations.forget)
 	took := u.now().Sub(started)
 	u.metrics.flushed(&f, took)
 	u.log.Info("epoch flushed", "epoch", e.ID, "samples", f.samples, "partitions", len(f.done),
@@ -112,14 +112,18 @@ type part struct {
 }
 
 // split finds the partitions that the epoch touches, in key order, with the
-// series that have something in each.
-func (u *upkeep) split(e *head.Epoch) ([]*part, error) {
+// series that have something in each. It marks series with a sample from present on as current.
+func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 	width := u.width.Milliseconds()
 	parts := map[view.Partition]*part{}
 	var times []int64
 	var values []float64
 	var starts []int64 // the windows of one series
+	var current []index.Ref
 	err := e.Series(func(s *head.Series) error {
+		if hasSampleFrom(s, present) {
+			current = append(current, s.Ref)
+		}
 		starts = starts[:0]
 		add := func(t int64) {
 			if n := len(starts); n > 0 && t >= starts[n-1] && t < starts[n-1]+width {
@@ -161,6 +165,7 @@ func (u *upkeep) split(e *head.Epoch) ([]*part, error) {
 		}
 		return nil
 	})
+	u.table.MarkCurrent(current)
 	list := make([]*part, 0, len(parts))
 	for _, p := range parts {
 		list = append(list, p)

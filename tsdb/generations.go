@@ -30,7 +30,7 @@ type openGeneration struct {
 func (o *openGenerations) get(p view.Partition) *openGeneration {
 	for i, g := range o.list {
 		if g.partition == p {
-			o.list = append(append(o.list[:i:i], o.list[i+1:]...), g)
+			o.list = append(append(o.list[:i], o.list[i+1:]...), g)
 			return g
 		}
 	}
@@ -44,8 +44,17 @@ func (o *openGenerations) get(p view.Partition) *openGeneration {
 	return g
 }
 
-// trim closes generations beyond the limit.
-func (o *openGenerations) trim() {
+// trim closes generations beyond the limit, first those of partitions before present: an
+// import must not close the generation of live series.
+func (o *openGenerations) trim(present int64) {
+	excess := len(o.list) - openGenerationsMax
+	o.close(func(g *openGeneration) bool {
+		if excess <= 0 || g.partition.Start >= present {
+			return false
+		}
+		excess--
+		return true
+	})
 	if n := len(o.list) - openGenerationsMax; n > 0 {
 		o.list = append(o.list[:0:0], o.list[n:]...)
 	}

@@ -25,6 +25,8 @@ func scenarioNamed(name string) scenario {
 		"live": measureLive,
 
 		// Restarts, and many tenants.
+		"restart": measureRestart,
+		"tenants": measureTenants,
 	}[name]
 }
 
