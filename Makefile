@@ -11,7 +11,7 @@
 #                  the first time it is compiled, which takes minutes
 #   make types     the types of the pages' source; needs Node.js
 #   make test      every test, with the race detector if there is a C compiler
-#   make e2e       the built binary against real senders, one minute
+#   make e2e       the built binary against real senders and clients, some minutes
 #   make clients   the client libraries of the protocols against the built binary
 #   make overload  ten times the admitted load for a minute
 #   make soak      long: end to end with kills, power losses, fuzzing
@@ -117,8 +117,9 @@ test:
 	$(TEST) go test $(RACE) -vet=off -timeout 12m $(PACKAGES)
 	$(if $(and $(RACE),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
 
+# One package at a time: job queues would take the processor from scrapes with deadlines.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -count=1 -timeout 10m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -p 1 -count=1 -timeout 10m ./e2e/...
 
 overload: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OVERLOAD_SECONDS=60 $(STATIC) go test -tags e2e -count=1 -run '^TestOverload$$' -v ./e2e
