@@ -41,6 +41,12 @@ func (f *InForce) ExpiryAt(tenant series.TenantID, resolution uint8, now time.Ti
 	return ExpiryAt(*f.rules.Load(), tenant, resolution, now)
 }
 
+// RemovableAt returns what may be removed from the disk at a time. It is never more than
+// ExpiryAt, by which samples are read and accepted.
+func (f *InForce) RemovableAt(tenant series.TenantID, resolution uint8, now time.Time) Expiry {
+	return f.ExpiryAt(tenant, resolution, now)
+}
+
 // Believe tells which time it is for what removes samples because of their age.
 func (f *InForce) Believe(now time.Time) { f.believed.Store(&belief{now.Round(0), f.clock()}) }
 
