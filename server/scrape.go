@@ -35,7 +35,7 @@ func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabe
 func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, active func() bool) *scrape.Scraper {
 	return scrape.New(to, db.Queryable(series.DefaultTenant), c.Scrape.Jobs, scrape.Options{
 		LabelRules: labelRules(c), Stored: to.Stored, StartTimestamps: c.Scrape.StartTimestamps,
-		Log: n.log, Registerer: n.registry, Active: active,
+		Log: n.log, Registerer: n.registry, Active: active, Recovered: db.Recovered,
 	})
 }
 
@@ -55,7 +55,9 @@ func applyScraping(n *Node, c config.Config, relabeler *relabel.Relabeler, scrap
 	if !maps.Equal(external, c.Scrape.Jobs.ExternalLabels()) {
 		n.log.Warn("setting changed, a restart is needed for it", "setting", "global.external_labels")
 	}
-	relabeler.SetRules(c.Scrape.Relabel)
+	if relabeler.SetRules(c.Scrape.Relabel) {
+		scraper.StoredChanged()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeApplyMax)
 	defer cancel()
 	return scraper.Apply(ctx, c.Scrape.Jobs)
@@ -91,6 +93,7 @@ func (s scraping) targets(list []scrape.Target) []api.Target {
 			Pool: t.Pool, Discovered: t.Discovered, Labels: t.Labels, URL: t.URL, GlobalURL: s.global(t.URL),
 			Health: t.Health, LastError: t.LastError, LastScrape: t.LastScrape, Took: t.Took,
 			Interval: t.Interval, Timeout: t.Timeout, Families: t.Families,
+			RefusedSamples: t.Refused.Samples, LastRefused: t.Refused.Last, LastRefusedAt: t.Refused.At,
 		}
 	}
 	return out

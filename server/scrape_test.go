@@ -18,7 +18,7 @@ import (
 func TestScrapingFromTheFile(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		_, _ = w.Write([]byte("# HELP a_total About a.\n# TYPE a_total counter\na_total{pod=\"p1\"} 1\ngo_threads 5\n"))
+		_, _ = w.Write([]byte("# HELP a_total About a.\n# TYPE a_total counter\na_total{pod=\"p1\"} 1\ngo_threads 5\na_total{pod=\"p1\"} 2\n"))
 	}))
 	defer target.Close()
 	address := strings.TrimPrefix(target.URL, "http://")
@@ -51,6 +51,9 @@ func TestScrapingFromTheFile(t *testing.T) {
 	n.get("/api/v1/scrape_pools").want(t, "pools", 200, `["one"]`)
 	n.get("/api/v1/targets").want(t, "targets", 200, `"scrapeUrl":"http://`+address+`/metrics"`)
 	n.get("/api/v1/targets?state=active").want(t, "health", 200, `"health":"up"`)
+	await(t, func() bool {
+		return strings.Contains(n.get("/api/v1/targets").body, `"lastRefused":[{"reason":"duplicate","samples":1,"series":"a_total{pod=\"p1\"}"`)
+	})
 	n.get("/api/v1/targets/metadata?metric=a_total").want(t, "target metadata", 200, `"help":"About a."`)
 	n.get("/api/v1/metadata?metric=a_total").want(t, "metadata", 200, `"help":"About a."`)
 	n.get("/api/v1/status/tsdb").want(t, "churn", 200, `"seriesCreatedByMetricName":[{"name":"`)

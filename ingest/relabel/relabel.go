@@ -56,16 +56,17 @@ func New(next Appender, rules Rules, o Options) *Relabeler {
 }
 
 // SetRules replaces the rules, unless they are the same: then what is remembered
-// stays. Batches under way keep those that they began with.
-func (r *Relabeler) SetRules(rules Rules) {
+// stays. Batches under way keep those that they began with. It reports whether the
+// rules changed.
+func (r *Relabeler) SetRules(rules Rules) bool {
 	if t := r.table.Load(); t != nil && t.text == rules.YAML() {
-		return
+		return false
 	}
 	if rules.file == nil {
-		r.table.Store(nil)
-		return
+		return r.table.Swap(nil) != nil
 	}
 	r.table.Store(newTable(rules, r.options))
+	return true
 }
 
 // Append applies the rules to the batch and hands it on. What a rule drops is

@@ -24,9 +24,10 @@ import (
 type Config struct{ loaded *loadedFile }
 
 type loadedFile struct {
-	*config.Config          // its jobs include those of jobFiles
-	jobFiles       []string // scrape_config_files
-	ownJobs        int      // how many jobs, from the first, the main file has
+	*config.Config               // its jobs include those of jobFiles
+	jobFiles       []string      // scrape_config_files
+	ownJobs        int           // how many jobs, from the first, the main file has
+	late           time.Duration // see AcceptLate
 }
 
 // Keys lists the top-level keys of a configuration file that Parse reads.
@@ -61,7 +62,7 @@ func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) 
 		return Config{}, errors.New("alerting.alertmanagers has an empty entry")
 	}
 	loaded.SetDirectory(dir)
-	c := Config{&loadedFile{loaded, loaded.ScrapeConfigFiles, len(loaded.ScrapeConfigs)}}
+	c := Config{&loadedFile{Config: loaded, jobFiles: loaded.ScrapeConfigFiles, ownJobs: len(loaded.ScrapeConfigs)}}
 	loaded.ScrapeConfigFiles = nil // or the scraper would read them again, unchecked
 	for _, pattern := range c.loaded.jobFiles {
 		paths, err := filepath.Glob(pattern)
@@ -162,6 +163,21 @@ func (c Config) LimitBodies(bytes uint64) {
 			job.BodySizeLimit = limit
 		}
 	}
+}
+
+// AcceptLate lets a scraped sample be older than its series' newest, if it is no older
+// than window: Prometheus's out_of_order_time_window.
+func (c Config) AcceptLate(window time.Duration) {
+	if c.loaded != nil {
+		c.loaded.late = window
+	}
+}
+
+func (c Config) lateWindow() time.Duration {
+	if c.loaded == nil {
+		return 0
+	}
+	return c.loaded.late
 }
 
 // ExternalLabels returns the labels that go with what is given away.

@@ -1,8 +1,10 @@
 package scrape
 
 import (
+	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -11,60 +13,65 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// leaveOutLate takes out of the batch the stale markers whose series have a
-// sample at their time or after it. A target that went away and came back under
-// another loop has newer samples when the old loop marks its series, and the
-// storage, which takes samples in any order, would keep the marker as a gap.
-// Where the storage cannot tell, the markers are left out: without them a series
-// ends a lookback later.
-func (t *transaction) leaveOutLate() {
-	if len(t.markers) == 0 {
+// recoveryWaitMax bounds how long a scrape waits for the replay of the log.
+const recoveryWaitMax = 2 * time.Second
+
+// askStorage gives the table the newest stored samples of the series for which
+// it may lack them:
+//
+//   - A series with a stale marker. Another sender may have gone on with it, and the
+//     storage, which takes samples in any order, would keep the marker as a gap.
+//   - A series that is new to the table and has its own timestamp. It may have been
+//     scraped before a restart, or by another node.
+//
+// Where the storage cannot tell, samples are stored and markers are left out:
+// without them a series ends a lookback later.
+func (t *transaction) askStorage() {
+	if len(t.unknown) == 0 || t.scraper.stored == nil {
 		return
 	}
-	late, err := t.findLate()
-	if err != nil {
-		t.scraper.options.Log.Warn("look for samples after stale markers failed", "err", err)
-		late = t.markers
-	}
-	t.scraper.metrics.late.Add(float64(len(late)))
-	slices.Sort(late)
-	kept := t.batch.Rows[:0]
-	for i, row := range t.batch.Rows {
-		if len(late) > 0 && late[0] == i {
-			late = late[1:]
-			continue
+	scraped := t.samples[len(t.samples)-1].at // the loop's report comes last
+	t.unknown = slices.DeleteFunc(t.unknown, func(row int) bool { return !t.samples[row].marker && t.samples[row].at == scraped })
+	if err := t.readNewest(); err != nil {
+		t.scraper.options.Log.Warn("look for newer stored samples failed", "err", err)
+		for _, row := range t.unknown {
+			t.samples[row].unsure = t.samples[row].marker
 		}
-		kept = append(kept, row)
 	}
-	t.batch.Rows = kept
 }
 
-// markerGroup is markers whose series share labels, by which one selection finds
-// them all.
-type markerGroup struct {
-	rows   map[string][]int  // by the labels as stored
+func (t *transaction) readNewest() error {
+	if len(t.unknown) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, recoveryWaitMax)
+	defer cancel()
+	if slices.ContainsFunc(t.unknown, func(row int) bool { return t.samples[row].marker }) {
+		ctx = t.ctx // a marker is worth the wait: nothing else ends its series
+	}
+	if err := t.scraper.options.Recovered(ctx); err != nil {
+		return err
+	}
+	for _, g := range t.rowGroups() {
+		if err := t.readNewestOf(g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rowGroup is rows whose series share labels, by which one selection finds them all.
+type rowGroup struct {
+	rows   map[string]int    // the earliest of each series, by the labels as stored
 	common map[string]string // labels of all
 	first  int64             // time of the earliest
 }
 
-// findLate returns the markers' rows that come late.
-func (t *transaction) findLate() ([]int, error) {
-	var late []int
-	for _, g := range t.markerGroups() {
-		found, err := t.findLateOf(g)
-		if err != nil {
-			return nil, err
-		}
-		late = append(late, found...)
-	}
-	return late, nil
-}
-
-// markerGroups groups the markers by target: by job and instance, or by metric
+// rowGroups groups the unknown rows by target: by job and instance, or by metric
 // where there is neither.
-func (t *transaction) markerGroups() map[string]*markerGroup {
-	groups := map[string]*markerGroup{}
-	for _, row := range t.markers {
+func (t *transaction) rowGroups() map[string]*rowGroup {
+	groups := map[string]*rowGroup{}
+	for _, row := range t.unknown {
 		ls, ok := t.scraper.options.Stored(t.batch.Labels(row))
 		if !ok {
 			continue // it is not stored at all
@@ -75,55 +82,72 @@ func (t *transaction) markerGroups() map[string]*markerGroup {
 		}
 		g := groups[key]
 		if g == nil {
-			g = &markerGroup{rows: map[string][]int{}, first: math.MaxInt64}
+			g = &rowGroup{rows: map[string]int{}, first: math.MaxInt64}
 			groups[key] = g
 		}
-		g.rows[string(ls)] = append(g.rows[string(ls)], row)
+		if other, twice := g.rows[string(ls)]; !twice || t.samples[row].at < t.samples[other].at {
+			g.rows[string(ls)] = row
+		}
 		g.common = intersect(g.common, ls)
-		g.first = min(g.first, t.time(row))
+		g.first = min(g.first, t.samples[row].at)
 	}
 	return groups
 }
 
-func (t *transaction) findLateOf(g *markerGroup) ([]int, error) {
-	querier, err := t.scraper.stored.Querier(g.first, math.MaxInt64)
+func (t *transaction) readNewestOf(g *rowGroup) error {
+	querier, err := t.scraper.stored.Querier(g.first, time.Now().Add(aheadMax).UnixMilli())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer querier.Close()
-	var late []int
 	var scratch []byte
 	var it chunkenc.Iterator
 	set := querier.Select(t.ctx, false, nil, equalTo(g.common)...)
 	for set.Next() {
 		one := set.At()
 		scratch = series.AppendLabels(scratch[:0], one.Labels())
-		rows := g.rows[string(scratch)]
-		if len(rows) == 0 {
+		row, wanted := g.rows[string(scratch)]
+		if !wanted {
 			continue
 		}
 		it = one.Iterator(it)
-		newest, found := newest(it)
-		for _, row := range rows {
-			if found && newest >= t.time(row) {
-				late = append(late, row)
-			}
-		}
+		at, bits := newestFrom(it, t.samples[row].at)
 		if err := it.Err(); err != nil {
-			return nil, err
+			return err
+		}
+		if err := t.remember(row, at, bits); err != nil {
+			return err
 		}
 	}
-	return late, set.Err()
+	return set.Err()
 }
 
-// time returns the time of the marker that a row is.
-func (t *transaction) time(row int) int64 { return t.batch.Timestamps[t.batch.Rows[row].Samples.Start] }
-
-func newest(it chunkenc.Iterator) (at int64, found bool) {
-	for it.Next() != chunkenc.ValNone {
-		at, found = it.AtT(), true
+// newestFrom returns the last sample at or after a time; its time is never if there
+// is none.
+func newestFrom(it chunkenc.Iterator, from int64) (at int64, bits uint64) {
+	at = never
+	for kind := it.Seek(from); kind != chunkenc.ValNone; kind = it.Next() {
+		at = it.AtT()
+		if kind == chunkenc.ValFloat {
+			_, v := it.At()
+			bits = valueBits(v, nil, nil)
+		} else {
+			_, h := it.AtFloatHistogram(nil)
+			bits = valueBits(0, nil, h)
+		}
 	}
-	return at, found
+	return at, bits
+}
+
+// remember tells the table of a stored sample of a row's series.
+func (t *transaction) remember(row int, at int64, bits uint64) error {
+	t.scraper.newest.mu.Lock()
+	defer t.scraper.newest.mu.Unlock()
+	s, err := t.slotLocked(row)
+	if err == nil {
+		s.advanceLocked(at, bits)
+	}
+	return err
 }
 
 // intersect returns the labels that are both in common, unless it is nil, and in ls.

@@ -25,7 +25,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "varve_scrape_samples_total", Help: "Samples and histograms of scrapes that were stored.",
 		}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_scrape_refused_samples_total", Help: "Samples, histograms and exemplars of scrapes that the storage refused, by reason.",
+			Name: "varve_scrape_refused_samples_total", Help: "Samples, histograms and exemplars of scrapes that were refused, by reason.",
 		}, []string{"reason"}),
 		late: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "varve_scrape_late_markers_total", Help: "Stale markers left out because their series had newer samples.",

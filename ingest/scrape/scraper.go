@@ -34,6 +34,8 @@ type Options struct {
 	// Stored returns the labels under which a series is stored, and whether it is,
 	// where the Appender changes them. The default is that it does not.
 	Stored func(ls series.Labels) (series.Labels, bool)
+	// Recovered returns once the storage can be read. The default is that it always can.
+	Recovered func(ctx context.Context) error
 	// StartTimestamps stores when counters began, where targets tell, with their
 	// samples; OpenMetrics' series _created are left out then.
 	StartTimestamps bool
@@ -52,6 +54,9 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Stored == nil {
 		o.Stored = func(ls series.Labels) (series.Labels, bool) { return ls, true }
+	}
+	if o.Recovered == nil {
+		o.Recovered = func(context.Context) error { return nil }
 	}
 	if o.UpdateInterval == 0 {
 		o.UpdateInterval = time.Second
@@ -72,6 +77,10 @@ type Scraper struct {
 	options Options
 	metrics *metrics
 	refused complaint
+
+	newest     *newestTable
+	refusals   *refusedByTarget
+	lateWindow atomic.Int64 // milliseconds; see Config.AcceptLate
 
 	discoveryMetrics func() (*discovery.SDMetrics, error)
 
@@ -96,6 +105,7 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 	s := &Scraper{
 		to: to, stored: stored, options: o, metrics: newMetrics(o.Registerer), initial: config,
 		changes: make(chan change), ended: make(chan struct{}),
+		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(),
 	}
 	s.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
@@ -126,6 +136,9 @@ func (s *Scraper) Apply(ctx context.Context, config Config) error {
 	}
 }
 
+// StoredChanged must be called when Options.Stored begins to give other answers.
+func (s *Scraper) StoredChanged() { s.newest.forget(time.Now()) }
+
 // Run scrapes until ctx ends, and returns when no scrape is under way any more.
 // Like Prometheus it leaves no stale markers then: whoever starts again goes on
 // with the same series. It must be called once.
@@ -141,6 +154,7 @@ func (s *Scraper) Run(ctx context.Context) error {
 	}
 	apply := func(c Config) (err error) {
 		wanted = c
+		s.lateWindow.Store(c.lateWindow().Milliseconds())
 		if !active {
 			c = Config{} // the node that is has its own
 		}
@@ -163,13 +177,18 @@ func (s *Scraper) Run(ctx context.Context) error {
 	if err := apply(s.initial); err != nil {
 		return fmt.Errorf("apply the scrape configuration: %w", err)
 	}
+	sweep := time.NewTicker(sweepEvery)
+	defer sweep.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-sweep.C:
+			s.sweep()
 		case <-look:
 			if on := s.options.Active(); on != active {
 				active = on
+				s.newest.forget(time.Now())
 				if err := apply(wanted); err != nil {
 					s.options.Log.Error("scrape configuration not applied", "error", err)
 				}
@@ -177,6 +196,14 @@ func (s *Scraper) Run(ctx context.Context) error {
 		case c := <-s.changes:
 			c.done <- apply(c.config)
 		}
+	}
+}
+
+// sweep forgets the series and targets that are not scraped any more.
+func (s *Scraper) sweep() {
+	s.newest.sweep()
+	if m := s.live.Load(); m != nil {
+		s.refusals.sweep(m.TargetsActive())
 	}
 }
 
@@ -200,8 +227,9 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 	}
 	targets, err := scrape.NewManager(&scrape.Options{
 		AppendMetadata: true, ParseST: o.StartTimestamps, DiscoveryReloadInterval: model.Duration(o.UpdateInterval),
-		EnableOpenMetrics2: true, // without it the scrape of a target that answers so fails
-	}, o.Log, logging.NewJSONFileLogger, nil, s, o.Registerer)
+		EnableOpenMetrics2:    true, // without it the scrape of a target that answers so fails
+		PassMetadataInContext: true, // a transaction learns its target
+	}, slog.New(events{next: o.Log.Handler(), scraper: s}), logging.NewJSONFileLogger, nil, s, o.Registerer)
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,7 @@ type Target struct {
 	Took       time.Duration // the last scrape
 	// Interval and Timeout are in Prometheus's notation.
 	Interval, Timeout string
+	Refused           Refused
 
 	// Families describes the metric families that the last scrapes showed: all, or
 	// the one called metric if it is not empty.
@@ -49,7 +50,7 @@ func (s *Scraper) Active() []Target {
 	if m == nil {
 		return nil
 	}
-	return describe(m.TargetsActive())
+	return s.describe(m.TargetsActive())
 }
 
 // Dropped returns the targets that relabelling dropped, as many as the
@@ -59,10 +60,10 @@ func (s *Scraper) Dropped() ([]Target, map[string]int) {
 	if m == nil {
 		return nil, map[string]int{}
 	}
-	return describe(m.TargetsDropped()), m.TargetsDroppedCounts()
+	return s.describe(m.TargetsDropped()), m.TargetsDroppedCounts()
 }
 
-func describe(pools map[string][]*scrape.Target) []Target {
+func (s *Scraper) describe(pools map[string][]*scrape.Target) []Target {
 	var all []Target
 	builder := labels.NewBuilder(labels.EmptyLabels())
 	for _, pool := range slices.Sorted(maps.Keys(pools)) {
@@ -73,6 +74,7 @@ func describe(pools map[string][]*scrape.Target) []Target {
 				Health: string(t.Health()), LastScrape: t.LastScrape(), Took: t.LastScrapeDuration(),
 				Interval: t.GetValue(model.ScrapeIntervalLabel), Timeout: t.GetValue(model.ScrapeTimeoutLabel),
 				Families: func(metric string) []series.Metadata { return families(t, metric) },
+				Refused:  s.refusals.get(t),
 			}
 			if err := t.LastError(); err != nil {
 				one.LastError = err.Error()

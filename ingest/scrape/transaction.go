@@ -3,6 +3,7 @@ package scrape
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/series"
@@ -24,8 +26,12 @@ type transaction struct {
 	ctx     context.Context // of the loop, from AppenderV2 to Commit: the interface's way
 	batch   series.Batch
 	family  string // whose metadata the batch has already
-	// markers are the rows that must not come before a sample of their series.
-	markers []int
+	target  *scrape.Target
+	samples []sample // one for each row, until Commit
+	// unknown are the rows whose series may have stored samples that the table lacks.
+	unknown []int
+	// lateFrom is the time from which a sample may be older than its series' newest.
+	lateFrom int64
 }
 
 var _ storage.AppenderV2 = (*transaction)(nil)
@@ -37,12 +43,16 @@ const batchKept = 16 << 20
 func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
 	t := s.transactions.Get().(*transaction)
 	t.ctx = ctx
+	t.target, _ = scrape.TargetFromContext(ctx)
+	t.lateFrom = math.MaxInt64
+	if window := s.lateWindow.Load(); window > 0 {
+		t.lateFrom = time.Now().UnixMilli() - window
+	}
 	return t
 }
 
-// Append implements storage.AppenderV2. The reference that it returns is a hash
-// of the labels: loops only tell their series apart by it. A sample of any age
-// is taken, and the same one twice: the storage joins them.
+// Append implements storage.AppenderV2. It refuses a sample that is older than its
+// series' newest, or has the same time and another value; order.go has the steps.
 func (t *transaction) Append(ref storage.SeriesRef, ls labels.Labels, st, at int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, opts storage.AOptions) (storage.SeriesRef, error) {
 	native := series.Histogram{Timestamp: at, Start: st, Int: h, Float: fh}
 	if h != nil || fh != nil {
@@ -54,18 +64,17 @@ func (t *transaction) Append(ref storage.SeriesRef, ls labels.Labels, st, at int
 	if reason, detail := t.batch.BeginRow(t.scraper.options.LabelRules); reason != "" {
 		return 0, fmt.Errorf("series %s: %s", t.batch.PendingLabels(), detail)
 	}
+	ref, err := t.admit(sample{ref: ref, at: at, bits: valueBits(v, h, fh), marker: opts.RejectOutOfOrder && value.IsStaleNaN(v)})
+	if err != nil {
+		t.batch.Rows = t.batch.Rows[:len(t.samples)]
+		return 0, err
+	}
 	if h != nil || fh != nil {
 		t.batch.AddHistogram(native)
 	} else {
 		t.batch.AddSample(at, st, v)
 	}
-	if opts.RejectOutOfOrder && value.IsStaleNaN(v) {
-		t.markers = append(t.markers, len(t.batch.Rows)-1)
-	}
 	t.describe(opts)
-	if ref == 0 {
-		ref = max(storage.SeriesRef(ls.Hash()), 1)
-	}
 	return ref, t.addExemplars(opts.Exemplars)
 }
 
@@ -104,41 +113,57 @@ func (t *transaction) describe(opts storage.AOptions) {
 }
 
 // Commit implements storage.AppenderV2: it stores everything in one Append. What
-// the storage refuses of it is counted and logged; the rest is stored.
+// is refused is counted, logged and kept with the target; the rest is stored.
 func (t *transaction) Commit() error {
 	defer t.release()
 	s := t.scraper
-	t.leaveOutLate()
-	if len(t.batch.Rows) == 0 && len(t.batch.Metadata) == 0 {
+	refused := s.refusals.take(t.target)
+	if len(t.batch.Rows) == 0 && refused.Empty() {
 		return nil
 	}
-	outcome, err := s.to.Append(t.ctx, s.options.Tenant, &t.batch)
+	outcome, err := t.store(&refused)
 	if err != nil {
 		s.metrics.commits.WithLabelValues("failure").Inc()
 		return fmt.Errorf("store a scrape: %w", err)
 	}
 	s.metrics.commits.WithLabelValues("success").Inc()
 	s.metrics.samples.Add(float64(outcome.Samples + outcome.Histograms))
-	if outcome.Refused.Empty() {
+	refused.Merge(outcome.Refused)
+	if refused.Empty() {
 		return nil
 	}
-	for _, r := range outcome.Refused.All() {
+	for _, r := range refused.All() {
 		s.metrics.refused.WithLabelValues(string(r.Reason)).Add(float64(r.Samples + r.Histograms + r.Exemplars))
 	}
-	if s.refused.due(time.Now()) {
-		s.options.Log.Warn("scraped samples refused", "refused", outcome.Refused.String())
+	now := time.Now()
+	s.refusals.commit(t.target, refused, now)
+	if s.refused.due(now) {
+		s.options.Log.Warn("scraped samples refused", "target", t.target, "refused", refused.String())
 	}
 	return nil
 }
 
+func (t *transaction) store(refused *series.Refusals) (series.Outcome, error) {
+	t.askStorage()
+	if err := t.keepOrder(refused); err != nil {
+		return series.Outcome{}, err
+	}
+	if len(t.batch.Rows) == 0 && len(t.batch.Metadata) == 0 {
+		return series.Outcome{}, nil
+	}
+	return t.scraper.to.Append(t.ctx, t.scraper.options.Tenant, &t.batch)
+}
+
 // Rollback implements storage.AppenderV2.
 func (t *transaction) Rollback() error {
+	t.scraper.refusals.take(t.target) // the whole scrape fails, and its error says why
 	t.release()
 	return nil
 }
 
 func (t *transaction) release() {
-	t.ctx, t.family, t.markers = nil, "", t.markers[:0]
+	t.ctx, t.family, t.target = nil, "", nil
+	t.samples, t.unknown = t.samples[:0], t.unknown[:0]
 	t.batch.Reset()
 	if t.batch.MemoryBytes() <= batchKept {
 		t.scraper.transactions.Put(t)

@@ -88,7 +88,7 @@ up unknown "u"`
 	}
 	to.text = nil
 	app = s.AppenderV2(context.Background())
-	if _, err := app.Append(0, a, 0, 10, 1, nil, nil, storage.AOptions{}); err != nil {
+	if _, err := app.Append(0, a, 0, 12, 1, nil, nil, storage.AOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := app.Rollback(); err != nil || to.text != nil {
@@ -140,12 +140,13 @@ func BenchmarkTransactionAddsLittle(b *testing.B) {
 	s := New(nowhere{}, nil, Config{}, Options{})
 	refs := make([]storage.SeriesRef, len(sets))
 	opts := storage.AOptions{MetricFamilyName: "http_request_duration_seconds", Metadata: metadata.Metadata{Type: "histogram", Help: "h"}}
-	began := cpu()
+	began, at := cpu(), int64(0)
 	for b.Loop() {
+		at += 1000
 		app := s.AppenderV2(context.Background())
 		for i, ls := range sets {
 			var err error
-			if refs[i], err = app.Append(refs[i], ls, 0, 1000, 1, nil, nil, opts); err != nil {
+			if refs[i], err = app.Append(refs[i], ls, 0, at, 1, nil, nil, opts); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -38,6 +38,12 @@ type Target struct {
 	// Interval and Timeout are in Prometheus's notation.
 	Interval, Timeout string
 
+	// RefusedSamples counts what its successful scrapes lost. LastRefused is what the
+	// latest scrape with a refusal lost, at LastRefusedAt.
+	RefusedSamples int
+	LastRefused    series.Refusals
+	LastRefusedAt  time.Time
+
 	// Families describes the metric families that it showed: all, or the one
 	// called metric if it is not empty.
 	Families func(metric string) []series.Metadata
@@ -127,6 +133,21 @@ func appendTarget(dst []byte, t *Target) []byte {
 	o.text("health", t.Health)
 	o.text("scrapeInterval", t.Interval)
 	o.text("scrapeTimeout", t.Timeout)
+	if !t.LastRefused.Empty() {
+		o.int("refusedSamples", int64(t.RefusedSamples))
+		o.time("lastRefusal", t.LastRefusedAt)
+		o.name("lastRefused")
+		o.dst = appendList(o.dst, t.LastRefused.All(), appendRefusal)
+	}
+	return o.close()
+}
+
+func appendRefusal(dst []byte, r *series.Refusal) []byte {
+	o := openObject(dst)
+	o.text("reason", string(r.Reason))
+	o.int("samples", int64(r.Samples+r.Histograms))
+	o.text("series", r.Series)
+	o.text("detail", r.Detail)
 	return o.close()
 }
 
