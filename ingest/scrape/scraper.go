@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/scrape"
@@ -46,6 +47,9 @@ type Options struct {
 	// Active says whether this node scrapes at present, where one of several does; nil:
 	// always.
 	Active func() bool
+
+	// HTTP changes the clients for targets, for example how they dial.
+	HTTP []commonconfig.HTTPClientOption
 
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -229,6 +233,7 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 		AppendMetadata: true, ParseST: o.StartTimestamps, DiscoveryReloadInterval: model.Duration(o.UpdateInterval),
 		EnableOpenMetrics2:    true, // without it the scrape of a target that answers so fails
 		PassMetadataInContext: true, // a transaction learns its target
+		HTTPClientOptions:     o.HTTP,
 	}, slog.New(events{next: o.Log.Handler(), scraper: s}), logging.NewJSONFileLogger, nil, s, o.Registerer)
 	if err != nil {
 		return nil, err
