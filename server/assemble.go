@@ -92,7 +92,6 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	kept := newKeeping(ctx, n, common, db, known)
 	relabeler := newRelabeler(n, c, stored)
 	scraper := newScraper(n, c, relabeler, db, common.active())
-	external := c.Scrape.Jobs.ExternalLabels()
 	shared := newMemory(n, c)
 	alerts := newAlerting(n, c, o, scraper)
 	ruler := newRuling(n, c, o, shared, alerts)
@@ -113,7 +112,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 			if err := kept.follow(c); err != nil {
 				return err
 			}
-			return applyScraping(n, c, relabeler, scraper, external)
+			return applyScraping(c, relabeler, scraper)
 		},
 		last: func(context.Context) error { return nil },
 		close: func() error {

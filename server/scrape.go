@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -51,10 +50,7 @@ const scrapeApplyMax = time.Minute
 
 // applyScraping takes over the sections of the file that scraping and
 // relabelling read.
-func applyScraping(n *Node, c config.Config, relabeler *relabel.Relabeler, scraper *scrape.Scraper, external map[string]string) error {
-	if !maps.Equal(external, c.Scrape.Jobs.ExternalLabels()) {
-		n.log.Warn("setting changed, a restart is needed for it", "setting", "global.external_labels")
-	}
+func applyScraping(c config.Config, relabeler *relabel.Relabeler, scraper *scrape.Scraper) error {
 	if relabeler.SetRules(c.Scrape.Relabel) {
 		scraper.StoredChanged()
 	}
