@@ -245,7 +245,7 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 		return nil, atPhase(answer.Err, "expression evaluation")
 	}
 	if ok {
-		if err := e.annotateReference(columns, r, query, &answer.Warnings); err != nil {
+		if err := e.annotateReference(columns, r, query, budget, &answer.Warnings); err != nil {
 			return nil, err
 		}
 	}

@@ -95,12 +95,12 @@ func annotateResolutions(notes *annotations.Annotations, tree *plan.Tree) {
 
 // annotateReference adds to an answer of Prometheus's engine what it lacks: the
 // engine reads samples alone.
-func (e *Engine) annotateReference(columns Columnar, r Request, query promql.Query, notes *annotations.Annotations) error {
+func (e *Engine) annotateReference(columns Columnar, r Request, query promql.Query, budget *Budget, notes *annotations.Annotations) error {
 	statement, ok := query.Statement().(*parser.EvalStmt)
 	if !ok {
 		return nil
 	}
-	v := &evaluation{engine: e, from: columns, request: r, statement: statement, grid: gridOf(statement)}
+	v := &evaluation{engine: e, from: columns, request: r, statement: statement, budget: budget, grid: gridOf(statement)}
 	if err := v.open(); err != nil {
 		return err
 	}
