@@ -432,6 +432,7 @@ func (s *overSelector) begin(ctx context.Context) ([]Series, error) {
 		// What is wrong with an argument is told first.
 		return nil, cmp.Or(s.prepare(ctx), err)
 	}
+	s.rangeFunction.ctx = ctx // as a piece it is not prepared
 	series, err := s.open(ctx)
 	s.series = series
 	return series, err
