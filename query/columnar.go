@@ -52,7 +52,11 @@ func (e *Engine) columnar(ctx context.Context, from Columnar, r Request, query p
 	if len(v.coverage) > 0 {
 		tree = v.plan(v.unwatched(), "")
 		v.resolved = resolutions(tree)
+		if tree.LastApart {
+			kept = nil
+		}
 	}
+	v.partial = kept != nil
 	if r.PerStepStats {
 		v.perStep = make([]int64, v.grid.Count())
 	}
@@ -83,6 +87,7 @@ type evaluation struct {
 	coverage  []plan.Coverage
 	margin    int64  // by which view begins before the query, milliseconds
 	resolved  string // which windows are read
+	partial   bool   // the cache may give some of the steps
 	request   Request
 	statement *parser.EvalStmt
 	grid      exec.Grid
@@ -146,7 +151,7 @@ func (v *evaluation) unwatched() *exec.Query {
 	e, r, s, budget := v.engine, v.request, v.statement, v.budget
 	q := &exec.Query{
 		From:            v.view,
-		Windows:         exec.Windows{From: v.windows, Coverage: v.coverage, Coarsest: e.coarsest(r), CoverageOf: v.coverageOf},
+		Windows:         exec.Windows{From: v.windows, Coverage: v.coverage, Coarsest: e.coarsest(r), CoverageOf: v.coverageOf, Partial: v.partial},
 		Lookback:        s.LookbackDelta.Milliseconds(),
 		DelayedNames:    e.options.DelayedNameRemoval,
 		StartTimestamps: e.options.UseStartTimestamps,

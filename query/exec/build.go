@@ -42,6 +42,7 @@ func Plan(q *Query, expr parser.Expr, grid Grid, claims func(parser.Expr) bool) 
 		Coverage:        q.Windows.Coverage,
 		Coarsest:        q.Windows.Coarsest,
 		CoverageOf:      q.Windows.CoverageOf,
+		Partial:         q.Windows.Partial,
 		StartTimestamps: q.StartTimestamps,
 		DelayedNames:    q.DelayedNames,
 		Refuses: func(expr parser.Expr) string {

@@ -41,11 +41,14 @@ func (p *pieced) Series(ctx context.Context) ([]Series, error) {
 			return nil, err
 		}
 	}
-	return p.output(p.unite(inputs)), nil
+	series, places := uniteLists(inputs)
+	p.places = places
+	return p.output(series), nil
 }
 
-// unite merges the series of the pieces and sets places.
-func (p *pieced) unite(inputs [][]Series) (out []Series) {
+// uniteLists merges lists of series, and returns the number that each series has in each list, -1
+// for none.
+func uniteLists(inputs [][]Series) (out []Series, all [][]int32) {
 	next := make([]int, len(inputs))
 	for {
 		var least *labels.Labels
@@ -55,7 +58,7 @@ func (p *pieced) unite(inputs [][]Series) (out []Series) {
 			}
 		}
 		if least == nil {
-			return out
+			return out, all
 		}
 		out = append(out, Series{Labels: *least})
 		places := make([]int32, len(inputs))
@@ -66,7 +69,7 @@ func (p *pieced) unite(inputs [][]Series) (out []Series) {
 				next[k]++
 			}
 		}
-		p.places = append(p.places, places)
+		all = append(all, places)
 	}
 }
 
@@ -158,7 +161,6 @@ func (b *builder) rangePieces(c rangeCall, s *plan.Selector, m *parser.MatrixSel
 // CountSeries returns how many series a selector finds in the index; windows and
 // samples of one series at different times count once.
 func (q *Query) CountSeries(ctx context.Context, s *plan.Selector) (int, error) {
-	var p pieced
 	var inputs [][]Series
 	for _, of := range s.Pieces {
 		if of.Width == 0 {
@@ -181,9 +183,18 @@ func (q *Query) CountSeries(ctx context.Context, s *plan.Selector) (int, error) 
 	if len(inputs) == 0 {
 		return set.Len(), nil
 	}
-	raw := make([]Series, set.Len())
-	for i := range raw {
-		raw[i].Labels = set.Labels(i)
+	all, _ := uniteLists(append(inputs, seriesIn(set)))
+	return len(all), nil
+}
+
+// seriesIn lists the series of a selection.
+func seriesIn(set interface {
+	Len() int
+	Labels(i int) labels.Labels
+}) []Series {
+	series := make([]Series, set.Len())
+	for i := range series {
+		series[i].Labels = set.Labels(i)
 	}
-	return len(p.unite(append(inputs, raw))), nil
+	return series
 }

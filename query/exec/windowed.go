@@ -32,20 +32,26 @@ var freeBounds = sync.Pool{New: func() any { return new(window.Bounds) }}
 func (p *windowed) Grid() Grid { return p.of.Grid }
 
 func (p *windowed) begin(ctx context.Context) ([]Series, error) {
-	if p.query.Charge != nil {
-		ctx = p.query.Charge(ctx, p.vs)
-	}
-	p.ctx = ctx
+	p.ctx = p.charged(ctx)
 	var err error
 	read := WindowRead{Mint: p.of.Mint, Maxt: p.of.Maxt, Width: p.of.Width, From: p.of.From, Part: p.part}
-	if p.set, err = p.query.Windows.From.SelectWindows(ctx, read, p.vs.LabelMatchers); err != nil {
+	if p.set, err = p.query.Windows.From.SelectWindows(p.ctx, read, p.vs.LabelMatchers); err != nil {
 		return nil, storageError(ctx, err)
 	}
-	series := make([]Series, p.set.Len())
-	for i := range series {
-		series[i].Labels = p.set.Labels(i)
+	if p.of.Head > 0 || p.of.Tail > 0 {
+		if p.set, err = p.selectEnds(ctx); err != nil {
+			return nil, storageError(ctx, err)
+		}
 	}
-	return series, nil
+	return seriesIn(p.set), nil
+}
+
+// charged returns a context that charges one selection to the selector.
+func (p *windowed) charged(ctx context.Context) context.Context {
+	if p.query.Charge == nil {
+		return ctx
+	}
+	return p.query.Charge(ctx, p.vs)
 }
 
 func (p *windowed) close() {
@@ -91,6 +97,9 @@ func (p *windowed) locate(of **window.Bounds, ends []int64, back int64) *window.
 	b, s := *of, selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}
 	b.Start, b.Step = s.reference()
 	b.Range, b.Width = back, p.of.Width
+	if p.of.Grid.Count() == 1 { // the plan says as of when
+		b.Start, b.Width = p.of.Maxt+p.of.Tail, 1
+	}
 	b.SetWindows(ends, p.of.Grid.Count())
 	return b
 }
@@ -108,7 +117,7 @@ func (s *atWindows) fill(w *Worker, i int, row *Row) error {
 		return err
 	}
 	*row = w.Row(s.of.Grid.Count())
-	back := s.of.Maxt - s.of.Mint + 1
+	back := s.of.Head + s.of.Maxt - s.of.Mint + 1 + s.of.Tail
 	b := s.locate(s.bounds.of(w), rows.End, back)
 	for step, to := range b.To {
 		if b.From[step] == to {

@@ -25,6 +25,8 @@ type Windows struct {
 	Coarsest plan.Coarsest
 	// CoverageOf is Coverage for some series; may be nil.
 	CoverageOf func(ms []*labels.Matcher) []plan.Coverage
+	// Partial says that the steps may be a part of the query's: see plan.Options.
+	Partial bool
 }
 
 // WindowRead says which windows to read.

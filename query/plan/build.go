@@ -20,6 +20,9 @@ type Options struct {
 	// CoverageOf is Coverage for the series that satisfy matchers, of which there may be
 	// samples where others have none; nil: that is not known.
 	CoverageOf func(ms []*labels.Matcher) []Coverage
+	// Partial says that the grid may be a part of the query's: its last step is read like
+	// the others.
+	Partial bool
 	// StartTimestamps says that counters look at them.
 	StartTimestamps bool
 	// DelayedNames says that metric names are removed at the end of a query.

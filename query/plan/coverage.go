@@ -17,9 +17,17 @@ type Coverage struct {
 	Min, Max int64
 	// Raw says that it has all samples, and not only windows of them.
 	Raw bool
+	// RawFrom is the time from which on it has all samples, where it is not Raw; 0 if
+	// there is none.
+	RawFrom int64
 	// Widths are those of the windows that it has, milliseconds, ascending. Windows
 	// of one width are of all samples.
 	Widths []int64
+}
+
+// hasSamples reports whether the part has all its samples from t on.
+func (c Coverage) hasSamples(t int64) bool {
+	return c.Raw || c.RawFrom != 0 && max(t, c.Min) >= c.RawFrom
 }
 
 // Coarsest bounds the windows that a query reads in place of samples: their width

@@ -17,24 +17,6 @@ type Resolution string
 // Raw is the samples as they were written.
 const Raw Resolution = "raw"
 
-// Piece is a run of steps for which a selector reads in one way.
-type Piece struct {
-	Grid Grid
-	// Width is that of the windows that the steps look at, milliseconds; 0 means
-	// samples. A step is answered as of the end of the last window at or before it.
-	Width int64
-	// Span is how far back of there it looks, in whole windows; 0 for instants.
-	Span int64
-	// Mint and Maxt are the times between which windows end.
-	Mint, Maxt int64
-	// From is which windows are read; the samples of the rest are made windows
-	// of Width.
-	From []Source
-}
-
-// Resolution returns what the steps look at: raw, or the width of windows.
-func (p *Piece) Resolution() string { return widthText(p.Width) }
-
 // answerable are the functions of range vectors that windows answer as well as
 // samples do.
 var answerable = map[string]bool{
@@ -46,21 +28,11 @@ var answerable = map[string]bool{
 // Answerable lists the functions that windows answer, in order.
 func Answerable() []string { return slices.Sorted(maps.Keys(answerable)) }
 
-const (
-	// piecesMax bounds the pieces of a selector; beyond, all between the first and
-	// the last that read windows is read in the widest.
-	piecesMax = 8
-	// alignedParts is how many windows the range of a single step has at least, if
-	// the step is not at the end of one: less of its answer than one part in so many
-	// is of another time then.
-	alignedParts = 12
-)
-
 // resolution chooses the samples that selectors read: of each partition the
-// coarsest windows whose width divides the step and the range, where windows answer
-// what is asked.
+// coarsest windows that answer what is asked. It warns of every answer that is not
+// that of the samples.
 func resolution(t *Tree) []string {
-	r := &resolver{tree: t, lacking: map[string][]Source{}}
+	r := &resolver{tree: t, warned: map[warning][]Source{}}
 	r.visit(t.Root, "")
 	t.Infos, t.Warnings = r.infos(), r.warnings()
 	return slices.Concat(t.Infos, t.Warnings)
@@ -68,10 +40,13 @@ func resolution(t *Tree) []string {
 
 // resolver walks a tree.
 type resolver struct {
-	tree    *Tree
-	read    []Source            // of all selectors, with those that are read raw
-	lacking map[string][]Source // parts without what is needed, by what is said of them
+	tree   *Tree
+	read   []Source             // of all selectors, with those that are read raw
+	warned map[warning][]Source // the parts that each warning names
 }
+
+// warning is the text before and after the parts of time that it names.
+type warning struct{ before, after string }
 
 // visit resolves the selectors below n. function is the one that a range vector, or
 // a selector whose timestamps are asked for, is an argument of.
@@ -110,46 +85,134 @@ type reading struct {
 func (r *resolver) resolve(n *Node, function string) {
 	s := n.Selector
 	s.Resolution = Raw
-	parts := within(r.tree.options.Coverage, s.Mint, s.Maxt)
+	all := r.tree.options.Coverage
+	parts := within(all, s.Mint, s.Maxt)
 	if of := r.tree.options.CoverageOf; of != nil && slices.ContainsFunc(parts, func(c Coverage) bool { return !c.Raw }) {
-		parts = within(of(s.Vector.LabelMatchers), s.Mint, s.Maxt)
+		all = of(s.Vector.LabelMatchers)
+		parts = within(all, s.Mint, s.Maxt)
 	}
 	if !slices.ContainsFunc(parts, func(c Coverage) bool { return !c.Raw || len(c.Widths) > 0 }) || n.Grid.Count() == 0 {
 		r.note(parts, nil)
 		return
 	}
-	d := r.reading(n, function, parts)
-	if !d.able {
-		for _, c := range parts {
-			if !c.Raw {
-				r.lack(d.what+" cannot be answered in full", c)
+	d := r.reading(n, function, all)
+	for _, c := range parts {
+		if !c.hasSamples(s.Mint) && (!d.able || len(c.Widths) == 0) {
+			r.lack(d.what+" cannot be answered in full", c)
+		}
+	}
+	if d.able {
+		s.Pieces = r.pieces(d)
+		s.Resolution = resolutionOf(s.Pieces)
+	}
+	r.note(parts, s.Pieces)
+}
+
+// pieces divides the steps of a selector, and warns of those that are approximate. It
+// returns nil if all read samples.
+func (r *resolver) pieces(d *reading) (pieces []Piece) {
+	steps := d.node.Grid.Count()
+	var last Piece
+	alone := steps == 1
+	if alone {
+		last = d.alone(0)
+	} else {
+		pieces = d.runs(steps)
+		// The last step of a graph includes the newest sample.
+		if p := &pieces[len(pieces)-1]; p.Width > 0 && !d.aligned(p.Width) && !r.tree.options.Partial {
+			last = d.alone(steps - 1)
+			alone = d.reachesEnd(&last)
+		}
+		if alone {
+			pieces, r.tree.LastApart = d.runs(steps-1), true
+		}
+	}
+	for i := range pieces {
+		r.judgeRun(d, &pieces[i])
+	}
+	if alone {
+		r.judgeStep(d, &last)
+		pieces = append(pieces, last)
+	}
+	if !slices.ContainsFunc(pieces, func(p Piece) bool { return p.Width > 0 }) {
+		return nil
+	}
+	return pieces
+}
+
+// judgeRun warns where a run of steps is not answered as from samples.
+func (r *resolver) judgeRun(d *reading, p *Piece) {
+	for _, from := range p.From {
+		width := widthText(from.Width)
+		between := fmt.Sprintf("%s is approximate, as its steps lie between the ends of windows of %s", d.what, width)
+		for _, c := range within(d.parts, from.Min, from.Max) {
+			switch {
+			case !d.allows(from.Width):
+				r.lack(d.tooWide(from.Width), c)
+			case !d.divides(from.Width):
+				r.lack(fmt.Sprintf("%s is answered from windows of %s, which do not divide its step, range and offset", d.what, width), c)
+			case d.aligned(from.Width):
+			case c.hasSamples(p.Mint):
+				r.warn(warning{between + " for ", "; start at a multiple of " + width + ", or set max_source_resolution=raw"}, c)
+			default:
+				r.lack(between, c)
 			}
 		}
-		r.note(parts, nil)
+	}
+}
+
+// judgeStep warns where a single step is not answered as from samples.
+func (r *resolver) judgeStep(d *reading, p *Piece) {
+	if p.Width == 0 {
 		return
 	}
-	s.Pieces = d.pieces()
+	for _, from := range p.From {
+		for _, c := range within(d.parts, from.Min, from.Max) {
+			if !d.allows(from.Width) {
+				r.lack(d.tooWide(from.Width), c)
+			}
+		}
+	}
+	inside := func(how string, t int64) {
+		text := fmt.Sprintf("%s is approximate, as it %s inside a window of %s", d.what, how, widthText(p.widthAt(t)))
+		for _, c := range within(d.parts, t, ceil(t, p.widthAt(t))) {
+			if !c.Raw {
+				r.lack(text, c)
+				return
+			}
+		}
+	}
+	switch {
+	case !d.reachesEnd(p):
+		inside("ends", p.Maxt)
+	case p.Span != d.span:
+		inside("begins", p.Mint)
+	}
+}
+
+// resolutionOf names the widths that pieces read.
+func resolutionOf(pieces []Piece) Resolution {
 	var widths []int64
-	for _, p := range s.Pieces {
+	for _, p := range pieces {
 		for _, from := range p.From {
 			widths = append(widths, from.Width)
 		}
 		if len(p.From) == 0 {
 			widths = append(widths, p.Width)
 		}
+		if p.Head > 0 || p.Tail > 0 {
+			widths = append(widths, 0)
+		}
+	}
+	if len(widths) == 0 {
+		return Raw
 	}
 	slices.SortFunc(widths, func(a, b int64) int { return cmp.Compare(b, a) })
 	var texts []string
 	for _, w := range slices.Compact(widths) {
 		texts = append(texts, widthText(w))
 	}
-	s.Resolution = Resolution(strings.Join(texts, "+"))
-	for _, c := range parts {
-		if w := d.width(c); w > 0 && !d.fits(w) {
-			r.lack(fmt.Sprintf("%s is answered from windows of %s, which do not divide its step, range and offset", d.what, widthText(w)), c)
-		}
-	}
-	r.note(parts, s.Pieces)
+	return Resolution(strings.Join(texts, "+"))
 }
 
 // reading returns what there is to know about a selector.
@@ -186,106 +249,13 @@ func within(parts []Coverage, mint, maxt int64) []Coverage {
 	return parts[from:to]
 }
 
-// fits reports whether windows of a width answer as asked for: their width divides
-// the step, the range and the offset.
-func (d *reading) fits(width int64) bool {
-	switch {
-	case Coarsest(width) > d.coarsest || d.span%width != 0:
-		return false
-	case d.node.Grid.Count() > 1:
-		return d.step%width == 0 && (d.start-d.node.Grid.Start)%width == 0
-	}
-	return d.span > 0 && (d.start%width == 0 || d.span >= alignedParts*width)
-}
-
-// width returns that of the windows which are read of a part, 0 for samples.
-func (d *reading) width(c Coverage) int64 {
-	for _, w := range slices.Backward(c.Widths) {
-		if d.fits(w) {
-			return w
-		}
-	}
-	if c.Raw || len(c.Widths) == 0 {
-		return 0
-	}
-	return c.Widths[0]
-}
-
-// pieces divides the steps by the widest windows that they look at. It returns nil
-// if all look at samples.
-func (d *reading) pieces() []Piece {
-	grid := d.node.Grid
-	var out []Piece
-	for i := range grid.Count() {
-		at, looks := grid.Start+int64(i)*grid.Step, d.start+int64(i)*d.step
-		width := int64(0)
-		for _, c := range within(d.parts, looks-d.back+1, looks) {
-			width = max(width, d.width(c))
-		}
-		if n := len(out); n > 0 && out[n-1].Width == width {
-			out[n-1].Grid.End = at
-			continue
-		}
-		out = append(out, Piece{Grid: Grid{Start: at, End: at, Step: grid.Step}, Width: width})
-	}
-	if len(out) == 1 && out[0].Width == 0 {
-		return nil
-	}
-	if len(out) > piecesMax {
-		out = fewer(out)
-	}
-	for i := range out {
-		d.fill(&out[i])
-	}
-	return out
-}
-
-// fewer unites the pieces between the first and the last that read windows.
-func fewer(pieces []Piece) []Piece {
-	windows := func(p Piece) bool { return p.Width > 0 }
-	from := slices.IndexFunc(pieces, windows)
-	to := len(pieces) - 1
-	for !windows(pieces[to]) {
-		to--
-	}
-	one := pieces[from]
-	one.Grid.End = pieces[to].Grid.End
-	for _, p := range pieces[from : to+1] {
-		one.Width = max(one.Width, p.Width)
-	}
-	return slices.Concat(pieces[:from], []Piece{one}, pieces[to+1:])
-}
-
-// fill says what a piece reads.
-func (d *reading) fill(p *Piece) {
-	first := d.start + (p.Grid.Start - d.node.Grid.Start)
-	if p.Width == 0 {
-		p.Span = d.span
-		return
-	}
-	last := first + p.Grid.Last() - p.Grid.Start
-	whole := func(span int64) int64 { return -floor(-span, p.Width) }
-	p.Span = whole(d.span)
-	p.Mint, p.Maxt = floor(first, p.Width)-whole(d.back)+1, floor(last, p.Width)
-	for _, c := range within(d.parts, p.Mint, p.Maxt) {
-		if w := d.width(c); w > 0 {
-			p.From = addSource(p.From, Source{c.Min, c.Max, w})
-		}
-	}
-}
-
-// floor returns the last multiple of width at or before t.
-func floor(t, width int64) int64 {
-	if rest := t % width; rest < 0 {
-		return t - rest - width
-	} else {
-		return t - rest
-	}
-}
-
 // lack notes that a part has not what is needed.
 func (r *resolver) lack(text string, c Coverage) {
-	r.lacking[text] = addSource(r.lacking[text], Source{c.Min, c.Max, 0})
+	r.warn(warning{before: text + ": samples are gone for "}, c)
+}
+
+func (r *resolver) warn(w warning, c Coverage) {
+	r.warned[w] = addSource(r.warned[w], Source{c.Min, c.Max, 0})
 }
 
 // note notes what is read of parts.
@@ -322,10 +292,11 @@ func (r *resolver) infos() (texts []string) {
 	return texts
 }
 
-// warnings tells what could not be read.
+// warnings tells what could not be read, and what is approximate.
 func (r *resolver) warnings() (texts []string) {
-	for _, text := range slices.Sorted(maps.Keys(r.lacking)) {
-		texts = append(texts, text+": samples are gone for "+spans(r.lacking[text], -1))
+	for w, parts := range r.warned {
+		texts = append(texts, w.before+spans(parts, -1)+w.after)
 	}
+	slices.Sort(texts)
 	return texts
 }

@@ -77,9 +77,12 @@ type Tree struct {
 	Root    *Node
 	Applied []Applied
 	// Infos say at which resolutions it reads, if not all are samples, Warnings what
-	// of it cannot be had any more.
+	// of it cannot be had any more, or is approximate.
 	Infos, Warnings []string
-	options         Options
+	// LastApart says that a selector reads its last step more exactly than the others. A
+	// step's result then depends on where the grid ends.
+	LastApart bool
+	options   Options
 }
 
 // Walk calls visit for n and all below it, parents first, until it returns false
