@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"slices"
 	"sync"
@@ -36,6 +37,9 @@ type Options struct {
 	Confirm func(ctx context.Context) error
 	// DiscoveryMetrics returns metrics that are shared with another user of Registerer.
 	DiscoveryMetrics func() (*discovery.SDMetrics, error)
+
+	// Client replaces the clients that the configuration describes. It is for tests.
+	Client *http.Client
 
 	Log        *slog.Logger
 	Registerer prometheus.Registerer

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -54,7 +55,7 @@ func startSession(o Options) (*session, error) {
 			if err := o.Confirm(limited); err != nil {
 				return nil, err
 			}
-			return client.Do(request.WithContext(limited))
+			return cmp.Or(o.Client, client).Do(request.WithContext(limited))
 		},
 	}
 	s.sender = notifier.NewManager(options, model.UTF8Validation, o.Log)
