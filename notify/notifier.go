@@ -30,7 +30,7 @@ const (
 
 // Options tune a Notifier. The zero value works.
 type Options struct {
-	// ExternalLabels are added to alerts that lack them.
+	// ExternalLabels are added to alerts that lack them, until SetExternalLabels.
 	ExternalLabels map[string]string
 	// Confirm is called before each request, and an error cancels the request. A
 	// cluster checks here that this node still leads.
@@ -63,11 +63,12 @@ func (o Options) withDefaults() Options {
 
 // Notifier sends alerts while Run runs.
 type Notifier struct {
-	options Options
-	config  atomic.Pointer[config.AlertingConfig]
-	session atomic.Pointer[session] // nil until a configuration names an Alertmanager
-	wake    chan struct{}
-	dropped prometheus.Counter
+	options  Options
+	config   atomic.Pointer[config.AlertingConfig]
+	session  atomic.Pointer[session] // nil until a configuration names an Alertmanager
+	external atomic.Pointer[map[string]string]
+	wake     chan struct{}
+	dropped  prometheus.Counter
 
 	applyMu sync.Mutex // held while the session starts, changes or stops
 	running bool
@@ -83,6 +84,7 @@ func New(c config.AlertingConfig, o Options) *Notifier {
 	})}
 	n.options.Registerer.MustRegister(n.dropped)
 	n.config.Store(&c)
+	n.SetExternalLabels(o.ExternalLabels)
 	return n
 }
 
@@ -164,15 +166,18 @@ func (n *Notifier) applyLocked(c config.AlertingConfig) (err error) {
 	return nil
 }
 
+// SetExternalLabels replaces the external labels. The caller must not change the map afterwards.
+func (n *Notifier) SetExternalLabels(external map[string]string) { n.external.Store(&external) }
+
 // Relabel returns copies of alerts as Alertmanagers get them. It adds the external
 // labels, and TenantLabel unless tenant is empty. Then it applies alert_relabel_configs.
 func (n *Notifier) Relabel(tenant string, alerts []*notifier.Alert) []*notifier.Alert {
-	rules := n.config.Load().AlertRelabelConfigs
+	rules, external := n.config.Load().AlertRelabelConfigs, *n.external.Load()
 	kept := make([]*notifier.Alert, 0, len(alerts))
 	builder := labels.NewBuilder(labels.EmptyLabels())
 	for _, alert := range alerts {
 		builder.Reset(alert.Labels)
-		for name, value := range n.options.ExternalLabels {
+		for name, value := range external {
 			if alert.Labels.Get(name) == "" {
 				builder.Set(name, value)
 			}

@@ -30,32 +30,18 @@ type alerting struct {
 	restored bool
 }
 
-// waiting is an alert that enters the machine when the query returns it, or else at until.
-// After an outage a missing result may only mean that its input has not come back yet.
-type waiting struct {
-	promrules.Alert
-	seen, until time.Time
-	// hint marks an alert known from ALERTS_FOR_STATE alone. It may belong to another rule of
-	// the same name, so it counts only if the query returns it.
-	hint bool
-}
-
 func newAlerting(r rulefmt.Rule, ruleLabels labels.Labels, stored bool) *alerting {
-	none, annotations := labels.EmptyLabels(), labels.FromMap(r.Annotations)
+	annotations := labels.FromMap(r.Annotations)
 	return &alerting{
-		machine: promrules.NewAlertingRule(r.Alert, noExpression, time.Duration(r.For), time.Duration(r.KeepFiringFor),
-			none, none, none, "", true, slog.New(slog.DiscardHandler)),
-		labels: newFields(ruleLabels, stored), annotations: newFields(annotations, stored), annotationTexts: annotations,
+		machine: newMachine(r.Alert, time.Duration(r.For), time.Duration(r.KeepFiringFor)),
+		labels:  newFields(ruleLabels, stored), annotations: newFields(annotations, stored), annotationTexts: annotations,
 		waiting: map[uint64]*waiting{},
 	}
 }
 
-// inherit takes over the alerts of the rule's previous definition.
-func (a *alerting) inherit(old *alerting) {
-	a.waiting, a.restored = old.waiting, old.restored
-	old.machine.ForEachActiveAlert(func(alert *promrules.Alert) {
-		a.waiting[alert.Labels.Hash()] = &waiting{Alert: *alert}
-	})
+func newMachine(name string, hold, keepFiring time.Duration) *promrules.AlertingRule {
+	none := labels.EmptyLabels()
+	return promrules.NewAlertingRule(name, noExpression, hold, keepFiring, none, none, none, "", true, slog.New(slog.DiscardHandler))
 }
 
 // queries reports whether a template may run a query.
@@ -65,28 +51,34 @@ func (a *alerting) queries() bool {
 	})
 }
 
-// each visits the pending, firing and recently resolved alerts.
-func (a *alerting) each(visit func(*promrules.Alert)) {
-	a.machine.ForEachActiveAlert(visit)
+// each visits the pending, firing and recently resolved alerts. An unproven alert must not be sent
+// as firing.
+func (a *alerting) each(visit func(alert *promrules.Alert, unproven bool)) {
+	a.machine.ForEachActiveAlert(func(alert *promrules.Alert) { visit(alert, false) })
 	for _, w := range a.waiting {
 		if !w.hint {
-			visit(&w.Alert)
+			visit(&w.Alert, w.muted || w.stored())
 		}
 	}
 }
 
-// evaluate moves the alerts on by the result of the rule's query, and returns the samples of
-// ALERTS and ALERTS_FOR_STATE.
-func (a *alerting) evaluate(ctx context.Context, g *Group, at time.Time, result promql.Vector) (promql.Vector, error) {
+// evaluateAlerts moves the alerts on by the result of the rule's query, and returns the samples
+// of ALERTS and ALERTS_FOR_STATE.
+func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, result promql.Vector) (promql.Vector, error) {
+	a := r.alerting
 	if len(result) == 0 && len(a.waiting) == 0 && a.machine.ActiveAlertsCount() == 0 {
 		return nil, nil
 	}
-	annotations := a.expand(ctx, g, at, result)
+	annotations := a.expand(ctx, expansion{group: g, rule: r, alert: r.name, at: at, samples: result})
 	if err := ctx.Err(); err != nil {
 		return nil, err // a template may have failed for that, and changed the labels
 	}
-	if err := a.admit(ctx, at, result, annotations); err != nil {
-		return nil, err
+	if len(a.waiting) > 0 {
+		r.endWaitsEarly(ctx, g, at, annotations)
+		result = a.holdBack(at, result, annotations)
+		if err := a.admit(ctx, at, result, annotations); err != nil {
+			return nil, err
+		}
 	}
 	samples, err := a.machine.Eval(ctx, g.offset, at, given(result), nil, g.definition.Limit)
 	if err != nil {
@@ -97,18 +89,13 @@ func (a *alerting) evaluate(ctx context.Context, g *Group, at time.Time, result 
 			alert.Annotations = expanded
 		}
 	})
-	for _, w := range a.waiting {
-		if !w.hint {
-			samples = append(samples, alertSamples(&w.Alert, at.Add(-g.offset))...)
-		}
-	}
-	return samples, nil
+	return a.waitingSamples(samples, at.Add(-g.offset)), nil
 }
 
-// expand gives each sample of result the labels of its alert. It returns the annotations by the
+// expand gives each sample of e the labels of its alert. It returns the annotations by the
 // hash of these labels.
-func (a *alerting) expand(ctx context.Context, g *Group, at time.Time, result promql.Vector) map[uint64]labels.Labels {
-	e := expansion{group: g, alert: a.machine.Name(), at: at, samples: result}
+func (a *alerting) expand(ctx context.Context, e expansion) map[uint64]labels.Labels {
+	result := e.samples
 	labelValues, annotationValues := e.fields(ctx, a.labels), e.fields(ctx, a.annotations)
 	annotations := make(map[uint64]labels.Labels, len(result))
 	builder, scratch := labels.NewBuilder(labels.EmptyLabels()), labels.NewScratchBuilder(len(a.annotations))
@@ -126,36 +113,4 @@ func (a *alerting) expand(ctx context.Context, g *Group, at time.Time, result pr
 		annotations[result[i].Metric.Hash()] = scratch.Labels()
 	}
 	return annotations
-}
-
-// admit moves the waiting alerts that are due into the machine. An extra evaluation makes their
-// entries, which are then overwritten. The other alerts do not notice it: a second evaluation at
-// the same time changes nothing.
-func (a *alerting) admit(ctx context.Context, at time.Time, result promql.Vector, returned map[uint64]labels.Labels) error {
-	extended, due := slices.Clip(result), false
-	for hash, w := range a.waiting {
-		switch _, ok := returned[hash]; {
-		case ok:
-			due = true
-		case at.Before(w.until):
-		case w.hint:
-			delete(a.waiting, hash)
-		default:
-			extended, due = append(extended, promql.Sample{Metric: w.Labels}), true
-		}
-	}
-	if !due {
-		return nil
-	}
-	if _, err := a.machine.Eval(ctx, 0, at, given(extended), nil, 0); err != nil {
-		return err
-	}
-	a.machine.ForEachActiveAlert(func(alert *promrules.Alert) {
-		hash := alert.Labels.Hash()
-		if w := a.waiting[hash]; w != nil {
-			*alert = w.Alert
-			delete(a.waiting, hash)
-		}
-	})
-	return nil
 }

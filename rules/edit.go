@@ -91,7 +91,7 @@ func (r *Ruler) Put(e Edit, d Draft) (uint64, error) {
 	batch.Set(id.Key(), value)
 	return version + 1, r.commit(l, id, &batch, func() {
 		l.stored[id] = storedGroup{group: &group, version: version + 1}
-		r.defineLocked(id, &group)
+		r.defineLocked(id.Tenant, map[rows.GroupID]*definition.Group{id: &group})
 		r.env.Log.Info("rule group stored", "tenant", r.env.TenantName(id.Tenant), "namespace", id.Source, "group", id.Name, "version", version+1, "user", e.Author)
 	})
 }

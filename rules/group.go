@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	promrules "github.com/prometheus/prometheus/rules"
+
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/series"
@@ -27,8 +29,13 @@ type Group struct {
 	*plan
 	rules   []*rule
 	retired []*retired
-	saved   map[rows.AlertID]rows.Times // what the store holds
-	counts  counts
+	// unposted are offers that the tenant does not have yet. adopted are those of other groups,
+	// until their alerts are stored here.
+	unposted, adopted []*offer
+	// urgent says that alerts must be stored or sent before the next round.
+	urgent bool
+	saved  map[rows.AlertID]savedAlert // what the store holds
+	counts counts
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
 }
@@ -69,7 +76,7 @@ func NewGroup(d definition.Group, backend Backend, s Settings) *Group {
 
 func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 	g := &Group{
-		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]rows.Times{},
+		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]savedAlert{},
 		log: t.env.Log.With("tenant", t.env.TenantName(id.Tenant), "file", id.Source, "group", id.Name),
 	}
 	g.wanted.Store(p)
@@ -121,14 +128,19 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	if ctx.Err() != nil {
 		return
 	}
-	if g.problem != nil && !troubled {
-		g.log.Warn("rule group has a problem", "err", g.problem)
-	}
+	g.logProblem(troubled)
 	g.count(began, missed)
 	g.publish()
 }
 
-// count updates the statistics after a round. It logs a failure or a delay when it begins.
+// logProblem logs a problem unless the group was troubled before.
+func (g *Group) logProblem(troubled bool) {
+	if g.problem != nil && !troubled {
+		g.log.Warn("rule group has a problem", "err", g.problem)
+	}
+}
+
+// count updates the statistics after a round. It logs a failure, a warning or a delay when it begins.
 func (g *Group) count(began time.Time, missed int64) {
 	c := &g.counts
 	c.began, c.took = began, g.tenant.env.Now().Sub(began)
@@ -150,7 +162,12 @@ func (g *Group) count(began time.Time, missed int64) {
 		}
 		if r.failing = r.err != nil; r.failing {
 			c.failures++
+			continue
 		}
+		if len(r.warnings) > 0 && !r.warned {
+			g.log.Warn("query of a rule has warnings", "rule", r.name, "warnings", r.warnings)
+		}
+		r.warned = len(r.warnings) > 0
 	}
 }
 
@@ -164,32 +181,46 @@ func (g *Group) slowest() (name string) {
 	return name
 }
 
-// followLocked takes over the wanted plan. Rules with the same name and labels keep their state.
+// followLocked takes over the wanted plan, and the state of rules that have moved here.
 func (g *Group) followLocked() {
-	p := g.wanted.Load()
-	if p == g.plan {
-		return
+	if p := g.wanted.Load(); p != g.plan {
+		g.replan(p)
 	}
-	old := make(map[uint64]*rule, len(g.rules))
-	for _, r := range g.rules {
-		old[r.id] = r
+	g.exchangeLocked()
+}
+
+// replan puts a plan in force. Rules with the same name and labels keep their state.
+func (g *Group) replan(p *plan) {
+	old, before := g.rules, make([]origin, len(g.rules))
+	for i, r := range old {
+		before[i] = r.origin
 	}
+	slower := p.interval > g.interval
 	g.plan, g.rules = p, nil
 	if p.definition != nil {
 		g.rules = newRules(p.definition)
 	}
-	for _, r := range g.rules {
-		if before := old[r.id]; before != nil {
-			delete(old, r.id)
-			if r.outcome = before.outcome; r.alerting != nil {
-				r.alerting.inherit(before.alerting)
-			}
-		} else {
-			g.reinstate(r)
+	predecessors := findPredecessors(g.rules, before)
+	g.assignIDs(before, predecessors)
+	for i, r := range g.rules {
+		j := predecessors[i]
+		if j < 0 {
+			continue
 		}
+		r.outcome = old[j].outcome
+		if r.alerting != nil {
+			r.alerting.waiting, r.alerting.restored = old[j].alerting.takeOut(), old[j].alerting.restored
+		}
+		old[j] = nil
 	}
 	for _, r := range old {
-		g.retire(r)
+		if r != nil {
+			g.retire(r)
+		}
+	}
+	if slower { // the alerts could expire at the Alertmanager before the next round
+		g.eachAlert(func(_ *origin, a *promrules.Alert, _ sending) { a.LastSentAt = time.Time{} })
+		g.urgent = true
 	}
 	g.publish()
 }

@@ -51,8 +51,8 @@ func (d *disk) Apply(b *kv.Batch, durability kv.Durability) error {
 	return kv.ErrUnconfirmed
 }
 
-// node is a ruler over a real database and engine. Three queries are special: "switch" returns one
-// sample while the switch is on, "defect" panics, and "slow" takes 150 seconds.
+// node is a ruler over a real database and engine. Four queries are special: "switch" returns one
+// sample while the switch is on, "defect" panics, "damaged" warns, and "slow" takes 150 seconds.
 type node struct {
 	backend.Rules
 	*Ruler
@@ -63,6 +63,7 @@ type node struct {
 	options  Options
 	registry *prometheus.Registry
 	stop     func()
+	broken   error // of the last reload
 
 	on, failing, cutOff atomic.Bool
 	term                atomic.Uint64
@@ -76,6 +77,7 @@ type node struct {
 type delivery struct {
 	*notifier.Alert
 	kind string
+	at   time.Time
 }
 
 func newNode(t testing.TB) *node {
@@ -93,7 +95,7 @@ func newNode(t testing.TB) *node {
 				if a.ResolvedAt(n.options.Now()) {
 					kind = "resolved"
 				}
-				n.sent = append(n.sent, delivery{a, kind})
+				n.sent = append(n.sent, delivery{a, kind, n.options.Now()})
 			}
 		},
 		Confirm: func(context.Context) error {
@@ -134,7 +136,7 @@ func (n *node) start() {
 	})
 }
 
-func (n *node) reload() { n.Apply(Settings{Files: n.files}) }
+func (n *node) reload() { n.broken = n.Apply(Settings{Files: n.files}) }
 
 func (n *node) restart(downMinutes int) {
 	n.stop()
@@ -148,10 +150,12 @@ func (n *node) wait(minutes int) {
 	synctest.Wait()
 }
 
-func (n *node) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
+func (n *node) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
 	switch {
 	case text == "defect":
 		panic("a defect of the engine")
+	case text == "damaged":
+		return nil, 0, []string{"samples are damaged at " + at.String()}, nil
 	case text == "slow":
 		time.Sleep(150 * time.Second)
 	case text == "switch" && n.failing.Load():
@@ -173,6 +177,8 @@ func (n *node) put(e Edit, group, rules string) error {
 
 // define stores rules as the group g.
 func (n *node) define(rules string) { n.t.Helper(); must(n.t, n.put(Edit{}, "g", rules)) }
+
+func (n *node) path(name string) string { return filepath.Join(n.folder, name) }
 
 func (n *node) writeFile(name, rules string) {
 	must(n.t, os.WriteFile(filepath.Join(n.folder, name), []byte("groups: [{name: g, rules: ["+rules+"]}]"), 0o600))
@@ -214,7 +220,7 @@ func (n *node) expect(minutes int, states, sent string) []delivery {
 // wantSeries checks how many series a query returns now.
 func (n *node) wantSeries(text string, want int) {
 	n.t.Helper()
-	if got, _, err := n.Query(n.t.Context(), series.DefaultTenant, text, time.Now()); err != nil || len(got) != want {
+	if got, _, _, err := n.Query(n.t.Context(), series.DefaultTenant, text, time.Now()); err != nil || len(got) != want {
 		n.t.Fatalf("%s: got %v (%v), want %d series", text, got, err, want)
 	}
 }

@@ -32,8 +32,8 @@ var (
 
 // Backend reads and writes the samples of all tenants.
 type Backend interface {
-	// Query evaluates an instant query. The caller owns the vector.
-	Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (result promql.Vector, samplesRead int64, err error)
+	// Query evaluates an instant query. The caller owns the vector. Warnings say what it may lack.
+	Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (result promql.Vector, samplesRead int64, warnings []string, err error)
 	// Append returns once the samples are durable and visible.
 	Append(ctx context.Context, tenant series.TenantID, b *series.Batch) (series.Outcome, error)
 	// Queryable reads raw samples.
@@ -66,7 +66,8 @@ type Options struct {
 	ResendDelay time.Duration
 	// OutageTolerance is the longest outage after which alerts keep their state; default 1 hour.
 	OutageTolerance time.Duration
-	// WarmUp bounds how long restored alerts wait for their input to come back.
+	// WarmUp bounds how long restored alerts wait for their input to come back. With 0
+	// they do not wait, and an outage counts like missed rounds.
 	WarmUp time.Duration
 	// ConcurrencyMax bounds the running queries of one tenant; default 4. All tenants together
 	// may run twice as many.

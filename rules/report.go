@@ -49,6 +49,7 @@ func (r *rule) status() status.Rule {
 	s := status.Rule{
 		Type: "recording", Name: r.name, Query: r.inputs.Query, Labels: r.labels, Health: string(promrules.HealthGood),
 		EvaluationTime: r.took.Seconds(), LastEvaluation: r.began, SamplesRead: r.samplesRead, Series: r.series, Inputs: r.inputs.Metrics,
+		Warnings: r.warnings,
 	}
 	state := promrules.StateInactive
 	if r.began.IsZero() {
@@ -60,7 +61,7 @@ func (r *rule) status() status.Rule {
 		return s
 	}
 	alerts := []status.Alert{}
-	r.alerting.each(func(a *promrules.Alert) {
+	r.alerting.each(func(a *promrules.Alert, _ bool) {
 		if a.State != promrules.StateInactive {
 			state = max(state, a.State)
 			alerts = append(alerts, status.Alert{
@@ -106,14 +107,14 @@ func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 	return report, nil
 }
 
-// markFailedInputs names, for each rule, the recording rules that it reads and that fail. Such a
+// markFailedInputs names, for each rule, the other recording rules that it reads and that fail. Such a
 // rule looks healthy while it works on old results or on none.
 func markFailedInputs(groups []status.Group) {
-	failed := map[string]bool{}
+	failed := map[string]int{} // rules by name
 	for _, g := range groups {
 		for _, r := range g.Rules {
 			if r.Alerting == nil && r.LastError != "" {
-				failed[r.Name] = true
+				failed[r.Name]++
 			}
 		}
 	}
@@ -121,7 +122,10 @@ func markFailedInputs(groups []status.Group) {
 		groups[i].Rules = slices.Clone(groups[i].Rules)
 		for j := range groups[i].Rules {
 			r := &groups[i].Rules[j]
-			r.FailedInputs = slices.DeleteFunc(slices.Clone(r.Inputs), func(name string) bool { return !failed[name] })
+			r.FailedInputs = slices.DeleteFunc(slices.Clone(r.Inputs), func(name string) bool {
+				onlyItself := name == r.Name && r.Alerting == nil && r.LastError != "" && failed[name] == 1
+				return failed[name] == 0 || onlyItself
+			})
 		}
 	}
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 	promrules "github.com/prometheus/prometheus/rules"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
@@ -18,31 +20,44 @@ import (
 )
 
 // An alert's state has two sources. Its row has all of it. ALERTS_FOR_STATE tells when the alert
-// was evaluated last, and stands in where there is no row: for a rule that has moved, and for
+// was evaluated last, and stands in where there is no row: for a copy of a rule, and for
 // samples that a Prometheus wrote.
 
 // loadAlerts gives stored alerts to their rules. Alerts of rules that are gone are retired.
 func (g *Group) loadAlerts(stored []rows.Alert) {
-	env := g.tenant.env
-	defined, gone := map[uint64]*rule{}, map[uint64]*retired{}
-	for _, r := range g.rules {
-		defined[r.id] = r
-	}
+	var left []*retired
+	var before []origin
+	byID := map[uint64]*retired{}
+	// Rows of one rule may differ in their query. The newest one counts.
+	slices.SortStableFunc(stored, func(a, b rows.Alert) int { return b.Saved.Compare(a.Saved) })
 	for _, row := range stored {
-		g.saved[row.ID] = row.Times
-		a, written := alertOf(row)
-		if r := defined[row.ID.Rule]; r != nil && r.alerting != nil {
-			r.alerting.waiting[a.Labels.Hash()] = &waiting{Alert: a, seen: row.Saved}
-			r.written = append(r.written, written...)
-			continue
-		}
-		old := gone[row.ID.Rule]
+		g.saved[row.ID] = savedAlert{row.Times, row.Query}
+		old := byID[row.ID.Rule]
 		if old == nil {
-			now := env.Now()
-			old = &retired{id: row.ID.Rule, name: a.Labels.Get(labels.AlertName), query: row.Query, since: now, due: now.Add(2*g.interval + env.WarmUp)}
-			gone[old.id], g.retired = old, append(g.retired, old)
+			old = &retired{origin: origin{id: row.ID.Rule, name: row.Labels.Get(labels.AlertName), query: row.Query}}
+			byID[old.id], left, before = old, append(left, old), append(before, old.origin)
 		}
-		old.alerts, old.written = append(old.alerts, &a), append(old.written, written...)
+		a, written := alertOf(row)
+		old.alerts = append(old.alerts, &waiting{Alert: a, seen: row.Saved, storedQuery: old.query})
+		old.written = append(old.written, written...)
+	}
+	predecessors := findPredecessors(g.rules, before)
+	g.assignIDs(before, predecessors)
+	for i, r := range g.rules {
+		if j := predecessors[i]; j >= 0 && r.alerting != nil {
+			for _, w := range left[j].alerts {
+				r.alerting.waiting[w.Labels.Hash()] = w
+			}
+			r.written, r.inherited, left[j] = left[j].written, true, nil
+		}
+	}
+	for _, old := range left {
+		if old != nil {
+			old.since = g.tenant.env.Now()
+			old.due, old.atStart = old.since.Add(2*g.interval), true
+			g.addRetired(old, false)
+			g.urgent = true
+		}
 	}
 }
 
@@ -62,17 +77,16 @@ func alertOf(row rows.Alert) (promrules.Alert, []labels.Labels) {
 	if !a.FiredAt.IsZero() {
 		a.State = promrules.StateFiring
 	}
-	samples := alertSamples(&a, row.Saved)
-	return a, []labels.Labels{samples[0].Metric, samples[1].Metric}
+	forState, alert := alertSamples(&a, row.Saved)
+	return a, []labels.Labels{forState.Metric, alert.Metric}
 }
 
 // alertSamples returns the samples of an active alert that is not in the machine.
-func alertSamples(a *promrules.Alert, at time.Time) promql.Vector {
+func alertSamples(a *promrules.Alert, at time.Time) (forState, alert promql.Sample) {
 	b := labels.NewBuilder(a.Labels)
-	return promql.Vector{
-		{Metric: b.Set(model.MetricNameLabel, forStateMetric).Labels(), T: at.UnixMilli(), F: float64(a.ActiveAt.Unix())},
-		{Metric: b.Set(model.MetricNameLabel, alertsMetric).Set("alertstate", a.State.String()).Labels(), T: at.UnixMilli(), F: 1},
-	}
+	forState = promql.Sample{Metric: b.Set(model.MetricNameLabel, forStateMetric).Labels(), T: at.UnixMilli(), F: float64(a.ActiveAt.Unix())}
+	alert = promql.Sample{Metric: b.Set(model.MetricNameLabel, alertsMetric).Set("alertstate", a.State.String()).Labels(), T: at.UnixMilli(), F: 1}
+	return forState, alert
 }
 
 // restore prepares the alerting rules that are about to run for the first time.
@@ -89,17 +103,41 @@ func (g *Group) restore(ctx context.Context, at time.Time) {
 			g.problem = fmt.Errorf("read %s of %s: %w", forStateMetric, r.name, err)
 		}
 		for hash, w := range r.alerting.waiting {
-			switch outage := at.Sub(w.seen); {
-			case w.State == promrules.StateInactive:
-			case outage <= tolerance || err != nil:
-				if w.KeepFiringSince.IsZero() {
-					w.until = at.Add(min(outage, env.WarmUp))
-				}
+			switch {
+			case w.State == promrules.StateInactive, !w.stored() && !w.hint:
+			case at.Sub(w.seen) <= tolerance || err != nil:
+				g.setDeadlines(r, w, at)
 			case w.State == promrules.StateFiring:
 				w.State, w.ResolvedAt = promrules.StateInactive, at
 			default:
 				delete(r.alerting.waiting, hash)
 			}
+			w.storedQuery = ""
+		}
+	}
+}
+
+// setDeadlines decides how long an alert that outlasts an outage waits for new input.
+func (g *Group) setDeadlines(r *rule, w *waiting, at time.Time) {
+	env := g.tenant.env
+	outage := at.Sub(w.seen).Truncate(time.Millisecond) // the precision of a sample
+	hold, keepFiring := r.alerting.machine.HoldDuration(), r.alerting.machine.KeepFiringFor()
+	if env.WarmUp == 0 || !w.KeepFiringSince.IsZero() {
+		return
+	}
+	w.until = at.Add(min(outage, env.WarmUp))
+	switch {
+	case w.State == promrules.StateFiring:
+		// To an Alertmanager that has let the alert expire, it would be a new one. The last send
+		// was at most ResendDelay before the last evaluation.
+		expired := outage >= validSends*max(g.interval, env.ResendDelay)-env.ResendDelay
+		// With another expression, this may be a sibling of a rule that is gone.
+		w.muted = (expired || w.storedQuery != r.query && keepFiring == 0) && outage >= keepFiring
+	case w.seen.Before(g.tenant.started) && w.seen.Sub(w.ActiveAt) < hold:
+		// As in Prometheus, with WarmUp as its grace period: the outage does not count.
+		w.firesAfter = w.ActiveAt.Add(hold + outage)
+		if warm := at.Add(min(hold+g.offset, env.WarmUp)); warm.After(w.firesAfter) {
+			w.firesAfter = warm
 		}
 	}
 }
@@ -118,7 +156,10 @@ func (g *Group) readForState(ctx context.Context, r *rule, from, to time.Time) (
 	for set.Next() {
 		last, activeAt := int64(0), math.NaN()
 		for it = set.At().Iterator(it); it.Next() == chunkenc.ValFloat; {
-			last, activeAt = it.At()
+			var t int64
+			if t, activeAt = it.At(); !value.IsStaleNaN(activeAt) {
+				last = t
+			}
 		}
 		if it.Err() != nil {
 			return it.Err()
@@ -126,7 +167,7 @@ func (g *Group) readForState(ctx context.Context, r *rule, from, to time.Time) (
 		own := labels.NewBuilder(set.At().Labels()).Del(model.MetricNameLabel).Labels()
 		seen := time.UnixMilli(last).Add(g.offset)
 		switch w := r.alerting.waiting[own.Hash()]; {
-		case w != nil && seen.After(w.seen):
+		case w != nil && w.stored() && seen.After(w.seen):
 			w.seen = seen
 		case w == nil && activeAt >= 0 && activeAt <= float64(to.Unix()): // false for a stale marker
 			alert := promrules.Alert{State: promrules.StatePending, Labels: own, ActiveAt: time.Unix(int64(activeAt), 0).UTC()}

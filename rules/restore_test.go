@@ -28,9 +28,12 @@ func TestAlertsOutlastInterruptions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, n *node) {
 				n.define("{alert: A, expr: switch, for: 3m, keep_firing_for: 5m, annotations: {host: '{{ $labels.host }}'}}")
-				n.expect(2, "pending", "")
-				interrupt(n)
 				n.expect(1, "pending", "")
+				interrupt(n)
+				n.expect(2, "pending", "")
+				if name != "reload" {
+					n.expect(1, "pending", "") // the time between two rounds counts as outage
+				}
 				fired := n.expect(1, "firing", "firing")[0]
 				interrupt(n)
 				n.expect(2, "firing", "firing")
@@ -59,14 +62,14 @@ func TestRestoredAlertsWaitForTheirInput(t *testing.T) {
 		n.expect(90, "firing", "firing") // its row is now older than the outage tolerance
 		n.on.Store(false)
 		n.restart(10)
-		n.expect(2, "firing", "firing")
+		n.expect(2, "firing", "")
 		n.wantSeries(`ALERTS{alertstate="firing"}`, 1)
 		n.on.Store(true)
 		n.expect(2, "firing", "firing")
 
 		n.on.Store(false) // this time it has ended during the outage
 		n.restart(10)
-		n.expect(3, "", "firing resolved")
+		n.expect(3, "", "resolved")
 		n.wantSeries("ALERTS", 0)
 
 		n.on.Store(true) // a pending alert never fires without a result
@@ -118,7 +121,7 @@ func TestARemovedRuleEndsItsAlertsAndSeries(t *testing.T) {
 				n.reload()
 				n.expect(4, "firing", "firing")
 				remove(n)
-				n.expect(3, "", "firing resolved")
+				n.expect(3, "", "resolved")
 				n.wantSeries(`{alertname="A"}`, 0)
 				if name != "while stopped" {
 					n.wantSeries("r", 0)

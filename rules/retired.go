@@ -15,40 +15,58 @@ import (
 const resolvedKept = 15 * time.Minute
 
 // retired is what a removed rule leaves: series to mark stale and alerts to resolve. Both wait
-// until due, because the rule may only have moved to another group.
+// until due, because another group may still get the rule. Its alerts are not sent as firing.
 type retired struct {
-	id         uint64
-	name       string
-	query      string
+	origin
 	since, due time.Time
-	written    []labels.Labels
-	alerts     []*promrules.Alert
+	// atStart says that the rule was removed during an outage.
+	atStart bool
+	written []labels.Labels
+	alerts  []*waiting
+	offer   *offer // nil: it was withdrawn
 }
+
+// moved reports whether another rule has adopted the state.
+func (old *retired) moved() bool { return old.offer != nil && old.offer.adopted.Load() }
 
 func (g *Group) retire(r *rule) {
 	now := g.tenant.env.Now()
-	old := &retired{id: r.id, name: r.name, query: r.inputs.Query, since: now, due: now.Add(2 * g.interval), written: r.written}
+	old := &retired{origin: r.origin, since: now, due: now.Add(2 * g.interval), written: r.written}
 	if r.alerting != nil {
-		r.alerting.each(func(a *promrules.Alert) { old.alerts = append(old.alerts, a) })
+		for _, w := range r.alerting.takeOut() {
+			if !w.hint {
+				old.alerts = append(old.alerts, w)
+			}
+		}
 	} else if g.definition != nil {
 		old.due = time.Time{} // a sum must not count the series of a relabelled rule twice
 	}
 	if len(old.written) > 0 || len(old.alerts) > 0 {
-		g.retired = append(g.retired, old)
+		g.addRetired(old, r.alerting != nil && r.alerting.restored)
 	}
 }
 
-// reinstate gives a rule that is defined again what it has left.
-func (g *Group) reinstate(r *rule) {
-	i := slices.IndexFunc(g.retired, func(old *retired) bool { return old.id == r.id })
-	if i < 0 {
-		return
+// addRetired keeps a removed rule and prepares its offer.
+func (g *Group) addRetired(old *retired, restored bool) {
+	old.offer = &offer{origin: old.origin, from: g, written: old.written, restored: restored}
+	for _, w := range old.alerts {
+		old.offer.alerts = append(old.offer.alerts, *w)
 	}
-	r.written = g.retired[i].written
-	for _, a := range g.retired[i].alerts {
-		r.alerting.waiting[a.Labels.Hash()] = &waiting{Alert: *a, seen: g.retired[i].since}
+	g.retired, g.unposted = append(g.retired, old), append(g.unposted, old.offer)
+}
+
+// isOver reports whether a removed rule has stayed away, and withdraws its offer then. After a
+// start all rules are known, so only one of the same name may still yield its alerts.
+func (g *Group) isOver(old *retired, at time.Time) bool {
+	if old.offer == nil {
+		return true
 	}
-	g.retired = slices.Delete(g.retired, i, i+1)
+	due := !at.Before(old.due) || old.atStart && !g.tenant.definesName(old.name)
+	if !due || !g.tenant.withdraw(old.offer) {
+		return false
+	}
+	old.offer = nil
+	return true
 }
 
 // endRetired ends the series and alerts of removed rules, except those that a rule now yields.
@@ -61,14 +79,16 @@ func (g *Group) endRetired(ctx context.Context, at time.Time) {
 	w := writer{group: g}
 	var marked []*retired
 	for _, old := range g.retired {
-		old.alerts = slices.DeleteFunc(old.alerts, func(a *promrules.Alert) bool { return taken[a.Labels.Hash()] })
-		if at.Before(old.due) {
+		if !old.moved() {
+			old.alerts = slices.DeleteFunc(old.alerts, func(a *waiting) bool { return taken[a.Labels.Hash()] })
+		}
+		if !g.isOver(old, at) {
 			continue
 		}
 		ended := slices.DeleteFunc(slices.Clone(old.written), func(l labels.Labels) bool { return taken[l.Hash()] })
 		w.addStale(ctx, ended, g.staleTime(old, at))
 		marked = append(marked, old)
-		old.alerts = slices.DeleteFunc(old.alerts, func(a *promrules.Alert) bool {
+		old.alerts = slices.DeleteFunc(old.alerts, func(a *waiting) bool {
 			if a.State == promrules.StateFiring {
 				a.State, a.ResolvedAt = promrules.StateInactive, at
 			}
@@ -81,7 +101,9 @@ func (g *Group) endRetired(ctx context.Context, at time.Time) {
 			old.written = nil
 		}
 	}
-	g.retired = slices.DeleteFunc(g.retired, func(old *retired) bool { return len(old.written) == 0 && len(old.alerts) == 0 })
+	g.retired = slices.DeleteFunc(g.retired, func(old *retired) bool {
+		return old.offer == nil && len(old.written) == 0 && len(old.alerts) == 0
+	})
 }
 
 // staleTime is when the series of a removed rule end: with the first round without it, or when

@@ -2,10 +2,9 @@ package rules
 
 import (
 	"context"
-	"strconv"
+	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -22,9 +21,7 @@ const (
 
 // rule is one rule of a group. It has either recording or alerting.
 type rule struct {
-	// id stays the same while name and labels do, so a changed expression keeps its state.
-	id        uint64
-	name      string
+	origin
 	labels    labels.Labels
 	inputs    definition.Inputs
 	recording *promrules.RecordingRule
@@ -43,6 +40,12 @@ type outcome struct {
 	err         error
 	// failing says that the error of an earlier round was logged.
 	failing bool
+	// warnings are those of the rule's queries. The slice is never changed after its round.
+	warnings []string
+	// warned says that the warnings of an earlier round were logged.
+	warned bool
+	// inherited says that the rule continues another definition.
+	inherited bool
 }
 
 // Prometheus's rules get the result of the query from given. They print their expression twice
@@ -57,11 +60,10 @@ func newRules(d *definition.Group) []*rule {
 	list := make([]*rule, len(d.Rules))
 	repeats := map[string]int{}
 	for i, text := range d.Rules {
-		r := &rule{name: d.RuleName(i), labels: d.RuleLabels(i), inputs: d.Inputs[i]}
-		identity := text.Record + "\xff" + text.Alert
-		r.labels.Range(func(l labels.Label) { identity += "\xff" + l.Name + "\xff" + l.Value })
-		r.id = xxhash.Sum64String(identity + "\xff" + strconv.Itoa(repeats[identity]))
-		repeats[identity]++
+		r := &rule{labels: d.RuleLabels(i), inputs: d.Inputs[i]}
+		r.origin = origin{identity: identityOf(d, i), name: d.RuleName(i), query: r.inputs.Query}
+		r.id = ruleID(r.identity, repeats[r.identity])
+		repeats[r.identity]++
 		if text.Alert == "" {
 			r.recording = promrules.NewRecordingRule(r.name, noExpression, r.labels)
 		} else {
@@ -75,16 +77,31 @@ func newRules(d *definition.Group) []*rule {
 
 // evaluate returns the samples that the rule writes for the round at a time.
 func (r *rule) evaluate(ctx context.Context, g *Group, at time.Time) (promql.Vector, error) {
-	result, read, err := g.tenant.query(ctx, r.inputs.Query, at.Add(-g.offset))
-	r.samplesRead, r.series = read, len(result)
+	result, read, warnings, err := g.tenant.query(ctx, r.query, at.Add(-g.offset))
+	r.samplesRead, r.series, r.warnings = read, len(result), nil
+	r.warn(warnings)
 	switch {
 	case err != nil:
 		return nil, err
 	case r.recording != nil:
 		return r.recording.Eval(ctx, g.offset, at, given(result), nil, g.definition.Limit)
 	}
-	return r.alerting.evaluate(ctx, g, at, result)
+	return r.evaluateAlerts(ctx, g, at, result)
 }
+
+// warningsMax bounds the warnings that a rule shows.
+const warningsMax = 10
+
+func (r *rule) warn(warnings []string) {
+	for _, w := range warnings {
+		if len(r.warnings) < warningsMax && !slices.Contains(r.warnings, w) {
+			r.warnings = append(r.warnings, w)
+		}
+	}
+}
+
+// isNew reports whether the rule has no state yet, of its own or of a predecessor.
+func (r *rule) isNew() bool { return r.began.IsZero() && !r.inherited }
 
 // outputs returns the metrics that the rule writes.
 func (r *rule) outputs() []string {

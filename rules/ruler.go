@@ -148,37 +148,55 @@ func (r *Ruler) reconcileLocked() {
 			wanted[rows.GroupID{Source: path, Name: f.groups[i].Name}] = &f.groups[i]
 		}
 	}
+	byTenant := map[series.TenantID]map[rows.GroupID]*definition.Group{}
 	for id, d := range wanted {
-		r.defineLocked(id, d)
+		if byTenant[id.Tenant] == nil {
+			byTenant[id.Tenant] = map[rows.GroupID]*definition.Group{}
+		}
+		byTenant[id.Tenant][id] = d
+	}
+	for id, groups := range byTenant {
+		r.defineLocked(id, groups)
 	}
 }
 
-// defineLocked starts or changes a group, or removes it if d is nil.
-func (r *Ruler) defineLocked(id rows.GroupID, d *definition.Group) {
-	l, p := r.leading, newPlan(d, r.settings.Load())
-	t := l.tenants[id.Tenant]
+// defineLocked starts or changes groups of a tenant, and removes those that are nil. All plans
+// change at once, so a rule that moves is always in one of them.
+func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*definition.Group) {
+	l := r.leading
+	t := l.tenants[owner]
 	if t == nil {
-		t = newTenant(r.env, id.Tenant)
-		l.tenants[id.Tenant] = t
+		t = newTenant(r.env, owner)
+		l.tenants[owner] = t
 	}
+	var added, changed []*Group
 	t.mu.Lock()
-	g := t.groups[id]
-	if g == nil {
-		g = newGroup(t, id, p, l.alerts[id])
-		t.groups[id] = g
-		delete(l.alerts, id)
-		l.start(g)
-	}
-	before := g.wanted.Load()
-	if d == nil && before != p {
-		p.interval, p.offset = before.interval, before.offset
-	}
-	changed := *before != *p
-	if changed {
-		g.wanted.Store(p)
+	for id, d := range groups {
+		p, g := newPlan(d, r.settings.Load()), t.groups[id]
+		if g == nil {
+			g = newGroup(t, id, p, l.alerts[id])
+			t.groups[id] = g
+			delete(l.alerts, id)
+			added, changed = append(added, g), append(changed, g)
+			continue
+		}
+		before := g.wanted.Load()
+		if d == nil {
+			p.interval, p.offset = before.interval, before.offset
+		}
+		if *before != *p {
+			g.wanted.Store(p)
+			changed = append(changed, g)
+		}
 	}
 	t.mu.Unlock()
-	if changed {
-		g.wake()
+	// In the second pass a group finds the offers that later groups made in the first.
+	for range 2 {
+		for _, g := range changed {
+			g.wake()
+		}
+	}
+	for _, g := range added {
+		l.start(g)
 	}
 }

@@ -3,6 +3,7 @@ package rules
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"runtime"
 	"slices"
@@ -73,6 +74,51 @@ func TestAFailingRuleKeepsItsAlertsAndMarksItsReaders(t *testing.T) {
 		if b := n.groups()[0].Rules[2]; b.Health != "ok" || !slices.Equal(b.FailedInputs, []string{"a"}) || n.metric("evaluation_failures_total") != 20 {
 			t.Errorf("%+v, %v failures", b, n.metric("evaluation_failures_total"))
 		}
+	})
+}
+
+func TestARuleIsNotItsOwnFailedInput(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.define(`{record: a, expr: 'a or vector(1) or label_replace(vector(2), "l", "x", "", "")', labels: {l: y}}, {alert: B, expr: a}`)
+		n.wait(1)
+		if r := n.groups()[0].Rules; r[0].Health != "err" || len(r[0].FailedInputs) > 0 || !slices.Equal(r[1].FailedInputs, []string{"a"}) {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestWarningsOfQueriesAreShownAndLoggedOnce(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		var log strings.Builder
+		n.options.Log = slog.New(slog.NewTextHandler(&log, nil))
+		n.restart(0)
+		n.define(`{record: a, expr: damaged}, {alert: B, expr: switch, annotations: {a: '{{ query "damaged" }}'}}, {record: c, expr: switch}`)
+		n.wait(5)
+		for i, r := range n.groups()[0].Rules {
+			if shown := len(r.Warnings) == 1 && strings.Contains(r.Warnings[0], "damaged"); shown != (i < 2) || r.Health != "ok" {
+				t.Errorf("%+v", r)
+			}
+		}
+		n.define("{record: a, expr: switch}")
+		n.wait(1)
+		if left := n.groups()[0].Rules[0].Warnings; len(left) > 0 || strings.Count(log.String(), "samples are damaged") != 2 {
+			t.Errorf("warnings %q, log:\n%s", left, log.String())
+		}
+	})
+}
+
+func TestABrokenFileFailsTheReloadButNoOtherFile(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.writeFile("a.yml", "{alert: A, expr: 'up =='}")
+		n.writeFile("b.yml", "{alert: B, expr: switch}")
+		n.reload()
+		if n.broken == nil || !strings.Contains(n.broken.Error(), "a.yml") {
+			t.Errorf("the reload says %v", n.broken)
+		}
+		n.expect(1, "firing", "firing")
+		n.writeFile("a.yml", "")
+		n.reload()
+		must(t, n.broken)
 	})
 }
 
@@ -155,7 +201,7 @@ func TestManyRules(t *testing.T) {
 		}
 		n.wait(1)
 		n.restart(0)
-		fired := len(n.expect(1, strings.TrimSpace(strings.Repeat("firing ", total/2)), "firing"))
+		fired := len(n.expect(2, strings.TrimSpace(strings.Repeat("firing ", total/2)), "firing"))
 		t.Logf("%d rules: %d bytes of heap each, with the database", total, (heap()-before)/total)
 		n.on.Store(false)
 		if resolved := len(n.expect(1, "", "resolved")); fired != total/2 || resolved != fired {

@@ -15,16 +15,42 @@ import (
 	"github.com/varve-db/varve/rules/rows"
 )
 
+// savedAlert is what decides whether an alert's row is written again.
+type savedAlert struct {
+	rows.Times
+	query string
+}
+
+// sending says which states of an alert may be sent.
+type sending int
+
+const (
+	sendAll sending = iota
+	sendResolved
+	sendNothing
+)
+
 // eachAlert visits the alerts of all rules, removed ones too.
-func (g *Group) eachAlert(visit func(ruleID uint64, query string, a *promrules.Alert)) {
+func (g *Group) eachAlert(visit func(rule *origin, a *promrules.Alert, may sending)) {
 	for _, r := range g.rules {
-		if r.alerting != nil {
-			r.alerting.each(func(a *promrules.Alert) { visit(r.id, r.inputs.Query, a) })
+		if r.alerting == nil {
+			continue
 		}
+		r.alerting.each(func(a *promrules.Alert, unproven bool) {
+			if unproven {
+				visit(&r.origin, a, sendResolved)
+			} else {
+				visit(&r.origin, a, sendAll)
+			}
+		})
 	}
 	for _, old := range g.retired {
-		for _, a := range old.alerts {
-			visit(old.id, old.query, a)
+		may := sendResolved
+		if old.moved() {
+			may = sendNothing
+		}
+		for _, w := range old.alerts {
+			visit(&old.origin, &w.Alert, may)
 		}
 	}
 }
@@ -39,12 +65,12 @@ func (g *Group) saveAlerts(at time.Time) {
 	}
 	var changes []rows.Alert // zero Times delete the row
 	present := make(map[rows.AlertID]bool, len(g.saved))
-	g.eachAlert(func(ruleID uint64, query string, a *promrules.Alert) {
-		id := rows.AlertID{Rule: ruleID, Labels: a.Labels.Hash()}
+	g.eachAlert(func(rule *origin, a *promrules.Alert, _ sending) {
+		id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
 		times := rows.Times{Active: a.ActiveAt, Fired: a.FiredAt, KeepFiring: a.KeepFiringSince, Resolved: a.ResolvedAt}
-		if present[id] = true; g.saved[id] != times {
+		if present[id] = true; g.saved[id] != (savedAlert{times, rule.query}) {
 			changes = append(changes, rows.Alert{
-				ID: id, Labels: a.Labels, Annotations: a.Annotations, Value: formatValue(a.Value), Query: query, Saved: at, Times: times,
+				ID: id, Labels: a.Labels, Annotations: a.Annotations, Value: formatValue(a.Value), Query: rule.query, Saved: at, Times: times,
 			})
 		}
 	})
@@ -62,6 +88,7 @@ func (g *Group) saveAlerts(at time.Time) {
 		}
 		changes = changes[n:]
 	}
+	g.releaseOffers()
 }
 
 // saveBatch writes as many changes as one batch holds, and returns their number.
@@ -84,12 +111,12 @@ func (g *Group) saveBatch(changes []rows.Alert) (n int, err error) {
 	for _, change := range changes[:n] {
 		switch {
 		case errors.Is(err, kv.ErrUnconfirmed):
-			g.saved[change.ID] = rows.Times{} // differs from every state, and from none
+			g.saved[change.ID] = savedAlert{} // differs from every state, and from none
 		case err != nil:
 		case change.Active.IsZero():
 			delete(g.saved, change.ID)
 		default:
-			g.saved[change.ID] = change.Times
+			g.saved[change.ID] = savedAlert{change.Times, change.Query}
 		}
 	}
 	return n, err
@@ -107,11 +134,14 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	var link, linked string
 	// A slow round delays the next send, so the time that it took counts like an interval.
 	validUntil := at.Add(validSends * max(g.interval, env.ResendDelay, env.Now().Sub(at)))
-	g.eachAlert(func(_ uint64, query string, a *promrules.Alert) {
+	g.eachAlert(func(rule *origin, a *promrules.Alert, may sending) {
+		if may == sendNothing || may == sendResolved && a.State == promrules.StateFiring {
+			return
+		}
 		if a.State == promrules.StatePending || !a.ResolvedAt.After(a.LastSentAt) && !at.After(a.LastSentAt.Add(env.ResendDelay)) {
 			return
 		}
-		if query != linked {
+		if query := rule.query; query != linked {
 			link, linked = g.settings.ExternalURL.String()+strutil.TableLinkForExpression(query), query
 		}
 		out := &notifier.Alert{Labels: a.Labels, Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ResolvedAt, GeneratorURL: link}

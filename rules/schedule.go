@@ -34,6 +34,9 @@ func (g *Group) run(ctx context.Context) {
 		if finished {
 			return
 		}
+		if g.catchUp(ctx) {
+			continue
+		}
 		now := env.Now()
 		at := g.slot(now, p.interval)
 		switch {
@@ -61,7 +64,7 @@ func (g *Group) follow() (p *plan, finished bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followLocked()
-	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 {
+	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 || len(g.adopted) > 0 {
 		return g.plan, false
 	}
 	g.tenant.mu.Lock()
@@ -79,6 +82,11 @@ func (g *Group) wake() {
 		g.followLocked()
 		g.mu.Unlock()
 	}
+	g.signal()
+}
+
+// signal makes the group's goroutine look at its plan and at the tenant's offers.
+func (g *Group) signal() {
 	select {
 	case g.changed <- struct{}{}:
 	default:
@@ -98,13 +106,13 @@ func (g *Group) rewind(step time.Duration) {
 			}
 		}
 	}
-	g.eachAlert(func(_ uint64, _ string, a *promrules.Alert) {
+	g.eachAlert(func(_ *origin, a *promrules.Alert, _ sending) {
 		back(&a.ActiveAt, &a.FiredAt, &a.KeepFiringSince, &a.ResolvedAt, &a.LastSentAt)
 	})
 	for _, r := range g.rules {
 		if r.alerting != nil {
 			for _, w := range r.alerting.waiting {
-				back(&w.until)
+				back(&w.seen, &w.until, &w.firesAfter)
 			}
 		}
 	}

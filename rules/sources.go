@@ -26,8 +26,8 @@ type storedGroup struct {
 }
 
 // Apply takes over settings and reads the rule files again. A broken file keeps its last good
-// groups and costs no other file.
-func (r *Ruler) Apply(s Settings) {
+// groups and costs no other file. The error names the broken files.
+func (r *Ruler) Apply(s Settings) error {
 	read := s.Parser.Files(s.Files)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,6 +48,7 @@ func (r *Ruler) Apply(s Settings) {
 	if r.leading != nil {
 		r.reconcileLocked()
 	}
+	return definition.Errors(read)
 }
 
 // fileLocked returns the rule file that has the name of a group's source.

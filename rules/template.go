@@ -103,6 +103,7 @@ func appendLoopStarts(starts []parse.Pos, list *parse.ListNode) []parse.Pos {
 // expansion expands the templates of one rule for the samples of one round.
 type expansion struct {
 	group   *Group
+	rule    *rule // takes the warnings of queries; may be nil
 	alert   string
 	at      time.Time
 	samples promql.Vector
@@ -166,7 +167,10 @@ func (e *expansion) reset(f field) {
 
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
 	query := func(ctx context.Context, text string, at time.Time) (promql.Vector, error) {
-		result, _, err := e.group.tenant.query(ctx, text, at)
+		result, _, warnings, err := e.group.tenant.query(ctx, text, at)
+		if e.rule != nil {
+			e.rule.warn(warnings)
+		}
 		return result, err
 	}
 	expander := template.NewTemplateExpander(ctx, text, "__alert_"+e.alert, data, model.Time(e.at.UnixMilli()), query, &e.group.settings.ExternalURL, nil)

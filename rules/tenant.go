@@ -39,18 +39,24 @@ type tenant struct {
 	env   *environment
 	id    series.TenantID
 	slots chan struct{}
+	// started is when this node began to evaluate the tenant's rules.
+	started time.Time
 
 	mu     sync.Mutex // a leaf
 	groups map[rows.GroupID]*Group
+	offers map[string][]*offer // by the name of their rule
 }
 
 func newTenant(env *environment, id series.TenantID) *tenant {
-	return &tenant{env: env, id: id, slots: make(chan struct{}, env.ConcurrencyMax), groups: map[rows.GroupID]*Group{}}
+	return &tenant{
+		env: env, id: id, slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
+		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{},
+	}
 }
 
 // query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
 // leave room for the others.
-func (t *tenant) query(ctx context.Context, text string, at time.Time) (result promql.Vector, read int64, err error) {
+func (t *tenant) query(ctx context.Context, text string, at time.Time) (result promql.Vector, read int64, warnings []string, err error) {
 	// A stored rule runs again after a restart, so its panic would keep the node down.
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -63,12 +69,12 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time) (result p
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		case <-ctx.Done():
-			return nil, 0, ctx.Err()
+			return nil, 0, nil, ctx.Err()
 		}
 	}
-	result, read, err = t.env.backend.Query(ctx, t.id, text, at)
+	result, read, warnings, err = t.env.backend.Query(ctx, t.id, text, at)
 	t.env.metrics.samplesRead.Add(float64(read))
-	return result, read, err
+	return result, read, warnings, err
 }
 
 // list returns the groups, also those that were removed and still resolve their alerts.

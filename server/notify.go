@@ -62,6 +62,7 @@ func (a *alerting) attach(p *parts) {
 
 func (a *alerting) apply(c config.Config) error {
 	a.omitted.report(c)
+	a.outside.SetExternalLabels(c.Scrape.Jobs.ExternalLabels())
 	err := a.outside.Apply(c.Scrape.Jobs.Alerting())
 	if a.embedded != nil {
 		err = errors.Join(err, a.embedded.Apply(c.Alertmanager.Loaded))

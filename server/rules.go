@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -45,7 +46,7 @@ func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
 		LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
-	r.apply(c)
+	_ = r.apply(c) // a broken file does not stop the start; the ruler logs and reports it
 	return r
 }
 
@@ -56,15 +57,12 @@ func (r *ruling) attach(p *parts) {
 		p.routes = append(p.routes, r.common.share(r.routes())...)
 	}
 	others := p.apply
-	p.apply = func(c config.Config) error {
-		r.apply(c)
-		return others(c)
-	}
+	p.apply = func(c config.Config) error { return errors.Join(r.apply(c), others(c)) }
 }
 
 // apply reads the rule files. The engine is made anew, because evaluation_interval is also the
 // step of subqueries that name none.
-func (r *ruling) apply(c config.Config) {
+func (r *ruling) apply(c config.Config) error {
 	jobs := c.Scrape.Jobs
 	options := queryLimits(r.node, c, r.memory)
 	options.ConcurrentMax, options.SubqueryStep = 2*r.slots, jobs.EvaluationInterval()
@@ -72,11 +70,15 @@ func (r *ruling) apply(c config.Config) {
 	options.MemoryUse = r.memory.Use("rules").Prefer()
 	engine := query.New(options)
 	r.engine.Store(engine)
-	r.Apply(rules.Settings{
+	err := r.Apply(rules.Settings{
 		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: engine.Parse, Names: jobs.NameValidation()},
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
 	})
+	if err != nil {
+		return fmt.Errorf("these rule files are not loaded, and the other files are in force: %w", err)
+	}
+	return nil
 }
 
 func (r *ruling) tenantName(id series.TenantID) string {

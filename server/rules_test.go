@@ -161,7 +161,7 @@ func TestRuleFilesFollowAReload(t *testing.T) {
 		putRuleFile(t, filepath.Join(folder, "b.rules"), "groups: [{name: added, rules: [{record: b, expr: vector(1)}]}]")
 		err := n.Reload()
 		got := n.get("/api/v1/rules").body
-		if strict != (err != nil) || strict == strings.Contains(got, `"added"`) || strict == strings.Contains(got, `"lastGoodInUse":true`) {
+		if err == nil || !strings.Contains(err.Error(), "a.rules") || strict == strings.Contains(got, `"added"`) || strict == strings.Contains(got, `"lastGoodInUse":true`) {
 			t.Errorf("strict=%t: %v, %s", strict, err, got)
 		}
 		n.get("/api/v1/alerts").want(t, "the alert of the broken file", 200, before)

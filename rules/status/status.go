@@ -57,6 +57,9 @@ type Rule struct {
 	// recording rule fails.
 	Inputs       []string `json:"-"`
 	FailedInputs []string `json:"failedInputs,omitempty"`
+	// Warnings are those of the rule's queries: samples that are gone or damaged, a result that
+	// is approximate, or a warning of PromQL.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Alerting is what only alerting rules have.

@@ -62,7 +62,7 @@ func (r *run) checkAlerts(check alertCheck) {
 }
 
 func (r *run) checkQuery(ctx context.Context, check queryCheck) error {
-	result, _, err := r.db.Query(ctx, series.DefaultTenant, check.Expr, r.start.Add(time.Duration(check.At)))
+	result, _, _, err := r.db.Query(ctx, series.DefaultTenant, check.Expr, r.start.Add(time.Duration(check.At)))
 	if err != nil {
 		return err
 	}

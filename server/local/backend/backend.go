@@ -7,6 +7,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -31,16 +32,23 @@ func NewRules(db *tsdb.DB, step time.Duration) Rules {
 	return Rules{DB: db, Engine: func() *query.Engine { return engine }}
 }
 
-// Query evaluates an instant query. A scalar becomes a sample without labels.
-func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, error) {
+// Query evaluates an instant query, and returns its warnings in order. A scalar becomes a sample
+// without labels.
+func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
 	result, err := r.Engine().Run(ctx, local.New(r.DB, tenant), query.Request{Query: text, Start: at})
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, nil, err
 	}
 	defer result.Close()
+	var warnings []string
+	if len(result.Warnings) > 0 {
+		warnings, _ = result.Warnings.AsStrings(text, 0, 0)
+		slices.Sort(warnings)
+	}
+	read := result.Work.Decoded + result.Work.Windows
 	switch v := result.Value.(type) {
 	case promql.Scalar:
-		return promql.Vector{{T: v.T, F: v.V}}, result.Work.Decoded + result.Work.Windows, nil
+		return promql.Vector{{T: v.T, F: v.V}}, read, warnings, nil
 	case promql.Vector:
 		// Close frees the points of range results. A vector only shares its histograms.
 		for i := range v {
@@ -48,9 +56,9 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 				v[i].H = v[i].H.Copy()
 			}
 		}
-		return v, result.Work.Decoded + result.Work.Windows, nil
+		return v, read, warnings, nil
 	}
-	return nil, 0, errors.New("rule result is not a vector or scalar")
+	return nil, 0, nil, errors.New("rule result is not a vector or scalar")
 }
 
 // Append stores results.

@@ -1,0 +1,177 @@
+package rules
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/series"
+)
+
+// sample stores a value of the series x of a host, at the present time.
+func (n *node) sample(host string, v float64) {
+	n.t.Helper()
+	var batch series.Batch
+	batch.AddSeries(labels.FromStrings("__name__", "x", "host", host))
+	batch.AddSample(time.Now().UnixMilli(), 0, v)
+	_, err := n.Append(n.t.Context(), series.DefaultTenant, &batch)
+	must(n.t, err)
+}
+
+// feed stores a value of host a before each of the next rounds.
+func (n *node) feed(minutes int, v float64) {
+	for range minutes {
+		n.sample("a", v)
+		n.wait(1)
+	}
+}
+
+// outages are the ways in which evaluation pauses.
+var outages = map[string]func(n *node, minutes int){
+	"restart": (*node).restart,
+	"leader change": func(n *node, minutes int) {
+		term := n.term.Swap(0)
+		n.wait(minutes)
+		n.term.Store(term + 1)
+		n.groups()
+	},
+}
+
+// eachOutage runs a test for each way. Its rounds begin 30 seconds after each call of wait.
+func eachOutage(t *testing.T, rules string, test func(t *testing.T, n *node, pause func(minutes int))) {
+	for name, outage := range outages {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, n *node) {
+				g := Group{id: rows.GroupID{Source: "x", Name: "g"}}
+				time.Sleep(time.Until(g.slot(time.Now(), time.Minute).Add(90 * time.Second)))
+				n.define(rules)
+				test(t, n, func(minutes int) { outage(n, minutes) })
+			})
+		})
+	}
+}
+
+func TestAPendingAlertDoesNotFireOnASampleFromBeforeAnOutage(t *testing.T) {
+	for _, rules := range []string{
+		"{alert: A, expr: x == 0, for: 2m}",
+		"{alert: A, expr: 'last_over_time(x[10m]) == 0', for: 2m}",
+		"{record: copy, expr: x}, {alert: A, expr: copy == 0, for: 2m}",
+	} {
+		eachOutage(t, rules, func(_ *testing.T, n *node, pause func(int)) {
+			n.sample("a", 0)
+			n.sample("b", 1)
+			n.expect(1, "pending", "")
+			pause(2)
+			n.sample("b", 1) // another target is back first
+			n.expect(1, "pending", "")
+			n.wantSeries(`ALERTS{alertstate="pending"}`, 1)
+			n.sample("a", 1)
+			n.expect(1, "", "")
+			n.expect(5, "", "")
+		})
+	}
+}
+
+func TestAPendingAlertFiresAtOnceOnNewInput(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: x == 0, for: 3m}", func(t *testing.T, n *node, pause func(int)) {
+		n.feed(1, 0)
+		before := n.groups()[0].Alerts()[0].ActiveAt
+		pause(2)
+		n.sample("a", 0)
+		n.expect(1, "firing", "firing")
+		if after := n.groups()[0].Alerts()[0].ActiveAt; !after.Equal(before) {
+			t.Errorf("it was active since %s, and then since %s", before, after)
+		}
+	})
+}
+
+func TestWithoutProofOfNewInputTheOutageDoesNotCount(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: absent(x), for: 10m}", func(_ *testing.T, n *node, pause func(int)) {
+		n.expect(3, "pending", "")
+		pause(20)
+		n.expect(8, "pending", "")
+		n.expect(1, "firing", "firing")
+	})
+}
+
+func TestAnAlertThatEndedInAnOutageIsNotSentAsFiring(t *testing.T) {
+	for _, rules := range []string{"{alert: A, expr: x == 1}", "{alert: A, expr: x == 1, keep_firing_for: 5m}"} {
+		eachOutage(t, rules, func(_ *testing.T, n *node, pause func(int)) {
+			n.feed(2, 1)
+			n.expect(0, "firing", "firing")
+			pause(10)
+			n.expect(1, "firing", "") // it has expired at the Alertmanager, and waits for its input
+			pause(1)
+			n.expect(1, "firing", "")
+			n.sample("a", 0)
+			n.expect(1, "", "resolved")
+			n.wantSeries(`{alertname="A"}`, 0)
+		})
+	}
+}
+
+func TestAWaitingAlertIsSentWhileItShouldBeKnown(t *testing.T) {
+	for rules, minutes := range map[string]int{"{alert: A, expr: switch}": 1, "{alert: A, expr: switch, keep_firing_for: 30m}": 10} {
+		eachOutage(t, rules, func(_ *testing.T, n *node, pause func(int)) {
+			n.expect(1, "firing", "firing")
+			n.on.Store(false)
+			pause(minutes)
+			n.expect(1, "firing", "firing")
+		})
+	}
+}
+
+func TestOneNewSampleDoesNotResolveAnAlertOnARate(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: 'rate(x[3m]) == 0'}", func(_ *testing.T, n *node, pause func(int)) {
+		n.feed(3, 1)
+		n.expect(0, "firing", "firing")
+		pause(10)
+		n.feed(1, 1)
+		n.expect(0, "firing", "")
+		n.feed(1, 1)
+		n.expect(0, "firing", "firing")
+	})
+}
+
+func TestTheAlertOfARuleThatWasReplacedInAnOutageIsResolved(t *testing.T) {
+	for _, minutes := range []int{0, 70} {
+		for _, replacement := range []string{"{alert: B, expr: nothing}", "{alert: A, expr: nothing}", "{alert: A, expr: nothing, labels: {a: b}}"} {
+			simulate(t, func(_ *testing.T, n *node) {
+				n.writeFile("a.yml", "{alert: A, expr: switch}")
+				n.reload()
+				n.expect(1, "firing", "firing")
+				n.writeFile("a.yml", replacement)
+				n.restart(minutes)
+				n.expect(4, "", "resolved")
+			})
+		}
+	}
+}
+
+// Earlier releases numbered equal rules by their position, and left an old expression in a row.
+func TestRowsOfEarlierReleasesAreTakenOver(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.stop()
+		n.writeFile("a.yml", "{alert: A, expr: nothing, labels: {team: red}}, {alert: A, expr: edited, keep_firing_for: 1h, labels: {team: red}}")
+		alert := labels.FromStrings("alertname", "A", "team", "red")
+		id := rows.AlertID{Rule: xxhash.Sum64String("\xffA\xffteam\xffred\xff1"), Labels: alert.Hash()}
+		at := time.Now().UTC().Format(time.RFC3339)
+		var batch kv.Batch
+		batch.Set(rows.GroupID{Source: n.path("a.yml"), Name: "g"}.AlertKey(id), []byte("\x01"+`{"labels":{"alertname":"A","team":"red"},`+
+			`"annotations":{},"value":"1e+00","query":"original","saved":"`+at+`","active":"`+at+`","fired":"`+at+`","keepFiring":"`+at+`"}`))
+		must(t, n.disk.Apply(&batch, kv.Sync))
+		n.start()
+		sent := n.expect(10, "firing", "firing")
+		stored, err := rows.ReadAll(n.disk)
+		must(t, err)
+		sameRow := slices.ContainsFunc(stored.Alerts, func(a rows.Alert) bool { return a.ID == id && a.Query == "edited" })
+		if sent[0].StartsAt.Format(time.RFC3339) != at || len(n.groups()[0].Rules[1].Alerts) != 1 || !sameRow {
+			t.Errorf("sent %+v, stored %+v", *sent[0].Alert, stored.Alerts)
+		}
+	})
+}
