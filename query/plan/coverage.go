@@ -23,6 +23,8 @@ type Coverage struct {
 	// Widths are those of the windows that it has, milliseconds, ascending. Windows
 	// of one width are of all samples.
 	Widths []int64
+	// Incomplete says that they are not: Widths are those of the windows that are left.
+	Incomplete bool
 }
 
 // hasSamples reports whether the part has all its samples from t on.

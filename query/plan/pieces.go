@@ -52,6 +52,9 @@ func (d *reading) aligned(width int64) bool {
 // at nothing before mint. Exact windows come first, then those that answer as of their
 // last end, then samples, then the finest windows.
 func (d *reading) width(c Coverage, mint int64) int64 {
+	if c.Incomplete && c.hasSamples(mint) {
+		return 0
+	}
 	for _, suits := range []func(int64) bool{d.aligned, d.divides} {
 		if w := d.coarsestOf(c, suits); w > 0 {
 			return w

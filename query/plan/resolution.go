@@ -97,8 +97,12 @@ func (r *resolver) resolve(n *Node, function string) {
 	}
 	d := r.reading(n, function, all)
 	for _, c := range parts {
-		if !c.hasSamples(s.Mint) && (!d.able || len(c.Widths) == 0) {
+		switch {
+		case c.hasSamples(s.Mint):
+		case !d.able || len(c.Widths) == 0:
 			r.lack(d.what+" cannot be answered in full", c)
+		case c.Incomplete:
+			r.lack(d.what+" is answered from windows that lack some series or samples", c)
 		}
 	}
 	if d.able {

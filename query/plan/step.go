@@ -56,6 +56,9 @@ func (d *reading) alone(i int) Piece {
 func (d *reading) widthAlone(c Coverage, from, to int64) int64 {
 	long := func(w int64) bool { return d.span >= windowsMin*w }
 	if c.hasSamples(from + 1) {
+		if c.Incomplete {
+			return 0
+		}
 		// The ends cost two more selections, which a range within a partition's width does not repay.
 		return d.coarsestOf(c, func(w int64) bool {
 			return d.span > 0 && from%w == 0 && to%w == 0 || long(w) && d.span > c.Max-c.Min+1
