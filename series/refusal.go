@@ -25,6 +25,7 @@ const (
 	ReasonMixedSamples     Reason = "mixed_samples"
 	ReasonNoSamples        Reason = "no_samples"
 	ReasonTooOld           Reason = "too_old"
+	ReasonDownsampled      Reason = "downsampled"
 	ReasonTooFarAhead      Reason = "too_far_ahead"
 	ReasonTooManySeries    Reason = "too_many_series"
 	ReasonTooManyOfMetric  Reason = "too_many_series_of_metric"

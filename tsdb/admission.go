@@ -70,8 +70,9 @@ func (db *DB) enterEpochWith(tenant series.TenantID, batch *series.Batch) (*view
 // admit takes out of batch what must not be stored and counts what remains. It returns
 // what lies in more old partitions than an epoch has room for, or that this one is full
 // because of others: then all of it is for the next.
-func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, outcome *series.Outcome) (later *series.Batch, full bool) {
+func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, outcome *series.Outcome) (later *series.Batch, full bool, err error) {
 	a := admission{db: db, epoch: e, tenant: tenant, bounds: db.bounds(tenant), batch: batch, outcome: outcome, low: 1}
+	defer a.thinned.close()
 	outcome.Samples, outcome.Histograms, outcome.Exemplars = 0, 0, 0
 	kept := 0
 	for r := range batch.Rows {
@@ -91,7 +92,7 @@ func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Bat
 		kept++
 	}
 	batch.Rows = batch.Rows[:kept]
-	return a.later, a.full
+	return a.later, a.full, a.thinned.err
 }
 
 // admitNext flushes an epoch that has no room for the old partitions of a batch, and
@@ -110,11 +111,14 @@ func (db *DB) admitNext(ctx context.Context, e *view.OpenEpoch, tenant series.Te
 		if err != nil {
 			return nil, nil, err
 		}
-		later, full := db.admit(e, tenant, batch, outcome)
-		if !full {
+		later, full, err := db.admit(e, tenant, batch, outcome)
+		if !full && err == nil {
 			return e, later, nil
 		}
 		e.Active.Done()
+		if err != nil {
+			return nil, nil, err
+		}
 	}
 }
 
@@ -131,6 +135,7 @@ type admission struct {
 	full      bool  // the epoch reached its partition limit, partly through other requests
 	later     *series.Batch
 	laterRow  int // of batch, that later has last
+	thinned   thinnedDays
 }
 
 // bounds are the times between which samples are accepted.
@@ -155,7 +160,7 @@ func (a *admission) samples(row int, span series.Span) int {
 	kept := span.Start
 	for i := span.Start; i < span.End; i++ {
 		t := a.batch.Timestamps[i]
-		reason, room := a.reason(row, t)
+		reason, room := a.reason(row, t, true)
 		if reason != "" {
 			a.refuse(reason, row, t, amount{samples: 1})
 			continue
@@ -179,7 +184,7 @@ func (a *admission) histograms(row int, span series.Span) int {
 	kept := span.Start
 	for i := span.Start; i < span.End; i++ {
 		h := a.batch.Histograms[i]
-		reason, room := a.reason(row, h.Timestamp)
+		reason, room := a.reason(row, h.Timestamp, true)
 		if reason != "" {
 			a.refuse(reason, row, h.Timestamp, amount{histograms: 1})
 			continue
@@ -198,7 +203,7 @@ func (a *admission) exemplars(row int, span series.Span) int {
 	kept := span.Start
 	for i := span.Start; i < span.End; i++ {
 		x := a.batch.Exemplars[i]
-		reason, room := a.reason(row, x.Timestamp)
+		reason, room := a.reason(row, x.Timestamp, false)
 		if reason != "" {
 			a.refuse(reason, row, x.Timestamp, amount{exemplars: 1})
 			continue
@@ -214,8 +219,8 @@ func (a *admission) exemplars(row int, span series.Span) int {
 }
 
 // reason returns why a sample at t is refused, "" if it is not, and then whether the
-// epoch has room for it.
-func (a *admission) reason(row int, t int64) (reason series.Reason, room bool) {
+// epoch has room for it. Counted says that windows count it, which they do not with exemplars.
+func (a *admission) reason(row int, t int64, counted bool) (reason series.Reason, room bool) {
 	if t < a.bounds.min && t < a.oldest(row) {
 		return series.ReasonTooOld, false
 	}
@@ -226,10 +231,16 @@ func (a *admission) reason(row int, t int64) (reason series.Reason, room bool) {
 		return "", true
 	}
 	start := view.StartOf(t, a.db.options.Width.Milliseconds())
+	thinned := a.isThinned(start)
+	if thinned && counted && a.inClosedWindow(row, start, t) {
+		return series.ReasonDownsampled, false
+	}
 	if !a.claimPartition(start) {
 		return "", false
 	}
-	a.low, a.high = start, start+a.db.options.Width.Milliseconds()
+	if !thinned { // else each sample is looked at
+		a.low, a.high = start, start+a.db.options.Width.Milliseconds()
+	}
 	return "", true
 }
 
@@ -290,6 +301,10 @@ func (a *admission) describe(reason series.Reason, row int, t int64) string {
 	}
 	if reason == series.ReasonTooOld {
 		return fmt.Sprintf("%s, the oldest that is kept is %s (retention)", at, formatTime(a.oldest(row)))
+	}
+	if reason == series.ReasonDownsampled {
+		return at + ", and only a window is left of the series' samples of that time, so a new sample cannot be told from a repeated one; " +
+			"to replace the window, delete that time of the series first"
 	}
 	return fmt.Sprintf("%s, the limit is %s ahead of the clock, which reads %s",
 		at, a.db.options.AheadMax, formatTime(a.bounds.now.UnixMilli()))

@@ -80,9 +80,9 @@ func (db *DB) appendLater(ctx context.Context, tenant series.TenantID, later *se
 //  1. Enter the open epoch, or keep the reference that Recognize took (enterEpochWith).
 //     An epoch is flushed only after all who entered it have left: the flush finds in
 //     memory all that the epoch's log holds.
-//  2. Admit the samples (admit). Those out of bounds are refused. Those of more old
-//     partitions than the epoch takes are left for the next one, which bounds the work of
-//     one flush.
+//  2. Admit the samples (admit). Those out of bounds are refused, and those of a window whose
+//     samples are gone. Those of more old partitions than the epoch takes are left for the
+//     next one, which bounds the work of one flush.
 //  3. Find the series, or create them (resolve). Their references stay valid: the index
 //     removes no series that an epoch in memory has seen.
 //  4. Encode the log record, with the labels of the references that the epoch's log may
@@ -104,7 +104,11 @@ func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.
 	if err != nil {
 		return outcome, nil, err
 	}
-	later, full := db.admit(e, tenant, batch, &outcome)
+	later, full, err := db.admit(e, tenant, batch, &outcome)
+	if err != nil {
+		e.Active.Done()
+		return outcome, nil, err
+	}
 	if full {
 		if e, later, err = db.admitNext(ctx, e, tenant, batch, &outcome); err != nil {
 			return outcome, nil, err

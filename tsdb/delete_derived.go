@@ -27,11 +27,12 @@ type erasedWindows struct {
 // in the range, also on its borders: they cannot be cut, and what was deleted must not
 // be seen. Where samples of such a window are left they are read, and it is made again. So
 // it is with windows of which samples have expired: nothing else tells of these until then.
+// Windows of a width that is not set are cut too: nobody would make them anew.
 func (e *erasure) rewriteWindows(ctx context.Context, concerned []*view.Generation) error {
 	samples := e.upkeep.lifetimes.ExpiryAt(e.Tenant, block.Raw, e.upkeep.lifetimes.Now())
 	for _, g := range concerned {
 		w, d := erasedWindows{old: g}, g.Derivation()
-		if d.Partial || !d.Outdated && g.ID.Start < samples.Last {
+		if d.Partial || !d.Outdated && (g.ID.Start < samples.Last || !e.upkeep.windows.Makes(g.ID.WindowWidth())) {
 			var err error
 			if w.made, err = e.rewriteWindowsOf(ctx, g); err != nil {
 				return fmt.Errorf("rewrite %s: %w", g.ID, err)
@@ -52,7 +53,11 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 	id.Generation = u.generations.next
 	u.generations.next++
 	u.flushMu.Unlock()
-	writer := block.NewWindowWriter(u.store, id, u.width.Milliseconds(), *g.Derivation())
+	derived := *g.Derivation()
+	if e.empties(g.Partition()) {
+		derived.Sources = nil
+	}
+	writer := block.NewWindowWriter(u.store, id, u.width.Milliseconds(), derived)
 	defer writer.Abandon()
 	all := rollup.NewStoredSeries(block.NewReader(u.store, g.Generation))
 	cursor := all.NewWindowCursor(&block.WindowScratch{})
@@ -84,7 +89,16 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 	if err != nil || made.Flushes[0].NewSeries == 0 {
 		return nil, err
 	}
+	made.Incomplete = g.Incomplete
 	return &made, u.store.Ingest(ctx, tables)
+}
+
+// empties reports whether the deletion takes all samples that a partition had at its start.
+func (e *erasure) empties(p view.Partition) bool {
+	return slices.ContainsFunc(e.results, func(r sealResult) bool {
+		inputs := r.merge.Inputs
+		return inputs[0].Held.Partition() == p && r.empty() && len(inputs) >= len(p.Of(e.views[0].Generations))
+	})
 }
 
 // erasesWindows takes the windows that may know of a sample in the range out of a

@@ -18,11 +18,11 @@ import (
 type DownsampleReport = rollup.Report
 
 // SetDownsampling says of which widths windows are made of partitions that are over.
-// Those that are there already stay.
+// Those that are there already stay, and are kept up to date.
 func (u *upkeep) SetDownsampling(widths []time.Duration) error { return u.windows.Set(widths) }
 
 // Downsample makes the windows that are missing, at the widths of SetDownsampling, of
-// the partitions that are over and sealed. Queries do not go first.
+// the partitions that are over and sealed, or have only narrower windows. Queries do not go first.
 func (u *upkeep) Downsample(ctx context.Context) ([]rollup.Report, error) {
 	return u.downsample(ctx, false)
 }
@@ -49,7 +49,7 @@ func (u *upkeep) downsample(ctx context.Context, background bool) (reports []rol
 	}
 	samples := uint64(0)
 	for _, plan := range plans {
-		samples += plan.Raw.Flushes[0].Samples
+		samples += plan.Samples()
 	}
 	u.downsampling.Begin(u.now(), len(plans), samples)
 	defer u.downsampling.End()
@@ -58,7 +58,7 @@ func (u *upkeep) downsample(ctx context.Context, background bool) (reports []rol
 			break
 		}
 		r, err := u.downsamplePartition(ctx, plan.Partition, background)
-		u.downsampling.Leave(plan.Raw.Flushes[0].Samples)
+		u.downsampling.Leave(plan.Samples())
 		failed = errors.Join(failed, err) // damage in one must not stop the others
 		if len(r.Widths) > 0 {
 			reports = append(reports, r)
@@ -81,21 +81,20 @@ func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, back
 	if err != nil {
 		return report, err
 	}
-	plans := u.windows.Plan(v, started)
-	v = u.current.WithoutEpochs(v, p.Of(v.Generations), p.Of(v.Derived))
-	defer u.current.Release(v)
-	i := slices.IndexFunc(plans, func(plan rollup.Plan) bool { return plan.Partition == p })
-	if i < 0 {
+	day := v.Day(p, report.End)
+	defer u.current.Release(u.current.WithoutEpochs(v, day.Raw, day.Windows))
+	plan, due := u.windows.PlanDay(day, started)
+	if !due {
 		return report, nil
 	}
 	d := rollup.Maker{
-		Store: u.store, View: v, Width: u.width, Plan: plans[i], IDs: u.nextWindowIDs(&plans[i]), Report: &report,
+		Store: u.store, Width: u.width, Plan: plan, IDs: u.nextWindowIDs(&plan), Report: &report,
 		Pace: compact.NewPace(&u.jobs, started, background), Env: &u.jobs, Progress: &u.downsampling,
 	}
 	d.Commit = func(ctx context.Context, made []block.Generation, tables []kv.Table) error {
 		err := u.store.Ingest(ctx, tables)
 		if err == nil {
-			err = u.commitWindows(d.Raw, made, d.Old)
+			err = u.commitWindows(day, made, d.Old)
 		}
 		if err != nil {
 			for _, g := range made {
@@ -113,14 +112,14 @@ func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, back
 			u.metrics.downsamples.failures.Inc()
 			u.downsampleRests[p] = started.Add(compact.SealRetry)
 		}
-		return report, fmt.Errorf("downsample %s: %w", d.Raw.ID, err)
+		return report, fmt.Errorf("downsample %s: %w", d.ID(), err)
 	}
 	delete(u.downsampleRests, p)
 	report.Widths = d.Widths
 	report.Took, report.Waited = u.now().Sub(started), d.Pace.Waited
 	u.metrics.downsampled(&report)
 	f, _ := u.downsampling.Report()
-	u.log.Info("partition downsampled", "generation", d.Raw.ID.String(), "widths", fmt.Sprint(d.Widths), "series", report.Series,
+	u.log.Info("partition downsampled", "generation", d.ID().String(), "widths", fmt.Sprint(d.Widths), "series", report.Series,
 		"samples", report.Samples, "windows", report.Windows, "bytes_out", report.BytesOut, "partitions_left", f.Partitions-f.PartitionsDone-1, "seconds", report.Took.Seconds(), "waited_seconds", report.Waited.Seconds())
 	return report, nil
 }
@@ -140,10 +139,10 @@ func (f *flushing) nextWindowIDs(plan *rollup.Plan) []block.ID {
 
 // commitWindows makes the windows that are in the store readable, in one synced batch, and
 // those in whose place they are unreadable.
-func (u *upkeep) commitWindows(raw *view.Generation, made []block.Generation, olds []*view.Generation) error {
+func (u *upkeep) commitWindows(day *view.Day, made []block.Generation, olds []*view.Generation) error {
 	u.dropMu.Lock()
 	defer u.dropMu.Unlock()
-	if raw.Dropped.Load() {
+	if view.AnyDropped(day.Raw) || view.AnyDropped(day.Windows) {
 		return errDropped
 	}
 	var batch kv.Batch

@@ -368,13 +368,13 @@ func TestNewWidthsKnowWhatIsGone(t *testing.T) {
 		}
 	}
 	downsample(5*time.Minute, time.Hour)
-	if n := expectWindows(t, db, m, time.Hour, testNow.Add(-5*24*time.Hour).UnixMilli(), db.window(testNow.UnixMilli())-1); n != 4 {
+	if n := expectWindows(t, db, m, time.Hour, testNow.Add(-5*24*time.Hour).UnixMilli(), db.window(testNow.UnixMilli())-1); n != 5 { // today's are made on the way
 		t.Errorf("windows of %d partitions", n)
 	}
 }
 
-// TestLateSamplesBesideWindowsAreAllKnown writes late samples again and again into a window
-// whose samples are gone: each counts, also when windows are to be made in between, and
+// TestLateSamplesBesideWindowsAreAllKnown writes late samples again and again into an empty
+// window of a day whose samples are gone: each counts, also when windows are to be made in between, and
 // when all have expired.
 func TestLateSamplesBesideWindowsAreAllKnown(t *testing.T) {
 	o, now := testOptions(), testNow
@@ -403,7 +403,7 @@ func TestLateSamplesBesideWindowsAreAllKnown(t *testing.T) {
 	thin()
 	dropRaw(t, db)
 	for i := range int64(3) {
-		add(first+100+i, 1)
+		add(first+2*time.Hour.Milliseconds()-i, 1)
 		thin()
 	}
 	// Windows are kept for ever.
@@ -663,7 +663,7 @@ func TestLateSamplesInNarrowWindows(t *testing.T) {
 		t.Fatal(err)
 	}
 	dropRaw(t, db)
-	appendPoints(t, db, m, point{first + 2, 7})
+	appendPoints(t, db, m, point{first + 90*60_000, 7})
 	q, err := db.Querier(series.DefaultTenant, first-1, testNow.UnixMilli())
 	if err != nil {
 		t.Fatal(err)
@@ -677,7 +677,7 @@ func TestLateSamplesInNarrowWindows(t *testing.T) {
 	}
 	reader := set.Reader()
 	defer reader.Close()
-	if w, err := reader.Read(t.Context(), 0); err != nil || w.Len() != 1 || w.Count[0] != 2 {
+	if w, err := reader.Read(t.Context(), 0); err != nil || w.Len() != 2 || w.Samples() != 2 {
 		t.Errorf("windows %+v, %v", w, err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // Drop drops whole partitions, named by tenant, resolution and start, at once and
 // for good: what they hold now. It takes the same time however much that is. Samples
-// of which windows are still to be made stay.
+// and windows of which other windows are still to be made stay.
 func (u *upkeep) Drop(ctx context.Context, parts []Partition) error {
 	u.flushMu.Lock() // no flush may add to what goes
 	defer u.flushMu.Unlock()
@@ -45,9 +45,8 @@ func (u *upkeep) Drop(ctx context.Context, parts []Partition) error {
 	return nil
 }
 
-// thinned returns parts without those of samples of which windows are to stay that are
-// still to be made, or that a deletion may take away to be made again. The caller holds
-// dropMu.
+// thinned returns parts without those that windows are still to be made of, and without the
+// samples of windows that a deletion may take away to be made again. The caller holds dropMu.
 func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 	v, err := u.current.Acquire()
 	if err != nil {
@@ -59,17 +58,18 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 		goes[block.ID{Tenant: p.Tenant, Resolution: p.Resolution, Start: p.Start}] = true
 	}
 	return slices.DeleteFunc(slices.Clone(parts), func(p Partition) bool {
-		if p.Resolution != block.Raw {
-			return false
-		}
-		raw := view.Partition{Tenant: p.Tenant, Start: p.Start}
+		day := v.Day(view.Partition{Tenant: p.Tenant, Start: p.Start}, p.Start+u.width.Milliseconds())
 		going := func(width time.Duration) bool { // what was made goes too
 			resolution, _ := block.ResolutionOf(width)
 			return goes[block.ID{Tenant: p.Tenant, Resolution: resolution, Start: p.Start}]
 		}
+		awaited := slices.DeleteFunc(u.windows.Awaited(day, u.lifetimes.Now()), going)
+		if p.Resolution != block.Raw {
+			own := day.Own(block.ID{Resolution: p.Resolution}.WindowWidth())
+			return slices.ContainsFunc(awaited, func(width time.Duration) bool { return day.Needs(width, own) })
+		}
 		outlasts := func(g *view.Generation) bool { return !going(g.ID.WindowWidth()) }
-		return u.erasing && slices.ContainsFunc(raw.Of(v.Derived), outlasts) ||
-			len(v.Missing(raw, slices.DeleteFunc(u.windows.Of(raw, u.lifetimes.Now()), going))) > 0
+		return len(awaited) > 0 || u.erasing && slices.ContainsFunc(day.Windows, outlasts)
 	}), nil
 }
 

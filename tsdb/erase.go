@@ -102,12 +102,12 @@ func (u *upkeep) findExpired(ctx context.Context, v *view.View, now time.Time) (
 		if err := ctx.Err(); err != nil {
 			return found, err
 		}
-		e := lifetime.ExpiryAt(*list, g.ID.Tenant, g.ID.Resolution, now)
+		e := u.lifetimes.RemovableAt(g.ID.Tenant, g.ID.Resolution, now)
 		if g.ID.Resolution != block.Raw || e.Uniform() || g.End() > e.Last {
 			continue
 		}
 		s, known := before[g.ID]
-		if !known || s.flushes != len(g.Flushes) {
+		if !known || s.flushes != len(g.Flushes) || !s.damaged && len(s.series) != len(e.Cutoffs) {
 			if s, err = u.countShares(g, &e); err != nil {
 				return found, err
 			}
@@ -118,7 +118,7 @@ func (u *upkeep) findExpired(ctx context.Context, v *view.View, now time.Time) (
 		}
 		s.addTo(&share, g, &e)
 		last := i+1 == len(v.Generations) || v.Generations[i+1].ID.Resolution != block.Raw || v.Generations[i+1].Partition() != share.Partition
-		if last && share.worth() && !u.rests(share.Partition, u.now()) && !u.windows.Awaited(v, share.Partition, now) {
+		if last && share.worth() && !u.rests(share.Partition, u.now()) && !u.awaitsWindows(v, share.Partition, now) {
 			if erasable++; erasable == 1 {
 				found = share
 			}

@@ -181,7 +181,7 @@ func (m *lifetimeModel) checkWindows(ctx context.Context, width time.Duration, m
 	}
 	defer m.db.current.Release(v)
 	for _, g := range v.Derived {
-		if v.Usable(g) && !v.Complete(g) {
+		if g.Derivation().Partial && v.Day(g.Partition(), g.End()).Current(g.ID.WindowWidth()) == nil {
 			m.figures.Late++
 		}
 	}

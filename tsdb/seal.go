@@ -318,9 +318,9 @@ func (r *sealResult) outlasting(v *view.View, batch *kv.Batch) []block.Generatio
 		result = nil
 	}
 	p := view.Partition{Tenant: r.generation.ID.Tenant, Start: r.generation.ID.Start}
-	// Others expire with their samples, and are made again of what is left.
-	outlast := slices.DeleteFunc(p.Of(v.Derived), func(g *view.Generation) bool { return !r.erased.outlasts(g) })
-	return v.KeepWindows(batch, outlast, inputs, result)
+	// Others expire with their samples, and are made again of what is left, if anything is.
+	outlast := slices.DeleteFunc(p.Of(v.Derived), func(g *view.Generation) bool { return !r.empty() && !r.erased.outlasts(g) })
+	return view.KeepWindows(batch, outlast, inputs, result)
 }
 
 var (

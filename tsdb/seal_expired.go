@@ -14,7 +14,7 @@ import (
 // erased is what seals take out of a partition for its age.
 type erased struct {
 	lifetime.Expiry
-	lifetimes []Lifetime // that say so
+	lifetimes *lifetime.InForce
 	now       time.Time
 	// whole is the end of a partition that has windows: a series stays until all that it has
 	// there has expired. Else nobody could tell of which samples a window knows in which its
@@ -26,11 +26,10 @@ type erased struct {
 // Where all series are kept equally long the partition goes as a whole.
 func (u *upkeep) erasedAt(v *view.View, p view.Partition) *erased {
 	now, believed := u.lifetimes.Believed()
-	if !believed || u.windows.Awaited(v, p, now) {
+	if !believed || u.awaitsWindows(v, p, now) {
 		return nil
 	}
-	list := *u.lifetimes.Rules()
-	e := erased{Expiry: lifetime.ExpiryAt(list, p.Tenant, block.Raw, now), lifetimes: list, now: now, whole: lifetime.Forever}
+	e := erased{Expiry: u.lifetimes.RemovableAt(p.Tenant, block.Raw, now), lifetimes: u.lifetimes, now: now, whole: lifetime.Forever}
 	if e.Uniform() || e.Last <= p.Start {
 		return nil
 	}
@@ -38,6 +37,12 @@ func (u *upkeep) erasedAt(v *view.View, p view.Partition) *erased {
 		e.whole = p.Start + u.width.Milliseconds()
 	}
 	return &e
+}
+
+// awaitsWindows reports whether a partition's samples must stay, whatever their age, until
+// windows have been made of them.
+func (u *upkeep) awaitsWindows(v *view.View, p view.Partition, now time.Time) bool {
+	return len(u.windows.Awaited(v.Day(p, p.Start+u.width.Milliseconds()), now)) > 0
 }
 
 // From takes what has expired out of a series's samples and exemplars.
@@ -59,6 +64,6 @@ func (e *erased) From(ls series.Labels, c *chunks.Columns, exemplars []head.Exem
 // outlasts reports whether windows are kept longer than what they were made of, of some
 // series at least.
 func (e *erased) outlasts(g *view.Generation) bool {
-	of := lifetime.ExpiryAt(e.lifetimes, g.ID.Tenant, g.ID.Resolution, e.now)
+	of := e.lifetimes.RemovableAt(g.ID.Tenant, g.ID.Resolution, e.now)
 	return !e.SameWithin(&of, g.ID.Start, g.End())
 }

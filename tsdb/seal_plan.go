@@ -54,7 +54,7 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 		s.Restarted = s.Restarted && flushed
 		if s.Ended && s.Open > 0 {
 			e := u.lifetimes.ExpiryAt(p.Tenant, block.Raw, u.lifetimes.Now())
-			s.Expired = p.Start+u.width.Milliseconds() <= e.First && u.windows.Awaited(v, p, now)
+			s.Expired = p.Start+u.width.Milliseconds() <= e.First && u.awaitsWindows(v, p, now)
 		}
 		if _, rests := u.sealRests[p]; rests {
 			continue

@@ -78,6 +78,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
+	readable.Promised = u.windows.Promised
 	u.rows = rowRemover{store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, sealsWanted: &u.jobs.Wanted}
 	e := &u.jobs
 	e.Store, e.Log, e.Now, e.Pause = r.store, r.log, r.now, o.Yield

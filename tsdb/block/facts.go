@@ -52,6 +52,7 @@ const (
 	factSpans                     // []atomic.Uint32; the name is made by Activity.page
 	factRuns                      // []spanRun; the name is made by Activity.runs
 	factTwins                     // *Twins
+	factAnswer                    // anything; the name is the question
 )
 
 type fact struct {

@@ -21,6 +21,9 @@ var widths = func() []time.Duration {
 	return all
 }()
 
+// Widths returns the widths that windows may have.
+func Widths() []time.Duration { return slices.Clone(widths[1:]) }
+
 // ResolutionOf returns the resolution of windows of a width.
 func ResolutionOf(width time.Duration) (resolution uint8, ok bool) {
 	i := slices.Index(widths[1:], width)
@@ -43,6 +46,9 @@ type Derived struct {
 	// Partial: of the samples that they were made of some have been dropped, all if
 	// there are no Sources, and this is what is left of them.
 	Partial bool
+	// Mixed: some series has samples, and windows of other samples that are gone; or it is
+	// among the Sources without any windows. Counting series does not tell what is gone then.
+	Mixed bool
 	// Histograms: there were native histograms, of which it has no windows, since it was
 	// written when there were none of them.
 	Histograms bool
@@ -51,9 +57,13 @@ type Derived struct {
 	Outdated bool
 }
 
+// Apart reports whether the windows know of none of the samples that their partition has.
+func (d *Derived) Apart() bool { return len(d.Sources) == 0 }
+
 // A summary of windows goes on with
 //
-//	sources  uvarint number, then for each: uvarint less the one before
+//	sources  uvarint number, then for each: uvarint less the one before. No
+//	         generation has the number 0: as the first source it means Mixed
 //	flags    u8 1 partial, 2 histograms, 4 unless it is outdated
 //	...      what Sealed.append writes
 const (
@@ -63,9 +73,13 @@ const (
 )
 
 func (d *Derived) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(d.Sources)))
+	sources := d.Sources
+	if d.Mixed { // not a flag, which earlier releases would take for damage
+		sources = append([]uint32{0}, sources...)
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(sources)))
 	before := uint32(0)
-	for _, s := range d.Sources {
+	for _, s := range sources {
 		dst = binary.AppendUvarint(dst, uint64(s-before))
 		before = s
 	}
@@ -87,6 +101,10 @@ func readDerived(f *fields.Reader) (*Derived, error) {
 	at := uint64(0)
 	for range f.Count(1) {
 		at += f.Uvarint()
+		if at == 0 {
+			d.Mixed = true
+			continue
+		}
 		d.Sources = append(d.Sources, uint32(at))
 	}
 	flags := f.Byte()

@@ -7,147 +7,192 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/index"
-	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// Coverage says what there is of a tenant's partition.
+// Coverage says what there is of some series in a tenant's partition. A resolution is whole if
+// no other one has anything of these series, stored and not expired, that it lacks.
 type Coverage struct {
 	Min, Max int64 // milliseconds, both inclusive
-	// Raw: its samples are there as they were written, all of them.
+	// Raw: the samples are whole.
 	Raw bool
-	// Widths are those at which there are windows made of all samples that the
-	// partition holds or held, ascending.
+	// RawFrom is the time from which on the samples are whole, where Raw is false; 0 if there
+	// is no such time.
+	RawFrom int64
+	// Widths are those of whole windows, ascending. Where Raw is false, they include windows
+	// that SelectWindows makes on the way.
 	Widths []time.Duration
+	// Partial are the widths of the windows that are left, ascending, where nothing is whole.
+	// Whoever reads them must say that the answer may lack something.
+	Partial []time.Duration
 }
 
-// Coverage lists the partitions that have samples or windows in the range that the
-// querier was asked for, in order of time: none if there are no windows and all samples
-// are there. It speaks of the series that satisfy ms, as far as the lifetimes tell.
-func (q *Querier) Coverage(ms ...*labels.Matcher) []Coverage {
+// Coverage lists the partitions that have samples or windows in the range that the querier was
+// asked for, in order of time: none if there are no windows and no samples have expired. It
+// speaks of the series that satisfy ms. Where it cannot tell cheaply it says that something is
+// not whole: without matchers, and of the samples of a day that has none.
+func (q *Querier) Coverage(ms ...*labels.Matcher) (parts []Coverage) {
 	if len(q.view.Derived) == 0 && q.expiry.Last <= q.asked {
 		return nil
 	}
-	width := q.storage.Width
-	found := map[int64]*Coverage{} // by start
-	at := func(start int64) *Coverage {
-		if found[start] == nil {
-			found[start] = &Coverage{Min: start, Max: start + width - 1}
-		}
-		return found[start]
-	}
-	for _, g := range q.view.Generations {
-		if g.ID.Tenant == q.tenant {
-			at(g.ID.Start).Raw = true
+	s := survey{q: q, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{}, gaps: map[[2]time.Duration]lifetime.Gaps{}}
+	for _, d := range q.days() {
+		if c, has := s.cover(d); has {
+			parts = append(parts, c)
 		}
 	}
-	for _, e := range q.view.Epochs {
-		lo, hi := e.Range()
-		lo, hi = max(lo, q.asked), min(hi, q.maxt)
-		for start := view.StartOf(lo, q.storage.Width); !e.Flushed && start <= hi; start += width {
-			if e.Touches(view.Partition{Tenant: q.tenant, Start: start}, start+width) {
-				at(start).Raw = true
-			}
-		}
-	}
-	now := q.storage.Lifetimes.Now()
-	all := q.storage.Lifetimes.ExpiryAt(q.tenant, block.Raw, now)
-	samples := all.Narrow(ms)
-	expired := map[time.Duration]lifetime.Expiry{0: samples} // by width
-	for _, g := range q.view.Derived {
-		if g.ID.Tenant != q.tenant || !q.keeps(g) {
-			continue
-		}
-		c, of := at(g.ID.Start), g.ID.WindowWidth()
-		e, known := expired[of]
-		if !known {
-			e = q.storage.Lifetimes.ExpiryAt(q.tenant, g.ID.Resolution, now)
-			e = e.Narrow(ms)
-			expired[of] = e
-		}
-		outlast := c.Min < samples.Last && !samples.SameWithin(&e, c.Min, c.Max+1)
-		// Those that lack late samples are read with the samples if nothing else tells of
-		// these: they have expired.
-		if !q.view.Usable(g) && (!outlast || g.Derivation().Outdated) {
-			continue
-		}
-		c.Widths = append(c.Widths, of)
-		// What has gone was of others, if that explains it.
-		others := samples.Last <= c.Min && c.Min < all.Last && len(g.Derivation().Sources) > 0
-		c.Raw = c.Raw && (!g.Derivation().Partial || others && q.hasSamples(g, ms))
-		if outlast && c.Max < samples.Last {
-			c.Raw = false // of some series at least there are windows alone
-		}
-	}
-	var out []Coverage
-	for start, c := range found {
-		if start > q.maxt || c.Max < q.asked {
-			continue
-		}
-		c.Raw = c.Raw && c.Max >= samples.First
-		c.preferWhole(expired)
-		if c.Raw || len(c.Widths) > 0 {
-			slices.Sort(c.Widths)
-			out = append(out, *c)
-		}
-	}
-	slices.SortFunc(out, func(a, b Coverage) int { return cmp.Compare(a.Min, b.Min) })
-	return out
+	return parts
 }
 
-// hasSamples reports whether there are samples of as many series that satisfy ms as there are
-// in the windows of a partition: those of some may have gone by a lifetime that was shorter
-// than the present one.
-func (q *Querier) hasSamples(g *view.Generation, ms []*labels.Matcher) bool {
-	prepared := index.Prepare(ms)
-	count := func(g *view.Generation) (n uint64) {
-		r := block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts)
-		found, pending, err := r.Match(prepared)
-		if err != nil {
-			return 0 // whoever reads it tells of the damage
-		}
-		if len(pending) == 0 {
-			return found.GetCardinality()
-		}
-		_ = r.Labels(found.ToArray(), func(_ int, ls series.Labels) error {
-			if block.Accepts(pending, ls) {
-				n++
-			}
-			return nil
-		})
-		return n
-	}
-	there := uint64(0)
-	for _, raw := range g.Partition().Of(q.view.Generations) {
-		there += count(raw)
-	}
-	return there >= count(g)
+// days returns the days in the range that the querier was asked for.
+func (q *Querier) days() []*view.Day {
+	q.findDays.Do(func() { q.found = q.view.Days(q.tenant, q.asked, q.maxt, q.storage.Width) })
+	return q.found
 }
 
-// preferWhole leaves out what has expired of a part of the partition where something
-// else has not: steps in that part would find nothing. The samples' width is 0.
-func (c *Coverage) preferWhole(expired map[time.Duration]lifetime.Expiry) {
-	within := func(t int64) int64 { return min(max(t, c.Min), c.Max+1) }
-	all := slices.Clone(c.Widths)
-	if c.Raw {
-		all = append(all, 0)
-	}
-	outlasted := func(width time.Duration) bool {
-		first, last := within(expired[width].First), within(expired[width].Last)
-		return slices.ContainsFunc(all, func(other time.Duration) bool {
-			f, l := within(expired[other].First), within(expired[other].Last)
-			return f <= first && l <= last && (f < first || l < last)
-		})
-	}
-	c.Raw = c.Raw && !outlasted(0)
-	c.Widths = slices.DeleteFunc(c.Widths, outlasted)
+// survey is one call of Coverage. The width of samples is 0.
+type survey struct {
+	q        *Querier
+	ms       []*labels.Matcher
+	expiries map[time.Duration]*lifetime.Expiry
+	gaps     map[[2]time.Duration]lifetime.Gaps
+	promised []time.Duration // with 0; nil until it is needed
+	offers   []offer         // of the day being covered
 }
 
-// keeps reports whether any windows of a generation have not expired.
-func (q *Querier) keeps(g *view.Generation) bool {
-	e := q.storage.Lifetimes.ExpiryAt(q.tenant, g.ID.Resolution, q.storage.Lifetimes.Now())
-	return g.End() > e.First
+// offer is a resolution at which a day can be read.
+type offer struct {
+	width   time.Duration
+	expiry  *lifetime.Expiry
+	base    *view.Generation // see view.Day.Base
+	current bool             // the windows are stored as they are read
+}
+
+// cover returns the coverage of a day, and whether anything of it can be read.
+func (s *survey) cover(d *view.Day) (c Coverage, has bool) {
+	c = Coverage{Min: d.Start, Max: d.End - 1}
+	s.findOffers(d)
+	windows := s.offers
+	if len(windows) > 0 && windows[0].width == 0 {
+		from := s.wholeFrom(d, windows[0])
+		c.Raw = from == s.from(d)
+		if !c.Raw && from < d.End {
+			c.RawFrom = from
+		}
+		windows = windows[1:]
+	}
+	for _, o := range windows {
+		if s.worth(d, &c, o) && s.wholeFrom(d, o) == s.from(d) {
+			c.Widths = append(c.Widths, o.width)
+		}
+	}
+	if !c.Raw && len(c.Widths) == 0 {
+		for _, o := range windows {
+			c.Partial = append(c.Partial, o.width)
+		}
+	}
+	return c, len(s.offers) > 0
+}
+
+// from returns the first time of a day that is asked for.
+func (s *survey) from(d *view.Day) int64 { return max(d.Start, s.q.asked) }
+
+// findOffers finds the resolutions at which something of a day has not expired, finest first.
+func (s *survey) findOffers(d *view.Day) {
+	s.offers = s.offers[:0]
+	add := func(width time.Duration) {
+		if slices.ContainsFunc(s.offers, func(o offer) bool { return o.width == width }) {
+			return
+		}
+		o := offer{width: width, expiry: s.expiry(width)}
+		if width > 0 {
+			o.base, o.current = d.Base(width), d.Current(width) != nil
+		}
+		if d.End > o.expiry.First && (o.current || o.base != nil || d.HasSamples()) {
+			s.offers = append(s.offers, o)
+		}
+	}
+	add(0)
+	thinned := false
+	for _, g := range d.Windows {
+		add(g.ID.WindowWidth())
+		thinned = thinned || g.Derivation().Partial
+	}
+	if thinned || s.expiry(0).Last > s.from(d) {
+		if s.promised == nil {
+			s.promised = append(s.q.storage.Promised(s.q.tenant), 0)
+		}
+		for _, width := range s.promised {
+			add(width)
+		}
+	}
+	slices.SortFunc(s.offers, func(a, b offer) int { return cmp.Compare(a.width, b.width) })
+}
+
+// worth reports whether windows are of use beside what c lists already.
+func (s *survey) worth(d *view.Day, c *Coverage, o offer) bool {
+	if c.Raw { // samples expire to the millisecond, a window only as a whole
+		cut := func(cutoff lifetime.Cutoff) bool { return cutoff.Oldest > d.Start && cutoff.Oldest <= d.End }
+		return o.current && !slices.ContainsFunc(o.expiry.Cutoffs, cut)
+	}
+	answers := func(width time.Duration) bool { return o.width%width == 0 && d.Current(width) != nil }
+	return o.current || !slices.ContainsFunc(c.Widths, answers)
+}
+
+// wholeFrom returns the time from which on an offer lacks nothing that another one has; the
+// day's end if there is none.
+func (s *survey) wholeFrom(d *view.Day, o offer) int64 {
+	if o.base != nil && d.Lost(o.base) {
+		return d.End
+	}
+	from := s.from(d)
+	for _, other := range s.offers {
+		if other.width != o.width && o.expiry.Last > from {
+			from, _ = s.lacks(o.width, other.width).End(from, d.End)
+		}
+	}
+	for _, other := range s.offers {
+		if from < d.End && other.base != nil && other.base != o.base && s.exceeds(d, other, o.base) {
+			return d.End
+		}
+	}
+	return from
+}
+
+// exceeds reports whether the base of an offer knows of samples that another base lacks; with
+// nil, of samples that are gone. What cannot be read counts as lacking.
+func (s *survey) exceeds(d *view.Day, o offer, other *view.Generation) bool {
+	more := other == nil || o.base.Series() > other.Series()
+	if len(s.ms) == 0 || !more && !o.base.Derivation().Mixed && !other.Derivation().Mixed {
+		return more
+	}
+	var exceeds bool
+	var err error
+	if c := newComparison(s.q.storage, d, o.base); other == nil {
+		exceeds, err = c.exceedsSamples(s.ms, o.expiry)
+	} else {
+		exceeds, err = c.exceedsWindows(other, s.ms, o.expiry)
+	}
+	return exceeds || err != nil
+}
+
+// expiry returns what has expired, at a width, of the series that satisfy the matchers.
+func (s *survey) expiry(width time.Duration) *lifetime.Expiry {
+	if s.expiries[width] == nil {
+		all := s.q.expiryOf(width)
+		narrow := all.Narrow(s.ms)
+		s.expiries[width] = &narrow
+	}
+	return s.expiries[width]
+}
+
+// lacks returns when something has expired at one width and not at the other.
+func (s *survey) lacks(width, other time.Duration) lifetime.Gaps {
+	gaps, known := s.gaps[[2]time.Duration{width, other}]
+	if !known {
+		gaps = s.expiry(width).Lacks(s.expiry(other))
+		s.gaps[[2]time.Duration{width, other}] = gaps
+	}
+	return gaps
 }

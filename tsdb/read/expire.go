@@ -1,7 +1,12 @@
 package read
 
 import (
+	"time"
+
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/lifetime"
 )
 
 // expire finds out which series of a selection have less to read than the querier's
@@ -27,4 +32,18 @@ func (q *Querier) oldestOf(e *entry, mint int64) int64 {
 		return mint
 	}
 	return max(mint, q.expiry.Cutoffs[e.cutoff-1].Oldest)
+}
+
+// oldestBy returns the time before which a series has expired.
+func oldestBy(e *lifetime.Expiry, ls labels.Labels) int64 {
+	return e.Cutoffs[e.Find(func(m *labels.Matcher) bool { return m.Matches(ls.Get(m.Name)) })].Oldest
+}
+
+// expiryOf returns what has expired of the windows of a width; 0 means samples.
+func (q *Querier) expiryOf(width time.Duration) lifetime.Expiry {
+	if width == 0 {
+		return q.expiry
+	}
+	resolution, _ := block.ResolutionOf(width)
+	return q.storage.Lifetimes.ExpiryAt(q.tenant, resolution, q.now)
 }

@@ -1,7 +1,9 @@
 package read
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -10,38 +12,35 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// outlasting returns queriers of windows, one for each width, that know the series of
-// the partitions whose samples are gone: those who choose what to ask for must find
-// them. No samples come from them. They are void when q is closed.
+// outlasting returns queriers that know the series of the days whose samples have expired or
+// are gone: those who choose what to ask for must find them. No samples may be read from them.
+// They are void when q is closed.
 func (q *Querier) outlasting() (all []*Querier) {
-	if len(q.view.Derived) == 0 {
-		return nil
-	}
-	widths := map[int64]time.Duration{} // by start of the partition
+	of := map[time.Duration]*Querier{}
 	for _, c := range q.Coverage() {
-		if !c.Raw && len(c.Widths) > 0 {
-			widths[c.Min] = c.Widths[len(c.Widths)-1]
+		widths := c.Partial
+		if n := len(c.Widths); n > 0 && !c.Raw {
+			widths = c.Widths[n-1:]
 		}
-	}
-	if len(widths) == 0 {
-		return nil
-	}
-	of := map[uint8]*Querier{}
-	for _, g := range q.view.Derived {
-		if g.ID.Tenant != q.tenant || widths[g.ID.Start] != g.ID.WindowWidth() {
-			continue
-		}
-		w := of[g.ID.Resolution]
-		if w == nil {
-			w = &Querier{
-				storage: q.storage, view: &view.View{}, tenant: q.tenant, mint: q.asked, maxt: q.maxt, asked: q.asked, parent: q,
-				expiry: q.storage.Lifetimes.ExpiryAt(q.tenant, g.ID.Resolution, q.storage.Lifetimes.Now()),
+		for _, width := range widths {
+			i, _ := slices.BinarySearchFunc(q.days(), c.Min, func(d *view.Day, start int64) int { return cmp.Compare(d.Start, start) })
+			d := q.days()[i]
+			g := d.Current(width)
+			if g == nil {
+				g = d.Base(width)
+				all = append(all, q.within(q.view, span{c.Min, c.Max}, q.expiryOf(width)))
 			}
-			of[g.ID.Resolution], all = w, append(all, w)
+			if g == nil {
+				continue
+			}
+			if of[width] == nil {
+				of[width] = q.within(&view.View{}, span{q.asked, q.maxt}, q.expiryOf(width))
+				all = append(all, of[width])
+			}
+			of[width].readers = append(of[width].readers, generationReader{
+				Reader: block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts), held: g, flushes: g.Flushes,
+			})
 		}
-		w.readers = append(w.readers, generationReader{
-			Reader: block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts), held: g, flushes: g.Flushes,
-		})
 	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/util/annotations"
@@ -30,6 +31,8 @@ type Storage struct {
 	Horizon   *atomic.Int64 // samples before it are gone
 	Damages   *Damages
 	Width     int64 // of partitions, milliseconds
+	// Promised returns the widths at which a tenant's days are to have windows.
+	Promised func(series.TenantID) []time.Duration
 	// Unreadable are the generations whose summaries could not be read at the
 	// start. They are left as they are; answers about their time say so.
 	Unreadable []block.ID
@@ -49,8 +52,12 @@ type Querier struct {
 	mint, maxt int64
 	asked      int64 // mint, as far as the horizon has not passed it: windows are kept longer
 	readers    []generationReader
+	now        time.Time // by which samples and windows have expired
 	expiry     lifetime.Expiry
 	parent     *Querier // that is warned in its place, if any
+
+	findDays sync.Once
+	found    []*view.Day // see days
 
 	mu       sync.Mutex
 	warned   map[Damage]struct{}
@@ -91,17 +98,27 @@ func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, e
 	}
 	// What the horizon has passed or has expired is not read, even where its
 	// partition still exists.
-	expired := s.Lifetimes.ExpiryAt(tenant, block.Raw, s.Lifetimes.Now())
+	now := s.Lifetimes.Now()
+	expired := s.Lifetimes.ExpiryAt(tenant, block.Raw, now)
 	horizon := s.Horizon.Load()
 	oldest := max(horizon, expired.First)
-	q := &Querier{storage: s, view: v, tenant: tenant, mint: max(mint, oldest), maxt: maxt, asked: max(mint, horizon), expiry: expired}
+	q := &Querier{storage: s, view: v, tenant: tenant, mint: max(mint, oldest), maxt: maxt, asked: max(mint, horizon), now: now, expiry: expired}
 	q.collect()
 	for _, id := range s.Unreadable {
 		if id.Tenant == tenant && id.Resolution == block.Raw && id.Start <= q.maxt && id.Start+s.Width > q.mint {
 			q.warn(Damage{id, DamagedWhole})
 		}
+		if id.Tenant == tenant && id.Resolution != block.Raw && id.Start <= q.maxt && id.Start+s.Width > q.asked && q.dependsOn(id) {
+			q.warn(Damage{id, DamagedWhole})
+		}
 	}
 	return q, nil
+}
+
+// dependsOn reports whether windows that cannot be read may be all that is left of their day.
+func (q *Querier) dependsOn(id block.ID) bool {
+	p := view.Partition{Tenant: id.Tenant, Start: id.Start}
+	return len(p.Of(q.view.Generations))+len(p.Of(q.view.Derived)) == 0
 }
 
 // collect finds the generations that overlap the range.

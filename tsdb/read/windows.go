@@ -16,8 +16,8 @@ type WindowRange struct {
 	// Width is that of windows that are made of samples.
 	Width    time.Duration
 	Min, Max int64 // milliseconds: the windows that hold a time in [Min, Max]
-	// Stored are parts of which stored windows are read, ascending and apart. All
-	// others, and those that have none stored, are made of the samples.
+	// Stored are parts of which the windows that Coverage lists are read, ascending and
+	// apart. All others are made of the samples that have not expired.
 	Stored []StoredWindows
 	// Part says which columns of stored windows are wanted; others may hold anything.
 	Part window.Part

@@ -2,6 +2,7 @@ package read
 
 import (
 	"context"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -10,50 +11,71 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// lateWindows are the windows of a partition of which samples have gone or expired, and others
-// have come since the stored windows were made: what is stored and what the samples
-// make are both read. A row of either may know of samples that the other does not: the
-// stored one of those that have gone, that of the samples of those that came, and of
-// what a deletion left of a stored window. Of each series the samples are all there or
-// have expired, so that the row of more samples is the right one.
-type lateWindows struct {
-	*WindowSet      // of stored windows, then of samples
-	apart      bool // windows know of none of the samples: both count
-	stored     *storedWindows
+// latePart is whole days that have no current windows of a width.
+type latePart struct {
+	span
+	width time.Duration
+	base  *view.Generation // see view.Day.Base; with one, the part is one day
 }
 
-// selectLate selects from a partition of which the stored windows are late.
-func (q *Querier) selectLate(ctx context.Context, g *view.Generation, r *WindowRange, ms []*labels.Matcher) (*lateWindows, error) {
-	stored, err := q.selectStored(ctx, []*view.Generation{g}, ms)
-	if err != nil {
-		return nil, err
-	}
-	stored.want(*r)
-	_, last := r.ends()
-	width := g.ID.WindowWidth().Milliseconds()
-	first := window.EndOf(r.Min, width)
-	// Samples that have expired are windows still to be made.
-	all := &Querier{
-		storage: q.storage, view: q.view, tenant: q.tenant, mint: max(q.asked, g.ID.Start, first-width+1), maxt: min(q.maxt, g.End()-1, last), parent: q,
-		expiry: lifetime.Never(),
-	}
-	all.collect()
+// lateWindows are the windows that a maker would store of a latePart, made on the way: of its
+// samples, expired or not, and of its base.
+type lateWindows struct {
+	*WindowSet        // of samples, then of the base if there is one
+	width       int64 // that is returned
+	narrow      bool  // the sources have a smaller one
+	apart       bool  // the base knows of none of the samples
+	first, last int64 // the ends that are wanted
+	expiry      lifetime.Expiry
+}
+
+// selectLate selects from a part that has no current windows.
+func (q *Querier) selectLate(ctx context.Context, part latePart, r WindowRange, ms []*labels.Matcher) (*lateWindows, error) {
+	width := part.width.Milliseconds()
+	first, last := window.EndOf(r.Min, width), window.EndOf(r.Max, width)
+	s := &lateWindows{WindowSet: &WindowSet{}, width: width, first: first, last: last, expiry: q.expiryOf(part.width)}
+	r.Min, r.Max = first-width+1, last
+	all := q.within(q.view, span{max(part.min, r.Min), min(part.max, r.Max)}, lifetime.Never())
 	samples, err := all.SelectColumns(ctx, all.mint, all.maxt, ms...)
 	if err != nil {
 		return nil, err
 	}
-	s := &lateWindows{
-		WindowSet: &WindowSet{sources: []windowSource{stored, rawWindows{samples, width}}},
-		apart:     len(g.Derivation().Sources) == 0, stored: stored,
+	if part.base == nil {
+		s.sources = []windowSource{rawWindows{samples, width}}
+		s.unite()
+		return s, nil
 	}
+	stored, err := q.selectStored(ctx, []*view.Generation{part.base}, ms)
+	if err != nil {
+		return nil, err
+	}
+	stored.want(r)
+	stored.expiry[0] = lifetime.Never() // the lifetime of the part's width counts
+	of := part.base.ID.WindowWidth()
+	s.narrow, s.apart = of != part.width, part.base.Derivation().Apart()
+	s.sources = []windowSource{rawWindows{samples, of.Milliseconds()}, stored}
 	s.unite()
 	return s, nil
 }
 
-func (s *lateWindows) windows() windowReader {
+// within returns a querier of a part of q's range, with another view and expiry. It is void
+// when q is closed.
+func (q *Querier) within(v *view.View, part span, expiry lifetime.Expiry) *Querier {
+	asked := max(q.asked, part.min)
+	inner := &Querier{
+		storage: q.storage, view: v, tenant: q.tenant, parent: q,
+		asked: asked, mint: max(asked, expiry.First), maxt: min(q.maxt, part.max), now: q.now, expiry: expiry,
+	}
+	inner.collect()
+	return inner
+}
+
+func (s *lateWindows) windows() windowReader { return s.reader() }
+
+func (s *lateWindows) reader() *lateWindowReader {
 	r := &lateWindowReader{set: s}
-	for i, source := range s.sources {
-		r.readers[i] = source.windows()
+	for _, source := range s.sources {
+		r.readers = append(r.readers, source.windows())
 	}
 	return r
 }
@@ -61,26 +83,43 @@ func (s *lateWindows) windows() windowReader {
 // lateWindowReader reads late windows for one goroutine.
 type lateWindowReader struct {
 	set     *lateWindows
-	readers [2]windowReader
-	rows    [2]window.Windows
+	readers []windowReader
+	rows    [2]window.Windows // by reader
 }
 
-func (r *lateWindowReader) join(ctx context.Context, i int, w *window.Windows) error {
+// read returns the windows of the samples of series i, and those of the base.
+func (r *lateWindowReader) read(ctx context.Context, i int) (made, stored *window.Windows, err error) {
+	r.rows[0].Reset()
+	r.rows[1].Reset()
 	for k, reader := range r.readers {
-		r.rows[k].Reset()
 		if place := r.set.places[k][i]; place >= 0 {
 			if err := reader.join(ctx, int(place), &r.rows[k]); err != nil {
-				return err
+				return nil, nil, err
 			}
 		}
 	}
-	if r.set.apart {
-		r.rows[0].Join(&r.rows[1])
-	} else {
-		r.rows[0].Prefer(&r.rows[1])
+	return &r.rows[0], &r.rows[1], nil
+}
+
+func (r *lateWindowReader) join(ctx context.Context, i int, w *window.Windows) error {
+	rows, stored, err := r.read(ctx, i)
+	if err != nil {
+		return err
 	}
-	r.set.stored.keep(r.set.Labels(i), 0, 0, 0, &r.rows[0])
-	w.Join(&r.rows[0])
+	s := r.set
+	if !stored.Empty() {
+		stored.Unite(rows, s.apart)
+		rows, stored = stored, rows
+	}
+	if s.narrow {
+		stored.Reset()
+		stored.Widen(rows, s.width)
+		rows = stored
+	}
+	first := max(s.first, oldestBy(&s.expiry, s.Labels(i)))
+	rows.Keep(0, first, s.last)
+	rows.SettleHistograms(0, first, s.last)
+	w.Join(rows)
 	return nil
 }
 

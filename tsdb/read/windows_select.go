@@ -2,7 +2,6 @@ package read
 
 import (
 	"context"
-	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 )
@@ -12,7 +11,7 @@ import (
 // for what is read later.
 func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*labels.Matcher) (*WindowSet, error) {
 	s := &WindowSet{}
-	stored, late := q.storedGenerations(&r)
+	stored, late, rest := q.windowParts(&r)
 	if len(stored) > 0 {
 		source, err := q.selectStored(ctx, q.windowMonths(stored, &r), ms)
 		if err != nil {
@@ -21,14 +20,14 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 		source.want(r)
 		s.sources = append(s.sources, source)
 	}
-	for _, g := range late {
-		source, err := q.selectLate(ctx, g, &r, ms)
+	for _, part := range late {
+		source, err := q.selectLate(ctx, part, r, ms)
 		if err != nil {
 			return nil, err
 		}
 		s.sources = append(s.sources, source)
 	}
-	for _, part := range r.apart(slices.Concat(stored, late)) {
+	for _, part := range rest {
 		set, err := q.SelectColumns(ctx, part.min, part.max, ms...)
 		if err != nil {
 			return nil, err

@@ -1,9 +1,7 @@
 package read
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -19,45 +17,39 @@ import (
 // span is a range of times, both inclusive.
 type span struct{ min, max int64 }
 
-// storedGenerations returns the generations of windows that are to be read, in order
-// of time: those that tell all, and those that are read together with samples.
-func (q *Querier) storedGenerations(r *WindowRange) (stored, late []*view.Generation) {
+// windowParts divides what is wanted of windows, each list in order of time: the generations
+// that are read as they are, the parts whose windows are made on the way, and the rest, of which
+// the samples that have not expired are read.
+func (q *Querier) windowParts(r *WindowRange) (stored []*view.Generation, late []latePart, rest []span) {
 	first, last := r.ends()
-	for _, g := range q.view.Derived {
-		wanted := slices.ContainsFunc(r.Stored, func(s StoredWindows) bool {
-			return s.Width == g.ID.WindowWidth() && s.Min <= g.ID.Start && s.Max >= g.End()-1
-		})
-		if !wanted || g.ID.Tenant != q.tenant || g.End() <= first-r.Width.Milliseconds() || g.ID.Start > last || g.Derivation().Outdated || !q.keeps(g) {
+	left := span{first - r.Width.Milliseconds() + 1, last}
+	from, wanted := left.min, r.Stored
+	for _, d := range q.days() {
+		for len(wanted) > 0 && wanted[0].Max < d.End-1 {
+			wanted = wanted[1:]
+		}
+		if len(wanted) == 0 || wanted[0].Min > d.Start || d.End < from || d.Start > last {
 			continue
 		}
-		if q.view.Complete(g) {
+		width := wanted[0].Width
+		base, n := d.Base(width), len(late)
+		switch g := d.Current(width); {
+		case g != nil:
 			stored = append(stored, g)
-		} else {
-			late = append(late, g)
+		case base == nil && n > 0 && late[n-1].base == nil && late[n-1].width == width && late[n-1].max == d.Start-1:
+			late[n-1].max = d.End - 1
+		default:
+			late = append(late, latePart{span{d.Start, d.End - 1}, width, base})
 		}
-	}
-	slices.SortStableFunc(stored, byStart)
-	return stored, late
-}
-
-func byStart(a, b *view.Generation) int { return cmp.Compare(a.ID.Start, b.ID.Start) }
-
-// apart returns what is read of samples alone: all that is wanted but the partitions of
-// stored windows.
-func (r *WindowRange) apart(stored []*view.Generation) (out []span) {
-	first, last := r.ends()
-	rest := span{first - r.Width.Milliseconds() + 1, last}
-	slices.SortStableFunc(stored, byStart)
-	for _, g := range stored {
-		if g.ID.Start > rest.min {
-			out = append(out, span{rest.min, g.ID.Start - 1})
+		if d.Start > left.min {
+			rest = append(rest, span{left.min, d.Start - 1})
 		}
-		rest.min = max(rest.min, g.End())
+		left.min = max(left.min, d.End)
 	}
-	if rest.min <= rest.max {
-		out = append(out, rest)
+	if left.min <= left.max {
+		rest = append(rest, left)
 	}
-	return out
+	return stored, late, rest
 }
 
 // storedWindows are the windows that are stored of a selection.
@@ -92,12 +84,14 @@ func (s *storedWindows) want(r WindowRange) {
 // selectStored finds the series that satisfy ms in generations of windows.
 func (q *Querier) selectStored(ctx context.Context, list []*view.Generation, ms []*labels.Matcher) (*storedWindows, error) {
 	s := &storedWindows{q: q, budget: series.BudgetFrom(ctx)}
-	now := q.storage.Lifetimes.Now()
 	for _, g := range list {
 		s.readers = append(s.readers, generationReader{
 			Reader: block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts), held: g, flushes: g.Flushes,
 		})
-		s.expiry = append(s.expiry, q.storage.Lifetimes.ExpiryAt(q.tenant, g.ID.Resolution, now))
+		s.expiry = append(s.expiry, q.expiryOf(g.ID.WindowWidth()))
+		if g.Incomplete {
+			q.warn(Damage{g.ID, DamagedBefore})
+		}
 	}
 	b := selectionBuilder{q: &Querier{storage: q.storage, readers: s.readers}, ctx: ctx, budget: s.budget}
 	prepared, text := index.Prepare(ms), matchersText(ms)
@@ -204,9 +198,7 @@ func (r *storedWindowReader) readRow(row rowPlace, w *window.Windows) (err error
 // about how many windows of floats those read are as large as.
 func (s *storedWindows) keep(ls labels.Labels, reader, n, histograms int, w *window.Windows) (size int) {
 	wanted := &s.wanted[reader]
-	x := &s.expiry[reader]
-	oldest := x.Cutoffs[x.Find(func(m *labels.Matcher) bool { return m.Matches(ls.Get(m.Name)) })].Oldest
-	first, last := max(wanted.first, oldest), wanted.last
+	first, last := max(wanted.first, oldestBy(&s.expiry[reader], ls)), wanted.last
 	w.Keep(n, first, last)
 	size = w.Len() - n
 	size += w.Histograms[histograms:].Size()

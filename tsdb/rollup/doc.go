@@ -5,5 +5,5 @@
 // whose pace it works, tsdb/read, tsdb/view, tsdb/lifetime, tsdb/block and chunks.
 // Concurrency: a Wanted may be used by many goroutines, a Maker by one.
 // Invariant: a Maker changes nothing that can be read.
-// Read plan.go first, then maker.go.
+// Read wanted.go first, then plan.go and maker.go.
 package rollup

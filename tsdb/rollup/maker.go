@@ -21,12 +21,12 @@ type Store interface {
 	kv.Ingester
 }
 
-// Maker makes windows of a sealed generation, of all missing widths at once. It
-// holds in memory the label sets and windows of one block of series, the samples of
-// one, and, for each width, what a seal holds for its index and for one cell.
+// Maker makes the windows of a Plan, of all missing widths at once: of the samples, and of the
+// windows that know of samples which are gone. It holds
+// in memory the label sets and windows of one block of series, the samples of one, and, for
+// each width, what a seal holds for its index and for one cell.
 type Maker struct {
 	Store Store
-	View  *view.View
 	Width time.Duration // of partitions
 	Plan
 	Report   *Report
@@ -39,12 +39,27 @@ type Maker struct {
 	// Old are the windows that there are of the same widths, nil where there are none.
 	Old []*view.Generation
 
-	writers []*block.WindowWriter
-	kept    []*StoredSeries // what old ones have, nil where they have nothing to keep
+	targets []target // by width
 	made    window.Windows
 
 	windowScratch block.WindowScratch
 	samples
+}
+
+// target is a generation of windows being made.
+type target struct {
+	width      time.Duration
+	writer     *block.WindowWriter
+	bases      []base
+	mixed      bool // see block.Derived
+	incomplete bool // see block.Generation
+}
+
+// base walks through windows that know of samples which are gone.
+type base struct {
+	*StoredSeries
+	width time.Duration
+	apart bool // they know of none of the samples
 }
 
 // samples reads the samples, series by series.
@@ -54,6 +69,8 @@ type samples struct {
 	cursor  *block.SealedCursor
 	entries []block.SealedEntry
 	values  []float64
+
+	inSamples bool // the series being written is one of source
 
 	nextHistograms uint32 // the next series of the samples that has some
 	sealed         block.SealedReader
@@ -67,6 +84,9 @@ func (d *Maker) Run(ctx context.Context) (err error) {
 	if err := d.open(); err != nil {
 		return err
 	}
+	if d.Sealed == nil {
+		return d.finish(ctx)
+	}
 	raw := NewStoredSeries(d.source)
 	for {
 		labels, ordinal, err := raw.Next()
@@ -74,51 +94,56 @@ func (d *Maker) Run(ctx context.Context) (err error) {
 			return err
 		}
 		if labels == nil {
-			break
+			return d.finish(ctx)
 		}
 		if err := d.add(ctx, labels, ordinal); err != nil {
 			return err
 		}
 	}
-	return d.finish(ctx)
 }
 
 // open opens the samples, the windows that are there and those to come.
 func (d *Maker) open() (err error) {
-	d.source = block.NewReader(d.Store, d.Raw.Generation)
-	if d.nextHistograms, err = d.source.NextHistograms(0); err != nil {
-		return err
-	}
-	if d.cursor, err = d.source.NewSealedCursor(d.Start, d.Raw.End(), &d.scratch); err != nil {
-		return err
-	}
-	for i, id := range d.IDs {
-		var old, knows *view.Generation
-		for _, g := range d.Of(d.View.Derived) {
-			switch width := g.ID.WindowWidth(); {
-			case width == d.Widths[i]:
-				old, knows = g, g
-			case old == nil && d.Widths[i]%width == 0 && g.Derivation().Partial:
-				knows = g // of samples that are gone
-			}
+	if d.Sealed != nil {
+		d.source = block.NewReader(d.Store, d.Sealed.Generation)
+		if d.nextHistograms, err = d.source.NextHistograms(0); err != nil {
+			return err
 		}
-		derived := block.Derived{Sources: []uint32{d.Raw.ID.Generation}}
-		var kept *StoredSeries
-		if knows != nil && knows.Derivation().Partial {
-			derived.Partial = true
-			kept = NewStoredSeries(block.NewReader(d.Store, knows.Generation))
-			kept.windows = kept.NewWindowCursor(&d.windowScratch)
-			kept.apart = len(knows.Derivation().Sources) == 0
-			if knows != old {
-				kept.width = d.Widths[i]
-			}
-			if _, _, err := kept.Next(); err != nil {
-				return err
-			}
+		if d.cursor, err = d.source.NewSealedCursor(d.Start, d.End, &d.scratch); err != nil {
+			return err
 		}
-		d.Old, d.kept = append(d.Old, old), append(d.kept, kept)
-		d.writers = append(d.writers, block.NewWindowWriter(d.Store, id, d.Width.Milliseconds(), derived))
 	}
+	d.targets = make([]target, len(d.Widths))
+	for i, width := range d.Widths {
+		d.Old = append(d.Old, d.Own(width))
+		if err := d.openTarget(&d.targets[i], width, d.IDs[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Maker) openTarget(t *target, width time.Duration, id block.ID) error {
+	t.width = width
+	var derived block.Derived
+	if d.Sealed != nil {
+		derived.Sources = []uint32{d.Sealed.ID.Generation}
+		t.incomplete = d.Sealed.Incomplete
+	} else { // what the base lacks, the new windows lack too
+		derived = *d.Base(width).Derivation()
+	}
+	for _, g := range d.Bases(width) {
+		derived.Partial = true
+		t.mixed = t.mixed || g.Derivation().Mixed
+		t.incomplete = t.incomplete || g.Incomplete
+		b := base{NewStoredSeries(block.NewReader(d.Store, g.Generation)), g.ID.WindowWidth(), g.Derivation().Apart()}
+		b.windows = b.NewWindowCursor(&d.windowScratch)
+		t.bases = append(t.bases, b)
+		if _, _, err := b.Next(); err != nil {
+			return err
+		}
+	}
+	t.writer = block.NewWindowWriter(d.Store, id, d.Width.Milliseconds(), derived)
 	return nil
 }
 
@@ -126,57 +151,67 @@ func (d *Maker) close() {
 	if d.cursor != nil {
 		d.cursor.Close()
 	}
-	for _, k := range d.kept {
-		if k != nil {
-			k.windows.Close()
+	for _, t := range d.targets {
+		for _, b := range t.bases {
+			_ = b.windows.Close() // a failed read has reported its error
 		}
-	}
-	for _, w := range d.writers {
-		w.Abandon()
+		if t.writer != nil {
+			t.writer.Abandon()
+		}
 	}
 }
 
 // add adds the windows of a series of the samples, after those of series before it of
 // which there are windows alone.
 func (d *Maker) add(ctx context.Context, labels series.Labels, ordinal uint32) (err error) {
+	for i := range d.targets {
+		if err := d.keepBefore(ctx, &d.targets[i], labels); err != nil {
+			return err
+		}
+	}
 	if d.entries, err = d.cursor.Entries(d.entries[:0], ordinal); err != nil {
 		return err
 	}
 	if err := d.loadHistograms(ordinal); err != nil {
 		return err
 	}
-	samples := 0
-	for i := range d.Widths {
-		if err := d.keepBefore(i, labels); err != nil {
-			return err
-		}
-		d.made.Reset()
-		samples = 0
-		for k := range d.entries {
-			e := &d.entries[k]
-			if len(d.values) < len(e.All) {
-				d.values = make([]float64, 2*len(e.All))
-			}
-			values := d.values[:len(e.All)]
-			if err := d.cursor.Values(values, e); err != nil {
-				return err
-			}
-			d.made.Append(e.All, values, d.Widths[i].Milliseconds())
-			samples += len(values)
-		}
-		if err := read.AppendWindows(&d.made, &d.histograms, d.Widths[i].Milliseconds()); err != nil {
-			return err
-		}
-		if err := d.keepSame(i, labels); err != nil {
-			return err
-		}
-		if err := d.write(i, labels); err != nil {
+	d.inSamples = true
+	for i := range d.targets {
+		if err := d.write(&d.targets[i], labels); err != nil {
 			return err
 		}
 	}
-	samples += len(d.histograms.Histograms)
+	samples := len(d.histograms.Histograms)
+	for k := range d.entries {
+		samples += len(d.entries[k].All)
+	}
+	d.inSamples = false
+	d.entries = d.entries[:0]
+	d.histograms.Reset()
 	d.Report.Samples += uint64(samples)
-	if !d.Pace.Done(uint64(samples)) {
+	return d.done(ctx, samples)
+}
+
+// makeOfSamples sets made to the windows of the samples that add has loaded, if any.
+func (d *Maker) makeOfSamples(width time.Duration) error {
+	d.made.Reset()
+	for k := range d.entries {
+		e := &d.entries[k]
+		if len(d.values) < len(e.All) {
+			d.values = make([]float64, 2*len(e.All))
+		}
+		values := d.values[:len(e.All)]
+		if err := d.cursor.Values(values, e); err != nil {
+			return err
+		}
+		d.made.Append(e.All, values, width.Milliseconds())
+	}
+	return read.AppendWindows(&d.made, &d.histograms, width.Milliseconds())
+}
+
+// done counts work, and takes a step when it is due.
+func (d *Maker) done(ctx context.Context, work int) error {
+	if !d.Pace.Done(uint64(work)) {
 		return nil
 	}
 	return d.step(ctx)
@@ -191,7 +226,7 @@ func (d *Maker) step(ctx context.Context) error {
 	p.Reach(d.Report.Samples)
 	if d.Pace.Tells(now) {
 		f, since := p.Report()
-		d.Env.Log.Info("partitions being downsampled", "generation", d.Raw.ID.String(), "partitions", f.PartitionsDone, "partitions_all", f.Partitions,
+		d.Env.Log.Info("partitions being downsampled", "generation", d.ID().String(), "partitions", f.PartitionsDone, "partitions_all", f.Partitions,
 			"samples", f.SamplesDone, "samples_all", f.Samples, "seconds", now.Sub(since).Seconds())
 	}
 	return d.Pace.Yield(ctx, now)
@@ -205,7 +240,7 @@ func (d *Maker) loadHistograms(ordinal uint32) error {
 	}
 	var list []chunks.Chunk
 	rows := 0
-	wanted := block.Range{Min: d.Start, Max: d.Raw.End() - 1, Charge: func(int64) error { return nil }}
+	wanted := block.Range{Min: d.Start, Max: d.End - 1, Charge: func(int64) error { return nil }}
 	err := d.sealed.Histograms(d.source, []uint32{ordinal}, wanted, func(_ int, row []byte) (err error) {
 		list, err = chunks.DecodeList(list, slices.Clone(row), d.Start, rows)
 		rows++
@@ -220,67 +255,103 @@ func (d *Maker) loadHistograms(ordinal uint32) error {
 	return d.histograms.Load(list)
 }
 
-// write writes the windows made, if there are some.
-func (d *Maker) write(i int, labels series.Labels) error {
-	if d.made.Empty() {
+// write writes the windows of a series: those of its samples, and what the bases know besides.
+// It advances the bases that stand on the series.
+func (d *Maker) write(t *target, labels series.Labels) error {
+	var known *window.Windows
+	for _, b := range t.bases {
+		if b.at == nil || series.Compare(b.at, labels) != 0 {
+			continue
+		}
+		rows, err := d.unite(t, b)
+		if err != nil {
+			return err
+		}
+		if known == nil {
+			known = rows
+		} else {
+			known.Prefer(rows)
+		}
+	}
+	if err := d.makeOfSamples(t.width); err != nil {
+		return err
+	}
+	if known == nil {
+		known = &d.made
+	} else if !d.made.Empty() {
+		known.Prefer(&d.made)
+	}
+	if known.Empty() { // it has exemplars alone
+		t.mixed = true
 		return nil
 	}
-	return d.writers[i].Add(labels, &d.made)
+	return t.writer.Add(labels, known)
+}
+
+// unite returns the windows of the series on which a base stands together with its samples, at
+// the target's width, and advances the base.
+func (d *Maker) unite(t *target, b base) (*window.Windows, error) {
+	rows := new(window.Windows)
+	if err := b.windows.Read(b.ordinal, window.All, rows); err != nil {
+		return nil, err
+	}
+	if err := d.makeOfSamples(b.width); err != nil {
+		return nil, err
+	}
+	if d.inSamples && len(rows.Beyond(&d.made, b.apart)) > 0 {
+		t.mixed = true
+	}
+	if !d.made.Empty() {
+		rows.Unite(&d.made, b.apart)
+	}
+	if b.width != t.width {
+		narrow := rows
+		rows = new(window.Windows)
+		rows.Widen(narrow, t.width.Milliseconds())
+	}
+	_, _, err := b.Next()
+	return rows, err
 }
 
 // keepBefore writes the windows of series before one, or of all that are left if
 // labels is nil, of which there are no samples any more.
-func (d *Maker) keepBefore(i int, labels series.Labels) error {
-	k := d.kept[i]
-	for k != nil && k.at != nil && (labels == nil || block.CompareSealed(k.at, labels) < 0) {
-		d.made.Reset()
-		if err := k.read(&d.made); err != nil {
+func (d *Maker) keepBefore(ctx context.Context, t *target, labels series.Labels) error {
+	for {
+		var next series.Labels
+		for _, b := range t.bases {
+			if b.at != nil && (next == nil || block.CompareSealed(b.at, next) < 0) {
+				next = b.at
+			}
+		}
+		if next == nil || labels != nil && block.CompareSealed(next, labels) >= 0 {
+			return nil
+		}
+		if err := d.write(t, slices.Clone(next)); err != nil { // the base that has it goes on
 			return err
 		}
-		if err := d.write(i, k.at); err != nil {
-			return err
-		}
-		if _, _, err := k.Next(); err != nil {
+		if err := d.done(ctx, int(d.Width/t.bases[0].width)); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// keepSame adds what the old windows of the same series have.
-func (d *Maker) keepSame(i int, labels series.Labels) error {
-	k := d.kept[i]
-	if k == nil || k.at == nil || series.Compare(k.at, labels) != 0 {
-		return nil
-	}
-	var old window.Windows
-	if err := k.read(&old); err != nil {
-		return err
-	}
-	if k.apart {
-		old.Join(&d.made)
-	} else {
-		old.Prefer(&d.made)
-	}
-	d.made = old
-	_, _, err := k.Next()
-	return err
 }
 
 // finish stores what was made and switches to it.
 func (d *Maker) finish(ctx context.Context) error {
 	var made []block.Generation
 	var all []kv.Table
-	for i, w := range d.writers {
-		if err := d.keepBefore(i, nil); err != nil {
+	for i := range d.targets {
+		t := &d.targets[i]
+		if err := d.keepBefore(ctx, t, nil); err != nil {
 			return err
 		}
-		g, tables, err := w.Finish()
+		g, tables, err := t.writer.Finish()
 		if err != nil {
 			return err
 		}
-		made, all = append(made, g), append(all, tables...)
 		f := &g.Flushes[0]
+		f.Derived.Mixed = t.mixed
+		g.Incomplete = t.incomplete
+		made, all = append(made, g), append(all, tables...)
 		d.Report.Series = max(d.Report.Series, uint64(f.NewSeries))
 		d.Report.Windows += f.Samples
 		d.Report.BytesOut += f.ChunkBytes
@@ -308,8 +379,6 @@ type Report struct {
 type StoredSeries struct {
 	*block.Reader
 	windows *block.WindowCursor // nil for samples
-	width   time.Duration       // a multiple of theirs at which windows are read; 0: theirs
-	apart   bool                // windows know of none of the samples
 	at      series.Labels       // of the series on which it stands; nil at the end
 	ordinal uint32
 
@@ -320,19 +389,6 @@ type StoredSeries struct {
 
 // NewStoredSeries returns a walk that stands before the first series.
 func NewStoredSeries(r *block.Reader) *StoredSeries { return &StoredSeries{Reader: r} }
-
-// read adds the windows of the series on which it stands to an empty dst.
-func (s *StoredSeries) read(dst *window.Windows) error {
-	if s.width == 0 {
-		return s.windows.Read(s.ordinal, window.All, dst)
-	}
-	var narrow window.Windows
-	if err := s.windows.Read(s.ordinal, window.All, &narrow); err != nil {
-		return err
-	}
-	dst.Widen(&narrow, s.width.Milliseconds())
-	return nil
-}
 
 // Next goes on to the next series and returns it, nil at the end. Its labels are valid
 // until the block is over.

@@ -3,23 +3,26 @@ package view
 import (
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
 // Derivation returns what a generation of windows was made of.
 func (g *Generation) Derivation() *block.Derived { return g.Flushes[0].Derived }
 
+// OfTenant returns the part of a list that belongs to a tenant. The list is in key order.
+func OfTenant(tenant series.TenantID, list []*Generation) []*Generation {
+	first := sort.Search(len(list), func(i int) bool { return list[i].ID.Tenant >= tenant })
+	end := sort.Search(len(list), func(i int) bool { return list[i].ID.Tenant > tenant })
+	return list[first:end]
+}
+
 // Of returns those of a list that belong to a partition. The list is in key order.
 func (p Partition) Of(list []*Generation) (out []*Generation) {
-	first := sort.Search(len(list), func(i int) bool { return list[i].ID.Tenant >= p.Tenant })
-	for _, g := range list[first:] {
-		if g.ID.Tenant != p.Tenant {
-			break
-		}
-		if g.Partition() == p {
+	for _, g := range OfTenant(p.Tenant, list) {
+		if g.ID.Start == p.Start {
 			out = append(out, g)
 		}
 	}
@@ -32,29 +35,17 @@ func (v *View) Waiting(p Partition, end int64) bool {
 	return slices.ContainsFunc(v.Epochs, func(e *Epoch) bool { return !e.Flushed && e.Touches(p, end) })
 }
 
-// Complete reports whether windows are made of all samples that their partition has.
-func (v *View) Complete(g *Generation) bool {
-	if d := g.Derivation(); d.Outdated || d.Histograms {
-		return false
-	}
-	p := g.Partition()
-	for _, raw := range p.Of(v.Generations) {
-		if !slices.Contains(g.Derivation().Sources, raw.ID.Generation) {
-			return false
-		}
-	}
-	return !v.Waiting(p, g.End())
-}
+// Series returns how many series a sealed generation, or one of windows, has.
+func (g *Generation) Series() uint32 { return g.Flushes[0].NewSeries }
 
-// Usable reports whether windows may be read: they are complete, or are all that is
-// left of samples that were dropped.
-func (v *View) Usable(g *Generation) bool {
-	return g.Derivation().Partial || v.Complete(g)
+// MadeOf reports whether windows know of all these generations of samples.
+func (g *Generation) MadeOf(raw []*Generation) bool {
+	return !slices.ContainsFunc(raw, func(r *Generation) bool { return !slices.Contains(g.Derivation().Sources, r.ID.Generation) })
 }
 
 // Rederived returns g as made of other sources.
 func Rederived(g *Generation, d block.Derived) block.Generation {
-	next := block.Generation{ID: g.ID, Flushes: slices.Clone(g.Flushes)}
+	next := block.Generation{ID: g.ID, Flushes: slices.Clone(g.Flushes), Incomplete: g.Incomplete}
 	next.Flushes[0].Derived = &d
 	return next
 }
@@ -63,14 +54,15 @@ func Rederived(g *Generation, d block.Derived) block.Generation {
 // their age, and returns the generations that change: those of derived, of whose
 // partition inputs leave. In their place result stays, nil for none. Windows that do
 // not know of all samples keep the names of those that they know, gone or not: by
-// them they are read together with what is left until they have been made again.
-func (v *View) KeepWindows(batch *kv.Batch, derived, inputs []*Generation, result *block.ID) (changed []block.Generation) {
+// them Day.Lost tells what they lack.
+func KeepWindows(batch *kv.Batch, derived, inputs []*Generation, result *block.ID) (changed []block.Generation) {
 	for _, g := range derived {
 		if g.Derivation().Outdated {
 			continue
 		}
-		d := block.Derived{Partial: true, Histograms: g.Derivation().Histograms, Sources: g.Derivation().Sources}
-		if v.Complete(g) {
+		d := *g.Derivation()
+		d.Partial = true
+		if g.MadeOf(inputs) {
 			d.Sources = slices.DeleteFunc(slices.Clone(d.Sources), func(source uint32) bool {
 				return slices.ContainsFunc(inputs, func(in *Generation) bool { return in.ID.Generation == source })
 			})
@@ -99,18 +91,7 @@ func (v *View) Outlasting(batch *kv.Batch, gone []*Generation) (changed []block.
 	}
 	for p, list := range inputs {
 		stay := slices.DeleteFunc(p.Of(v.Derived), func(g *Generation) bool { return whole[g.ID] })
-		changed = append(changed, v.KeepWindows(batch, stay, list, nil)...)
+		changed = append(changed, KeepWindows(batch, stay, list, nil)...)
 	}
 	return changed
-}
-
-// Missing returns those of widths of which a partition has no complete windows.
-func (v *View) Missing(p Partition, widths []time.Duration) (missing []time.Duration) {
-	derived := p.Of(v.Derived)
-	for _, width := range widths {
-		if !slices.ContainsFunc(derived, func(g *Generation) bool { return g.ID.WindowWidth() == width && v.Complete(g) }) {
-			missing = append(missing, width)
-		}
-	}
-	return missing
 }
