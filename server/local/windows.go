@@ -19,8 +19,12 @@ func (q querier) CoverageOf(ms []*labels.Matcher) []plan.Coverage {
 	parts := q.Querier.Coverage(ms...)
 	out := make([]plan.Coverage, len(parts))
 	for i, part := range parts {
-		out[i] = plan.Coverage{Min: part.Min, Max: part.Max, Raw: part.Raw}
-		for _, width := range part.Widths {
+		out[i] = plan.Coverage{Min: part.Min, Max: part.Max, Raw: part.Raw, RawFrom: part.RawFrom, Incomplete: len(part.Partial) > 0}
+		widths := part.Widths
+		if out[i].Incomplete {
+			widths = part.Partial
+		}
+		for _, width := range widths {
 			out[i].Widths = append(out[i].Widths, width.Milliseconds())
 		}
 	}
