@@ -47,8 +47,9 @@ var _ provider.Alerts = (*alertStore)(nil)
 type heldAlert struct {
 	*alert.Alert
 	bytes     int
-	ended     bool     // as its row says
-	delivered []string // the groups that have delivered its resolution
+	ended     bool      // as its row says
+	delivered []string  // the groups that have delivered its resolution
+	reprieve  *reprieve // nil: it has its own lifetime
 }
 
 type subscriber struct {
@@ -64,14 +65,16 @@ func (s *alertStore) restore(stored storedAlert, bytes int) {
 		wait += lifetime / 4 // a rule gives its alerts four of its intervals
 	}
 	grace := time.Now().Add(min(lifetime, wait))
+	var extra *reprieve
 	if !stored.Ended && stored.EndsAt.Before(grace) {
+		extra = &reprieve{lapses: stored.EndsAt, replaced: make(chan struct{})}
 		stored.EndsAt = grace
 	}
 	// Every new version must count as newer, even if the last leader's clock was ahead.
 	a := alert.New(stored.Alert, earlier(stored.UpdatedAt, time.Now()), stored.Timeout)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alerts[a.Fingerprint()] = &heldAlert{Alert: a, bytes: bytes, ended: stored.Ended}
+	s.alerts[a.Fingerprint()] = &heldAlert{Alert: a, bytes: bytes, ended: stored.Ended, reprieve: extra}
 	s.bytes += bytes
 }
 
@@ -136,6 +139,9 @@ func (s *alertStore) putLocked(a *alert.Alert) error {
 		}
 	}
 	held.bytes = len(value)
+	if known && old.reprieve != nil {
+		close(old.reprieve.replaced)
+	}
 	s.alerts[a.Fingerprint()], s.bytes = held, others+held.bytes
 	s.journal.record(change{key: s.key(a), value: value, refresh: known && old.ended == held.ended})
 	s.publishLocked(held.Alert)

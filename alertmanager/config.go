@@ -1,6 +1,7 @@
 package alertmanager
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 type Config struct {
 	file      *config.Config
 	templates *template.Template
+	digest    [sha256.Size]byte
 }
 
 // acceptUTF8 selects the matcher syntax that the Alertmanager program has by default.
@@ -41,7 +43,7 @@ func Parse(text []byte, dir string) (*Config, error) {
 		return nil, err
 	}
 	setDirectory(file, dir)
-	c := &Config{file: file}
+	c := &Config{file: file, digest: digest(text, dir, file.Templates)}
 	if c.templates, err = template.FromGlobs(file.Templates); err != nil {
 		return nil, fmt.Errorf("parse templates: %w", err)
 	}
@@ -97,7 +99,7 @@ type routing struct {
 func (c *Config) build(o Options) (*routing, error) {
 	templates := *c.templates
 	templates.ExternalURL = o.ExternalURL
-	r := &routing{Config: Config{c.file, &templates}, receivers: map[string][]notify.Integration{}}
+	r := &routing{Config: Config{c.file, &templates, c.digest}, receivers: map[string][]notify.Integration{}}
 	dispatch.NewRoute(c.file.Route, nil).Walk(func(route *dispatch.Route) {
 		r.receivers[route.RouteOpts.Receiver] = nil
 		if route.RouteOpts.RepeatInterval > o.Retention {

@@ -27,7 +27,7 @@ receivers:
 	must(t, err)
 	want, err := config.LoadFile(filepath.Join(dir, "a.yml"))
 	must(t, err)
-	_, err = (&Config{want, got.templates}).build(Options{}.withDefaults()) // it adds default headers
+	_, err = (&Config{file: want, templates: got.templates}).build(Options{}.withDefaults()) // it adds default headers
 	must(t, err)
 	if got.file.String() != want.String() {
 		t.Errorf("got\n%s\nwant\n%s", got.file, want)

@@ -17,8 +17,8 @@ import (
 
 // The steps of one notification, and what a crash after each one leaves:
 //
-//  1. The dispatcher flushes a group into Exec. The library drops muted alerts and
-//     compares the others with the log.
+//  1. The dispatcher flushes a group into Exec, which leaves out the alerts that lapsed in an
+//     outage. The library drops muted alerts and compares the others with the log.
 //  2. guard.Notify stores the alerts and an intent. A restart notifies the group's
 //     state, whatever that is by then.
 //  3. It confirms that this node leads, and calls the receiver. A restart sends the
@@ -80,6 +80,9 @@ func (p *pipeline) Exec(ctx context.Context, log *slog.Logger, alerts ...*alert.
 		return ctx, nil, ErrInactive
 	}
 	defer p.running.Done()
+	if alerts = p.alerts.withoutLapsed(ctx, alerts); len(alerts) == 0 {
+		return ctx, nil, nil
+	}
 	resolved := slices.DeleteFunc(slices.Clone(alerts), func(a *alert.Alert) bool { return !a.Resolved() })
 	for _, a := range resolved {
 		if err := p.alerts.markEnded(a); err != nil {

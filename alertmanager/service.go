@@ -114,8 +114,15 @@ func (s *Service) drainInbox(ctx context.Context) {
 	}
 }
 
-// Apply puts c in force. After an error the configuration before it stays.
+// Apply puts c in force. After an error the configuration before it stays. An unchanged
+// configuration touches nothing: a new pipeline would flush every group and cut off requests.
 func (s *Service) Apply(c *Config) error {
+	s.mu.Lock()
+	unchanged := c.digest == s.config.digest
+	s.mu.Unlock()
+	if unchanged {
+		return nil
+	}
 	r, err := c.build(s.options)
 	if err != nil {
 		return fmt.Errorf("apply the configuration of the Alertmanager: %w", err)

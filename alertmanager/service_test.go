@@ -77,7 +77,7 @@ func TestAResolutionOutlastsTheNetwork(t *testing.T) {
 			p.send(0, "Before", 0)
 			p.send(0, "During", day)
 			s.expect(outage / 2)
-			must(t, p.Apply(parsed(t, siteConfig)))
+			must(t, p.Apply(parsed(t, siteConfig+"global: {resolve_timeout: 6m}")))
 			p.kill()
 			s.start(Options{})
 			s.expect(outage / 2)

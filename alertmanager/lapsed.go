@@ -1,0 +1,62 @@
+package alertmanager
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/prometheus/alertmanager/alert"
+)
+
+// reprieve is the extra lifetime that a stored alert gets at a start. Once its own lifetime is over
+// the alert has lapsed: until its sender speaks, nobody knows whether it fires.
+type reprieve struct {
+	lapses time.Time
+	// replaced is closed when a sender has renewed or resolved the alert.
+	replaced chan struct{}
+}
+
+// withoutLapsed returns the alerts of a flush that may be notified. If no other alert of the group
+// fires, it first gives the senders of lapsed alerts half of the flush's time.
+func (s *alertStore) withoutLapsed(ctx context.Context, alerts []*alert.Alert) []*alert.Alert {
+	known, lapsed := s.splitLapsed(alerts)
+	if deadline, ok := ctx.Deadline(); ok && len(lapsed) > 0 && !anyFiring(known) {
+		waiting, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+		for _, r := range lapsed {
+			select {
+			case <-r.replaced:
+			case <-waiting.Done():
+			}
+		}
+		known, lapsed = s.splitLapsed(alerts)
+	}
+	if len(lapsed) > 0 && len(known) > 0 && !anyFiring(known) {
+		return alerts // resolutions alone would close the receiver's incident
+	}
+	return known
+}
+
+// splitLapsed replaces an alert that has been resolved since the flush began by its resolution.
+func (s *alertStore) splitLapsed(alerts []*alert.Alert) (known []*alert.Alert, lapsed []*reprieve) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	for _, a := range alerts {
+		switch held := s.alerts[a.Fingerprint()]; {
+		case held == nil || a.ResolvedAt(now):
+			known = append(known, a)
+		case held.ResolvedAt(now):
+			known = append(known, held.Alert)
+		case held.reprieve != nil && !now.Before(held.reprieve.lapses):
+			lapsed = append(lapsed, held.reprieve)
+		default:
+			known = append(known, a)
+		}
+	}
+	return known, lapsed
+}
+
+func anyFiring(alerts []*alert.Alert) bool {
+	return slices.ContainsFunc(alerts, func(a *alert.Alert) bool { return !a.Resolved() })
+}
