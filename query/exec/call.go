@@ -2,6 +2,7 @@ package exec
 
 import (
 	"context"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
@@ -94,6 +95,8 @@ func absentLabels(expr parser.Expr) labels.Labels {
 	case *parser.MatrixSelector:
 		matchers = e.VectorSelector.(*parser.VectorSelector).LabelMatchers
 	}
+	matchers = slices.Clone(matchers)
+	SortMatchers(matchers)
 	b := labels.NewBuilder(labels.EmptyLabels())
 	pinned := make(map[string]bool, len(matchers))
 	for _, m := range matchers {
@@ -107,6 +110,19 @@ func absentLabels(expr parser.Expr) labels.Labels {
 		}
 	}
 	return b.Labels()
+}
+
+// SortMatchers moves the matchers that only take series away, such as a!="x", to the end.
+// Prometheus's index sorts the matchers of a query so, in place, before absent reads them. That
+// decides whether a label that is named twice is in the result.
+func SortMatchers(matchers []*labels.Matcher) {
+	rank := func(m *labels.Matcher) int {
+		if (m.Type == labels.MatchNotEqual || m.Type == labels.MatchNotRegexp) && m.Matches("") {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(matchers, func(a, b *labels.Matcher) int { return rank(a) - rank(b) })
 }
 
 // ofOne calls a function of Prometheus's that maps a histogram to a number.
