@@ -76,28 +76,36 @@ func withFiles(run func(ctx context.Context, paths []string) error) func(context
 
 func (p *program) rulesCheckCommand() *cobra.Command {
 	var strict bool
+	var files offline.RuleFiles
 	cmd := newCommand("check FILE...", "check rule files", rulesCheckHelp, withFiles(func(_ context.Context, paths []string) error {
-		warnings, err := offline.CheckRules(p.stdout, paths)
+		warnings, err := files.Check(p.stdout, paths)
 		if err == nil && strict && warnings > 0 {
 			err = fmt.Errorf("--strict allows no warnings, and there are %d", warnings)
 		}
 		return err
 	}))
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
+	bindUnknownFields(cmd, &files)
 	return cmd
 }
 
 func (p *program) rulesTestCommand() *cobra.Command {
 	var names []string
+	var files offline.RuleFiles
 	cmd := newCommand("test FILE...", "run unit tests of rules", rulesTestHelp, withFiles(func(ctx context.Context, paths []string) error {
 		only, err := regexp.Compile(strings.Join(names, "|"))
 		if err != nil {
 			return fmt.Errorf("%w: --run: %w", errUsage, err)
 		}
-		return offline.RunRuleTests(ctx, p.stdout, paths, only)
+		return files.Test(ctx, p.stdout, paths, only)
 	}))
 	cmd.Flags().StringArrayVar(&names, "run", nil, "regular expression for the names of tests; several are alternatives (default: all)")
+	bindUnknownFields(cmd, &files)
 	return cmd
+}
+
+func bindUnknownFields(cmd *cobra.Command, files *offline.RuleFiles) {
+	cmd.Flags().BoolVar(&files.IgnoreUnknownFields, "ignore-unknown-fields", false, "accept unknown fields in rule files; a server refuses them")
 }
 
 func (p *program) rulesBackfillCommand() *cobra.Command {

@@ -53,6 +53,9 @@ func TestPromtoolsTestFiles(t *testing.T) {
 		wantRules(t, 0, "ok (tests: 1)", "test", "--run=correct", path(name))
 		wantRules(t, 1, "results differ", "test", "--run=wrong", path(name))
 	}
+	wantRules(t, 0, "ok (tests: 1)", "test", "--ignore-unknown-fields", path("rules_run_extrafields"))
+	wantRules(t, 1, "not found", "check", path("rules_extrafields"))
+	wantRules(t, 0, ": ok", "check", "--ignore-unknown-fields", path("rules_extrafields"))
 	wantRules(t, 0, "rules: 5", "check", path("rules"))
 	wantRules(t, 1, "error", "check", path("rules-bad"))
 	wantRules(t, 0, "same name and labels", "check", path("prometheus-rules.lint"))

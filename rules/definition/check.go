@@ -20,8 +20,8 @@ type FileReport struct {
 }
 
 // CheckFiles checks the rule files that match the patterns, as one set.
-func CheckFiles(patterns []string) []FileReport {
-	files := Parser{}.Files(patterns)
+func (p Parser) CheckFiles(patterns []string) []FileReport {
+	files := p.Files(patterns)
 	l := linter{recorded: map[string][]place{}, seen: map[string]bool{}}
 	for _, f := range files {
 		for _, g := range f.Groups {

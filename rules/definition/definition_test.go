@@ -46,7 +46,7 @@ func TestCheckFiles(t *testing.T) {
 	if err := errors.Join(os.WriteFile(path, []byte(sample+"---\n"+sample), 0o600), os.Mkdir(filepath.Join(folder, "..data"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	reports := CheckFiles([]string{filepath.Join(folder, "*"), path, filepath.Join(folder, "*.none"), filepath.Join(folder, "absent.yml")})
+	reports := Parser{}.CheckFiles([]string{filepath.Join(folder, "*"), path, filepath.Join(folder, "*.none"), filepath.Join(folder, "absent.yml")})
 	want := []string{"first YAML document", `label "size"`, `group "other" records elsewhere`, "a later rule records late", "same name and labels"}
 	if len(reports) != 2 || reports[0].Rules != 4 || len(reports[0].Warnings) != len(want) || !errors.Is(reports[1].Errors[0], os.ErrNotExist) {
 		t.Fatalf("%+v", reports)

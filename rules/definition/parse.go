@@ -43,6 +43,8 @@ type Parser struct {
 	Expression func(text string) (parser.Expr, error)
 	// Names says which names are valid; default UTF-8.
 	Names model.ValidationScheme
+	// IgnoreUnknownFields accepts rule files with fields that Prometheus does not have.
+	IgnoreUnknownFields bool
 }
 
 // expressions is Prometheus's parser for one text. It remembers the inputs of all that rulefmt
@@ -95,7 +97,7 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 	if err := yaml.Unmarshal(text, new(yaml.Node)); err != nil {
 		return nil, []error{intake.ExplainYAML(text, err)}
 	}
-	parsed, errs := rulefmt.Parse(text, false, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
+	parsed, errs := rulefmt.Parse(text, p.IgnoreUnknownFields, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
 	if len(errs) > 0 {
 		return nil, errs
 	}

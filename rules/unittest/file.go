@@ -49,13 +49,13 @@ type Result struct {
 }
 
 // RunFile runs the tests of a file whose names match only, or all if that is nil. An error means
-// that the file or its rule files cannot be used.
-func RunFile(ctx context.Context, path string, only *regexp.Regexp, open Open) ([]Result, error) {
+// that the file or its rule files cannot be used. The parser reads the rule files.
+func RunFile(ctx context.Context, path string, only *regexp.Regexp, parser definition.Parser, open Open) ([]Result, error) {
 	f, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}
-	groups, err := f.groups(filepath.Dir(path))
+	groups, err := f.groups(parser, filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func readFile(path string) (f file, err error) {
 }
 
 // groups reads the rule files. Groups that group_eval_order does not name come first.
-func (f file) groups(folder string) (groups []definition.Group, err error) {
+func (f file) groups(parser definition.Parser, folder string) (groups []definition.Group, err error) {
 	for i, name := range f.Order {
 		if slices.Index(f.Order, name) != i {
 			return nil, fmt.Errorf("group_eval_order names %q twice", name)
@@ -99,7 +99,7 @@ func (f file) groups(folder string) (groups []definition.Group, err error) {
 			patterns[i] = filepath.Join(folder, pattern)
 		}
 	}
-	files := definition.Parser{}.Files(patterns)
+	files := parser.Files(patterns)
 	for _, read := range files {
 		groups = append(groups, read.Groups...)
 	}

@@ -20,8 +20,23 @@ import (
 
 // CheckRules reports on the rule files that match the patterns, and fails if one is invalid.
 func CheckRules(out io.Writer, patterns []string) (warnings int, err error) {
+	return RuleFiles{}.Check(out, patterns)
+}
+
+// RuleFiles checks and tests rule files.
+type RuleFiles struct {
+	// IgnoreUnknownFields accepts fields in rule files that a server would refuse.
+	IgnoreUnknownFields bool
+}
+
+func (f RuleFiles) parser() definition.Parser {
+	return definition.Parser{IgnoreUnknownFields: f.IgnoreUnknownFields}
+}
+
+// Check is CheckRules with the options of f.
+func (f RuleFiles) Check(out io.Writer, patterns []string) (warnings int, err error) {
 	var s strings.Builder
-	reports, invalid := definition.CheckFiles(patterns), 0
+	reports, invalid := f.parser().CheckFiles(patterns), 0
 	for _, r := range reports {
 		for _, err := range r.Errors {
 			fmt.Fprintf(&s, "%s: error: %v\n", r.Path, err)
@@ -41,13 +56,13 @@ func CheckRules(out io.Writer, patterns []string) (warnings int, err error) {
 	return warnings, err
 }
 
-// RunRuleTests runs files of unit tests, reports on each, and fails if a test does. If only is
+// Test runs files of unit tests, reports on each, and fails if a test does. If only is
 // not nil, it selects tests by name.
-func RunRuleTests(ctx context.Context, out io.Writer, paths []string, only *regexp.Regexp) error {
+func (f RuleFiles) Test(ctx context.Context, out io.Writer, paths []string, only *regexp.Regexp) error {
 	failed := 0
 	for _, path := range paths {
 		var s strings.Builder
-		results, err := unittest.RunFile(ctx, path, only, openScratch)
+		results, err := unittest.RunFile(ctx, path, only, f.parser(), openScratch)
 		if err != nil {
 			fmt.Fprintf(&s, "%s: error: %v\n", path, err)
 		}
