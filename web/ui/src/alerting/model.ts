@@ -10,7 +10,7 @@ export interface Alert { labels: Labels; annotations: Labels; state: string; act
 export interface Rule {
   type: 'alerting' | 'recording'; name: string; query: string; labels?: Labels
   health: string; lastError?: string; evaluationTime: number; lastEvaluation: string
-  samplesRead?: number; series?: number; failedInputs?: string[]
+  samplesRead?: number; series?: number; failedInputs?: string[]; warnings?: string[]
   state?: string; duration?: number; keepFiringFor?: number; annotations?: Labels; alerts?: Alert[]
 }
 export interface Group {

@@ -31,7 +31,8 @@ export function RulesPage({ route }: { route: Route }) {
 
 function GroupCard({ group }: { group: Group }) {
   const failing = group.rules.filter(fails)
-  const [shown, more] = useFirst([...failing, ...group.rules.filter((r) => !fails(r))], 15, 'rules')
+  const warned = group.rules.filter((r) => !fails(r) && r.warnings)
+  const [shown, more] = useFirst([...failing, ...warned, ...group.rules.filter((r) => !fails(r) && !r.warnings)], 15, 'rules')
   const share = (100 * group.evaluationTime) / group.interval
   return (
     <section class={`card rule ${failing.length > 0 || group.lastError ? 'failed' : group.late ? 'pending' : ''}`} aria-label={visible(group.name)}>
@@ -39,6 +40,7 @@ function GroupCard({ group }: { group: Group }) {
         <div>
           <h2>{visible(group.name)}</h2>
           {failing.length > 0 && <em class="state failed">{count(failing.length)} failing</em>}
+          {warned.length > 0 && <em class="state pending">{count(warned.length)} with warnings</em>}
           {group.late && <em class="state pending">late</em>}
           <span class="note">{group.source === 'api' && 'namespace '}{visible(group.file)}</span>
         </div>

@@ -62,6 +62,7 @@ export function RuleErrors({ rule }: { rule: Rule }) {
     <>
       {rule.lastError && <p class="rule-error">{visible(rule.lastError)}</p>}
       {rule.failedInputs && <p class="warning">It reads rules that fail: {visible(rule.failedInputs.join(', '))}.</p>}
+      {rule.warnings?.map((text) => <p key={text} class="warning">{visible(text)}</p>)}
     </>
   )
 }
