@@ -6,13 +6,18 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/valyala/fasthttp"
+	"github.com/valyala/fasthttp/fasthttpadaptor"
 
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/cluster/join"
@@ -25,6 +30,7 @@ import (
 
 const (
 	alertmanagerPath = "/alertmanager"
+	alertmanagerOff  = "the embedded Alertmanager is off: set alertmanager.config.file"
 	// Bounds of one request to the embedded Alertmanager.
 	alertsBodyBytesMax     = 4 << 20
 	alertmanagerRequestMax = 30 * time.Second
@@ -91,6 +97,38 @@ func (a *alerting) embeddedRoutes() []route {
 	return routes
 }
 
+// alertmanagerProbes are the routes that an Alertmanager has beside its API. Each node answers for
+// itself, from its first moment on.
+func (n *Node) alertmanagerProbes() []route {
+	embedded := func(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
+		return func(ctx *fasthttp.RequestCtx) {
+			if n.Config().Alertmanager.Loaded == nil {
+				failText(ctx, fasthttp.StatusNotFound, alertmanagerOff)
+				return
+			}
+			handle(ctx)
+		}
+	}
+	metrics := fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(prometheus.GathererFunc(n.alertmanagerMetrics),
+		promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: alertmanagerConcurrency}))
+	return []route{
+		{methods: get, path: alertmanagerPath + "/-/healthy", handle: embedded(n.health.healthy), scope: auth.Public},
+		{methods: get, path: alertmanagerPath + "/-/ready", handle: embedded(n.health.readiness), scope: auth.Public},
+		{methods: get, path: alertmanagerPath + "/metrics", handle: embedded(metrics), scope: auth.Read, shared: true},
+		{methods: putPost, path: alertmanagerPath + "/-/reload", handle: n.lifecycle(embedded(n.reload)), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
+	}
+}
+
+// alertmanagerMetrics gathers the metrics of the Alertmanager and of the process. With all others,
+// a job for each of the two routes would count everything twice.
+func (n *Node) alertmanagerMetrics() ([]*dto.MetricFamily, error) {
+	families, err := n.registry.Gather()
+	return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool {
+		part, _, _ := strings.Cut(strings.TrimPrefix(f.GetName(), "varve_"), "_")
+		return part != "alertmanager" && part != "process" && part != "go"
+	}), err
+}
+
 // redirectTo keeps the location relative, so that it works behind a proxy.
 func redirectTo(location string) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
@@ -101,7 +139,7 @@ func redirectTo(location string) fasthttp.RequestHandler {
 
 func (a *alerting) serveEmbedded(ctx *fasthttp.RequestCtx) {
 	if a.embedded == nil {
-		failAlertmanager(ctx, fasthttp.StatusNotFound, "the embedded Alertmanager is off: set alertmanager.config.file")
+		failAlertmanager(ctx, fasthttp.StatusNotFound, alertmanagerOff)
 		return
 	}
 	id := tenantOf(ctx)

@@ -72,7 +72,7 @@ func TestEmbeddedAlertmanager(t *testing.T) {
 	routeTo("missing")
 	n.do("POST", "/-/reload", "").want(t, "a wrong file", 500, `undefined receiver "missing"`)
 	routeTo("hook")
-	n.do("POST", "/-/reload", "").want(t, "reload", 200, "")
+	n.do("POST", "/alertmanager/-/reload", "").want(t, "reload", 200, "")
 	await(t, func() bool {
 		return strings.Contains(received.String(), `"externalURL":"https://varve.example/x/alertmanager"`)
 	})
@@ -85,6 +85,25 @@ func TestEmbeddedAlertmanager(t *testing.T) {
 		t.Error("the log lacks the omission, or the status shows a secret")
 	}
 	n.stop()
+}
+
+func TestTheProbesOfAnAlertmanager(t *testing.T) {
+	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, _ *Options) { c.Web.ConfigFile = guarded(t) }))
+	n.get("/alertmanager/-/healthy").want(t, "healthy", 200, "healthy")
+	n.get("/alertmanager/-/ready").want(t, "ready", 200, "")
+	n.get("/alertmanager/metrics").want(t, "metrics for a stranger", 401, "")
+	metrics := n.do("GET", "/alertmanager/metrics", "", "Authorization", "Bearer "+tokenOf("read"))
+	for name, want := range map[string]bool{"alertmanager_notifications_total": true, "varve_alertmanager_active": true, "go_goroutines": true, "varve_rules_": false} {
+		if strings.Contains(metrics.body, "\n"+name) != want {
+			t.Errorf("%s is in the metrics: %t", name, !want)
+		}
+	}
+	n.do("POST", "/alertmanager/-/reload", "", "Authorization", "Bearer "+tokenOf("admin")).want(t, "reload", 403, "Lifecycle API is not enabled")
+	n.stop()
+	off := startFull(t, t.TempDir(), nil)
+	for _, path := range []string{"-/healthy", "-/ready", "metrics"} {
+		off.get("/alertmanager/"+path).want(t, path, 404, "the embedded Alertmanager is off")
+	}
 }
 
 func TestASenderMayAlertButNotSilence(t *testing.T) {

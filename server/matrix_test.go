@@ -27,7 +27,7 @@ func allRoutes(n *testNode) []*route {
 
 // openToNobody are the only routes that answer without credentials. They tell whether
 // there is a server.
-var openToNobody = []string{"/-/healthy", "/-/ready", "/ping", "/health", "/influx/ping", "/influx/health"}
+var openToNobody = []string{"/-/healthy", "/-/ready", "/alertmanager/-/healthy", "/alertmanager/-/ready", "/ping", "/health", "/influx/ping", "/influx/health"}
 
 // How a request ends before its handler, by a word of the answer.
 const (

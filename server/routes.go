@@ -42,6 +42,7 @@ func (n *Node) ownRoutes() []route {
 		{methods: putPost, path: "/-/reload", handle: n.lifecycle(n.reload), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 		{methods: putPost, path: "/-/quit", handle: n.lifecycle(n.quitByRequest), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 	}
+	routes = append(routes, n.alertmanagerProbes()...)
 	for _, path := range n.front.pages.Paths() {
 		routes = append(routes, route{methods: get, path: path, handle: n.front.pages.Handle, scope: auth.Read})
 	}

@@ -168,6 +168,52 @@ func TestRuleFilesFollowAReload(t *testing.T) {
 	}
 }
 
+func TestAWrongRuleFileFailsTheReload(t *testing.T) {
+	folder := t.TempDir()
+	files := withRuleFiles(t, folder, "--web.enable-lifecycle")
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		files(c, o)
+		c.Web.EnableLifecycle = true
+	})
+	putRuleFile(t, filepath.Join(folder, "a.rules"), "groups: [{name: g, rules: [{alert: A, expr: 'up =='}]}]")
+	putRuleFile(t, filepath.Join(folder, "b.rules"), "groups: [{name: g, rules: [{alert: B, expr: 'quantile(2, vector(1))'}]}]")
+	refused := n.do("POST", "/-/reload", "")
+	refused.want(t, "the file", 500, "a.rules")
+	refused.want(t, "the reason", 500, "could not parse expression")
+	n.get("/api/v1/status/runtimeinfo").want(t, "the status", 200, `"reloadConfigSuccess":false`)
+	n.get("/metrics").want(t, "the count", 200, `varve_server_reloads_total{outcome="failure"} 1`)
+	n.shows("/api/v1/rules", `"warnings":["PromQL warning: quantile value should be between 0 and 1`)
+	putRuleFile(t, filepath.Join(folder, "a.rules"), "groups: []")
+	n.answered(200, "POST", "/-/reload", "")
+	n.get("/api/v1/status/runtimeinfo").want(t, "the status", 200, `"reloadConfigSuccess":true`)
+}
+
+func TestExternalLabelsFollowAReload(t *testing.T) {
+	folder := t.TempDir()
+	putRuleFile(t, filepath.Join(folder, "a.rules"), "groups: [{name: g, rules: [{alert: A, expr: vector(1), annotations: {at: '{{ $externalLabels.site }}'}}]}]")
+	files := withRuleFiles(t, folder)
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		withAlertmanager(t, files)(c, o)
+		load, embedded := o.Reload, c.Alertmanager
+		c.Rules.ResendDelay = 0
+		o.Reload = func() (config.Config, error) {
+			loaded, err := load()
+			loaded.Alertmanager = embedded
+			return loaded, err
+		}
+	})
+	for _, site := range []string{"north", "south"} {
+		putRuleFile(t, filepath.Join(folder, "prometheus.yml"), "global: {evaluation_interval: 50ms, external_labels: {site: "+site+"}}\nrule_files: ['*.rules']\n")
+		if err := n.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		n.shows("/alertmanager/api/v2/alerts?filter=site%3D"+site, `"at":"`+site+`"`)
+	}
+	if strings.Contains(n.log.String(), "global.external_labels") {
+		t.Error("the log asks for a restart")
+	}
+}
+
 // TestRulesInSnapshotsAndChecks serves the snapshot that backups copy, then damages a row of it.
 func TestRulesInSnapshotsAndChecks(t *testing.T) {
 	folder, clock := t.TempDir(), running()
