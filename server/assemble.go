@@ -254,8 +254,9 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
 	return api.New(deps, api.Options{
 		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI},
-		CORSOrigin: origins(c.Web.CORSOrigin), ExternalLabels: c.Scrape.Jobs.ExternalLabels(), Features: apiFeatures(c),
-		FormBytesMax: int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
+		CORSOrigin: origins(c.Web.CORSOrigin), Features: apiFeatures(c),
+		ExternalLabels: func() map[string]string { return n.Config().Scrape.Jobs.ExternalLabels() },
+		FormBytesMax:   int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
 	})
 }
 

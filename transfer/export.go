@@ -23,7 +23,10 @@ type Exported struct {
 	Lines   int
 	Bytes   int64 // before they are compressed
 	Skipped int   // native histogram samples, for which the format has no place
-	Took    time.Duration
+	// Gone lists the times of which the server has only windows, as "a..b, c..d". Damaged
+	// describes damaged data that it left out. Both are empty if the export is whole.
+	Gone, Damaged string
+	Took          time.Duration
 }
 
 // Export writes what a server exports to a file, compressed if its name ends in
@@ -46,8 +49,24 @@ func Export(ctx context.Context, from *Target, f Filter, path string, stdout io.
 		return e, fmt.Errorf("export from %s: %w", from.URL, err)
 	}
 	e.Skipped = skippedHistograms(reply).N
+	e.Gone, e.Damaged = reply.Header.Get(headerGone), damageOf(reply)
 	e.Took = time.Since(began)
 	return e, nil
+}
+
+// Missing returns an error that names what the export lacks, or nil if it is whole.
+func (e *Exported) Missing() error {
+	var all []error
+	if e.Skipped > 0 {
+		all = append(all, fmt.Errorf("%d native histogram samples were left out: the format has no place for them", e.Skipped))
+	}
+	if e.Gone != "" {
+		all = append(all, fmt.Errorf("samples are gone for %s: only downsampled windows are left, which a backup keeps and an export cannot hold", e.Gone))
+	}
+	if e.Damaged != "" {
+		all = append(all, errors.New(e.Damaged))
+	}
+	return errors.Join(all...)
 }
 
 // Write counts what is written.

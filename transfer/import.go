@@ -47,6 +47,7 @@ type Loss struct {
 	Reason  string
 	N       int
 	Example string // the first of the reason
+	When    string `json:",omitempty"` // ranges of time, where they are known: "a..b, c..d"
 }
 
 // Options tune an import. The zero value works.

@@ -57,15 +57,17 @@ func (r *remoteRead) Parts(context.Context) ([]Part, error) { return daysOf(r.fi
 // Read implements Source.
 func (r *remoteRead) Read(ctx context.Context, part Part, to Sink) error {
 	pack := &packer{to: to}
+	var lost dayLosses
 	for _, selector := range r.filter.Selectors {
-		if err := r.readSelector(ctx, selector, part, pack); err != nil {
+		if err := r.readSelector(ctx, selector, part, pack, &lost); err != nil {
 			return err
 		}
 	}
+	lost.report(to)
 	return pack.flush()
 }
 
-func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matcher, part Part, pack *packer) error {
+func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matcher, part Part, pack *packer, lost *dayLosses) error {
 	query := &prompb.Query{StartTimestampMs: part.from, EndTimestampMs: part.to}
 	for _, m := range selector {
 		query.Matchers = append(query.Matchers, &prompb.LabelMatcher{Type: prompb.LabelMatcher_Type(m.Type), Name: m.Name, Value: m.Value})
@@ -87,12 +89,14 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 	q.Header.Set("Content-Type", "application/x-protobuf")
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")
+	q.Header.Set(headerAccept, "1")
 	reply, err := r.http.Do(q)
 	if err != nil {
 		return err
 	}
 	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
+	defer lost.read(reply) // after the body, for its trailers
+	if reply.StatusCode != http.StatusOK && reply.StatusCode != http.StatusPartialContent {
 		return statusError(reply)
 	}
 	if strings.HasPrefix(reply.Header.Get("Content-Type"), "application/x-streamed-protobuf") {

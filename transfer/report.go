@@ -55,6 +55,9 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	for _, l := range r.Lost {
 		fmt.Fprintf(&s, "  lost        %d (%s): %s\n", l.N, l.Reason, l.Example)
+		if l.When != "" {
+			fmt.Fprintf(&s, "              %s\n", l.When)
+		}
 	}
 	_, err := io.WriteString(w, s.String())
 	return err
@@ -142,6 +145,7 @@ func (c *counts) lose(l Loss) {
 	for i := range c.r.Lost {
 		if c.r.Lost[i].Reason == l.Reason {
 			c.r.Lost[i].N += l.N
+			c.r.Lost[i].When = joinTimes(c.r.Lost[i].When, l.When)
 			return
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
 
+	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/rules/definition"
 )
 
@@ -32,6 +33,8 @@ type backfill struct {
 	server *Target
 	filter Filter
 	rules  []recording // each after those that it reads
+
+	incomplete map[string]bool // names of the rules of which evaluations were left out
 }
 
 type recording struct {
@@ -72,7 +75,7 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if len(all) == 0 {
 		return nil, errors.New("the files have no recording rules")
 	}
-	return &backfill{server, f, inputsFirst(all)}, nil
+	return &backfill{server, f, inputsFirst(all), map[string]bool{}}, nil
 }
 
 // inputsFirst puts each rule after the rules of other names that it reads. Apart from that, the
@@ -123,19 +126,25 @@ func (b *backfill) Parts(context.Context) ([]Part, error) {
 
 var errOverLimit = errors.New("the server cannot evaluate it")
 
+// incompleteError holds the server's warning that an answer lacks data or is approximate.
+type incompleteError struct{ warning string }
+
+func (e *incompleteError) Error() string { return e.warning }
+
 // Read implements Source. It asks for fewer steps at once while the server refuses a query.
 func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 	r, p := b.rules[part.index], packer{to: to}
+	// No warning tells that an input was not recorded in full.
+	if i := slices.IndexFunc(r.Metrics, func(name string) bool { return name != r.name && b.incomplete[name] }); i >= 0 {
+		b.leaveOut(r, part.from, part.to, fmt.Sprintf("it reads %s, which is incomplete", r.Metrics[i]), to)
+		return nil
+	}
 	for from, steps := part.from, int64(backfillSteps); from <= part.to; {
 		last := min(from+(steps-1)*r.step, part.to)
-		// One step earlier shows the series that end at from.
-		result, err := b.query(ctx, r, max(from-r.step, part.from), last)
+		err := b.record(ctx, part, from, last, &p)
 		if errors.Is(err, errOverLimit) && steps > 1 {
 			steps /= 2
 			continue
-		}
-		if err == nil {
-			err = r.pack(&p, result, from, last)
 		}
 		if err != nil {
 			return err
@@ -145,8 +154,57 @@ func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 	return p.flush()
 }
 
+// record stores the evaluations from one time to another, except those of which the server warns.
+// It halves a range of which the server warns, as long as one of its ends is whole.
+func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *packer) error {
+	r := b.rules[part.index]
+	// One step earlier shows the series that end at from.
+	ask := func(from, last int64) ([]recorded, error) { return b.query(ctx, r, max(from-r.step, part.from), last) }
+	result, err := ask(from, last)
+	if err == nil {
+		return r.pack(p, result, from, last)
+	}
+	warned, ok := errors.AsType[*incompleteError](err)
+	if !ok {
+		return err
+	}
+	for _, end := range []int64{from, last} {
+		if from == last {
+			break
+		}
+		_, err := ask(end, end)
+		if _, ok := errors.AsType[*incompleteError](err); ok {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		middle := from + (last-from)/r.step/2*r.step
+		if err := b.record(ctx, part, from, middle, p); err != nil {
+			return err
+		}
+		return b.record(ctx, part, middle+r.step, last, p)
+	}
+	b.leaveOut(r, from, last, warned.warning, p.to)
+	return nil
+}
+
+// leaveOut reports evaluations that are not stored.
+func (b *backfill) leaveOut(r recording, from, last int64, why string, to Sink) {
+	b.incomplete[r.name] = true
+	var when plan.Times
+	when.Add(from, last+r.step-1)
+	to.Lost(Loss{
+		Reason: "incomplete_input", N: int((last-from)/r.step + 1), When: when.String(),
+		Example: fmt.Sprintf("evaluations that were not stored, as of %s: %s", r.name, why),
+	})
+}
+
 func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]recorded, error) {
 	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}, "histograms": {"exact"}}
+	if from == to { // windows may answer a single step roughly, without a warning
+		form.Set("max_source_resolution", "raw")
+	}
 	setTime(form, "start", from)
 	setTime(form, "end", to)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, b.server.URL+"/api/v1/query_range", strings.NewReader(form.Encode()))
@@ -166,9 +224,17 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]re
 		}
 		return nil, fmt.Errorf("status %d: %s", reply.StatusCode, text)
 	}
-	var answer struct{ Data rangeAnswer }
+	var answer struct {
+		Data     rangeAnswer
+		Warnings []string
+	}
 	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	for _, warning := range answer.Warnings {
+		if !aboutExpression.MatchString(warning) { // an unknown one counts too: results stay for long
+			return nil, &incompleteError{warning}
+		}
 	}
 	return answer.Data.series()
 }

@@ -49,6 +49,9 @@ func (v *victoria) Read(ctx context.Context, part Part, to Sink) error {
 		return err
 	}
 	to.Lost(skippedHistograms(reply))
+	var lost dayLosses
+	lost.read(reply)
+	lost.report(to)
 	return nil
 }
 

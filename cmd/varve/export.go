@@ -18,8 +18,8 @@ const exportHelp = `Copy samples out of a server, as JSON lines.
   varve export --match=up | wc -l
 
 A file whose name ends in .gz or .zst is compressed. varve import jsonl reads it, and
-so does VictoriaMetrics. Native histograms have no place in the format: how many were
-left out is said, and the exit code is 1 then.
+so does VictoriaMetrics. The command names what it leaves out, and exits with 1 then:
+native histograms, days that have only downsampled windows, and damaged data.
 
 `
 
@@ -65,8 +65,5 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 		return err
 	}
 	fmt.Fprintf(e.stderr, "exported %d lines, %.1f MiB in %s\n", done.Lines, float64(done.Bytes)/(1<<20), done.Took.Round(time.Millisecond))
-	if done.Skipped > 0 {
-		return fmt.Errorf("%d native histogram samples were left out: the format has no place for them", done.Skipped)
-	}
-	return nil
+	return done.Missing()
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/transfer"
 )
 
 // queryCommand asks a server a PromQL question.
@@ -52,6 +54,8 @@ such as 2026-01-31, 2026-01 and 2026-01-31T12:00:05+01:00, local unless they nam
 --start=2026-01 --end=2026-01 is the whole month.
 
 In CSV a label that a spreadsheet would take for a formula has a ' in front of it.
+
+An answer that is incomplete or approximate is printed with a warning, and the exit code is 1.
 
 `
 
@@ -109,7 +113,13 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 	for _, info := range answer.Infos {
 		fmt.Fprintln(c.stderr, "varve: note:", terminal.Text(info))
 	}
-	return c.write(answer, question)
+	if err := c.write(answer, question); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) {
+		return errors.New("the answer is incomplete or approximate, as the warnings say")
+	}
+	return nil
 }
 
 // check refuses flags that contradict each other.

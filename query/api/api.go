@@ -54,8 +54,9 @@ type Options struct {
 	Build BuildInfo
 	// CORSOrigin is matched by the origins that may read answers; nil allows all.
 	CORSOrigin *regexp.Regexp
-	// ExternalLabels are added to what federation and remote read give away.
-	ExternalLabels map[string]string
+	// ExternalLabels returns the labels that are added to what federation and remote read give
+	// away; nil: there are none. A request calls it once.
+	ExternalLabels func() map[string]string
 	// Features says, by category and name, what the rest of the server offers.
 	Features map[string]map[string]bool
 
@@ -83,6 +84,9 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.FormBytesMax, 10<<20)
 	orDefault(&o.ReadSamplesMax, 50_000_000)
 	orDefault(&o.ReadFrameBytes, 1<<20)
+	if o.ExternalLabels == nil {
+		o.ExternalLabels = func() map[string]string { return nil }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

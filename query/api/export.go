@@ -44,6 +44,10 @@ func (a *API) export(ctx context.Context, c *call) error {
 	if e.rows, err = exportedRows(c.params); err != nil {
 		return err
 	}
+	lacks, err := newMissing(c)
+	if err != nil {
+		return err
+	}
 	_, _, leave, err := a.deps.Engine.AdmitStream(ctx)
 	if err != nil {
 		return err
@@ -58,7 +62,11 @@ func (a *API) export(ctx context.Context, c *call) error {
 	hints := &storage.SelectHints{Start: milliseconds(l.start), End: milliseconds(l.end)}
 	sets := make([]storage.SeriesSet, 0, len(l.selectors))
 	for _, selector := range l.selectors {
-		sets = append(sets, q.Select(ctx, true, hints, selector...))
+		set := q.Select(ctx, true, hints, selector...)
+		if err := lacks.selected(ctx, set, hints.Start, hints.End, selector); err != nil {
+			return ofStorage(err)
+		}
+		sets = append(sets, set)
 	}
 	e.set = sets[0]
 	if len(sets) > 1 {
@@ -67,8 +75,8 @@ func (a *API) export(ctx context.Context, c *call) error {
 	c.http.SetContentType("application/stream+json; charset=utf-8")
 	header := &c.http.Response.Header
 	e.finish = func(skipped int) { header.Set(headerSkipped, strconv.Itoa(skipped)) }
-	if err := c.send(e); err != nil {
-		return ofStorage(err)
+	if err := lacks.send(e, c.send); err != nil {
+		return err
 	}
 	if !e.done { // the rest is sent in chunks, and the number after them
 		return header.AddTrailer(headerSkipped)

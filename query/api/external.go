@@ -8,6 +8,9 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 )
 
+// externalLabels are the external labels of one request.
+type externalLabels map[string]string
+
 // givenSelector selects series by their labels as they are given away: with the external
 // labels of which a series has none of its own. The storage knows only its own.
 type givenSelector struct {
@@ -17,10 +20,10 @@ type givenSelector struct {
 
 // given translates a selector for the storage. Where the external label and an absent one
 // get the same verdict of a matcher, it stays.
-func (a *API) given(selector []*labels.Matcher) givenSelector {
+func (x externalLabels) given(selector []*labels.Matcher) givenSelector {
 	var g givenSelector
 	for _, m := range selector {
-		external := a.options.ExternalLabels[m.Name]
+		external := x[m.Name]
 		if external == "" || m.Matches(external) == m.Matches("") {
 			g.matchers = append(g.matchers, m)
 			continue

@@ -17,7 +17,7 @@ import (
 // themselves, by every kind of matcher, and gets those that match as they are given away.
 func TestSelectorsSeeExternalLabels(t *testing.T) {
 	const external = "node" // series of job api and prometheus have another, others none
-	s := serve(t, depsOfTestStorage(t), Options{ExternalLabels: map[string]string{"job": external}}, false)
+	s := serve(t, depsOfTestStorage(t), Options{ExternalLabels: func() map[string]string { return map[string]string{"job": external} }}, false)
 	everything := read(t, serve(t, depsOfTestStorage(t), Options{}, false), readRequest(t, nil, matching("__name__", ".+")))
 	stored := seriesRead(t, everything)
 	for _, matcher := range []string{

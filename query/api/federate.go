@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -20,6 +21,9 @@ import (
 	"github.com/varve-db/varve/query"
 )
 
+// metricIncomplete is in the answer of a federation that lacks samples.
+const metricIncomplete = "varve_federation_incomplete"
+
 // federate exposes the newest sample of every series that a selector matches, as
 // a scraped target would.
 func (a *API) federate(ctx context.Context, c *call) error {
@@ -30,16 +34,24 @@ func (a *API) federate(ctx context.Context, c *call) error {
 	if err != nil {
 		return badData(err)
 	}
+	lacks, err := newMissing(c)
+	if err != nil {
+		return err
+	}
 	ctx, budget, leave, err := a.deps.Engine.AdmitStream(ctx)
 	if err != nil {
 		return err
 	}
 	c.atEnd(leave)
-	samples, err := a.newest(ctx, query.Limited(c.from.Queryable, budget), selectors)
+	external := externalLabels(a.options.ExternalLabels())
+	samples, err := a.newest(ctx, query.Limited(c.from.Queryable, budget), selectors, external, lacks)
 	if err != nil {
 		return ofStorage(err)
 	}
 	budget.Settle()
+	if lacks.refusal() != nil { // a scraper sees no header
+		samples = append(samples, promql.Sample{Metric: labels.FromStrings(labels.MetricName, metricIncomplete), T: milliseconds(a.deps.Now()), F: 1})
+	}
 	slices.SortStableFunc(samples, func(x, y promql.Sample) int {
 		return strings.Compare(x.Metric.Get(labels.MetricName), y.Metric.Get(labels.MetricName))
 	})
@@ -47,11 +59,11 @@ func (a *API) federate(ctx context.Context, c *call) error {
 		http.Header{"Accept": {string(c.http.Request.Header.Peek("Accept"))}},
 		expfmt.NewFormat(expfmt.TypeProtoDelim), expfmt.NewFormat(expfmt.TypeProtoText),
 		expfmt.NewFormat(expfmt.TypeProtoCompact), expfmt.NewFormat(expfmt.TypeTextPlain))
-	e := &exposition{external: a.externalLabels(), samples: samples, ended: c.goesOn(ctx)}
+	e := &exposition{external: external.exposed(), samples: samples, ended: c.goesOn(ctx)}
 	e.encoder = expfmt.NewEncoder(&e.body, format)
 	e.protobuf = format.FormatType() != expfmt.TypeTextPlain
 	c.http.SetContentType(string(format))
-	return c.send(e)
+	return lacks.send(e, c.send)
 }
 
 // ofStorage makes what is no more special a failure of the server.
@@ -59,30 +71,31 @@ func ofStorage(err error) error {
 	if f := classify(err); f.kind != kindExecution {
 		return f
 	}
-	if _, ok := asLimit(err); ok {
+	_, incomplete := errors.AsType[*incompleteError](err)
+	if _, ok := asLimit(err); ok || incomplete {
 		return err
 	}
 	return &failure{kindInternal, err}
 }
 
-// externalLabels are the labels of everything exposed, in order. An instance of
+// exposed returns the labels of everything exposed, in order. An instance of
 // its own keeps the scraper from adding one that is wrong.
-func (a *API) externalLabels() []*dto.LabelPair {
+func (x externalLabels) exposed() []*dto.LabelPair {
 	pairs := []*dto.LabelPair{}
-	for name, value := range a.options.ExternalLabels {
+	for name, value := range x {
 		pairs = append(pairs, pair(name, value))
 	}
-	if _, ok := a.options.ExternalLabels["instance"]; !ok {
+	if _, ok := x["instance"]; !ok {
 		pairs = append(pairs, pair("instance", ""))
 	}
-	slices.SortFunc(pairs, func(x, y *dto.LabelPair) int { return strings.Compare(x.GetName(), y.GetName()) })
+	slices.SortFunc(pairs, func(p, q *dto.LabelPair) int { return strings.Compare(p.GetName(), q.GetName()) })
 	return pairs
 }
 
 func pair(name, value string) *dto.LabelPair { return &dto.LabelPair{Name: &name, Value: &value} }
 
 // newest selects the last sample of each series, unless it is a stale marker.
-func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]*labels.Matcher) (promql.Vector, error) {
+func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]*labels.Matcher, external externalLabels, lacks *missing) (promql.Vector, error) {
 	now := a.deps.Now()
 	mint, maxt := milliseconds(now.Add(-a.deps.Engine.Lookback())), milliseconds(now)
 	q, err := from.Querier(mint, maxt)
@@ -93,8 +106,12 @@ func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]
 	hints := &storage.SelectHints{Start: mint, End: maxt}
 	var sets []storage.SeriesSet
 	for _, selector := range selectors {
-		g := a.given(selector)
-		sets = append(sets, givenSet[storage.Series]{q.Select(ctx, true, hints, g.matchers...), g})
+		g := external.given(selector)
+		set := q.Select(ctx, true, hints, g.matchers...)
+		if err := lacks.selected(ctx, fixedWarnings(nil), mint, maxt, g.matchers); err != nil {
+			return nil, err
+		}
+		sets = append(sets, givenSet[storage.Series]{set, g})
 	}
 	set := storage.NewMergeSeriesSet(sets, 0, storage.ChainedSeriesMerge)
 	window := storage.NewBuffer(maxt - mint)
@@ -113,6 +130,7 @@ func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]
 		sample.Metric = cloned(set.At().Labels()) // it outlives the querier
 		samples = append(samples, sample)
 	}
+	lacks.sets = []warner{fixedWarnings(set.Warnings())} // the querier is closed before they are sent
 	return samples, set.Err()
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/query"
 )
@@ -30,20 +31,24 @@ func (a *API) read(ctx context.Context, c *call) error {
 	if err != nil {
 		return badData(err)
 	}
+	lacks, err := newMissing(c)
+	if err != nil {
+		return err
+	}
 	if kind == prompb.ReadRequest_STREAMED_XOR_CHUNKS {
 		ctx, budget, leave, err := a.deps.Engine.AdmitStream(ctx)
 		if err != nil {
 			return err
 		}
 		c.atEnd(leave) // storage is read as the body is written
-		return a.readChunks(ctx, c, budget.Streaming(), request)
+		return a.readChunks(ctx, c, budget.Streaming(), request, lacks)
 	}
 	ctx, budget, leave, err := a.deps.Engine.Admit(ctx, 0)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	return a.readSamples(ctx, c, budget, request)
+	return a.readSamples(ctx, c, budget, request, lacks)
 }
 
 func decodeRead(c *call) (*prompb.ReadRequest, error) {
@@ -83,16 +88,16 @@ func readKind(accepted []prompb.ReadRequest_ResponseType) (prompb.ReadRequest_Re
 		accepted, []prompb.ReadRequest_ResponseType{prompb.ReadRequest_SAMPLES, prompb.ReadRequest_STREAMED_XOR_CHUNKS})
 }
 
-func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest) error {
+func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest, lacks *missing) error {
 	response := prompb.ReadResponse{Results: make([]*prompb.QueryResult, len(request.Queries))}
-	from := query.Limited(c.from.Queryable, budget)
-	left := a.options.ReadSamplesMax
+	external := externalLabels(a.options.ExternalLabels())
+	reader := sampleReader{from: query.Limited(c.from.Queryable, budget), lacks: lacks, left: a.options.ReadSamplesMax}
 	for i, q := range request.Queries {
 		matchers, err := readMatchers(q.Matchers)
 		if err != nil {
 			return badData(err)
 		}
-		response.Results[i], err = readResult(ctx, from, q, a.given(matchers), &left)
+		response.Results[i], err = reader.result(ctx, q, external.given(matchers))
 		if errors.Is(err, errSamplesMax) {
 			return badData(fmt.Errorf("exceeded sample limit (%d)", a.options.ReadSamplesMax))
 		}
@@ -100,7 +105,7 @@ func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, re
 			return ofStorage(err)
 		}
 		for _, series := range response.Results[i].Timeseries {
-			series.Labels = mergeLabels(series.Labels, a.readLabels())
+			series.Labels = mergeLabels(series.Labels, external.forRead())
 		}
 	}
 	raw, err := response.Marshal()
@@ -109,30 +114,68 @@ func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, re
 	}
 	c.http.SetContentType("application/x-protobuf")
 	c.http.Response.Header.Set("Content-Encoding", "snappy")
-	return a.buffers.send(c.http, whole(snappy.Encode(nil, raw)), false, c.end)
+	return a.sendRead(c, whole(snappy.Encode(nil, raw)), lacks, func() bool { return reader.left == a.options.ReadSamplesMax })
+}
+
+// sendRead sends the answer of a remote read. Prometheus reads no header, takes every 2xx, and
+// shows an error as a warning in place of all samples. So an incomplete answer is an error if it
+// is empty, which costs no client a sample, and has the status 206 otherwise.
+func (a *API) sendRead(c *call, body source, lacks *missing, empty func() bool) error {
+	informed := len(c.http.Request.Header.Peek(headerAccept)) > 0
+	checked := &thenSource{from: body, then: func() error {
+		if empty() && !informed {
+			return lacks.refusal()
+		}
+		return nil
+	}}
+	err := lacks.send(checked, func(s source) error { return a.buffers.send(c.http, s, false, c.end) })
+	if err == nil && lacks.refusal() != nil {
+		c.http.SetStatusCode(fasthttp.StatusPartialContent)
+	}
+	return err
+}
+
+// selectedRead is selected for a query of a remote read.
+func (m *missing) selectedRead(ctx context.Context, set warner, q *prompb.Query, ms []*labels.Matcher) error {
+	if q.Hints != nil && q.Hints.Func == "series" { // it wants no samples
+		m.sets = append(m.sets, set)
+		return nil
+	}
+	return m.selected(ctx, set, q.StartTimestampMs, q.EndTimestampMs, ms)
 }
 
 var errSamplesMax = errors.New("too many samples")
 
-// readResult reads the samples of one query, of which left may be had.
-func readResult(ctx context.Context, from storage.Queryable, q *prompb.Query, selector givenSelector, left *int) (*prompb.QueryResult, error) {
-	querier, err := from.Querier(q.StartTimestampMs, q.EndTimestampMs)
+// sampleReader reads the queries of an unstreamed remote read.
+type sampleReader struct {
+	from  storage.Queryable
+	lacks *missing
+	left  int // samples that may still be read
+}
+
+// result reads the samples of one query.
+func (r *sampleReader) result(ctx context.Context, q *prompb.Query, selector givenSelector) (*prompb.QueryResult, error) {
+	querier, err := r.from.Querier(q.StartTimestampMs, q.EndTimestampMs)
 	if err != nil {
 		return nil, err
 	}
 	defer querier.Close()
 	result := &prompb.QueryResult{}
 	var iterator chunkenc.Iterator
-	for set := (givenSet[storage.Series]{querier.Select(ctx, false, readHints(q), selector.matchers...), selector}); ; {
+	set := givenSet[storage.Series]{querier.Select(ctx, false, readHints(q), selector.matchers...), selector}
+	for {
 		if !set.Next() {
-			return result, set.Err()
+			if err := set.Err(); err != nil {
+				return nil, err
+			}
+			return result, r.lacks.selectedRead(ctx, fixedWarnings(set.Warnings()), q, selector.matchers)
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		iterator = set.At().Iterator(iterator)
 		series := &prompb.TimeSeries{Labels: prompb.FromLabels(cloned(set.At().Labels()), nil)}
-		if err := readSeries(series, iterator, left); err != nil {
+		if err := readSeries(series, iterator, &r.left); err != nil {
 			return nil, err
 		}
 		result.Timeseries = append(result.Timeseries, series)
@@ -201,10 +244,10 @@ func readMatchers(from []*prompb.LabelMatcher) ([]*labels.Matcher, error) {
 	return matchers, nil
 }
 
-// readLabels are the external labels in order.
-func (a *API) readLabels() []prompb.Label {
+// forRead returns the labels in order.
+func (x externalLabels) forRead() []prompb.Label {
 	var list []prompb.Label
-	for name, value := range a.options.ExternalLabels {
+	for name, value := range x {
 		list = append(list, prompb.Label{Name: name, Value: value})
 	}
 	slices.SortFunc(list, byName)

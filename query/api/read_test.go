@@ -208,7 +208,7 @@ func TestReadGolden(t *testing.T) {
 }
 
 func TestReadSamples(t *testing.T) {
-	s := serve(t, depsOfTestStorage(t), Options{ExternalLabels: map[string]string{"cluster": "c1", "job": "external"}}, false)
+	s := serve(t, depsOfTestStorage(t), Options{ExternalLabels: func() map[string]string { return map[string]string{"cluster": "c1", "job": "external"} }}, false)
 	got := read(t, s, readRequest(t, nil, equals("__name__", "up"), equals("cluster", "c1")))
 	if got.code != 200 || got.header.Get("Content-Type") != "application/x-protobuf" || got.header.Get("Content-Encoding") != "snappy" {
 		t.Fatalf("%d %v %s", got.code, got.header, got.body)
@@ -300,7 +300,7 @@ func FuzzRead(f *testing.F) {
 
 func TestFederate(t *testing.T) {
 	deps := depsOfTestStorage(t)
-	s := serve(t, deps, Options{ExternalLabels: map[string]string{"cluster": "c1", "job": "external"}}, false)
+	s := serve(t, deps, Options{ExternalLabels: func() map[string]string { return map[string]string{"cluster": "c1", "job": "external"} }}, false)
 	got := s.get(t, "/federate?match[]="+url.QueryEscape(`{job=~"node|api",__name__=~"up|nh.*"}`))
 	want := `# TYPE nh_custom histogram
 nh_custom_bucket{job="api",cluster="c1",instance="",le="5.0"} 1 600000

@@ -17,24 +17,26 @@ import (
 
 // readChunks streams chunks. Each query's set is opened before the first byte, so
 // that what is wrong with a request is an error and not a broken stream.
-func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest) error {
-	stream := &frames{external: a.readLabels(), bytesMax: a.options.ReadFrameBytes, ended: c.goesOn(ctx), sums: crc32.MakeTable(crc32.Castagnoli)}
+func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest, lacks *missing) error {
+	external := externalLabels(a.options.ExternalLabels())
+	stream := &frames{external: external.forRead(), bytesMax: a.options.ReadFrameBytes, ended: c.goesOn(ctx), sums: crc32.MakeTable(crc32.Castagnoli)}
 	for _, q := range request.Queries {
 		matchers, err := readMatchers(q.Matchers)
 		if err != nil {
 			return badData(err)
 		}
-		set, err := a.chunkSet(ctx, c, budget, q, a.given(matchers))
+		selector := external.given(matchers)
+		set, err := a.chunkSet(ctx, c, budget, q, selector)
+		if err == nil {
+			err = lacks.selectedRead(ctx, set, q, selector.matchers)
+		}
 		if err != nil {
 			return ofStorage(err)
 		}
 		stream.sets = append(stream.sets, set)
 	}
 	c.http.SetContentType("application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse")
-	if err := a.buffers.send(c.http, stream, false, c.end); err != nil {
-		return ofStorage(err)
-	}
-	return nil
+	return a.sendRead(c, stream, lacks, func() bool { return !stream.wrote })
 }
 
 // chunkSet selects the chunks of a query, from samples if the storage has none.
@@ -76,6 +78,7 @@ type frames struct {
 	chunks chunks.Iterator
 	more   bool // chunks stands at a chunk
 	frame  []prompb.Chunk
+	wrote  bool // a frame
 }
 
 // next implements source: it appends one frame, or nothing at the end of a series.
@@ -104,6 +107,7 @@ func (f *frames) next(dst []byte) ([]byte, bool, error) {
 		f.opened = false
 		return dst, false, f.chunks.Err()
 	}
+	f.wrote = true
 	dst, err := f.write(dst)
 	return dst, false, err
 }

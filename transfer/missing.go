@@ -1,0 +1,65 @@
+package transfer
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"strings"
+)
+
+// Headers in which a Varve says what an export or a remote read lacks.
+const (
+	headerGone    = "X-Varve-Samples-Gone"
+	headerDamaged = "X-Varve-Damaged"
+)
+
+// headerAccept tells a Varve that the client of a remote read looks at those headers.
+const headerAccept = "X-Varve-Accept-Partial"
+
+// damageOf returns what an answer, whose body was read, says of damaged data.
+func damageOf(reply *http.Response) string {
+	return cmp.Or(reply.Trailer.Get(headerDamaged), reply.Header.Get(headerDamaged))
+}
+
+// dayLosses collects what the answers about one day lack.
+type dayLosses struct{ gone, damage string }
+
+// read takes note of an answer whose body was read.
+func (d *dayLosses) read(reply *http.Response) {
+	d.gone, d.damage = cmp.Or(d.gone, reply.Header.Get(headerGone)), cmp.Or(d.damage, damageOf(reply))
+}
+
+func (d *dayLosses) report(to Sink) {
+	if d.gone != "" {
+		to.Lost(Loss{Reason: "samples_gone", N: 1, When: d.gone, Example: "days of which the source has only downsampled windows"})
+	}
+	if d.damage != "" {
+		to.Lost(Loss{Reason: "damaged", N: 1, Example: "days of which the source has damaged data: " + d.damage})
+	}
+}
+
+// aboutExpression matches the warnings of PromQL itself. They point to a place in the query.
+var aboutExpression = regexp.MustCompile(`(?s)^PromQL warning: .* \(\d+:\d+\)$`)
+
+// aboutData matches the warnings of resolutions, of damage, and of a node without a majority.
+var aboutData = regexp.MustCompile(`^PromQL warning: |^incomplete answer|this answer may lack`)
+
+// Incomplete reports whether a warning of a query says that its answer lacks data or is approximate.
+func Incomplete(warning string) bool {
+	return aboutData.MatchString(warning) && !aboutExpression.MatchString(warning)
+}
+
+// joinTimes appends a list of ranges such as "a..b, c..d" to another, and unites two ranges
+// that touch. A long list ends with one range that stands for all the rest.
+func joinTimes(list, more string) string {
+	const bytesMax = 1 << 10
+	if list == "" || strings.Contains(list, more) {
+		return cmp.Or(list, more)
+	}
+	at := strings.LastIndex(list, "..")
+	first, rest, _ := strings.Cut(more, "..")
+	if at >= 0 && (list[at+2:] == first || len(list) > bytesMax) {
+		return list[:at+2] + rest
+	}
+	return list + ", " + more
+}
