@@ -212,7 +212,7 @@ func (p *program) kvScanCommand() *cobra.Command {
 		out, shown := bufio.NewWriter(p.stdout), 0
 		lines := json.NewEncoder(out)
 		lines.SetEscapeHTML(false)
-		err := c.Scan(ctx, optional(args, 0), values, func(row keys.Row) (err error) {
+		omitted, err := c.Scan(ctx, optional(args, 0), values, func(row keys.Row) (err error) {
 			if values {
 				err = lines.Encode(row)
 			} else {
@@ -225,6 +225,9 @@ func (p *program) kvScanCommand() *cobra.Command {
 		})
 		if errors.Is(err, errEnoughKeys) {
 			err = nil
+		}
+		if omitted > 0 {
+			fmt.Fprintf(p.stderr, "varve: note: %d keys are not listed: %s\n", omitted, whyOmitted)
 		}
 		return errors.Join(err, out.Flush())
 	})

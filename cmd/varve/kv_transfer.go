@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,7 +15,8 @@ import (
 
 const kvImportHelp = `Store the JSON lines of FILE, or of standard input, in a keyspace. A line is
 {"key":"k","value":"v"}, with "ttl" or "expires" if it expires. A bad line is named and
-left out, and the exit code is then 1.
+left out, and the exit code is then 1. A line without a lifetime gets --ttl, or else the
+ttl of the keyspace's policy; the command says how many did.
 
   varve kv import config config.jsonl
   varve kv import config config.jsonl.gz --url=http://n2:7480
@@ -21,6 +24,7 @@ left out, and the exit code is then 1.
 `
 
 const kvExportHelp = `Write the keys that begin with PREFIX to standard output, as varve kv import reads them.
+Of a Redis database it writes the strings. If it leaves out keys, the exit code is 1.
 
   varve kv export config
   varve kv export config db/
@@ -30,10 +34,12 @@ const kvExportHelp = `Write the keys that begin with PREFIX to standard output, 
 const (
 	kvProgressEvery = 2 * time.Second
 	kvRefusalsShown = 20
+	whyOmitted      = "they are not strings, or are damaged"
 )
 
 func (p *program) kvImportCommand() *cobra.Command {
-	return newKVCommand("import KEYSPACE [FILE]", "store JSON lines", kvImportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+	var ttl string
+	cmd := newKVCommand("import KEYSPACE [FILE]", "store JSON lines", kvImportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		input, _, err := openInput(optional(args, 0))
 		if err != nil {
 			return err
@@ -43,7 +49,7 @@ func (p *program) kvImportCommand() *cobra.Command {
 			return err // the name would refuse every line
 		}
 		told, shown := time.Now(), 0
-		job := keys.Import{Client: c, Now: time.Now,
+		job := keys.Import{Client: c, Now: time.Now, TTL: ttl,
 			Refused: func(line int, why error) {
 				if shown++; shown <= kvRefusalsShown {
 					fmt.Fprintf(p.stderr, "line %d: %s\n", line, terminal.Text(why.Error()))
@@ -57,18 +63,36 @@ func (p *program) kvImportCommand() *cobra.Command {
 			},
 		}
 		counts, err := job.Run(ctx, input)
-		fmt.Fprintf(p.stdout, "%d keys stored, %d expired, %d lines refused\n", counts.Stored, counts.Expired, counts.Refused)
-		if err == nil && counts.Refused > 0 {
-			err = fmt.Errorf("%d lines were refused", counts.Refused)
-		}
-		return err
+		return cmp.Or(err, p.reportImport(counts))
 	})
+	cmd.Flags().StringVar(&ttl, "ttl", "", "lifetime of lines that name none: a duration, or never (default: the keyspace's ttl)")
+	return cmd
+}
+
+// reportImport prints what became of the lines. Its error names what was left out.
+func (p *program) reportImport(counts keys.Counts) error {
+	fmt.Fprintf(p.stdout, "%d keys stored, %d expired, %d lines refused\n", counts.Stored, counts.Expired, counts.Refused)
+	if counts.Defaulted > 0 {
+		fmt.Fprintf(p.stdout, "%d keys named no lifetime and expire after the keyspace's ttl of %s; import with --ttl=never to keep them\n",
+			counts.Defaulted, counts.DefaultTTL)
+	}
+	var lost []error
+	if counts.Refused > 0 {
+		lost = append(lost, fmt.Errorf("%d lines were refused", counts.Refused))
+	}
+	if counts.Untyped > 0 {
+		lost = append(lost, fmt.Errorf("%d keys were stored without their content type: only a declared keyspace keeps it, and no Redis database", counts.Untyped))
+	}
+	return errors.Join(lost...)
 }
 
 func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
-		count, err := c.Export(ctx, optional(args, 0), p.stdout)
+		count, omitted, err := c.Export(ctx, optional(args, 0), p.stdout)
 		fmt.Fprintf(p.stderr, "%d keys exported\n", count)
+		if err == nil && omitted > 0 {
+			err = fmt.Errorf("%d keys were left out: %s; a backup has all types", omitted, whyOmitted)
+		}
 		return err
 	})
 }

@@ -29,12 +29,14 @@ import (
 // Text that is not UTF-8 is sent as key64 or value64 instead, in base64. While
 // there may be more rows, next is the value of after for the next page, already
 // percent-encoded; pages may be shorter than the limit before that. A page shows
-// one moment. A large value has size in place of value.
+// one moment. A large value has size in place of value. omitted counts the keys that the page
+// passes and cannot show, such as the hashes of a Redis database.
 const pageRows = 100
 
 type pageAnswer struct {
-	Rows []rowAnswer `json:"rows"`
-	Next string      `json:"next,omitempty"`
+	Rows    []rowAnswer `json:"rows"`
+	Next    string      `json:"next,omitempty"`
+	Omitted int         `json:"omitted,omitempty"`
 }
 
 type rowAnswer struct {
@@ -120,7 +122,8 @@ func (h *Handler) list(ctx *fasthttp.RequestCtx, t target) error {
 func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 	page := pageAnswer{Rows: []rowAnswer{}}
 	size := 0
-	next, err := h.scan(t, record.Range{Space: t.space, Prefix: request.prefix, After: request.after}, func(key []byte, r record.Record) (more bool, err error) {
+	keys := record.Range{Space: t.space, Prefix: request.prefix, After: request.after, Omitted: func(n int) { page.Omitted += n }}
+	next, err := h.scan(t, keys, func(key []byte, r record.Record) (more bool, err error) {
 		var row rowAnswer
 		row.Key, row.Key64 = textOrBase64(key)
 		if request.values {

@@ -178,9 +178,12 @@ func parseTTL(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
+	if text == "never" {
+		return record.Forever, nil
+	}
 	lifetime, err := model.ParseDuration(text)
 	if err != nil || lifetime <= 0 || time.Duration(lifetime) > ttlMax {
-		return 0, badRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m", clip(text))
+		return 0, badRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m, or never", clip(text))
 	}
 	return time.Duration(lifetime), nil
 }

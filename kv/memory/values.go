@@ -73,6 +73,8 @@ type Listing struct {
 	Rows []Listed
 	// Next continues behind the page. It is nil behind the last key.
 	Next []byte
+	// Others counts the keys of other types than string behind the last row.
+	Others int
 
 	bytes, looked int
 }
@@ -81,6 +83,8 @@ type Listing struct {
 type Listed struct {
 	Key, After []byte
 	Value
+	// Others counts the keys of other types between the row before and this one.
+	Others int
 }
 
 // List returns the next strings whose keys have a prefix. An ordered DB lists them in the order
@@ -102,8 +106,11 @@ func (db *DB) List(prefix, after []byte, stamp Stamp) (p Listing, err error) {
 // take adds a live string to the page, and reports whether the page has room for more.
 func (p *Listing) take(k *walkedKey, after func() []byte) bool {
 	if p.looked++; k.live && k.kind == effect.String {
-		p.Rows = append(p.Rows, Listed{bytes.Clone(k.key), after(), Value{Bytes: bytes.Clone(k.value), Expires: k.expires}})
+		p.Rows = append(p.Rows, Listed{bytes.Clone(k.key), after(), Value{Bytes: bytes.Clone(k.value), Expires: k.expires}, p.Others})
 		p.bytes += len(k.key)
+		p.Others = 0
+	} else if k.live {
+		p.Others++
 	}
 	if p.bytes += len(k.value); len(p.Rows) < pageValuesMax && p.bytes < pageBytesMax && p.looked < pageKeysMax {
 		return true

@@ -12,6 +12,9 @@ import (
 type Range struct {
 	Space         Keyspace
 	Prefix, After []byte
+	// Omitted, if set, is told of keys that a listing passes but cannot show: other types of
+	// Redis than strings, and damaged values in memory.
+	Omitted func(keys int)
 }
 
 // listLooksMax bounds how many rows a call of List looks at, expired ones included.

@@ -29,6 +29,9 @@ const (
 	CheckPrefix
 )
 
+// Forever is the lifetime of a value that never expires.
+const Forever time.Duration = -1
+
 // Operation is a step on one key, which happens if its condition holds.
 type Operation struct {
 	Action Action
@@ -39,6 +42,7 @@ type Operation struct {
 	// Value is what Put writes.
 	Value []byte
 	// Lifetime is after what time the value expires; 0 means that of the policy, or never.
+	// Forever overrides the policy.
 	Lifetime time.Duration
 	// Reference says that Value is the head of a large value.
 	Reference bool
@@ -192,7 +196,7 @@ func (w *write) add(row []byte, o *Operation) (Result, error) {
 }
 
 func expiryAt(now time.Time, lifetime time.Duration) int64 {
-	if lifetime == 0 {
+	if lifetime == 0 || lifetime == Forever {
 		return 0
 	}
 	return now.Add(lifetime).UnixMilli()

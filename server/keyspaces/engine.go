@@ -66,9 +66,15 @@ func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, re
 	if err != nil {
 		return nil, err
 	}
+	omit := r.Omitted
+	if omit == nil {
+		omit = func(int) {}
+	}
 	for i, row := range page.Rows {
+		omit(row.Others)
 		one, err := at.decode(row.Value)
 		if err != nil {
+			omit(1)
 			continue // a damaged value costs its key; Get reports it
 		}
 		if more, err := visit(row.Key, one); err != nil {
@@ -77,6 +83,7 @@ func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, re
 			return row.After, nil
 		}
 	}
+	omit(page.Others)
 	return page.Next, nil
 }
 

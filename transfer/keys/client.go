@@ -84,24 +84,27 @@ func (c *Client) Delete(ctx context.Context, key, ifMatch string) error {
 	return response.Body.Close()
 }
 
-// Scan visits the keys with a prefix, until visit fails.
-func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) error {
+// Scan visits the keys with a prefix, until visit fails. It counts the keys that pages cannot
+// show: other types of Redis than strings, and damaged values.
+func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (omitted int, err error) {
 	path := fmt.Sprintf("/kv/v1/%s?limit=1000&values=%t&prefix=%s&after=", url.PathEscape(c.Space), values, url.QueryEscape(prefix))
 	for after := ""; ; {
 		var page struct {
-			Rows []Row
-			Next string
+			Rows    []Row
+			Next    string
+			Omitted int
 		}
 		if err := retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path+after, nil, &page) }); err != nil {
-			return err
+			return omitted, err
 		}
+		omitted += page.Omitted
 		for _, row := range page.Rows {
 			if err := visit(row); err != nil {
-				return err
+				return omitted, err
 			}
 		}
 		if after = page.Next; after == "" {
-			return nil
+			return omitted, nil
 		}
 	}
 }

@@ -18,19 +18,36 @@ type part struct {
 	Part64 []byte `json:"part64"`
 }
 
-// Export writes the keys with a prefix as JSON lines, and returns their number. Each page of keys
-// shows one moment, the whole export does not.
-func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count int, err error) {
+// exportedRow is the line of a key.
+type exportedRow struct {
+	Row
+	TTL string `json:"ttl,omitempty"`
+}
+
+// Export writes the keys with a prefix as JSON lines. It returns their number, and that of the
+// keys that Scan omits. Each page of keys shows one moment, the whole export does not.
+func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count, omitted int, err error) {
+	source, err := c.treatment(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
 	buffered := bufio.NewWriter(to)
 	lines := json.NewEncoder(buffered)
 	lines.SetEscapeHTML(false)
-	err = c.Scan(ctx, prefix, true, func(row Row) error {
+	write := func(row Row) error {
+		line := exportedRow{Row: row}
+		if row.Expires == "" && source.ttl != "" { // else an import under this policy would give it the ttl
+			line.TTL = Never
+		}
+		return lines.Encode(line)
+	}
+	omitted, err = c.Scan(ctx, prefix, true, func(row Row) error {
 		row.ETag = ""
 		if row.Value != nil || row.Value64 != nil {
 			count++
-			return lines.Encode(row)
+			return write(row)
 		}
-		err := retry(ctx, func() error { return c.exportLarge(ctx, row, lines) })
+		err := retry(ctx, func() error { return c.exportLarge(ctx, row, write, lines) })
 		if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
 			return nil // it was deleted meanwhile
 		}
@@ -40,10 +57,10 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 		count++
 		return nil
 	})
-	return count, errors.Join(err, buffered.Flush())
+	return count, omitted, errors.Join(err, buffered.Flush())
 }
 
-func (c *Client) exportLarge(ctx context.Context, row Row, lines *json.Encoder) error {
+func (c *Client) exportLarge(ctx context.Context, row Row, write func(Row) error, lines *json.Encoder) error {
 	response, err := c.Get(ctx, row.Name())
 	if err != nil {
 		return err
@@ -56,7 +73,7 @@ func (c *Client) exportLarge(ctx context.Context, row Row, lines *json.Encoder) 
 	if row.Size == 0 { // it was replaced meanwhile
 		row.Value = new("")
 	}
-	if err := lines.Encode(row); err != nil {
+	if err := write(row); err != nil {
 		return err
 	}
 	buffer := make([]byte, partBytes)

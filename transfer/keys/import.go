@@ -3,6 +3,7 @@ package keys
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,15 +24,23 @@ const (
 	batchBytesMax = 1 << 20
 )
 
-// Import stores JSON lines in a keyspace. A bad line costs that line. All fields have to be set.
+// untyped is the content type of a value that has none.
+const untyped = "application/octet-stream"
+
+// Import stores JSON lines in a keyspace. A bad line costs that line. All fields but TTL
+// have to be set.
 type Import struct {
 	Client *Client
 	Now    func() time.Time
+	// TTL is the lifetime of lines that name none: a duration or Never. If it is empty, the
+	// keyspace's policy decides.
+	TTL string
 	// Refused gets each line that was not stored.
 	Refused func(line int, why error)
 	// Progress is called after each request.
 	Progress func(Counts)
 
+	target treatment
 	counts Counts
 	batch  []*line
 	names  map[string]bool // of the batch
@@ -39,7 +48,14 @@ type Import struct {
 }
 
 // Counts says what became of the lines.
-type Counts struct{ Stored, Expired, Refused int }
+type Counts struct {
+	Stored, Expired, Refused int
+	// Of the stored keys, Defaulted named no lifetime and got DefaultTTL of the keyspace's policy.
+	Defaulted  int
+	DefaultTTL string
+	// Untyped keys were stored without their content type, which the keyspace does not keep.
+	Untyped int
+}
 
 // Run reads from to its end. Later lines replace earlier ones with the same key.
 func (i *Import) Run(ctx context.Context, from io.Reader) (Counts, error) {
@@ -48,6 +64,12 @@ func (i *Import) Run(ctx context.Context, from io.Reader) (Counts, error) {
 		return i.counts, err
 	}
 	defer text.Close()
+	if i.target, err = i.Client.treatment(ctx); forbidden(err) {
+		i.target = treatment{keepsTypes: true, unknown: true}
+	} else if err != nil {
+		return i.counts, err
+	}
+	i.counts.DefaultTTL = i.target.ttl
 	lines := &lineReader{text: bufio.NewReaderSize(text, 64<<10)}
 	for err == nil {
 		var l *line
@@ -96,6 +118,10 @@ func (i *Import) add(ctx context.Context, l *line, lines *lineReader) error {
 // setLifetime turns an expiry into a ttl, and reports whether the key still lives.
 func (i *Import) setLifetime(l *line) bool {
 	if l.Expires == "" {
+		l.TTL = cmp.Or(l.TTL, i.TTL)
+		if l.TTL == Never && i.target.ttl == "" && !i.target.unknown {
+			l.TTL = "" // it means the same, also to a server that does not know Never
+		}
 		return true
 	}
 	at, err := time.Parse(time.RFC3339, l.Expires)
@@ -191,10 +217,22 @@ func (i *Import) account(batch []*line, err error) error {
 	case err != nil:
 		return fmt.Errorf("store from line %d on: %w", batch[0].number, err)
 	default:
-		i.counts.Stored += len(batch)
+		i.countStored(batch)
 	}
 	i.Progress(i.counts)
 	return nil
+}
+
+func (i *Import) countStored(batch []*line) {
+	i.counts.Stored += len(batch)
+	for _, l := range batch {
+		if l.TTL == "" && i.target.ttl != "" {
+			i.counts.Defaulted++
+		}
+		if l.ContentType != "" && l.ContentType != untyped && !i.target.keepsTypes {
+			i.counts.Untyped++
+		}
+	}
 }
 
 func (i *Import) refuse(l *line, why error) {

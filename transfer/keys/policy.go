@@ -1,0 +1,36 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// Never is the ttl of a key that does not expire, whatever its keyspace's policy says.
+const Never = "never"
+
+// treatment is what a keyspace does to the keys that it is given.
+type treatment struct {
+	ttl        string // of keys that name none; empty: they never expire
+	keepsTypes bool
+	unknown    bool // the user may write, but not read the policy
+}
+
+func (c *Client) treatment(ctx context.Context) (treatment, error) {
+	var space struct {
+		Declared bool
+		Policy   struct{ TTL string }
+	}
+	err := retry(ctx, func() error { return c.Call(ctx, http.MethodGet, "/kv/spaces/"+url.PathEscape(c.Space), nil, &space) })
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
+		return treatment{}, nil // the server has no policies
+	}
+	return treatment{ttl: space.Policy.TTL, keepsTypes: space.Declared && !strings.HasPrefix(c.Space, "redis:")}, err
+}
+
+func forbidden(err error) bool {
+	refusal, ok := errors.AsType[*Refusal](err)
+	return ok && refusal.Status == http.StatusForbidden
+}
