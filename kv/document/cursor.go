@@ -209,3 +209,6 @@ func (c *Cursor) Close() {
 		collection.release()
 	}
 }
+
+// Damaged returns how many damaged documents the cursor has left out so far.
+func (c *Cursor) Damaged() int { return c.reading.damaged }

@@ -46,6 +46,7 @@ type reading struct {
 	seen    seenIDs
 	keys    indexkey.Generator
 	counts  counts
+	damaged int // documents that were left out
 
 	// The current document, valid until the reading moves.
 	id       []byte
@@ -107,6 +108,7 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 		found, err := r.examine(ctx)
 		if errors.Is(err, kv.ErrCorrupt) {
 			r.collection.store.damaged(r.collection.documentKey(r.id), err)
+			r.damaged++
 			continue
 		}
 		if found {

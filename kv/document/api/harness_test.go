@@ -16,6 +16,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/document"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/kv/txn"
@@ -27,6 +28,7 @@ type door struct {
 	t      testing.TB
 	client *http.Client
 	url    string
+	rows   kv.Store
 }
 
 func openDoor(t testing.TB, o Options) *door {
@@ -34,7 +36,7 @@ func openDoor(t testing.TB, o Options) *door {
 	now := func() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 	store := document.New(rows, document.Options{Now: now, SlowQuery: time.Hour, Memory: o.Memory.Use("documents")})
 	o.Now, o.Streams = now, sse.New(sse.Options{})
-	d := &door{Handler: New(store, o), t: t, client: &http.Client{Transport: &http.Transport{}}}
+	d := &door{Handler: New(store, o), t: t, rows: rows.Rows(), client: &http.Client{Transport: &http.Transport{}}}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

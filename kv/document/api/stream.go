@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strconv"
 	"sync"
 	"time"
+
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/document"
@@ -19,6 +22,10 @@ const (
 	// pieceWriteMax is how long a client may take to read one piece.
 	pieceWriteMax = time.Minute
 )
+
+// headerDamaged counts the damaged documents that a streamed answer left out. An answer of
+// several pieces has it as a trailer.
+const headerDamaged = "Varve-Damaged"
 
 // layout is the text around the documents of a streamed answer.
 type layout struct {
@@ -33,6 +40,7 @@ type results struct {
 	layout
 	h        *Handler
 	conn     net.Conn
+	header   *fasthttp.ResponseHeader
 	progress *transfer // may be nil
 
 	mu        sync.Mutex // the handler's end closes the cursor from another goroutine
@@ -47,7 +55,7 @@ type results struct {
 
 // stream answers with all documents of a cursor, and closes it.
 func (c *call) stream(cursor *document.Cursor, l layout, progress *transfer) error {
-	r := &results{layout: l, h: c.Handler, conn: c.http.Conn(), progress: progress, cursor: cursor, piece: []byte(l.head)}
+	r := &results{layout: l, h: c.Handler, conn: c.http.Conn(), header: &c.http.Response.Header, progress: progress, cursor: cursor, piece: []byte(l.head)}
 	r.fill(c.ctx)
 	if r.err == nil && !c.Handler.enterStream() {
 		r.err = kv.ErrClosed
@@ -78,7 +86,7 @@ func (c *call) stream(cursor *document.Cursor, l layout, progress *transfer) err
 	}
 	c.http.SetContentType(l.contentType)
 	c.http.SetBodyStream(r, -1)
-	return nil
+	return r.header.AddTrailer(headerDamaged)
 }
 
 func (h *Handler) enterStream() bool {
@@ -147,6 +155,7 @@ func (r *results) fill(ctx context.Context) {
 			r.piece = r.write(r.piece, value.Document(r.cursor.Document()))
 		} else if r.err = r.cursor.Err(); r.err == nil {
 			r.piece, r.err = append(r.piece, r.tail...), io.EOF
+			r.header.Set(headerDamaged, strconv.Itoa(r.cursor.Damaged()))
 		}
 	}
 	r.cursor.Pause()
