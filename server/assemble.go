@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
@@ -31,6 +32,7 @@ type opened struct {
 	known   *tenant.Registry
 	db      *tsdb.DB
 	values  kv.Store // of the generic keyspaces
+	origin  txn.Origin
 	queries *courtesy
 }
 
@@ -52,6 +54,9 @@ func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err e
 		err = o.common.take(ctx, c, o.store)
 	}
 	if err != nil {
+		return o, err
+	}
+	if o.origin, err = loadOrigin(n, c, o.store); err != nil {
 		return o, err
 	}
 	c = o.common.obeyed(c)

@@ -27,6 +27,7 @@ func (v *values) attachTopics(_ context.Context, p *parts) error {
 	memory := v.memory.Use("topics")
 	broker := pubsub.New(v.topicsEngine, pubsub.Options{
 		Database: v.config.Topics.Database, Memory: memory, BatchesBytesMax: v.memory.Limit() / batchesShare,
+		Restored: v.origin.Time(),
 	})
 	door := topicsapi.New(broker, v.streams, topicsapi.Options{
 		MessageBytesMax: int(v.config.Topics.MessageBytesMax), Memory: memory, Relay: v.common.relayToLeader(),

@@ -38,7 +38,7 @@ type values struct {
 }
 
 func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *values {
-	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, txn.Options{})}
+	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, txn.Options{Origin: o.origin})}
 	v.policies = policy.NewCatalog(v.transactions, n.log)
 	v.streams = sse.New(sse.Options{Alive: o.common.inTouch, Permit: n.access.permitStream})
 	v.guard = func(handle fasthttp.RequestHandler) fasthttp.RequestHandler { return handle }

@@ -30,10 +30,17 @@ const (
 )
 
 // Log is the changes under one prefix.
-type Log struct{ prefix []byte }
+type Log struct {
+	prefix []byte
+	origin uint64
+}
 
 // New returns the log whose rows begin with prefix.
-func New(prefix []byte) Log { return Log{slices.Clip(slices.Clone(prefix))} }
+func New(prefix []byte) Log { return Log{prefix: slices.Clip(slices.Clone(prefix))} }
+
+// From returns the log of a store with an origin. If the log has not reached the origin, or does
+// not exist, it counts as empty and goes on from there.
+func (l Log) From(origin txn.Origin) Log { return Log{l.prefix, uint64(origin)} }
 
 // Change is one entry of a log.
 type Change struct {
@@ -49,18 +56,23 @@ type Head struct {
 	Dropped, Last uint64
 
 	bytes uint64
+	stale bool // the rows are from before the origin, and have yet to be removed
 }
 
 // Head returns the log's present bounds.
 func (l Log) Head(r kv.Reader) (Head, error) {
 	row, err := r.Get(l.headKey())
 	if errors.Is(err, kv.ErrNotFound) {
-		return Head{}, nil
+		return Head{Dropped: l.origin, Last: l.origin}, nil
 	}
 	if err != nil {
 		return Head{}, fmt.Errorf("read the head of a change log: %w", err)
 	}
-	return decodeHead(row)
+	h, err := decodeHead(row)
+	if err == nil && h.Last < l.origin {
+		h = Head{Dropped: l.origin, Last: l.origin, bytes: h.bytes, stale: true}
+	}
+	return h, err
 }
 
 // Append adds changes, and returns the position of the last.
@@ -86,13 +98,15 @@ func (l Log) Append(tx *txn.Tx, now time.Time, payloads ...[]byte) (uint64, erro
 // anew at the clock's microseconds, above every position that it has had.
 func (l Log) writableHead(tx *txn.Tx, now time.Time) (Head, error) {
 	h, err := l.Head(tx)
-	if err == nil && h.Last == 0 {
+	if h.stale {
+		l.dropStale(tx)
+	} else if err == nil && h.Last == l.origin {
 		err = l.checkEmpty(tx)
 	}
 	if !errors.Is(err, kv.ErrCorrupt) {
 		return h, err
 	}
-	h.Last = uint64(max(now.UnixMicro(), 1))
+	h = Head{Last: max(uint64(txn.OriginAt(now)), l.origin+1)}
 	l.drop(tx, &h, h.Last)
 	return h, nil
 }
@@ -189,7 +203,7 @@ func (l Log) setHead(tx *txn.Tx, h Head) {
 
 func decodeHead(row []byte) (Head, error) {
 	if len(row) == headBytes {
-		h := Head{binary.BigEndian.Uint64(row), binary.BigEndian.Uint64(row[8:]), binary.BigEndian.Uint64(row[16:])}
+		h := Head{Dropped: binary.BigEndian.Uint64(row), Last: binary.BigEndian.Uint64(row[8:]), bytes: binary.BigEndian.Uint64(row[16:])}
 		if h.Dropped <= h.Last {
 			return h, nil
 		}

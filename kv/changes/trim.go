@@ -20,7 +20,7 @@ type Limits struct {
 func (l Log) Due(r kv.Reader, now time.Time, limits Limits) (bool, error) {
 	h, err := l.Head(r)
 	if err != nil || h.Dropped == h.Last {
-		return false, err
+		return h.stale, err
 	}
 	return l.exceeds(r, h, h.Dropped+1, now, Limits{limits.Age + limits.Age/8, limits.Bytes + limits.Bytes/8})
 }
@@ -33,6 +33,11 @@ func (l Log) Trim(tx *txn.Tx, now time.Time, limits Limits) error {
 	h, err := l.Head(tx)
 	if err != nil {
 		return err
+	}
+	if h.stale {
+		l.dropStale(tx)
+		l.setHead(tx, h)
+		return nil
 	}
 	count := sort.Search(int(h.Last-h.Dropped), func(i int) bool {
 		exceeds, failed := l.exceeds(tx, h, h.Dropped+1+uint64(i), now, limits)
@@ -75,6 +80,9 @@ func (l Log) exceeds(r kv.Reader, h Head, position uint64, now time.Time, limits
 	}
 	return now.Sub(c.Time) > limits.Age || h.bytes-c.offset > uint64(limits.Bytes), nil
 }
+
+// dropStale removes the changes from before the origin.
+func (l Log) dropStale(tx *txn.Tx) { tx.DeleteRange(l.appendKey(nil, 0), l.appendKey(nil, l.origin)) }
 
 func (l Log) drop(tx *txn.Tx, h *Head, last uint64) {
 	tx.DeleteRange(l.appendKey(nil, h.Dropped+1), l.appendKey(nil, last+1))

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/document/indexkey"
 	"github.com/varve-db/varve/kv/document/value"
+	"github.com/varve-db/varve/kv/txn"
 )
 
 const (
@@ -27,6 +28,7 @@ const (
 	endEntry       = math.MaxUint64
 	endEvents      = 2
 	streamTokenLen = 20
+	originLen      = 8
 )
 
 // WatchOptions say where a stream begins. The zero value begins now.
@@ -71,21 +73,36 @@ type Stream struct {
 }
 
 // streamPosition is before an event. Its token is the three numbers, big-endian, in hexadecimal.
+// The origin of a restored store follows them.
 type streamPosition struct {
 	collection uint64 // 0: the stream waits for one
 	entry      uint64 // of the change log
 	event      uint32 // within that
 }
 
-func (p streamPosition) token() string {
-	data := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, streamTokenLen), p.collection), p.entry)
-	return hex.EncodeToString(binary.BigEndian.AppendUint32(data, p.event))
+func (p streamPosition) token(origin txn.Origin) string {
+	data := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, streamTokenLen+originLen), p.collection), p.entry)
+	data = binary.BigEndian.AppendUint32(data, p.event)
+	if origin != 0 {
+		data = binary.BigEndian.AppendUint64(data, uint64(origin))
+	}
+	return hex.EncodeToString(data)
 }
 
-func parseStreamToken(token string) (streamPosition, error) {
+// errRestored refuses a place in the history that a restore has ended.
+var errRestored = fmt.Errorf("%w: the store was restored since", changes.ErrTooOld)
+
+func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	data, err := hex.DecodeString(token)
+	var of txn.Origin
+	if len(data) == streamTokenLen+originLen {
+		data, of = data[:streamTokenLen], txn.Origin(binary.BigEndian.Uint64(data[streamTokenLen:]))
+	}
 	if err != nil || len(data) != streamTokenLen || binary.BigEndian.Uint64(data[8:]) == 0 {
 		return streamPosition{}, value.Errorf(invalidToken, "after", "this is no token of a change stream")
+	}
+	if of != origin {
+		return streamPosition{}, historyLost(errRestored)
 	}
 	return streamPosition{binary.BigEndian.Uint64(data), binary.BigEndian.Uint64(data[8:]), binary.BigEndian.Uint32(data[16:])}, nil
 }
@@ -104,7 +121,7 @@ func (s *Store) Watch(ctx context.Context, name string, o WatchOptions) (*Stream
 		w.at, err = c.positionAt(o.Since)
 		return w, historyLost(err)
 	}
-	if w.at, err = parseStreamToken(o.After); err != nil {
+	if w.at, err = parseStreamToken(o.After, s.rows.Origin()); err != nil {
 		return nil, err
 	}
 	switch {
@@ -129,6 +146,9 @@ func (c *collection) positionAt(since time.Time) (streamPosition, error) {
 	if err != nil || since.IsZero() {
 		return streamPosition{collection: c.id, entry: head.Last + 1}, err
 	}
+	if c.store.restoredAfter(since) {
+		return streamPosition{}, errRestored
+	}
 	earlier := sort.Search(int(head.Last-head.Dropped), func(i int) (reached bool) {
 		err = errors.Join(err, log.Read(c.reader, head.Dropped+uint64(i), func(change changes.Change) bool {
 			reached = change.Time.UnixMilli() >= since.UnixMilli()
@@ -143,6 +163,14 @@ func (c *collection) positionAt(since time.Time) (streamPosition, error) {
 	return streamPosition{collection: c.id, entry: head.Dropped + uint64(earlier) + 1}, err
 }
 
+// restoredAfter reports whether the present history began after a time. MongoDB's clients
+// name whole seconds, so the second of the restore is not before it.
+func (s *Store) restoredAfter(t time.Time) bool {
+	origin := s.rows.Origin()
+	began := origin.Time()
+	return origin != 0 && t.Before(began) && !t.Equal(began.Truncate(time.Second)) && !began.After(s.options.Now())
+}
+
 func historyLost(err error) error {
 	if errors.Is(err, changes.ErrTooOld) || errors.Is(err, kv.ErrCorrupt) {
 		return value.Errorf(value.ChangeStreamHistoryLost, "", "the stream cannot go on; read the collection and watch anew: %v", err)
@@ -151,7 +179,7 @@ func historyLost(err error) error {
 }
 
 // Token resumes behind all that Next has returned. The tokens of a stream sort in their order.
-func (w *Stream) Token() string { return w.at.token() }
+func (w *Stream) Token() string { return w.at.token(w.store.rows.Origin()) }
 
 // Next returns up to limit events, and waits up to wait for the first. It returns none if that
 // time is over, and io.EOF after "invalidate".
@@ -221,7 +249,7 @@ func (w *Stream) read(ctx context.Context, limit int) ([]Event, error) {
 			}
 		}
 		w.at.event++
-		e.Token = w.at.token()
+		e.Token = w.Token()
 		page.events = append(page.events, e)
 	}
 	return page.events, nil
@@ -269,7 +297,7 @@ func (w *Stream) readEntry(ctx context.Context, c *collection, page *eventPage, 
 		if w.at.event = n + 1; len(rest) == 0 {
 			w.at.entry, w.at.event = change.Position+1, 0
 		}
-		e.Token, e.Time = w.at.token(), change.Time
+		e.Token, e.Time = w.Token(), change.Time
 		page.events, page.bytes = append(page.events, e), page.bytes+len(d.Body)+len(e.Document)
 	}
 	if len(rest) == 0 {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"strconv"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -19,7 +20,8 @@ import (
 //	number of scans that are left; for each its fingerprint
 //	the last entry of the first of those, or the last key of the sort
 //
-// An entry or key is its length and its bytes. Length 0 is none.
+// An entry or key is its length and its bytes. Length 0 is none. The tokens of a restored store
+// begin with its origin and a dot.
 const tokenScansMax = (switchesMax + 2) * plan.BranchesMax
 
 // Token returns where a cursor of Find stands. Query.After goes on behind the current document,
@@ -45,7 +47,16 @@ func (c *Cursor) Token() string {
 	for _, scan := range scans {
 		data = binary.AppendUvarint(data, scan.Fingerprint())
 	}
-	return base64.RawURLEncoding.EncodeToString(seal(appendKey(data, position)))
+	return r.tokenPrefix() + base64.RawURLEncoding.EncodeToString(seal(appendKey(data, position)))
+}
+
+// tokenPrefix names the origin of a restored store.
+func (r *reading) tokenPrefix() string {
+	origin := r.collection.store.rows.Origin()
+	if origin == 0 {
+		return ""
+	}
+	return strconv.FormatUint(uint64(origin), 36) + "."
 }
 
 func (r *reading) queryHash() uint64 {
@@ -72,8 +83,12 @@ type tokenReader struct {
 func (c *Cursor) resume(token string) error {
 	r := &c.reading
 	t := tokenReader{scans: r.planner.Fingerprints()}
-	if data, err := base64.RawURLEncoding.DecodeString(token); err == nil {
+	start := strings.IndexByte(token, '.') + 1
+	if data, err := base64.RawURLEncoding.DecodeString(token[start:]); err == nil {
 		t.rest, _ = unseal(data) // nothing is left to read of a damaged one
+	}
+	if len(t.rest) > 0 && token[:start] != r.tokenPrefix() {
+		return value.Errorf(value.QueryPlanKilled, "after", "the store was restored since this token was made; begin the query again")
 	}
 	if hash := t.number(^uint64(0)); t.err == nil && hash != r.queryHash() {
 		return value.Errorf(invalidToken, "after", "the token belongs to another collection, filter or sort")

@@ -98,6 +98,8 @@ type PendingInfo struct {
 type Topic struct {
 	// Full, if set, is the error of all calls that would add a message, a topic or a group.
 	Full error
+	// Restored is when the store was last restored, in Unix milliseconds, if that is above 0.
+	Restored int64
 
 	db    *DB
 	key   []byte
@@ -228,7 +230,8 @@ type Page struct {
 	Messages []Message
 	// Last is where a read outside a group goes on.
 	Last MessageID
-	// Missed says that messages after the given ID were removed before this read.
+	// Missed says that messages after the given ID were removed before this read, or that a
+	// restore has lost the message with that ID.
 	Missed bool
 
 	// The other fields tell a consumer that got no messages what to wait for, beside its key.
@@ -267,6 +270,8 @@ func (t Topic) Read(after MessageID, accept func(size int) bool) (page Page, err
 		from := c.rankAfter(c.order, last)
 		if page.Missed = from == 0 && last.less(removed) && (c.len() == 0 || removed.less(c.firstID())); page.Missed {
 			last = removed
+		} else if t.Restored > 0 && c.lostByRestore(last, from, uint64(t.Restored)) {
+			page.Missed, last = true, c.placeBefore(from)
 		}
 		for _, item := range c.order.Range(from, c.len(), false) {
 			if !accept(len(t.db.arena.Value(item.Ref))) {
@@ -277,6 +282,26 @@ func (t Topic) Read(after MessageID, accept func(size int) bool) (page Page, err
 		page.Last = MessageID(last)
 	})
 	return page, err
+}
+
+// lostByRestore reports whether a reader's place lies between the last message that a backup had
+// and the time of its restore. rank is that of the first message after the place.
+func (c *collection) lostByRestore(place streamID, rank int, restored uint64) bool {
+	if place.ms > restored || place == c.stream.last || !c.placeBefore(rank).less(place) {
+		return false
+	}
+	return rank == c.len() || c.idAt(c.order.At(rank).Ref).ms >= restored
+}
+
+// placeBefore returns the newest ID before a rank that the topic is known to have had.
+func (c *collection) placeBefore(rank int) streamID {
+	if rank > 0 {
+		return c.idAt(c.order.At(rank - 1).Ref)
+	}
+	if removed := c.stream.maxDeleted; c.len() == 0 || removed.less(c.firstID()) {
+		return removed
+	}
+	return streamID{}
 }
 
 // Preview passes the bytes of each message that comes next to more, until that returns false.

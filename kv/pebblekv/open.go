@@ -21,9 +21,9 @@ func Open(dir string, options Options) (*Store, error) {
 			return nil, fmt.Errorf("open store in %s: create folder: %w", dir, err)
 		}
 	}
-	lock, err := pebble.LockDirectory(dir, options.FS)
+	lock, err := lockFolder(options.FS, dir)
 	if err != nil {
-		return nil, lockError(dir, err)
+		return nil, err
 	}
 	s, err := openLocked(dir, options, lock)
 	if err != nil {

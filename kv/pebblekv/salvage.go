@@ -74,8 +74,8 @@ func Examine(ctx context.Context, dir string, options Options) (*Salvage, error)
 		return nil, fmt.Errorf("end interrupted repair of %s: %w", dir, err)
 	}
 	var err error
-	if s.lock, err = pebble.LockDirectory(dir, s.files); err != nil {
-		return nil, lockError(dir, err)
+	if s.lock, err = lockFolder(s.files, dir); err != nil {
+		return nil, err
 	}
 	if err := s.Discard(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("remove what an interrupted repair left: %w", err), s.Close())
@@ -367,6 +367,13 @@ func (s *Salvage) build(ctx context.Context, made string, settle func(*Store) er
 		return err
 	}
 	if err := s.link(ctx, into); err != nil {
+		return err
+	}
+	restored, err := isRestored(s.files, s.dir)
+	if err == nil && restored {
+		err = into.MarkRestored()
+	}
+	if err != nil {
 		return err
 	}
 	return settle(into)

@@ -51,6 +51,8 @@ type Options struct {
 	// BatchesBytesMax is the part of that memory for whole batches; the default is 32 MiB. Beyond
 	// it readers get few messages at a time, so slow ones leave memory to all other requests.
 	BatchesBytesMax int64
+	// Restored is when the store was last restored. Readers that were further on then are told so.
+	Restored time.Time
 }
 
 // Broker serves the topics of a node.

@@ -187,6 +187,7 @@ func (a *attempt) read(e Engine, db *memory.DB, stamp memory.Stamp) (err error) 
 	default:
 	}
 	t := db.Topic(a.Topic, stamp)
+	t.Restored = a.broker.options.Restored.UnixMilli()
 	if a.room == freeBytes && !a.lean {
 		a.measure(t)
 	}

@@ -30,7 +30,7 @@ func (s *Store) Declare(ctx context.Context, space Keyspace, p policy.Policy) (c
 	w.more = func(tx *txn.Tx) error {
 		policy.Set(tx, space.name, p)
 		if before.Watch != p.Watch || damage != nil {
-			return changeLog(space.name).Reset(tx, w.now)
+			return s.options.changeLog(space.name).Reset(tx, w.now)
 		}
 		return nil
 	}
@@ -105,7 +105,7 @@ func (s *Store) dropBatch(ctx context.Context, space Keyspace, after []byte) (la
 				policy.Delete(tx, space.name)
 			}
 			if p.Watch || damage != nil {
-				return changeLog(space.name).Reset(tx, w.now)
+				return s.options.changeLog(space.name).Reset(tx, w.now)
 			}
 			return nil
 		}

@@ -99,8 +99,8 @@ func CheckChange(key, value []byte) error {
 	return changes.CheckRow(suffix, value)
 }
 
-func changeLog(name string) changes.Log {
-	return changes.New(keyspace.AppendString([]byte{keyspace.Changes}, name))
+func (o *Options) changeLog(name string) changes.Log {
+	return changes.New(keyspace.AppendString([]byte{keyspace.Changes}, name)).From(o.Transactions.Origin())
 }
 
 func limits(p policy.Policy) changes.Limits {
@@ -134,7 +134,7 @@ func (w *write) apply(durability kv.Durability) error {
 		return w.store.Apply(&w.batch, durability)
 	}
 	logEvents := func(tx *txn.Tx, name string, events [][]byte) error {
-		_, err := changeLog(name).Append(tx, w.now, events...)
+		_, err := w.options.changeLog(name).Append(tx, w.now, events...)
 		return err
 	}
 	err := w.applyWith(logEvents)
@@ -145,7 +145,7 @@ func (w *write) apply(durability kv.Durability) error {
 		return err
 	}
 	// A full disk must be able to shed keys. Their watchers begin anew.
-	return w.applyWith(func(tx *txn.Tx, name string, _ [][]byte) error { return changeLog(name).Reset(tx, w.now) })
+	return w.applyWith(func(tx *txn.Tx, name string, _ [][]byte) error { return w.options.changeLog(name).Reset(tx, w.now) })
 }
 
 func (w *write) applyWith(log func(tx *txn.Tx, name string, events [][]byte) error) error {

@@ -25,7 +25,7 @@ func (s *Store) Positions(ctx context.Context, space Keyspace) (changes.Head, er
 	if err != nil {
 		return changes.Head{}, err
 	}
-	head, err := changeLog(space.name).Head(view)
+	head, err := s.options.changeLog(space.name).Head(view)
 	return head, errors.Join(err, view.Close())
 }
 
@@ -33,7 +33,7 @@ func (s *Store) Positions(ctx context.Context, space Keyspace) (changes.Head, er
 // the first page whose keys have the prefix, which may be none, and the page's last position.
 // The error is changes.ErrTooOld if the log cannot continue.
 func (s *Store) Next(ctx context.Context, space Keyspace, prefix []byte, after uint64) (events []Event, last uint64, err error) {
-	page, err := changeLog(space.name).Next(ctx, s.options.Transactions, lane, after)
+	page, err := s.options.changeLog(space.name).Next(ctx, s.options.Transactions, lane, after)
 	if err != nil {
 		return nil, after, err
 	}
@@ -65,7 +65,7 @@ func (s *Store) TrimChanges(ctx context.Context, now time.Time) error {
 		if !p.Watch {
 			continue
 		}
-		log := changeLog(name)
+		log := s.options.changeLog(name)
 		due, failed := log.Due(s.store, now, limits(p))
 		if due {
 			failed = s.options.Transactions.Update(ctx, lane, func(tx *txn.Tx) error { return log.Trim(tx, now, limits(p)) })

@@ -44,7 +44,17 @@ type View struct {
 	durable bool
 }
 
+// readHead reads the head. A restored store goes on from its origin, and all earlier revisions
+// count as compacted.
 func (v *View) readHead() error {
+	err := v.readStoredHead()
+	if origin := int64(v.store.rows.Origin()); v.head.revision < origin {
+		v.head.revision, v.head.compacted = origin, origin
+	}
+	return err
+}
+
+func (v *View) readStoredHead() error {
 	row := rowKey(kindHead, 0)
 	value, found, err := v.get(row)
 	if err != nil {

@@ -16,6 +16,8 @@ const BytesMax = 100 << 20
 type Options struct {
 	// WaitingMax bounds the transactions that wait in one lane; the default is 16,384.
 	WaitingMax int
+	// Origin is that of the store's history.
+	Origin Origin
 }
 
 // replicated is a store that several nodes write to, one at a time.

@@ -67,6 +67,11 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		if _, err := keyspaces.CopyTail(store, filepath.Join(r.Path, config.StoreFolder)); err != nil {
 			return err
 		}
+		if gone { // watchers may have seen what is lost
+			if err := store.MarkRestored(); err != nil {
+				return err
+			}
+		}
 		found, err := tsdb.Settle(ctx, store, options)
 		report.Lost, report.Log = append(report.Lost, found.Lost...), append(report.Log, found.Log...)
 		report.Nameless = found.Nameless

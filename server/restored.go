@@ -1,0 +1,81 @@
+package server
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/server/config"
+)
+
+// originKey holds the txn.Origin of a store that was restored: u64, big-endian.
+var originKey = keyspace.AppendString([]byte{keyspace.Node}, "origin")
+
+// originLeap exceeds the positions that a store uses while its clock is behind its origin.
+const originLeap = 1 << 32
+
+// loadOrigin returns the origin of the store's history. The first start of a restored store
+// begins a new one, unless other members go on with the old one: the store is then their copy.
+// Members that come later copy the row with the store, so all have the same origin.
+func loadOrigin(n *Node, c config.Config, store *pebblekv.Store) (txn.Origin, error) {
+	origin, err := storedOrigin(n, store)
+	if err != nil {
+		return 0, err
+	}
+	restored, err := store.Restored()
+	if err != nil || !restored {
+		return origin, err
+	}
+	alone, err := onlyMember(c, store)
+	if err != nil {
+		return 0, err
+	}
+	if alone {
+		if now := txn.OriginAt(n.options.Now()); now > origin {
+			origin = now
+		} else {
+			origin += originLeap
+		}
+		var b kv.Batch
+		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
+		b.UseReserve() // a node starts on a full disk too
+		if err := store.Apply(&b, kv.Sync); err != nil {
+			return 0, fmt.Errorf("store the origin of a restored store: %w", err)
+		}
+		n.log.Info("the store is restored: watches, change streams and cursors from before have to begin anew", "first_position", uint64(origin))
+	}
+	return origin, store.ClearRestored()
+}
+
+// storedOrigin returns 0 for a store that was never restored. Damage must not stop a start.
+func storedOrigin(n *Node, store kv.Reader) (txn.Origin, error) {
+	row, err := store.Get(originKey)
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		return 0, nil
+	case err == nil && len(row) == 8:
+		return txn.Origin(binary.BigEndian.Uint64(row)), nil
+	case err != nil && !errors.Is(err, kv.ErrCorrupt):
+		return 0, fmt.Errorf("read the origin of the store: %w", err)
+	}
+	n.log.Error("the time of the last restore is damaged: positions from before it may be accepted", "error", err)
+	return 0, nil
+}
+
+// onlyMember reports whether no other node has this store's history.
+func onlyMember(c config.Config, store kv.Reader) (bool, error) {
+	if !c.Cluster.On() {
+		return true, nil
+	}
+	own, err := join.Read(c.Storage.Path)
+	if err != nil {
+		return false, err
+	}
+	return log.Alone(store, join.GroupValues, own.ID)
+}
