@@ -126,7 +126,7 @@ func (c *comparison) whole() WindowRange {
 func (c *comparison) firstGone(ms []*labels.Matcher, wanted func(labels.Labels) bool) ([]int64, error) {
 	ctx, q, r := context.Background(), c.querier(), c.whole()
 	defer func() { c.damaged = c.damaged || len(q.Warnings()) > 0 }()
-	set, err := q.selectLate(ctx, latePart{span{r.Min, r.Max - 1}, r.Width, c.base}, r, ms)
+	set, err := q.selectLate(ctx, &seriesCharge{}, latePart{span{r.Min, r.Max - 1}, r.Width, c.base}, r, ms)
 	if err != nil {
 		return nil, err
 	}

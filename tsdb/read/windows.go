@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/window"
 )
 
@@ -176,25 +175,12 @@ func (r *rawWindowReader) join(ctx context.Context, i int, w *window.Windows) er
 		return err
 	}
 	if w.Empty() {
-		return AppendWindows(w, c, r.width)
+		return w.AppendColumns(c, r.width)
 	}
 	r.made.Reset()
-	if err := AppendWindows(&r.made, c, r.width); err != nil {
+	if err := r.made.AppendColumns(c, r.width); err != nil {
 		return err
 	}
 	w.Join(&r.made)
-	return nil
-}
-
-// AppendWindows adds samples to the windows of a width.
-func AppendWindows(w *window.Windows, c *chunks.Columns, width int64) error {
-	w.Append(c.Times, c.Values, width)
-	for _, s := range c.Histograms {
-		h, err := s.FloatHistogram()
-		if err != nil {
-			return err
-		}
-		w.AppendHistogram(s.Time, h, width)
-	}
 	return nil
 }

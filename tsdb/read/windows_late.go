@@ -30,13 +30,13 @@ type lateWindows struct {
 }
 
 // selectLate selects from a part that has no current windows.
-func (q *Querier) selectLate(ctx context.Context, part latePart, r WindowRange, ms []*labels.Matcher) (*lateWindows, error) {
+func (q *Querier) selectLate(ctx context.Context, charge *seriesCharge, part latePart, r WindowRange, ms []*labels.Matcher) (*lateWindows, error) {
 	width := part.width.Milliseconds()
 	first, last := window.EndOf(r.Min, width), window.EndOf(r.Max, width)
 	s := &lateWindows{WindowSet: &WindowSet{}, width: width, first: first, last: last, expiry: q.expiryOf(part.width)}
 	r.Min, r.Max = first-width+1, last
 	all := q.within(q.view, span{max(part.min, r.Min), min(part.max, r.Max)}, lifetime.Never())
-	samples, err := all.SelectColumns(ctx, all.mint, all.maxt, ms...)
+	samples, err := all.SelectColumns(charge.source(ctx), all.mint, all.maxt, ms...)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (q *Querier) selectLate(ctx context.Context, part latePart, r WindowRange, 
 		s.unite()
 		return s, nil
 	}
-	stored, err := q.selectStored(ctx, []*view.Generation{part.base}, ms)
+	stored, err := q.selectStored(charge.source(ctx), []*view.Generation{part.base}, ms)
 	if err != nil {
 		return nil, err
 	}

@@ -4,16 +4,18 @@ import (
 	"context"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/series"
 )
 
 // SelectWindows returns windows of the series that satisfy ms, each with all its
 // samples as far as they lie in the querier's range. The budget in ctx is charged
 // for what is read later.
 func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*labels.Matcher) (*WindowSet, error) {
-	s := &WindowSet{}
+	s, charge := &WindowSet{}, &seriesCharge{budget: series.BudgetFrom(ctx)}
 	stored, late, rest := q.windowParts(&r)
 	if len(stored) > 0 {
-		source, err := q.selectStored(ctx, q.windowMonths(stored, &r), ms)
+		source, err := q.selectStored(charge.source(ctx), q.windowMonths(stored, &r), ms)
 		if err != nil {
 			return nil, err
 		}
@@ -21,19 +23,56 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 		s.sources = append(s.sources, source)
 	}
 	for _, part := range late {
-		source, err := q.selectLate(ctx, part, r, ms)
+		source, err := q.selectLate(ctx, charge, part, r, ms)
 		if err != nil {
 			return nil, err
 		}
 		s.sources = append(s.sources, source)
 	}
 	for _, part := range rest {
-		set, err := q.SelectColumns(ctx, part.min, part.max, ms...)
+		set, err := q.SelectColumns(charge.source(ctx), part.min, part.max, ms...)
 		if err != nil {
 			return nil, err
 		}
 		s.sources = append(s.sources, rawWindows{set, r.Width.Milliseconds()})
 	}
 	s.unite()
-	return s, nil
+	return s, charge.reach(s.Len())
+}
+
+// seriesCharge charges the series of a selection once, though several sources have them.
+type seriesCharge struct {
+	budget  series.Budget // nil: there is none
+	charged int
+}
+
+// source returns the context in which one source selects.
+func (c *seriesCharge) source(ctx context.Context) context.Context {
+	if c.budget == nil {
+		return ctx
+	}
+	return series.WithBudget(ctx, &sourceBudget{Budget: c.budget, all: c})
+}
+
+// reach notes that the selection has at least n series.
+func (c *seriesCharge) reach(n int) error {
+	if c.budget == nil || n <= c.charged {
+		return nil
+	}
+	more := n - c.charged
+	c.charged = n
+	return c.budget.ChargeSeries(more)
+}
+
+// sourceBudget is the budget of one source.
+type sourceBudget struct {
+	series.Budget
+	all    *seriesCharge
+	series int
+}
+
+// ChargeSeries implements series.Budget.
+func (b *sourceBudget) ChargeSeries(n int) error {
+	b.series += n
+	return b.all.reach(b.series)
 }

@@ -2,7 +2,7 @@
 // partitions lack them.
 //
 // Above: tsdb, which numbers what is made and makes it readable. Below: tsdb/compact, at
-// whose pace it works, tsdb/read, tsdb/view, tsdb/lifetime, tsdb/block and chunks.
+// whose pace it works, tsdb/view, tsdb/lifetime, tsdb/block and chunks.
 // Concurrency: a Wanted may be used by many goroutines, a Maker by one.
 // Invariant: a Maker changes nothing that can be read.
 // Read wanted.go first, then plan.go and maker.go.

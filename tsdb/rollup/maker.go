@@ -11,7 +11,6 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/compact"
-	"github.com/varve-db/varve/tsdb/read"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -206,7 +205,7 @@ func (d *Maker) makeOfSamples(width time.Duration) error {
 		}
 		d.made.Append(e.All, values, width.Milliseconds())
 	}
-	return read.AppendWindows(&d.made, &d.histograms, width.Milliseconds())
+	return d.made.AppendColumns(&d.histograms, width.Milliseconds())
 }
 
 // done counts work, and takes a step when it is due.
