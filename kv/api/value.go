@@ -183,7 +183,7 @@ func parseTTL(text string) (time.Duration, error) {
 	}
 	lifetime, err := model.ParseDuration(text)
 	if err != nil || lifetime <= 0 || time.Duration(lifetime) > ttlMax {
-		return 0, badRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m, or never", clip(text))
+		return 0, badRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m", clip(text))
 	}
 	return time.Duration(lifetime), nil
 }
