@@ -22,7 +22,7 @@ import (
 const importHelp = `Copy history into a server.
 
   varve import prometheus-tsdb /var/lib/prometheus/data
-  varve import remote-read http://prometheus:9090/api/v1/read --start=-90d
+  varve import remote-read http://prometheus:9090/api/v1/read --start=-90d --drop-label=replica
   varve import victoria-metrics http://victoria:8428 --start=2025-01-01 --match='{job="node"}'
   varve import jsonl history.jsonl.zst
   varve import text metrics.txt              Prometheus's text format; openmetrics for the other
@@ -31,7 +31,8 @@ const importHelp = `Copy history into a server.
 
 With --state=FILE an import that was interrupted goes on where it was when it is
 called again. Sending something twice does no harm. Exits with 1 if anything of the
-source is not in the server afterwards, and says what and why.
+source is not in the server afterwards, and says what and why. The report warns of a
+label that all imported series share and stored ones lack, such as an external label.
 
 `
 
@@ -47,6 +48,7 @@ type importer struct {
 	url           string
 	reach         connect.Options
 	match         []string
+	dropLabels    []string
 	start, end    string
 	sourceHeaders []string
 	precision, db string
@@ -97,6 +99,7 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 
 // bindSending binds the flags that say how samples are sent.
 func (i *importer) bindSending(set *pflag.FlagSet) {
+	set.StringSliceVar(&i.dropLabels, "drop-label", nil, "label to remove from every series, as NAME or NAME=VALUE; several with commas")
 	set.StringVar(&i.options.State, "state", "", "file that keeps what is done")
 	set.IntVar(&i.options.Connections, "connections", 2, "requests under way together")
 	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no answer")
@@ -124,7 +127,16 @@ func (i *importer) send(ctx context.Context, from transfer.Source) error {
 	}
 	i.options.Progress = i.progress
 	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries}
-	report, err := transfer.Import(ctx, from, to, i.options)
+	relabelled, err := transfer.DropLabels(from, i.dropLabels)
+	if err != nil {
+		return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
+	}
+	stored := to.StoredLabels(ctx)
+	var report importReport
+	report.Report, err = transfer.Import(ctx, relabelled, to, i.options)
+	if report.Samples+report.Histograms > 0 {
+		report.Warnings = relabelled.Warnings(ctx, to, stored)
+	}
 	write := func(w io.Writer) error { return writeAsText(w, report.WriteText) }
 	if i.json {
 		write = func(w io.Writer) error { return writeJSON(w, report) }
@@ -136,6 +148,22 @@ func (i *importer) send(ctx context.Context, from transfer.Source) error {
 		return fmt.Errorf("%w: %d were lost", errLost, n)
 	}
 	return nil
+}
+
+// importReport is what an import did, and what looks wrong about its labels.
+type importReport struct {
+	transfer.Report
+	Warnings []string `json:",omitempty"`
+}
+
+// WriteText writes the report for a reader.
+func (r importReport) WriteText(w io.Writer) error {
+	err := r.Report.WriteText(w)
+	for _, warning := range r.Warnings {
+		_, failed := fmt.Fprintf(w, "  warning     %s\n", warning)
+		err = errors.Join(err, failed)
+	}
+	return err
 }
 
 // open opens a source of the given kind.

@@ -1,0 +1,114 @@
+package transfer
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// Bounds of one question to the server.
+const (
+	questionTimeMax = 30 * time.Second
+	listBytesMax    = 16 << 20
+)
+
+// usualLabels are shared by chance, or are on their way with the first scrape: that the
+// server lacks them says nothing.
+var usualLabels = []string{"job", "instance", "le", "quantile"}
+
+// StoredLabels returns the label names that the server has, or nil if it does not tell.
+// Warnings reports a server that cannot be asked.
+func (t *Target) StoredLabels(ctx context.Context) []string {
+	var names []string
+	if t.ask(ctx, "labels", nil, &names) != nil {
+		return nil
+	}
+	return names
+}
+
+// Warnings says, after an import into to, where its labels look wrong. storedBefore is
+// what StoredLabels returned before the import.
+func (r *Relabelled) Warnings(ctx context.Context, to *Target, storedBefore []string) (all []string) {
+	for _, d := range r.drops {
+		if !d.met && r.rows > 0 {
+			all = append(all, fmt.Sprintf("no series has the label %s, which --drop-label names", d.text))
+		}
+	}
+	if r.joined != "" {
+		all = append(all, "--drop-label has made one series of several, and their samples are mixed; the first is "+r.joined)
+	}
+	// A lead of 8 in 10 means that at least 9 in 10 rows have the value.
+	shared := slices.DeleteFunc(slices.Clone(r.shared), func(l sharedLabel) bool { return l.lead*10 < r.rows*8 })
+	for _, l := range shared {
+		usual := slices.Contains(usualLabels, l.name)
+		isNew := !usual && len(storedBefore) > 0 && !slices.Contains(storedBefore, l.name)
+		splits, err := r.splits(ctx, to, l, shared, isNew)
+		switch pair := labels.MustNewMatcher(labels.MatchEqual, l.name, l.value); {
+		case err != nil && !usual:
+			return append(all, fmt.Sprintf("the imported series share the label %s; whether the stored ones have it is unknown: %v", pair, err))
+		case splits:
+			all = append(all, fmt.Sprintf("the imported series share the label %s and stored series lack it, so they are different series. "+
+				"If it is an external label of the source, delete the imported series and import again with --drop-label=%s", pair, l.name))
+		}
+	}
+	return all
+}
+
+// splits reports whether a shared label has reached the server, and either is new
+// there or is missing from a series that is otherwise like an imported one.
+func (r *Relabelled) splits(ctx context.Context, to *Target, l sharedLabel, shared []sharedLabel, isNew bool) (bool, error) {
+	var with, without []string
+	for _, example := range r.examples {
+		var own []*labels.Matcher
+		for name, value, rest, ok := example.CutPair(); ok; name, value, rest, ok = rest.CutPair() {
+			external := !slices.Contains(usualLabels, string(name)) && slices.ContainsFunc(shared, func(s sharedLabel) bool { return s.name == string(name) })
+			if !external && string(name) != l.name {
+				own = append(own, labels.MustNewMatcher(labels.MatchEqual, string(name), string(value)))
+			}
+		}
+		with = append(with, selectorText(append(own, labels.MustNewMatcher(labels.MatchEqual, l.name, l.value))))
+		without = append(without, selectorText(append(own, labels.MustNewMatcher(labels.MatchEqual, l.name, ""))))
+	}
+	arrived, err := to.has(ctx, with) // write_relabel_configs may have dropped it
+	if !arrived || isNew {
+		return arrived, err
+	}
+	return to.has(ctx, without)
+}
+
+// has reports whether any of the selectors finds a series.
+func (t *Target) has(ctx context.Context, selectors []string) (bool, error) {
+	var found []json.RawMessage
+	err := t.ask(ctx, "series", url.Values{"match[]": selectors, "limit": {"1"}}, &found)
+	return len(found) > 0, err
+}
+
+// ask puts a question to a route below /api/v1, and decodes the answer's data.
+func (t *Target) ask(ctx context.Context, route string, form url.Values, data any) error {
+	ctx, cancel := context.WithTimeout(ctx, questionTimeMax)
+	defer cancel()
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(t.URL, "/")+"/api/v1/"+route, strings.NewReader(form.Encode()))
+	if err != nil {
+		return err
+	}
+	maps.Copy(q.Header, t.Header)
+	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	reply, err := t.HTTP.Do(q)
+	if err != nil {
+		return err
+	}
+	defer reply.Body.Close()
+	if reply.StatusCode != http.StatusOK {
+		return fmt.Errorf("/api/v1/%s answers %s", route, reply.Status)
+	}
+	return json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{data})
+}
