@@ -130,10 +130,10 @@ func newestFrom(it chunkenc.Iterator, from int64) (at int64, bits uint64) {
 		at = it.AtT()
 		if kind == chunkenc.ValFloat {
 			_, v := it.At()
-			bits = valueBits(v, nil, nil)
+			bits = math.Float64bits(v)
 		} else {
 			_, h := it.AtFloatHistogram(nil)
-			bits = valueBits(0, nil, h)
+			bits = histogramBits(nil, h)
 		}
 	}
 	return at, bits

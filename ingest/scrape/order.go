@@ -117,7 +117,14 @@ func (t *transaction) keepOrder(refused *series.Refusals) error {
 	defer table.mu.Unlock()
 	kept := 0
 	for i := range t.samples {
-		one, row := &t.samples[i], t.batch.Rows[i]
+		one := &t.samples[i]
+		if s := table.find(one.ref); s != nil && kept == i && one.at > s.at.Load() && !one.unsure { // nearly all
+			s.used = true
+			s.advanceLocked(one.at, one.bits)
+			kept++
+			continue
+		}
+		row := t.batch.Rows[i]
 		s, err := t.slotLocked(i)
 		if err != nil {
 			return err
@@ -154,23 +161,20 @@ func (t *transaction) slotLocked(row int) (*slot, error) {
 	return t.scraper.newest.slotLocked(t.storedLabels(row))
 }
 
-// valueBits returns what tells two values of one timestamp apart. A histogram's
-// fingerprint ignores empty buckets, which the storage may add.
-func valueBits(v float64, h *histogram.Histogram, fh *histogram.FloatHistogram) uint64 {
+// histogramBits returns a fingerprint of whichever histogram is set. It ignores empty
+// buckets, which the storage may add.
+func histogramBits(h *histogram.Histogram, fh *histogram.FloatHistogram) uint64 {
 	var f fingerprint
-	switch {
-	case h != nil:
+	if h != nil {
 		f.add(float64(h.Schema), float64(h.Count), h.Sum, h.ZeroThreshold, float64(h.ZeroCount))
 		f.add(h.CustomValues...)
 		addBuckets(&f, h.PositiveSpans, h.PositiveBuckets, true)
 		addBuckets(&f, h.NegativeSpans, h.NegativeBuckets, true)
-	case fh != nil:
+	} else {
 		f.add(float64(fh.Schema), fh.Count, fh.Sum, fh.ZeroThreshold, fh.ZeroCount)
 		f.add(fh.CustomValues...)
 		addBuckets(&f, fh.PositiveSpans, fh.PositiveBuckets, false)
 		addBuckets(&f, fh.NegativeSpans, fh.NegativeBuckets, false)
-	default:
-		return math.Float64bits(v)
 	}
 	return uint64(f)
 }

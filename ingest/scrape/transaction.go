@@ -54,17 +54,18 @@ func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
 // Append implements storage.AppenderV2. It refuses a sample that is older than its
 // series' newest, or has the same time and another value; order.go has the steps.
 func (t *transaction) Append(ref storage.SeriesRef, ls labels.Labels, st, at int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, opts storage.AOptions) (storage.SeriesRef, error) {
-	native := series.Histogram{Timestamp: at, Start: st, Int: h, Float: fh}
+	native, bits := series.Histogram{Timestamp: at, Start: st, Int: h, Float: fh}, math.Float64bits(v)
 	if h != nil || fh != nil {
 		if err := native.Check(); err != nil {
 			return 0, fmt.Errorf("series %s: %w", ls, err)
 		}
+		bits = histogramBits(h, fh)
 	}
 	t.batch.BeginLabelsFrom(ls)
 	if reason, detail := t.batch.BeginRow(t.scraper.options.LabelRules); reason != "" {
 		return 0, fmt.Errorf("series %s: %s", t.batch.PendingLabels(), detail)
 	}
-	ref, err := t.admit(sample{ref: ref, at: at, bits: valueBits(v, h, fh), marker: opts.RejectOutOfOrder && value.IsStaleNaN(v)})
+	ref, err := t.admit(sample{ref: ref, at: at, bits: bits, marker: opts.RejectOutOfOrder && value.IsStaleNaN(v)})
 	if err != nil {
 		t.batch.Rows = t.batch.Rows[:len(t.samples)]
 		return 0, err
