@@ -233,9 +233,12 @@ func (r *sealResult) empty() bool {
 	return f.Samples == 0 && f.Exemplars == 0
 }
 
-// dropped reports whether retention has dropped inputs meanwhile. The caller holds
-// dropMu.
+// dropped reports whether the result is void: retention has dropped inputs meanwhile, or keeps
+// what it lacks. The caller holds dropMu.
 func (r *sealResult) dropped() bool {
+	if r.erased != nil && r.erased.revoked(r.generation) {
+		return true
+	}
 	return slices.ContainsFunc(r.merge.Inputs, func(in compact.Input) bool { return in.Held.Dropped.Load() })
 }
 

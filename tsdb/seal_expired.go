@@ -67,3 +67,11 @@ func (e *erased) outlasts(g *view.Generation) bool {
 	of := e.lifetimes.RemovableAt(g.ID.Tenant, g.ID.Resolution, e.now)
 	return !e.SameWithin(&of, g.ID.Start, g.End())
 }
+
+// revoked reports whether the lifetimes have changed during the seal that made g, and keep some
+// of what it has left out.
+func (e *erased) revoked(g block.Generation) bool {
+	present := e.lifetimes.RemovableAt(g.ID.Tenant, block.Raw, e.now)
+	_, keeps := e.Lacks(&present).End(g.ID.Start, view.EndOf(g))
+	return keeps
+}

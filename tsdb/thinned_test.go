@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -334,6 +335,37 @@ func TestDeletionOpensWindows(t *testing.T) {
 	remove("g", a.day+dayMillis)
 	a.fill("g")
 	a.has("g", "raw=1440 5m=1440 60m=1440")
+}
+
+// TestLongerLifetimeStopsARewrite puts a policy back while a partition is rewritten by it.
+func TestLongerLifetimeStopsARewrite(t *testing.T) {
+	a := newAging(t)
+	a.fill("g", "kept")
+	a.keep("raw g 72h")
+	a.db.Believe(a.now)
+	a.db.upkeep.store = ingestHook{a.db.upkeep.store, func() { a.keep() }}
+	_, err := a.db.EraseExpired(t.Context())
+	a.must(err)
+	if len(a.rules) > 0 {
+		t.Fatal("nothing was rewritten")
+	}
+	q, err := a.db.Querier(series.DefaultTenant, a.day, a.day+dayMillis)
+	a.must(err)
+	defer q.Close()
+	if found, err := readPoints(q, a.selector("g")...); err != nil || len(found[`{__name__="g"}`]) != 1440 {
+		t.Errorf("%d series are left, %v", len(found), err)
+	}
+}
+
+// ingestHook calls a function before each ingest.
+type ingestHook struct {
+	Store
+	before func()
+}
+
+func (s ingestHook) Ingest(ctx context.Context, tables []kv.Table) error {
+	s.before()
+	return s.Store.Ingest(ctx, tables)
 }
 
 func TestHistogramsComeAgain(t *testing.T) {
