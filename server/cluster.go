@@ -47,7 +47,7 @@ func enterCluster(ctx context.Context, n *Node, c config.Config) (*clustered, er
 	m, err := member.Enter(ctx, member.Options{
 		Cluster: c.Cluster, Folder: c.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
-		Entering: n.entering,
+		Entering: n.entering, Network: n.options.Network,
 	})
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
@@ -39,6 +40,8 @@ type Options struct {
 	// process's.
 	Now    func() time.Time
 	Random func() uint64
+	// Network carries HTTP and the traffic between nodes; default: the machine's.
+	Network wire.Network
 }
 
 func (o Options) withDefaults() Options {
@@ -53,6 +56,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Random == nil {
 		o.Random = rand.Uint64
+	}
+	if o.Network == nil {
+		o.Network = wire.TCP{}
 	}
 	return o
 }
@@ -155,7 +161,7 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 		return nil, err
 	}
 	n.access = &access{gate: gate, log: n.log, denied: n.metrics.denied}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", c.HTTP.Listen)
+	listener, err := o.Network.Listen(ctx, c.HTTP.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", c.HTTP.Listen, err)
 	}

@@ -36,6 +36,7 @@ type Options struct {
 	Version    string
 	Now        func() time.Time
 	Random     func() uint64
+	Network    wire.Network
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 	Entering   func(*Member) // gets the member while it still waits for others; its Status can be asked
@@ -75,7 +76,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		}
 	}
 	credentials := wire.Credentials{SecretFile: o.SecretFile, CertFile: o.CertFile, KeyFile: o.KeyFile, CAFile: o.CAFile}
-	port, err := wire.Listen(ctx, wire.Options{Address: o.Listen, Credentials: credentials, Now: o.Now, Log: o.Log})
+	port, err := wire.Listen(ctx, wire.Options{Address: o.Listen, Credentials: credentials, Network: o.Network, Now: o.Now, Log: o.Log})
 	if err != nil {
 		return nil, err
 	}
