@@ -11,9 +11,9 @@ type Lifetime = lifetime.Rule
 
 // SetLifetimes changes how long samples are accepted and read, at once. What has
 // been removed already does not come back, so that results from before may have what
-// is read no more.
-func (db *DB) SetLifetimes(list []Lifetime) {
-	db.lifetimes.Set(list)
+// is read no more. Samples that one of the former lists keeps stay on disk.
+func (db *DB) SetLifetimes(list []Lifetime, formers ...[]Lifetime) {
+	db.lifetimes.Set(list, formers...)
 	db.changed()
 }
 
@@ -26,3 +26,6 @@ func (db *DB) SetRetention(d time.Duration) { db.SetLifetimes([]Lifetime{{Keep: 
 // until Believe is called they take nothing out. Nor does anything expire earlier for those
 // who write and read than by this time, which goes on until the next call.
 func (db *DB) Believe(now time.Time) { db.lifetimes.Believe(now) }
+
+// Presume is Believe for those who write and read. It lets nothing be removed.
+func (db *DB) Presume(now time.Time) { db.lifetimes.Presume(now) }

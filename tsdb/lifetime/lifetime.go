@@ -108,9 +108,13 @@ func (e *Expiry) Uniform() bool { return e.First == e.Last }
 // their cutoffs tell.
 func (e *Expiry) SameWithin(o *Expiry, from, to int64) bool {
 	return slices.EqualFunc(e.Cutoffs, o.Cutoffs, func(a, b Cutoff) bool {
-		same := a.Rule == b.Rule || a.Selectors == nil && b.Selectors == nil
+		same := slices.EqualFunc(a.Selectors, b.Selectors, sameSelector)
 		return same && min(max(a.Oldest, from), to) == min(max(b.Oldest, from), to)
 	})
+}
+
+func sameSelector(a, b []*labels.Matcher) bool {
+	return slices.EqualFunc(a, b, func(m, o *labels.Matcher) bool { return m.Type == o.Type && m.Name == o.Name && m.Value == o.Value })
 }
 
 // Oldest returns the time before which a series's samples have expired.

@@ -72,7 +72,7 @@ func (w *Wanted) made(d *view.Day, now time.Time) []time.Duration {
 // named yields the width and the lifetime of each policy that is about one width of a tenant.
 func (w *Wanted) named(tenant series.TenantID) iter.Seq2[time.Duration, time.Duration] {
 	return func(yield func(width, keep time.Duration) bool) {
-		for _, rule := range *w.lifetimes.Rules() {
+		for _, rule := range w.lifetimes.AllRules() {
 			if rule.Applies == nil || rule.Applies(tenant, block.Raw) {
 				continue
 			}
