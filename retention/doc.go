@@ -4,8 +4,9 @@
 //
 // Above: server, which starts the job. Below: the names of tenants, and PromQL's
 // selectors; the database is the Store.
-// Concurrency: Expired and Parse are pure; SetPolicy, Plan and Believed may be called
-// while the job runs, Step and Run belong to one goroutine.
+// Concurrency: Expired and Parse are pure; SetPolicy, History, Plan and Believed may be
+// called while the job runs; Observe, Step and Run belong to one goroutine.
 // Invariant: nothing is removed because a clock jumped: see clock.go.
-// Read rule.go and policy.go first, then clock.go and job.go.
+// Invariant: nothing is removed that an earlier policy keeps while its grace runs: see history.go.
+// Read rule.go and policy.go first, then clock.go, history.go and job.go.
 package retention

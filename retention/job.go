@@ -44,6 +44,13 @@ type Options struct {
 	Policy Policy
 	// Doubts may be nil: then each process judges the clock anew.
 	Doubts Doubts
+	// Keeper may be nil: then a policy that keeps less drops at once. History is what the
+	// Keeper of an earlier process saved last.
+	Keeper  Keeper
+	History History
+	// Current waits until the policy is known to be the newest one, and reports whether it
+	// is; nil: it always is. Nothing is removed by a policy that may have been replaced.
+	Current func(ctx context.Context) bool
 	// Every is the time between two steps of Run; default one minute.
 	Every time.Duration
 	// Now is the wall clock and Elapsed the monotonic one, which counts from
@@ -67,9 +74,11 @@ type Job struct {
 	doubt   Doubt // as it is stored
 	warned  bool
 	held    bool // the size is above its bound, and KeepMin keeps what there is
+	current func(ctx context.Context) bool
+	grace   *grace        // has the policy
+	changed chan struct{} // wakes Run
 
 	mu     sync.Mutex
-	policy Policy
 	clocks Reading // of the last step
 }
 
@@ -96,18 +105,34 @@ func New(store Store, o Options) *Job {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Job{
+	if o.Current == nil {
+		o.Current = func(context.Context) bool { return true }
+	}
+	j := &Job{
 		store: store, doubts: o.Doubts, every: o.Every, now: o.Now, elapsed: o.Elapsed, log: o.Log,
-		metrics: newMetrics(o.Metrics), policy: o.Policy,
+		metrics: newMetrics(o.Metrics), current: o.Current, changed: make(chan struct{}, 1),
+	}
+	j.grace = &grace{keeper: o.Keeper, log: o.Log, metrics: &j.metrics, history: o.History}
+	j.grace.set(o.Policy, o.Now())
+	return j
+}
+
+// SetPolicy changes the policy. What only the policy before it keeps stays for p.Grace.
+func (j *Job) SetPolicy(p Policy) {
+	if !j.grace.set(p, j.now()) {
+		return
+	}
+	if parts, err := j.store.Partitions(); err == nil { // else the next step reports
+		j.grace.report(parts, j.Clocks(), j.now())
+	}
+	select {
+	case j.changed <- struct{}{}:
+	default:
 	}
 }
 
-// SetPolicy changes the policy from the next step on.
-func (j *Job) SetPolicy(p Policy) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.policy = p
-}
+// History returns the policy with the earlier ones whose grace runs.
+func (j *Job) History() History { return j.grace.snapshot() }
 
 // Plan returns what the policy would give up at the time now. It drops nothing
 // and takes now as it is.
@@ -116,13 +141,7 @@ func (j *Job) Plan(now time.Time) ([]Partition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list partitions: %w", err)
 	}
-	return Expired(parts, j.currentPolicy(), now), nil
-}
-
-func (j *Job) currentPolicy() Policy {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.policy
+	return Expired(parts, j.History().Policy, now), nil
 }
 
 // Run steps until ctx ends. A step that fails is logged and counted, and tried
@@ -146,39 +165,66 @@ func (j *Job) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
+		case <-j.changed:
+		case <-j.grace.nextEnd():
 		}
 	}
 }
 
 // Step drops what has expired when the wall clock shows now.
 func (j *Job) Step(ctx context.Context, now time.Time) error {
+	// The policy is read after the wait, which may bring another one.
+	current := j.current(ctx)
+	parts, err := j.Observe(now)
+	if err != nil || !current {
+		return err
+	}
+	believed := j.Believed()
+	j.grace.end(parts, j.Clocks(), now)
+	j.store.Believe(believed)
+	h := j.History()
+	if parts, err = j.dropByAge(ctx, parts, &h, believed); err != nil {
+		return err
+	}
+	return j.dropBySize(ctx, parts, &h, believed)
+}
+
+// Observe is the part of a step that removes nothing: it judges the clock, counts the time
+// of grace and reports. It returns the partitions.
+func (j *Job) Observe(now time.Time) ([]Partition, error) {
 	parts, err := j.store.Partitions()
 	if err != nil {
-		return fmt.Errorf("list partitions: %w", err)
+		return nil, fmt.Errorf("list partitions: %w", err)
 	}
 	believed, err := j.readClock(now, parts)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	policy := j.currentPolicy()
 	clocks := Reading{believed, j.clock.settles(now, j.elapsed())}
-	j.noteClock(now, clocks, parts, policy)
+	j.noteClock(now, clocks, parts, j.History().Policy)
 	j.mu.Lock()
 	j.clocks = clocks
 	j.mu.Unlock()
-	j.store.Believe(believed)
 	j.metrics.bytes.Set(float64(totalBytes(parts)))
-	if parts, err = j.dropByAge(ctx, parts, policy, believed); err != nil {
-		return err
-	}
-	// What has expired and waits takes space like the rest.
-	_, bySize, held := expired(parts, Policy{BytesMax: policy.BytesMax, KeepMin: policy.KeepMin}, believed)
-	j.noteHeld(held, policy.KeepMin)
+	j.grace.count(newTick(now, j.elapsed(), clocks, parts))
+	j.grace.report(parts, clocks, now)
+	return parts, nil
+}
+
+// dropBySize drops the oldest of parts while they take more space than they may.
+func (j *Job) dropBySize(ctx context.Context, parts []Partition, h *History, now time.Time) error {
+	// What has expired and waits for its windows takes space like the rest. What waits for
+	// the end of a grace does not push out data that the policy keeps.
+	counted := slices.DeleteFunc(slices.Clone(parts), h.spared(parts, now))
+	_, bySize, held := expired(counted, Policy{BytesMax: h.Policy.BytesMax, KeepMin: h.Policy.KeepMin}, now)
+	j.noteHeld(held, h.Policy.KeepMin)
+	horizon := h.horizon(parts, now)
+	bySize = slices.DeleteFunc(bySize, func(p Partition) bool { return p.End > horizon })
 	if len(bySize) == 0 {
 		return nil
 	}
 	last := bySize[len(bySize)-1] // they are sorted by end
-	err = j.store.DropBefore(ctx, last.End)
+	err := j.store.DropBefore(ctx, last.End)
 	if errors.Is(err, ErrElsewhere) {
 		return nil
 	}
@@ -214,14 +260,16 @@ func (j *Job) readClock(now time.Time, parts []Partition) (time.Time, error) {
 
 // dropByAge drops what has expired of parts, and returns what is left. What is older than
 // anything is kept goes together: then nothing of that time comes again.
-func (j *Job) dropByAge(ctx context.Context, parts []Partition, policy Policy, now time.Time) (left []Partition, err error) {
-	old, _, _ := expired(parts, policy, now) // sorted by end
+func (j *Job) dropByAge(ctx context.Context, parts []Partition, h *History, now time.Time) (left []Partition, err error) {
+	old, _, _ := expired(parts, h.Policy, now) // sorted by end
+	old = slices.DeleteFunc(old, h.spared(parts, now))
 	if len(old) == 0 {
 		return parts, nil
 	}
 	n := 0
-	if longest := policy.longestOfAll(); longest > 0 {
-		for n < len(old) && old[n].End <= now.Add(-longest).UnixMilli() {
+	if longest := h.Policy.longestOfAll(); longest > 0 {
+		horizon := min(now.Add(-longest).UnixMilli(), h.horizon(parts, now))
+		for n < len(old) && old[n].End <= horizon {
 			n++
 		}
 	}

@@ -12,6 +12,10 @@ type metrics struct {
 	heldBytes     prometheus.Gauge
 	bytes         prometheus.Gauge
 	clockAhead    prometheus.Gauge
+
+	gracePartitions prometheus.Gauge
+	graceBytes      prometheus.Gauge
+	graceEnd        prometheus.Gauge
 }
 
 func newMetrics(r prometheus.Registerer) metrics {
@@ -42,9 +46,19 @@ func newMetrics(r prometheus.Registerer) metrics {
 		clockAhead: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "varve_retention_clock_ahead_seconds", Help: "How far the wall clock is ahead of the time that retention believes.",
 		}),
+		gracePartitions: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "varve_retention_grace_partitions", Help: "Partitions with data that only earlier settings keep. That data is dropped when retention.grace ends.",
+		}),
+		graceBytes: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "varve_retention_grace_bytes", Help: "Bytes of the partitions that are dropped whole when retention.grace ends.",
+		}),
+		graceEnd: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "varve_retention_grace_end_timestamp_seconds", Help: "When the next retention.grace that holds data ends; 0 if none does.",
+		}),
 	}
 	if r != nil {
 		r.MustRegister(dropped, m.droppedBytes, m.failures, m.erased, m.held, m.heldBytes, m.bytes, m.clockAhead)
+		r.MustRegister(m.gracePartitions, m.graceBytes, m.graceEnd)
 	}
 	return m
 }

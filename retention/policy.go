@@ -28,6 +28,18 @@ type Policy struct {
 	BytesMax uint64
 	// KeepMin is the age up to which no partition goes for BytesMax.
 	KeepMin time.Duration
+	// Grace is how long data stays on disk that only an earlier policy keeps.
+	Grace time.Duration
+}
+
+func (p *Policy) equal(o *Policy) bool {
+	return p.Keep == o.Keep && p.BytesMax == o.BytesMax && p.KeepMin == o.KeepMin && p.Grace == o.Grace && p.Rules.YAML("") == o.Rules.YAML("")
+}
+
+// tooOld reports whether all series of a partition have expired.
+func (p *Policy) tooOld(part *Partition, now time.Time) bool {
+	keep := p.longest(part.Tenant, part.Resolution)
+	return keep > 0 && part.End <= now.Add(-keep).UnixMilli()
 }
 
 // longest returns how long series of a tenant in a resolution are kept at most; 0: for
@@ -93,7 +105,7 @@ func ExpiredBySize(parts []Partition, policy Policy, now time.Time) []Partition 
 func expired(parts []Partition, policy Policy, now time.Time) (byAge, bySize []Partition, held uint64) {
 	var rest []Partition
 	for _, p := range parts {
-		if keep := policy.longest(p.Tenant, p.Resolution); keep > 0 && p.End <= now.Add(-keep).UnixMilli() {
+		if policy.tooOld(&p, now) {
 			byAge = append(byAge, p)
 		} else {
 			rest = append(rest, p)

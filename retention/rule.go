@@ -301,3 +301,26 @@ func (l Rules) YAML(indent string) string {
 	}
 	return b.String()
 }
+
+// String writes the list as YAML on one line.
+func (l Rules) String() string {
+	var all []string
+	for _, r := range l {
+		var fields []string
+		if r.Tenant != "" {
+			fields = append(fields, fmt.Sprintf("tenant: %q", r.Tenant))
+		}
+		if r.Match != nil {
+			var quoted []string
+			for _, m := range r.Match {
+				quoted = append(quoted, "'"+strings.ReplaceAll(m, "'", "''")+"'")
+			}
+			fields = append(fields, "match: ["+strings.Join(quoted, ", ")+"]")
+		}
+		if r.Resolution != Any {
+			fields = append(fields, "resolution: "+r.Resolution.String())
+		}
+		all = append(all, "{"+strings.Join(append(fields, "keep: "+KeepText(r.Keep)), ", ")+"}")
+	}
+	return "[" + strings.Join(all, ", ") + "]"
+}

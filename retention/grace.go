@@ -1,0 +1,169 @@
+package retention
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Keeper carries out the grace of earlier policies.
+type Keeper interface {
+	// Obey has reads and writes follow h.Policy. What a former keeps stays on disk.
+	Obey(h History)
+	// Save stores h durably.
+	Save(h History) error
+	// Full reports whether a disk is full, which ends every grace.
+	Full() bool
+	// Advice says how to keep the data that f holds under p.
+	Advice(f Former, p Policy) string
+}
+
+// told is how much the log has said of a former.
+type told uint8
+
+const (
+	toldNothing told = iota
+	toldChange
+	toldData
+)
+
+// grace keeps a job's history, and has the keeper follow it.
+type grace struct {
+	keeper  Keeper // nil: there are no formers
+	log     *slog.Logger
+	metrics *metrics
+
+	mu      sync.Mutex
+	history History
+	saved   bool // the keeper has stored history
+}
+
+func (g *grace) snapshot() History {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	h := g.history
+	h.Formers = slices.Clone(h.Formers)
+	return h
+}
+
+// set changes the policy, and reports whether it is another one.
+func (g *grace) set(p Policy, now time.Time) (changed bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.keeper == nil {
+		g.history = History{Policy: p}
+		return true
+	}
+	before := g.history
+	changed = before.Unknown || !before.Policy.equal(&p)
+	g.history = before.With(p, now)
+	if len(before.Formers) > 0 && len(g.history.Formers) == 0 && p.Grace > 0 {
+		g.log.Info("retention keeps as much as before again, nothing waits to be dropped")
+	}
+	g.keeper.Obey(g.history)
+	if changed || !g.saved {
+		g.saveLocked()
+	}
+	return changed
+}
+
+// saveLocked stores the history. A failure must not keep partitions from going: after a
+// restart the grace only lasts longer.
+func (g *grace) saveLocked() {
+	err := g.keeper.Save(g.history)
+	if err != nil {
+		g.log.Warn("retention settings not stored, the next step tries again", "err", err)
+	}
+	g.saved = err == nil
+}
+
+// count adds the time since the last count to every former.
+func (g *grace) count(t tick) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i := range g.history.Formers {
+		g.history.Formers[i].serve(t)
+	}
+	if g.keeper != nil && (len(g.history.Formers) > 0 || !g.saved) {
+		g.saveLocked()
+	}
+}
+
+// nextEnd returns a channel that fires when the next grace ends; nil if none runs.
+func (g *grace) nextEnd() <-chan time.Time {
+	h := g.snapshot()
+	for _, f := range h.Formers {
+		if left := h.Policy.Grace - f.Served; left > 0 {
+			return time.After(left)
+		}
+	}
+	return nil
+}
+
+// end ends the formers that have served their grace, or all of them on a full disk.
+func (g *grace) end(parts []Partition, clocks Reading, wall time.Time) {
+	if len(g.snapshot().Formers) == 0 {
+		return
+	}
+	full := g.keeper.Full()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	over := func(f Former) bool { return full || f.Served >= g.history.Policy.Grace }
+	if !slices.ContainsFunc(g.history.Formers, over) {
+		return
+	}
+	for _, held := range g.history.Held(parts, clocks, wall) {
+		if over(held.Former) && held.Any() {
+			g.log.Warn("retention.grace is over, the data that only earlier settings kept is dropped", append(held.attributes(), "disk_full", full)...)
+		}
+	}
+	g.history.Formers = slices.DeleteFunc(slices.Clone(g.history.Formers), over)
+	g.saveLocked()
+	g.keeper.Obey(g.history)
+	g.reportLocked(parts, clocks, wall)
+}
+
+// report sets the metrics, and logs once what each former holds.
+func (g *grace) report(parts []Partition, clocks Reading, wall time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.reportLocked(parts, clocks, wall)
+}
+
+func (g *grace) reportLocked(parts []Partition, clocks Reading, wall time.Time) {
+	var partitions int
+	var bytes uint64
+	var end int64
+	for i, held := range g.history.Held(parts, clocks, wall) {
+		partitions += held.Partitions + held.Partly
+		bytes += held.Bytes
+		if held.Any() && end == 0 {
+			end = held.Until.Unix()
+		}
+		if held.Served < g.history.Policy.Grace {
+			g.history.Formers[i].told = g.tellLocked(&held)
+		}
+	}
+	g.metrics.gracePartitions.Set(float64(partitions))
+	g.metrics.graceBytes.Set(float64(bytes))
+	g.metrics.graceEnd.Set(float64(end))
+}
+
+func (g *grace) tellLocked(held *Held) told {
+	at := held.Until.UTC().Format(time.RFC3339)
+	switch {
+	case held.Any() && held.told < toldData:
+		g.log.Warn("the retention settings give up stored data, which is dropped when retention.grace ends",
+			append(held.attributes(), "at", at, "to_keep_it", g.keeper.Advice(held.Former, g.history.Policy))...)
+		return toldData
+	case !held.Unknown && held.told < toldChange:
+		g.log.Info("the retention settings keep less than before, no partition is affected yet", "grace_until", at)
+		return toldChange
+	}
+	return held.told
+}
+
+func (h *Held) attributes() []any {
+	return []any{"partitions", h.Partitions, "bytes", h.Bytes, "partitions_partly", h.Partly, "start", formatTime(h.Start), "end", formatTime(h.End)}
+}
