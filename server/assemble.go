@@ -94,7 +94,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	common, store, known, db, queries := o.common, o.store, o.known, o.db, o.queries
 	stored := appender{db, known}
 	n.registry.MustRegister(tenant.NewCollector(known, db.SeriesByTenant))
-	kept := newKeeping(ctx, n, common, db, known)
+	kept := newKeeping(ctx, n, o)
 	relabeler := newRelabeler(n, c, stored)
 	scraper := newScraper(n, c, relabeler, db, common.active())
 	shared := newMemory(n, c)
@@ -127,7 +127,8 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 			return errors.Join(stopped, o.close())
 		},
 	}
-	p.routes = append(p.routes, n.removal(), memoryRoute(shared, n.registry), diskRoute(c.Storage.Path, store), (&preview{db: db, known: known, policy: kept.policy, clocks: kept.forget.Clocks}).route())
+	p.routes = append(p.routes, n.removal(), memoryRoute(shared, n.registry), diskRoute(c.Storage.Path, store))
+	p.routes = append(p.routes, kept.retentionRoutes()...)
 	if common == nil {
 		p.jobs = append(p.jobs, flushes)
 	}

@@ -246,7 +246,13 @@ func (c *clustered) take(ctx context.Context, settings config.Config, store *peb
 	if err := keyspaces.RecoverTail(store, filepath.Join(settings.Storage.Path, config.StoreFolder)); err != nil {
 		return err
 	}
-	return c.Take(store, founding(ctx, c.node, settings, store))
+	remember(ctx, c.node, settings, store)
+	if c.Founds() {
+		if err := member.Found(store, settings.Common()); err != nil {
+			return err
+		}
+	}
+	return c.Take(store, lastEpoch(ctx, c.node, settings, store))
 }
 
 // log is that of the database; nil: it has one of its own.

@@ -6,18 +6,16 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -34,15 +32,11 @@ func (c *clustered) obeyed(own config.Config) config.Config {
 	return own
 }
 
-// founding is lastEpoch of a store that founds a cluster: what its node keeps all are to keep.
-func founding(ctx context.Context, n *Node, settings config.Config, store *pebblekv.Store) func() (uint64, error) {
-	last := lastEpoch(ctx, n, settings, store)
-	return func() (uint64, error) {
-		epoch, err := last()
-		if err == nil {
-			err = member.Found(store, settings.Common())
-		}
-		return epoch, err
+// remember gives a store that has no record of its retention settings one, before a start
+// replaces them. Without it the node keeps all data for one grace.
+func remember(ctx context.Context, n *Node, c config.Config, store kv.Store) {
+	if err := retain.Remember(ctx, store, retain.Policy(c), n.options.Now()); err != nil {
+		n.log.Warn("the earlier retention settings are not known", "err", err)
 	}
 }
 
@@ -52,24 +46,32 @@ type keeping struct {
 	node   *Node
 	db     *tsdb.DB
 	known  *tenant.Registry
+	keeper retain.Keeper
 	forget *retention.Job
 
 	mu     sync.Mutex // changes come with reloads and from the log
 	told   []config.Difference
+	flaws  []retention.Flaw // that the log has told
 	differ prometheus.Gauge
 }
 
 // newKeeping judges the clock by what is stored, before anything new comes.
-func newKeeping(ctx context.Context, n *Node, common *clustered, db *tsdb.DB, known *tenant.Registry) *keeping {
-	k := &keeping{common: common, node: n, db: db, known: known}
-	policy := retain.Policy(n.Config())
-	if common != nil {
-		policy = retention.Policy{} // the log may have other settings: nothing goes before it has been read
+func newKeeping(ctx context.Context, n *Node, o opened) *keeping {
+	common := o.common
+	k := &keeping{common: common, node: n, db: o.db, known: o.known}
+	k.keeper = retain.Keeper{Store: o.store, DB: o.db, Known: o.known, DiskFull: o.store.Full}
+	history, err := retain.ReadHistory(o.store)
+	if err != nil {
+		n.log.Warn("the earlier retention settings are not known", "err", err)
 	}
-	db.SetLifetimes(retain.Lifetimes(k.policy(), known))
-	parted := retain.NewStore(db, known)
-	k.forget = retention.New(common.retained(parted), retention.Options{Policy: policy, Doubts: parted, Now: n.options.Now, Log: n.log, Metrics: n.registry})
-	if err := k.forget.Step(ctx, n.options.Now()); err != nil {
+	parted := retain.NewStore(o.db, o.known)
+	options := retention.Options{Policy: k.policy(), History: history, Doubts: parted, Now: n.options.Now, Log: n.log, Metrics: n.registry}
+	if common != nil {
+		k.keeper.Cluster, k.keeper.DiskFull, options.Current = true, common.AnyFull, common.Current
+	}
+	options.Keeper = k.keeper
+	k.forget = retention.New(common.retained(parted), options)
+	if err := k.begin(ctx); err != nil {
 		n.log.Error("retention step failed", "err", err)
 	}
 	if common != nil {
@@ -81,16 +83,29 @@ func newKeeping(ctx context.Context, n *Node, common *clustered, db *tsdb.DB, kn
 			n.log.Info("the cluster has other settings now")
 			k.logged(n.Config())
 		})
-		k.logged(n.Config())
 	}
+	k.logged(n.Config())
 	return k
+}
+
+// begin takes the first step. A cluster's log may have other settings, so a member removes
+// nothing before it has read the log.
+func (k *keeping) begin(ctx context.Context) error {
+	if k.common == nil {
+		return k.forget.Step(ctx, k.node.options.Now())
+	}
+	_, err := k.forget.Observe(k.node.options.Now())
+	if err == nil {
+		k.db.Presume(k.forget.Believed())
+	}
+	return err
 }
 
 func (k *keeping) policy() retention.Policy { return retain.Policy(k.common.obeyed(k.node.Config())) }
 
 func (k *keeping) logged(own config.Config) {
 	if err := k.follow(own); err != nil {
-		k.node.log.Error("the cluster's settings cannot be obeyed", "error", err)
+		k.node.log.Error("the settings of what is kept cannot be obeyed", "error", err)
 	}
 }
 
@@ -102,9 +117,19 @@ func (k *keeping) follow(own config.Config) error {
 	if k.common != nil {
 		k.tell(c.Common().Differences(own.Common()))
 	}
-	k.db.SetLifetimes(retain.Lifetimes(retain.Policy(c), k.known))
+	k.warn(c.Common().Flaws())
 	k.forget.SetPolicy(retain.Policy(c))
 	return k.db.SetDownsampling(c.Downsample.List())
+}
+
+// warn says once which policies cannot keep what they name.
+func (k *keeping) warn(flaws []retention.Flaw) {
+	for _, f := range flaws {
+		if !slices.Contains(k.flaws, f) {
+			k.node.log.Warn("a retention policy does not fit the windows that are made", "reason", f.Text)
+		}
+	}
+	k.flaws = flaws
 }
 
 // tell says once which of the node's settings do not count.
@@ -167,7 +192,10 @@ func (k *keeping) change(ctx *fasthttp.RequestCtx) {
 				config.WidthSetting, model.Duration(own.Storage.PartitionWidth), model.Duration(now.PartitionWidth)))
 			return
 		}
-		body, err := json.Marshal(own.Common())
+		if !k.settleable(ctx, own.Common()) {
+			return
+		}
+		body, err := own.Common().Stored()
 		if err != nil {
 			failAPI(ctx, kindInternal, err.Error())
 			return
@@ -175,6 +203,9 @@ func (k *keeping) change(ctx *fasthttp.RequestCtx) {
 		ctx.Request.SetBody(body)
 	}
 	k.common.lead(join.GroupSamples, k.settle)(ctx)
+	if ctx.Response.StatusCode() == fasthttp.StatusNoContent {
+		k.common.Current(context.Background()) // so that this node's status shows the change
+	}
 }
 
 // settle has the leader change the settings.
@@ -184,6 +215,9 @@ func (k *keeping) settle(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, err.Error())
 		return
 	}
+	if !k.settleable(ctx, wanted) {
+		return
+	}
 	limited, cancel := context.WithTimeout(context.Background(), commitMax)
 	defer cancel()
 	if err := k.common.Settle(limited, wanted); err != nil {
@@ -191,6 +225,20 @@ func (k *keeping) settle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
+}
+
+// settleable reports whether all nodes can obey wanted, and else answers the request. The node
+// that is asked and the leader both check, as either may be of an earlier version.
+func (k *keeping) settleable(ctx *fasthttp.RequestCtx, wanted config.Common) bool {
+	before, after := k.policy(), wanted.Retention.Policy()
+	if !wanted.OwnGrace() && !before.KeepsMore(&after) {
+		return true
+	}
+	err := k.common.GrantsGrace()
+	if err != nil {
+		comeAgain(ctx, fmt.Sprintf("%v: earlier versions do not know %s and drop data at once; finish the upgrade before you keep less or set it", err, config.GraceSetting))
+	}
+	return err == nil
 }
 
 // retained is the database for retention: the leader decides which time is over for all. What
@@ -215,25 +263,10 @@ func (r retained) DropBefore(ctx context.Context, t int64) error {
 	return r.common.DropBefore(ctx, t)
 }
 
-// Drop implements retention.Store.
-func (r retained) Drop(ctx context.Context, parts []retention.Partition) error {
-	if !r.common.Current(ctx) {
-		return nil // the next step tries again
-	}
-	return r.Store.Drop(ctx, parts)
-}
-
 // Erase implements retention.Store.
 func (r retained) Erase(ctx context.Context) (bool, error) {
 	if !r.common.Current(ctx) {
 		return false, nil
 	}
 	return r.Store.Erase(ctx)
-}
-
-// Believe implements retention.Store. Seals take out what has expired by then.
-func (r retained) Believe(now time.Time) {
-	if r.common.Current(context.Background()) {
-		r.Store.Believe(now)
-	}
 }

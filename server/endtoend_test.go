@@ -217,7 +217,7 @@ func TestRetentionDropsAtTheStart(t *testing.T) {
 	n.do("POST", "/api/v1/admin/tsdb/flush", "").want(t, "flush", 204, "")
 	n.query("count_over_time(old[1h])", old).want(t, "old", 200, `"10"]`)
 	n.stop()
-	n = startFull(t, folder, func(c *config.Config, _ *Options) { c.Retention.Time = 30 * 24 * time.Hour })
+	n = startFull(t, folder, func(c *config.Config, _ *Options) { c.Retention.Time, c.Retention.Grace = 30*24*time.Hour, 0 })
 	n.query("count_over_time(old[1h])", old).want(t, "old, expired", 200, `"result":[]`)
 	n.query("count_over_time(new[1h])", noon).want(t, "new", 200, `"10"]`)
 	if !strings.Contains(n.log.String(), "partitions dropped") {

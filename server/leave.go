@@ -14,6 +14,7 @@ func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv
 	ctx, end := n.untilQuit(ctx)
 	defer end()
 	o := member.Options{Folder: c.Storage.Path, Now: n.options.Now, Random: n.options.Random, Log: n.log}
+	remember(ctx, n, c, store)
 	return member.Leave(ctx, o, store, func(log tsdb.SharedLog) (*tsdb.DB, error) {
 		return openDB(ctx, n, c, store, tsdb.Options{Shared: log})
 	})

@@ -97,7 +97,10 @@ func TestCardinalityOfDaysWithOnlyWindows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n = startFull(t, folder, func(c *config.Config, o *Options) { downsample(c, o); c.Retention.Policies = &policies })
+	n = startFull(t, folder, func(c *config.Config, o *Options) {
+		downsample(c, o)
+		c.Retention.Policies, c.Retention.Grace = &policies, 0
+	})
 	if total := n.cardinality("date=" + dateBefore(2)).Total; total.Series != 306 || total.Samples != 0 || total.Bytes == 0 {
 		t.Errorf("%+v", total)
 	}

@@ -11,6 +11,9 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
+// Founds reports whether the store that Take gets begins a new cluster.
+func (n *Node) Founds() bool { return n.known().Stage == stageFounding }
+
 // Take makes sure that an opened store is this member's, before anything else reads it.
 //
 // A founder's store gets its groups now. It calls last for that, which opens the database

@@ -171,8 +171,8 @@ type clusterReset struct {
 
 func (p *program) clusterResetCommand() *cobra.Command {
 	c := clusterReset{Reset: offline.Reset{Random: rand.Uint64}}
-	cmd := newCommand("reset", "go on with the data of one node", clusterResetHelp, func(_ context.Context, _ []string) error {
-		return p.clusterReset(&c)
+	cmd := newCommand("reset", "go on with the data of one node", clusterResetHelp, func(ctx context.Context, _ []string) error {
+		return p.clusterReset(ctx, &c)
 	})
 	set := cmd.Flags()
 	set.StringVar(&c.Path, "storage.path", "./data", "data folder of the node")
@@ -181,7 +181,7 @@ func (p *program) clusterResetCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) clusterReset(c *clusterReset) error {
+func (p *program) clusterReset(ctx context.Context, c *clusterReset) error {
 	ask := askAtTerminal
 	if !terminal.SizeOf(os.Stdin, os.Getenv).Terminal {
 		ask = nil
@@ -191,11 +191,16 @@ func (p *program) clusterReset(c *clusterReset) error {
 	if err != nil {
 		return err
 	}
-	next := "start it with --cluster.join: it founds the cluster " + reset.Cluster + ", which other nodes join with empty folders"
+	next := "start it with --cluster.join: it founds the cluster " + reset.Cluster + ", which other nodes join with empty folders; the settings below stay in force"
 	if c.Alone {
-		next = "start it without --cluster.join"
+		next = "start it without --cluster.join, and with the settings below: a single node obeys its own flags and file"
 	}
-	_, err = fmt.Fprintf(p.stdout, "%s is reset: %s\n", c.Path, next)
+	fmt.Fprintf(p.stdout, "%s is reset: %s\n", c.Path, next)
+	outlook, err := c.Outlook(ctx, time.Now())
+	if err != nil {
+		return fmt.Errorf("the folder is reset, but its retention settings cannot be read: %w", err)
+	}
+	_, err = fmt.Fprint(p.stdout, outlook)
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 )
 
 const retentionHelp = `Tell what retention would remove now, by policy. Nothing is removed.
+What waits for the end of retention.grace is named below the table.
 
   varve retention --dry-run                                  by the policies of the server at 127.0.0.1:7480
   varve retention --dry-run --config.file=varve.yml          by those of a file, before it is taken over

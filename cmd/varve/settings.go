@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
 )
 
 const clusterSettingsHelp = `Show what all nodes of a cluster keep: retention, widths of windows and of partitions.
@@ -26,6 +27,7 @@ The nodes obey the cluster's settings, whatever their own flags and files say.
 
 To change them, change the flags or the file of one node, restart or reload it, and
 apply its settings: then they are those of all. That node needs --web.enable-admin-api.
+Data that only the earlier settings keep stays on disk for retention.grace.
 
 `
 
@@ -55,8 +57,9 @@ func (p *program) clusterSettings(ctx context.Context, c *clusterSettings) error
 		if _, err := callNode(ctx, &c.reach, http.MethodPost, c.url, path); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(p.stdout, "all nodes obey the settings of this one now")
-		return err
+		fmt.Fprintln(p.stdout, "all nodes obey the settings of this one now")
+		p.tellWaiting(ctx, c)
+		return nil
 	}
 	data, err := callNode(ctx, &c.reach, http.MethodGet, c.url, path)
 	if err != nil {
@@ -67,6 +70,27 @@ func (p *program) clusterSettings(ctx context.Context, c *clusterSettings) error
 		return err
 	}
 	return writeAsText(p.stdout, func(w io.Writer) error { return writeSettings(w, data) })
+}
+
+// tellWaiting says what the applied settings give up. They count whether or not it can.
+func (p *program) tellWaiting(ctx context.Context, c *clusterSettings) {
+	var status struct {
+		Grace    []retain.Waiting
+		Warnings []string
+	}
+	data, err := callNode(ctx, &c.reach, http.MethodGet, c.url, "/api/v1/status/retention")
+	if err == nil {
+		err = json.Unmarshal(data, &status)
+	}
+	if err != nil {
+		fmt.Fprintf(p.stderr, "the node did not tell what these settings give up: %s\n", terminal.Text(err.Error()))
+	}
+	for _, waiting := range status.Grace {
+		fmt.Fprintln(p.stdout, terminal.Text(waiting.Text))
+	}
+	for _, warning := range status.Warnings {
+		fmt.Fprintln(p.stdout, "warning:", terminal.Text(warning))
+	}
 }
 
 // writeSettings writes what all nodes obey, and what the one that was asked says otherwise.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func TestCommonSettings(t *testing.T) {
 	}
 	one := Defaults()
 	one.Storage.PartitionWidth = 12 * time.Hour
-	one.Retention = Retention{Time: 400 * 24 * time.Hour, Size: 3 << 30, TimeMin: time.Hour, Policies: &list}
+	one.Retention = Retention{Time: 400 * 24 * time.Hour, Size: 3 << 30, TimeMin: time.Hour, Grace: 24 * time.Hour, Policies: &list}
 	one.Downsample.Widths[0] = 5 * time.Minute
 	text, err := json.Marshal(one.Common())
 	if err != nil {
@@ -60,5 +61,21 @@ func TestCommonSettingsOfOtherVersions(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(`{"retention.mood":"good"}`), &common); !errors.Is(err, ErrNewer) {
 		t.Errorf("an unknown setting: %v", err)
+	}
+}
+
+// Nodes of earlier versions stop at a setting that they do not know.
+func TestStoredSettingsNameTheGraceOnlyIfItIsSet(t *testing.T) {
+	for grace, named := range map[time.Duration]bool{24 * time.Hour: false, 0: true, time.Hour: true} {
+		c := Defaults()
+		c.Retention.Grace = grace
+		text, err := c.Common().Stored()
+		var read Common
+		if err == nil {
+			err = json.Unmarshal(text, &read)
+		}
+		if err != nil || read.Retention.Grace != grace || strings.Contains(string(text), GraceSetting) != named {
+			t.Errorf("%s: %s, %v", grace, text, err)
+		}
 	}
 }

@@ -18,8 +18,32 @@ type Retention struct {
 	Size uint64 // bytes
 	// TimeMin is the age up to which nothing goes for its size.
 	TimeMin time.Duration
+	// Grace is how long data stays on disk that only earlier settings keep; 0: not at all.
+	Grace time.Duration
 	// Policies stand in the file only; nil: there are none.
 	Policies *retention.Rules
+}
+
+// GraceSetting is unknown to the first versions, which refuse a cluster's settings that have it.
+const GraceSetting = "retention.grace"
+
+const graceDefault = "1d"
+
+// Policy returns the settings as retention takes them.
+func (r Retention) Policy() retention.Policy {
+	p := retention.Policy{Keep: r.Time, BytesMax: r.Size, KeepMin: r.TimeMin, Grace: r.Grace}
+	if r.Policies != nil {
+		p.Rules = *r.Policies
+	}
+	return p
+}
+
+// RetentionWarnings names the policies that cannot keep what they say, with their lines.
+func (c Config) RetentionWarnings() (all []string) {
+	for _, f := range c.Common().Flaws() {
+		all = append(all, fmt.Sprintf("%s:%d: %s", c.File, f.Line, f.Text))
+	}
+	return all
 }
 
 func (r *Retention) settings() []Setting {
@@ -30,6 +54,8 @@ func (r *Retention) settings() []Setting {
 			value: sizeValue{&r.Size}},
 		{Name: "retention.min-time", Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
 			value: durationValue{&r.TimeMin}},
+		{Name: GraceSetting, Default: graceDefault, Live: true, Help: "How long data stays on disk after a change of settings gave it up. Putting the settings back within that time brings it back. 0 drops it at once.",
+			value: durationValue{&r.Grace}},
 	}
 }
 
@@ -86,7 +112,12 @@ func findKey(n *yaml.Node, name string) *yaml.Node {
 
 func (r *Retention) validate(c *Config) error {
 	width := c.Storage.PartitionWidth
+	var flaws []error
+	for _, warning := range c.RetentionWarnings() {
+		flaws = append(flaws, check(!c.Scrape.Strict, "%s; config.strict forbids such a policy", warning))
+	}
 	return errors.Join(
+		errors.Join(flaws...),
 		check(r.Time == 0 || r.Time >= width,
 			"retention.time is %s, shorter than one partition (storage.partition-width=%s): keep at least as long, or make partitions narrower",
 			model.Duration(r.Time), model.Duration(width)),

@@ -204,7 +204,8 @@ func (m *Member) Run(ctx context.Context) error {
 const (
 	rowsLevel  = 2 // rows in the samples' log
 	namedLevel = 3 // named keyspaces in the log of the memory keyspaces
-	level      = namedLevel
+	graceLevel = 4 // retention.grace
+	level      = graceLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.

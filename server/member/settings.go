@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
@@ -26,8 +28,19 @@ type settings struct {
 	changed func()
 }
 
-// Found writes what the nodes of a new cluster obey into the store of its founder.
+// Founds reports whether the store that Take gets begins a new cluster.
+func (m *Member) Founds() bool { return m.node.Founds() }
+
+// Found writes what the nodes of a new cluster obey into the store of its founder. A store that
+// was restored from a member's backup keeps the width of its partitions.
 func Found(store kv.Store, c config.Common) error {
+	before, err := StoredSettings(store)
+	if err != nil {
+		return err
+	}
+	if before != nil {
+		c.PartitionWidth = before.PartitionWidth
+	}
 	var b kv.Batch
 	if err := setSettings(&b, c); err != nil {
 		return err
@@ -39,30 +52,40 @@ func Found(store kv.Store, c config.Common) error {
 }
 
 func setSettings(b *kv.Batch, c config.Common) error {
-	row, err := json.Marshal(c)
+	row, err := c.Stored()
 	if err == nil {
 		b.Set(settingsKey, row)
 	}
 	return err
 }
 
-// readSettings takes over what the store has, before its database is opened.
-func (m *Member) readSettings() error {
-	row, err := m.store.Get(settingsKey)
+// StoredSettings returns what the cluster obeys whose logs a store has; nil: the store is of a
+// single node.
+func StoredSettings(store kv.Store) (*config.Common, error) {
+	groups, err := log.Groups(store)
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	row, err := store.Get(settingsKey)
 	if errors.Is(err, kv.ErrNotFound) {
-		return nil
+		return nil, nil
 	}
 	var c config.Common
 	if err == nil {
 		err = json.Unmarshal(row, &c)
 	}
 	if err != nil {
-		return fmt.Errorf("read the cluster's settings: %w", err)
+		return nil, fmt.Errorf("read the cluster's settings: %w", err)
 	}
+	return &c, nil
+}
+
+// readSettings takes over what the store has, before its database is opened.
+func (m *Member) readSettings() (err error) {
 	m.settings.mu.Lock()
 	defer m.settings.mu.Unlock()
-	m.settings.common = &c
-	return nil
+	m.settings.common, err = StoredSettings(m.store)
+	return err
 }
 
 // Settings returns what all nodes obey; false: the cluster says nothing of it.
@@ -85,7 +108,7 @@ func (m *Member) OnSettings(f func()) {
 
 // Settle has all nodes obey c; this one has to lead.
 func (m *Member) Settle(ctx context.Context, c config.Common) error {
-	body, err := json.Marshal(c)
+	body, err := c.Stored()
 	if err != nil {
 		return err
 	}
@@ -128,8 +151,16 @@ func (m *Member) settle(e *log.Entry, body []byte) (any, error) {
 	return nil, nil
 }
 
-// Current reports whether this node knows all that any node has acknowledged, settings among
-// it. One that is still on its way in has nothing to do yet that depends on it.
+// Current waits until this node knows all that any node has acknowledged, settings among it,
+// and reports whether it does.
 func (m *Member) Current(ctx context.Context) bool {
-	return m.running.Load() == nil || m.Barrier(ctx, join.GroupSamples) == nil
+	return m.Barrier(ctx, join.GroupSamples) == nil
+}
+
+// GrantsGrace returns nil if all members know retention.grace.
+func (m *Member) GrantsGrace() error { return m.allUnderstand(graceLevel) }
+
+// AnyFull reports whether a running member has reached its disk reserve.
+func (m *Member) AnyFull() bool {
+	return slices.ContainsFunc(m.Status().Nodes, func(n NodeStatus) bool { return n.Full && n.State == cluster.Up.String() })
 }

@@ -15,16 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/common/model"
-
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
-	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -330,60 +326,22 @@ func (r Restore) Run(ctx context.Context) (err error) {
 // restored is the report of a restore.
 type restored struct {
 	backup.Report
-	Expires *expiring `json:"expires,omitempty"`
-}
-
-// expiring is what a server with default settings gives up of a restored folder.
-type expiring struct {
-	Partitions int       `json:"partitions"`
-	Of         int       `json:"of"`
-	Bytes      uint64    `json:"bytes"`
-	End        time.Time `json:"end"`   // of the newest of them
-	Grace      bool      `json:"grace"` // they stay for the first day, as the clock is in doubt
-}
-
-func (e *expiring) String() string {
-	if e == nil {
-		return ""
-	}
-	when := "at once"
-	if e.Grace {
-		when = "a day after its start"
-	}
-	return fmt.Sprintf("expires  %d of %d partitions, %s, up to %s: a server with the default\n         retention.time=%s drops them %s; to keep them set it to more, or to 0\n",
-		e.Partitions, e.Of, terminal.Bytes(e.Bytes), e.End.Format(time.DateOnly), model.Duration(config.Defaults().Retention.Time), when)
+	Outlook
 }
 
 // prepare gives a restored store an identity of its own, and returns what expires of it.
-func (r Restore) prepare(ctx context.Context, dir string) (going *expiring, err error) {
+func (r Restore) prepare(ctx context.Context, dir string) (going Outlook, err error) {
 	store, err := pebblekv.Open(dir, pebblekv.Options{})
 	if err != nil {
-		return nil, err
+		return going, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if err := tsdb.Reidentify(store, r.Random); err != nil {
-		return nil, err
-	}
-	found, err := tsdb.PartitionsIn(ctx, store)
-	if err != nil {
-		return nil, err
+		return going, err
 	}
 	now := time.Now()
 	if r.Now != nil {
 		now = r.Now()
 	}
-	var parts []retention.Partition
-	for _, p := range found {
-		parts = append(parts, retention.Partition{Number: uint32(p.Tenant), Resolution: retain.ResolutionOf(p.Resolution), Start: p.Start, End: p.End, Bytes: p.Bytes, Level: p.Resolution})
-	}
-	old := retention.Expired(parts, retain.Policy(config.Defaults()), now)
-	if len(old) == 0 {
-		return nil, nil
-	}
-	going = &expiring{Partitions: len(old), Of: len(parts), End: time.UnixMilli(old[len(old)-1].End).UTC()}
-	for _, p := range old {
-		going.Bytes += p.Bytes
-	}
-	going.Grace = !retention.ClocksAtStart(parts, retention.Doubt{}, now).Settles.IsZero()
-	return going, nil
+	return outlookOf(ctx, store, now)
 }

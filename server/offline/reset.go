@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -47,6 +48,19 @@ func (r Reset) Run() (c Copy, err error) {
 		return c, err
 	}
 	return join.Reset(r.Path, store, join.ResetOptions{Alone: r.Alone, Random: r.Random})
+}
+
+// Outlook returns the retention settings of the folder's cluster, and what expires of its data.
+func (r Reset) Outlook(ctx context.Context, now time.Time) (o Outlook, err error) {
+	store, err := pebblekv.Open(filepath.Join(r.Path, config.StoreFolder), pebblekv.Options{ReadOnly: true, Reserve: -1})
+	if err != nil {
+		return o, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	if o, err = outlookOf(ctx, store, now); !r.Alone {
+		o.Expires = nil // the cluster's settings stay in force
+	}
+	return o, err
 }
 
 // Age says how old the data of a member's folder is.

@@ -60,6 +60,11 @@ func (v RetentionPreview) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	history, err := retain.Recall(ctx, store, p, v.Now())
+	if err != nil {
+		return err
+	}
+	report.Grace = retain.Keeper{}.Waiting(history.AtStart(p, parts, clocks, v.Now()), parts, clocks, v.Now())
 	text, err := json.Marshal(report)
 	if err != nil {
 		return err

@@ -2,7 +2,7 @@
 // what the settings and the other one mean, and reports what would be removed.
 //
 // Above: server, whose job drops what has expired, and server/offline, which only
-// reports. Below: server/config, retention, tenant, tsdb.
+// reports. Below: server/config, server/member, retention, tenant, tsdb.
 // Concurrency: a Store is as safe as the database that it shows.
-// Read policy.go first, then report.go.
+// Read policy.go first, then history.go, grace.go and report.go.
 package retain

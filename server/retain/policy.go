@@ -13,13 +13,7 @@ import (
 )
 
 // Policy is what the settings say of retention.
-func Policy(c config.Config) retention.Policy {
-	p := retention.Policy{Keep: c.Retention.Time, BytesMax: c.Retention.Size, KeepMin: c.Retention.TimeMin}
-	if c.Retention.Policies != nil {
-		p.Rules = *c.Retention.Policies
-	}
-	return p
-}
+func Policy(c config.Config) retention.Policy { return c.Retention.Policy() }
 
 // Lifetimes says to the database what the policy does, in the same order; the last one
 // is that of what no rule is about.

@@ -19,6 +19,8 @@ type Report struct {
 	AsOf     time.Time     `json:"asOf"`
 	Policies []policyGoing `json:"policies"` // the last is retention.time
 	Size     sizeGoing     `json:"size"`
+	// Grace is what of that waits, as earlier settings kept it.
+	Grace []Waiting `json:"grace,omitempty"`
 	// Later is what goes when the clock, which is in doubt, is believed.
 	Later *Report `json:"later,omitempty"`
 }
@@ -87,8 +89,14 @@ func WriteReport(w io.Writer, report []byte, asJSON bool) error {
 	if err := json.Unmarshal(report, &r); err != nil {
 		return fmt.Errorf("read the report: %w", err)
 	}
-	if err := r.write(w); err != nil || r.Later == nil {
+	if err := r.write(w); err != nil {
 		return err
+	}
+	for _, waiting := range r.Grace {
+		fmt.Fprintf(w, "\n%s\n", terminal.Text(waiting.Text))
+	}
+	if r.Later == nil {
+		return nil
 	}
 	fmt.Fprintf(w, "\nThe clock is far ahead of the newest data. Unless it is set back it is believed from\n%s on, or a day after the next start, and then these go.\nTo keep them set retention.time to more before, or to 0.\n\n", r.Later.AsOf.Format(time.RFC3339))
 	return r.Later.write(w)

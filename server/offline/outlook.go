@@ -1,0 +1,120 @@
+package offline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// Outlook is what retention will do to a folder that was restored or reset.
+type Outlook struct {
+	// Retention are the settings that the folder was served with; nil: it has no record of them.
+	Retention map[string]string `json:"retention,omitempty"`
+	// Aged is what these settings give up by now, Expires what the default settings do.
+	Aged    *expiring `json:"aged,omitempty"`
+	Expires *expiring `json:"expires,omitempty"`
+}
+
+// expiring is what a server with certain settings gives up of a folder.
+type expiring struct {
+	Partitions int       `json:"partitions"`
+	Of         int       `json:"of"`
+	Bytes      uint64    `json:"bytes"`
+	End        time.Time `json:"end"` // of the newest of them
+	// AtOnce of them go at the start. The others stay for a day, because the clock is in doubt
+	// or the folder's settings keep them. Grace says that all do.
+	AtOnce int  `json:"atOnce"`
+	Grace  bool `json:"grace"`
+}
+
+func outlookOf(ctx context.Context, store kv.Store, now time.Time) (o Outlook, err error) {
+	known, err := tenant.Open(ctx, store, tenant.Options{Max: -1, Now: func() time.Time { return now }})
+	if err != nil {
+		return o, err
+	}
+	found, err := tsdb.PartitionsIn(ctx, store)
+	if err != nil {
+		return o, err
+	}
+	doubt, err := tsdb.DoubtIn(store)
+	if err != nil {
+		return o, err
+	}
+	defaults := retain.Policy(config.Defaults())
+	h, err := retain.Recall(ctx, store, defaults, now)
+	if err != nil {
+		return o, err
+	}
+	parts := retain.Partitions(found, known)
+	clocks := retention.ClocksAtStart(parts, retention.Doubt(doubt), now)
+	if !h.Unknown {
+		o.Retention = retain.Settings(h.Policy)
+		o.Aged = expiringOf(parts, h.AtStart(h.Policy, parts, clocks, now), clocks, now)
+	}
+	o.Expires = expiringOf(parts, h.AtStart(defaults, parts, clocks, now), clocks, now)
+	return o, nil
+}
+
+// expiringOf returns what h's policy gives up of parts; nil: nothing.
+func expiringOf(parts []retention.Partition, h retention.History, clocks retention.Reading, now time.Time) *expiring {
+	old := retention.Expired(parts, h.Policy, now)
+	if len(old) == 0 {
+		return nil
+	}
+	e := &expiring{Partitions: len(old), Of: len(parts)}
+	end := old[0].End
+	for _, p := range old {
+		e.Bytes += p.Bytes
+		end = max(end, p.End)
+	}
+	e.End = time.UnixMilli(end).UTC()
+	first := retention.Expired(parts, h.Policy, clocks.Believed)
+	for _, f := range h.Formers {
+		gone := retention.Expired(parts, f.Policy, clocks.Believed)
+		first = slices.DeleteFunc(first, func(p retention.Partition) bool { return !slices.Contains(gone, p) })
+	}
+	e.AtOnce, e.Grace = len(first), len(first) == 0
+	return e
+}
+
+// String writes the outlook for a person.
+func (o Outlook) String() string {
+	var s strings.Builder
+	if o.Retention != nil {
+		fmt.Fprintf(&s, "settings %s\n", terminal.Text(retain.OnLine(o.Retention)))
+	}
+	if e := o.Aged; e != nil {
+		fmt.Fprintf(&s, "aged     %s: a server with\n         these settings drops %s; to keep them start it with longer ones\n", e.amount(), e.when())
+	}
+	if e := o.Expires; e != nil {
+		fmt.Fprintf(&s, "expires  %s: a server with the default\n         retention.time=%s drops %s; to keep them set it to more, or to 0\n",
+			e.amount(), model.Duration(config.Defaults().Retention.Time), e.when())
+	}
+	return s.String()
+}
+
+func (e *expiring) amount() string {
+	return fmt.Sprintf("%d of %d partitions, %s, up to %s", e.Partitions, e.Of, terminal.Bytes(e.Bytes), e.End.Format(time.DateOnly))
+}
+
+func (e *expiring) when() string {
+	switch e.AtOnce {
+	case 0:
+		return "them a day after its start"
+	case e.Partitions:
+		return "them at once"
+	}
+	return fmt.Sprintf("%d of them at once and the others a day after its start", e.AtOnce)
+}

@@ -1,0 +1,131 @@
+package retain
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// Keeper has a node's database keep what earlier settings kept, and says how to get it back.
+// Its zero value gives the advice for a single node.
+type Keeper struct {
+	Store    kv.Store
+	DB       *tsdb.DB
+	Known    *tenant.Registry
+	DiskFull func() bool
+	Cluster  bool // the settings are a cluster's
+}
+
+// Obey implements retention.Keeper.
+func (k Keeper) Obey(h retention.History) {
+	var formers [][]tsdb.Lifetime
+	for _, f := range h.Formers {
+		formers = append(formers, Lifetimes(f.Policy, k.Known))
+	}
+	k.DB.SetLifetimes(Lifetimes(h.Policy, k.Known), formers...)
+}
+
+// Save implements retention.Keeper.
+func (k Keeper) Save(h retention.History) error { return writeHistory(k.Store, h) }
+
+// Full implements retention.Keeper.
+func (k Keeper) Full() bool { return k.DiskFull() }
+
+// Advice implements retention.Keeper.
+func (k Keeper) Advice(f retention.Former, p retention.Policy) string {
+	what := "put back " + OnLine(replaced(f, p))
+	if f.Unknown {
+		what = "the folder has no record of its earlier settings: set retention.time, retention.size and retention.policies to keep more"
+	}
+	if k.Cluster {
+		return what + " on one node, restart or reload it, and run varve cluster settings --apply there"
+	}
+	return what + ", and restart or reload"
+}
+
+// replaced returns the settings of f that p has otherwise.
+func replaced(f retention.Former, p retention.Policy) map[string]string {
+	if f.Unknown {
+		return map[string]string{}
+	}
+	earlier, now := Settings(f.Policy), Settings(p)
+	maps.DeleteFunc(earlier, func(name, value string) bool { return name == config.GraceSetting || now[name] == value })
+	return earlier
+}
+
+// OnLine writes settings as name=value, in the order of their names.
+func OnLine(settings map[string]string) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		value := strings.Join(strings.Fields(settings[name]), " ")
+		if list, err := retention.ParseText([]byte(settings[name])); err == nil { // the policies
+			value = list.String()
+		}
+		all = append(all, name+"="+value)
+	}
+	return strings.Join(all, " ")
+}
+
+// Waiting is the data that only earlier settings keep. It is dropped when their grace ends.
+type Waiting struct {
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until"`
+	// Earlier are the settings that were replaced; empty if the folder had no record of them.
+	Earlier map[string]string `json:"earlier"`
+	// Partitions are dropped whole, and free Bytes.
+	Partitions int    `json:"partitions"`
+	Bytes      uint64 `json:"bytes"`
+	// PartitionsPartly lose their older samples, or the series that a policy selects.
+	PartitionsPartly int `json:"partitionsPartly"`
+	// Start and End are the time that all these partitions span.
+	Start time.Time `json:"start"`
+	End   time.Time `json:"end"`
+	// Text says all that, and how to keep the data.
+	Text string `json:"text"`
+}
+
+// Waiting returns what the formers of h hold of parts, the next to end first.
+func (k Keeper) Waiting(h retention.History, parts []retention.Partition, clocks retention.Reading, now time.Time) []Waiting {
+	all := []Waiting{}
+	for _, held := range h.Held(parts, clocks, now) {
+		if !held.Any() {
+			continue
+		}
+		w := Waiting{
+			Since: held.Since.UTC().Truncate(time.Second), Until: held.Until.UTC().Truncate(time.Second), Earlier: replaced(held.Former, h.Policy),
+			Partitions: held.Partitions, Bytes: held.Bytes, PartitionsPartly: held.Partly,
+			Start: time.UnixMilli(held.Start).UTC(), End: time.UnixMilli(held.End).UTC(),
+		}
+		w.Text = fmt.Sprintf("The retention settings give up %s, from %s to %s. This data stays on disk for retention.grace and is dropped at %s. To keep it: %s.",
+			w.amount(), w.Start.Format(time.RFC3339), w.End.Format(time.RFC3339), w.Until.Format(time.RFC3339), k.Advice(held.Former, h.Policy))
+		all = append(all, w)
+	}
+	return all
+}
+
+func (w *Waiting) amount() string {
+	var all []string
+	if w.Partitions > 0 {
+		all = append(all, fmt.Sprintf("%s (%s)", countPartitions(w.Partitions), terminal.Bytes(w.Bytes)))
+	}
+	if w.PartitionsPartly > 0 {
+		all = append(all, "a part of "+countPartitions(w.PartitionsPartly))
+	}
+	return strings.Join(all, " and ")
+}
+
+func countPartitions(n int) string {
+	if n == 1 {
+		return "1 partition"
+	}
+	return fmt.Sprintf("%d partitions", n)
+}

@@ -1,0 +1,163 @@
+package retain
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// historyKey, N | "retention", holds a historyRow in JSON. Each node writes its own.
+var historyKey = keyspace.AppendString([]byte{keyspace.Node}, "retention")
+
+// historyRow is a retention.History as it is stored.
+type historyRow struct {
+	Settings map[string]string `json:"settings"`
+	Unknown  bool              `json:"unknown,omitempty"`
+	Formers  []formerRow       `json:"formers,omitempty"`
+}
+
+type formerRow struct {
+	Settings map[string]string `json:"settings"`
+	Unknown  bool              `json:"unknown,omitempty"`
+	Since    time.Time         `json:"since"`
+	ServedMs int64             `json:"served_ms"`
+	Counted  time.Time         `json:"counted,omitzero"`
+}
+
+// Settings returns a policy as texts, by the names of the settings.
+func Settings(p retention.Policy) map[string]string {
+	r := config.Retention{Time: p.Keep, Size: p.BytesMax, TimeMin: p.KeepMin, Grace: p.Grace, Policies: &p.Rules}
+	values := config.Common{Retention: r}.Values()
+	maps.DeleteFunc(values, func(name, _ string) bool { return !strings.HasPrefix(name, "retention.") })
+	return values
+}
+
+func parseSettings(values map[string]string) (retention.Policy, error) {
+	if len(values) == 0 {
+		return retention.Policy{}, fmt.Errorf("%w: no settings", kv.ErrCorrupt)
+	}
+	var c config.Common
+	text, err := json.Marshal(values)
+	if err == nil {
+		err = json.Unmarshal(text, &c)
+	}
+	return c.Retention.Policy(), err
+}
+
+func writeHistory(store kv.Store, h retention.History) error {
+	row := historyRow{Settings: Settings(h.Policy), Unknown: h.Unknown}
+	for _, f := range h.Formers {
+		row.Formers = append(row.Formers, formerRow{Settings(f.Policy), f.Unknown, f.Since.UTC(), f.Served.Milliseconds(), f.Counted.UTC()})
+	}
+	text, err := json.Marshal(row)
+	if err == nil {
+		var b kv.Batch
+		b.Set(historyKey, text)
+		b.UseReserve() // settings change on a full disk too
+		err = store.Apply(&b, kv.Sync)
+	}
+	if err != nil {
+		return fmt.Errorf("store the retention settings: %w", err)
+	}
+	return nil
+}
+
+// ReadHistory returns the retention settings that a store was last served with. With an error
+// it returns a history that keeps everything for one grace.
+func ReadHistory(store kv.Reader) (retention.History, error) {
+	h, err := readHistory(store)
+	if err != nil {
+		return retention.History{Unknown: true}, fmt.Errorf("read the stored retention settings: %w", err)
+	}
+	return h, nil
+}
+
+func readHistory(store kv.Reader) (h retention.History, err error) {
+	text, err := store.Get(historyKey)
+	if err != nil {
+		return h, err
+	}
+	var row historyRow
+	if err := json.Unmarshal(text, &row); err != nil {
+		return h, err
+	}
+	h.Unknown = row.Unknown
+	if h.Policy, err = parseSettings(row.Settings); err != nil {
+		return h, err
+	}
+	for _, f := range row.Formers {
+		p, err := parseSettings(f.Settings)
+		if err != nil {
+			return h, err
+		}
+		h.Formers = append(h.Formers, retention.Former{
+			Policy: p, Unknown: f.Unknown, Since: f.Since, Served: time.Duration(f.ServedMs) * time.Millisecond, Counted: f.Counted,
+		})
+	}
+	return h, nil
+}
+
+// Recall returns the history of a store that no database has open, also if an earlier version
+// wrote the store. Own is the policy of the start that is to come.
+func Recall(ctx context.Context, store kv.Store, own retention.Policy, now time.Time) (retention.History, error) {
+	common, err := member.StoredSettings(store)
+	if err != nil {
+		return retention.History{}, err
+	}
+	h, err := ReadHistory(store)
+	missing := errors.Is(err, kv.ErrNotFound)
+	switch {
+	case common != nil && missing:
+		return retention.History{Policy: common.Retention.Policy()}, nil
+	case common != nil: // The node may have stopped before it obeyed the newest ones.
+		return h.With(common.Retention.Policy(), now), nil
+	case missing:
+		return guess(ctx, store, own)
+	}
+	return h, nil
+}
+
+// guess returns the history of a single node's store that has recorded none.
+func guess(ctx context.Context, store kv.Reader, own retention.Policy) (retention.History, error) {
+	parts, err := tsdb.PartitionsIn(ctx, store)
+	if err != nil {
+		return retention.History{}, err
+	}
+	log, err := store.Scan([]byte{keyspace.WriteAhead}, []byte{keyspace.WriteAhead + 1})
+	if err != nil {
+		return retention.History{}, err
+	}
+	defer log.Close()
+	if len(parts) == 0 && !log.SeekGE([]byte{keyspace.WriteAhead}) {
+		return retention.History{Policy: own}, log.Err()
+	}
+	h := retention.History{Unknown: true}
+	total := uint64(0)
+	for _, p := range parts {
+		total += p.Bytes
+	}
+	if total <= own.BytesMax { // The bound takes nothing of what is there, so it goes on counting.
+		h.Policy.BytesMax, h.Policy.KeepMin = own.BytesMax, own.KeepMin
+	}
+	return h, nil
+}
+
+// Remember stores what Recall finds, before a start replaces the settings of the store's cluster.
+func Remember(ctx context.Context, store kv.Store, own retention.Policy, now time.Time) error {
+	h, err := Recall(ctx, store, own, now)
+	if err != nil {
+		return err
+	}
+	return writeHistory(store, h)
+}
