@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/internal/filesd"
 )
 
 // drainMax is how long a Notifier that stops keeps sending.
@@ -117,7 +119,7 @@ func (s *session) apply(sets config.AlertmanagerConfigs) error {
 	s.sets = sets
 	discoveries := map[string]discovery.Configs{}
 	for name, set := range sets.ToMap() {
-		discoveries[name] = set.ServiceDiscoveryConfigs
+		discoveries[name] = filesd.Replace(set.ServiceDiscoveryConfigs)
 	}
 	return s.found.ApplyConfig(discoveries)
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/model/labels"
 	yamlv2 "go.yaml.in/yaml/v2"
+
+	"github.com/varve-db/varve/internal/filesd"
 )
 
 // Config is what a configuration file says about scraping, and the sections on
@@ -226,7 +228,7 @@ func (c Config) discoveries() (map[string]discovery.Configs, error) {
 	}
 	all := map[string]discovery.Configs{}
 	for _, job := range jobs {
-		all[job.JobName] = job.ServiceDiscoveryConfigs
+		all[job.JobName] = filesd.Replace(job.ServiceDiscoveryConfigs)
 	}
 	return all, nil
 }

@@ -15,5 +15,6 @@
 // goroutine that starts, changes and stops the session; each target has one of
 // its own, whose transaction nobody else sees. All share the table of newest
 // samples, whose lock is never held while the storage is called.
-// Read scraper.go first, then transaction.go and order.go.
+// Read scraper.go first, then transaction.go and order.go. check.go judges a
+// configuration without running it, and failures.go a running one.
 package scrape

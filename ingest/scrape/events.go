@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 
@@ -16,23 +17,30 @@ var refusalMessages = map[string]series.Reason{
 	"Out of bounds metric":           series.ReasonTooFarAhead,
 }
 
+// jobKey is the attribute that names a job.
+const jobKey = "scrape_pool"
+
 // events is the log handler of Prometheus's scraper, which tells only its log
-// about the samples that it leaves out. All records go on to next.
+// about the samples that it leaves out and the jobs that fail. All records go on to next.
 type events struct {
 	next    slog.Handler
 	scraper *Scraper
+	job     string         // empty outside a job
 	target  *scrape.Target // nil outside a loop
 }
 
 // Enabled implements slog.Handler. A loop reports refusals at the level debug.
 func (e events) Enabled(ctx context.Context, level slog.Level) bool {
-	return e.target != nil || e.next.Enabled(ctx, level)
+	return e.target != nil || level >= slog.LevelError || e.next.Enabled(ctx, level)
 }
 
 // Handle implements slog.Handler.
 func (e events) Handle(ctx context.Context, r slog.Record) error {
 	if reason, ok := refusalMessages[r.Message]; ok && e.target != nil {
 		e.scraper.refusals.count(e.target, reason, attribute(r, "series"))
+	}
+	if r.Level >= slog.LevelError && e.target == nil {
+		e.scraper.jobErrors.logged(cmp.Or(e.job, attribute(r, jobKey)), r.Message, attribute(r, "err"))
 	}
 	if !e.next.Enabled(ctx, r.Level) {
 		return nil
@@ -45,6 +53,8 @@ func (e events) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for _, a := range attrs {
 		if target, ok := a.Value.Any().(*scrape.Target); ok {
 			e.target = target
+		} else if a.Key == jobKey {
+			e.job = a.Value.String()
 		}
 	}
 	e.next = e.next.WithAttrs(attrs)

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/util/logging"
 
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
+	"github.com/varve-db/varve/internal/filesd"
 	"github.com/varve-db/varve/series"
 )
 
@@ -86,6 +87,8 @@ type Scraper struct {
 	refusals   *refusedByTarget
 	lateWindow atomic.Int64 // milliseconds; see Config.AcceptLate
 
+	jobErrors        jobErrors
+	files            *filesd.Status
 	discoveryMetrics func() (*discovery.SDMetrics, error)
 
 	initial Config
@@ -109,12 +112,17 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 	s := &Scraper{
 		to: to, stored: stored, options: o, metrics: newMetrics(o.Registerer), initial: config,
 		changes: make(chan change), ended: make(chan struct{}),
-		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(),
+		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
 	}
+	s.registerFailures()
 	s.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
 		discoveries.RouteLogs(o.Log) // before any discovery starts
-		return discovery.CreateAndRegisterSDMetrics(o.Registerer)
+		metrics, err := discovery.CreateAndRegisterSDMetrics(o.Registerer)
+		if err != nil {
+			return nil, err
+		}
+		return metrics, s.files.Install(metrics)
 	})
 	return s
 }
@@ -217,6 +225,7 @@ const activeLook = 200 * time.Millisecond
 // session is Prometheus's discovery and scraping at work.
 type session struct {
 	log     *slog.Logger
+	errors  *jobErrors
 	found   *discovery.Manager
 	targets *scrape.Manager
 	cancel  context.CancelFunc // of discovery
@@ -238,7 +247,7 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &session{log: o.Log, targets: targets}
+	r := &session{log: o.Log, errors: &s.jobErrors, targets: targets}
 	ctx, r.cancel = context.WithCancel(ctx)
 	r.found = discovery.NewManager(ctx, o.Log, o.Registerer, sdMetrics, discovery.Name("scrape"), discovery.Updatert(o.UpdateInterval))
 	if r.found == nil {
@@ -246,7 +255,9 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 		return nil, errors.New("set up the discovery of targets")
 	}
 	r.running.Go(func() { _ = r.found.Run() }) // its error is that its context ended
-	r.running.Go(func() { _ = targets.Run(r.found.SyncCh()) })
+	sets := make(chan targetSets)
+	r.running.Go(func() { s.forward(ctx, r, sets) })
+	r.running.Go(func() { _ = targets.Run(sets) })
 	return r, nil
 }
 
@@ -261,14 +272,17 @@ func (r *session) apply(c Config) error {
 	if err != nil {
 		return err
 	}
-	if err := r.targets.ApplyConfig(c.loaded.Config); err != nil {
+	r.errors.configure(c)
+	err = r.targets.ApplyConfig(c.loaded.Config)
+	unchanged := r.errors.reloadErrors() // the other jobs have their new settings then
+	if err != nil && unchanged == nil {
 		return err
 	}
 	if err := r.found.ApplyConfig(found); err != nil {
 		return err
 	}
 	r.log.Info("scrape configuration applied", "jobs", len(found))
-	return nil
+	return unchanged
 }
 
 // stop ends discovery first, so that no target comes while the loops end.

@@ -33,15 +33,18 @@ type Target struct {
 	Families func(metric string) []series.Metadata
 }
 
-// Pools returns the names of the jobs that have started, in order.
+// Pools returns the names of the jobs that have started or cannot be built, in order.
 func (s *Scraper) Pools() []string {
 	m := s.live.Load()
 	if m == nil {
 		return nil
 	}
 	names := m.ScrapePools()
+	for _, f := range s.Failures() {
+		names = append(names, f.Job)
+	}
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
 }
 
 // Active returns the targets that are scraped, ordered by job and URL.

@@ -1,0 +1,63 @@
+package filesd
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	yamlv2 "go.yaml.in/yaml/v2"
+
+	"github.com/varve-db/varve/internal/intake"
+)
+
+const pathLabel = model.MetaLabelPrefix + "filepath"
+
+// Read returns the target groups of a file. Its errors name the file.
+func Read(path string) ([]*targetgroup.Group, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := parse(path, content)
+	if err != nil { // only now, because intake bounds the size and Prometheus does not
+		if content, err = intake.Whole(content); err == nil {
+			groups, err = parse(path, content)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for i, g := range groups {
+		g.Source = source(path, i)
+		if g.Labels == nil {
+			g.Labels = model.LabelSet{}
+		}
+		g.Labels[pathLabel] = model.LabelValue(path)
+	}
+	return groups, nil
+}
+
+func parse(path string, content []byte) (groups []*targetgroup.Group, err error) {
+	if strings.EqualFold(filepath.Ext(path), ".json") {
+		err = json.Unmarshal(content, &groups)
+	} else {
+		err = yamlv2.UnmarshalStrict(content, &groups)
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		before := content[:min(int(syntax.Offset), len(content))]
+		return nil, fmt.Errorf("line %d: %w", 1+bytes.Count(before, []byte("\n")), err)
+	}
+	if err == nil && slices.Contains(groups, nil) {
+		err = errors.New("the list has an empty entry")
+	}
+	return groups, err
+}
+
+func source(path string, group int) string { return fmt.Sprintf("%s:%d", path, group) }
