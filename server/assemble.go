@@ -99,6 +99,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	scraper := newScraper(n, c, relabeler, db, common.active())
 	shared := newMemory(n, c)
 	alerts := newAlerting(n, c, o, scraper)
+	alerts.omitted.failures = scraper.Failures
 	ruler := newRuling(n, c, o, shared, alerts)
 	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report})
 	writes := ingest.New(door{relabeler, known, n.options.Now}, ingestOptions(n, c, shared, db))

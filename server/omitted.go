@@ -4,6 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )
@@ -11,12 +13,13 @@ import (
 // omissions shows which parts of the configuration files are not in force: in the log,
 // as a metric and by a route.
 type omissions struct {
-	node  *Node
-	count *prometheus.GaugeVec
+	node     *Node
+	count    *prometheus.GaugeVec
+	failures func() []scrape.Failure // set before route is called
 }
 
 func newOmissions(n *Node, c config.Config) omissions {
-	o := omissions{n, prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	o := omissions{node: n, count: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "varve_server_config_omitted", Help: "Parts of the configuration that are left out: a job's kind of discovery, or a section.",
 	}, []string{"what"})}
 	n.registry.MustRegister(o.count)
@@ -38,6 +41,11 @@ func (o omissions) report(c config.Config) {
 func (o omissions) route() route {
 	return route{methods: get, path: "/api/v1/status/omitted", scope: auth.Read, bodyBytesMax: bodyless, handle: func(ctx *fasthttp.RequestCtx) {
 		jobs, sections := splitOmitted(o.node.Config().SeenBy(tenantOf(ctx)))
+		if tenantOf(ctx) == series.DefaultTenant {
+			for _, f := range o.failures() {
+				jobs = append(jobs, o.node.Config().FailedJob(f))
+			}
+		}
 		succeedAPI(ctx, map[string][]config.Omission{"jobs": jobs, "sections": sections})
 	}}
 }

@@ -74,8 +74,19 @@ func TestScrapingFromTheFile(t *testing.T) {
 	await(t, has(`go_threads{job="two"}`, `"5"`))
 	n.get("/api/v1/scrape_pools").want(t, "pools", 200, `["one","two"]`)
 
+	file("- {job_name: two, tls_config: {ca_file: nope.pem}}\n")
+	n.do("POST", "/-/reload", "").want(t, "a job that cannot change", 500, "nope.pem")
+	file("- {job_name: two}\n- {job_name: zero, tls_config: {ca_file: nope.pem}}\n")
+	n.do("POST", "/-/reload", "").want(t, "a job that cannot be built", 200, "")
+	await(t, func() bool {
+		return strings.Contains(n.get("/api/v1/status/omitted").body, `"line":4,"reason":"the job cannot be built`)
+	})
+	n.get("/api/v1/scrape_pools").want(t, "pools with a failed one", 200, `["one","two","zero"]`)
+	n.get("/metrics").want(t, "failed jobs", 200, `varve_scrape_failed_jobs{cause="job"} 1`)
+	n.as("blue", "GET", "/api/v1/status/omitted", "").want(t, "another tenant's jobs", 200, `"jobs":[]`)
+
 	file("- {job_name: one}\n")
 	n.do("POST", "/-/reload", "").want(t, "a wrong file", 500, "found multiple scrape configs")
-	n.get("/api/v1/scrape_pools").want(t, "pools as before", 200, `["one","two"]`)
+	n.get("/api/v1/scrape_pools").want(t, "pools as before", 200, `["one","two","zero"]`)
 	n.stop()
 }

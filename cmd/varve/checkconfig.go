@@ -27,8 +27,10 @@ the Alertmanager's file with its templates, and the web configuration.
   varve check-config prometheus.yml --config.strict
   varve check-config varve.yml --alertmanager.config.file=alertmanager.yml --web.config.file=web.yml
 
-It takes the flags and the environment of varve serve. A job or section that Varve would
-leave out is a warning, and with --config.strict an error. Exits with 1 after an error.
+It takes the flags and the environment of varve serve. It reads the certificates, credentials
+and target files that the jobs name, and opens no connection. A part that Varve would leave
+out and a job that cannot work are warnings, and with --config.strict errors. Exits with 1
+after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -79,13 +81,32 @@ func (p *program) checkConfig(flags []string) error {
 	for _, omitted := range c.Omitted() {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
 	}
+	scrapeErr := checkScraping(&report, c)
 	_, rulesErr := offline.CheckRules(&report, c.Scrape.Jobs.RuleFiles())
 	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
-	if err = errors.Join(rulesErr, webErr); err == nil {
+	if err = errors.Join(scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))
 	}
 	_, writeErr := io.WriteString(p.stdout, terminal.Lines(report.String()))
 	return errors.Join(err, writeErr)
+}
+
+// checkScraping warns of jobs that would scrape nothing. With config.strict it returns
+// as errors what cannot be intended.
+func checkScraping(report io.Writer, c config.Config) error {
+	faults, warnings := c.CheckScraping()
+	var errs []error
+	if c.Scrape.Strict {
+		for _, fault := range faults {
+			errs = append(errs, errors.New(fault.String()))
+		}
+	} else {
+		warnings = append(faults, warnings...)
+	}
+	for _, warning := range warnings {
+		fmt.Fprintf(report, "warning: %s\n", warning)
+	}
+	return errors.Join(errs...)
 }
 
 func describeValid(c config.Config) string {

@@ -46,6 +46,7 @@ func Load(from Sources) (Config, error) {
 		c.File = path
 	}
 	file := map[string]located{}
+	var tsdb *tsdbSection
 	if c.File != "" {
 		text, err := from.ReadFile(c.File)
 		if err != nil {
@@ -58,6 +59,8 @@ func Load(from Sources) (Config, error) {
 		if file, err = parseYAML(c.File, text); err != nil {
 			return Config{}, err
 		}
+		tsdb = readTSDB(text)
+		tsdb.lend(c.File, file)
 		for _, l := range c.listed() {
 			if err = l.read(c.File, text); err != nil {
 				return Config{}, err
@@ -73,6 +76,8 @@ func Load(from Sources) (Config, error) {
 	if err := c.Alertmanager.load(from.ReadFile); err != nil {
 		return Config{}, err
 	}
+	tsdb.explain(&c)
+	c.Scrape.Jobs.AcceptLate(c.Scrape.LateWindow)
 	c.Scrape.Jobs.LimitBodies(c.Ingest.DecodedBytesMax)
 	return c, c.Validate()
 }

@@ -71,7 +71,7 @@ var foreignSections = map[string]string{
 	"remote_read":       "Varve queries only its own data: copy older data with varve import",
 	"runtime":           "Varve sizes its garbage collector by storage.memory",
 	"tracing":           "Varve sends no traces",
-	"storage.tsdb":      "Varve accepts late samples without a window, and keeps data by retention.time and retention.size",
+	tsdbKey:             "Varve keeps data by retention.time and retention.size", // tsdbSection.explain says more
 	"storage.exemplars": "Varve stores exemplars on disk with their samples",
 
 	"global.query_log_file":         "Varve writes no query log",
@@ -99,12 +99,18 @@ func (s *Scrape) prune(path string, document []byte) ([]byte, error) {
 	}
 	root := parsed.Content[0]
 	found := cutSections(root, "", foreignSections)
+	var places []Omission
 	for _, job := range child(root, "scrape_configs").Content {
-		found = append(found, cutDiscoveries(job, Omission{Job: true, Name: child(job, "job_name").Value})...)
+		owner := Omission{Job: true, Name: child(job, "job_name").Value, Line: job.Line}
+		places = append(places, owner)
+		found = append(found, cutDiscoveries(job, owner)...)
 	}
 	for i, set := range child(child(root, "alerting"), "alertmanagers").Content {
-		found = append(found, cutDiscoveries(set, Omission{Name: fmt.Sprintf("alerting.alertmanagers[%d]", i)})...)
+		owner := Omission{Name: alertmanagersName(i), Line: set.Line}
+		places = append(places, owner)
+		found = append(found, cutDiscoveries(set, owner)...)
 	}
+	s.places = s.places.with(path, places)
 	s.omitted = s.omitted.with(path, found)
 	return expand(path, root)
 }

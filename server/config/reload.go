@@ -30,6 +30,7 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	}
 	c.Blank = wanted.Blank
 	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
+	c.Scrape.places = wanted.Scrape.places
 	c.Tenants.Limits, c.Retention.Policies = wanted.Tenants.Limits, wanted.Retention.Policies
 	c.Alertmanager.follow(wanted.Alertmanager)
 	var changes []Change

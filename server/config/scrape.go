@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/scrape"
@@ -18,18 +19,23 @@ import (
 // what comes in through any door.
 type Scrape struct {
 	StartTimestamps bool
+	// LateWindow is how old a sample may be that is older than its series' newest.
+	LateWindow time.Duration
 	// Strict refuses a configuration of which a part would be left out.
 	Strict bool
 	// Jobs and Relabel stand in the file, in sections that are no settings.
 	Jobs    scrape.Config
 	Relabel relabel.Rules
 	omitted *omissions
+	places  *omissions // of all jobs and sets of Alertmanagers, without reasons
 }
 
 func (s *Scrape) settings() []Setting {
 	return []Setting{
 		{Name: "scrape.start-timestamps", Default: "false", Help: "Store when counters began, where scraped targets tell, with their samples. Series _created of OpenMetrics are left out then.",
 			value: boolValue{&s.StartTimestamps}},
+		{Name: lateWindowSetting, Default: "0", Live: true, Help: "How old a scraped sample may be that is older than its series' newest; 0 refuses all such samples. Prometheus's storage.tsdb.out_of_order_time_window sets it too.",
+			value: durationValue{&s.LateWindow}},
 		{Name: "config.strict", Default: "false", Help: "Refuse to start or reload if a part of the configuration would be left out: a section that only Prometheus has, a kind of discovery that this build lacks, a broken rule file.",
 			Live: true, value: boolValue{&s.Strict}},
 	}

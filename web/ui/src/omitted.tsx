@@ -11,13 +11,13 @@ const useOmitted = () => useData('omitted', (signal) => get<{ jobs: Omission[]; 
 
 export function OmittedJobs() {
   const { data, error } = useOmitted()
-  return <Omissions title="Jobs with discovery left out" list={data?.jobs ?? []} error={error} note="The targets of this discovery are not scraped. A job’s other kinds of discovery are in force." />
+  return <Omissions title="Jobs that lack targets" list={data?.jobs ?? []} error={error} note="The missing targets are not scraped and have no series up. All other targets are scraped." />
 }
 
 export function OmittedConfiguration() {
   const { data, error } = useOmitted()
   const list = data ? [...data.sections, ...data.jobs.map((job) => ({ ...job, name: `job ${job.name}` }))] : []
-  return <Omissions title="Left out of the configuration" list={list} error={error} note="Everything else is in force. With --config.strict the server refuses such a file." />
+  return <Omissions title="Left out of the configuration" list={list} error={error} note="Everything else is in force. varve check-config --config.strict refuses such a file." />
 }
 
 function Omissions({ title, list, note, error }: { title: string; list: Omission[]; note: string; error?: Error }) {

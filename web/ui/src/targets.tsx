@@ -10,12 +10,21 @@ import { formatTime } from './time'
 import { useState } from 'preact/hooks'
 import './operate.css'
 
+// Scraped is a target with what its scrapes lost; the fields are absent where nothing was refused.
+interface Scraped extends Target {
+  refusedSamples?: number; lastRefusal?: string
+  lastRefused?: { reason: string; samples: number; series: string; detail: string }[]
+}
+
+// refusals says what the latest scrape with a refusal lost, a line a reason.
+export const refusals = (t: Scraped) => (t.lastRefused ?? []).map((r) => `${count(r.samples)} ${r.reason}, first in ${r.series}: ${r.detail}`)
+
 // chosen are the targets with a health and a text in their address or labels,
 // those in trouble first.
-export function chosen(all: Target[], health: string, text: string): Target[] {
+export function chosen(all: Scraped[], health: string, text: string): Scraped[] {
   const wanted = text.toLowerCase()
-  const has = (t: Target) => `${t.scrapePool} ${t.scrapeUrl} ${t.lastError} ${Object.entries(t.labels).map(([k, v]) => `${k}=${v}`).join(' ')}`.toLowerCase().includes(wanted)
-  const trouble = (t: Target) => (t.health === 'down' ? 0 : t.health === 'up' ? 2 : 1)
+  const has = (t: Scraped) => `${t.scrapePool} ${t.scrapeUrl} ${t.lastError} ${refusals(t).join(' ')} ${Object.entries(t.labels).map(([k, v]) => `${k}=${v}`).join(' ')}`.toLowerCase().includes(wanted)
+  const trouble = (t: Scraped) => (t.health === 'down' ? 0 : t.health !== 'up' ? 1 : t.refusedSamples ? 2 : 3)
   return all
     .filter((t) => (health === '' || t.health === health) && has(t))
     .sort((a, b) => trouble(a) - trouble(b) || a.scrapePool.localeCompare(b.scrapePool) || a.scrapeUrl.localeCompare(b.scrapeUrl))
@@ -29,7 +38,7 @@ export function TargetsPage({ route }: { route: Route }) {
   const [health, setHealth] = useState(route.parameters.get('health') ?? '')
   const [text, setText] = useState(route.parameters.get('search') ?? '')
   const [rows, setRows] = useState(rowsStep)
-  const { data, error } = useData('targets', (signal) => get<{ activeTargets: Target[] }>('targets', { state: 'active' }, signal), 5000)
+  const { data, error } = useData('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
   const all = data?.activeTargets ?? []
   const show = (h: string, t: string) => {
     setHealth(h)
@@ -43,7 +52,7 @@ export function TargetsPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error} />
-      <Facts rows={[['Targets', String(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')]]} />
+      <Facts rows={[['Targets', String(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')], ['With refused samples', String(all.filter((t) => t.refusedSamples).length)]]} />
       <OmittedJobs />
       <Card title="Targets" aside={
         <span class="toolbar slim">
@@ -63,7 +72,12 @@ export function TargetsPage({ route }: { route: Route }) {
                   <tr key={t.scrapePool + t.scrapeUrl + JSON.stringify(t.labels)}>
                     <td class="lead">{t.scrapePool}</td><td class="line">{t.scrapeUrl}</td><td class="lead"><em class={'state ' + t.health}>{t.health}</em></td>
                     <td class="when" data-label="Last scrape">{when(t.lastScrape)}</td><td class="number" data-label="Took">{formatNumber(t.lastScrapeDuration, 'seconds')}</td>
-                    <td class="words">{Object.entries(t.labels).map(([k, v]) => <code key={k} class="label">{visible(`${k}="${v}"`)}</code>)}</td><td class="words line reason">{visible(t.lastError)}</td>
+                    <td class="words">{Object.entries(t.labels).map(([k, v]) => <code key={k} class="label">{visible(`${k}="${v}"`)}</code>)}</td>
+                    <td class="words line reason">
+                      {visible(t.lastError)}
+                      {t.lastRefusal && <div>Samples refused: {count(t.refusedSamples ?? 0)}, last at {when(t.lastRefusal)}</div>}
+                      {refusals(t).map((line) => <div key={line}>{visible(line)}</div>)}
+                    </td>
                   </tr>
                 ))}
               </tbody>
