@@ -282,6 +282,57 @@ func TestWindowsThatMissedLateSamples(t *testing.T) {
 	a.has("g", "partial[5m0s 1h0m0s]")
 }
 
+// TestWindowsOfDamagedSamplesWarn makes windows of a seal that left out damaged rows, and wider
+// ones of these.
+func TestWindowsOfDamagedSamplesWarn(t *testing.T) {
+	a := newAging(t)
+	a.fill("g")
+	v, err := a.db.current.Acquire()
+	a.must(err)
+	var batch kv.Batch
+	sealed := v.Generations[0].Generation
+	sealed.Incomplete = true
+	sealed.AddSummary(&batch)
+	a.db.current.Release(v)
+	a.must(a.store.Apply(&batch, kv.Sync))
+	for _, width := range []time.Duration{fiveMinutes, time.Hour} {
+		a.restart()
+		a.setWidths(width)
+		a.downsample()
+		dropRaw(t, a.db)
+		q, err := a.db.Querier(series.DefaultTenant, a.day, a.day+dayMillis-1)
+		a.must(err)
+		a.windows(q, q.Coverage()[0], width, a.selector("g"))
+		if warnings := q.Warnings(); len(warnings) != 1 {
+			t.Errorf("windows of %s warn of %v", width, warnings)
+		}
+		a.must(q.Close())
+	}
+}
+
+// TestWindowsWithoutASummaryWarn damages the summary of all that is left of a day.
+func TestWindowsWithoutASummaryWarn(t *testing.T) {
+	a := newAging(t, time.Hour)
+	a.fill("g")
+	dropRaw(t, a.db)
+	v, err := a.db.current.Acquire()
+	a.must(err)
+	var summary, damage kv.Batch
+	v.Derived[0].AddSummary(&summary)
+	a.db.current.Release(v)
+	for _, op := range summary.Ops() {
+		damage.Set(op.Key, []byte{0xff})
+	}
+	a.must(a.store.Apply(&damage, kv.Sync))
+	a.restart()
+	q, err := a.db.Querier(series.DefaultTenant, a.day, a.day+dayMillis-1)
+	a.must(err)
+	defer q.Close()
+	if warnings := q.Warnings(); len(warnings) != 1 {
+		t.Errorf("warnings %v", warnings)
+	}
+}
+
 // TestHistoryComesAgain sends a day again whose samples are gone, with all series or with one.
 func TestHistoryComesAgain(t *testing.T) {
 	for _, policy := range []string{"raw all 72h", "raw g 72h"} {
