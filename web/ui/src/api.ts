@@ -84,7 +84,11 @@ export interface RetentionReport {
   asOf: string
   policies: { tenant?: string; match?: string[]; resolution: string; keep: string; partitions: number; series: number; samples: number; bytesEstimated: number }[]
   size: { limit: number; partitions: number; bytes: number }
+  grace?: RetentionGrace[] // what of that waits, as earlier settings kept it
 }
+// RetentionGrace is data that only earlier settings keep; text says what goes, when, and how to keep it.
+export interface RetentionGrace { until: string; text: string }
+export interface RetentionStatus { grace: RetentionGrace[]; warnings: string[] }
 export interface ActiveQuery { id: string | number; query: string; started?: string; seconds?: number; [more: string]: unknown }
 export interface LedgerEntry {
   query: string; lastQuery: string; count: number; errors: number; seconds: number; maxSeconds: number; cpuSeconds: number

@@ -1,8 +1,9 @@
 // What retention would remove: by the policies in force, or by others before they are.
 
-import { postText, type RetentionReport } from './api'
+import { get, postText, type RetentionReport, type RetentionStatus } from './api'
 import { count, formatNumber } from './format'
-import { Card, Problem } from './parts'
+import type { Remark } from './health'
+import { Card, Problem, useData } from './parts'
 import { useUTC } from './store'
 import { formatTime } from './time'
 import { useState } from 'preact/hooks'
@@ -24,6 +25,26 @@ export function total(r: RetentionReport): string {
   if (r.size.limit === 0) return age + '.'
   const limit = `the limit of ${formatNumber(r.size.limit, 'bytes')}`
   return `${age}; ` + (r.size.partitions === 0 ? `${limit} removes nothing besides.` : `for ${limit} ${count(r.size.partitions)} partitions besides, ${formatNumber(r.size.bytes, 'bytes')}.`)
+}
+
+// notices are what an operator has to act on: data that is about to go, then policies that do not fit.
+export function notices(s: RetentionStatus): Remark[] {
+  return [
+    ...s.grace.map((g): Remark => ({ state: 'bad', text: g.text })),
+    ...s.warnings.map((w): Remark => ({ state: 'warn', text: w.charAt(0).toUpperCase() + w.slice(1) + '.' })),
+  ]
+}
+
+// RetentionNotices is shown only while there are notices.
+export function RetentionNotices() {
+  const { data } = useData('retention', (signal) => get<RetentionStatus>('status/retention', {}, signal), 10000)
+  const all = data ? notices(data) : []
+  if (all.length === 0) return null
+  return (
+    <Card title="Check the retention settings">
+      <ul class="remarks">{all.map((r) => <li key={r.text} class={r.state}>{r.text}</li>)}</ul>
+    </Card>
+  )
 }
 
 // Retention asks and changes nothing: neither samples nor policies.
@@ -57,6 +78,7 @@ export function Retention() {
       <Problem error={failed} />
       {report && <>
         <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} This was a look only.</p>
+        {report.grace?.map((g) => <p key={g.text} class="note">{g.text}</p>)}
         <div class="scroll" tabIndex={0} role="region" aria-label="Retention">
           <table class="result stacked-rows">
             <thead><tr><th>Policy</th><th>Keeps</th><th class="number">Partitions</th><th class="number">Series × partitions</th><th class="number">Samples</th><th class="number">Bytes, about</th></tr></thead>

@@ -7,7 +7,7 @@ import { Folder, type DiskStatus } from './folder'
 import { count, formatNumber } from './format'
 import { jobs, remarks } from './health'
 import { Card, Facts, Problem, useData } from './parts'
-import { Retention } from './retention'
+import { Retention, RetentionNotices } from './retention'
 import { useUTC } from './store'
 import { formatTime } from './time'
 import { useState } from 'preact/hooks'
@@ -40,6 +40,7 @@ export function StoragePage() {
   const mayDelete = access.scopes.includes('admin')
   return (
     <>
+      {access.wholeNode && <RetentionNotices />}
       {access.wholeNode ? <Stored maySeal={refusal === ''} /> : <Card title="Partitions"><p class="empty">{ofNode(access, mayDelete ? 'Partitions, health, jobs and what retention removes are' : 'Partitions, health and jobs are')}</p></Card>}
       {mayDelete && access.wholeNode && <Retention />}
       {refusal === '' ? <Deletions /> : <Card title={mayDelete ? 'Deletions' : 'Retention and deletions'}><p class="empty">{refusal}</p></Card>}
