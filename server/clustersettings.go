@@ -234,7 +234,7 @@ func (k *keeping) settleable(ctx *fasthttp.RequestCtx, wanted config.Common) boo
 	if !wanted.OwnGrace() && !before.KeepsMore(&after) {
 		return true
 	}
-	err := k.common.GrantsGrace()
+	err := k.common.GrantsGrace(context.Background())
 	if err != nil {
 		comeAgain(ctx, fmt.Sprintf("%v: earlier versions do not know %s and drop data at once; finish the upgrade before you keep less or set it", err, config.GraceSetting))
 	}

@@ -157,8 +157,20 @@ func (m *Member) Current(ctx context.Context) bool {
 	return m.Barrier(ctx, join.GroupSamples) == nil
 }
 
-// GrantsGrace returns nil if all members know retention.grace.
-func (m *Member) GrantsGrace() error { return m.allUnderstand(graceLevel) }
+// GrantsGrace returns nil if all members know retention.grace. A node that has just started waits
+// until it has met the others.
+func (m *Member) GrantsGrace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, meetMax)
+	defer cancel()
+	for {
+		err := m.allUnderstand(graceLevel)
+		r := m.running.Load()
+		met := r != nil && m.options.Now().Sub(r.since) > meetMax
+		if err == nil || met || !pause(ctx, leaderLook) {
+			return err
+		}
+	}
+}
 
 // AnyFull reports whether a running member has reached its disk reserve.
 func (m *Member) AnyFull() bool {

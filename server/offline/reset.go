@@ -47,6 +47,11 @@ func (r Reset) Run() (c Copy, err error) {
 	if err := r.Agree(was); err != nil {
 		return c, err
 	}
+	if !r.Alone { // clients may have seen changes that this member lacks
+		if err := store.MarkRestored(); err != nil {
+			return c, err
+		}
+	}
 	return join.Reset(r.Path, store, join.ResetOptions{Alone: r.Alone, Random: r.Random})
 }
 
