@@ -149,6 +149,23 @@ func TestRemoteReadSaysWhatIsGone(t *testing.T) {
 	}
 }
 
+func TestFederationSaysWhatIsGone(t *testing.T) {
+	n := thinnedNode(t)
+	for _, keep := range []time.Duration{time.Hour, time.Second} {
+		n.db.SetLifetimes([]tsdb.Lifetime{{Applies: func(_ series.TenantID, resolution uint8) bool { return resolution == 0 }, Keep: keep}})
+		reply, err := http.Get(n.url + "/federate?match[]=g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(reply.Body)
+		reply.Body.Close()
+		gone := keep == time.Second
+		if err != nil || (reply.Header.Get(headerGone) != "") != gone || bytes.Contains(body, []byte("varve_federation_incomplete")) != gone {
+			t.Errorf("samples kept for %s: got %q, %q, %v", keep, reply.Header.Get(headerGone), body, err)
+		}
+	}
+}
+
 func TestBackfillStoresOnlyWholeResults(t *testing.T) {
 	n := thinnedNode(t)
 	path := filepath.Join(t.TempDir(), "rules.yml")
