@@ -29,8 +29,8 @@ the Alertmanager's file with its templates, and the web configuration.
 
 It takes the flags and the environment of varve serve. It reads the certificates, credentials
 and target files that the jobs name, and opens no connection. A part that Varve would leave
-out and a job that cannot work are warnings, and with --config.strict errors. Exits with 1
-after an error.
+out, a job that cannot work and a retention policy that does not fit downsample.widths are
+warnings, and with --config.strict errors. Exits with 1 after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -80,6 +80,9 @@ func (p *program) checkConfig(flags []string) error {
 	var report strings.Builder
 	for _, omitted := range c.Omitted() {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
+	}
+	for _, warning := range c.RetentionWarnings() {
+		fmt.Fprintf(&report, "warning: %s\n", warning)
 	}
 	scrapeErr := checkScraping(&report, c)
 	_, rulesErr := offline.CheckRules(&report, c.Scrape.Jobs.RuleFiles())

@@ -130,6 +130,21 @@ func TestALaterScrapeDoesNotChangeASample(t *testing.T) {
 	eventually(t, r.refusedTwice(series.ReasonTooFarAhead, "g"))
 	r.always("g", 10)
 
+	p.set(fmt.Sprintf("g 70 %d\n", at-1))
+	late := r.parse(job("", p.address()))
+	late.AcceptLate(time.Hour)
+	if err := r.scraper.Apply(t.Context(), late); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		for _, points := range r.selected("g") {
+			if len(points) == 2 && points[0].v == 70 {
+				return nil
+			}
+		}
+		return errors.New("the window admits no late sample")
+	})
+
 	r.apply("")
 	r.scraper.sweep()
 	if n := len(r.scraper.refusals.committed); n != 0 {
