@@ -167,7 +167,7 @@ func TestLifeOfACluster(t *testing.T) {
 	if code, out, errs := ask(t, reset...); code != exitUsage || !strings.Contains(out, "its data was complete at") || !strings.Contains(errs, "--yes") {
 		t.Errorf("reset without a yes: exit %d, %s%s", code, out, errs)
 	}
-	if code, out, errs := ask(t, append(reset, "--yes")...); code != exitOK {
+	if code, out, errs := ask(t, append(reset, "--yes")...); code != exitOK || !strings.Contains(out, "retention.time=90d") {
 		t.Fatalf("reset: exit %d, %s%s", code, out, errs)
 	}
 	for range 2 { // the second start finds nothing of the cluster

@@ -11,6 +11,10 @@ import (
 func TestClusterSettings(t *testing.T) {
 	applied := false
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/api/v1/status/retention" {
+			fmt.Fprint(w, `{"status":"success","data":{"grace":[{"text":"Two partitions go tomorrow."}],"warnings":["nobody makes them"]}}`)
+			return
+		}
 		if r.URL.Path != "/api/v1/admin/cluster/settings" {
 			t.Errorf("asked for %s", r.URL)
 		}
@@ -35,7 +39,7 @@ func TestClusterSettings(t *testing.T) {
 	if got := run(); got != want {
 		t.Errorf("it says\n%s\nwant\n%s", got, want)
 	}
-	if out := run("--apply"); !applied || !strings.Contains(out, "all nodes obey") {
+	if out := run("--apply"); !applied || !strings.Contains(out, "all nodes obey") || !strings.HasSuffix(out, "go tomorrow.\nwarning: nobody makes them\n") {
 		t.Errorf("applied %t: %s", applied, out)
 	}
 }
