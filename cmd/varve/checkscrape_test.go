@@ -48,6 +48,7 @@ func TestCheckConfigFindsWhatWouldScrapeNothing(t *testing.T) {
 		{"scrape_config_files: [jobs.yml]", `jobs.yml:3: job "k"`, exitFailed},
 		{"alerting: {alertmanagers: [{file_sd_configs: [{files: [url.yml]}]}]}", "p.yml:1: alerting.alertmanagers[0]", exitFailed},
 		{"alerting: {alertmanagers: [{" + static + ", authorization: {credentials_file: nope}}]}", "credentials_file", exitFailed},
+		{job(static + ", authorization: {credentials_file: .}"), "is a folder", exitOK},
 		{job("file_sd_configs: [{files: [later.json]}]"), "no file matches later.json", exitOK},
 		{job("file_sd_configs: [{files: [none.json]}]"), "no targets", exitOK},
 		{job(static + ", relabel_configs: [{action: drop, regex: .*}]"), "keep none", exitOK},

@@ -95,10 +95,15 @@ func (k *checker) fail(field string, err error) {
 }
 
 func (k *checker) readable(field, path string) {
-	if path != "" {
-		_, err := os.ReadFile(path)
-		k.fail(field, err)
+	if path == "" {
+		return
 	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		k.add(true, "%s: %s is a folder", field, path) // promtool passes it
+		return
+	}
+	_, err := os.ReadFile(path)
+	k.fail(field, err)
 }
 
 // client checks the files of an HTTP client. It would read most of them only at its
