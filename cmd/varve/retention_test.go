@@ -27,3 +27,19 @@ func TestRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckConfigReportsPoliciesThatDoNotFit(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "varve.yml")
+	text := "downsample.widths: 5m\nretention.policies:\n  - {resolution: 1h, keep: 730d}\n  - {resolution: raw, keep: 1h}\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{":3: retention policy 1 keeps 1h windows", ":4: retention policy 2 keeps samples for 1h"} {
+		if code, out, errs := call(t, nil, "check-config", file); code != exitOK || !strings.Contains(out, "warning: "+file+want) {
+			t.Errorf("exit %d, %s%s", code, out, errs)
+		}
+		if code, _, errs := call(t, nil, "check-config", file, "--config.strict"); code != exitFailed || !strings.Contains(errs, file+want) {
+			t.Errorf("with config.strict: exit %d, %s", code, errs)
+		}
+	}
+}
