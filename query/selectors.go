@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
 )
 
@@ -34,6 +35,9 @@ type limitedQuerier struct {
 }
 
 func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
+	if hints != nil && (hints.Func == "absent" || hints.Func == "absent_over_time") {
+		exec.SortMatchers(matchers) // in place: Prometheus's engine takes the result's labels from them
+	}
 	part := &selectorBudget{whole: q.budget, matchers: matchers}
 	set := q.Querier.Select(series.WithBudget(ctx, part), sorted, hints, matchers...)
 	return &limitedSet[storage.Series]{set: set, budget: part}
