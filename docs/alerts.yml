@@ -74,6 +74,13 @@ groups:
         annotations:
           summary: Scrapes are lost because storage does not take them
           action: The log says why, mostly a full disk or a limit.
+      - alert: VarveScrapeJobFails
+        expr: varve_scrape_failed_jobs > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A scrape job cannot be built, has an invalid target, or cannot read a target file
+          action: The missing targets have no series `up`. The Targets page names the job and the reason, and so does `varve check-config`.
       - alert: VarveFlushesLag
         expr: varve_tsdb_frozen_epochs > 2
         for: 10m
@@ -106,6 +113,12 @@ groups:
         annotations:
           summary: Expired data is not dropped and the disk fills
           action: The log names the partition and the cause.
+      - alert: VarveRetentionWillDrop
+        expr: varve_retention_grace_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A change of the retention settings gives up stored data, which is dropped when `retention.grace` ends
+          action: The Storage page, the log and `/api/v1/status/retention` say what goes and when. Put the earlier settings back to keep it. If the change is meant, wait or set `retention.grace` to 0.
       - alert: VarveClockAhead
         expr: varve_retention_clock_ahead_seconds > 0
         labels: {severity: warning}
@@ -137,7 +150,7 @@ groups:
         expr: increase(varve_server_reloads_total{outcome="failure"}[1h]) > 0
         labels: {severity: info}
         annotations:
-          summary: The configuration has a mistake; the old one stays in force
+          summary: The configuration or a rule file has a mistake; its old version stays in force
           action: The log names the line.
       - alert: VarveSelfScrapeFails
         expr: increase(varve_server_failed_self_scrapes_total[1h]) > 3

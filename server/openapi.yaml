@@ -271,10 +271,11 @@ paths:
       tags: [read]
       summary: Prometheus remote read, sampled and streamed
       x-example: 'curl --data-binary @request.snappy -H ''Content-Type: application/x-protobuf'' -H ''Content-Encoding: snappy'' http://127.0.0.1:7480/api/v1/read'
-      parameters: [{$ref: '#/components/parameters/tenant'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}]
       requestBody: {required: true, description: A prompb.ReadRequest in snappy's block format., content: {application/x-protobuf: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: 'Samples, or chunks when the client accepts them.', content: {application/x-protobuf: {schema: {type: string, format: binary}}, 'application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse': {schema: {type: string, format: binary}}}}
+        '206': {description: 'The same, without what the headers X-Varve-Samples-Gone and X-Varve-Damaged name.'}
         default: {$ref: '#/components/responses/Error'}
   /api/v1/export:
     get: &export
@@ -287,8 +288,9 @@ paths:
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
         - {name: max_rows_per_line, in: query, schema: {type: integer, default: 100000, maximum: 1000000}}
+        - {$ref: '#/components/parameters/denyPartial'}
       responses:
-        '200': {description: Lines; native histograms are left out and counted in the trailer X-Varve-Histograms-Skipped., content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/Line'}, example: {metric: {__name__: up, job: node}, values: [1], timestamps: [1767225600000]}}}}
+        '200': {description: Lines; native histograms are left out and counted in the trailer X-Varve-Histograms-Skipped. X-Varve-Samples-Gone and X-Varve-Damaged name what else they lack., content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/Line'}, example: {metric: {__name__: up, job: node}, values: [1], timestamps: [1767225600000]}}}}
         default: {$ref: '#/components/responses/Error'}
     post: *export
   /federate:
@@ -296,7 +298,7 @@ paths:
       tags: [read]
       summary: The newest samples of series, in the text format
       x-example: 'curl -G http://127.0.0.1:7480/federate --data-urlencode ''match[]=up'''
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}, {$ref: '#/components/parameters/denyPartial'}]
       responses: {'200': &exposition {description: Text exposition., content: {text/plain: {schema: {type: string}, example: 'up{job="node",instance="a:9100"} 1 1893456000000'}}}}
   /api/v1/targets:
     get:
@@ -489,6 +491,7 @@ paths:
       responses: *object
   /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
+  /api/v1/status/retention: {get: {tags: [status], summary: 'Retention in force, data that waits to be dropped, and policies that do not fit', x-example: 'curl http://127.0.0.1:7480/api/v1/status/retention', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
   /api/v1/status/active_queries:
     get:
@@ -657,7 +660,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/ifMatch'}
         - {$ref: '#/components/parameters/ifNoneMatch'}
-        - {name: ttl, in: query, schema: {type: string}, description: After that time it is gone., example: 8h}
+        - {name: ttl, in: query, schema: {type: string}, description: 'After that time it is gone; never overrides the policy.', example: 8h}
       requestBody: {required: true, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses: {'201': {description: The key is new.}, '204': {description: The value was replaced.}, '412': {description: A condition failed.}, '413': {description: It is too large.}}
     delete:
@@ -1126,12 +1129,18 @@ paths:
   /-/healthy: {get: {tags: [status], summary: 200 as long as the process lives, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/healthy', responses: {'200': {description: Alive.}}}}
   /-/ready: {get: {tags: [status], summary: 200 when it can be asked; it can be written to before, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops; the text tells how far it is.'}}}}
   /-/reload:
-    post: &reload {tags: [admin], summary: Reads the configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/-/reload', responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '500': {description: The configuration has a mistake; nothing has changed.}}}
+    post: &reload {tags: [admin], summary: Reads the configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/-/reload', responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '500': {description: 'The configuration has a mistake, and nothing has changed; or a rule file has one, and everything else is in force.'}}}
     put: *reload
   /-/quit:
     post: &quit {tags: [admin], summary: Stops the node, x-example: 'curl -X POST http://127.0.0.1:7480/-/quit', responses: {'200': {description: It stops.}, '403': {description: Needs --web.enable-lifecycle.}}}
     put: *quit
   /metrics: {get: {tags: [status], summary: 'The node''s own metrics, text or OpenMetrics', x-example: 'curl http://127.0.0.1:7480/metrics', responses: {'200': *exposition}}}
+  /alertmanager/-/healthy: {get: {tags: [alertmanager], summary: 200 as long as the process lives, security: [{}], x-example: 'curl http://127.0.0.1:7480/alertmanager/-/healthy', x-answer: 404, responses: {'200': {description: Alive.}, '404': &alertmanagerOff {description: The embedded Alertmanager is off.}}}}
+  /alertmanager/-/ready: {get: {tags: [alertmanager], summary: 200 when the node is ready, security: [{}], x-example: 'curl http://127.0.0.1:7480/alertmanager/-/ready', x-answer: 404, responses: {'200': {description: Ready.}, '404': *alertmanagerOff, '503': {description: It starts or stops.}}}}
+  /alertmanager/-/reload:
+    post: &alertmanagerReload {tags: [alertmanager], summary: Reads the whole configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/alertmanager/-/reload', x-answer: 403, responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '404': *alertmanagerOff, '500': {description: A file has a mistake.}}}
+    put: *alertmanagerReload
+  /alertmanager/metrics: {get: {tags: [alertmanager], summary: The metrics of the embedded Alertmanager and of the process, x-example: 'curl http://127.0.0.1:7480/alertmanager/metrics', x-answer: 404, responses: {'200': *exposition, '404': *alertmanagerOff}}}
   /version: {get: {tags: [status], summary: 'Version, revision, build date and Go version', x-example: 'curl http://127.0.0.1:7480/version', responses: {'200': {description: As JSON., content: {application/json: {schema: {type: object}, example: {version: development}}}}}}}
   /debug/pprof/:
     get: {tags: [admin], summary: 'A list of profiles, with --web.enable-pprof', x-example: 'curl http://127.0.0.1:7480/debug/pprof/', responses: {'200': {description: A page.}}}
@@ -1154,6 +1163,7 @@ components:
     basic: {type: http, scheme: basic}
     bearer: {type: http, scheme: bearer}
   parameters:
+    denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Answer 422 where samples are gone or damaged.}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: The tenant.}
     extraLabel: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: a label of every series of the request.', example: [job=node]}
     query: {name: query, in: query, required: true, schema: {type: string}, description: PromQL., example: sum by (job) (up)}
