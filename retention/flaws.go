@@ -10,6 +10,8 @@ import (
 type Flaw struct {
 	Line int // of the rule in its file
 	Text string
+	// Unmade says that the rule names windows which nobody makes. Other flaws only cost space.
+	Unmade bool
 }
 
 // Flaws returns the rules that name windows which nobody makes, and those that end samples
@@ -19,12 +21,12 @@ func (p *Policy) Flaws(widths []time.Duration, partitionWidth time.Duration) (al
 		r := &p.Rules[i]
 		switch {
 		case r.Resolution > Raw && !slices.Contains(widths, time.Duration(r.Resolution)):
-			all = append(all, Flaw{r.line, fmt.Sprintf(
+			all = append(all, Flaw{Line: r.line, Unmade: true, Text: fmt.Sprintf(
 				"retention policy %d keeps %s windows (%s), but downsample.widths does not make them, so the data to make them of stays on disk: add %s to downsample.widths, or remove the policy",
 				i+1, r.Resolution, KeepText(r.Keep), r.Resolution)})
 		case r.Resolution <= Raw && longer(partitionWidth, r.Keep) && p.windowsOutlast(r, widths):
-			all = append(all, Flaw{r.line, fmt.Sprintf(
-				"retention policy %d keeps samples for %s, but their windows are stored only when a partition of %s is over, so the samples stay on disk until then to close the hole: keep samples for at least %[3]s, or make storage.partition-width narrower",
+			all = append(all, Flaw{Line: r.line, Text: fmt.Sprintf(
+				"retention policy %d keeps samples for %s, but their windows are stored only when a partition of %s is over, so the samples stay on disk until then: a narrower storage.partition-width frees their space sooner",
 				i+1, KeepText(r.Keep), KeepText(partitionWidth))})
 		}
 	}

@@ -182,16 +182,15 @@ func TestFolderWithoutStoredSettingsGetsAGrace(t *testing.T) {
 func TestPolicyForWindowsThatNobodyMakesIsReported(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
 		c.Retention.Policies = parsePolicies(t, "[{resolution: 1h, keep: 730d}]")
+		c.Scrape.Strict = true
+		if err := c.Validate(); err != nil {
+			t.Errorf("a server refuses the policy: %v", err)
+		}
 	})
 	const text = "retention policy 1 keeps 1h windows (2y), but downsample.widths does not make them"
 	n.get(retentionStatusPath).want(t, "status", 200, `"warnings":["`+text)
 	if !strings.Contains(n.log.String(), text) {
 		t.Errorf("the log says\n%s", n.log)
-	}
-	c := n.Config()
-	c.Scrape.Strict = true
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), text) {
-		t.Errorf("with config.strict: %v", err)
 	}
 }
 

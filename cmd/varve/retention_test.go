@@ -34,11 +34,11 @@ func TestCheckConfigReportsPoliciesThatDoNotFit(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{":3: retention policy 1 keeps 1h windows", ":4: retention policy 2 keeps samples for 1h"} {
+	for want, fails := range map[string]bool{":3: retention policy 1 keeps 1h windows": true, ":4: retention policy 2 keeps samples for 1h": false} {
 		if code, out, errs := call(t, nil, "check-config", file); code != exitOK || !strings.Contains(out, "warning: "+file+want) {
 			t.Errorf("exit %d, %s%s", code, out, errs)
 		}
-		if code, _, errs := call(t, nil, "check-config", file, "--config.strict"); code != exitFailed || !strings.Contains(errs, file+want) {
+		if code, _, errs := call(t, nil, "check-config", file, "--config.strict"); code != exitFailed || strings.Contains(errs, file+want) != fails {
 			t.Errorf("with config.strict: exit %d, %s", code, errs)
 		}
 	}

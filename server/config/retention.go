@@ -46,6 +46,16 @@ func (c Config) RetentionWarnings() (all []string) {
 	return all
 }
 
+// StrictRetention returns an error for each policy about windows that nobody makes, if
+// config.strict is set. Only check-config asks: a server starts with such a policy.
+func (c Config) StrictRetention() error {
+	var errs []error
+	for _, f := range c.Common().Flaws() {
+		errs = append(errs, check(!c.Scrape.Strict || !f.Unmade, "%s:%d: %s; config.strict forbids such a policy", c.File, f.Line, f.Text))
+	}
+	return errors.Join(errs...)
+}
+
 func (r *Retention) settings() []Setting {
 	return []Setting{
 		{Name: "retention.time", Default: "90d", Live: true, Help: "How long samples are kept that no policy is about; 0 keeps them for ever.",
@@ -112,12 +122,7 @@ func findKey(n *yaml.Node, name string) *yaml.Node {
 
 func (r *Retention) validate(c *Config) error {
 	width := c.Storage.PartitionWidth
-	var flaws []error
-	for _, warning := range c.RetentionWarnings() {
-		flaws = append(flaws, check(!c.Scrape.Strict, "%s; config.strict forbids such a policy", warning))
-	}
 	return errors.Join(
-		errors.Join(flaws...),
 		check(r.Time == 0 || r.Time >= width,
 			"retention.time is %s, shorter than one partition (storage.partition-width=%s): keep at least as long, or make partitions narrower",
 			model.Duration(r.Time), model.Duration(width)),
