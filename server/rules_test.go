@@ -208,6 +208,7 @@ func TestExternalLabelsFollowAReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.shows("/alertmanager/api/v2/alerts?filter=site%3D"+site, `"at":"`+site+`"`)
+		n.shows("/federate?match[]=ALERTS", `site="`+site+`"`)
 	}
 	if strings.Contains(n.log.String(), "global.external_labels") {
 		t.Error("the log asks for a restart")
