@@ -27,8 +27,12 @@ func TestAReloadOfTheSameFileKeepsTheGroupInterval(t *testing.T) {
 func TestAReloadOfTheSameFileLetsASlowReceiverFinish(t *testing.T) {
 	onSite(t, func(t *testing.T, s *site) {
 		s.latency.Store(int64(5 * time.Second))
+		// Without Run: it would wait for the lock of a reload, which stops virtual time.
 		p := s.start(Options{})
-		p.send(0, "A", day)
+		p.stop()
+		p.Service = New(p.disk, parsed(t, siteConfig), Options{HTTP: p.options.HTTP})
+		defer p.Close()
+		contains(t, p.ask(0, "POST", "alerts", `[{"labels":{"alertname":"A"},"endsAt":"2999-01-01T00:00:00Z"}]`), "200 ")
 		s.expect(10500*time.Millisecond, "pager firing A")
 		must(t, p.Apply(parsed(t, siteConfig)))
 		s.expect(10 * time.Minute)
