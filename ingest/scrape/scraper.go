@@ -97,6 +97,8 @@ type Scraper struct {
 	live    atomic.Pointer[scrape.Manager]
 
 	transactions sync.Pool // *transaction
+	// spare outlives garbage collections, which empty the pool between two scrapes.
+	spare atomic.Pointer[transaction]
 }
 
 // change is a Config to be applied; done receives the outcome.

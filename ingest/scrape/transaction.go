@@ -41,7 +41,10 @@ const batchKept = 16 << 20
 
 // AppenderV2 implements storage.AppendableV2 for Prometheus's scraper.
 func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
-	t := s.transactions.Get().(*transaction)
+	t := s.spare.Swap(nil)
+	if t == nil {
+		t = s.transactions.Get().(*transaction)
+	}
 	t.ctx = ctx
 	t.target, _ = scrape.TargetFromContext(ctx)
 	t.lateFrom = math.MaxInt64
@@ -166,7 +169,7 @@ func (t *transaction) release() {
 	t.ctx, t.family, t.target = nil, "", nil
 	t.samples, t.unknown = t.samples[:0], t.unknown[:0]
 	t.batch.Reset()
-	if t.batch.MemoryBytes() <= batchKept {
+	if t.batch.MemoryBytes() <= batchKept && !t.scraper.spare.CompareAndSwap(nil, t) {
 		t.scraper.transactions.Put(t)
 	}
 }
