@@ -87,7 +87,7 @@ func (p *program) checkConfig(flags []string) error {
 	scrapeErr := checkScraping(&report, c)
 	_, rulesErr := offline.CheckRules(&report, c.Scrape.Jobs.RuleFiles())
 	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
-	if err = errors.Join(scrapeErr, rulesErr, webErr); err == nil {
+	if err = errors.Join(c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))
 	}
 	_, writeErr := io.WriteString(p.stdout, terminal.Lines(report.String()))
