@@ -130,7 +130,7 @@ func (u *upkeep) findExpired(ctx context.Context, v *view.View, now time.Time) (
 // countShares counts the series of a generation by rule.
 func (u *upkeep) countShares(g *view.Generation, e *lifetime.Expiry) (lifetimeShares, error) {
 	s := lifetimeShares{flushes: len(g.Flushes)}
-	sets, err := splitSeries(e, block.NewReader(u.store, g.Generation))
+	sets, err := read.SplitSeries(e, block.NewReader(u.store, g.Generation))
 	if block.IsDamage(err) {
 		u.damages.Note(read.Damage{ID: g.ID, Flush: read.DamagedIndex}, err)
 		s.damaged = true

@@ -9,11 +9,10 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/window"
-	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
+	"github.com/varve-db/varve/tsdb/read"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -102,7 +101,7 @@ func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 	}
 	sets := []*roaring.Bitmap{nil}
 	if len(e.Cutoffs) > 1 {
-		if sets, err = splitSeries(e, r); err != nil {
+		if sets, err = read.SplitSeries(e, r); err != nil {
 			return err
 		}
 	}
@@ -193,38 +192,4 @@ func (c *expiredCount) windows(r *block.Reader, ordinals []uint32) (n uint64, er
 		n += uint64(rows.Len() + len(rows.Histograms))
 	}
 	return n, nil
-}
-
-// splitSeries returns the series of a generation that each cutoff has.
-func splitSeries(e *lifetime.Expiry, r *block.Reader) ([]*roaring.Bitmap, error) {
-	rest := roaring.New()
-	rest.AddRange(0, uint64(r.Series()))
-	sets := make([]*roaring.Bitmap, 0, len(e.Cutoffs))
-	for _, cutoff := range e.Cutoffs[:len(e.Cutoffs)-1] {
-		set := roaring.New()
-		for _, ms := range cutoff.Selectors {
-			found, pending, err := r.Match(index.Prepare(ms))
-			if err != nil {
-				return nil, err
-			}
-			found = roaring.And(found, rest)
-			if len(pending) == 0 {
-				set.Or(found)
-				continue
-			}
-			ordinals := found.ToArray()
-			err = r.Labels(ordinals, func(i int, ls series.Labels) error {
-				if block.Accepts(pending, ls) {
-					set.Add(ordinals[i])
-				}
-				return nil
-			})
-			if err != nil {
-				return nil, err
-			}
-		}
-		rest.AndNot(set)
-		sets = append(sets, set)
-	}
-	return append(sets, rest), nil
 }

@@ -261,6 +261,43 @@ func TestNoResolutionIsWhole(t *testing.T) {
 	}
 }
 
+// TestPoliciesOfOtherSeries selects series by another label than the policy does.
+func TestPoliciesOfOtherSeries(t *testing.T) {
+	a := newAging(t, time.Hour)
+	for name, env := range map[string]string{"billing": "prod", "g": "dev"} {
+		appendPoints(t, a.db, labels.FromStrings("__name__", name, "env", env), point{a.day + 1, 1})
+	}
+	a.keep(`raw {env="dev"} 72h`)
+	a.has("billing", "raw=1")
+	a.has("g", "60m=1")
+	mustFlush(t, a.db)
+	a.has("billing", "raw=1")
+	for _, step := range []func(){a.downsample, a.expire} {
+		step()
+		a.has("billing", "raw=1 60m=1")
+		a.has("g", "60m=1")
+		a.has(`{env=~".+"}`, "60m=2")
+	}
+}
+
+// TestPolicyPutBackWithinItsGrace lets all upkeep run while shorter lifetimes hide a day.
+func TestPolicyPutBackWithinItsGrace(t *testing.T) {
+	for _, mistake := range []string{"any all 72h", "any g 72h", "raw g 72h"} {
+		a := newAging(t, fiveMinutes)
+		a.fill("g", "h")
+		a.write("g", a.day+2, 1, 1)
+		a.keep(mistake)
+		a.db.SetLifetimes(a.rules, nil)
+		a.setWidths(fiveMinutes, time.Hour)
+		for range 2 {
+			a.expire()
+			a.downsample()
+		}
+		a.keep()
+		a.has("g", "raw=1441 5m=1441 60m=1441")
+	}
+}
+
 // TestWindowsThatMissedLateSamples opens what an earlier release left when it dropped late
 // samples that the windows did not know of.
 func TestWindowsThatMissedLateSamples(t *testing.T) {

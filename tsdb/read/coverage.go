@@ -36,7 +36,10 @@ func (q *Querier) Coverage(ms ...*labels.Matcher) (parts []Coverage) {
 	if len(q.view.Derived) == 0 && q.expiry.Last <= q.asked {
 		return nil
 	}
-	s := survey{q: q, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{}, gaps: map[[2]time.Duration]lifetime.Gaps{}}
+	s := survey{
+		q: q, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{},
+		gaps: map[[2]time.Duration]lifetime.Gaps{}, questions: map[[2]*lifetime.Expiry]string{},
+	}
 	for _, d := range q.days() {
 		if c, has := s.cover(d); has {
 			parts = append(parts, c)
@@ -53,12 +56,13 @@ func (q *Querier) days() []*view.Day {
 
 // survey is one call of Coverage. The width of samples is 0.
 type survey struct {
-	q        *Querier
-	ms       []*labels.Matcher
-	expiries map[time.Duration]*lifetime.Expiry
-	gaps     map[[2]time.Duration]lifetime.Gaps
-	promised []time.Duration // with 0; nil until it is needed
-	offers   []offer         // of the day being covered
+	q         *Querier
+	ms        []*labels.Matcher
+	expiries  map[time.Duration]*lifetime.Expiry
+	gaps      map[[2]time.Duration]lifetime.Gaps
+	questions map[[2]*lifetime.Expiry]string // see question
+	promised  []time.Duration                // with 0; nil until it is needed
+	offers    []offer                        // of the day being covered
 }
 
 // offer is a resolution at which a day can be read.
@@ -149,7 +153,7 @@ func (s *survey) wholeFrom(d *view.Day, o offer) int64 {
 	from := s.from(d)
 	for _, other := range s.offers {
 		if other.width != o.width && o.expiry.Last > from {
-			from, _ = s.lacks(o.width, other.width).End(from, d.End)
+			from = s.gapEnd(d, from, o, other)
 		}
 	}
 	for _, other := range s.offers {
@@ -158,6 +162,19 @@ func (s *survey) wholeFrom(d *view.Day, o offer) int64 {
 		}
 	}
 	return from
+}
+
+// gapEnd returns the time, from at least, from which on o has given up nothing of a day that the
+// other offer has. Where the day's series cannot be read, the policies alone decide.
+func (s *survey) gapEnd(d *view.Day, from int64, o, other offer) int64 {
+	end, found := s.lacks(o.width, other.width).End(from, d.End)
+	if !found || len(s.ms) == 0 || o.expiry.First >= end && other.expiry.Last <= from {
+		return end // it is the same for all series
+	}
+	if gaps, err := s.actualGaps(d, o.expiry, other); err == nil {
+		end, _ = gaps.End(from, d.End)
+	}
+	return end
 }
 
 // exceeds reports whether the base of an offer knows of samples that another base lacks; with

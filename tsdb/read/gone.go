@@ -8,7 +8,6 @@ import (
 
 	"github.com/varve-db/varve/chunks/window"
 	"github.com/varve-db/varve/index"
-	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/view"
@@ -86,25 +85,16 @@ func (c *comparison) countSeries(ms []*labels.Matcher) (verdict, error) {
 
 // count counts the series of a generation that satisfy ms. Damaged ones do not count: whoever
 // reads them reports it.
-func (c *comparison) count(g *view.Generation, ms []index.Matcher) (n uint64, err error) {
-	r := block.NewReader(c.storage.Rows, g.Generation).With(c.storage.Facts)
-	found, pending, err := r.Match(ms)
-	if err == nil && len(pending) == 0 {
-		return found.GetCardinality(), nil
-	}
-	if err == nil {
-		err = r.Labels(found.ToArray(), func(_ int, ls series.Labels) error {
-			if block.Accepts(pending, ls) {
-				n++
-			}
-			return nil
-		})
-	}
+func (c *comparison) count(g *view.Generation, ms []index.Matcher) (uint64, error) {
+	found, err := satisfying(block.NewReader(c.storage.Rows, g.Generation).With(c.storage.Facts), ms, nil)
 	if block.IsDamage(err) {
 		c.damaged = true
-		return n, nil
+		return 0, nil
 	}
-	return n, err
+	if err != nil {
+		return 0, err
+	}
+	return found.GetCardinality(), nil
 }
 
 // querier returns a querier of the sealed samples. Its caller holds a view that has them.
