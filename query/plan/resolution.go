@@ -236,9 +236,6 @@ func (r *resolver) reading(n *Node, function string, parts []Coverage) *reading 
 	if d.what == "" {
 		d.what = vs.String()
 	}
-	if n.Executor == Reference {
-		d.what = "Prometheus's engine"
-	}
 	counter := function == "rate" || function == "increase"
 	d.able = n.Executor == Columnar && (answerable[function] || function == "" && d.span == 0) &&
 		!vs.Anchored && !vs.Smoothed && !(counter && o.StartTimestamps) &&
