@@ -48,6 +48,7 @@ func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err e
 		return o, err
 	}
 	defer closeFailed(&err, o.store)
+	c = holdRetention(ctx, n, c, o.store)
 	if o.common == nil {
 		err = leaveCluster(ctx, n, c, o.store)
 	} else {
@@ -86,11 +87,11 @@ func (o *opened) close() error {
 // assembleStorage opens the store and builds, bottom-up, everything that stands
 // on it.
 func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
-	c := n.Config()
-	o, err := openStorage(ctx, n, c)
+	o, err := openStorage(ctx, n, n.Config())
 	if err != nil {
 		return nil, err
 	}
+	c := n.Config() // with the retention that the store holds
 	common, store, known, db, queries := o.common, o.store, o.known, o.db, o.queries
 	stored := appender{db, known}
 	n.registry.MustRegister(tenant.NewCollector(known, db.SeriesByTenant))

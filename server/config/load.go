@@ -47,6 +47,7 @@ func Load(from Sources) (Config, error) {
 	}
 	file := map[string]located{}
 	var tsdb *tsdbSection
+	var given bool
 	if c.File != "" {
 		text, err := from.ReadFile(c.File)
 		if err != nil {
@@ -60,6 +61,7 @@ func Load(from Sources) (Config, error) {
 			return Config{}, err
 		}
 		tsdb = readTSDB(text)
+		_, given = file[retentionSetting]
 		tsdb.lend(c.File, file)
 		for _, l := range c.listed() {
 			if err = l.read(c.File, text); err != nil {
@@ -76,7 +78,7 @@ func Load(from Sources) (Config, error) {
 	if err := c.Alertmanager.load(from.ReadFile); err != nil {
 		return Config{}, err
 	}
-	tsdb.explain(&c)
+	tsdb.adopt(&c, given || flags[retentionSetting]+env[retentionSetting] != "")
 	c.Scrape.Jobs.AcceptLate(c.Scrape.LateWindow)
 	c.Scrape.Jobs.LimitBodies(c.Ingest.DecodedBytesMax)
 	return c, c.Validate()

@@ -28,9 +28,10 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	if wanted.Tenants.Limits == nil && c.Tenants.Limits != nil {
 		return c, nil, fmt.Errorf("%s: %w", wanted.File, ErrUnlimited)
 	}
+	wanted = wanted.Holding(c.Retention.Time)
 	c.Blank = wanted.Blank
 	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
-	c.Scrape.places = wanted.Scrape.places
+	c.Scrape.places, c.Scrape.tsdb = wanted.Scrape.places, wanted.Scrape.tsdb
 	c.Tenants.Limits, c.Retention.Policies = wanted.Tenants.Limits, wanted.Retention.Policies
 	c.Alertmanager.follow(wanted.Alertmanager)
 	var changes []Change

@@ -27,7 +27,8 @@ type Scrape struct {
 	Jobs    scrape.Config
 	Relabel relabel.Rules
 	omitted *omissions
-	places  *omissions // of all jobs and sets of Alertmanagers, without reasons
+	tsdb    *tsdbSection // nil: the file has none
+	places  *omissions   // of all jobs and sets of Alertmanagers, without reasons
 }
 
 func (s *Scrape) settings() []Setting {
@@ -44,6 +45,9 @@ func (s *Scrape) settings() []Setting {
 func (s *Scrape) validate(c *Config) error {
 	var errs []error
 	for _, o := range c.Omitted() {
+		if isTSDB(o) && s.tsdb != nil && s.tsdb.held {
+			continue // the file was judged when it was loaded; a folder's history is not its fault
+		}
 		errs = append(errs, check(!s.Strict, "%s; config.strict forbids leaving it out", o))
 	}
 	return errors.Join(errs...)

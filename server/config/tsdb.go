@@ -27,6 +27,10 @@ type tsdbSection struct {
 	} `yaml:"retention"`
 	Other map[string]any `yaml:",inline"`
 	err   error          // why the section could not be read
+
+	place Omission
+	given bool // the user set retention.time
+	held  bool // the retention is the folder's; see Holding
 }
 
 // readTSDB returns the section of a document of readDocument; nil if it has none.
@@ -59,35 +63,70 @@ func (t *tsdbSection) lend(path string, file map[string]located) {
 	}
 }
 
+// adopt makes the section c's, once c has its settings. given says whether the user set
+// retention.time.
+func (t *tsdbSection) adopt(c *Config, given bool) {
+	i := slices.IndexFunc(c.Scrape.omitted.all(), isTSDB)
+	if t == nil || i < 0 {
+		return // it is missing or empty
+	}
+	t.place, t.given = c.Scrape.omitted.all()[i], given
+	c.Scrape.tsdb = t
+	t.explain(c)
+}
+
+func isTSDB(o Omission) bool { return !o.Job && o.Name == tsdbKey }
+
+// Holding returns c with the retention that its folder had until now, if that is longer
+// and only Prometheus's section storage.tsdb stands against it. Zero is for ever.
+func (c Config) Holding(before time.Duration) Config {
+	t := c.Scrape.tsdb
+	if t == nil || t.given || c.Retention.Time == 0 || before != 0 && before <= c.Retention.Time {
+		return c
+	}
+	held := *t
+	held.held = true
+	c.Retention.Time, c.Scrape.tsdb = before, &held
+	held.explain(&c)
+	return c
+}
+
 // explain rewrites the section's omission, or removes it if all is in force.
 func (t *tsdbSection) explain(c *Config) {
-	list := slices.Clone(c.Scrape.omitted.all())
-	i := slices.IndexFunc(list, func(o Omission) bool { return o.Name == tsdbKey && o.File == c.File })
-	if t == nil || i < 0 {
-		return
-	}
-	if list[i].Reason = strings.Join(t.reasons(c), "; "); list[i].Reason == "" {
-		list = slices.Delete(list, i, i+1)
+	o := t.place
+	list := slices.DeleteFunc(slices.Clone(c.Scrape.omitted.all()), func(other Omission) bool { return isTSDB(other) && other.File == o.File })
+	if o.Reason = strings.Join(t.reasons(c), "; "); o.Reason != "" {
+		at := 0
+		for at < len(list) && list[at].File == o.File && list[at].Line <= o.Line {
+			at++
+		}
+		list = slices.Insert(list, at, o)
 	}
 	c.Scrape.omitted = (*omissions)(&list)
 }
 
 func (t *tsdbSection) reasons(c *Config) (all []string) {
-	kept := model.Duration(c.Retention.Time).String() + " (retention.time)"
+	kept := model.Duration(c.Retention.Time).String()
 	if c.Retention.Time == 0 {
-		kept = "ever (retention.time is 0)"
+		kept = "ever"
 	}
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if t.err != nil {
 		add("the section cannot be read (%s), and Varve keeps samples for %s", strings.Join(strings.Fields(t.err.Error()), " "), kept)
-		return all
 	}
+	shorter := false
 	switch theirs := time.Duration(t.Retention.Time); {
 	case theirs == 0 || theirs == c.Retention.Time:
 	case theirs > c.Retention.Time && c.Retention.Time != 0:
-		add("its retention of %s is not in force: Varve keeps samples only for %s", t.Retention.Time, kept)
+		add("its retention of %s is not in force: Varve keeps samples only for %s (retention.time)", t.Retention.Time, kept)
 	default:
-		add("its retention of %s is not in force: Varve keeps samples for %s, and this section never shortens that", t.Retention.Time, kept)
+		add("its retention of %s is not in force: Varve keeps samples for %s", t.Retention.Time, kept)
+		shorter = true
+	}
+	if t.held {
+		add("the data folder was served with a retention of %s, which this section never shortens: set retention.time to shorten it", strings.Replace(kept, "ever", "no limit", 1))
+	} else if shorter && !t.given {
+		add("this section never shortens the default or a data folder's longer retention: set retention.time to shorten it")
 	}
 	size := "no bound"
 	if c.Retention.Size > 0 {

@@ -43,6 +43,13 @@ func (v RetentionPreview) Run(ctx context.Context) (err error) {
 		return err
 	}
 	p := retain.Policy(v.Config)
+	history, err := retain.Recall(ctx, store, p, v.Now())
+	if err != nil {
+		return err
+	}
+	if !history.Unknown {
+		p = retain.Policy(v.Config.Holding(history.Policy.Keep))
+	}
 	found, err := tsdb.PartitionsIn(ctx, store)
 	if err != nil {
 		return err
@@ -57,10 +64,6 @@ func (v RetentionPreview) Run(ctx context.Context) (err error) {
 		use, err := tsdb.ExpiredIn(ctx, store, retain.Lifetimes(p, known), now)
 		return retain.NewReport(p, use, parts, now), err
 	})
-	if err != nil {
-		return err
-	}
-	history, err := retain.Recall(ctx, store, p, v.Now())
 	if err != nil {
 		return err
 	}
