@@ -20,7 +20,9 @@ func TestCheckConfigFindsWhatWouldScrapeNothing(t *testing.T) {
 	}
 	for name, text := range map[string]string{
 		"secret": "s", "comma.json": `[{"targats":["a:1"]},]`, "typo.json": `[{"targats":["a:1"]}]`, "url.yml": `[{targets: ["URL"]}]`,
-		"mark.json": "\ufeff[{\"targets\":[\"HOST\"]}]", "none.json": "[]", "jobs.yml": "scrape_configs:\n\n- {job_name: k, tls_config: {ca_file: nope.pem}}",
+		"mark.json": "\ufeff[{\"targets\":[\"HOST\"]}]", "none.json": "[]",
+		"object.json": `{"targets":["a:1"]}`, "number.json": `[{"labels":{"n":1}}]`, "object.yml": "targets: [a]",
+		"jobs.yml": "scrape_configs:\n\n- {job_name: k, tls_config: {ca_file: nope.pem}}",
 	} {
 		save(name, text)
 	}
@@ -43,7 +45,12 @@ func TestCheckConfigFindsWhatWouldScrapeNothing(t *testing.T) {
 		{job(`http_sd_configs: [{url: "URL", tls_config: {ca_file: nope.pem}}]`), "http_sd_configs: tls_config", exitFailed},
 		{job("file_sd_configs: [{files: [comma.json]}]"), "comma.json: line 1", exitFailed},
 		{job("file_sd_configs: [{files: [typo.json]}]"), `unknown field "targats"`, exitFailed},
-		{job("file_sd_configs: [{files: [url.yml]}]"), "not a valid hostname", exitFailed},
+		{job("file_sd_configs: [{files: [object.json]}]"), "a JSON object is in the wrong place: write a list such as", exitFailed},
+		{job("file_sd_configs: [{files: [number.json]}]"), "a JSON number is in the wrong place", exitFailed},
+		{job("file_sd_configs: [{files: [object.yml]}]"), "!!map: write a list such as", exitFailed},
+		{job(`static_configs: [{targets: ["127.0.0.1:99999"]}]`), "use 1 to 65535", exitFailed},
+		{job(`static_configs: [{targets: ["127.0.0.1:91OO"]}]`), "write host:port", exitFailed},
+		{job("file_sd_configs: [{files: [url.yml]}]"), "not a valid hostname: write host:port", exitFailed},
 		{job(`static_configs: [{targets: ["URL"]}], relabel_configs: [{target_label: a, replacement: b}]`), "not a valid hostname", exitFailed},
 		{"scrape_config_files: [jobs.yml]", `jobs.yml:3: job "k"`, exitFailed},
 		{"alerting: {alertmanagers: [{file_sd_configs: [{files: [url.yml]}]}]}", "p.yml:1: alerting.alertmanagers[0]", exitFailed},

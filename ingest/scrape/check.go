@@ -3,7 +3,6 @@ package scrape
 import (
 	"fmt"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -66,10 +65,7 @@ func keepsTarget(job *config.ScrapeConfig, g *targetgroup.Group) (bool, error) {
 	if err != nil || ls.IsEmpty() {
 		return false, err
 	}
-	u, err := url.Parse(scrape.NewTarget(ls, job, g.Targets[0], g.Labels).URL().String())
-	if err == nil && u.Scheme != "http" && u.Scheme != "https" {
-		err = fmt.Errorf("the scheme is %q: use http or https", u.Scheme)
-	}
+	err = checkURL(scrape.NewTarget(ls, job, g.Targets[0], g.Labels).URL().String())
 	return err == nil, err
 }
 
@@ -90,7 +86,7 @@ func (k *checker) add(doubt bool, format string, args ...any) {
 
 func (k *checker) fail(field string, err error) {
 	if err != nil {
-		k.add(false, "%s: %v", field, err)
+		k.add(false, "%s: %s", field, adviseAddress(err.Error()))
 	}
 }
 

@@ -16,8 +16,6 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/model/labels"
 	yamlv2 "go.yaml.in/yaml/v2"
-
-	"github.com/varve-db/varve/internal/filesd"
 )
 
 // Config is what a configuration file says about scraping, and the sections on
@@ -58,7 +56,7 @@ func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) 
 	}
 	loaded, err := load(text)
 	if err != nil {
-		return Config{}, err
+		return Config{}, explainAddress(text, err)
 	}
 	if slices.Contains(loaded.AlertingConfig.AlertmanagerConfigs, nil) {
 		return Config{}, errors.New("alerting.alertmanagers has an empty entry")
@@ -77,7 +75,7 @@ func Parse(text []byte, dir string, readFile func(path string) ([]byte, error)) 
 				return Config{}, err
 			}
 			if err := c.include(content, filepath.Dir(path)); err != nil {
-				return Config{}, &FileError{path, err}
+				return Config{}, &FileError{path, explainAddress(content, err)}
 			}
 		}
 	}
@@ -221,14 +219,14 @@ func (c Config) scrapes() bool {
 }
 
 // discoveries returns how each job finds its targets.
-func (c Config) discoveries() (map[string]discovery.Configs, error) {
+func (c Config) discoveries(errs *discoveryErrors) (map[string]discovery.Configs, error) {
 	jobs, err := c.loaded.GetScrapeConfigs()
 	if err != nil {
 		return nil, err
 	}
 	all := map[string]discovery.Configs{}
 	for _, job := range jobs {
-		all[job.JobName] = filesd.Replace(job.ServiceDiscoveryConfigs)
+		all[job.JobName] = errs.watch(job.ServiceDiscoveryConfigs)
 	}
 	return all, nil
 }

@@ -16,9 +16,10 @@ type Cause string
 
 // The causes of a Failure.
 const (
-	CauseJob    Cause = "job"    // it cannot be built, or not by the new configuration
-	CauseTarget Cause = "target" // a target is invalid after relabelling
-	CauseFile   Cause = "file"   // a file of file_sd_configs cannot be read
+	CauseJob       Cause = "job"       // it cannot be built, or not by the new configuration
+	CauseTarget    Cause = "target"    // a target is invalid after relabelling
+	CauseFile      Cause = "file"      // a file of file_sd_configs cannot be read
+	CauseDiscovery Cause = "discovery" // another discovery cannot be built, or its last refresh failed
 )
 
 // Failure is a reason why a job lacks targets. These have no series up.
@@ -73,7 +74,7 @@ func (j *jobErrors) logged(job, message, text string) {
 	case "error reloading scrape pool":
 		e.reload = "the job keeps its earlier settings: " + text
 	case "Creating target failed":
-		e.target, e.doubted = "a target is invalid and is not scraped: "+text, time.Time{}
+		e.target, e.doubted = "a target is invalid and is not scraped: "+adviseAddress(text), time.Time{}
 	}
 	j.byJob[job] = e
 }
@@ -120,6 +121,7 @@ func (s *Scraper) Failures() (all []Failure) {
 		if e.doubted.IsZero() || time.Since(e.doubted) < retryUpdates*s.options.UpdateInterval {
 			add(CauseTarget, e.target)
 		}
+		add(CauseDiscovery, s.discoveryErrors.first(job.ServiceDiscoveryConfigs))
 		if err := s.files.Err(job.ServiceDiscoveryConfigs); err != nil {
 			add(CauseFile, "a target file cannot be read, its last targets stay: "+err.Error())
 		}
@@ -178,9 +180,9 @@ func (s *Scraper) forward(ctx context.Context, r *session, to chan<- targetSets)
 }
 
 func (s *Scraper) registerFailures() {
-	for _, cause := range []Cause{CauseJob, CauseTarget, CauseFile} {
+	for _, cause := range []Cause{CauseJob, CauseTarget, CauseFile, CauseDiscovery} {
 		s.options.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "varve_scrape_failed_jobs", Help: "Jobs that cannot be built, have an invalid target, or cannot read a target file.",
+			Name: "varve_scrape_failed_jobs", Help: "Jobs that cannot be built, have an invalid target, cannot read a target file, or whose discovery fails.",
 			ConstLabels: prometheus.Labels{"cause": string(cause)},
 		}, func() (n float64) {
 			for _, f := range s.Failures() {

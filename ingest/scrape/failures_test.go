@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -58,7 +59,43 @@ func TestInvalidTargetsAndTargetFilesAreShown(t *testing.T) {
 	r.apply("scrape_configs: [{job_name: j, scrape_interval: 100ms, file_sd_configs: [{files: [t.json]}]}]")
 	eventually(t, r.fails(CauseFile, `unknown field "targats"`))
 	write(t, r.file("t.json"), fmt.Sprintf(`[{"targets": [%q]}]`, p.URL))
-	eventually(t, r.fails(CauseTarget, "is not a valid hostname"))
+	eventually(t, r.fails(CauseTarget, "is not a valid hostname: write host:port"))
 	write(t, r.file("t.json"), fmt.Sprintf("\ufeff[{\"targets\": [%q]}]", p.address()))
 	eventually(t, func() error { return errors.Join(r.is("up", 1)(), r.fails("", "")()) })
+}
+
+func TestDiscoveriesThatFailAreShown(t *testing.T) {
+	list := serve(t, fmt.Sprintf(`[{"targets": [%q]}]`, serve(t, "a 1\n").address()))
+	list.kind = "application/json"
+	with := func(more string) string {
+		return fmt.Sprintf("scrape_configs: [{job_name: j, scrape_interval: 100ms, http_sd_configs: [{url: %q, refresh_interval: 50ms, %s}]}]", list.URL, more)
+	}
+	r := start(t, with("tls_config: {ca_file: nope.pem}"), nil)
+	eventually(t, func() error {
+		return errors.Join(r.fails(CauseDiscovery, "http_sd_configs cannot be built")(), r.fails(CauseDiscovery, "nope.pem")())
+	})
+	r.apply(with("authorization: {credentials_file: token}"))
+	eventually(t, r.fails(CauseDiscovery, "cannot refresh"))
+	write(t, r.file("token"), "t")
+	eventually(t, func() error { return errors.Join(r.is("up", 1)(), r.fails("", "")()) })
+	if n := len(r.scraper.discoveryErrors.failed); n != 0 {
+		t.Errorf("%d errors are remembered", n)
+	}
+}
+
+func TestJobsStillShareADiscovery(t *testing.T) {
+	c, err := Parse([]byte("scrape_configs: [{job_name: a, dns_sd_configs: [{names: [x]}]}, {job_name: b, dns_sd_configs: [{names: [x]}]}]"), "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found, err := c.discoveries(&discoveryErrors{}); err != nil || len(found["a"]) != 1 || !reflect.DeepEqual(found["a"], found["b"]) {
+		t.Errorf("%v, %v", found, err)
+	}
+}
+
+func TestAURLAsATargetNamesItsJob(t *testing.T) {
+	_, err := Parse([]byte("scrape_configs: [{job_name: good}, {job_name: bad, static_configs: [{targets: ['http://a:1']}]}]"), "", nil)
+	if want := `job "bad": "http://a:1" is not a valid hostname: write host:port`; !strings.HasPrefix(fmt.Sprint(err), want) {
+		t.Errorf("%v, want %s", err, want)
+	}
 }

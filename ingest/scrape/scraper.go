@@ -87,6 +87,7 @@ type Scraper struct {
 	refusals   *refusedByTarget
 	lateWindow atomic.Int64 // milliseconds; see Config.AcceptLate
 
+	discoveryErrors  discoveryErrors
 	jobErrors        jobErrors
 	files            *filesd.Status
 	discoveryMetrics func() (*discovery.SDMetrics, error)
@@ -116,6 +117,7 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 		changes: make(chan change), ended: make(chan struct{}),
 		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
 	}
+	s.discoveryErrors.failed = map[*watched]string{}
 	s.registerFailures()
 	s.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
@@ -226,12 +228,13 @@ const activeLook = 200 * time.Millisecond
 
 // session is Prometheus's discovery and scraping at work.
 type session struct {
-	log     *slog.Logger
-	errors  *jobErrors
-	found   *discovery.Manager
-	targets *scrape.Manager
-	cancel  context.CancelFunc // of discovery
-	running sync.WaitGroup
+	log             *slog.Logger
+	errors          *jobErrors
+	discoveryErrors *discoveryErrors
+	found           *discovery.Manager
+	targets         *scrape.Manager
+	cancel          context.CancelFunc // of discovery
+	running         sync.WaitGroup
 }
 
 func (s *Scraper) begin(ctx context.Context) (*session, error) {
@@ -249,7 +252,7 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &session{log: o.Log, errors: &s.jobErrors, targets: targets}
+	r := &session{log: o.Log, errors: &s.jobErrors, discoveryErrors: &s.discoveryErrors, targets: targets}
 	ctx, r.cancel = context.WithCancel(ctx)
 	r.found = discovery.NewManager(ctx, o.Log, o.Registerer, sdMetrics, discovery.Name("scrape"), discovery.Updatert(o.UpdateInterval))
 	if r.found == nil {
@@ -270,7 +273,7 @@ func (r *session) apply(c Config) error {
 			return err
 		}
 	}
-	found, err := c.discoveries()
+	found, err := c.discoveries(r.discoveryErrors)
 	if err != nil {
 		return err
 	}
@@ -280,6 +283,7 @@ func (r *session) apply(c Config) error {
 	if err != nil && unchanged == nil {
 		return err
 	}
+	r.discoveryErrors.forgetUnbuilt()
 	if err := r.found.ApplyConfig(found); err != nil {
 		return err
 	}

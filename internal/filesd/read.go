@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,6 +19,11 @@ import (
 )
 
 const pathLabel = model.MetaLabelPrefix + "filepath"
+
+const expected = `write a list such as [{"targets": ["host:port"], "labels": {"name": "value"}}], with label values in quotes`
+
+// goType ends an error of the YAML package.
+var goType = regexp.MustCompile(` (into|in type) .*`)
 
 // Read returns the target groups of a file. Its errors name the file.
 func Read(path string) ([]*targetgroup.Group, error) {
@@ -53,6 +59,15 @@ func parse(path string, content []byte) (groups []*targetgroup.Group, err error)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		before := content[:min(int(syntax.Offset), len(content))]
 		return nil, fmt.Errorf("line %d: %w", 1+bytes.Count(before, []byte("\n")), err)
+	}
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return nil, fmt.Errorf("a JSON %s is in the wrong place: %s", kind.Value, expected)
+	}
+	if kind, ok := errors.AsType[*yamlv2.TypeError](err); ok {
+		return nil, fmt.Errorf("%s: %s", goType.ReplaceAllString(kind.Errors[0], ""), expected)
+	}
+	if err != nil && strings.HasPrefix(err.Error(), "json: unknown field") {
+		return nil, fmt.Errorf("%w: %s", err, expected)
 	}
 	if err == nil && slices.Contains(groups, nil) {
 		err = errors.New("the list has an empty entry")
