@@ -237,6 +237,12 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 			return nil, err
 		}
 	}
+	var lacks annotations.Annotations
+	if ok { // before the evaluation, which replaces the subqueries in the statement
+		if err := e.annotateReference(columns, r, query, budget, &lacks); err != nil {
+			return nil, err
+		}
+	}
 	r.running.on(executorReference)
 	answer := execReference(ctx, query)
 	r.running.reference(done)
@@ -244,11 +250,7 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 	if answer.Err != nil {
 		return nil, atPhase(answer.Err, "expression evaluation")
 	}
-	if ok {
-		if err := e.annotateReference(columns, r, query, budget, &answer.Warnings); err != nil {
-			return nil, err
-		}
-	}
+	answer.Warnings.Merge(lacks)
 	return &Result{Value: answer.Value, Warnings: answer.Warnings, Stats: done, Budget: budget, query: query}, nil
 }
 

@@ -149,6 +149,18 @@ func TestRangesAsResultsBesideWindows(t *testing.T) {
 	}
 }
 
+// TestReferenceWarnsBelowASubquery asks Prometheus's engine, which rewrites the statement while it
+// evaluates, for a day that only a subquery's selector reaches.
+func TestReferenceWarnsBelowASubquery(t *testing.T) {
+	from := newThinned(t, dayOf(0, false, hour), dayOf(1, true), dayOf(2, true))
+	const at = thinnedFrom + day + 6*hour
+	got := askThinned(t, New(Options{ReferenceOnly: true}), from, `max_over_time(count_over_time(gauge[1h] offset 1d)[4h:1h])`, at, at, 0, 0)
+	want := []string{"PromQL warning: count_over_time cannot be answered in full: samples are gone for 2023-12-09..2023-12-10"}
+	if !slices.Equal(got.warnings, want) {
+		t.Errorf("warnings %q, want %q", got.warnings, want)
+	}
+}
+
 // TestAnswersAreExactOrSaySo asks at random times for random ranges, over days with samples,
 // with two widths of windows and with one. An answer without a warning is that of the samples,
 // and one whose ends have samples has no warning.
