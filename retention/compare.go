@@ -23,10 +23,29 @@ func (p *Policy) KeepsMore(o *Policy) bool {
 	if o.BytesMax > 0 && (p.BytesMax == 0 || p.BytesMax > o.BytesMax || p.KeepMin > o.KeepMin) {
 		return true
 	}
+	if p.losesWindows(o) {
+		return true
+	}
 	if p.Keep == o.Keep && p.Rules.YAML("") == o.Rules.YAML("") {
 		return false
 	}
-	return slices.ContainsFunc(scopesOf(slices.Concat(p.Rules, o.Rules)), func(s scope) bool { return len(p.cuts(o, s)) > 0 })
+	return slices.ContainsFunc(scopesOf(slices.Concat(p.Rules, o.Rules)), func(s scope) bool { return len(cuts(p.rulesIn(s), o.rulesIn(s))) > 0 })
+}
+
+// losesWindows reports whether p makes windows that o does not make, and keeps them longer than
+// o keeps their samples.
+func (p *Policy) losesWindows(o *Policy) bool {
+	widths, _ := p.WidthsLackedBy(o)
+	return slices.ContainsFunc(widths, func(width time.Duration) bool {
+		return slices.ContainsFunc(scopesOf(slices.Concat(p.Rules, o.Rules)), func(s scope) bool {
+			return s.resolution == Any && len(p.windowCuts(o, s.tenant, width)) > 0
+		})
+	})
+}
+
+// windowCuts compares how long p keeps a tenant's windows with how long o keeps the samples.
+func (p *Policy) windowCuts(o *Policy, tenant string, width time.Duration) []cut {
+	return cuts(p.rulesIn(scope{tenant, Resolution(width)}), o.rulesIn(scope{tenant, Raw}))
 }
 
 // scopesOf returns the scopes that rules tell apart. The empty tenant and Any stand for those
@@ -47,9 +66,8 @@ func scopesOf(rules Rules) (all []scope) {
 	return all
 }
 
-// cuts returns the ways in which o keeps series of a scope for less time than p.
-func (p *Policy) cuts(o *Policy, s scope) (all []cut) {
-	before, after := p.rulesIn(s), o.rulesIn(s)
+// cuts returns the ways in which one list of rulesIn keeps series for less time than another.
+func cuts(before, after Rules) (all []cut) {
 	// No series of a rule gets past the first rule of the other list that covers it.
 	lastBefore := make([]int, len(after))
 	for j := range after {

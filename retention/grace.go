@@ -157,6 +157,10 @@ func (g *grace) tellLocked(held *Held) told {
 		g.log.Warn("the retention settings give up stored data, which is dropped when retention.grace ends",
 			append(held.attributes(), "at", at, "to_keep_it", g.keeper.Advice(held.Former, g.history.Policy))...)
 		return toldData
+	case held.told < toldChange && held.Policy.losesWindows(&g.history.Policy):
+		g.log.Warn("downsample.widths lacks a width whose windows outlived the samples: days without them are dropped with their samples once retention.grace ends",
+			"at", at, "to_keep_them", g.keeper.Advice(held.Former, g.history.Policy))
+		return toldChange
 	case !held.Unknown && held.told < toldChange:
 		g.log.Info("the retention settings keep less than before, no partition is affected yet", "grace_until", at)
 		return toldChange

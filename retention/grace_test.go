@@ -320,11 +320,14 @@ func TestFlaws(t *testing.T) {
 		{"[{resolution: 1h, keep: 730d}, {resolution: raw, keep: 1d}]", both, ""},
 		{"[{resolution: raw, keep: 1h}]", both, "policy 1 keeps samples for 1h, but"},
 		{"[{tenant: a, resolution: 1h, keep: 1y}, {match: g, keep: 2h}]", both, "policy 2 keeps samples for 2h, but"},
-		{"[{resolution: raw, keep: 1h}]", nil, ""},
+		{"[{resolution: raw, keep: 5d}]", nil, "policy 1 keeps samples for 5d and their windows for longer"},
+		{"[{resolution: raw, keep: 1y}]", nil, ""},
+		{"[{keep: 1h}]", nil, ""},
 		{"[{match: g, keep: 2h}]", both, ""},
 	} {
 		p := withRules(t, keepDays(90), c.rules)
-		flaws := p.Flaws(c.widths, day)
+		p.Widths = c.widths
+		flaws := p.Flaws(day)
 		if (len(flaws) == 0) != (c.want == "") || len(flaws) > 1 || !strings.Contains(fmt.Sprint(flaws), c.want) {
 			t.Errorf("%s with %v: %v, want %q", c.rules, c.widths, flaws, c.want)
 		}

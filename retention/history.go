@@ -198,11 +198,11 @@ func (h History) Held(parts []Partition, clocks Reading, wall time.Time) []Held 
 // count adds the partitions that the former holds under p, but for those that are counted.
 func (h *Held) count(parts []Partition, p *Policy, now time.Time, counted map[partitionKey]bool) {
 	going, gone := expiredSet(parts, *p, now), expiredSet(parts, h.Policy, now)
-	loses := h.loses(p, now)
+	loses, lacks := h.loses(p, now), h.lacksWindows(parts, p, now)
 	for _, part := range parts {
 		key := part.key()
 		bySize := going[key] && !p.tooOld(&part, now)
-		if !gone[key] && !counted[key] && (bySize || loses(&part)) {
+		if !counted[key] && (!gone[key] && (bySize || loses(&part)) || lacks(&part)) {
 			counted[key] = true
 			h.add(&part, going[key])
 		}
@@ -223,18 +223,42 @@ func (f *Former) loses(p *Policy, now time.Time) func(*Partition) bool {
 		// Most such stores were merely upgraded. What ages after that is no news.
 		now = now.Add(-f.Served)
 	}
-	cuts := map[scope][]cut{}
+	found := map[scope][]cut{}
 	return func(part *Partition) bool {
 		s := scope{part.Tenant, part.Resolution}
-		if _, known := cuts[s]; !known {
-			cuts[s] = f.Policy.cuts(p, s)
+		if _, known := found[s]; !known {
+			found[s] = cuts(f.Policy.rulesIn(s), p.rulesIn(s))
 		}
-		return slices.ContainsFunc(cuts[s], func(c cut) bool {
+		return slices.ContainsFunc(found[s], func(c cut) bool {
 			cutoff := now.Add(-c.after).UnixMilli()
 			if f.Unknown { // nor is the partition in which the retention time ends
 				return part.End <= cutoff
 			}
 			return part.Start < cutoff && (c.before == 0 || part.End > now.Add(-c.before).UnixMilli())
+		})
+	}
+}
+
+// lacksWindows returns a test for partitions with samples that are too old for p, of which f
+// would make and keep windows that p does not make.
+func (f *Former) lacksWindows(parts []Partition, p *Policy, now time.Time) func(*Partition) bool {
+	type windows struct {
+		scope
+		start int64
+	}
+	widths, _ := f.Policy.WidthsLackedBy(p)
+	made := map[windows]bool{}
+	for _, part := range parts {
+		made[windows{scope{part.Tenant, part.Resolution}, part.Start}] = true
+	}
+	return func(part *Partition) bool {
+		return part.Resolution == Raw && slices.ContainsFunc(widths, func(width time.Duration) bool {
+			if made[windows{scope{part.Tenant, Resolution(width)}, part.Start}] {
+				return false
+			}
+			return slices.ContainsFunc(f.Policy.windowCuts(p, part.Tenant, width), func(c cut) bool {
+				return part.Start < now.Add(-c.after).UnixMilli() && (c.before == 0 || part.End > now.Add(-c.before).UnixMilli())
+			})
 		})
 	}
 }

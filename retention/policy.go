@@ -30,10 +30,13 @@ type Policy struct {
 	KeepMin time.Duration
 	// Grace is how long data stays on disk that only an earlier policy keeps.
 	Grace time.Duration
+	// Widths are those of the windows that are made.
+	Widths []time.Duration
 }
 
 func (p *Policy) equal(o *Policy) bool {
-	return p.Keep == o.Keep && p.BytesMax == o.BytesMax && p.KeepMin == o.KeepMin && p.Grace == o.Grace && p.Rules.YAML("") == o.Rules.YAML("")
+	return p.Keep == o.Keep && p.BytesMax == o.BytesMax && p.KeepMin == o.KeepMin && p.Grace == o.Grace &&
+		slices.Equal(p.Widths, o.Widths) && p.Rules.YAML("") == o.Rules.YAML("")
 }
 
 // tooOld reports whether all series of a partition have expired.
@@ -63,6 +66,13 @@ func (p *Policy) longest(tenant string, resolution Resolution) time.Duration {
 		return 0
 	}
 	return max(longest, p.Keep)
+}
+
+// WidthsLackedBy returns the widths of p that o does not have, with the longest time for which p
+// keeps anything; 0: for ever.
+func (p *Policy) WidthsLackedBy(o *Policy) (widths []time.Duration, keep time.Duration) {
+	widths = slices.DeleteFunc(slices.Clone(p.Widths), func(width time.Duration) bool { return slices.Contains(o.Widths, width) })
+	return widths, p.longestOfAll()
 }
 
 // longestOfAll returns how long anything is kept at most; 0: for ever.

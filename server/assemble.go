@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -170,7 +171,7 @@ func openStore(n *Node, c config.Config) (*pebblekv.Store, error) {
 	case !r.Auto:
 		reserve = int64(r.Bytes)
 	}
-	return pebblekv.Open(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
+	return retain.OpenStore(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now,
 		MemoryBytes: int64(n.resources.Memory), Cores: n.resources.Cores, FilesMax: n.resources.storeFiles(),
 		Reserve: reserve, SyncInterval: c.Storage.Sync.Interval,

@@ -230,7 +230,7 @@ func (k *keeping) settle(ctx *fasthttp.RequestCtx) {
 // settleable reports whether all nodes can obey wanted, and else answers the request. The node
 // that is asked and the leader both check, as either may be of an earlier version.
 func (k *keeping) settleable(ctx *fasthttp.RequestCtx, wanted config.Common) bool {
-	before, after := k.policy(), wanted.Retention.Policy()
+	before, after := k.policy(), wanted.Policy()
 	if !wanted.OwnGrace() && !before.KeepsMore(&after) {
 		return true
 	}

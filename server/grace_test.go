@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
+	"github.com/varve-db/varve/server/retain"
 )
 
 const retentionStatusPath = "/api/v1/status/retention"
@@ -179,6 +181,89 @@ func TestFolderWithoutStoredSettingsGetsAGrace(t *testing.T) {
 	startKeeping(t, folder, 200, time.Hour).counts("a", 20)
 }
 
+func TestStoredSettingsDoNotCountAfterAnEarlierVersion(t *testing.T) {
+	folder := t.TempDir()
+	n := startKeeping(t, folder, 365, 0)
+	n.writeAges("a", 200, 0)
+	n.stop()
+	// The store says 10 days, as if the version that kept a year had not recorded that.
+	store, err := pebblekv.Open(filepath.Join(folder, config.StoreFolder), pebblekv.Options{Reserve: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = retain.Keeper{Store: store}.Save(retention.History{Policy: retention.Policy{Keep: 10 * day, Grace: day}})
+	if err := errors.Join(err, store.Close()); err != nil {
+		t.Fatal(err)
+	}
+	n = startKeeping(t, folder, 10, 0)
+	n.get(retentionStatusPath).want(t, "status", 200, "no record of its earlier settings")
+	n.stop()
+	startKeeping(t, folder, 365, 0).counts("a", 20)
+}
+
+func TestRemovedWidthCanBePutBack(t *testing.T) {
+	folder := t.TempDir()
+	start := func(width, after time.Duration) *testNode {
+		return startFull(t, folder, func(c *config.Config, o *Options) {
+			c.Web.EnableAdminAPI, c.Downsample.Widths[0] = true, width
+			c.Retention.Policies = parsePolicies(t, "[{resolution: raw, keep: 5d}]")
+			o.Now = func() time.Time { return noon.Add(after) }
+		})
+	}
+	start(time.Hour, 0).stop()
+	n := start(0, 0)
+	if log := n.log.String(); !strings.Contains(log, "put back downsample.widths=1h") || !strings.Contains(log, "downsample.widths makes none") {
+		t.Errorf("the log says\n%s", log)
+	}
+	n.write("/api/v1/write", writeRequest(t, "a", noon.Add(-5*day+time.Hour), 10)).want(t, "write", 204, "")
+	n.writeAges("b", 0)
+	n.stop()
+	n = start(0, 13*time.Hour)
+	n.get(retentionStatusPath).want(t, "status", 200, `"earlier":{"downsample.widths":"1h"},"partitions":1,`)
+	n.stores(2)
+	n.stop()
+	n = start(time.Hour, 14*time.Hour)
+	n.do("POST", "/api/v1/admin/tsdb/downsample", "").want(t, "downsample", 200, "")
+	n.counts("a", 10)
+}
+
+func TestRestoreNamesSeriesThatHaveAged(t *testing.T) {
+	folder := t.TempDir()
+	n := startFull(t, folder, func(c *config.Config, _ *Options) {
+		c.Web.EnableAdminAPI, c.Retention.Policies = true, parsePolicies(t, "[{match: a, keep: 50h}]")
+	})
+	n.writeAges("a", 2)
+	n.writeAges("b", 2, 0)
+	n.stop()
+	_, said := restoreAt(t, folder, noon.Add(day), n.options.Random)
+	for _, text := range []string{
+		"downsample.widths=none", "and retention.policies: [{match: ['a'], keep: 2d2h}] in the configuration file",
+		"aged     10 samples or windows in 1 partitions by {match: ['a'], keep: 2d2h}", "removes them at once",
+	} {
+		if !strings.Contains(said, text) {
+			t.Errorf("the restore lacks %q:\n%s", text, said)
+		}
+	}
+}
+
+// restoreAt backs up a folder and restores it at a time. It returns the new folder and the report.
+func restoreAt(t *testing.T, folder string, now time.Time, random func() uint64) (again, said string) {
+	t.Helper()
+	where := offline.Repository{Where: t.TempDir()}
+	saving := offline.Backup{Repository: where, Console: offline.Console{Out: io.Discard, Progress: io.Discard}, Path: folder}
+	saving.Options.Now, saving.Options.Random = running(), random
+	if err := saving.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	restore := offline.Restore{Repository: where, Console: offline.Console{Out: &out, Progress: io.Discard}, Name: backup.Latest, Path: t.TempDir()}
+	restore.Random, restore.Now = random, func() time.Time { return now }
+	if err := restore.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return restore.Path, out.String()
+}
+
 func TestPolicyForWindowsThatNobodyMakesIsReported(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
 		c.Retention.Policies = parsePolicies(t, "[{resolution: 1h, keep: 730d}]")
@@ -248,17 +333,9 @@ func TestClusterFolderKeepsItsHistory(t *testing.T) {
 	forgetRetention(t, folder)
 
 	t.Run("an old backup founds a cluster with the founder's settings", func(t *testing.T) {
-		where, again := offline.Repository{Where: t.TempDir()}, t.TempDir()
-		var out bytes.Buffer
-		saving := offline.Backup{Repository: where, Console: offline.Console{Out: io.Discard, Progress: io.Discard}, Path: folder}
-		saving.Options.Now, saving.Options.Random = running(), random
-		if err := saving.Run(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		later := func() time.Time { return noon.Add(200 * day) }
-		restore := offline.Restore{Repository: where, Console: offline.Console{Out: &out, Progress: io.Discard}, Name: backup.Latest, Path: again, Random: random, Now: later}
-		if err := restore.Run(t.Context()); err != nil || !strings.Contains(out.String(), "retention.time=1y") || !strings.Contains(out.String(), "aged     1 of 3 partitions") {
-			t.Fatalf("the restore: %v\n%s", err, &out)
+		again, said := restoreAt(t, folder, noon.Add(200*day), random)
+		if !strings.Contains(said, "retention.time=1y") || !strings.Contains(said, "aged     1 of 3 partitions") {
+			t.Errorf("the restore says\n%s", said)
 		}
 		founded := startCluster(t, func(name string, c *config.Config, _ *Options) {
 			c.Retention.Time = 0

@@ -75,8 +75,8 @@ func (o Common) OwnGrace() bool { return o.Values()[GraceSetting] != graceDefaul
 
 // Flaws returns the retention policies that do not fit the widths of windows and partitions.
 func (o Common) Flaws() []retention.Flaw {
-	p := o.Retention.Policy()
-	return p.Flaws(o.Downsample.List(), o.PartitionWidth)
+	p := o.Policy()
+	return p.Flaws(o.PartitionWidth)
 }
 
 // UnmarshalJSON implements json.Unmarshaler. What is missing has its default.

@@ -30,8 +30,9 @@ const GraceSetting = "retention.grace"
 const graceDefault = "1d"
 
 // Policy returns the settings as retention takes them.
-func (r Retention) Policy() retention.Policy {
-	p := retention.Policy{Keep: r.Time, BytesMax: r.Size, KeepMin: r.TimeMin, Grace: r.Grace}
+func (o Common) Policy() retention.Policy {
+	r := o.Retention
+	p := retention.Policy{Keep: r.Time, BytesMax: r.Size, KeepMin: r.TimeMin, Grace: r.Grace, Widths: o.Downsample.List()}
 	if r.Policies != nil {
 		p.Rules = *r.Policies
 	}

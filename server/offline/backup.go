@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
+	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -190,7 +191,7 @@ func (b Backup) snapshotOffline() (dir string, err error) {
 	if _, err := os.Stat(from); err != nil {
 		return "", fmt.Errorf("open data folder: %w", err)
 	}
-	store, err := pebblekv.Open(from, pebblekv.Options{})
+	store, err := retain.OpenStore(from, pebblekv.Options{})
 	if err != nil {
 		return "", err
 	}
@@ -331,7 +332,7 @@ type restored struct {
 
 // prepare gives a restored store an identity of its own, and returns what expires of it.
 func (r Restore) prepare(ctx context.Context, dir string) (going Outlook, err error) {
-	store, err := pebblekv.Open(dir, pebblekv.Options{})
+	store, err := retain.OpenStore(dir, pebblekv.Options{})
 	if err != nil {
 		return going, err
 	}

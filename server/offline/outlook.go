@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/block"
 )
 
 // Outlook is what retention will do to a folder that was restored or reset.
@@ -25,6 +26,17 @@ type Outlook struct {
 	// Aged is what these settings give up by now, Expires what the default settings do.
 	Aged    *expiring `json:"aged,omitempty"`
 	Expires *expiring `json:"expires,omitempty"`
+	// AgedSeries is what each policy gives up by now, where policies select series.
+	AgedSeries []agedSeries `json:"agedSeries,omitempty"`
+
+	doubted bool // the clock is far ahead of the data
+}
+
+// agedSeries are the series that one policy gives up, also in partitions that stay.
+type agedSeries struct {
+	Policy     string `json:"policy"`
+	Partitions int    `json:"partitions"`
+	Samples    uint64 `json:"samples"`
 }
 
 // expiring is what a server with certain settings gives up of a folder.
@@ -64,7 +76,29 @@ func outlookOf(ctx context.Context, store kv.Store, now time.Time) (o Outlook, e
 		o.Aged = expiringOf(parts, h.AtStart(h.Policy, parts, clocks, now), clocks, now)
 	}
 	o.Expires = expiringOf(parts, h.AtStart(defaults, parts, clocks, now), clocks, now)
-	return o, nil
+	o.doubted = !clocks.Settles.IsZero()
+	o.AgedSeries, err = agedSeriesOf(ctx, store, h.Policy, known, now)
+	return o, err
+}
+
+func agedSeriesOf(ctx context.Context, store kv.Reader, p retention.Policy, known *tenant.Registry, now time.Time) (all []agedSeries, err error) {
+	if !slices.ContainsFunc(p.Rules, func(r retention.Rule) bool { return r.Selectors != nil }) {
+		return nil, nil
+	}
+	use, err := tsdb.ExpiredIn(ctx, store, retain.Lifetimes(p, known), now)
+	if block.IsDamage(err) { // varve check tells of it, and the restore is good for the rest
+		return nil, nil
+	}
+	for i, u := range use {
+		policy := "retention.time"
+		if i < len(p.Rules) {
+			policy = strings.Trim(p.Rules[i:i+1].String(), "[]")
+		}
+		if u.Samples > 0 {
+			all = append(all, agedSeries{policy, u.Partitions, u.Samples})
+		}
+	}
+	return all, err
 }
 
 // expiringOf returns what h's policy gives up of parts; nil: nothing.
@@ -97,6 +131,14 @@ func (o Outlook) String() string {
 	}
 	if e := o.Aged; e != nil {
 		fmt.Fprintf(&s, "aged     %s: a server with\n         these settings drops %s; to keep them start it with longer ones\n", e.amount(), e.when())
+	}
+	for _, a := range o.AgedSeries {
+		when := "at once"
+		if o.doubted {
+			when = "within a day of its start"
+		}
+		fmt.Fprintf(&s, "aged     %d samples or windows in %d partitions by %s: a server with\n         these settings removes them %s; to keep them start it with longer ones\n",
+			a.Samples, a.Partitions, terminal.Text(a.Policy), when)
 	}
 	if e := o.Expires; e != nil {
 		fmt.Fprintf(&s, "expires  %s: a server with the default\n         retention.time=%s drops %s; to keep them set it to more, or to 0\n",

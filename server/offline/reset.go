@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
 )
 
 // Reset makes a member's folder, that no server uses, the founder of a new cluster, or that
@@ -32,7 +33,7 @@ func (r Reset) Run() (c Copy, err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return c, fmt.Errorf("open data folder: %w", err)
 	}
-	store, err := pebblekv.Open(dir, pebblekv.Options{Reserve: -1})
+	store, err := retain.OpenStore(dir, pebblekv.Options{Reserve: -1})
 	if err != nil {
 		return c, err
 	}

@@ -4,5 +4,5 @@
 // Above: server, whose job drops what has expired, and server/offline, which only
 // reports. Below: server/config, server/member, retention, tenant, tsdb.
 // Concurrency: a Store is as safe as the database that it shows.
-// Read policy.go first, then history.go, grace.go and report.go.
+// Read policy.go first, then history.go, open.go, grace.go and report.go.
 package retain

@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -29,7 +30,15 @@ type Keeper struct {
 func (k Keeper) Obey(h retention.History) {
 	var formers [][]tsdb.Lifetime
 	for _, f := range h.Formers {
-		formers = append(formers, Lifetimes(f.Policy, k.Known))
+		list := Lifetimes(f.Policy, k.Known)
+		// Behind the last lifetime these apply to no series. They name the widths, and the
+		// database keeps the samples of which named windows are missing.
+		widths, keep := f.Policy.WidthsLackedBy(&h.Policy)
+		for _, width := range widths {
+			applies := func(_ series.TenantID, level uint8) bool { return ResolutionOf(level) == retention.Resolution(width) }
+			list = append(list, tsdb.Lifetime{Applies: applies, Keep: keep})
+		}
+		formers = append(formers, list)
 	}
 	k.DB.SetLifetimes(Lifetimes(h.Policy, k.Known), formers...)
 }
@@ -62,15 +71,24 @@ func replaced(f retention.Former, p retention.Policy) map[string]string {
 	return earlier
 }
 
-// OnLine writes settings as name=value, in the order of their names.
+// policiesSetting has no flag.
+const policiesSetting = "retention.policies"
+
+// OnLine writes settings as name=value, in the order of their names, and then the policies as the
+// configuration file has them.
 func OnLine(settings map[string]string) string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		value := strings.Join(strings.Fields(settings[name]), " ")
-		if list, err := retention.ParseText([]byte(settings[name])); err == nil { // the policies
-			value = list.String()
+		if name != policiesSetting {
+			all = append(all, name+"="+settings[name])
 		}
-		all = append(all, name+"="+value)
+	}
+	text, named := settings[policiesSetting]
+	if list, err := retention.ParseText([]byte(text)); named && err == nil {
+		if len(all) > 0 {
+			all = append(all, "and")
+		}
+		all = append(all, fmt.Sprintf("%s: %s in the configuration file", policiesSetting, list))
 	}
 	return strings.Join(all, " ")
 }

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"strings"
 	"time"
 
 	"github.com/varve-db/varve/kv"
@@ -38,8 +36,10 @@ type formerRow struct {
 // Settings returns a policy as texts, by the names of the settings.
 func Settings(p retention.Policy) map[string]string {
 	r := config.Retention{Time: p.Keep, Size: p.BytesMax, TimeMin: p.KeepMin, Grace: p.Grace, Policies: &p.Rules}
-	values := config.Common{Retention: r}.Values()
-	maps.DeleteFunc(values, func(name, _ string) bool { return !strings.HasPrefix(name, "retention.") })
+	c := config.Common{Retention: r}
+	copy(c.Downsample.Widths[:], p.Widths)
+	values := c.Values()
+	delete(values, config.WidthSetting)
 	return values
 }
 
@@ -52,7 +52,7 @@ func parseSettings(values map[string]string) (retention.Policy, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &c)
 	}
-	return c.Retention.Policy(), err
+	return c.Policy(), err
 }
 
 func writeHistory(store kv.Store, h retention.History) error {
@@ -119,9 +119,9 @@ func Recall(ctx context.Context, store kv.Store, own retention.Policy, now time.
 	missing := errors.Is(err, kv.ErrNotFound)
 	switch {
 	case common != nil && missing:
-		return retention.History{Policy: common.Retention.Policy()}, nil
+		return retention.History{Policy: common.Policy()}, nil
 	case common != nil: // The node may have stopped before it obeyed the newest ones.
-		return h.With(common.Retention.Policy(), now), nil
+		return h.With(common.Policy(), now), nil
 	case missing:
 		return guess(ctx, store, own)
 	}

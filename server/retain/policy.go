@@ -13,7 +13,7 @@ import (
 )
 
 // Policy is what the settings say of retention.
-func Policy(c config.Config) retention.Policy { return c.Retention.Policy() }
+func Policy(c config.Config) retention.Policy { return c.Common().Policy() }
 
 // Lifetimes says to the database what the policy does, in the same order; the last one
 // is that of what no rule is about.
