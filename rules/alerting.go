@@ -28,6 +28,8 @@ type alerting struct {
 	waiting map[uint64]*waiting
 	// restored says that ALERTS_FOR_STATE was read for this rule.
 	restored bool
+	// warmUntil is how long after a start no alert begins to fire while its input is missing.
+	warmUntil time.Time
 }
 
 func newAlerting(r rulefmt.Rule, ruleLabels labels.Labels, stored bool) *alerting {
@@ -69,13 +71,18 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 	if len(result) == 0 && len(a.waiting) == 0 && a.machine.ActiveAlertsCount() == 0 {
 		return nil, nil
 	}
+	var raw []labels.Labels
+	if at.Before(a.warmUntil) && g.tenant.hadOutage(ctx) {
+		for _, s := range result {
+			raw = append(raw, s.Metric)
+		}
+	}
 	annotations := a.expand(ctx, expansion{group: g, rule: r, alert: r.name, at: at, samples: result})
 	if err := ctx.Err(); err != nil {
 		return nil, err // a template may have failed for that, and changed the labels
 	}
-	if len(a.waiting) > 0 {
-		r.endWaitsEarly(ctx, g, at, annotations)
-		result = a.holdBack(at, result, annotations)
+	if len(a.waiting) > 0 || len(raw) > 0 {
+		result = r.holdBack(ctx, g, at, result, raw)
 		if err := a.admit(ctx, at, result, annotations); err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -13,95 +14,226 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 )
 
-// inputLookback is how long before an outage a series must have had a sample to count as input.
-const inputLookback = 5 * time.Minute
-
-// freshness says how much of a rule's input is known to be newer than the start.
-type freshness int
-
 const (
-	// inputUnknown: a result may rest on samples from before the outage, or on their absence.
-	inputUnknown freshness = iota
-	// inputResumed: every series has a new sample, but ranges still span the outage.
-	inputResumed
-	// inputNew: the rule reads new samples only.
-	inputNew
+	// inputLookback is how long before an outage a series must have had a sample to count as input.
+	inputLookback = 5 * time.Minute
+	// outageMax bounds the search for the last samples before an outage, and outageStep is its precision.
+	outageMax  = 32 * 24 * time.Hour
+	outageStep = time.Minute
+	// missingMax bounds the series that an input lists. From there on every alert waits.
+	missingMax = 1000
 )
 
-// freshness examines the input of a rule that was last evaluated at seen, before an outage.
-// Whatever it cannot prove is inputUnknown, and the alerts then wait for their deadlines.
-func (g *Group) freshness(ctx context.Context, r *rule, seen, at time.Time) freshness {
-	// A rule writes new samples from old ones, so the age of its results proves nothing.
-	derived := func(name string) bool {
-		return name == alertsMetric || name == forStateMetric || g.tenant.definesName(name)
-	}
-	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(r.query)
-	if err != nil || r.inputs.Unnamed || slices.ContainsFunc(r.inputs.Metrics, derived) {
-		return inputUnknown
-	}
-	best := freshnessLimit(expr)
-	for _, matchers := range parser.ExtractSelectors(expr) {
-		if best == inputUnknown {
-			break
-		}
-		if resumed, err := g.resumed(ctx, matchers, seen, at); err != nil || !resumed {
-			return inputUnknown
-		}
-	}
-	return best
+// input says how far the series that a rule reads are back after an outage.
+type input struct {
+	// missing are series that were written regularly up to the outage, and not since.
+	missing []labels.Labels
+	// resumed says that each selector has new samples, in every series that was alive.
+	resumed bool
+	// instant says that the rule reads only the newest sample of each series.
+	instant bool
 }
 
-// freshnessLimit returns the most that new samples can prove for an expression.
-func freshnessLimit(expr parser.Expr) freshness {
-	limit := inputNew
+// lacks reports whether a missing series may decide a result: none of its labels contradicts it.
+func (in *input) lacks(result labels.Labels) bool {
+	return len(in.missing) >= missingMax || slices.ContainsFunc(in.missing, func(series labels.Labels) bool {
+		related := true
+		series.Range(func(l labels.Label) {
+			if v := result.Get(l.Name); v != "" && v != l.Value && l.Name != model.MetricNameLabel {
+				related = false
+			}
+		})
+		return related
+	})
+}
+
+// survey examines the input of one rule. Times are milliseconds.
+type survey struct {
+	input
+	tenant     *tenant
+	start, end int64
+	// visited are the expressions seen so far, with the time since which their input is new.
+	visited map[string]int64
+}
+
+// surveyInput examines the input of a rule. After an error nothing is proven and nothing missing.
+func (g *Group) surveyInput(ctx context.Context, r *rule, at time.Time) input {
+	s := survey{
+		input: input{resumed: true, instant: true}, tenant: g.tenant, visited: map[string]int64{},
+		start: g.tenant.started.UnixMilli(), end: at.Add(-g.offset).UnixMilli(),
+	}
+	if _, err := s.expression(ctx, r.query); err != nil {
+		return input{}
+	}
+	return s.input
+}
+
+// expression returns the time at which the last series of an expression came back. A rule writes
+// new samples from old ones, so a recorded series counts only after the input of its own rule.
+func (s *survey) expression(ctx context.Context, query string) (since int64, err error) {
+	if known, ok := s.visited[query]; ok {
+		return known, nil
+	}
+	since = s.start
+	s.visited[query] = since
+	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(query)
+	if err != nil {
+		return 0, err
+	}
+	s.instant = s.instant && isInstant(expr)
+	for _, matchers := range parser.ExtractSelectors(expr) {
+		from := s.start
+		for _, source := range s.tenant.recordersOf(matchers) {
+			back, err := s.expression(ctx, source)
+			if err != nil {
+				return 0, err
+			}
+			from, s.instant = max(from, back), false
+		}
+		back, err := s.selector(ctx, matchers, from)
+		if err != nil {
+			return 0, err
+		}
+		since = max(since, back)
+	}
+	s.visited[query] = since
+	return since, nil
+}
+
+func isInstant(expr parser.Expr) bool {
+	instant := true
 	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 		switch n := node.(type) {
-		case *parser.MatrixSelector:
-			limit = min(limit, inputResumed)
-		case *parser.SubqueryExpr:
-			limit = inputUnknown // its steps lag behind the newest sample
+		case *parser.MatrixSelector, *parser.SubqueryExpr:
+			instant = false
 		case *parser.VectorSelector:
-			if n.OriginalOffset != 0 || n.OriginalOffsetExpr != nil || n.Timestamp != nil {
-				limit = inputUnknown
-			}
+			instant = instant && n.OriginalOffset == 0 && n.OriginalOffsetExpr == nil && n.Timestamp == nil
 		}
 		return nil
 	})
-	return limit
+	return instant
 }
 
-// resumed reports whether a selector has samples since the start, in all series that were alive.
-func (g *Group) resumed(ctx context.Context, matchers []*labels.Matcher, seen, at time.Time) (resumed bool, err error) {
-	from, to := seen.Add(-g.offset-inputLookback), at.Add(-g.offset)
-	q, err := g.tenant.env.backend.Queryable(g.id.Tenant).Querier(from.UnixMilli(), to.UnixMilli())
+// recordersOf returns the expressions of the rules that record the metric of a selector.
+func (t *tenant) recordersOf(matchers []*labels.Matcher) (queries []string) {
+	name := slices.IndexFunc(matchers, func(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel })
+	if name < 0 {
+		return nil
+	}
+	for _, g := range t.list() {
+		d := g.wanted.Load().definition
+		for i := 0; d != nil && i < len(d.Rules); i++ {
+			if d.Rules[i].Record != "" && matchers[name].Matches(d.Rules[i].Record) {
+				queries = append(queries, d.Inputs[i].Query)
+			}
+		}
+	}
+	return queries
+}
+
+// selector looks for a sample from a time on, in each series that was alive before the outage. It
+// returns the time of the latest of these first samples.
+func (s *survey) selector(ctx context.Context, matchers []*labels.Matcher, from int64) (since int64, err error) {
+	stopped, err := s.lastBeforeStart(ctx, matchers)
 	if err != nil {
-		return false, err
+		return 0, err
+	}
+	since, renewed := from, false
+	err = s.each(ctx, matchers, stopped-inputLookback.Milliseconds(), s.end, func(series labels.Labels, it chunkenc.Iterator) bool {
+		before, run := 0, 0 // samples before the start, and since the last stale marker
+		for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
+			switch t := it.AtT(); {
+			case t >= from:
+				renewed = true
+				if run > 0 {
+					since = max(since, t)
+				}
+				return true
+			case isStale(kind, it):
+				before, run = 0, 0
+			case t < s.start:
+				before++
+				run++
+			default:
+				run++
+			}
+		}
+		s.resumed = s.resumed && run == 0
+		if before > 1 { // a single sample promises no further one
+			s.missing = append(s.missing, series)
+		}
+		return len(s.missing) < missingMax
+	})
+	s.resumed = s.resumed && renewed
+	return since, err
+}
+
+func isStale(kind chunkenc.ValueType, it chunkenc.Iterator) bool {
+	if kind != chunkenc.ValFloat {
+		_, h := it.AtFloatHistogram(nil)
+		return value.IsStaleNaN(h.Sum)
+	}
+	_, v := it.At()
+	return value.IsStaleNaN(v)
+}
+
+// lastBeforeStart returns about when a selector had its last sample before the start, or the start
+// if it had none. It doubles the distance until it finds a sample, then halves the rest.
+func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher) (int64, error) {
+	var empty, filled time.Duration // distances from the start; filled is 0 until a sample is found
+	for filled == 0 || filled-empty > outageStep {
+		next := (empty + filled) / 2
+		if filled == 0 {
+			next = max(2*empty, outageStep)
+		}
+		if next > outageMax {
+			return s.start, nil
+		}
+		found := false
+		err := s.each(ctx, matchers, s.start-next.Milliseconds(), s.start-empty.Milliseconds()-1, func(_ labels.Labels, it chunkenc.Iterator) bool {
+			found = it.Next() != chunkenc.ValNone
+			return !found
+		})
+		if err != nil {
+			return 0, err
+		}
+		if found {
+			filled = next
+		} else {
+			empty = next
+		}
+	}
+	return s.start - filled.Milliseconds(), nil
+}
+
+// each visits the series of a selector in a span of time, until visit returns false.
+func (s *survey) each(ctx context.Context, matchers []*labels.Matcher, from, to int64, visit func(labels.Labels, chunkenc.Iterator) bool) (err error) {
+	q, err := s.tenant.env.backend.Queryable(s.tenant.id).Querier(from, to)
+	if err != nil {
+		return err
 	}
 	defer func() { err = errors.Join(err, q.Close()) }()
-	set := q.Select(ctx, false, &storage.SelectHints{Start: from.UnixMilli(), End: to.UnixMilli()}, matchers...)
+	set := q.Select(ctx, false, &storage.SelectHints{Start: from, End: to}, matchers...)
 	var it chunkenc.Iterator
 	for set.Next() {
 		it = set.At().Iterator(it)
-		renewed, alive := hasSampleSince(it, g.tenant.started.UnixMilli())
-		if it.Err() != nil || alive && !renewed {
-			return false, it.Err()
+		if more := visit(set.At().Labels(), it); !more || it.Err() != nil {
+			return it.Err()
 		}
-		resumed = resumed || renewed
 	}
-	return resumed, set.Err()
+	return set.Err()
 }
 
-// hasSampleSince also reports whether the series was alive before that time.
-func hasSampleSince(it chunkenc.Iterator, since int64) (found, alive bool) {
-	for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
-		if it.AtT() >= since {
-			return true, alive
+// hadOutage reports whether the tenant had samples when its rules started. The first call decides,
+// so samples that are imported into a new folder do not look like those from before an outage.
+func (t *tenant) hadOutage(ctx context.Context) bool {
+	t.outageOnce.Do(func() {
+		q, err := t.env.backend.Queryable(t.id).Querier(t.started.Add(-outageMax).UnixMilli(), t.started.UnixMilli()-1)
+		if err != nil {
+			return
 		}
-		alive = true
-		if kind == chunkenc.ValFloat {
-			_, v := it.At()
-			alive = !value.IsStaleNaN(v)
-		}
-	}
-	return false, alive
+		names, _, err := q.LabelNames(ctx, &storage.LabelHints{Limit: 1})
+		t.outage = errors.Join(err, q.Close()) == nil && len(names) > 0
+	})
+	return t.outage
 }

@@ -210,6 +210,7 @@ func (g *Group) replan(p *plan) {
 		r.outcome = old[j].outcome
 		if r.alerting != nil {
 			r.alerting.waiting, r.alerting.restored = old[j].alerting.takeOut(), old[j].alerting.restored
+			r.alerting.warmUntil = old[j].alerting.warmUntil
 		}
 		old[j] = nil
 	}

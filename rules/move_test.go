@@ -175,3 +175,27 @@ func TestARuleMovesWhileItsOldGroupIsBusy(t *testing.T) {
 		n.wantStoredAlertIn(n.path("b.yml"))
 	})
 }
+
+func TestARuleThatMovesToABrokenFileWaitsForItsRepair(t *testing.T) {
+	const rule = "{alert: Moved, expr: switch}"
+	for sent, apply := range map[string]func(*node){"firing": (*node).reload, "": func(n *node) { n.restart(0) }} {
+		simulate(t, func(t *testing.T, n *node) {
+			n.writeFile("old.yml", rule)
+			n.reload()
+			fired := n.expect(1, "firing", "firing")[0]
+			must(t, os.Remove(n.path("old.yml")))
+			n.writeFile("new.yml", rule+", {alert: B, expr: 'up =='}")
+			apply(n)
+			n.expect(10, "", sent)
+			n.writeFile("new.yml", rule)
+			n.reload()
+			if again := n.expect(2, "firing", "firing")[0]; !again.StartsAt.Equal(fired.StartsAt) {
+				t.Errorf("it started at %s, then at %s", fired.StartsAt, again.StartsAt)
+			}
+			n.writeFile("new.yml", "")
+			n.writeFile("unrelated.yml", "{")
+			n.reload()
+			n.expect(3, "", "resolved")
+		})
+	}
+}

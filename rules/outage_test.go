@@ -2,12 +2,14 @@ package rules
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/series"
@@ -73,6 +75,98 @@ func TestAPendingAlertDoesNotFireOnASampleFromBeforeAnOutage(t *testing.T) {
 			n.sample("a", 1)
 			n.expect(1, "", "")
 			n.expect(5, "", "")
+		})
+	}
+}
+
+func TestASecondOutageDoesNotMakeTheFirstOneCount(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: x == 0, for: 2m}", func(_ *testing.T, n *node, pause func(int)) {
+		n.sample("a", 0)
+		n.expect(1, "pending", "")
+		pause(1)
+		n.expect(1, "pending", "")
+		pause(0)
+		n.expect(1, "pending", "")
+		n.sample("a", 1)
+		n.expect(1, "", "")
+	})
+}
+
+func TestAPendingAlertWaitsTheWholeWarmUpForAMissingSeries(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: 'last_over_time(x[1h]) == 0', for: 1m}", func(t *testing.T, n *node, pause func(int)) {
+		n.options.WarmUp = 10 * time.Minute
+		n.restart(0)
+		n.feed(2, 1)
+		n.feed(1, 0)
+		pause(1)
+		n.expect(10, "pending", "")
+		if w := n.groups()[0].Rules[0].Warnings; len(w) != 1 || !strings.Contains(w[0], `host="a"`) {
+			t.Errorf("the rule says %q", w)
+		}
+		n.expect(1, "firing", "firing")
+	})
+}
+
+func TestTheGapOfAnOutageFiresNoAlert(t *testing.T) {
+	for _, rules := range []string{
+		"{alert: A, expr: absent(x)}",
+		"{alert: A, expr: 'absent_over_time(x[3m])'}",
+		"{record: hosts, expr: count(x) or vector(0)}, {alert: A, expr: hosts < 1}",
+	} {
+		for _, minutes := range []int{10, 130} {
+			eachOutage(t, rules, func(_ *testing.T, n *node, pause func(int)) {
+				n.feed(3, 1)
+				pause(minutes)
+				n.expect(1, "pending", "")
+				n.feed(1, 1)
+				n.expect(0, "", "")
+				pause(minutes) // this time it stays away
+				n.wait(2)
+				n.expect(1, "firing", "firing")
+			})
+		}
+	}
+}
+
+func TestAMissingSeriesDelaysOnlyItsOwnAlerts(t *testing.T) {
+	eachOutage(t, "{alert: A, expr: x == 0}", func(_ *testing.T, n *node, pause func(int)) {
+		n.feed(3, 1)
+		pause(1)
+		n.sample("b", 0)
+		n.expect(1, "firing", "firing")
+	})
+}
+
+func TestImportsIntoANewFolderAreNoOutage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.writeFile("a.yml", "{alert: A, expr: x == 0}")
+		n.start()
+		n.wait(0)
+		var batch series.Batch
+		batch.AddSeries(labels.FromStrings("__name__", "x"))
+		for _, age := range []time.Duration{time.Minute, time.Second} {
+			batch.AddSample(time.Now().Add(-age).UnixMilli(), 0, 0)
+		}
+		_, err := n.Append(t.Context(), series.DefaultTenant, &batch)
+		must(t, err)
+		n.expect(1, "firing", "firing")
+	})
+}
+
+func TestAnExpiredAlertIsNotSentOnAnOldSample(t *testing.T) {
+	const rule = "{alert: A, expr: 'last_over_time(x[2h]) == 1', keep_firing_for: 3m}"
+	for minutes, state := range map[int]string{10: "firing", 70: "pending"} {
+		eachOutage(t, rule, func(t *testing.T, n *node, pause func(int)) {
+			n.feed(3, 1)
+			n.expect(0, "firing", "firing")
+			pause(minutes)
+			n.expect(1, state, "")
+			n.feed(4, 0)
+			if sent := n.takeSent(); slices.ContainsFunc(sent, func(d delivery) bool { return d.kind == "firing" }) {
+				t.Errorf("%d alerts were sent, some as firing", len(sent))
+			}
+			n.expect(0, "", "")
 		})
 	}
 }

@@ -15,15 +15,18 @@ import (
 const resolvedKept = 15 * time.Minute
 
 // retired is what a removed rule leaves: series to mark stale and alerts to resolve. Both wait
-// until due, because another group may still get the rule. Its alerts are not sent as firing.
+// until due, because another group may still get the rule. Its alerts are not sent as
+// firing, unless it is stranded.
 type retired struct {
 	origin
 	since, due time.Time
 	// atStart says that the rule was removed during an outage.
 	atStart bool
-	written []labels.Labels
-	alerts  []*waiting
-	offer   *offer // nil: it was withdrawn
+	// stranded says that the rule may have moved to a broken file. It waits for the repair.
+	stranded bool
+	written  []labels.Labels
+	alerts   []*waiting
+	offer    *offer // nil: it was withdrawn
 }
 
 // moved reports whether another rule has adopted the state.
@@ -62,7 +65,9 @@ func (g *Group) isOver(old *retired, at time.Time) bool {
 		return true
 	}
 	due := !at.Before(old.due) || old.atStart && !g.tenant.definesName(old.name)
-	if !due || !g.tenant.withdraw(old.offer) {
+	broken := g.tenant.broken.Load()
+	old.stranded = len(old.alerts) > 0 && broken != nil && slices.ContainsFunc(*broken, func(f file) bool { return f.mayDefine(old.name) })
+	if !due || old.stranded || !g.tenant.withdraw(old.offer) {
 		return false
 	}
 	old.offer = nil

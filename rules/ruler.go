@@ -3,6 +3,8 @@ package rules
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +41,8 @@ type leadership struct {
 	stored  map[rows.GroupID]storedGroup
 	// alerts are the stored ones of groups that have not started.
 	alerts map[rows.GroupID][]rows.Alert
+	// running is false while the groups that the term begins with are started.
+	running bool
 	// unconfirmed names the group or namespace of an edit that the store may hold or not.
 	unconfirmed *rows.GroupID
 }
@@ -113,6 +117,7 @@ func (r *Ruler) leadLocked() error {
 	}
 	r.loadStoredLocked(contents)
 	r.reconcileLocked()
+	r.leading.running = true
 	return nil
 }
 
@@ -169,12 +174,19 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 		t = newTenant(r.env, owner)
 		l.tenants[owner] = t
 	}
+	if owner == series.DefaultTenant {
+		broken := slices.DeleteFunc(slices.Collect(maps.Values(r.files)), func(f file) bool { return f.err == nil })
+		t.broken.Store(&broken)
+	}
 	var added, changed []*Group
 	t.mu.Lock()
 	for id, d := range groups {
 		p, g := newPlan(d, r.settings.Load()), t.groups[id]
 		if g == nil {
 			g = newGroup(t, id, p, l.alerts[id])
+			if !l.running {
+				g.beginWarmUp()
+			}
 			t.groups[id] = g
 			delete(l.alerts, id)
 			added, changed = append(added, g), append(changed, g)

@@ -107,6 +107,17 @@ func TestWarningsOfQueriesAreShownAndLoggedOnce(t *testing.T) {
 	})
 }
 
+func TestAPatternWithoutFilesIsLogged(t *testing.T) {
+	var log strings.Builder
+	n := newNode(t)
+	n.options.Log = slog.New(slog.NewTextHandler(&log, nil))
+	n.start()
+	n.stop()
+	if n.broken != nil || !strings.Contains(log.String(), "no rule file matches") {
+		t.Errorf("%v, log:\n%s", n.broken, log.String())
+	}
+}
+
 func TestABrokenFileFailsTheReloadButNoOtherFile(t *testing.T) {
 	simulate(t, func(t *testing.T, n *node) {
 		n.writeFile("a.yml", "{alert: A, expr: 'up =='}")

@@ -45,11 +45,14 @@ func (g *Group) eachAlert(visit func(rule *origin, a *promrules.Alert, may sendi
 		})
 	}
 	for _, old := range g.retired {
-		may := sendResolved
-		if old.moved() {
-			may = sendNothing
-		}
 		for _, w := range old.alerts {
+			may := sendResolved
+			switch {
+			case old.moved():
+				may = sendNothing
+			case old.stranded && !w.muted && !w.stored():
+				may = sendAll // like those of a failing rule
+			}
 			visit(&old.origin, &w.Alert, may)
 		}
 	}

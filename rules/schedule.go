@@ -27,7 +27,8 @@ func (g *Group) run(ctx context.Context) {
 	env := g.tenant.env
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var last time.Time // slot
+	g.tenant.hadOutage(ctx) // before anything is imported
+	var last time.Time      // slot
 	var interval time.Duration
 	for ctx.Err() == nil {
 		p, finished := g.follow()

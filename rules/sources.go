@@ -1,9 +1,11 @@
 package rules
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/varve-db/varve/rules/definition"
@@ -16,6 +18,15 @@ import (
 type file struct {
 	groups []definition.Group
 	err    error
+	text   []byte // of a broken file; nil if it could not be read
+}
+
+// mayDefine reports whether a broken file may hold a rule of this name.
+func (f file) mayDefine(name string) bool {
+	if f.text == nil {
+		return !errors.Is(f.err, fs.ErrNotExist)
+	}
+	return bytes.Contains(f.text, []byte(name))
 }
 
 // storedGroup is a group that came through the API, or the reason why it cannot be loaded.
@@ -33,7 +44,7 @@ func (r *Ruler) Apply(s Settings) error {
 	defer r.mu.Unlock()
 	files := make(map[string]file, len(read))
 	for _, f := range read {
-		loaded := file{f.Groups, errors.Join(f.Errors...)}
+		loaded := file{f.Groups, errors.Join(f.Errors...), f.Broken}
 		if loaded.err != nil {
 			loaded.groups = r.files[f.Path].groups
 			r.env.Log.Error("rule file not loaded", "file", f.Path, "last_good_in_use", len(loaded.groups) > 0, "err", loaded.err)
@@ -42,6 +53,9 @@ func (r *Ruler) Apply(s Settings) error {
 			r.env.Log.Warn("rule file read in part", "file", f.Path, "reason", warning)
 		}
 		files[f.Path] = loaded
+	}
+	for _, pattern := range definition.Unmatched(s.Files) {
+		r.env.Log.Warn("no rule file matches a pattern of rule_files", "pattern", pattern)
 	}
 	r.files = files
 	r.settings.Store(&s)

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -41,6 +42,11 @@ type tenant struct {
 	slots chan struct{}
 	// started is when this node began to evaluate the tenant's rules.
 	started time.Time
+	// outage is what hadOutage has found.
+	outage     bool
+	outageOnce sync.Once
+	// broken are the rule files that could not be loaded.
+	broken atomic.Pointer[[]file]
 
 	mu     sync.Mutex // a leaf
 	groups map[rows.GroupID]*Group

@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -24,8 +25,10 @@ type waiting struct {
 	// hint marks an alert known from ALERTS_FOR_STATE alone. It may belong to another rule of
 	// the same name, so it counts only if the query returns it.
 	hint bool
-	// muted marks a firing alert that is not sent unless the query returns it.
+	// muted marks a firing alert that is not sent until it enters the machine.
 	muted bool
+	// held marks an alert that the query has returned in this round, perhaps from old input.
+	held bool
 }
 
 // stored reports whether the alert is still as its row had it.
@@ -65,42 +68,85 @@ func (a *alerting) adopt(alerts []waiting) {
 	}
 }
 
-// endWaitsEarly lifts the deadlines that new input has made needless.
-func (r *rule) endWaitsEarly(ctx context.Context, g *Group, at time.Time, returned map[uint64]labels.Labels) {
-	a, seen := r.alerting, at
-	for hash, w := range a.waiting {
-		_, ok := returned[hash]
-		heldBack := ok && at.Before(w.firesAfter) && at.Sub(w.ActiveAt) >= a.machine.HoldDuration()
-		missed := !ok && at.Before(w.until) && !w.hint
-		if (heldBack || missed) && w.seen.Before(seen) {
-			seen = w.seen
+// holdBack keeps the alerts that may rest on old input out of the machine. It returns result
+// without them. raw are the labels of result as the query returned them, or nil after the warm-up.
+func (r *rule) holdBack(ctx context.Context, g *Group, at time.Time, result promql.Vector, raw []labels.Labels) promql.Vector {
+	a, warming := r.alerting, len(raw) > 0
+	if warming {
+		a.takeOut()
+	}
+	for _, w := range a.waiting {
+		w.held = false
+	}
+	survey := sync.OnceValue(func() *input {
+		in := g.surveyInput(ctx, r, at)
+		a.endWaits(in)
+		return &in
+	})
+	var kept promql.Vector
+	waitsForInput := false
+	for i, s := range result {
+		w := a.waiting[s.Metric.Hash()]
+		if w == nil || w.State == promrules.StateInactive {
+			w = &waiting{Alert: promrules.Alert{State: promrules.StatePending, Labels: s.Metric, ActiveAt: at}}
+		}
+		// It would begin to fire, or be news to the Alertmanager.
+		news := w.muted || w.State == promrules.StatePending && at.Sub(w.ActiveAt) >= a.machine.HoldDuration()
+		if news && (warming || at.Before(w.firesAfter)) {
+			in := survey() // it may lift firesAfter
+			w.held = warming && in.lacks(raw[i])
+			waitsForInput = waitsForInput || w.held
+		}
+		w.held = w.held || at.Before(w.firesAfter)
+		if !w.held {
+			kept = append(kept, s)
+			continue
+		}
+		w.Value, w.hint, a.waiting[s.Metric.Hash()] = s.F, false, w
+		if w.State == promrules.StatePending {
+			w.until = time.Time{} // it ends as soon as the query misses it
 		}
 	}
-	if seen.Equal(at) {
+	if waitsForInput {
+		r.warn([]string{"alerts wait for series that have no sample since the start, such as " + survey().missing[0].String()})
+	}
+	if a.awaitsResult(at, result) {
+		survey()
+	}
+	return kept
+}
+
+// awaitsResult reports whether an alert waits that is not in result.
+func (a *alerting) awaitsResult(at time.Time, result promql.Vector) bool {
+	waits := func(w *waiting) bool { return w != nil && !w.hint && at.Before(w.until) }
+	left := 0
+	for _, w := range a.waiting {
+		if waits(w) {
+			left++
+		}
+	}
+	for _, s := range result {
+		if waits(a.waiting[s.Metric.Hash()]) {
+			left--
+		}
+	}
+	return left > 0
+}
+
+// endWaits lifts the deadlines that new input has made needless.
+func (a *alerting) endWaits(in input) {
+	if len(in.missing) == 0 {
+		a.warmUntil = time.Time{}
+	}
+	if !in.resumed {
 		return
 	}
-	input := g.freshness(ctx, r, seen, at)
 	for _, w := range a.waiting {
-		if input >= inputResumed {
-			w.firesAfter = time.Time{}
-		}
-		if input == inputNew {
+		w.firesAfter = time.Time{}
+		if in.instant { // a range may need more than one new sample
 			w.until = time.Time{}
 		}
 	}
-}
-
-// holdBack updates the pending alerts that must not fire yet, and returns result without them.
-func (a *alerting) holdBack(at time.Time, result promql.Vector, annotations map[uint64]labels.Labels) promql.Vector {
-	return slices.DeleteFunc(result, func(s promql.Sample) bool {
-		w := a.waiting[s.Metric.Hash()]
-		if w == nil || !at.Before(w.firesAfter) {
-			return false
-		}
-		w.Value, w.Annotations = s.F, annotations[s.Metric.Hash()]
-		w.hint, w.until = false, time.Time{} // it ends as soon as the query misses it
-		return true
-	})
 }
 
 // admit moves the waiting alerts that are due into the machine. An extra evaluation makes their
@@ -110,8 +156,10 @@ func (a *alerting) admit(ctx context.Context, at time.Time, result promql.Vector
 	extended, due := slices.Clip(result), false
 	for hash, w := range a.waiting {
 		switch _, ok := returned[hash]; {
+		case w.held:
+			w.Annotations = returned[hash]
 		case ok:
-			due = due || !at.Before(w.firesAfter)
+			due = true
 		case at.Before(w.until):
 		case w.hint:
 			delete(a.waiting, hash)

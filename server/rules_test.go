@@ -82,6 +82,7 @@ func TestGrafanaEditsRules(t *testing.T) {
 		{"POST", namespace, strings.Replace(text, "up==0", "up==", 1), 400, `rule 1, "Down": could not parse`, nil},
 		{"POST", namespace, strings.Replace(text, "up==0", strings.Repeat("-", 5000)+"up", 1), 400, "levels deep", nil},
 		{"POST", namespace, strings.Replace(text, "1m", "1ms", 1), 400, "at least 1s", nil},
+		{"POST", namespace, strings.Replace(text, "5m", "5", 1), 400, `line 7: for is "5": write a duration with its unit`, nil},
 		{"GET", namespace + group, "", 200, "for: 7m", nil},
 		{"DELETE", namespace + group, "", 412, "", []string{"If-Match", `"1"`}},
 		{"DELETE", namespace + group, "", 202, "", nil},

@@ -105,6 +105,7 @@ func (p *program) rulesTestCommand() *cobra.Command {
 }
 
 func bindUnknownFields(cmd *cobra.Command, files *offline.RuleFiles) {
+	files.UnknownFieldAdvice = "If the field is no typo, --ignore-unknown-fields accepts it. A server refuses it."
 	cmd.Flags().BoolVar(&files.IgnoreUnknownFields, "ignore-unknown-fields", false, "accept unknown fields in rule files; a server refuses them")
 }
 

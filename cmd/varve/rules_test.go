@@ -54,12 +54,20 @@ func TestPromtoolsTestFiles(t *testing.T) {
 		wantRules(t, 1, "results differ", "test", "--run=wrong", path(name))
 	}
 	wantRules(t, 0, "ok (tests: 1)", "test", "--ignore-unknown-fields", path("rules_run_extrafields"))
-	wantRules(t, 1, "not found", "check", path("rules_extrafields"))
+	wantRules(t, 1, "--ignore-unknown-fields", "check", path("rules_extrafields"))
+	wantRules(t, 1, "--ignore-unknown-fields", "test", path("rules_run_extrafields"))
 	wantRules(t, 0, ": ok", "check", "--ignore-unknown-fields", path("rules_extrafields"))
 	wantRules(t, 0, "rules: 5", "check", path("rules"))
 	wantRules(t, 1, "error", "check", path("rules-bad"))
 	wantRules(t, 0, "same name and labels", "check", path("prometheus-rules.lint"))
 	wantRules(t, 1, "--strict", "check", "--strict", path("prometheus-rules.lint"))
+}
+
+func TestCheckConfigWarnsOfAPatternWithoutRuleFiles(t *testing.T) {
+	code, stdout, stderr := ask(t, "check-config", ruleFile(t, "rule_files: ['*.rules']"))
+	if code != 0 || !strings.Contains(stdout+stderr, "*.rules: warning: no rule file matches") {
+		t.Errorf("exit code %d:\n%s%s", code, stdout, stderr)
+	}
 }
 
 func TestRulesCommandsNeedFiles(t *testing.T) {

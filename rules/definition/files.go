@@ -18,6 +18,8 @@ type File struct {
 	Groups   []Group
 	Errors   []error
 	Warnings []string
+	// Broken is the text of a file that could be read and has errors.
+	Broken []byte
 }
 
 // Files reads every file that matches a pattern, once. A pattern with wildcards may match
@@ -26,7 +28,7 @@ func (p Parser) Files(patterns []string) []File {
 	var files []File
 	for _, pattern := range patterns {
 		paths, err := filepath.Glob(pattern)
-		if len(paths) == 0 && !strings.ContainsAny(pattern, "*?[") {
+		if len(paths) == 0 && !hasWildcard(pattern) {
 			err = fs.ErrNotExist
 		}
 		if err != nil {
@@ -50,6 +52,16 @@ func (p Parser) Files(patterns []string) []File {
 	return files
 }
 
+func hasWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*?[") }
+
+// Unmatched returns the patterns with wildcards that match nothing.
+func Unmatched(patterns []string) []string {
+	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool {
+		paths, err := filepath.Glob(pattern)
+		return err != nil || len(paths) > 0 || !hasWildcard(pattern)
+	})
+}
+
 // File parses the content of a rule file, in any encoding that editors save.
 func (p Parser) File(path string, content []byte) File {
 	text, err := intake.Whole(content)
@@ -58,6 +70,9 @@ func (p Parser) File(path string, content []byte) File {
 	}
 	f := File{Path: path}
 	f.Groups, f.Errors = p.parse(path, text)
+	if len(f.Errors) > 0 {
+		f.Broken = text
+	}
 	if moreDocuments(text) {
 		f.Warnings = append(f.Warnings, "only the first YAML document is read: rules after --- are ignored")
 	}

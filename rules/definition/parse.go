@@ -99,6 +99,7 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 	}
 	parsed, errs := rulefmt.Parse(text, p.IgnoreUnknownFields, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
 	if len(errs) > 0 {
+		errs[0] = explainDuration(text, errs[0])
 		return nil, errs
 	}
 	groups := make([]Group, len(parsed.Groups))
@@ -133,7 +134,7 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the text is empty: send a group with name and rules")
 	case err != nil:
-		err = intake.ExplainYAML(text, err)
+		err = explainDuration(text, intake.ExplainYAML(text, err))
 	case !sent.Groups.IsZero(), moreDocuments(text):
 		err = errors.New("send one group at a time, with name and rules at the top")
 	case len(sent.SourceTenants) > 0:

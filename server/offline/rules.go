@@ -27,6 +27,15 @@ func CheckRules(out io.Writer, patterns []string) (warnings int, err error) {
 type RuleFiles struct {
 	// IgnoreUnknownFields accepts fields in rule files that a server would refuse.
 	IgnoreUnknownFields bool
+	// UnknownFieldAdvice follows an error about such a field.
+	UnknownFieldAdvice string
+}
+
+func (f RuleFiles) writeError(to io.Writer, path string, err error) {
+	fmt.Fprintf(to, "%s: error: %v\n", path, err)
+	if f.UnknownFieldAdvice != "" && strings.Contains(err.Error(), "not found in type rulefmt.") {
+		fmt.Fprintf(to, "  %s\n", f.UnknownFieldAdvice)
+	}
 }
 
 func (f RuleFiles) parser() definition.Parser {
@@ -37,9 +46,13 @@ func (f RuleFiles) parser() definition.Parser {
 func (f RuleFiles) Check(out io.Writer, patterns []string) (warnings int, err error) {
 	var s strings.Builder
 	reports, invalid := f.parser().CheckFiles(patterns), 0
+	for _, pattern := range definition.Unmatched(patterns) {
+		fmt.Fprintf(&s, "%s: warning: no rule file matches\n", pattern)
+		warnings++
+	}
 	for _, r := range reports {
 		for _, err := range r.Errors {
-			fmt.Fprintf(&s, "%s: error: %v\n", r.Path, err)
+			f.writeError(&s, r.Path, err)
 		}
 		for _, warning := range r.Warnings {
 			fmt.Fprintf(&s, "%s: warning: %s\n", r.Path, warning)
@@ -64,7 +77,7 @@ func (f RuleFiles) Test(ctx context.Context, out io.Writer, paths []string, only
 		var s strings.Builder
 		results, err := unittest.RunFile(ctx, path, only, f.parser(), openScratch)
 		if err != nil {
-			fmt.Fprintf(&s, "%s: error: %v\n", path, err)
+			f.writeError(&s, path, err)
 		}
 		for _, r := range results {
 			for _, failure := range r.Failures {
