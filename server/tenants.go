@@ -150,7 +150,7 @@ type deleter struct {
 // Delete implements api.Deleter.
 func (d deleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
 	r, err := d.remove(ctx, tsdb.Deletion{Tenant: d.tenant, Selectors: selectors, Min: mint, Max: maxt})
-	return api.Deleted{Series: r.Series, Samples: r.Samples, Exemplars: r.Exemplars}, err
+	return api.Deleted{Series: r.Series, Samples: r.Samples, Exemplars: r.Exemplars, Windows: r.Windows, Warning: r.Warning}, err
 }
 
 // Deletions implements api.Deleter.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/read"
 )
 
 // Deletion says which samples and exemplars are to go: those with times in
@@ -45,7 +46,9 @@ type DeletionReport struct {
 	Series     uint64          `json:"series"`             // that lost something; one that is in two partitions counts once
 	Samples    uint64          `json:"samples"`            // those of which windows alone were left are not known
 	Exemplars  uint64          `json:"exemplars"`
-	BytesFreed int64           `json:"bytesFreed"` // of chunks and timestamps
+	Windows    uint64          `json:"windows,omitempty"` // of all widths, in partitions that have lost samples
+	Warning    string          `json:"warning,omitempty"` // says from when to when whole windows went beyond the range
+	BytesFreed int64           `json:"bytesFreed"`        // of chunks and timestamps
 	Seconds    float64         `json:"seconds"`
 }
 
@@ -57,6 +60,11 @@ type DeletionReport struct {
 // afterwards stays.
 func (u *upkeep) Delete(ctx context.Context, d Deletion) (DeletionReport, error) {
 	return u.delete(ctx, d, 0)
+}
+
+// DeletionReach returns the range of time that a deletion would take.
+func (c *catalog) DeletionReach(ctx context.Context, d Deletion) (read.Reach, error) {
+	return c.readable.Reach(ctx, d.Tenant, d.Selectors, d.Min, d.Max)
 }
 
 // DeleteBefore is Delete of what the epochs before epoch have, which is held. An error leaves
@@ -93,6 +101,7 @@ func (u *upkeep) delete(ctx context.Context, d Deletion, before uint64) (Deletio
 		r := &e.report
 		r.State, r.Error = DeletionFailed, err.Error()
 		r.Partitions, r.Series, r.Samples, r.Exemplars, r.BytesFreed = 0, 0, 0, 0, 0
+		r.Windows, r.Warning = 0, ""
 		err = fmt.Errorf("delete series: %w", err)
 	}
 	e.report.Seconds = took.Seconds()
@@ -100,8 +109,11 @@ func (u *upkeep) delete(ctx context.Context, d Deletion, before uint64) (Deletio
 	if err == nil {
 		u.metrics.deleted(&e.report)
 		u.log.Info("series deleted", "tenant", d.Tenant, "selectors", e.report.Selectors, "from", formatTime(d.Min), "to", formatTime(d.Max),
-			"partitions", e.report.Partitions, "series", e.report.Series, "samples", e.report.Samples,
+			"partitions", e.report.Partitions, "series", e.report.Series, "samples", e.report.Samples, "windows", e.report.Windows,
 			"bytes_freed", e.report.BytesFreed, "seconds", took.Seconds())
+		if e.report.Warning != "" {
+			u.log.Warn("deletion took more than its range", "tenant", d.Tenant, "selectors", e.report.Selectors, "detail", e.report.Warning)
+		}
 	}
 	return e.report, err
 }
@@ -136,7 +148,9 @@ func (e *erasure) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.report.Affected = len(parts)
+	if err := e.foresee(ctx, parts, windows); err != nil {
+		return err
+	}
 	e.upkeep.deleting.Begin(e.upkeep.now(), len(parts)+len(windows), 0)
 	defer e.upkeep.deleting.End()
 	for _, p := range parts {
@@ -154,7 +168,7 @@ func (e *erasure) run(ctx context.Context) error {
 		e.report.State = DeletionDone
 		return e.upkeep.deletions.pass(e.before)
 	}
-	e.report.State, e.report.Partitions = DeletionDone, len(e.results)
+	e.report.State, e.report.Partitions = DeletionDone, len(e.results)+e.thinned
 	record, err := json.Marshal(e.report)
 	if err != nil {
 		return err

@@ -22,6 +22,22 @@ type erasedWindows struct {
 	made *block.Generation
 }
 
+// foresee reports how many partitions the deletion concerns, and whether it takes more than its
+// range.
+func (e *erasure) foresee(ctx context.Context, parts []view.Partition, windows []*view.Generation) error {
+	thinned := map[view.Partition]bool{}
+	for _, g := range windows {
+		if g.Derivation().Partial && !slices.Contains(parts, g.Partition()) {
+			thinned[g.Partition()] = true
+		}
+	}
+	e.thinned = len(thinned)
+	e.report.Affected = len(parts) + e.thinned
+	reach, err := e.upkeep.stored.Reach(ctx, e.Tenant, e.Selectors, e.Min, e.Max)
+	e.report.Warning = reach.Warning()
+	return err
+}
+
 // rewriteWindows sees to it that windows know nothing of what is deleted. Those whose
 // samples are there go, to be made again. Of others, those go that may know of a sample
 // in the range, also on its borders: they cannot be cut, and what was deleted must not
@@ -38,10 +54,23 @@ func (e *erasure) rewriteWindows(ctx context.Context, concerned []*view.Generati
 				return fmt.Errorf("rewrite %s: %w", g.ID, err)
 			}
 		}
+		if d.Partial { // of others the samples tell
+			e.countFreed(g, w.made)
+		}
 		e.windows = append(e.windows, w)
 		e.advance()
 	}
 	return nil
+}
+
+// countFreed reports what windows had more than made, which may be nil.
+func (e *erasure) countFreed(old *view.Generation, made *block.Generation) {
+	e.report.Windows += old.Flushes[0].Samples
+	e.report.BytesFreed += int64(old.Flushes[0].ChunkBytes)
+	if made != nil {
+		e.report.Windows -= made.Flushes[0].Samples
+		e.report.BytesFreed -= int64(made.Flushes[0].ChunkBytes)
+	}
 }
 
 // rewriteWindowsOf stores what is left of a generation of windows; nil if that is
@@ -108,10 +137,7 @@ func (e *erasure) erasesWindows(ls series.Labels, rows *window.Windows) {
 		return
 	}
 	before := rows.Len() + len(rows.Histograms)
-	rows.Cut(func(w *window.Windows, i int) bool {
-		samples := w.Count[i] > 0 && w.FirstTime[i] <= e.Max && w.LastTime[i] >= e.Min
-		return samples || w.Stale[i] != 0 && w.Stale[i] >= e.Min && w.Stale[i] <= e.Max
-	})
+	rows.Cut(func(w *window.Windows, i int) bool { return w.Touches(i, e.Min, e.Max) })
 	if before > rows.Len()+len(rows.Histograms) {
 		e.touched.add(ls)
 	}

@@ -28,6 +28,7 @@ type erasure struct {
 	windows []erasedWindows
 	views   []*view.View // that the results were made of
 	touched distinctSeries
+	thinned int // partitions of which only windows are rewritten
 }
 
 // advance tells that a partition more, or its windows, has been rewritten.

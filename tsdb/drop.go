@@ -14,7 +14,8 @@ import (
 
 // Drop drops whole partitions, named by tenant, resolution and start, at once and
 // for good: what they hold now. It takes the same time however much that is. Samples
-// and windows of which other windows are still to be made stay.
+// and windows of which other windows are still to be made stay, and so do windows that stand in
+// for those that cannot be made.
 func (u *upkeep) Drop(ctx context.Context, parts []Partition) error {
 	u.flushMu.Lock() // no flush may add to what goes
 	defer u.flushMu.Unlock()
@@ -66,7 +67,8 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 		awaited := slices.DeleteFunc(u.windows.Awaited(day, u.lifetimes.Now()), going)
 		if p.Resolution != block.Raw {
 			own := day.Own(block.ID{Resolution: p.Resolution}.WindowWidth())
-			return slices.ContainsFunc(awaited, func(width time.Duration) bool { return day.Needs(width, own) })
+			needs := func(width time.Duration) bool { return day.Needs(width, own) }
+			return slices.ContainsFunc(awaited, needs) || u.windows.StandsIn(day, own, u.lifetimes.Now())
 		}
 		outlasts := func(g *view.Generation) bool { return !going(g.ID.WindowWidth()) }
 		return len(awaited) > 0 || u.erasing && slices.ContainsFunc(day.Windows, outlasts)

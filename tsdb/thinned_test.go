@@ -540,6 +540,33 @@ func TestWiderWindowsOfNarrowerOnes(t *testing.T) {
 	}
 }
 
+// TestWindowsStandInForThoseThatCannotBeMade promises a width that the day's only one does not divide.
+func TestWindowsStandInForThoseThatCannotBeMade(t *testing.T) {
+	for _, width := range []time.Duration{time.Hour, 3 * time.Hour} {
+		a := newAging(t, 2*time.Hour)
+		a.fill("g")
+		dropRaw(t, a.db)
+		a.keep(width.String()+" all 17520h", "any all 72h")
+		for _, widths := range [][]time.Duration{nil, {width}, {width, 2 * time.Hour}} {
+			a.setWidths(widths...)
+			a.downsample()
+			a.expire()
+			a.onDisk("[2h0m0s]")
+			a.has("g", "120m=1440")
+		}
+		a.keep("2h all 72h")
+		a.write("other", a.day+1, 10, 10)
+		a.has(`{__name__=~".+"}`, "120m=1450")
+		a.downsample()
+		a.keep(width.String()+" all 17520h", "any all 72h")
+		a.expire()
+		a.has(`{__name__=~".+"}`, "120m=1450")
+		a.keep(width.String()+" all 100h", "any all 72h")
+		a.expire()
+		a.onDisk("[]")
+	}
+}
+
 // TestWindowsOfAFormerWidthStayWhole changes a day after its width was unset.
 func TestWindowsOfAFormerWidthStayWhole(t *testing.T) {
 	a := newAging(t, time.Hour)

@@ -24,6 +24,7 @@ type upkeep struct {
 	dropping
 	eraser
 	deletions deletions
+	stored    *read.Storage
 	// downsampling and deleting are how far these jobs are.
 	downsampling, deleting compact.Job
 	// windows says which are to be made; downsampleRests is as sealRests.
@@ -78,6 +79,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
+	u.stored = readable
 	readable.Promised = u.windows.Promised
 	u.rows = rowRemover{store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, sealsWanted: &u.jobs.Wanted}
 	e := &u.jobs

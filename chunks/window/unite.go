@@ -48,6 +48,12 @@ func (w *Windows) beyond(ends []int64, made *Windows, apart bool) []int64 {
 	return ends
 }
 
+// Touches reports whether row i may know of a sample or a stale marker in [mint, maxt].
+func (w *Windows) Touches(i int, mint, maxt int64) bool {
+	samples := w.Count[i] > 0 && w.FirstTime[i] <= maxt && w.LastTime[i] >= mint
+	return samples || w.Stale[i] != 0 && w.Stale[i] >= mint && w.Stale[i] <= maxt
+}
+
 // Samples returns how many samples the windows know of.
 func (w *Windows) Samples() (n float64) {
 	for _, count := range w.Count {

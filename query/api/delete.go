@@ -26,6 +26,8 @@ type Deleted struct {
 	Series    uint64 // that lost something, each once
 	Samples   uint64
 	Exemplars uint64
+	Windows   uint64 // of days that have lost samples
+	Warning   string // says that more went than the range; mostly empty
 }
 
 // tell says it in an answer's headers: the answer itself is empty, as Prometheus's is.
@@ -33,6 +35,10 @@ func (d Deleted) tell(header *fasthttp.ResponseHeader) {
 	header.Set("Varve-Deleted-Series", strconv.FormatUint(d.Series, 10))
 	header.Set("Varve-Deleted-Samples", strconv.FormatUint(d.Samples, 10))
 	header.Set("Varve-Deleted-Exemplars", strconv.FormatUint(d.Exemplars, 10))
+	header.Set("Varve-Deleted-Windows", strconv.FormatUint(d.Windows, 10))
+	if d.Warning != "" {
+		header.Set("Varve-Warning", d.Warning)
+	}
 }
 
 // deletionRoutes are the endpoints of deletion.

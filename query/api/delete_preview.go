@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"math"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -23,6 +24,12 @@ type deletionPreview struct {
 	First   []labels.Labels `json:"firstSeries"`
 }
 
+// deletionReacher is storage of which a deletion may take more than its range.
+type deletionReacher interface {
+	// DeletionReach returns the range that a deletion takes, and a warning if it is wider.
+	DeletionReach(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher) (from, to int64, warning string, err error)
+}
+
 // previewDeletion takes the parameters of deleteSeries and changes nothing.
 func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 	l, err := a.parseDeletion(c.params)
@@ -39,6 +46,21 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 	if c.from.Usage != nil {
 		if warnings, err = c.from.Usage.Usage(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors, preview.include); err != nil {
 			return answer{}, err
+		}
+	}
+	if from, ok := c.from.Usage.(deletionReacher); ok {
+		mint, maxt, warning, err := from.DeletionReach(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors)
+		if err != nil {
+			return answer{}, err
+		}
+		if warning != "" {
+			warnings.Add(errors.New(warning))
+		}
+		if mint < milliseconds(l.start) {
+			preview.MinTime = mint
+		}
+		if maxt > milliseconds(l.end) {
+			preview.MaxTime = maxt
 		}
 	}
 	preview.Bytes = math.Ceil(preview.Bytes)

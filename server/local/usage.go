@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/query/usage"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
 )
 
 // Usage implements usage.Source.
@@ -19,6 +20,12 @@ func (s Source) Usage(ctx context.Context, mint, maxt int64, selectors [][]*labe
 	}
 	err = q.Usage(ctx, selectors, visit)
 	return q.Warnings(), errors.Join(err, q.Close())
+}
+
+// DeletionReach returns the range that a deletion takes, and a warning if it is wider than asked.
+func (s Source) DeletionReach(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher) (from, to int64, warning string, err error) {
+	reach, err := s.db.DeletionReach(ctx, tsdb.Deletion{Tenant: s.tenant, Selectors: selectors, Min: mint, Max: maxt})
+	return reach.Min, reach.Max, reach.Warning(), err
 }
 
 // Days implements usage.Source.

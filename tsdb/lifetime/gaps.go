@@ -85,3 +85,6 @@ func anyTakes(cutoffs []Cutoff, ms []*labels.Matcher) bool {
 		return slices.ContainsFunc(c.Selectors, func(s []*labels.Matcher) bool { return implies(ms, s) })
 	})
 }
+
+// Longer returns the expiry that gives each series the longer of its two lifetimes.
+func (e *Expiry) Longer(o *Expiry) Expiry { return e.intersect(o) }

@@ -2,6 +2,7 @@ package read
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -38,7 +39,7 @@ func (q *Querier) Coverage(ms ...*labels.Matcher) (parts []Coverage) {
 	}
 	s := survey{
 		q: q, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{},
-		gaps: map[[2]time.Duration]lifetime.Gaps{}, questions: map[[2]*lifetime.Expiry]string{},
+		gaps: map[[2]*lifetime.Expiry]lifetime.Gaps{}, longer: map[string]*lifetime.Expiry{}, questions: map[[2]*lifetime.Expiry]string{},
 	}
 	for _, d := range q.days() {
 		if c, has := s.cover(d); has {
@@ -54,14 +55,20 @@ func (q *Querier) days() []*view.Day {
 	return q.found
 }
 
+// day returns one of days by its start.
+func (q *Querier) day(start int64) *view.Day {
+	i, _ := slices.BinarySearchFunc(q.days(), start, func(d *view.Day, start int64) int { return cmp.Compare(d.Start, start) })
+	return q.days()[i]
+}
+
 // survey is one call of Coverage. The width of samples is 0.
 type survey struct {
 	q         *Querier
 	ms        []*labels.Matcher
 	expiries  map[time.Duration]*lifetime.Expiry
-	gaps      map[[2]time.Duration]lifetime.Gaps
+	gaps      map[[2]*lifetime.Expiry]lifetime.Gaps
 	questions map[[2]*lifetime.Expiry]string // see question
-	promised  []time.Duration                // with 0; nil until it is needed
+	longer    map[string]*lifetime.Expiry    // see expiryOn
 	offers    []offer                        // of the day being covered
 }
 
@@ -109,7 +116,7 @@ func (s *survey) findOffers(d *view.Day) {
 		if slices.ContainsFunc(s.offers, func(o offer) bool { return o.width == width }) {
 			return
 		}
-		o := offer{width: width, expiry: s.expiry(width)}
+		o := offer{width: width, expiry: s.expiryOn(d, width)}
 		if width > 0 {
 			o.base, o.current = d.Base(width), d.Current(width) != nil
 		}
@@ -124,10 +131,7 @@ func (s *survey) findOffers(d *view.Day) {
 		thinned = thinned || g.Derivation().Partial
 	}
 	if thinned || s.expiry(0).Last > s.from(d) {
-		if s.promised == nil {
-			s.promised = append(s.q.storage.Promised(s.q.tenant), 0)
-		}
-		for _, width := range s.promised {
+		for _, width := range s.q.promised() {
 			add(width)
 		}
 	}
@@ -167,7 +171,7 @@ func (s *survey) wholeFrom(d *view.Day, o offer) int64 {
 // gapEnd returns the time, from at least, from which on o has given up nothing of a day that the
 // other offer has. Where the day's series cannot be read, the policies alone decide.
 func (s *survey) gapEnd(d *view.Day, from int64, o, other offer) int64 {
-	end, found := s.lacks(o.width, other.width).End(from, d.End)
+	end, found := s.lacks(o.expiry, other.expiry).End(from, d.End)
 	if !found || len(s.ms) == 0 || o.expiry.First >= end && other.expiry.Last <= from {
 		return end // it is the same for all series
 	}
@@ -204,12 +208,32 @@ func (s *survey) expiry(width time.Duration) *lifetime.Expiry {
 	return s.expiries[width]
 }
 
-// lacks returns when something has expired at one width and not at the other.
-func (s *survey) lacks(width, other time.Duration) lifetime.Gaps {
-	gaps, known := s.gaps[[2]time.Duration{width, other}]
+// expiryOn is expiry for one day, whose windows may stand in for others.
+func (s *survey) expiryOn(d *view.Day, width time.Duration) *lifetime.Expiry {
+	own := s.expiry(width)
+	if own.Last <= d.Start {
+		return own
+	}
+	others := s.q.standsInFor(d, width)
+	if len(others) == 0 {
+		return own
+	}
+	key := fmt.Sprint(width, others)
+	if s.longer[key] == nil {
+		all := s.q.expiryOn(d, width)
+		narrow := all.Narrow(s.ms)
+		s.longer[key] = &narrow
+	}
+	return s.longer[key]
+}
+
+// lacks returns when something has expired by e and not by the other.
+func (s *survey) lacks(e, other *lifetime.Expiry) lifetime.Gaps {
+	key := [2]*lifetime.Expiry{e, other}
+	gaps, known := s.gaps[key]
 	if !known {
-		gaps = s.expiry(width).Lacks(s.expiry(other))
-		s.gaps[[2]time.Duration{width, other}] = gaps
+		gaps = e.Lacks(other)
+		s.gaps[key] = gaps
 	}
 	return gaps
 }

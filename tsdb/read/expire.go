@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
+	"github.com/varve-db/varve/tsdb/view"
 )
 
 // expire finds out which series of a selection have less to read than the querier's
@@ -46,4 +47,37 @@ func (q *Querier) expiryOf(width time.Duration) lifetime.Expiry {
 	}
 	resolution, _ := block.ResolutionOf(width)
 	return q.storage.Lifetimes.ExpiryAt(q.tenant, resolution, q.now)
+}
+
+// promised returns the widths at which the tenant's days are to have windows.
+func (q *Querier) promised() []time.Duration {
+	q.findPromised.Do(func() { q.promisedWidths = q.storage.Promised(q.tenant) })
+	return q.promisedWidths
+}
+
+// standsInFor returns the promised widths in whose place a day's windows of a width are read.
+func (q *Querier) standsInFor(d *view.Day, width time.Duration) (widths []time.Duration) {
+	g := d.Own(width)
+	if g == nil || !g.Derivation().Partial {
+		return nil
+	}
+	for _, other := range q.promised() {
+		if d.StandsIn(g, other) {
+			widths = append(widths, other)
+		}
+	}
+	return widths
+}
+
+// expiryOn is expiryOf for one day. Windows that stand in for others last as long as those would.
+func (q *Querier) expiryOn(d *view.Day, width time.Duration) lifetime.Expiry {
+	e := q.expiryOf(width)
+	if e.Last <= d.Start {
+		return e
+	}
+	for _, other := range q.standsInFor(d, width) {
+		promised := q.expiryOf(other)
+		e = e.Longer(&promised)
+	}
+	return e
 }

@@ -113,28 +113,39 @@ func (c *comparison) whole() WindowRange {
 
 // firstGone finds the first series that satisfies ms and wanted, and of which samples are gone.
 // It returns the ends of the windows that know of those; none if there is no such series.
-func (c *comparison) firstGone(ms []*labels.Matcher, wanted func(labels.Labels) bool) ([]int64, error) {
-	ctx, q, r := context.Background(), c.querier(), c.whole()
+func (c *comparison) firstGone(ms []*labels.Matcher, wanted func(labels.Labels) bool) (ends []int64, err error) {
+	err = c.eachGone(context.Background(), ms, wanted, func(_ *window.Windows, gone []int64) bool {
+		ends = gone
+		return false
+	})
+	return ends, err
+}
+
+// eachGone visits, until visit returns false, the windows of each series that satisfies ms and
+// wanted, and of which samples are gone. Gone are the ends of the windows that know of those. A
+// nil wanted accepts all.
+func (c *comparison) eachGone(ctx context.Context, ms []*labels.Matcher, wanted func(labels.Labels) bool, visit func(stored *window.Windows, gone []int64) bool) error {
+	q, r := c.querier(), c.whole()
 	defer func() { c.damaged = c.damaged || len(q.Warnings()) > 0 }()
-	set, err := q.selectLate(ctx, &seriesCharge{}, latePart{span{r.Min, r.Max - 1}, r.Width, c.base}, r, ms)
+	set, err := q.selectLate(ctx, &seriesCharge{}, latePart{span{r.Min, r.Max - 1}, r.Width, c.base, lifetime.Never()}, r, ms)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	reader := set.reader()
 	defer reader.Close()
 	for i := range set.Len() {
-		if set.places[1][i] < 0 || !wanted(set.Labels(i)) {
+		if set.places[1][i] < 0 || wanted != nil && !wanted(set.Labels(i)) {
 			continue
 		}
 		made, stored, err := reader.read(ctx, i)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if ends := stored.Beyond(made, set.apart); len(ends) > 0 {
-			return ends, nil
+		if gone := stored.Beyond(made, set.apart); len(gone) > 0 && !visit(stored, gone) {
+			break
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // exceedsSamples reports whether samples are gone of a series that satisfies ms, and whose

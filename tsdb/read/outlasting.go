@@ -1,10 +1,8 @@
 package read
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"time"
+	"fmt"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -16,28 +14,28 @@ import (
 // are gone: those who choose what to ask for must find them. No samples may be read from them.
 // They are void when q is closed.
 func (q *Querier) outlasting() (all []*Querier) {
-	of := map[time.Duration]*Querier{}
+	of := map[string]*Querier{} // by what decides the expiry
 	for _, c := range q.Coverage() {
 		widths := c.Partial
 		if n := len(c.Widths); n > 0 && !c.Raw {
 			widths = c.Widths[n-1:]
 		}
 		for _, width := range widths {
-			i, _ := slices.BinarySearchFunc(q.days(), c.Min, func(d *view.Day, start int64) int { return cmp.Compare(d.Start, start) })
-			d := q.days()[i]
+			d := q.day(c.Min)
+			key, expiry := fmt.Sprint(width, q.standsInFor(d, width)), q.expiryOn(d, width)
 			g := d.Current(width)
 			if g == nil {
 				g = d.Base(width)
-				all = append(all, q.within(q.view, span{c.Min, c.Max}, q.expiryOf(width)))
+				all = append(all, q.within(q.view, span{c.Min, c.Max}, expiry))
 			}
 			if g == nil {
 				continue
 			}
-			if of[width] == nil {
-				of[width] = q.within(&view.View{}, span{q.asked, q.maxt}, q.expiryOf(width))
-				all = append(all, of[width])
+			if of[key] == nil {
+				of[key] = q.within(&view.View{}, span{q.asked, q.maxt}, expiry)
+				all = append(all, of[key])
 			}
-			of[width].readers = append(of[width].readers, generationReader{
+			of[key].readers = append(of[key].readers, generationReader{
 				Reader: block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts), held: g, flushes: g.Flushes,
 			})
 		}

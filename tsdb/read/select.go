@@ -59,6 +59,9 @@ type Querier struct {
 	findDays sync.Once
 	found    []*view.Day // see days
 
+	findPromised   sync.Once
+	promisedWidths []time.Duration // see promised
+
 	mu       sync.Mutex
 	warned   map[Damage]struct{}
 	warnings annotations.Annotations

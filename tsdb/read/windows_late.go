@@ -14,8 +14,9 @@ import (
 // latePart is whole days that have no current windows of a width.
 type latePart struct {
 	span
-	width time.Duration
-	base  *view.Generation // see view.Day.Base; with one, the part is one day
+	width  time.Duration
+	base   *view.Generation // see view.Day.Base; with one, the part is one day
+	expiry lifetime.Expiry
 }
 
 // lateWindows are the windows that a maker would store of a latePart, made on the way: of its
@@ -33,7 +34,7 @@ type lateWindows struct {
 func (q *Querier) selectLate(ctx context.Context, charge *seriesCharge, part latePart, r WindowRange, ms []*labels.Matcher) (*lateWindows, error) {
 	width := part.width.Milliseconds()
 	first, last := window.EndOf(r.Min, width), window.EndOf(r.Max, width)
-	s := &lateWindows{WindowSet: &WindowSet{}, width: width, first: first, last: last, expiry: q.expiryOf(part.width)}
+	s := &lateWindows{WindowSet: &WindowSet{}, width: width, first: first, last: last, expiry: part.expiry}
 	r.Min, r.Max = first-width+1, last
 	all := q.within(q.view, span{max(part.min, r.Min), min(part.max, r.Max)}, lifetime.Never())
 	samples, err := all.SelectColumns(charge.source(ctx), all.mint, all.maxt, ms...)

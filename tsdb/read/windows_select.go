@@ -15,9 +15,18 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 	s, charge := &WindowSet{}, &seriesCharge{budget: series.BudgetFrom(ctx)}
 	stored, late, rest := q.windowParts(&r)
 	if len(stored) > 0 {
-		source, err := q.selectStored(charge.source(ctx), q.windowMonths(stored, &r), ms)
+		longer := q.standIns(stored)
+		if len(longer) == 0 { // a month has one expiry for all its days
+			stored = q.windowMonths(stored, &r)
+		}
+		source, err := q.selectStored(charge.source(ctx), stored, ms)
 		if err != nil {
 			return nil, err
+		}
+		for i, g := range stored {
+			if e, found := longer[g.ID]; found {
+				source.expiry[i] = e
+			}
 		}
 		source.want(r)
 		s.sources = append(s.sources, source)

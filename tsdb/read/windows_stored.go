@@ -39,7 +39,7 @@ func (q *Querier) windowParts(r *WindowRange) (stored []*view.Generation, late [
 		case base == nil && n > 0 && late[n-1].base == nil && late[n-1].width == width && late[n-1].max == d.Start-1:
 			late[n-1].max = d.End - 1
 		default:
-			late = append(late, latePart{span{d.Start, d.End - 1}, width, base})
+			late = append(late, latePart{span{d.Start, d.End - 1}, width, base, q.expiryOn(d, width)})
 		}
 		if d.Start > left.min {
 			rest = append(rest, span{left.min, d.Start - 1})
@@ -50,6 +50,25 @@ func (q *Querier) windowParts(r *WindowRange) (stored []*view.Generation, late [
 		rest = append(rest, left)
 	}
 	return stored, late, rest
+}
+
+// standIns returns the expiry of those among stored that are read longer than their width is kept.
+func (q *Querier) standIns(stored []*view.Generation) (longer map[block.ID]lifetime.Expiry) {
+	for _, g := range stored {
+		d, width := q.day(g.ID.Start), g.ID.WindowWidth()
+		if len(q.standsInFor(d, width)) == 0 {
+			continue
+		}
+		own, extended := q.expiryOf(width), q.expiryOn(d, width)
+		if _, differ := own.Lacks(&extended).End(d.Start, d.End); !differ {
+			continue
+		}
+		if longer == nil {
+			longer = map[block.ID]lifetime.Expiry{}
+		}
+		longer[g.ID] = extended
+	}
+	return longer
 }
 
 // storedWindows are the windows that are stored of a selection.

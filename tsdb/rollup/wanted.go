@@ -43,6 +43,20 @@ func (w *Wanted) Awaited(d *view.Day, now time.Time) []time.Duration {
 	return d.Missing(widths)
 }
 
+// StandsIn reports whether a day's windows g must stay, whatever their age, in place of promised
+// ones that cannot be made of them.
+func (w *Wanted) StandsIn(d *view.Day, g *view.Generation, now time.Time) bool {
+	replaces := func(width time.Duration) bool {
+		return d.StandsIn(g, width) && d.End > w.removable(d.Tenant, width, now).First
+	}
+	for width, keep := range w.named(d.Tenant) {
+		if (keep == 0 || d.End > now.Add(-keep).UnixMilli()) && replaces(width) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(w.set(), replaces)
+}
+
 // Promised returns the widths that are set, and those that a tenant's policies name.
 func (w *Wanted) Promised(tenant series.TenantID) []time.Duration {
 	widths := w.set()
@@ -65,7 +79,7 @@ func (w *Wanted) made(d *view.Day, now time.Time) []time.Duration {
 	}
 	slices.Sort(widths)
 	return slices.DeleteFunc(slices.Compact(widths), func(width time.Duration) bool {
-		return width == 0 || d.End <= w.removable(d.Tenant, width, now).First
+		return width == 0 || d.End <= w.removable(d.Tenant, width, now).First && !w.StandsIn(d, d.Own(width), now)
 	})
 }
 

@@ -128,6 +128,17 @@ func (d *Day) Needs(width time.Duration, g *Generation) bool {
 	return base != nil && base.ID.WindowWidth() < width && slices.Contains(d.Bases(width), g)
 }
 
+// StandsIn reports whether the windows g know of samples that those of a width lack for good: the
+// samples are gone, and g's width does not divide that one. They are all that the day can offer
+// in their place.
+func (d *Day) StandsIn(g *Generation, width time.Duration) bool {
+	if g == nil || !g.Derivation().Partial || g.ID.WindowWidth() == 0 || width%g.ID.WindowWidth() == 0 {
+		return false
+	}
+	base := d.Base(width)
+	return base == nil || g.Series() > base.Series() || g.Derivation().Mixed && !base.Derivation().Mixed
+}
+
 // Current returns the windows of a width if they know of all that the day's samples and its
 // narrower windows tell, else nil.
 func (d *Day) Current(width time.Duration) *Generation {
