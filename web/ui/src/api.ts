@@ -75,7 +75,7 @@ export interface MemoryUse { name: string; bytes: number; peakBytes: number; ref
 export interface Damage { parts: DamagedPart[]; blocks: { file: string; offset: number; bytes: number }[]; setAsideBytes: number }
 export interface DamagedPart { tenant: number; generation: number; resolution: string; start: number; part: string }
 export interface Deletion {
-  asked: string; selectors: string[]; minTime: number; maxTime: number; state: string; error?: string
+  asked: string; selectors: string[]; minTime: number; maxTime: number; state: string; error?: string; warning?: string
   series: number; samples: number; bytesFreed: number; seconds: number
 }
 // RetentionReport is what retention would remove; the last of its policies is about all

@@ -81,7 +81,7 @@ export function Deletions() {
                 <tr key={d.asked + d.selectors.join()}>
                   <td class="when lead">{formatTime(Math.floor(Date.parse(d.asked) / 1000) * 1000, utc)}</td>
                   <td class="line"><Long text={d.selectors.join(' ')} /></td>
-                  <td class="lead"><em class={'state ' + d.state}>{d.state}</em>{d.error && visible(d.error)}</td>
+                  <td class="lead"><em class={'state ' + d.state}>{d.state}</em>{d.error && visible(d.error)}{d.warning && visible(d.warning)}</td>
                   <td class="number" data-label="Samples">{count(d.samples)} of {count(d.series)} series</td>
                   <td class="number" data-label="Freed">{formatNumber(d.bytesFreed, 'bytes')}</td>
                   <td class="number" data-label="Took">{formatNumber(d.seconds, 'seconds')}</td>
