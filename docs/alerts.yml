@@ -79,7 +79,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A scrape job cannot be built, has an invalid target, or cannot read a target file
+          summary: A scrape job cannot be built, has an invalid target, or its discovery fails
           action: The missing targets have no series `up`. The Targets page names the job and the reason, and so does `varve check-config`.
       - alert: VarveFlushesLag
         expr: varve_tsdb_frozen_epochs > 2
