@@ -55,7 +55,7 @@ func thinnedNode(t *testing.T) *node {
 	must(err)
 	n.db.SetLifetimes([]tsdb.Lifetime{{
 		Applies:   func(_ series.TenantID, resolution uint8) bool { return resolution == 0 },
-		Selectors: [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchRegexp, labels.MetricName, "g|young")}},
+		Selectors: [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchRegexp, series.MetricName, "g|young")}},
 		Keep:      60 * time.Hour,
 	}})
 	return n
@@ -128,7 +128,7 @@ func TestRemoteReadSaysWhatIsGone(t *testing.T) {
 			raw, err := (&prompb.ReadRequest{
 				Queries: []*prompb.Query{{
 					StartTimestampMs: daysAgo(c.from).UnixMilli(), EndTimestampMs: daysAgo(c.to).UnixMilli(),
-					Matchers: []*prompb.LabelMatcher{{Name: labels.MetricName, Value: "g"}},
+					Matchers: []*prompb.LabelMatcher{{Name: series.MetricName, Value: "g"}},
 				}},
 				AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{kind},
 			}).Marshal()

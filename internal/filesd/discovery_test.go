@@ -2,6 +2,7 @@ package filesd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -102,7 +103,9 @@ func follow(t *testing.T, registry *prometheus.Registry, status *Status, configs
 	go func() { ended <- m.Run() }()
 	t.Cleanup(func() {
 		cancel()
-		<-ended
+		if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
 	})
 	if err := m.ApplyConfig(map[string]discovery.Configs{"j": configs}); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/series"
 )
 
 // metricIncomplete is in the answer of a federation that lacks samples.
@@ -50,7 +51,7 @@ func (a *API) federate(ctx context.Context, c *call) error {
 	}
 	budget.Settle()
 	if lacks.refusal() != nil { // a scraper sees no header
-		samples = append(samples, promql.Sample{Metric: labels.FromStrings(labels.MetricName, metricIncomplete), T: milliseconds(a.deps.Now()), F: 1})
+		samples = append(samples, promql.Sample{Metric: labels.FromStrings(series.MetricName, metricIncomplete), T: milliseconds(a.deps.Now()), F: 1})
 	}
 	slices.SortStableFunc(samples, func(x, y promql.Sample) int {
 		return strings.Compare(x.Metric.Get(labels.MetricName), y.Metric.Get(labels.MetricName))
