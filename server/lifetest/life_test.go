@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,7 @@ const stepsPerLife = 30
 func TestLife(t *testing.T) {
 	// The first response starts a goroutine that never ends. It must not belong to a bubble.
 	new(fasthttp.ResponseHeader).Header()
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small, and collecting it took a third of the time
 	list, fixed := seedsToLive(t)
 	seen := map[string]int{}
 	for _, seed := range list {

@@ -221,8 +221,8 @@ func (l *life) checkFederation() {
 	}
 }
 
-// checkListings wants each series that has something kept in the time. A listing may round the
-// time to whole days, and may have expired series until their rows go. Deleted ones it must not have.
+// checkListings wants each series that has something kept in the time. A listing may also have
+// a series whose samples, expired or not, lie on both sides of the time or on its days.
 func (l *life) checkListings(r read) {
 	m := l.model
 	path := pick(l.dice, "/api/v1/series", "/api/v1/label/s/values", "/api/v1/labels")
@@ -236,7 +236,7 @@ func (l *life) checkListings(r read) {
 			word = `"env"`
 		}
 		must[word] = must[word] || slices.ContainsFunc(s.between(r.from, r.to), func(p sample) bool { return m.kept(s, p) })
-		may[word] = may[word] || len(s.between(floor(r.from, day)-day, floor(r.to, day)+day)) > 0
+		may[word] = may[word] || len(s.between(0, floor(r.to, day)+day)) > 0 && len(s.between(floor(r.from, day)-day, m.now)) > 0
 	}
 	for _, word := range slices.Sorted(maps.Keys(must)) {
 		if shown := bytes.Contains(listed.Data, []byte(word)); shown && !may[word] || !shown && must[word] {
