@@ -47,7 +47,7 @@ func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store) *alertmana
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
 		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax,
 		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Term: a.common.term, Confirm: a.common.confirm,
-		Log: a.node.log, Registerer: a.node.registry,
+		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
 	})
 }
 

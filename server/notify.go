@@ -35,7 +35,7 @@ func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper) *a
 	a := &alerting{node: n, common: o.common, known: o.known, omitted: newOmissions(n, c)}
 	a.outside = notify.New(c.Scrape.Jobs.Alerting(), notify.Options{
 		ExternalLabels: c.Scrape.Jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
-		Confirm: o.common.confirm, Log: n.log, Registerer: n.registry,
+		Confirm: o.common.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
 	a.embedded, a.serving = a.newEmbedded(c.Alertmanager, o.store), make(chan struct{}, alertmanagerConcurrency)
 	return a

@@ -34,7 +34,7 @@ func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabe
 func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, active func() bool) *scrape.Scraper {
 	return scrape.New(to, db.Queryable(series.DefaultTenant), c.Scrape.Jobs, scrape.Options{
 		LabelRules: labelRules(c), Stored: to.Stored, StartTimestamps: c.Scrape.StartTimestamps,
-		Log: n.log, Registerer: n.registry, Active: active, Recovered: db.Recovered,
+		Log: n.log, Registerer: n.registry, Active: active, Recovered: db.Recovered, HTTP: n.options.clientOptions(),
 	})
 }
 
