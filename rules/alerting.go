@@ -53,13 +53,18 @@ func (a *alerting) queries() bool {
 	})
 }
 
-// each visits the pending, firing and recently resolved alerts. An unproven alert must not be sent
-// as firing.
-func (a *alerting) each(visit func(alert *promrules.Alert, unproven bool)) {
-	a.machine.ForEachActiveAlert(func(alert *promrules.Alert) { visit(alert, false) })
+// each visits the pending, firing and recently resolved alerts.
+func (a *alerting) each(visit func(alert *promrules.Alert, may sending)) {
+	a.machine.ForEachActiveAlert(func(alert *promrules.Alert) { visit(alert, sendAll) })
 	for _, w := range a.waiting {
-		if !w.hint {
-			visit(&w.Alert, w.muted || w.stored())
+		switch {
+		case w.hint:
+		case w.stored(): // it waits for the first round
+			visit(&w.Alert, sendNothing)
+		case w.muted:
+			visit(&w.Alert, sendResolved)
+		default:
+			visit(&w.Alert, sendAll)
 		}
 	}
 }

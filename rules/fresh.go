@@ -186,7 +186,7 @@ func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher
 		if filled == 0 {
 			next = max(2*empty, outageStep)
 		}
-		if next > outageMax {
+		if filled == 0 && empty >= outageMax {
 			return s.start, nil
 		}
 		found := false

@@ -61,7 +61,7 @@ func (r *rule) status() status.Rule {
 		return s
 	}
 	alerts := []status.Alert{}
-	r.alerting.each(func(a *promrules.Alert, _ bool) {
+	r.alerting.each(func(a *promrules.Alert, _ sending) {
 		if a.State != promrules.StateInactive {
 			state = max(state, a.State)
 			alerts = append(alerts, status.Alert{

@@ -36,13 +36,7 @@ func (g *Group) eachAlert(visit func(rule *origin, a *promrules.Alert, may sendi
 		if r.alerting == nil {
 			continue
 		}
-		r.alerting.each(func(a *promrules.Alert, unproven bool) {
-			if unproven {
-				visit(&r.origin, a, sendResolved)
-			} else {
-				visit(&r.origin, a, sendAll)
-			}
-		})
+		r.alerting.each(func(a *promrules.Alert, may sending) { visit(&r.origin, a, may) })
 	}
 	for _, old := range g.retired {
 		for _, w := range old.alerts {
