@@ -1,0 +1,157 @@
+package twin
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/storage"
+)
+
+// difference is an intended one.
+type difference struct{ when, prometheus, varve string }
+
+// differences is the whole list. The comment above an entry names the code that allows for it.
+var differences = []difference{
+	// amendments.stopped, restore and newManager
+	{"a restart or a new leader", "Alerts begin anew. `for` is restored in part, and the first two evaluations write no `ALERTS`.",
+		"Alerts go on with their start, `for` and `keep_firing_for`, for an outage up to `rules.alert.for-outage-tolerance`. After a longer one they are resolved or begin anew."},
+	// amendments.release and survey
+	{"an alert would begin to fire just after a start", "It fires, also on old samples or on the gap.",
+		"It stays pending while a series of its input has no sample since the start, at most `rules.alert.warm-up`."},
+	{"a pending alert after a restart", "It may begin anew.",
+		"It fires on time once its input is newer than the start. Until then the outage does not count towards `for`."},
+	{"an alert that its query does not return after a restart", "It expires at the Alertmanager.",
+		"It stays until its input is back, at most `rules.alert.warm-up`, and is then resolved. It is not sent if it has expired."},
+	// amendments.update
+	{"a rule moves, or its file or group is renamed", "Its alerts begin anew, and its series get stale markers.",
+		"Alerts and series go on. The alerts are sent again at once."},
+	{"rules with one name and equal labels change places", "Alerts stay with the position.", "Alerts stay with the expression."},
+	// amendments.remove and repeatedResolutions
+	{"an alerting rule is removed", "Its alerts expire at the Alertmanager.",
+		"They are resolved after two intervals, or at the next start. The resolution is repeated for 15 minutes."},
+	// lastGoodLoader
+	{"a reload with a broken rule file", "It fails, and no rule changes.", "It fails, and the other rule files take effect."},
+	{"a reload changes an external label", "`$externalLabels` changes only in groups that were edited too.", "It changes in all groups."},
+	// outages
+	{"the embedded Alertmanager restarts", "Alertmanager forgets its alerts.",
+		"It keeps them, and firing ones get their lifetime anew. One that has expired meanwhile is not notified alone until its rule sends it."},
+	{"an alert is sent again after its end was notified", "Alertmanager may merge it with the old one for up to 30 minutes, which keeps the older start.", "The embedded Alertmanager has dropped the old one."},
+	// firstScrapes
+	{"the first scrape after a restart has a duplicate or older timestamp", "The sample is refused.",
+		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker."},
+	// differsByRounding
+	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
+		"Windows are added. The test allows a relative difference of 1e-12."},
+	// compareQuery
+	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The answer warns that the others are approximate."},
+	// expiredCount
+	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted."},
+}
+
+var rewrite = flag.Bool("rewrite", false, "write the table of docs/DIFFERENCES.md anew")
+
+func TestDifferencesAreDocumented(t *testing.T) {
+	const page, begin, end = "../../docs/DIFFERENCES.md", "<!-- differences: generated -->\n", "<!-- differences: end -->"
+	want := "| When | Prometheus | Varve |\n|---|---|---|\n"
+	for _, d := range differences {
+		want += fmt.Sprintf("| %s | %s | %s |\n", d.when, d.prometheus, d.varve)
+	}
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(text), begin)
+	switch got, after, found := strings.Cut(rest, end); {
+	case !found:
+		t.Fatalf("%s has no generated section", page)
+	case got == want:
+	case !*rewrite:
+		t.Fatalf("%s is not current: run go test ./server/twin -run Documented -rewrite", page)
+	default:
+		if err := os.WriteFile(page, []byte(before+begin+want+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// differsByRounding allows for another order of additions.
+func differsByRounding(a, b float64) bool { return math.Abs(a-b) <= 1e-12*math.Abs(b) }
+
+// expiredCount returns how many of a series' first samples a retention policy may have taken.
+func (w *twins) expiredCount(metric string, times []int64) int {
+	if !w.settings.expiry || metric != expiringMetric {
+		return 0
+	}
+	count, _ := slices.BinarySearch(times, time.Now().Truncate(beat).Add(beat-expiringKeep).UnixMilli())
+	return count
+}
+
+// repeatedResolutions returns a function that tells whether a sent alert repeats a resolution of
+// a removed rule.
+func (a *amendments) repeatedResolutions() func(model.Alert) bool {
+	seen := map[string]bool{}
+	return func(alert model.Alert) bool {
+		if !alert.Resolved() {
+			return false
+		}
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		own := alert.Labels.Clone()
+		delete(own, siteLabel)
+		key := fmt.Sprint(own, alert.StartsAt, alert.EndsAt)
+		repeated := seen[key]
+		seen[key] = true
+		return repeated && a.removedNames[alert.Name()]
+	}
+}
+
+// firstScrapes hides from the scrape loop that a series' first sample after a start was refused.
+type firstScrapes struct {
+	storage.AppendableV2
+	committed *sync.Map // hashes of series
+}
+
+func newFirstScrapes(to storage.AppendableV2) firstScrapes { return firstScrapes{to, new(sync.Map)} }
+
+func (f firstScrapes) AppenderV2(ctx context.Context) storage.AppenderV2 {
+	return &firstScrape{AppenderV2: f.AppendableV2.AppenderV2(ctx), committed: f.committed}
+}
+
+type firstScrape struct {
+	storage.AppenderV2
+	committed *sync.Map
+	appended  []uint64
+}
+
+func (f *firstScrape) Append(ref storage.SeriesRef, ls labels.Labels, st, ms int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, o storage.AOptions) (storage.SeriesRef, error) {
+	ref, err := f.AppenderV2.Append(ref, ls, st, ms, v, h, fh, o)
+	if _, known := f.committed.Load(ls.Hash()); known || value.IsStaleNaN(v) {
+		return ref, err
+	}
+	f.appended = append(f.appended, ls.Hash())
+	if errors.Is(err, storage.ErrOutOfOrderSample) || errors.Is(err, storage.ErrDuplicateSampleForTimestamp) {
+		ref, _ = f.AppenderV2.(storage.GetRef).GetRef(ls, ls.Hash())
+		return ref, nil
+	}
+	return ref, err
+}
+
+func (f *firstScrape) Commit() error {
+	for _, hash := range f.appended {
+		f.committed.Store(hash, true)
+	}
+	return f.AppenderV2.Commit()
+}

@@ -1,0 +1,200 @@
+package twin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"github.com/varve-db/varve/server"
+	"github.com/varve-db/varve/server/config"
+)
+
+// varve is one node or a cluster.
+type varve struct {
+	w       *twins
+	outside *outside
+	client  *http.Client
+	nodes   []*node
+}
+
+type node struct {
+	name, host string
+	// Of the running process; served is nil while there is none.
+	sockets sockets
+	process *server.Node
+	served  chan error
+}
+
+func (w *twins) newVarve() *varve {
+	v := &varve{w: w, outside: w.openOutside("varve")}
+	v.client = newClient(v.outside.network.Host("operator", "127.0.1.2"))
+	for i := range w.settings.nodes {
+		v.nodes = append(v.nodes, &node{name: fmt.Sprint("node", i+1), host: fmt.Sprint("127.0.0.", i+1)})
+	}
+	return v
+}
+
+func (v *varve) arguments(n *node) []string {
+	f := &v.w.files
+	args := append([]string{
+		"--config.file=" + f.path("varve.yml"), "--alertmanager.config.file=" + f.path("alertmanager.yml"),
+		"--storage.path=" + n.name, "--storage.memory=256MiB", "--storage.disk-reserve=0", "--retention.time=1000d",
+		"--http.listen=" + n.host + ":7480", "--web.external-url=" + externalURL, "--web.enable-admin-api", "--web.enable-lifecycle",
+		"--self-scrape.interval=0",
+	}, v.w.settings.flags...)
+	if len(v.nodes) == 1 {
+		return args
+	}
+	var all []string
+	for _, other := range v.nodes {
+		all = append(all, other.host+":7481")
+	}
+	return append(args, "--cluster.join="+strings.Join(all, ","), "--cluster.name="+n.name,
+		"--cluster.listen="+n.host+":7481", "--cluster.address="+n.host+":7481")
+}
+
+// start returns when the nodes are ready.
+func (v *varve) start(nodes ...*node) {
+	for _, n := range nodes {
+		sources := config.Sources{Args: v.arguments(n), ReadFile: os.ReadFile}
+		load := func() (config.Config, error) { return config.Load(sources) }
+		c, err := load()
+		v.w.must(err)
+		n.sockets = newSockets(v.outside.network.Host(n.name, n.host))
+		n.process, err = server.Open(context.Background(), c, server.Options{
+			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true,
+		})
+		v.w.must(err)
+		process, served := n.process, make(chan error, 1)
+		n.served = served
+		go func() { served <- process.Serve(context.Background()) }()
+	}
+	for _, n := range nodes {
+		select {
+		case <-n.process.Ready():
+		case err := <-n.served:
+			n.served = nil
+			v.w.t.Fatalf("%s ended: %v", n.name, err)
+		case <-time.After(beat):
+			v.w.t.Fatalf("%s is not ready after %s", n.name, beat)
+		}
+	}
+}
+
+func (v *varve) stop(nodes ...*node) {
+	for _, n := range nodes {
+		n.process.Quit()
+	}
+	for _, n := range nodes {
+		if err := n.wait(); err != nil {
+			v.w.t.Errorf("stop %s: %v", n.name, err)
+		}
+	}
+}
+
+func (n *node) wait() error {
+	err := <-n.served
+	n.served = nil
+	n.sockets.end()
+	synctest.Wait()
+	return err
+}
+
+// kill leaves what kill -9 does: the files of this moment and closed sockets. The node's
+// goroutines end on a folder that is then thrown away.
+func (v *varve) kill(nodes ...*node) {
+	synctest.Wait()
+	for _, n := range nodes {
+		v.w.must(os.CopyFS(n.name+".killed", os.DirFS(n.name)))
+	}
+	for _, n := range nodes {
+		n.sockets.end()
+	}
+	synctest.Wait()
+	for _, n := range nodes {
+		n.process.Quit()
+	}
+	for _, n := range nodes {
+		_ = n.wait() // it has lost its listeners
+		v.w.must(os.RemoveAll(n.name))
+		v.w.must(os.Rename(n.name+".killed", n.name))
+	}
+}
+
+func (v *varve) running() []*node {
+	return slices.DeleteFunc(slices.Clone(v.nodes), func(n *node) bool { return n.served == nil })
+}
+
+// roles waits until a running node leads the samples' log.
+func (v *varve) roles() (leader *node, followers []*node) {
+	running := v.running()
+	if len(v.nodes) == 1 {
+		return running[0], nil
+	}
+	for began := time.Now(); time.Since(began) < beat; time.Sleep(100 * time.Millisecond) {
+		var status struct {
+			Data struct {
+				Groups []struct{ Name, Leader string }
+			}
+		}
+		v.w.must(json.Unmarshal(v.call(running[0], "GET", "/api/v1/status/cluster", nil), &status))
+		for _, g := range status.Data.Groups {
+			if i := slices.IndexFunc(running, func(n *node) bool { return n.name == g.Leader }); i >= 0 && g.Name == "samples" {
+				leader = running[i]
+				return leader, slices.Delete(running, i, i+1)
+			}
+		}
+	}
+	v.w.t.Fatalf("no node leads after %s", beat)
+	return nil, nil
+}
+
+// awaitWrites waits until a new cluster is complete.
+func (v *varve) awaitWrites() {
+	for _, n := range v.running() {
+		for began := time.Now(); time.Since(began) < beat; time.Sleep(100 * time.Millisecond) {
+			if status, _ := v.request(n, "POST", "/api/v1/import", nil); status != http.StatusServiceUnavailable {
+				break
+			}
+		}
+	}
+}
+
+// any returns the running nodes in turn.
+func (v *varve) any() *node {
+	running := v.running()
+	v.w.requests++
+	return running[v.w.requests%len(running)]
+}
+
+// request takes headers as pairs of a name and a value.
+func (v *varve) request(n *node, method, path string, body []byte, headers ...string) (status int, answer []byte) {
+	r, err := http.NewRequest(method, "http://"+n.host+":7480"+path, bytes.NewReader(body))
+	v.w.must(err)
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
+	response, err := v.client.Do(r)
+	v.w.must(err)
+	defer response.Body.Close()
+	answer, err = io.ReadAll(response.Body)
+	v.w.must(err)
+	return response.StatusCode, answer
+}
+
+// call is a request that has to succeed.
+func (v *varve) call(n *node, method, path string, body []byte, headers ...string) []byte {
+	status, answer := v.request(n, method, path, body, headers...)
+	if status/100 != 2 {
+		v.w.t.Fatalf("%s %s at %s: %d %s", method, path, n.name, status, answer)
+	}
+	return answer
+}
