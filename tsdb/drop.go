@@ -47,8 +47,10 @@ func (u *upkeep) Drop(ctx context.Context, parts []Partition) error {
 }
 
 // thinned returns parts without those that windows are still to be made of, and without the
-// samples of windows that a deletion may take away to be made again. The caller holds dropMu.
+// samples of windows that may have to be made again: a deletion may take them away, or the log
+// may hold late samples of their day. The caller holds dropMu.
 func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
+	inDoubt := u.erasing || u.epochs.recovering() // before the view, which then has the log's samples
 	v, err := u.current.Acquire()
 	if err != nil {
 		return parts, err
@@ -71,7 +73,7 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 			return slices.ContainsFunc(awaited, needs) || u.windows.StandsIn(day, own, u.lifetimes.Now())
 		}
 		outlasts := func(g *view.Generation) bool { return !going(g.ID.WindowWidth()) }
-		return len(awaited) > 0 || u.erasing && slices.ContainsFunc(day.Windows, outlasts)
+		return len(awaited) > 0 || inDoubt && slices.ContainsFunc(day.Windows, outlasts)
 	}), nil
 }
 

@@ -652,3 +652,27 @@ func (a *aging) wholeHas(name string, n int) {
 		}
 	}
 }
+
+// TestNoThinningBeforeTheLogIsReplayed starts after a long stop, with samples in the log that
+// the day's windows have already.
+func TestNoThinningBeforeTheLogIsReplayed(t *testing.T) {
+	a := newAging(t, time.Hour)
+	a.fill("g")
+	a.write("g", a.day+1, 1440, 1440)
+	a.write("g", a.day+2, 1, 1)
+	a.must(a.db.Close())
+	held := holdLog(a.store)
+	a.db = start(t, held, testOptions())
+	a.setWidths(time.Hour)
+	a.keep("raw all 72h")
+	err := a.db.Drop(t.Context(), []Partition{{Tenant: series.DefaultTenant, Resolution: block.Raw, Start: a.day}})
+	close(held.release)
+	a.must(err)
+	a.must(a.db.Recovered(t.Context()))
+	a.onDisk("[0s 1h0m0s]")
+	a.downsample()
+	a.expire()
+	a.onDisk("[1h0m0s]")
+	a.has("g", "60m=1441")
+	a.must(a.db.Close())
+}
