@@ -67,6 +67,11 @@ func (d *reading) widthAlone(c Coverage, from, to int64) int64 {
 	// A selector of instants knows the time of a window's last sample: its beginning is exact.
 	begins := func(w int64) bool { return from+1 < c.Min || from%w == 0 || d.span == 0 }
 	ends := func(w int64) bool { return to > c.Max || to%w == 0 || c.hasSamples(floor(to, w)+1) }
+	// A sample at the part's first millisecond belongs to a window that ends there.
+	covers := func(w int64) bool { return from <= c.Min-w || from%w == 0 || d.span == 0 }
+	if w := d.coarsestOf(c, func(w int64) bool { return covers(w) && ends(w) }); w > 0 {
+		return w
+	}
 	if w := d.coarsestOf(c, func(w int64) bool { return begins(w) && ends(w) }); w > 0 || len(c.Widths) == 0 {
 		return w
 	}
