@@ -160,7 +160,7 @@ type response struct {
 	body   []byte
 }
 
-// ask sends a request, again while a cluster has no leader.
+// ask sends a request, again while a cluster has no leader or flushes are behind.
 func (l *life) ask(n *node, r request) response {
 	for tries := 1; ; tries++ {
 		q, err := http.NewRequestWithContext(l.t.Context(), r.method, n.url()+r.path+"?"+r.form.Encode(), bytes.NewReader(r.body))
@@ -174,7 +174,7 @@ func (l *life) ask(n *node, r request) response {
 		body, err := io.ReadAll(reply.Body)
 		l.must(err)
 		l.must(reply.Body.Close())
-		if reply.StatusCode != http.StatusServiceUnavailable || l.alone() || tries == 10 {
+		if reply.StatusCode != http.StatusServiceUnavailable || tries == 10 {
 			return response{reply.StatusCode, reply.Header, body}
 		}
 		time.Sleep(time.Second)
