@@ -92,9 +92,13 @@ func TestTheProbesOfAnAlertmanager(t *testing.T) {
 	n.get("/alertmanager/-/healthy").want(t, "healthy", 200, "healthy")
 	n.get("/alertmanager/-/ready").want(t, "ready", 200, "")
 	n.get("/alertmanager/metrics").want(t, "metrics for a stranger", 401, "")
-	metrics := n.do("GET", "/alertmanager/metrics", "", "Authorization", "Bearer "+tokenOf("read"))
-	for name, want := range map[string]bool{"alertmanager_notifications_total": true, "varve_alertmanager_active": true, "go_goroutines": true, "varve_rules_": false} {
-		if strings.Contains(metrics.body, "\n"+name) != want {
+	var metrics string
+	await(t, func() bool { // the pipelines start in the background
+		metrics = n.do("GET", "/alertmanager/metrics", "", "Authorization", "Bearer "+tokenOf("read")).body
+		return strings.Contains(metrics, "\nalertmanager_notifications_total")
+	})
+	for name, want := range map[string]bool{"varve_alertmanager_active": true, "go_goroutines": true, "varve_rules_": false} {
+		if strings.Contains(metrics, "\n"+name) != want {
 			t.Errorf("%s is in the metrics: %t", name, !want)
 		}
 	}
