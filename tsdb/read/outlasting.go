@@ -3,9 +3,11 @@ package read
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/chunks/window"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -33,6 +35,9 @@ func (q *Querier) outlasting() (all []*Querier) {
 			}
 			if of[key] == nil {
 				of[key] = q.within(&view.View{}, span{q.asked, q.maxt}, expiry)
+				if q.maxt < math.MaxInt64-width.Milliseconds() { // windows are stored by their ends
+					of[key].maxt = window.EndOf(q.maxt, width.Milliseconds())
+				}
 				all = append(all, of[key])
 			}
 			of[key].readers = append(of[key].readers, generationReader{
