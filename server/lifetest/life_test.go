@@ -27,22 +27,17 @@ import (
 )
 
 // fixedSeeds take every kind of step between them.
-var fixedSeeds = []uint64{1, 19, 511}
+var fixedSeeds = []uint64{1, 19, 490, 511}
 
 const stepsPerLife = 30
 
 func TestLife(t *testing.T) {
-	// The first response starts a goroutine that never ends. It must not belong to a bubble.
-	new(fasthttp.ResponseHeader).Header()
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small, and collecting it took a third of the time
 	list, fixed := seedsToLive(t)
 	seen := map[string]int{}
 	for _, seed := range list {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			// Two collections empty the pools, which hold timers and channels of the last bubble.
-			runtime.GC()
-			runtime.GC()
-			bubble.Test(t, func(t *testing.T) { newLife(t, seed, seen).live() })
+			inBubble(t, func(t *testing.T) { newLife(t, seed, seen).live() })
 		})
 	}
 	for _, what := range slices.Sorted(maps.Keys(seen)) {
@@ -53,6 +48,15 @@ func TestLife(t *testing.T) {
 			t.Errorf("no fixed seed takes the step %q", s.name)
 		}
 	}
+}
+
+func inBubble(t *testing.T, f func(*testing.T)) {
+	// The first response starts a goroutine that never ends. It must not belong to a bubble.
+	new(fasthttp.ResponseHeader).Header()
+	// Two collections empty the pools, which hold timers and channels of the last bubble.
+	runtime.GC()
+	runtime.GC()
+	bubble.Test(t, f)
 }
 
 func seedsToLive(t *testing.T) (list []uint64, fixed bool) {
@@ -112,17 +116,14 @@ func newLife(t *testing.T, seed uint64, seen map[string]int) *life {
 	return l
 }
 
-func (l *life) live() {
+// begin starts an empty node, and writes some days.
+func (l *life) begin(draw func() settings) {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
 	sleep(l.dice.Int64N(40 * day))
 	l.born = l.now()
 	l.connect()
 	l.nodes = []*node{l.newNode(1, settings{})}
-	defer func() {
-		l.stop(l.nodes...)
-		time.Sleep(time.Hour) // fasthttp's workers end
-	}()
-	first := l.valid(func() settings { return l.dice.firstSettings(l.tenants) })
+	first := l.valid(draw)
 	l.nodes[0].settings, l.model.settings = first, first
 	l.tell("start with grace %s, lookback %s, clock in doubt %t, %s", duration(l.model.grace), duration(l.lookback), l.model.doubted, first)
 	l.start()
@@ -132,6 +133,16 @@ func (l *life) live() {
 	}
 	l.writeHistory()
 	l.model.age(l.now())
+}
+
+func (l *life) end() {
+	l.stop(l.nodes...)
+	time.Sleep(time.Hour) // fasthttp's workers end
+}
+
+func (l *life) live() {
+	defer l.end()
+	l.begin(func() settings { return l.dice.firstSettings(l.tenants) })
 	for range stepsPerLife {
 		s := l.nextStep()
 		l.seen["step: "+s.name]++

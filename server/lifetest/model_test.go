@@ -288,13 +288,25 @@ func (m *model) whole(list []*series, from, to int64, suits resolutions) bool {
 	for ; from <= to; from = floor(from, day) + day {
 		found := false
 		for r := range widths {
-			found = found || suits.has(r) && !slices.ContainsFunc(list, func(s *series) bool { return !m.wholeFrom(s, r, from) })
+			judged, start := list, from
+			if r == raw && !m.hasSamples(list[0].tenant, floor(from, day)) {
+				// The server judges a day without samples as one, whatever is asked of it.
+				judged, start = m.selected(list[0].tenant, everything), floor(from, day)
+			}
+			found = found || suits.has(r) && !slices.ContainsFunc(judged, func(s *series) bool { return !m.wholeFrom(s, r, start) })
 		}
 		if !found {
 			return false
 		}
 	}
 	return true
+}
+
+// hasSamples reports whether a tenant's day keeps any sample as it was written.
+func (m *model) hasSamples(tenant string, start int64) bool {
+	return slices.ContainsFunc(m.selected(tenant, everything), func(s *series) bool {
+		return slices.ContainsFunc(s.between(start, start+day-1), func(p sample) bool { return m.keptIn(s, p, raw) })
+	})
 }
 
 // wholeFrom reports whether the rest of a day was promised all along. The server knows the
