@@ -205,7 +205,8 @@ const (
 	rowsLevel  = 2 // rows in the samples' log
 	namedLevel = 3 // named keyspaces in the log of the memory keyspaces
 	graceLevel = 4 // retention.grace
-	level      = graceLevel
+	mendLevel  = 5 // digests of keys, repairs, and the settings of keyspaces
+	level      = mendLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.
