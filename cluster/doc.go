@@ -6,6 +6,9 @@
 // second, with figures of the layer above. Who was not heard for SuspectAfter is
 // suspected, and down at DownAfter, by the clock of the receiver alone.
 //
+// Notes, which are a node's problems and settings, go along with heartbeats until the
+// receiver confirms them. While packets do not get through, heartbeats go by stream too.
+//
 // It never decides who votes or leads: that is the logs' business, and they do
 // not ask here.
 //
@@ -18,5 +21,5 @@
 // user messages, both in JSON whose unknown fields are skipped, so that releases
 // understand each other. Gossip is bounded: RosterMax nodes of 512 bytes.
 //
-// Read members.go first, then roster.go.
+// Read members.go first, then roster.go and notes.go.
 package cluster

@@ -71,6 +71,10 @@ type Member struct {
 	Heard  time.Time // when, by this node's clock; now for this node itself
 	// Ahead is by how much its clock is ahead of this node's, less the way of its heartbeat.
 	Ahead time.Duration
+	// Notes are the last that it sent. Nil: none yet, its version has none, or it is this node.
+	Notes *Notes
+	// NoPackets says that its heartbeats come by stream alone.
+	NoPackets bool
 }
 
 // about is a member's metadata in the gossip.
@@ -107,4 +111,10 @@ type heartbeat struct {
 	Number uint64 `json:"number"`
 	Time   int64  `json:"time,omitempty"` // by the sender's clock, in Unix milliseconds
 	Figures
+
+	Revision uint64  `json:"revision,omitempty"` // of the sender's notes
+	Notes    *Notes  `json:"notes,omitempty"`    // only while the receiver lacks them
+	Has      *uint64 `json:"has,omitempty"`      // the revision of the receiver's notes that the sender has
+	Deaf     bool    `json:"deaf,omitempty"`     // the sender gets no packets from the receiver
+	Stream   bool    `json:"stream,omitempty"`   // this heartbeat is no packet
 }

@@ -39,6 +39,8 @@ type Options struct {
 	// Seeds are addresses of other nodes' wire ports. One that answers is enough; the
 	// others are tried again and again. This node's own may be among them.
 	Seeds []string
+	// Notes is asked each second for this node's notes. Another pointer means a change.
+	Notes func() *Notes
 	Now   func() time.Time // its differences count alone; default: time.Now
 	Log   *slog.Logger     // default: none
 }
@@ -53,8 +55,10 @@ type Members struct {
 	port   *wire.Port
 	gossip *memberlist.Memberlist
 
-	end     context.CancelFunc
-	running sync.WaitGroup
+	end       context.CancelFunc
+	running   sync.WaitGroup
+	streaming sync.WaitGroup // heartbeats by stream, which end with the gossip
+	ownNotes  ownNotes
 	// Of the goroutine that looks for others, by address: where it led to, and how
 	// often to nobody.
 	found  map[string]string
@@ -88,7 +92,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	now := o.Now()
 	m := &Members{
 		seeds: o.Seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
-		changed: make(chan struct{}), self: about{Node: o.Node, Start: now.UnixNano()},
+		ownNotes: ownNotes{source: o.Notes}, changed: make(chan struct{}), self: about{Node: o.Node, Start: now.UnixNano()},
 	}
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
 	m.beat.Life = m.id
@@ -202,6 +206,7 @@ func (m *Members) Leave() error {
 func (m *Members) Close() error {
 	m.end()
 	m.running.Wait()
+	defer m.streaming.Wait()
 	return m.gossip.Shutdown()
 }
 
@@ -221,23 +226,17 @@ func (m *Members) pulse(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		m.judge()
+		m.refreshNotes()
 		m.mu.Lock()
 		m.beat.Number++
 		m.beat.Time = m.now().UnixMilli()
-		beat, err := json.Marshal(m.beat)
-		to := m.roster.others()
-		if m.self.Left {
-			to = nil
+		var letters []letter
+		if !m.self.Left {
+			letters = m.roster.letters(m.beat, m.now())
 		}
 		m.mu.Unlock()
-		for id, address := range to {
-			if err == nil {
-				err = m.gossip.SendToAddress(memberlist.Address{Addr: address, Name: id}, beat)
-			}
-			if err != nil {
-				m.log.Debug("heartbeat not sent", "to", address, "error", err)
-				err = nil
-			}
+		for _, l := range letters {
+			m.post(l)
 		}
 		select {
 		case <-ctx.Done():

@@ -46,6 +46,7 @@ type life struct {
 	heard   time.Time
 	ahead   time.Duration
 	warned  bool
+	link    exchange
 }
 
 // view is what a change of which is told.
@@ -77,7 +78,7 @@ func (r *roster) meet(id string, a about, gossip string, now time.Time) {
 		if r.admit(id) != nil {
 			return
 		}
-		l = &life{met: now, heard: now}
+		l = &life{met: now, heard: now, link: exchange{packet: now}}
 		r.lives[id] = l
 	}
 	l.about, l.gossip, l.known = a, gossip, true
@@ -95,9 +96,15 @@ func (r *roster) lose(id string) {
 // nothing about now.
 func (r *roster) hear(b heartbeat, now time.Time) {
 	l := r.lives[b.Life]
-	if l == nil || b.Life == r.self || b.Number <= l.number {
+	if l == nil || b.Life == r.self {
 		return
 	}
+	l.link.take(&b, now)
+	if b.Number <= l.number {
+		return
+	}
+	l.link.has = b.Has
+	l.link.deaf = b.Deaf
 	l.number, l.figures, l.heard = b.Number, b.Figures, now
 	if b.Time != 0 {
 		l.ahead = time.UnixMilli(b.Time).Sub(now)
@@ -203,22 +210,13 @@ func (r *roster) list(now time.Time) []Member {
 	members := make([]Member, 0, len(r.lives))
 	for _, l := range r.current(now) {
 		m := Member{Node: l.Node, Figures: l.figures, Number: l.number, State: l.state(now), Heard: l.heard, Ahead: l.ahead}
+		m.Notes = l.link.notes
+		m.NoPackets = m.State == Up && l.link.streams >= streamsNoticed
 		m.Applied = maps.Clone(l.figures.Applied)
 		members = append(members, m)
 	}
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
 	return members
-}
-
-// others returns where heartbeats go.
-func (r *roster) others() map[string]string {
-	to := make(map[string]string, len(r.lives))
-	for id, l := range r.lives {
-		if id != r.self {
-			to[id] = l.gossip
-		}
-	}
-	return to
 }
 
 // absent returns whom to look for: where members were that are down, or that the gossip

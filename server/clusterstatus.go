@@ -28,7 +28,7 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 		succeedAPI(ctx, clusterStatus{Alone: true})
 		return
 	}
-	status := member.Status{Node: c.Name, Waiting: n.health.phase().name, Groups: []member.GroupStatus{}, Nodes: []member.NodeStatus{}}
+	status := member.Status{Node: c.Name, Waiting: n.health.phase().name, Groups: []member.GroupStatus{}, Nodes: []member.NodeStatus{}, Problems: []member.Problem{}}
 	answer := clusterStatus{Status: &status}
 	if m := n.health.member.Load(); m != nil {
 		status = m.Status()

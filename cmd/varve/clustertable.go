@@ -66,6 +66,9 @@ func clusterNews(s *member.Status) (lines []string) {
 			lines = append(lines, n.Name+" has reached its disk space reserve")
 		}
 	}
+	for _, p := range s.Problems {
+		lines = append(lines, fmt.Sprintf("%s has a problem (%s): %s", p.Node, p.Kind, p.Text))
+	}
 	return lines
 }
 

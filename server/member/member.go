@@ -59,6 +59,7 @@ type Member struct {
 	members *cluster.Members
 
 	settings settings // see settings.go
+	board    board    // see problems.go
 	comparer *compare.Comparer
 
 	barriers [2]barrier  // by group, from 1
@@ -181,7 +182,7 @@ func (m *Member) Run(ctx context.Context) error {
 	var err error
 	m.members, err = cluster.Join(ctx, m.port, cluster.Options{
 		Node:  cluster.Node{Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Level: level},
-		Seeds: o.Nodes(), Now: o.Now, Log: o.Log,
+		Seeds: o.Nodes(), Notes: m.board.get, Now: o.Now, Log: o.Log,
 	})
 	if err != nil {
 		return err

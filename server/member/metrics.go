@@ -18,6 +18,7 @@ var (
 	descLeaderless = describe("leaderless_groups", "Logs that have no leader as far as this node knows: what they hold cannot be written.")
 	descLag        = describe("lag_entries", "Entries of the logs that a member should have applied by now, and has not.", "node")
 	descAhead      = describe("clock_ahead_seconds", "How far the clock of a member is ahead of this node's.", "node")
+	descProblem    = describe("problem", "1 for each kind of problem that a member has; varve cluster status has the details.", "node", "kind")
 	descWaiting    = describe("waiting", "1 while this node is on its way into the cluster.")
 	descCopied     = describe("copied_bytes", "Bytes that this node has of the store that it copies; 0 when it copies none.")
 	descCopy       = describe("copy_bytes", "Bytes of the store that this node copies; 0 when it copies none.")
@@ -28,7 +29,7 @@ func (m *Member) Metrics() prometheus.Collector { return metrics{m} }
 
 // Describe is part of prometheus.Collector.
 func (metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descMembers, descLeaderless, descLag, descAhead, descWaiting, descCopied, descCopy} {
+	for _, d := range []*prometheus.Desc{descMembers, descLeaderless, descLag, descAhead, descProblem, descWaiting, descCopied, descCopy} {
 		ch <- d
 	}
 }
@@ -45,6 +46,11 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	tell(descCopied, float64(progress.Done))
 	tell(descCopy, float64(progress.Total))
+	for i, p := range s.Problems { // sorted
+		if i == 0 || p.Node != s.Problems[i-1].Node || p.Kind != s.Problems[i-1].Kind {
+			tell(descProblem, 1, p.Node, p.Kind)
+		}
+	}
 	if r == nil {
 		tell(descWaiting, 1)
 		return

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type Status struct {
 	Copy    *CopyStatus   `json:"copy,omitempty"` // nil: this node copies nothing
 	Groups  []GroupStatus `json:"groups"`
 	Nodes   []NodeStatus  `json:"nodes"` // by name
+	// Problems are those of all nodes.
+	Problems []Problem `json:"problems"`
 }
 
 // CopyStatus is how far this node's copy of another one's data is, in bytes.
@@ -98,16 +101,19 @@ func (m *Member) Status() Status {
 			Version: m.options.Version, Self: true, State: cluster.Up.String(), Heard: &now, Role: roleLearner,
 			Leads: []string{}, Applied: map[string]uint64{}, Lag: map[string]uint64{}, Copying: p.From != "",
 		}}
+		s.Problems = m.problems(nil, nil)
 		return s
 	}
 	s.Complete = m.node.Complete()
 	w := wholeCluster{self: m.node.ID(), now: m.options.Now(), heard: r.members.List(), silent: stateUnknown, nodes: map[uint64]*NodeStatus{}}
+	w.logOnly = map[uint64]bool{}
 	if w.now.Sub(r.since) > meetMax {
 		w.silent = cluster.Down.String()
 	}
 	for _, id := range []uint16{join.GroupSamples, join.GroupValues} {
 		s.Groups = append(s.Groups, w.add(id, m.groups()[id].Status(), r.due(id)))
 	}
+	s.Problems = m.problems(w.heard, w.blocked(m.name))
 	differing := m.comparer.Last().Differing
 	for _, n := range w.nodes {
 		n.Differs = differing[n.Name]
@@ -170,6 +176,31 @@ type wholeCluster struct {
 	heard  []cluster.Member
 	silent string // state of those that do not tell of themselves
 	nodes  map[uint64]*NodeStatus
+	// logOnly are the members that are heard in a log, though their heartbeats have stopped.
+	logOnly map[uint64]bool
+}
+
+// revive corrects the state of a member that a log has just heard.
+func (w *wholeCluster) revive(n *NodeStatus, member log.MemberStatus) {
+	n.State = cluster.Up.String()
+	n.Heard = &member.Heard
+	clear(n.Applied)
+	clear(n.Lag)
+	w.logOnly[member.ID] = w.find(member.ID) != nil
+}
+
+// blocked names the members whose packets do not reach this node.
+func (w *wholeCluster) blocked(self string) []Problem {
+	var names []string
+	for _, m := range w.heard {
+		if m.NoPackets || w.logOnly[m.RaftID] {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Problem{{self, ProblemUDP, "UDP from " + strings.Join(names, ", ") + " does not get through, but TCP does: open the port of cluster.listen for UDP"}}
 }
 
 // add takes a group, of which every member should have applied all up to due.
@@ -191,7 +222,13 @@ func (w *wholeCluster) add(id uint16, s log.Status, due uint64) GroupStatus {
 		if member.Role == log.Learner {
 			n.Role = roleLearner
 		}
+		if n.State != cluster.Up.String() && !n.Self && w.now.Sub(member.Heard) < silentAfter {
+			w.revive(n, member)
+		}
 		applied, known := w.applied(member.ID, id)
+		if w.logOnly[member.ID] { // its figures are old
+			applied, known = member.Match, s.Leader == w.self
+		}
 		if n.Self {
 			applied, known = s.Applied, true
 		}

@@ -84,7 +84,11 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   const wrong = troubles.filter((t) => t !== '').map((t) => ({ t, of: nodes.filter((n) => trouble(n, trail) === t) })).filter(({ of }) => of.length > 0)
   const faults = wrong.map(({ t, of }) => `${list(of.map((n) => n.name))} ${brief[t][of.length > 1 ? 1 : 0]}`)
   const reasons = wrong.flatMap(({ t, of }) => of.map((n) => full(n, t, when)))
-  const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons })
+  const problems = c.problems ?? []
+  const troubled = [...new Set(problems.map((p) => p.node))]
+  if (troubled.length > 0) faults.push(`${list(troubled)} ${troubled.length > 1 ? 'have problems' : 'has a problem'}`)
+  const published = problems.map((p) => `${visible(p.node)}: ${visible(p.text)}`)
+  const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons: [...reasons, ...published] })
 
   if (c.copy) return verdict('warn', `This node copies the data of ${visible(c.copy.from)}, and serves once it has everything.`)
   if (c.waiting) {
