@@ -61,6 +61,7 @@ type Member struct {
 	settings settings // see settings.go
 	board    board    // see problems.go
 	comparer *compare.Comparer
+	keys     keysPart
 
 	barriers [2]barrier  // by group, from 1
 	leaving  atomic.Bool // while others are to lead in this node's place
@@ -191,8 +192,9 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
-	failed := make(chan error, 5)
-	for _, run := range []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.overtakeLargeValues} {
+	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.overtakeLargeValues, m.keepLevels}
+	failed := make(chan error, len(jobs))
+	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
 	}
 	err = <-failed // nil only when ctx has ended

@@ -1,0 +1,128 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+// levelsKey, N | "levels", holds the last level of each member in JSON, by Raft id. Each node
+// writes its own. The gossip forgets a member that is down; the row does not.
+var levelsKey = keyspace.AppendString([]byte{keyspace.Node}, "levels")
+
+// levelsLook is the interval at which the row follows the gossip.
+const levelsLook = time.Second
+
+// levels is the content of the row.
+type levels struct {
+	mu     sync.Mutex
+	stored map[uint64]uint32 // replaced, never changed
+}
+
+// AllMend returns nil if every member has mendLevel, also those that are down. The error wraps
+// ErrMixedVersions.
+func (m *Member) AllMend() error { return allHave(mendLevel, m.logMembers(), m.lastLevels()) }
+
+// LevelFloor returns the lowest level among the members whose level is known. The logs may hold
+// entries of that level, so a node below it may not join.
+func (m *Member) LevelFloor() uint32 {
+	floor := uint32(level)
+	for _, one := range m.lastLevels() {
+		floor = min(floor, one)
+	}
+	return floor
+}
+
+func allHave(needed uint32, members []log.Member, last map[uint64]uint32) error {
+	for _, one := range members {
+		switch has, known := last[one.ID]; {
+		case !known:
+			return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, one.Name)
+		case has < needed:
+			return fmt.Errorf("%w: %s runs an older version", ErrMixedVersions, one.Name)
+		}
+	}
+	return nil
+}
+
+// logMembers returns the members of both logs, each once.
+func (m *Member) logMembers() (all []log.Member) {
+	for _, g := range m.groups() {
+		for _, one := range g.Status().Members {
+			if !slices.ContainsFunc(all, func(other log.Member) bool { return other.ID == one.ID }) {
+				all = append(all, one.Member)
+			}
+		}
+	}
+	return all
+}
+
+// lastLevels returns the level of each member, as far as the gossip or the row knows it.
+func (m *Member) lastLevels() map[uint64]uint32 {
+	var heard []cluster.Member
+	if running := m.running.Load(); running != nil {
+		heard = running.members.List()
+	}
+	m.keys.levels.mu.Lock()
+	stored := m.keys.levels.stored
+	m.keys.levels.mu.Unlock()
+	last := mergeLevels(m.logMembers(), stored, heard)
+	last[m.node.ID()] = level
+	return last
+}
+
+func mergeLevels(members []log.Member, stored map[uint64]uint32, heard []cluster.Member) map[uint64]uint32 {
+	last := map[uint64]uint32{}
+	for _, one := range members {
+		if i := slices.IndexFunc(heard, func(other cluster.Member) bool { return other.RaftID == one.ID }); i >= 0 {
+			last[one.ID] = heard[i].Level
+		} else if has, known := stored[one.ID]; known {
+			last[one.ID] = has
+		}
+	}
+	return last
+}
+
+// keepLevels keeps the row up to date until ctx ends.
+func (m *Member) keepLevels(ctx context.Context) error {
+	var stored map[uint64]uint32
+	row, err := m.store.Get(levelsKey)
+	if err == nil {
+		err = json.Unmarshal(row, &stored)
+	}
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		m.options.Log.Warn("the last versions of the members cannot be read, and are learned anew", "error", err)
+	}
+	for {
+		m.keys.levels.mu.Lock()
+		m.keys.levels.stored = stored
+		m.keys.levels.mu.Unlock()
+		if !pause(ctx, levelsLook) {
+			return nil
+		}
+		if last := m.lastLevels(); !maps.Equal(last, stored) && m.storeLevels(last) == nil { // else at the next look
+			stored = last
+		}
+	}
+}
+
+func (m *Member) storeLevels(last map[uint64]uint32) error {
+	row, err := json.Marshal(last)
+	if err != nil {
+		return err
+	}
+	var b kv.Batch
+	b.UseReserve()
+	b.Set(levelsKey, row)
+	return m.store.Apply(&b, kv.Sync)
+}
