@@ -3,10 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -14,14 +11,14 @@ import (
 
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tsdb"
 )
 
 // admin serves what may change or copy the whole database.
 type admin struct {
 	enabled  bool
-	folder   string // where snapshots go
+	folder   string     // where snapshots go
+	member   replicated // nil: the node is alone
 	snapshot func(dir string) error
 	flush    func(ctx context.Context) error
 	seal     func(ctx context.Context) ([]tsdb.SealReport, error)
@@ -49,35 +46,6 @@ func (a *admin) guard(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 		return handle
 	}
 	return func(ctx *fasthttp.RequestCtx) { failAPI(ctx, kindUnavailable, "admin APIs disabled") }
-}
-
-// takeSnapshot copies the database into a folder of its own, which can be
-// served as it is.
-func (a *admin) takeSnapshot(ctx *fasthttp.RequestCtx) {
-	name := fmt.Sprintf("%s-%016x", a.now().UTC().Format("20060102T150405Z0700"), a.random())
-	if err := a.copyInto(filepath.Join(a.folder, name)); err != nil {
-		a.log.Error("snapshot failed", "name", name, "err", err)
-		failAPI(ctx, kindInternal, "create snapshot: "+err.Error())
-		return
-	}
-	a.log.Info("snapshot taken", "name", name)
-	succeedAPI(ctx, struct {
-		Name string `json:"name"`
-	}{name})
-}
-
-// copyInto leaves nothing behind when it fails.
-func (a *admin) copyInto(dir string) error {
-	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("make folder: %w", err)
-	}
-	if err := a.snapshot(filepath.Join(dir, config.StoreFolder)); err != nil {
-		if removeErr := os.RemoveAll(dir); removeErr != nil {
-			a.log.Warn("remains of a failed snapshot could not be removed", "folder", dir, "err", removeErr)
-		}
-		return err
-	}
-	return nil
 }
 
 func (a *admin) flushNow(ctx *fasthttp.RequestCtx) {

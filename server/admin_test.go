@@ -20,6 +20,7 @@ func TestAdmin(t *testing.T) {
 	a := &admin{
 		folder: folder, random: func() uint64 { return 7 }, log: slog.New(slog.DiscardHandler),
 		now:      func() time.Time { return time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC) },
+		damage:   func() (damageStatus, error) { return damageStatus{}, nil },
 		flush:    func(context.Context) error { flushed++; return broken },
 		snapshot: func(dir string) error { return errors.Join(broken, os.Mkdir(dir, 0o750)) },
 	}

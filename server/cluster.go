@@ -334,6 +334,7 @@ func (c *clustered) admin(a *admin) *admin {
 	if c == nil {
 		return a
 	}
+	a.member = c.Member
 	flush, seal := a.flush, a.seal
 	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), flush(ctx)) }
 	a.seal = func(ctx context.Context) ([]tsdb.SealReport, error) {

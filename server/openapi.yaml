@@ -525,9 +525,12 @@ paths:
       tags: [admin]
       summary: Copies the database into a folder below the data folder
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/tsdb/snapshot'
+      parameters:
+        - {name: stale, in: query, schema: {type: string}, description: How old the data may be if a node of a cluster cannot catch up., example: 1h}
+        - {name: damaged, in: query, schema: {type: boolean}, description: Accepts a node of a cluster that has damaged data., example: true}
       responses:
-        '200': {description: The folder's name., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {name: 20300102T030405Z-1f0e3dad99908345}}}}}
-        '503': {$ref: '#/components/responses/Disabled'}
+        '200': {description: 'The name of the folder, with stale and warnings if the snapshot lacks something.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {name: 20300102T030405Z-1f0e3dad99908345}}}}}
+        '503': {description: 'The admin API is disabled; or the node of a cluster cannot catch up, or has damaged data.'}
     put: *snapshot
   /api/v1/admin/tsdb/flush:
     post: &flush {tags: [admin], summary: Writes all samples in memory into partitions, x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/tsdb/flush', responses: {'204': {description: Done.}, '503': {$ref: '#/components/responses/Disabled'}}}

@@ -28,6 +28,9 @@ The server takes the snapshot and must run with --web.enable-admin-api, on this
 machine. Keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from
 the credentials file of the AWS tools, or from the machine's role.
 
+A node of a cluster first catches up with the others. The backup fails if it cannot,
+or if the node has damaged data, unless --stale or --damaged accepts that.
+
 `
 
 // run makes, lists or verifies backups.
@@ -72,6 +75,8 @@ func (p *program) backupCommand() *cobra.Command {
 	set.StringVar(&b.Path, "storage.path", "./data", "data folder")
 	bindAddress(set, &b.URL, "address of the server that uses the folder")
 	set.BoolVar(&b.offline, "offline", false, "no server uses the folder")
+	bindDuration(set, &b.Stale, "stale", 0, "accept data up to this old from a cluster's node that cannot catch up")
+	set.BoolVar(&b.Damaged, "damaged", false, "accept a cluster's node with damaged data")
 	set.BoolVar(&b.list, "list", false, "list the backups instead of making one")
 	set.StringVar(&b.verify, "verify", "", "read this backup, or latest, and compare its checksums, instead of making one")
 	set.BoolVar(&b.JSON, "json", false, "report in JSON")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -107,6 +108,17 @@ type Backup struct {
 	Client  *http.Client
 	Keep    backup.Keep // applied after the backup, unless zero
 	Options backup.Options
+	// Stale is how old the data of a cluster's member may be if it cannot catch up, and
+	// Damaged accepts its known damage.
+	Stale   time.Duration
+	Damaged bool
+}
+
+// snapshot is a copy of a store, with what it lacks.
+type snapshot struct {
+	dir      string
+	Stale    string   `json:"stale,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Run takes a snapshot, copies it, and removes it again.
@@ -116,29 +128,33 @@ func (b Backup) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
-	var dir string
+	var taken snapshot
 	if b.URL == "" {
-		dir, err = b.snapshotOffline()
+		taken.dir, err = b.snapshotOffline(&taken)
 	} else {
-		dir, err = b.snapshotServer(ctx)
+		taken.dir, err = b.snapshotServer(ctx, &taken)
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(taken.dir)) }()
 	options := b.Options
 	options.Progress = b.progress("backed up")
-	report, err := backup.Save(ctx, os.DirFS(dir), to, options)
+	report, err := backup.Save(ctx, os.DirFS(taken.dir), to, options)
 	if err != nil {
 		return fmt.Errorf("back up %s: %w", b.Path, err)
 	}
 	text := fmt.Sprintf("backup   %s\nsize     %s in %d files\ncopied   %s in %d files\n", report.Name,
 		terminal.Bytes(uint64(report.Bytes)), report.Files, terminal.Bytes(uint64(report.CopiedBytes)), report.CopiedFiles)
+	for _, warning := range taken.Warnings {
+		text += "warning  " + terminal.Text(warning) + "\n"
+	}
 	result := struct {
 		backup.Report
+		snapshot
 		Removed []string `json:"removed,omitempty"`
 		Freed   int64    `json:"freedBytes,omitempty"`
-	}{Report: report}
+	}{Report: report, snapshot: taken}
 	if b.Keep != (backup.Keep{}) {
 		// The new backup is there, and is reported, even if this fails.
 		result.Removed, result.Freed, err = backup.Prune(ctx, to, b.Keep, b.Options.Now())
@@ -147,8 +163,9 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	return errors.Join(err, b.report(result, text))
 }
 
-// snapshotServer asks the server for a snapshot and returns its folder.
-func (b Backup) snapshotServer(ctx context.Context) (string, error) {
+// snapshotServer asks the server for a snapshot and returns its folder. It notes in taken what
+// the snapshot lacks.
+func (b Backup) snapshotServer(ctx context.Context, taken *snapshot) (string, error) {
 	// A snapshot that is not found cannot be removed.
 	if _, err := os.Stat(filepath.Join(b.Path, config.StoreFolder)); err != nil {
 		return "", fmt.Errorf("find the data folder: %w (--storage.path must be the folder that the server uses)", err)
@@ -161,6 +178,14 @@ func (b Backup) snapshotServer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("take a snapshot: %w", err)
 	}
+	query := url.Values{}
+	if b.Stale > 0 {
+		query.Set("stale", fmt.Sprintf("%dms", b.Stale.Milliseconds()))
+	}
+	if b.Damaged {
+		query.Set("damaged", "true")
+	}
+	request.URL.RawQuery = query.Encode()
 	response, err := b.Client.Do(request)
 	if err != nil {
 		return "", fmt.Errorf("take a snapshot: %w (is a server running? --offline backs up a folder that none uses)", err)
@@ -168,12 +193,18 @@ func (b Backup) snapshotServer(ctx context.Context) (string, error) {
 	defer response.Body.Close()
 	var reply struct {
 		Error string
-		Data  struct{ Name string }
+		Data  struct {
+			Name     string
+			Stale    string
+			Warnings []string
+		}
 	}
 	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&reply)
 	if err != nil || response.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("take a snapshot: %s answers %s: %s", at, response.Status, reply.Error)
 	}
+	taken.Stale = reply.Data.Stale
+	taken.Warnings = reply.Data.Warnings
 	name := reply.Data.Name
 	if !fs.ValidPath(name) || name == "." || strings.Contains(name, "/") { // the folder is removed in the end
 		return "", fmt.Errorf("take a snapshot: %s answers with %q instead of the name of one: is it a Varve?", at, name)
@@ -185,8 +216,9 @@ func (b Backup) snapshotServer(ctx context.Context) (string, error) {
 	return dir, nil
 }
 
-// snapshotOffline opens the store of a folder that no server uses, and copies it.
-func (b Backup) snapshotOffline() (dir string, err error) {
+// snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
+// taken how old the data of a cluster's member is.
+func (b Backup) snapshotOffline(taken *snapshot) (dir string, err error) {
 	from := filepath.Join(b.Path, config.StoreFolder)
 	if _, err := os.Stat(from); err != nil {
 		return "", fmt.Errorf("open data folder: %w", err)
@@ -198,6 +230,13 @@ func (b Backup) snapshotOffline() (dir string, err error) {
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if err := keyspaces.RecoverTail(store, from); err != nil {
 		return "", err
+	}
+	was, replicated, err := join.Look(b.Path, store)
+	if err != nil {
+		return "", err
+	}
+	if replicated {
+		taken.Warnings = []string{"the folder is of a cluster's node; " + Age(was, b.Options.Now())}
 	}
 	dir = filepath.Join(b.Path, config.SnapshotFolder, fmt.Sprintf("backup-%016x", b.Options.Random()))
 	if err := os.MkdirAll(dir, 0o750); err != nil {

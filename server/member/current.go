@@ -1,0 +1,38 @@
+package member
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/varve-db/varve/cluster/join"
+)
+
+// CatchUp returns once this node has applied all that was acknowledged in both logs.
+func (m *Member) CatchUp(ctx context.Context) error {
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
+		return err
+	}
+	return m.Barrier(ctx, join.GroupValues)
+}
+
+// Staleness returns how long ago this node was last known to have all of both logs. The store
+// records that too, so the age is known after a restart without a majority.
+func (m *Member) Staleness() (age time.Duration, known bool) {
+	age = max(m.Age(join.GroupSamples), m.Age(join.GroupValues))
+	if stored, _, err := join.Look(m.options.Folder, m.store); err == nil && !stored.Complete.IsZero() {
+		age = min(age, max(m.options.Now().Sub(stored.Complete), 0))
+	}
+	return age, age < math.MaxInt64 // the age of the zero time
+}
+
+// Faults returns the texts of this node's problems that concern its data.
+func (m *Member) Faults() (texts []string) {
+	published := m.board.get().Problems
+	for _, kind := range []string{"damage", "repair", "diverged", "split"} {
+		if text := published[kind]; text != "" {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
