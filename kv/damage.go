@@ -28,3 +28,18 @@ func BehindDamage(err error) []byte {
 	}
 	return nil
 }
+
+// Flaw is a damaged file of a store.
+type Flaw struct {
+	File string // its name in the store's folder
+	// Lower and Upper bound the keys that depend on it. Without them the whole store does.
+	Lower, Upper []byte
+	Reason       string
+}
+
+// File is a file of a store that holds rows. Later files have higher numbers.
+type File struct {
+	Name   string
+	Number uint64
+	Bytes  int64
+}

@@ -91,6 +91,8 @@ type damage struct {
 	found  atomic.Uint64
 	mu     sync.Mutex
 	blocks map[blockPlace]*damagedBlock
+
+	replaced replacements
 }
 
 type blockPlace struct {

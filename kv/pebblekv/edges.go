@@ -41,7 +41,10 @@ func (s *Store) readEdges(ctx context.Context, spans ...pebble.KeyRange) error {
 			if len(cut) == 0 {
 				continue
 			}
-			err := s.readBeside(ctx, t.BackingSSTNum.String()+".sst", cut)
+			err := s.readBeside(ctx, fileOf(&t), cut)
+			if pebble.IsCorruptionError(err) {
+				s.events.flaws.add(flawIn(&t, firstLine(err)))
+			}
 			if err != nil && !errors.Is(err, fs.ErrNotExist) { // what a compaction has replaced is gone
 				return err
 			}

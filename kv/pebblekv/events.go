@@ -35,6 +35,7 @@ type events struct {
 	stalls                       atomic.Uint64
 	corrupt                      atomic.Uint64 // damaged tables
 	backlog                      backlog
+	flaws                        flaws
 
 	mu           sync.Mutex
 	corruptFiles map[string]struct{}
@@ -115,12 +116,17 @@ func (e *events) listener() *pebble.EventListener {
 // dataCorruption is called on every read that meets damage; the read returns
 // kv.ErrCorrupt by itself.
 func (e *events) dataCorruption(info pebble.DataCorruptionInfo) {
-	if !e.first(e.corruptFiles, info.Path) {
+	e.tableDamaged(info.Path, info.Bounds.String(), info.Details)
+	e.flaws.add(flawOf(info))
+}
+
+// tableDamaged logs and counts a table once.
+func (e *events) tableDamaged(path, keys string, err error) {
+	if !e.first(e.corruptFiles, path) {
 		return
 	}
 	e.corrupt.Add(1)
-	e.log.Error("table is damaged, the rest is served",
-		"file", info.Path, "keys", info.Bounds.String(), "error", info.Details.Error())
+	e.log.Error("table is damaged, the rest is served", "file", path, "keys", keys, "error", err.Error())
 }
 
 // first reports whether file is not in known yet, and puts it there.

@@ -34,6 +34,9 @@ func (n *snapshot) AppendImmutable(dst, key, upper []byte) ([]byte, error) {
 	}
 	// The row is in a memtable, or it is damaged: the engine finds and reports that.
 	value, closer, err := n.pinned.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) && n.outdated(key) {
+		return dst, fmt.Errorf("get: %w", kv.ErrReplaced)
+	}
 	if errors.Is(err, pebble.ErrNotFound) {
 		return dst, kv.ErrNotFound
 	}

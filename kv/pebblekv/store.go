@@ -50,6 +50,7 @@ type cutting struct {
 var (
 	_ kv.Store        = (*Store)(nil)
 	_ kv.Ingester     = (*Store)(nil)
+	_ kv.Replacer     = (*Store)(nil)
 	_ kv.Exciser      = (*Store)(nil)
 	_ kv.Checkpointer = (*Store)(nil)
 	_ kv.SpaceUser    = (*Store)(nil)
@@ -93,7 +94,8 @@ func (s *Store) Snapshot() kv.Snapshot {
 		return &snapshot{store: s}
 	}
 	defer s.leave()
-	return &snapshot{store: s, pinned: s.db.NewSnapshot()}
+	replacements := s.damage.replaced.number.Load()
+	return &snapshot{store: s, pinned: s.db.NewSnapshot(), replacements: replacements}
 }
 
 // LimitCache leaves the cache a few blocks, besides the memtables.
@@ -137,6 +139,8 @@ type snapshot struct {
 	store  *Store
 	pinned *pebble.Snapshot // nil if the store was closed, or the snapshot is
 	direct *directReader    // nil before AppendImmutable
+	// replacements is how many had ended before it was taken.
+	replacements uint64
 }
 
 func (n *snapshot) enter(what string) error {
@@ -155,7 +159,11 @@ func (n *snapshot) Get(key []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer n.store.leave()
-	return n.store.get(n.pinned, key)
+	value, err := n.store.get(n.pinned, key)
+	if n.outdated(key) {
+		return nil, fmt.Errorf("get: %w", kv.ErrReplaced)
+	}
+	return value, err
 }
 
 func (n *snapshot) Scan(lower, upper []byte) (kv.Iterator, error) {
@@ -163,7 +171,12 @@ func (n *snapshot) Scan(lower, upper []byte) (kv.Iterator, error) {
 		return nil, err
 	}
 	defer n.store.leave()
-	return n.store.scan(n.pinned, lower, upper)
+	it, err := n.store.scan(n.pinned, lower, upper)
+	first, last := firstBytes(lower, upper)
+	if err == nil && n.store.damage.replaced.since(n.replacements, first, last) {
+		return nil, errors.Join(fmt.Errorf("scan: %w", kv.ErrReplaced), it.Close())
+	}
+	return it, err
 }
 
 func (n *snapshot) Close() error {

@@ -181,18 +181,9 @@ func (s *Store) Ingest(ctx context.Context, tables []kv.Table) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ingest: %w", err)
 	}
-	var paths []string
-	var spans []pebble.KeyRange
-	for _, one := range tables {
-		t, ok := one.(*table)
-		switch {
-		case !ok || t.store != s:
-			return errors.New("ingest: a table belongs to another store")
-		case t.state != tableFinished:
-			return errors.New("ingest: a table is not finished, or was used already")
-		case t.rows > 0:
-			paths, spans = append(paths, t.path), append(spans, t.span)
-		}
+	paths, spans, err := s.finished(tables)
+	if err != nil {
+		return fmt.Errorf("ingest: %w", err)
 	}
 	if len(paths) > 0 {
 		if err := s.space.admitTable(0); err != nil {
@@ -217,12 +208,33 @@ func (s *Store) Ingest(ctx context.Context, tables []kv.Table) error {
 			return wrap("ingest", err)
 		}
 	}
+	ingested(tables)
+	return nil
+}
+
+// finished returns the files and the spans of those tables that have rows.
+func (s *Store) finished(tables []kv.Table) (paths []string, spans []pebble.KeyRange, err error) {
+	for _, one := range tables {
+		t, ok := one.(*table)
+		switch {
+		case !ok || t.store != s:
+			return nil, nil, errors.New("a table belongs to another store")
+		case t.state != tableFinished:
+			return nil, nil, errors.New("a table is not finished, or was used already")
+		case t.rows > 0:
+			paths, spans = append(paths, t.path), append(spans, t.span)
+		}
+	}
+	return paths, spans, nil
+}
+
+// ingested ends the life of tables that the engine has taken.
+func ingested(tables []kv.Table) {
 	for _, one := range tables {
 		t := one.(*table)
 		t.state, t.removed = tableGone, t.rows > 0 // the engine removed the file
 		t.remove()
 	}
-	return nil
 }
 
 // ingestOnTop ingests tables whose places in the levels below cannot be read. The engine
