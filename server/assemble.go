@@ -35,17 +35,19 @@ type opened struct {
 	values  kv.Store // of the generic keyspaces
 	origin  txn.Origin
 	queries *courtesy
+	damage  *mending
 }
 
 // openStorage opens the store, as a member of the cluster if there is one. What was opened is
 // closed again when a later step fails.
 func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err error) {
-	if o.common, err = enterCluster(ctx, n, c); err != nil {
+	o.damage = newMending(n, c)
+	if o.common, err = enterCluster(ctx, n, c, o.damage.queue); err != nil {
 		return o, err
 	}
 	defer closeFailed(&err, o.common)
 	defer o.common.mend(ctx, &err)
-	if o.store, err = openWithRoom(ctx, n, c); err != nil {
+	if o.store, err = o.damage.openStore(ctx, c); err != nil {
 		return o, err
 	}
 	defer closeFailed(&err, o.store)
@@ -136,6 +138,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 		p.jobs = append(p.jobs, flushes)
 	}
 	p.writes, p.routes = common.share(p.writes), append(common.share(p.routes), kept.routes()...)
+	o.damage.attach(p, o)
 	alerts.attach(p)
 	if err := values.attach(ctx, p, kept.forget.Believed); err != nil {
 		return nil, errors.Join(err, p.close())

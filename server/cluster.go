@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/query/api"
@@ -38,7 +39,7 @@ type clustered struct {
 }
 
 // enterCluster waits until there is a store to go on with; nil: the node is alone.
-func enterCluster(ctx context.Context, n *Node, c config.Config) (*clustered, error) {
+func enterCluster(ctx context.Context, n *Node, c config.Config, damage *mend.Queue) (*clustered, error) {
 	if !c.Cluster.On() {
 		return nil, alone(c.Storage.Path)
 	}
@@ -47,7 +48,7 @@ func enterCluster(ctx context.Context, n *Node, c config.Config) (*clustered, er
 	m, err := member.Enter(ctx, member.Options{
 		Cluster: c.Cluster, Folder: c.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
-		Entering: n.entering, Network: n.options.Network,
+		Entering: n.entering, Network: n.options.Network, Damage: damage,
 	})
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ type Kind string
 const (
 	// Samples is damage of one partition, or of a table that holds rows of partitions.
 	Samples Kind = "partition"
-	// Keys is damage of a span of keys, documents or large values, within one family.
+	// Keys is damage of a span of keys, documents, large values or memory keyspaces, within one family.
 	Keys Kind = "keys"
 	// Store is all other damage. Only a new copy of the store repairs it.
 	Store Kind = "store"
@@ -55,8 +55,8 @@ type Damage struct {
 	Reason    string     `json:"reason"`
 }
 
-// keyFamilies are written only by the log of the keyspaces, so all replicas have the same rows.
-const keyFamilies = "BJKQUVY"
+// keyFamilies follow from the log of the keyspaces alone, so a replica can give their rows.
+const keyFamilies = "BCJKSUVY"
 
 // classify divides the damage of a span of rows by family.
 func classify(d Damage) (parts []Damage) {

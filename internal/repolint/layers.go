@@ -53,6 +53,7 @@ var layers = []layer{
 	{path: "backup", row: 4},
 	{path: "downsample", row: 4},
 	{path: "web", row: 4},
+	{path: "cluster/mend", row: 4},
 	{path: "cluster/replica", row: 4, step: 1},
 	{path: "cluster/join", row: 4, step: 2},
 	{path: "cluster/compare", row: 4, step: 1},

@@ -67,11 +67,6 @@ func flawIn(t *pebble.SSTableInfo, reason string) kv.Flaw {
 
 func fileOf(t *pebble.SSTableInfo) string { return t.BackingSSTNum.String() + ".sst" }
 
-func firstLine(err error) string {
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return line
-}
-
 // RowsIn returns the spans of keys that the store still reads from a table's file: none once the
 // file has left it, several if it was cut.
 func (s *Store) RowsIn(file string) (spans []kv.Flaw, err error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/cluster/wire"
@@ -39,6 +40,7 @@ type Options struct {
 	Network    wire.Network
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
+	Damage     *mend.Queue
 	Entering   func(*Member) // gets the member while it still waits for others; its Status can be asked
 }
 
@@ -192,7 +194,7 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
-	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.overtakeLargeValues, m.keepLevels}
+	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels}
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
