@@ -1,0 +1,140 @@
+//go:build e2e && linux
+
+package cost
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// load is a row of the table.
+type load struct {
+	name     string
+	log      string // Requests go to its leader, or to a follower.
+	follower bool
+	units    int // The processor time is divided by it.
+	requests int // The counts and the wall time are divided by it.
+	// send does the given share of the work: a small one warms the nodes up.
+	send func(b *testing.B, all nodes, to *node, share float64)
+}
+
+var loads = []load{
+	idle(5),
+	samples("samples, 2,000 a request, at the leader", 2000, 3_000_000, false),
+	samples("samples, 2,000 a request, at a follower", 2000, 3_000_000, true),
+	sealed(samples("samples, 10,000 a request, flushed and sealed", 10_000, 6_000_000, false)),
+	redis("SET, 16 clients, at the leader", "set", 16, 16_000, false),
+	redis("SET, 16 clients, at a follower", "set", 16, 16_000, true),
+	redis("INCR, 1 client, at the leader", "incr", 1, 1500, false),
+}
+
+func idle(seconds int) load {
+	send := func(_ *testing.B, _ nodes, _ *node, share float64) {
+		time.Sleep(time.Duration(share * float64(seconds) * float64(time.Second)))
+	}
+	return load{name: "idle, a second", log: "samples", units: seconds, requests: seconds, send: send}
+}
+
+func samples(name string, each, count int, follower bool) load {
+	// Each run goes on where the last one on the same nodes has ended.
+	const series, interval = 100_000, 15 * time.Second
+	next := map[*node]time.Time{}
+	send := func(b *testing.B, all nodes, to *node, share float64) {
+		sent := int(share * float64(count))
+		from := cmp.Or(next[all[0]], time.Now().Add(-24*time.Hour))
+		next[all[0]] = from.Add(time.Duration(sent/series+1) * interval)
+		run(b, os.Getenv("VARVE_BINARY"), "bench", "ingest", "--url="+to.url+"/api/v1/write", "--start="+from.Format(time.RFC3339),
+			fmt.Sprint("--series=", series), fmt.Sprint("--samples-per-request=", each), fmt.Sprint("--samples=", sent))
+	}
+	return load{name: name, log: "samples", follower: follower, units: count, requests: count / each, send: send}
+}
+
+// sealed adds a flush and a seal on every node to a load.
+func sealed(l load) load {
+	ingest := l.send
+	l.send = func(b *testing.B, all nodes, to *node, share float64) {
+		ingest(b, all, to, share)
+		for _, step := range []string{"flush", "seal"} {
+			for _, n := range all {
+				_, err := n.call(http.MethodPost, "/api/v1/admin/tsdb/"+step)
+				check(b, err)
+			}
+		}
+	}
+	return l
+}
+
+func redis(name, test string, clients, count int, follower bool) load {
+	send := func(b *testing.B, _ nodes, to *node, share float64) {
+		run(b, "redis-benchmark", "-q", "-p", to.redisPort, "-t", test, "-d", "100", "-r", "200000",
+			"-c", strconv.Itoa(clients), "-n", strconv.Itoa(int(share*float64(count))))
+	}
+	return load{name: name, log: "keyspaces", follower: follower, units: count, requests: count, send: send}
+}
+
+// cost is what one run of a load took on all nodes together.
+type cost struct{ micros, fsyncs, wakeups, wallMillis float64 }
+
+func (l load) measure(b *testing.B, all nodes) cost {
+	to := all.pick(b, l.log, !l.follower)
+	fsyncs := all.fsyncs(b)
+	wakeups := all.wakeups(b)
+	micros := all.processorMicros(b)
+	began := time.Now()
+	l.send(b, all, to, 1)
+	wall := time.Since(began)
+	time.Sleep(100 * time.Millisecond) // The followers finish their part.
+	micros = all.processorMicros(b) - micros
+	wakeups = all.wakeups(b) - wakeups
+	fsyncs = all.fsyncs(b) - fsyncs
+	requests := float64(l.requests)
+	return cost{micros / float64(l.units), fsyncs / requests, wakeups / requests, wall.Seconds() * 1000 / requests}
+}
+
+// compare runs a load on one node and on three in turns, and returns the round with the median factor.
+func (l load) compare(b *testing.B, rounds int) (one, three cost) {
+	var results [][2]cost
+	sides := []nodes{start(b, 1), start(b, 3)}
+	for _, all := range sides {
+		l.send(b, all, all.pick(b, l.log, !l.follower), 0.1)
+	}
+	for range rounds {
+		results = append(results, [2]cost{l.measure(b, sides[0]), l.measure(b, sides[1])})
+	}
+	for _, n := range slices.Concat(sides...) {
+		n.stop()
+	}
+	slices.SortFunc(results, func(x, y [2]cost) int { return cmp.Compare(x[1].micros/x[0].micros, y[1].micros/y[0].micros) })
+	return results[rounds/2][0], results[rounds/2][1]
+}
+
+// BenchmarkCost prints a table. The processor time is that of a sample, a command or an idle
+// second. Fsyncs, wakeups of threads and wall time are those of a request or an idle second.
+func BenchmarkCost(b *testing.B) {
+	if os.Getenv("VARVE_BINARY") == "" {
+		b.Skip("VARVE_BINARY has to name the server")
+	}
+	picked, err := regexp.Compile(os.Getenv("VARVE_LOAD"))
+	check(b, err)
+	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("VARVE_ROUNDS"), "3"))
+	if err != nil || rounds < 1 {
+		b.Fatal("VARVE_ROUNDS must be a whole number above 0")
+	}
+	fmt.Println("| One node / three | Processor time, µs | Factor | Fsyncs | Wakeups | Wall time, ms |\n|---|--:|--:|--:|--:|--:|")
+	for _, l := range loads {
+		if !picked.MatchString(l.name) {
+			continue
+		}
+		one, three := l.compare(b, rounds)
+		fmt.Printf("| %s | %.2f / %.2f | %.2f | %.2f / %.2f | %.1f / %.1f | %.2f / %.2f |\n", l.name,
+			one.micros, three.micros, three.micros/one.micros, one.fsyncs, three.fsyncs,
+			one.wakeups, three.wakeups, one.wallMillis, three.wallMillis)
+	}
+}

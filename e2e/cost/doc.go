@@ -1,0 +1,10 @@
+// Package cost measures the processor time of three nodes beside that of one, on real processes.
+//
+// The benchmark has the build tag e2e. It needs Linux and redis-benchmark.
+//
+//	VARVE_BINARY   the server, which has to be built before
+//	VARVE_LOAD     a regular expression that picks loads by name
+//	VARVE_ROUNDS   how often each load runs; the median counts (default 3)
+//
+// Read cost_test.go first.
+package cost
