@@ -16,7 +16,8 @@ import (
 //
 //  1. take: Raft gets the tick, the frames, and what callers want.
 //  2. write: what Raft wants stored goes into one batch. Messages that promise nothing
-//     leave at once: a leader's entries travel while it writes them.
+//     leave at once: a leader's entries travel while it writes them. Under load, the appends
+//     that nobody waits for leave in batches (feed.go).
 //  3. The batch is applied, with an fsync if it has entries, a term or a vote.
 //  4. finish: messages that confirm what is stored leave; committed entries go to the
 //     machine; Raft goes on.
@@ -35,6 +36,7 @@ type round struct {
 	told    told   // to the leader, last
 	busy    bool   // see spread.go
 	stall   stall
+	feed    feed
 }
 
 // take gives Raft what came since the last round, and returns whether there is something
@@ -67,7 +69,11 @@ func (g *Group) take(now time.Time, tick bool) (active bool) {
 			g.mu.Unlock()
 		}
 	}
-	return g.round.active || g.unsaved.state || g.unsaved.members
+	if g.round.active || g.unsaved.state || g.unsaved.members {
+		return true
+	}
+	g.deliver(nil, now)
+	return false
 }
 
 // receive gives Raft the messages of others.
@@ -86,6 +92,9 @@ func (g *Group) receive(now time.Time) {
 			if len(g.members.Voters) == 1 && !g.knowsCommit() {
 				continue // it is asked again
 			}
+			g.round.feed.noteRead(m.GetFrom(), now)
+		case pb.MsgPreVote:
+			g.outbid(m, now)
 		case pb.MsgHeartbeat: // names only what this member has confirmed
 			if m.GetCommit() > g.round.last {
 				panic(broken{fmt.Errorf("the leader counts on entry %d, the log ends at %d: %w", m.GetCommit(), g.round.last, ErrForgotten)})
@@ -158,7 +167,7 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 			hasty = append(hasty, m)
 		}
 	}
-	g.send(hasty)
+	g.deliver(hasty, now)
 	return r.MustSync
 }
 

@@ -38,5 +38,6 @@
 // Tests run clusters by internal/sim, a few seeds each. VARVE_SIM_SEEDS=1000 runs as many,
 // of TestSimulation, TestSimulationOfFiles and TestMembersChange.
 //
-// Read group.go first, then cycle.go, apply.go and rows.go.
+// Read group.go first, then cycle.go, apply.go and rows.go. feed.go says which messages a leader
+// under load sends in batches.
 package log

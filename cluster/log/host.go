@@ -50,6 +50,8 @@ type Options struct {
 	// WaitingBytes bounds the entries that wait for a machine. Beyond it a leader leaves
 	// proposals with their callers, and a follower takes no entries. The default is 64 MiB.
 	WaitingBytes int
+
+	hold holdTimes
 }
 
 // Host runs the groups of a node.
@@ -61,6 +63,7 @@ type Host struct {
 	// cycle is held during one. The fields below belong to it.
 	cycle    sync.Mutex
 	nextTick time.Time
+	nextStep time.Time // Something is due then, even if nothing comes.
 	batch    kv.Batch
 	active   []*Group
 	sync     bool
@@ -98,6 +101,9 @@ func Open(o Options) (*Host, error) {
 	}
 	if o.WaitingBytes <= 0 {
 		o.WaitingBytes = 64 << 20
+	}
+	if o.hold == (holdTimes{}) {
+		o.hold = holdTimes{holdMax, lateAfter}
 	}
 	h := &Host{options: o, news: make(chan struct{}, 1)}
 	if o.Registerer != nil {
@@ -147,22 +153,34 @@ func (h *Host) wake() {
 func (h *Host) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var armed time.Time // The timer fires then. It is zero once it has fired.
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-h.news:
 		case <-timer.C:
+			armed = time.Time{}
 		}
-		now := h.options.Now()
-		if err := h.Step(now); err != nil {
+		if err := h.Step(h.options.Now()); err != nil {
 			return err
 		}
-		pause := max(h.nextTick.Sub(h.options.Now()), 0)
+		now := h.options.Now()
 		if h.busy {
-			pause = min(pause, busyTick)
+			h.wakeAt(now.Add(busyTick))
 		}
-		timer.Reset(pause)
+		// Setting a timer can wake a thread. Under load it is cheaper to let it fire too early.
+		if armed.IsZero() || h.nextStep.Before(armed) {
+			armed = h.nextStep
+			timer.Reset(armed.Sub(now))
+		}
+	}
+}
+
+// wakeAt asks for a cycle at t, or earlier. It holds until the next cycle.
+func (h *Host) wakeAt(t time.Time) {
+	if t.Before(h.nextStep) {
+		h.nextStep = t
 	}
 }
 
@@ -180,6 +198,7 @@ func (h *Host) Step(now time.Time) error {
 		}
 		h.look()
 	}
+	h.nextStep = h.nextTick
 	if h.stuck.Load() {
 		if stored, err := h.store(); !stored {
 			return err
@@ -208,6 +227,7 @@ func (h *Host) Step(now time.Time) error {
 		}
 		h.finish()
 		due = false
+		now = h.options.Now()
 	}
 }
 
