@@ -103,6 +103,9 @@ func (g *Group) applyEntry(e *pb.Entry, at place, opens bool) bool {
 		return false
 	}
 	a.applied = at.index
+	if opens {
+		g.noteOpened(at.term, entry.Mine)
+	}
 	if at.index > a.resumed {
 		a.bytes -= len(entry.Data) + entryOverhead
 	}

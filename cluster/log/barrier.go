@@ -25,6 +25,7 @@ type readers struct {
 	round    uint64    // the last that was asked
 	quiet    int       // ticks since then
 	life     uint64    // tells this life's rounds from an earlier one's
+	latest   uint64    // the index of the last answer
 }
 
 // Barrier returns once all entries that were acknowledged anywhere before the call are
@@ -86,6 +87,7 @@ func (r *readers) answer(question []byte, index, applied uint64) {
 		return
 	}
 	round := binary.BigEndian.Uint64(question[8:])
+	r.latest = max(r.latest, index)
 	rest := r.asking[:0]
 	for _, x := range r.asking {
 		if x.round == 0 || x.round > round {

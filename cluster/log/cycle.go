@@ -48,9 +48,7 @@ func (g *Group) take(now time.Time, tick bool) (active bool) {
 	}
 	g.receive(now)
 	g.spread(now, tick)
-	if heir := g.peers.takeHeir(&g.mu); heir != 0 {
-		g.raw.TransferLeader(heir)
-	}
+	g.steer(now, tick)
 	g.ask(tick)
 	change := g.submitChange()
 	if room(g.host.room.Load()) == stuck {

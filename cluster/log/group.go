@@ -51,6 +51,7 @@ type Group struct {
 	lead      struct{ id, term uint64 } // id 0: nobody, as far as is known
 	applying  applying
 	peers     peers
+	steering  steering
 	err       error // why the group has ended
 }
 
@@ -71,6 +72,7 @@ func (h *Host) Group(id uint16, m Machine) (*Group, error) {
 func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	o := &h.options
 	g := &Group{id: id, host: h, machine: m, ended: make(chan struct{})}
+	g.steering = steering{reports: map[uint64]report{}, shunned: map[uint64]time.Time{}, led: o.Now()}
 	row, err := o.Store.Get(groupKey(id, rowState))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, fmt.Errorf("the store has none: %w", err)
@@ -160,6 +162,7 @@ func (g *Group) fail(err error) {
 	}
 	g.err = err
 	g.lead.id = 0
+	g.announceLocked()
 	g.proposals.end(err)
 	g.readers.end(err)
 	g.changes.end(err)

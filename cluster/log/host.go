@@ -74,6 +74,8 @@ type Host struct {
 	room  atomic.Int32
 	stuck atomic.Bool
 
+	standing standing
+
 	mu     sync.RWMutex
 	groups []*Group
 	closed bool
@@ -236,7 +238,11 @@ func (h *Host) Step(now time.Time) error {
 func (h *Host) store() (stored bool, err error) {
 	if len(h.batch.Ops()) > 0 {
 		h.batch.UseReserve()
+		began := h.options.Now()
 		err = h.options.Store.Apply(&h.batch, kv.Durability(h.sync))
+		if h.sync {
+			h.standing.noteSync(h.options.Now().Sub(began))
+		}
 	}
 	full := errors.Is(err, kv.ErrFull)
 	if was := h.stuck.Swap(full); full {

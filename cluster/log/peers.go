@@ -64,6 +64,8 @@ func (h *Host) Receive(from uint64, frame []byte) {
 			g.inbox.full[from] = full
 			g.inbox.mu.Unlock()
 		}
+	case frameStanding:
+		err = g.receiveStanding(from, body)
 	case frameBusy:
 		var busy bool
 		if busy, err = decodeFlag(body); err == nil {
@@ -157,16 +159,12 @@ func (g *Group) observe(now time.Time) {
 	}
 	applied := g.applying.applied
 	g.mu.Unlock()
-	heir := uint64(0)
 	if g.round.role == raft.StateLeader {
-		heir = g.weigh(now)
+		g.weigh(now)
 	}
 	g.tellRoom(due)
 	if !due {
 		return
-	}
-	if heir != 0 {
-		g.raw.TransferLeader(heir)
 	}
 	if g.round.role == raft.StateLeader {
 		for _, id := range g.members.all() {

@@ -30,7 +30,7 @@ const (
 	urgentBytesMax = 2 << 10
 	// keptFullBytesMax bounds the log for absent members on a full disk.
 	keptFullBytesMax = 256 << 20
-	// yieldedMax is how many elections a full node lets pass, so that others win them.
+	// yieldedMax is how many elections a node with a handicap lets pass, so that others win them.
 	yieldedMax = 1
 	// stallMax is how long a node without room for tables leaves an entry to the others.
 	stallMax = 500 * time.Millisecond
@@ -180,9 +180,8 @@ type told struct {
 	full   bool
 }
 
-// weigh finds out, at the leader, whether a majority has room. If so, and this node has
-// none, another one is to lead. The result is who.
-func (g *Group) weigh(now time.Time) (heir uint64) {
+// weigh finds out, at the leader, whether a majority has room.
+func (g *Group) weigh(now time.Time) {
 	alive, roomy := map[uint64]bool{}, map[uint64]bool{}
 	own := g.host.options.ID
 	g.inbox.mu.Lock()
@@ -204,16 +203,6 @@ func (g *Group) weigh(now time.Time) (heir uint64) {
 			g.host.options.Logger.Info("enough nodes have disk space", "group", g.id)
 		}
 	}
-	if full || roomy[own] {
-		return 0
-	}
-	most := uint64(0)
-	for _, id := range g.members.Voters {
-		if p := g.peers.progress[id]; id != own && roomy[id] && p.match > most {
-			heir, most = id, p.match
-		}
-	}
-	return heir
 }
 
 // majority reports whether those in set can agree upon something.
@@ -232,11 +221,11 @@ func (m *members) majority(set map[uint64]bool) bool {
 	return true
 }
 
-// yield takes the questions for votes out of messages, if this node has no room and others
+// yield takes the questions for votes out of messages, if this node should not lead and others
 // have not had their chance yet.
 func (g *Group) yield(messages []*pb.Message) []*pb.Message {
 	asks := func(m *pb.Message) bool { return m.GetType() == pb.MsgPreVote }
-	if g.round.yielded >= yieldedMax || !g.host.fullHere() || !slices.ContainsFunc(messages, asks) {
+	if g.round.yielded >= yieldedMax || !slices.ContainsFunc(messages, asks) || !g.reluctant() {
 		return messages
 	}
 	g.round.yielded++
@@ -251,4 +240,5 @@ func (g *Group) refuse(err error) {
 		p.end(nil, err)
 	}
 	g.proposals.queue = nil
+	g.announceLocked() // The host may be stuck.
 }

@@ -63,3 +63,39 @@ func (g *Group) Status() Status {
 	}
 	return s
 }
+
+// Lag is how far this node is from serving a group.
+type Lag struct {
+	// Leaderless is how long this node has known no leader. It also grows while its disk hangs.
+	Leaderless time.Duration
+	// Entries is how many committed entries are not applied here, as far as this node knows.
+	Entries uint64
+	// Late says that some of them were committed seconds ago.
+	Late bool
+}
+
+// Lag returns how far this node is from serving the group. It is cheaper than Status.
+func (g *Group) Lag() Lag {
+	now := g.host.options.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, applied := &g.steering, g.applying.applied
+	return Lag{Leaderless: now.Sub(s.led), Entries: max(g.committedLocked(), applied) - applied, Late: applied < s.committed[lateSeconds]}
+}
+
+// Silence returns how long nothing has come from the member at an address.
+func (g *Group) Silence(address string) time.Duration {
+	g.inbox.mu.Lock()
+	defer g.inbox.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var last time.Time
+	for _, m := range g.members.Known {
+		for _, at := range []time.Time{g.inbox.heard[m.ID], g.steering.reports[m.ID].at} {
+			if m.Address == address && at.After(last) {
+				last = at
+			}
+		}
+	}
+	return g.host.options.Now().Sub(last)
+}

@@ -100,6 +100,7 @@ var layers = []layer{
 	{path: "chunks/window", row: 1, step: 2},
 	{path: "cluster/entry", row: 1, step: 1},
 	{path: "cluster/wire", row: 1, step: 1},
+	{path: "cluster/lead", row: 1, step: 1},
 	{path: "cluster", row: 1, step: 2},
 
 	{path: "series", row: 0},
