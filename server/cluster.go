@@ -10,14 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
@@ -103,56 +101,6 @@ func (a *access) adopt(ctx *fasthttp.RequestCtx) {
 	ctx.SetUserValue(callerKey{}, c)
 }
 
-// lead has the leader of a group serve a route.
-func (c *clustered) lead(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	if c == nil {
-		return handle
-	}
-	return func(ctx *fasthttp.RequestCtx) {
-		who := member.Caller{Tenant: tenant.Default, TenantHeader: tenantHeader}
-		if caller := callerOf(ctx); caller != nil {
-			who.User, who.Scopes, who.Tenant = caller.identity.Name, uint32(caller.identity.Scopes), caller.name
-		}
-		if err := c.Lead(ctx, group, ctx.UserValue(passedKey{}) != nil, who, func() { handle(ctx) }); err != nil {
-			ctx.SetConnectionClose() // nobody has read the body
-			comeAgain(ctx, err.Error())
-		}
-	}
-}
-
-// staleHeader tells how old an answer may be.
-const staleHeader = "X-Varve-Stale"
-
-// read has a route answer with everything that was acknowledged anywhere, or, where that
-// cannot be had, with what is here if the request takes that.
-func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	if c == nil {
-		return handle
-	}
-	return func(ctx *fasthttp.RequestCtx) {
-		err := c.Barrier(context.Background(), group)
-		if err != nil {
-			age, allowed := c.Age(group), c.node.Config().Cluster.StaleReads
-			if said := ctx.QueryArgs().Peek("stale"); len(said) > 0 {
-				d, wrong := model.ParseDuration(string(said))
-				if wrong != nil {
-					failAPI(ctx, kindBadData, "stale: "+wrong.Error())
-					return
-				}
-				allowed = time.Duration(d)
-			}
-			if age > allowed {
-				comeAgain(ctx, err.Error())
-				return
-			}
-			age = age.Round(time.Second)
-			ctx.SetUserValue(api.Note{}, fmt.Errorf("no majority of the cluster's nodes can be reached: this answer may lack what came in the last %s", age))
-			ctx.Response.Header.Set(staleHeader, age.String())
-		}
-		handle(ctx)
-	}
-}
-
 // share decides which node serves each route. Those of the node itself are left alone.
 func (c *clustered) share(routes []route) []route {
 	if c == nil {
@@ -201,7 +149,7 @@ func (c *clustered) active() func() bool {
 	if c == nil {
 		return nil
 	}
-	return func() bool { return c.Leads(join.GroupSamples) && c.Complete() }
+	return func() bool { return c.Leads(join.GroupSamples) }
 }
 
 // sending is an Appender for what the node itself has to store.

@@ -76,9 +76,8 @@ func (c *clustered) relayToLeader() func(context.Context, *fasthttp.RequestCtx) 
 	if c == nil {
 		return nil
 	}
-	fetcher := c.NewFetcher()
 	return func(ctx context.Context, request *fasthttp.RequestCtx) (*http.Response, error) {
 		who := callerOf(request).identity
-		return fetcher.Fetch(ctx, request, request.UserValue(passedKey{}) != nil, member.Caller{User: who.Name, Scopes: uint32(who.Scopes)})
+		return c.Fetch(ctx, request, request.UserValue(passedKey{}) != nil, member.Caller{User: who.Name, Scopes: uint32(who.Scopes)})
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
 	kvapi "github.com/varve-db/varve/kv/api"
 )
@@ -21,59 +21,40 @@ import (
 // gatheredBytesMax bounds a node's answer to Gather.
 const gatheredBytesMax = 16 << 20
 
-// Fetcher passes on requests whose answers take long or never end.
-type Fetcher struct {
-	member    *Member
-	transport *http.Transport
-}
-
-// NewFetcher returns a Fetcher. Its connections end with the Member.
-func (m *Member) NewFetcher() *Fetcher {
-	return &Fetcher{m, &http.Transport{
-		MaxIdleConnsPerHost: passedMax, IdleConnTimeout: idleMax, DisableCompression: true,
-		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			conn, err := m.port.Dial(ctx, address, wire.ProtocolHTTP)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", errUnreached, err)
-			}
-			return m.passing.to(address).track(conn), nil
-		},
-	}}
-}
-
 // Fetch has the leader of the keyspaces answer a request without a body. Unlike Lead it returns
 // once the headers are there, and the leader notices the end of ctx. The response is nil if this
-// node leads. Its body breaks off when the leader changes.
-func (f *Fetcher) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed bool, c Caller) (*http.Response, error) {
-	m := f.member
-	for until := m.options.Now().Add(leaderWait); ; time.Sleep(leaderLook) {
-		switch address := m.KeyspacesLeader(); {
-		case m.Leads(join.GroupValues) && !m.Complete():
-			return nil, ErrIncomplete
-		case m.Leads(join.GroupValues):
-			return nil, nil
-		case address != "" && passed:
+// node leads. Its body breaks off when the leader is lost.
+func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed bool, c Caller) (response *http.Response, err error) {
+	g := m.group(join.GroupValues)
+	err = lead.Do(ctx, g, leaderWait, func(v lead.View) (again bool, err error) {
+		switch {
+		case v.Here:
+			return false, nil
+		case v.Err != nil:
+			return !errors.Is(v.Err, ErrIncomplete), v.Err
+		case passed:
 			request.Response.Header.Set(kvapi.HeaderUndone, "1")
-			return nil, fmt.Errorf("%w: another one has just begun to lead", ErrNoLeader)
-		case address != "":
-			response, err := f.fetch(ctx, request, address, c)
-			if err == nil && response.Header.Get(kvapi.HeaderUndone) == "" {
-				return response, nil
-			} else if err == nil {
-				_ = response.Body.Close() // another node is asked
-			} else if !errors.Is(err, errUnreached) {
-				return nil, fmt.Errorf("%w: %w", ErrUnanswered, err)
-			}
+			return false, errMoved
 		}
-		if ctx.Err() != nil || m.options.Now().After(until) {
-			return nil, ErrNoLeader
+		got, err := g.to(v).fetch(ctx, request, c)
+		switch {
+		case errors.Is(err, ErrUnreached):
+			return true, err
+		case err != nil: // Also a read may have leased messages.
+			return false, fmt.Errorf("%w: %w", ErrUnanswered, err)
+		case got.Header.Get(kvapi.HeaderUndone) != "":
+			_ = got.Body.Close() // another node is asked
+			return true, ErrNoLeader
 		}
-	}
+		response = got
+		return false, nil
+	})
+	return response, err
 }
 
-func (f *Fetcher) fetch(ctx context.Context, from *fasthttp.RequestCtx, address string, c Caller) (*http.Response, error) {
+func (w *way) fetch(ctx context.Context, from *fasthttp.RequestCtx, c Caller) (*http.Response, error) {
 	uri := from.URI()
-	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+address, nil)
+	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+w.client.Addr, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +66,7 @@ func (f *Fetcher) fetch(ctx context.Context, from *fasthttp.RequestCtx, address 
 	}
 	request.Header.Set(HeaderUser, c.User)
 	request.Header.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
-	return f.transport.RoundTrip(request)
+	return w.streams.RoundTrip(request)
 }
 
 // Gather sends a GET of this node's own to all other nodes. It returns their answers by name,

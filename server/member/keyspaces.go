@@ -18,9 +18,6 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 	if !m.Leads(join.GroupValues) {
 		return nil, kv.ErrNotLeader
 	}
-	if !m.Complete() {
-		return nil, ErrIncomplete
-	}
 	ctx, cancel := context.WithTimeout(ctx, barrierMax)
 	defer cancel()
 	return m.values.BeginTerm(ctx)
@@ -28,13 +25,7 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 
 // KeyspacesLeader returns the address of the other node that leads the keyspaces. It is empty
 // if this node leads, or none.
-func (m *Member) KeyspacesLeader() string {
-	g := m.values.Group()
-	if id, _ := g.Leader(); id != 0 && id != m.node.ID() {
-		return address(g, id)
-	}
-	return ""
-}
+func (m *Member) KeyspacesLeader() string { return m.Keyspaces().View().Address }
 
 // DialRelay connects to the Relays of another node.
 func (m *Member) DialRelay(ctx context.Context, address string) (net.Conn, error) {

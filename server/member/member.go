@@ -51,7 +51,6 @@ type Member struct {
 	port    *wire.Port
 	node    *join.Node
 	samples *replica.Replica
-	passing *passing
 
 	store   join.Store
 	known   *tenant.Registry
@@ -65,9 +64,8 @@ type Member struct {
 	comparer *compare.Comparer
 	keys     keysPart
 
-	barriers [2]barrier  // by group, from 1
-	leaving  atomic.Bool // while others are to lead in this node's place
-	running  atomic.Pointer[running]
+	leading leading // see group.go
+	running atomic.Pointer[running]
 }
 
 // Enter makes this node a member of its cluster. It waits for other nodes as long as it has
@@ -88,13 +86,13 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		o.Log.Warn("a cluster of two nodes survives the loss of the second only: name a third one in cluster.join to survive any")
 	}
 	m = &Member{options: o, name: name, port: port}
+	m.leading.init(m)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, m.Close())
 		}
 	}()
 	m.samples = m.newSamples()
-	m.passing = newPassing(port, o.Log)
 	rate := int64(o.CopyRate)
 	if rate == 0 {
 		rate = -1 // no limit
@@ -175,7 +173,11 @@ func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (kv.Store, error) {
 	if m.values, err = strong.Open(m.host, join.GroupValues, m.store); err != nil {
 		return nil, err
 	}
-	return m.values, m.samples.Open(m.host, db)
+	if err := m.samples.Open(m.host, db); err != nil {
+		return nil, err
+	}
+	m.leading.open(m)
+	return m.values, nil
 }
 
 // Run keeps the node in its cluster until ctx ends. An error means that it cannot go on:
@@ -195,6 +197,7 @@ func (m *Member) Run(ctx context.Context) error {
 	defer end()
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels}
+	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
@@ -266,7 +269,6 @@ func (m *Member) report(ctx context.Context) error {
 			m.overtake()
 		}
 		m.running.Load().note(m.committed())
-		m.passing.only(m.leaders())
 		if err := m.members.Report(figures); err != nil {
 			m.options.Log.Warn("figures not told to other nodes", "error", err)
 		}
@@ -284,52 +286,6 @@ func (m *Member) overtake() {
 	}
 }
 
-// leaders are the addresses of those that lead.
-func (m *Member) leaders() (list []string) {
-	for _, g := range m.groups() {
-		if id, _ := g.Leader(); id != 0 {
-			list = append(list, address(g, id))
-		}
-	}
-	return list
-}
-
-// Recovered returns once everything is applied that was committed when the logs were opened.
-func (m *Member) Recovered(ctx context.Context) error {
-	for _, g := range m.groups() {
-		for until := g.Status().Committed; ; {
-			s := g.Status()
-			if s.Err != nil {
-				return fmt.Errorf("apply the log: %w", s.Err)
-			}
-			if s.Applied >= until {
-				break
-			}
-			if !pause(ctx, appliedLook) {
-				return ctx.Err()
-			}
-		}
-	}
-	// Others may have gone on. Without a majority nobody can tell, and the node answers what
-	// it is asked for all the same.
-	for alone := m.options.Now().Add(leaderlessMax); m.options.Now().Before(alone); {
-		err := m.Barrier(ctx, join.GroupSamples)
-		if err == nil {
-			return m.Barrier(ctx, join.GroupValues)
-		}
-		if id, _ := m.samples.Log().Leader(); id != 0 {
-			alone = m.options.Now().Add(leaderlessMax)
-		}
-		if !pause(ctx, appliedLook) {
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// leaderlessMax is how long a node that starts waits for a leader.
-const leaderlessMax = 10 * time.Second
-
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -338,8 +294,6 @@ func pause(ctx context.Context, d time.Duration) bool {
 		return true
 	}
 }
-
-const appliedLook = 10 * time.Millisecond
 
 // Stop ends what waits for the logs, before the database is closed.
 func (m *Member) Stop() error {
@@ -356,9 +310,7 @@ func (m *Member) Close() error {
 	if m.node != nil {
 		errs = append(errs, m.node.Close())
 	}
-	if m.passing != nil {
-		m.passing.close()
-	}
+	m.leading.close()
 	if m.peers != nil {
 		errs = append(errs, m.peers.Close())
 	}

@@ -6,18 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
-	"slices"
+	"net/http"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	kvapi "github.com/varve-db/varve/kv/api"
@@ -40,20 +38,6 @@ const (
 	passedMax = 4096
 )
 
-// errUnreached means that a request did not get to its leader.
-var errUnreached = errors.New("the node that leads cannot be reached")
-
-// passing takes requests to other nodes.
-type passing struct {
-	port *wire.Port
-	log  *slog.Logger
-
-	held atomic.Int64 // bytes of bodies that are kept for another try
-
-	mu     sync.Mutex
-	routes map[string]*way // by address
-}
-
 const (
 	// keptMax bounds a body that is kept for another try, and heldMax all of them.
 	keptMax = 4 << 20
@@ -62,10 +46,12 @@ const (
 
 // passage is a request on its way to whoever leads.
 type passage struct {
-	m      *Member
+	group  *group
 	ctx    *fasthttp.RequestCtx
-	group  uint16
 	caller Caller
+	// repeatable says that it may be carried out twice: it only reads, or it brings samples,
+	// which are a set.
+	repeatable bool
 
 	read bool   // the body, if it is small: then it can be sent again
 	body []byte // nil: it is with the request still
@@ -74,7 +60,7 @@ type passage struct {
 
 // keep reads the body of the request, if it is small.
 func (r *passage) keep() (err error) {
-	size, p := int64(r.ctx.Request.Header.ContentLength()), r.m.passing
+	size := int64(r.ctx.Request.Header.ContentLength())
 	if !r.read && size < 0 && isUpload(r.ctx) {
 		return r.keepShort()
 	}
@@ -82,7 +68,7 @@ func (r *passage) keep() (err error) {
 		return nil
 	}
 	r.read, r.held = true, size
-	if p.held.Add(size) > heldMax {
+	if r.group.m.leading.held.Add(size) > heldMax {
 		return nil
 	}
 	r.body = make([]byte, size)
@@ -90,7 +76,13 @@ func (r *passage) keep() (err error) {
 	return err
 }
 
-func (r *passage) release() { r.m.passing.held.Add(-r.held) }
+func (r *passage) release() { r.group.m.leading.held.Add(-r.held) }
+
+// small reports whether a node that passes the request on keeps its body.
+func (r *passage) small() bool {
+	size := r.ctx.Request.Header.ContentLength()
+	return size != -1 && size <= keptMax
+}
 
 // again reports whether the whole request is still there.
 func (r *passage) again() bool { return r.body != nil || !r.ctx.Request.IsBodyStream() }
@@ -102,104 +94,62 @@ func (r *passage) here(handle func()) {
 	handle()
 }
 
-// there has another node serve the request. It is not done where it may be tried again.
-func (r *passage) there(address string) (done bool, err error) {
+// there has the leader of v serve the request.
+func (r *passage) there(v lead.View) (again bool, err error) {
 	if err := r.keep(); err != nil {
-		return true, fmt.Errorf("read the request: %w", err)
+		return false, fmt.Errorf("read the request: %w", err)
 	}
-	err = r.m.pass(r.ctx, address, r.caller, r.body)
+	err = r.group.to(v).pass(r.ctx, r.caller, r.body)
 	switch {
 	case err == nil && (len(r.ctx.Response.Header.Peek(kvapi.HeaderUndone)) == 0 || !r.again()):
-		return true, nil
+		return false, nil
 	case err == nil:
 		r.ctx.Response.Reset()
-		return false, nil
-	case errors.Is(err, errUnreached), r.group == join.GroupSamples && r.again(): // samples are a set
-		return false, nil
+		return true, ErrNoLeader
+	case errors.Is(err, ErrUnreached):
+		return true, err
 	}
-	return true, fmt.Errorf("%w: %w", ErrUnanswered, err)
+	r.ctx.Response.Reset()
+	return r.repeatable && r.again(), fmt.Errorf("%w: %w", ErrUnanswered, err)
 }
 
-// way leads to one node.
+// way has the connections to the leader of one view. They are closed when that leader is lost.
 type way struct {
-	client fasthttp.HostClient
-
-	mu    sync.Mutex
-	conns map[net.Conn]struct{}
+	changed <-chan struct{} // of the view
+	client  fasthttp.HostClient
+	streams http.Transport // for Fetch
 }
 
-func newPassing(port *wire.Port, log *slog.Logger) *passing {
-	return &passing{port: port, log: log, routes: map[string]*way{}}
-}
-
-func (p *passing) to(address string) *way {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if way := p.routes[address]; way != nil {
-		return way
+// to returns the way to the leader of v.
+func (g *group) to(v lead.View) *way {
+	old := g.way.Load()
+	if old != nil && old.changed == v.Changed {
+		return old
 	}
-	way := &way{conns: map[net.Conn]struct{}{}}
-	way.client = fasthttp.HostClient{
-		Addr: address, MaxConns: passedMax, MaxIdleConnDuration: idleMax, ReadTimeout: answerMax, WriteTimeout: answerMax,
-		MaxIdemponentCallAttempts: 1, // senders decide what may be sent twice
-		NoDefaultUserAgentHeader:  true, DisableHeaderNamesNormalizing: true, DisablePathNormalizing: true,
-		Dial: func(address string) (net.Conn, error) {
-			conn, err := p.port.Dial(context.Background(), address, wire.ProtocolHTTP)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", errUnreached, err)
-			}
-			return way.track(conn), nil
+	w := &way{
+		changed: v.Changed,
+		client: fasthttp.HostClient{
+			Addr: v.Address, MaxConns: passedMax, MaxIdleConnDuration: idleMax, ReadTimeout: answerMax, WriteTimeout: answerMax,
+			MaxIdemponentCallAttempts: 1, // senders decide what may be sent twice
+			NoDefaultUserAgentHeader:  true, DisableHeaderNamesNormalizing: true, DisablePathNormalizing: true,
+			Dial: func(string) (net.Conn, error) { return lead.Dial(context.Background(), g, v, wire.ProtocolHTTP) },
+		},
+		streams: http.Transport{
+			MaxIdleConnsPerHost: passedMax, IdleConnTimeout: idleMax, DisableCompression: true,
+			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				return lead.Dial(ctx, g, v, wire.ProtocolHTTP)
+			},
 		},
 	}
-	p.routes[address] = way
-	return way
-}
-
-// only gives up what is with nodes that do not lead any more: they may never answer.
-func (p *passing) only(leaders []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for address, way := range p.routes {
-		if !slices.Contains(leaders, address) {
-			delete(p.routes, address)
-			way.close()
-		}
+	if g.View().Changed == v.Changed {
+		g.way.CompareAndSwap(old, w) // A way that is not kept serves one request.
 	}
+	return w
 }
 
-func (p *passing) close() { p.only(nil) }
-
-func (w *way) track(conn net.Conn) net.Conn {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.conns[conn] = struct{}{}
-	return &wayConn{conn, w}
-}
-
-func (w *way) close() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for conn := range w.conns {
-		conn.Close()
-	}
-}
-
-type wayConn struct {
-	net.Conn
-	way *way
-}
-
-// Close implements net.Conn.
-func (c *wayConn) Close() error {
-	c.way.mu.Lock()
-	delete(c.way.conns, c.Conn)
-	c.way.mu.Unlock()
-	return c.Conn.Close()
-}
-
-// pass has another node answer a request, for a user with scopes and a tenant. It returns
-// errUnreached if that has not got anything of it.
-func (m *Member) pass(ctx *fasthttp.RequestCtx, address string, c Caller, body []byte) error {
+// pass has the leader answer a request, for a user with scopes and a tenant. It returns
+// ErrUnreached if the leader has got nothing of it.
+func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
 	request := fasthttp.AcquireRequest()
 	defer fasthttp.ReleaseRequest(request)
 	ctx.Request.Header.CopyTo(&request.Header)
@@ -219,13 +169,13 @@ func (m *Member) pass(ctx *fasthttp.RequestCtx, address string, c Caller, body [
 	case body != nil:
 		request.SetBodyRaw(body)
 	case isUpload(ctx):
-		return m.passing.to(address).upload(ctx, request)
+		return w.upload(ctx, request)
 	case stream != nil:
 		request.SetBodyStream(stream, max(ctx.Request.Header.ContentLength(), -1))
 	default:
 		request.SetBodyRaw(ctx.Request.Body())
 	}
-	return m.passing.to(address).client.Do(request, &ctx.Response)
+	return w.client.Do(request, &ctx.Response)
 }
 
 // Caller is who sends a request.
@@ -256,21 +206,17 @@ func (m *Member) EndEpoch(ctx context.Context) error {
 
 // ask sends a request of this node's own to the leader of the samples.
 func (m *Member) ask(ctx context.Context, path string, request *fasthttp.Request, response *fasthttp.Response) error {
-	g := m.samples.Log()
-	if g == nil {
+	g := m.group(join.GroupSamples)
+	v := g.View()
+	if v.Address == "" {
 		return ErrNoLeader
 	}
-	id, _ := g.Leader()
-	if id == 0 {
-		return ErrNoLeader
-	}
-	to := address(g, id)
-	request.SetRequestURI("http://" + to + path)
+	request.SetRequestURI("http://" + v.Address + path)
 	until, ok := ctx.Deadline()
 	if !ok {
 		until = m.options.Now().Add(askMax)
 	}
-	if err := m.passing.to(to).client.DoDeadline(request, response, until); err != nil {
+	if err := g.to(v).client.DoDeadline(request, response, until); err != nil {
 		return fmt.Errorf("ask the node that leads: %w", err)
 	}
 	if status := response.StatusCode(); status/100 != 2 {

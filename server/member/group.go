@@ -1,0 +1,176 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/log"
+)
+
+const (
+	// barrierMax is how long a read waits for a majority, and for this node to catch up.
+	barrierMax = 4 * time.Second
+	// lostAfter is how long a node may say nothing until no response is expected from it.
+	// Members report to each other every second.
+	lostAfter = 1500 * time.Millisecond
+	// completeLook is how often a founder looks whether its cluster is complete.
+	completeLook = 20 * time.Millisecond
+)
+
+// leading is what a member needs to find the leaders, and to leave the lead to others.
+type leading struct {
+	groups [2]*group // by number, from 1
+	reach  reach
+	held   atomic.Int64 // bytes of bodies that are kept for another try
+
+	mu      sync.Mutex
+	host    *log.Host // nil until the logs are open
+	reasons []*string // to abstain
+}
+
+// group is one of the member's logs as a lead.Group. It exists before the log is open.
+type group struct {
+	m      *Member
+	name   string
+	source *lead.Source
+	log    atomic.Pointer[log.Group]
+	way    atomic.Pointer[way] // to the leader, see pass.go
+
+	mu         sync.Mutex
+	announced  lead.View // by the log
+	incomplete bool
+	confirmed  time.Time // when the last barrier that succeeded began
+}
+
+func (l *leading) init(m *Member) {
+	l.reach.wake = make(chan struct{}, 1)
+	for i := range l.groups {
+		g := &group{m: m, name: groupNames[uint16(i+1)]}
+		g.source = lead.NewSource(func(address string) bool { return g.log.Load().Silence(address) >= lostAfter })
+		l.groups[i] = g
+	}
+}
+
+// open connects the groups to their logs. The samples follow the keyspaces, and not the other
+// way round: a new leader of the keyspaces costs Redis clients their connections.
+func (l *leading) open(m *Member) {
+	l.mu.Lock()
+	l.host = m.host
+	l.host.Abstain(len(l.reasons) > 0)
+	l.mu.Unlock()
+	m.samples.Log().Follow(m.values.Group())
+	for id, opened := range m.groups() {
+		g := m.group(id)
+		g.log.Store(opened)
+		g.change(func() { g.incomplete = !m.Complete() })
+		opened.Announce(func(v lead.View) { g.change(func() { g.announced = v }) })
+	}
+}
+
+func (l *leading) close() {
+	for _, g := range l.groups {
+		g.source.Close()
+	}
+}
+
+// awaitComplete lets a founder take writes once its cluster is complete.
+func (m *Member) awaitComplete(ctx context.Context) error {
+	for !m.Complete() {
+		if !pause(ctx, completeLook) {
+			return nil
+		}
+	}
+	for _, g := range m.leading.groups {
+		g.change(func() { g.incomplete = false })
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// Group returns a log, for doors and jobs. A nil Member is a single node, which always leads.
+func (m *Member) Group(id uint16) lead.Group {
+	if m == nil {
+		return lead.Alone
+	}
+	return m.group(id)
+}
+
+// Keyspaces returns the log of the keyspaces, as Group does.
+func (m *Member) Keyspaces() lead.Group { return m.Group(join.GroupValues) }
+
+func (m *Member) group(id uint16) *group { return m.leading.groups[id-1] }
+
+// change runs edit, and publishes the view that results.
+func (g *group) change(edit func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	edit()
+	v := g.announced
+	if v.Here && g.incomplete {
+		v = lead.View{Term: v.Term, Err: ErrIncomplete}
+	}
+	g.source.Set(v)
+}
+
+// View implements lead.Group.
+func (g *group) View() lead.View { return g.source.View() }
+
+// Dial implements lead.Group.
+func (g *group) Dial(ctx context.Context, address, protocol string) (net.Conn, error) {
+	g.m.leading.reach.hurry()
+	conn, err := g.m.port.Dial(ctx, address, protocol)
+	var alert *net.OpError
+	if errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "application protocol") {
+		return nil, lead.ErrNoDoor
+	}
+	return conn, err
+}
+
+// Barrier implements lead.Group.
+func (g *group) Barrier(ctx context.Context) error {
+	opened := g.log.Load()
+	if opened == nil {
+		return ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, barrierMax)
+	defer cancel()
+	began := g.m.options.Now()
+	if err := opened.Barrier(ctx); err != nil {
+		return fmt.Errorf("%w: %w", g.obstacle(opened), err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if began.After(g.confirmed) {
+		g.confirmed = began
+	}
+	return nil
+}
+
+// obstacle returns why a barrier has failed.
+func (g *group) obstacle(opened *log.Group) error {
+	if opened.OutOfSpace() {
+		return errBehindFull
+	}
+	if lag := opened.Lag(); lag.Entries > 0 && lag.Leaderless < leaderlessAfter {
+		return g.behind(lag)
+	}
+	return ErrNoLeader
+}
+
+func (g *group) behind(lag log.Lag) error {
+	return fmt.Errorf("%w: it has %d entries of the log of the %s still to apply", ErrBehind, lag.Entries, g.name)
+}
+
+func (g *group) lastConfirmed() time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.confirmed
+}

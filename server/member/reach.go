@@ -1,0 +1,131 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/wire"
+)
+
+// The logs keep their connections, but requests need new ones. So a member dials its leaders now
+// and then. If that fails it is not ready, and the leader is told and hands over. The member goes
+// on dialling that node until it answers, so that the lead does not return to it.
+
+const (
+	// probeEvery lies between two probes of a leader, and probeSoon after a failed one or when
+	// a request needs a new connection.
+	probeEvery, probeSoon = 10 * time.Second, time.Second
+	// probeMax leaves a request time to reach the next leader.
+	probeMax = 2 * time.Second
+	// problemUnreached is the kind of problem that the status shows for a failed probe.
+	problemUnreached = "unreachable"
+)
+
+// reach knows the members to which no connection can be opened.
+type reach struct {
+	wake chan struct{}
+
+	mu     sync.Mutex
+	failed map[string]error // by address
+}
+
+// hurry asks for a probe of the leaders.
+func (r *reach) hurry() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// failure returns why the leader at an address could not be dialled, or nil.
+func (r *reach) failure(address string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.failed[address]; err != nil {
+		return fmt.Errorf("%w at %s: %w", ErrUnreached, address, err)
+	}
+	return nil
+}
+
+// probe dials the leaders, and the members that could not be dialled, until ctx ends.
+func (m *Member) probe(ctx context.Context) error {
+	r := &m.leading.reach
+	samples, keyspaces := m.leading.groups[0], m.leading.groups[1]
+	var failed map[string]error
+	for {
+		first, second := samples.View(), keyspaces.View()
+		failed = m.dialAll(ctx, failed, first.Address, second.Address)
+		if ctx.Err() != nil {
+			return nil
+		}
+		r.mu.Lock()
+		r.failed = failed
+		r.mu.Unlock()
+		m.tellUnreached(failed)
+		if !pause(ctx, probeSoon) {
+			return nil
+		}
+		if len(failed) > 0 {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.wake:
+		case <-first.Changed:
+		case <-second.Changed:
+		case <-time.After(probeEvery - probeSoon):
+		}
+	}
+}
+
+// dialAll dials the members that lead or failed before, and returns the failures. It passes over
+// those that are silent anyway, unless they lead.
+func (m *Member) dialAll(ctx context.Context, before map[string]error, leaders ...string) map[string]error {
+	ctx, cancel := context.WithTimeout(ctx, probeMax)
+	defer cancel()
+	g := m.values.Group()
+	failed := map[string]error{}
+	var mu sync.Mutex
+	var dialling sync.WaitGroup
+	for _, other := range g.Status().Members {
+		address := other.Address
+		if !slices.Contains(leaders, address) && (before[address] == nil || g.Silence(address) >= probeEvery) {
+			continue
+		}
+		dialling.Go(func() {
+			conn, err := m.port.Dial(ctx, address, wire.ProtocolHTTP)
+			if err == nil {
+				_ = conn.Close() // Nothing was sent.
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			failed[address] = err
+		})
+	}
+	dialling.Wait()
+	return failed
+}
+
+// tellUnreached tells the logs of failed probes, and the status of those of members that work.
+func (m *Member) tellUnreached(failed map[string]error) {
+	g := m.values.Group()
+	var ids []uint64
+	problem := ""
+	for _, other := range g.Status().Members {
+		err := failed[other.Address]
+		if err == nil {
+			continue
+		}
+		ids = append(ids, other.ID)
+		if g.Silence(other.Address) < lostAfter {
+			problem = fmt.Sprintf("It cannot open a connection to %s at %s, although the logs go on: %v", other.Name, other.Address, err)
+		}
+	}
+	m.host.SetUnreached(ids)
+	m.SetProblem(problemUnreached, problem)
+}

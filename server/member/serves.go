@@ -1,0 +1,184 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/log"
+)
+
+const (
+	// leaderlessAfter is how long a node may know no leader until it counts as cut off. An
+	// election is over sooner.
+	leaderlessAfter = 3 * time.Second
+	// leaderlessMax is how long a node that starts waits for a leader.
+	leaderlessMax = 10 * time.Second
+	// behindEvery is how often a node that starts logs how far it is.
+	behindEvery = 5 * time.Second
+	appliedLook = 10 * time.Millisecond
+	// leaderLook is how often the start looks for what no view announces.
+	leaderLook = 20 * time.Millisecond
+	// lingerAfterHandOver lets requests arrive that other nodes sent just before a handover.
+	lingerAfterHandOver = 250 * time.Millisecond
+)
+
+// Serves returns why requests would not work on this node now, or nil. It does not block. The
+// error wraps ErrNoLeader, ErrBehind or ErrUnreached.
+func (m *Member) Serves() error {
+	for _, g := range m.leading.groups {
+		if err := g.serves(); err != nil {
+			return err
+		}
+	}
+	for _, g := range m.leading.groups {
+		if g.lastConfirmed().IsZero() {
+			return fmt.Errorf("%w: this node has not caught up with a majority since its start", ErrNoLeader)
+		}
+	}
+	return nil
+}
+
+func (g *group) serves() error {
+	opened := g.log.Load()
+	if opened == nil {
+		return nil // It has passed no barrier either.
+	}
+	switch lag := opened.Lag(); {
+	case lag.Leaderless >= leaderlessAfter:
+		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", ErrNoLeader, g.name, lag.Leaderless.Round(time.Second))
+	case lag.Late && opened.OutOfSpace():
+		return errBehindFull
+	case lag.Late, lag.Entries > 0 && g.lastConfirmed().IsZero():
+		return g.behind(lag)
+	}
+	return g.m.leading.reach.failure(g.View().Address)
+}
+
+// Leaderless reports whether a group has had no leader here for longer than an election takes.
+func (m *Member) Leaderless(group uint16) bool {
+	opened := m.group(group).log.Load()
+	return opened == nil || opened.Lag().Leaderless >= leaderlessAfter
+}
+
+// Recovered returns once this node has caught up with the others, however long that takes. It
+// also returns if it cannot catch up, without a majority or without disk space. Then Serves says so.
+func (m *Member) Recovered(ctx context.Context) error {
+	for _, g := range m.leading.groups {
+		if err := replayed(ctx, g.log.Load()); err != nil {
+			return err
+		}
+	}
+	for _, g := range m.leading.groups {
+		if caughtUp, err := g.catchUp(ctx); !caughtUp {
+			return err
+		}
+	}
+	return nil
+}
+
+// replayed returns once everything is applied that is known to be committed now.
+func replayed(ctx context.Context, g *log.Group) error {
+	for until := g.Status().Committed; ; {
+		s := g.Status()
+		if s.Err != nil {
+			return fmt.Errorf("apply the log: %w", s.Err)
+		}
+		if s.Applied >= until {
+			return nil
+		}
+		if !pause(ctx, appliedLook) {
+			return ctx.Err()
+		}
+	}
+}
+
+// catchUp repeats a barrier for as long as there is progress, or a leader that can help.
+func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
+	o, opened := &g.m.options, g.log.Load()
+	applied := opened.Status().Applied
+	hoped := o.Now()
+	var said time.Time
+	for {
+		failure := g.Barrier(ctx)
+		s, now := opened.Status(), o.Now()
+		switch {
+		case failure == nil:
+			return true, nil
+		case s.Err != nil:
+			return false, fmt.Errorf("apply the log: %w", s.Err)
+		case !pause(ctx, appliedLook):
+			return false, ctx.Err()
+		case s.Applied > applied, s.Leader != 0 && !opened.OutOfSpace():
+			hoped = now
+		case now.Sub(hoped) >= leaderlessMax:
+			o.Log.Warn("this node has not caught up with the cluster, and goes on trying", "log", g.name, "error", failure)
+			return false, nil
+		}
+		applied = s.Applied
+		if lag := opened.Lag(); lag.Entries > 0 && now.Sub(said) >= behindEvery {
+			said = now
+			o.Log.Info("this node is behind and catches up", "log", g.name, "applied", applied, "entries_left", lag.Entries)
+		}
+	}
+}
+
+// confirm passes a first barrier in each log, in case Recovered has given up.
+func (m *Member) confirm(ctx context.Context) error {
+	for _, g := range m.leading.groups {
+		for g.lastConfirmed().IsZero() && pause(ctx, time.Second/4) {
+			_ = g.Barrier(ctx) // Serves tells what is in the way.
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// Abstain makes this node leave the lead of both logs to others, until all its reasons are
+// withdrawn. It hands over, is no heir, and lets others win elections. It still leads if no
+// fitter node can, so that a cluster with damage on all nodes has a leader.
+func (m *Member) Abstain(reason string) (withdraw func()) {
+	m.options.Log.Warn("this node leaves the lead to others", "reason", reason)
+	m.leading.changeReasons(func(all []*string) []*string { return append(all, &reason) })
+	return func() {
+		m.leading.changeReasons(func(all []*string) []*string {
+			return slices.DeleteFunc(all, func(r *string) bool { return r == &reason })
+		})
+	}
+}
+
+func (l *leading) changeReasons(edit func([]*string) []*string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reasons = edit(l.reasons)
+	if l.host != nil {
+		l.host.Abstain(len(l.reasons) > 0)
+	}
+}
+
+// Abstains returns the reasons for which this node abstains.
+func (m *Member) Abstains() (reasons []string) {
+	m.leading.mu.Lock()
+	defer m.leading.mu.Unlock()
+	for _, r := range m.leading.reasons {
+		reasons = append(reasons, *r)
+	}
+	return reasons
+}
+
+// HandOver has other nodes lead what this one leads, as far as there are some that can. It is
+// for a node that stops: from now on this one leads only if no other can.
+func (m *Member) HandOver(ctx context.Context) {
+	m.host.Leave()
+	handsOver := func(g *group) bool { return g.log.Load().HandsOver() }
+	if !slices.ContainsFunc(m.leading.groups[:], handsOver) {
+		return
+	}
+	for pause(ctx, appliedLook) {
+		if !slices.ContainsFunc(m.leading.groups[:], handsOver) {
+			pause(ctx, lingerAfterHandOver)
+			return
+		}
+	}
+}
