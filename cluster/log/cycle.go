@@ -54,7 +54,7 @@ func (g *Group) take(now time.Time, tick bool) (active bool) {
 	if room(g.host.room.Load()) == stuck {
 		g.refuse(kv.ErrFull)
 	}
-	proposals := g.submit()
+	proposals := g.submit(now)
 	g.round.active = g.raw.HasReady()
 	if g.round.active {
 		g.round.Ready = g.raw.Ready()

@@ -286,6 +286,31 @@ func TestFailoverBeginsAtTheFirstTimeout(t *testing.T) {
 	}
 }
 
+func TestManyWritersShareARound(t *testing.T) {
+	const writers, entries = 16, 50
+	onVirtualTime(t, 3, func(c *timedCluster) {
+		before := c.leader.fsyncs.Load()
+		var all sync.WaitGroup
+		for i := range writers {
+			all.Go(func() {
+				for range entries {
+					time.Sleep(time.Duration(i+1) * 30 * time.Microsecond) // the way to the client and back
+					if took := c.write(1); took[0] > 2*time.Millisecond+commitTime {
+						c.t.Errorf("an entry took %v", took[0])
+					}
+				}
+			})
+		}
+		all.Wait()
+		if rounds := c.leader.fsyncs.Load() - before; rounds > entries*12/10 {
+			c.t.Errorf("%d writers of %d entries each took %d rounds", writers, entries, rounds)
+		}
+		if took := c.write(10); took[1] > commitTime {
+			c.t.Errorf("the entries of the last writer took %v", took)
+		}
+	})
+}
+
 func TestSimulationWithBatches(t *testing.T) {
 	more := func(c *trial) {
 		if l := c.leader(0); l != nil && len(c.asked) <= 30 {

@@ -6,12 +6,21 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// proposedBytesMax bounds what a cycle adds to the log, so that it stays short.
-const proposedBytesMax = 4 << 20
+const (
+	// proposedBytesMax bounds what a cycle adds to the log, so that it stays short.
+	proposedBytesMax = 4 << 20
+
+	// A round costs the same for one small entry as for many. So while there are crowdMin writers or
+	// more, a round starts only when all of them wait, when crowdBytes wait, or crowdPause after the last.
+	crowdMin   = 9
+	crowdBytes = 256 << 10
+	crowdPause = 2 * time.Millisecond
+)
 
 // proposal is an entry whose caller waits. Group.mu guards it.
 type proposal struct {
@@ -45,6 +54,22 @@ type proposals struct {
 	queue  []*proposal
 	logged []*proposal
 	bytes  int // of those logged
+
+	crowd     int       // The most writers that waited at one time since the last round.
+	lastRound time.Time // It added entries.
+}
+
+// gathering reports whether the queue waits for more writers.
+func (q *proposals) gathering(now time.Time) bool {
+	q.crowd = max(q.crowd, len(q.queue)+len(q.logged))
+	if len(q.queue) == 0 || q.crowd < crowdMin || len(q.queue) >= q.crowd || now.Sub(q.lastRound) >= crowdPause {
+		return false
+	}
+	bytes := 0
+	for _, p := range q.queue {
+		bytes += p.size
+	}
+	return bytes < crowdBytes
 }
 
 // Propose adds data to the log and returns what the machine of this node made of it.
@@ -107,10 +132,14 @@ func (g *Group) giveUp(p *proposal, cause error) error {
 
 // submit hands waiting proposals to Raft, which copies them, and returns how many. They
 // become the last entries of the next Ready.
-func (g *Group) submit() []*proposal {
+func (g *Group) submit(now time.Time) []*proposal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	q := &g.proposals
+	if q.gathering(now) {
+		g.host.wakeAt(q.lastRound.Add(crowdPause))
+		return nil
+	}
 	n, bytes := 0, 0
 	room := g.host.options.WaitingBytes - q.bytes
 	for n < len(q.queue) && bytes < proposedBytesMax && (q.bytes+bytes == 0 || bytes+q.queue[n].size <= room) {
@@ -138,6 +167,8 @@ func (g *Group) submit() []*proposal {
 	}
 	q.logged = append(q.logged, chosen...)
 	q.bytes += bytes
+	q.crowd = 0
+	q.lastRound = now
 	return chosen
 }
 

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // load is a row of the table.
@@ -32,6 +34,7 @@ var loads = []load{
 	sealed(samples("samples, 10,000 a request, flushed and sealed", 10_000, 6_000_000, false)),
 	redis("SET, 16 clients, at the leader", "set", 16, 16_000, false),
 	redis("SET, 16 clients, at a follower", "set", 16, 16_000, true),
+	put("PUT to /kv/v1, 16 clients, at the leader", 16, 6400),
 	redis("INCR, 1 client, at the leader", "incr", 1, 1500, false),
 }
 
@@ -77,6 +80,24 @@ func redis(name, test string, clients, count int, follower bool) load {
 			"-c", strconv.Itoa(clients), "-n", strconv.Itoa(int(share*float64(count))))
 	}
 	return load{name: name, log: "keyspaces", follower: follower, units: count, requests: count, send: send}
+}
+
+func put(name string, clients, count int) load {
+	send := func(b *testing.B, _ nodes, to *node, share float64) {
+		var writers errgroup.Group
+		for client := range clients {
+			writers.Go(func() error {
+				for i := range int(share * float64(count/clients)) {
+					if _, err := to.call(http.MethodPut, fmt.Sprintf("/kv/v1/cost/%d-%d", client, i)); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		}
+		check(b, writers.Wait())
+	}
+	return load{name: name, log: "keyspaces", units: count, requests: count, send: send}
 }
 
 // cost is what one run of a load took on all nodes together.

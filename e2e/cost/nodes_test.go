@@ -22,6 +22,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+var client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
+
 func check(b *testing.B, err error) {
 	b.Helper()
 	if err != nil {
@@ -111,7 +113,7 @@ func (n *node) call(method, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}

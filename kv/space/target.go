@@ -32,6 +32,9 @@ func (s *Set) openLog(ctx context.Context, last journal.Segment) error {
 		s.target.next, s.target.syncDue = tail, tail.Due()
 	}
 	s.log = journal.NewWriter(s.target, next)
+	if o.Replicas != nil {
+		s.log.Gather(o.Now)
+	}
 	return nil
 }
 

@@ -39,6 +39,7 @@ type Writer struct {
 	stamp           int64
 	appended        Position
 	written, synced stage
+	crowd           crowd
 	err             error
 
 	// These belong to the goroutine that made written busy.
@@ -121,6 +122,9 @@ func (w *Writer) reach(s *stage, p Position, step func(*Writer) (Position, error
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if s == &w.written {
+		w.crowd.join(p)
+	}
 	for Position(s.reached.Load()) < p {
 		if w.err != nil {
 			return w.err
@@ -134,6 +138,9 @@ func (w *Writer) reach(s *stage, p Position, step func(*Writer) (Position, error
 		reached, err := step(w)
 		w.mu.Lock()
 		s.busy = false
+		if s == &w.written {
+			w.crowd.release()
+		}
 		s.changed.Broadcast()
 		if err != nil {
 			if !errors.Is(err, kv.ErrFull) {
@@ -167,6 +174,7 @@ func (w *Writer) sync() (Position, error) {
 
 func (w *Writer) write() (Position, error) {
 	w.mu.Lock()
+	w.gatherLocked()
 	record, stamp, reached := w.pending, w.stamp, w.appended
 	w.pending, w.spare = w.spare[:0], nil
 	w.mu.Unlock()
