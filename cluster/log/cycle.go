@@ -41,8 +41,9 @@ type round struct {
 
 // take gives Raft what came since the last round, and returns whether there is something
 // to write or to send.
-func (g *Group) take(now time.Time, tick bool) (active bool) {
-	if tick {
+func (g *Group) take(now time.Time, ticks int) (active bool) {
+	tick := ticks > 0
+	for range ticks {
 		g.raw.Tick()
 		g.observe(now)
 	}

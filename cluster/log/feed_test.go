@@ -34,6 +34,7 @@ type timedNode struct {
 	cut            atomic.Bool
 	slowBy         atomic.Int64 // nanoseconds of each fsync
 	fsyncs, frames atomic.Int64
+	looks          atomic.Int64 // at the disk, one in each cycle with a tick
 	askedForVotes  atomic.Pointer[time.Time]
 }
 
@@ -44,6 +45,15 @@ func (n *timedNode) Apply(b *kv.Batch, d kv.Durability) error {
 	}
 	return n.Store.Apply(b, d)
 }
+
+func (n *timedNode) Stuck() bool {
+	n.looks.Add(1)
+	return false
+}
+
+func (n *timedNode) Low() bool { return false }
+
+func (n *timedNode) Full() bool { return false }
 
 type timedCluster struct {
 	t      *testing.T

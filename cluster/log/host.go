@@ -64,6 +64,7 @@ type Host struct {
 	cycle    sync.Mutex
 	nextTick time.Time
 	nextStep time.Time // Something is due then, even if nothing comes.
+	doze     doze
 	batch    kv.Batch
 	active   []*Group
 	sync     bool
@@ -171,8 +172,9 @@ func (h *Host) Run(ctx context.Context) error {
 		if h.busy {
 			h.wakeAt(now.Add(busyTick))
 		}
+		h.planDoze(now)
 		// Setting a timer can wake a thread. Under load it is cheaper to let it fire too early.
-		if armed.IsZero() || h.nextStep.Before(armed) {
+		if armed.IsZero() || h.nextStep.Before(armed) || h.nextStep.Sub(armed) > tick {
 			armed = h.nextStep
 			timer.Reset(armed.Sub(now))
 		}
@@ -186,18 +188,14 @@ func (h *Host) wakeAt(t time.Time) {
 	}
 }
 
-// Step does one cycle: at most one tick, if it is due at now, and all that waits. It is
-// for simulations, in place of Run.
+// Step does one cycle: a tick, if it is due at now, and all that waits. It is for
+// simulations, in place of Run.
 func (h *Host) Step(now time.Time) error {
 	h.cycle.Lock()
 	defer h.cycle.Unlock()
 	h.busy = false
-	due := !now.Before(h.nextTick)
-	if due {
-		// Ticks that were missed are not made up for: others' frames came as late.
-		if h.nextTick = h.nextTick.Add(tick); !now.Before(h.nextTick) {
-			h.nextTick = now.Add(tick)
-		}
+	ticks := h.dueTicks(now)
+	if ticks > 0 {
 		h.look()
 	}
 	h.nextStep = h.nextTick
@@ -213,7 +211,7 @@ func (h *Host) Step(now time.Time) error {
 		h.mu.RUnlock()
 		for _, g := range groups {
 			g.guard(func() error {
-				if g.take(now, due) {
+				if g.take(now, ticks) {
 					h.active = append(h.active, g)
 					sync := g.write(&h.batch, now)
 					h.sync = h.sync || sync
@@ -228,7 +226,7 @@ func (h *Host) Step(now time.Time) error {
 			return err
 		}
 		h.finish()
-		due = false
+		ticks = 0
 		now = h.options.Now()
 	}
 }
@@ -258,6 +256,9 @@ func (h *Host) store() (stored bool, err error) {
 	}
 	if err != nil {
 		return false, fmt.Errorf("write replicated log: %w", err)
+	}
+	if h.sync {
+		h.doze.worked = h.options.Now()
 	}
 	h.batch.Reset()
 	h.sync = false

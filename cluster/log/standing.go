@@ -123,10 +123,16 @@ type standing struct {
 
 // Abstain makes this node leave the lead to others, or withdraws that. The node hands over to a
 // member that does not abstain, and lets others win elections. It still leads if no other can.
-func (h *Host) Abstain(on bool) { h.standing.declare(abstaining, on) }
+func (h *Host) Abstain(on bool) {
+	h.standing.declare(abstaining, on)
+	h.wake()
+}
 
 // Leave makes this node hand over every group for which it finds an heir, from now on.
-func (h *Host) Leave() { h.standing.declare(leaving, true) }
+func (h *Host) Leave() {
+	h.standing.declare(leaving, true)
+	h.wake()
+}
 
 // SetUnreached names the members to which this node cannot open a connection. They are told,
 // and leave the lead to others.

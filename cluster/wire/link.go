@@ -11,7 +11,7 @@ import (
 
 const (
 	greetMax = 5 * time.Second
-	// Each side says every alivePause that it is there. A connection on which
+	// A side that has sent nothing for alivePause says that it is there. A connection on which
 	// nothing came for silenceMax is given up, long before TCP would.
 	alivePause = time.Second
 	silenceMax = 5 * time.Second
@@ -143,6 +143,7 @@ func (l *link) send() {
 				return
 			}
 			l.peers.metrics.sent.Add(float64(len(frame)))
+			alive.Reset(alivePause)
 		}
 		if l.out.Flush() != nil {
 			return
