@@ -18,7 +18,7 @@ var ErrUnknown = errors.New("entry of a later version")
 // opens an epoch.
 type Kind byte
 
-// The kinds. Those up to Registration are written by this version, the others are reserved.
+// The kinds. Effects is reserved.
 const (
 	Epoch        Kind = iota // opens an epoch of samples; no body
 	Samples                  // a record of tsdb, and before it uvarint epoch
@@ -30,6 +30,7 @@ const (
 	Settings                 // what all nodes obey, in JSON
 	Part                     // a part of a larger entry
 	Effects                  // what commands did to a keyspace
+	Digest                   // spans of keys that each replica hashes
 )
 
 const version = 1

@@ -21,14 +21,14 @@ type collector interface {
 
 // Garbage tells the store below what was deleted or replaced.
 func (s *Store) Garbage(key []byte, size int) {
-	if base, ok := s.Store.(collector); ok {
+	if base, ok := s.machine.base.(collector); ok {
 		base.Garbage(key, size)
 	}
 }
 
 // Usage estimates the bytes on this node's disk of the keys in [lower, upper).
 func (s *Store) Usage(lower, upper []byte) (uint64, error) {
-	if base, ok := s.Store.(kv.SpaceUser); ok {
+	if base, ok := s.machine.base.(kv.SpaceUser); ok {
 		return base.Usage(lower, upper)
 	}
 	return 0, fmt.Errorf("usage of replicated rows: %w", errors.ErrUnsupported)
@@ -36,7 +36,7 @@ func (s *Store) Usage(lower, upper []byte) (uint64, error) {
 
 // Checkpoint copies the store below into dir, the log and all else that it has included.
 func (s *Store) Checkpoint(dir string) error {
-	if base, ok := s.Store.(kv.Checkpointer); ok {
+	if base, ok := s.machine.base.(kv.Checkpointer); ok {
 		return base.Checkpoint(dir)
 	}
 	return fmt.Errorf("checkpoint of replicated rows: %w", errors.ErrUnsupported)

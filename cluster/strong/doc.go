@@ -12,6 +12,9 @@
 //   - Reads may be of the past. Group().Barrier before them rules that out.
 //   - Rows and the mark of how far they go are in one batch, so that a replica goes on
 //     after a crash where its rows end.
+//   - A read never takes a damaged row for an absent one: see Guard.
+//   - Rows are replaced only by those of the same index: see Hold.
 //
-// Read store.go first, then machine.go, parts.go and rows.go.
+// Read store.go first, then machine.go, parts.go and rows.go; guard.go, hold.go and digest.go
+// for damage.
 package strong

@@ -24,6 +24,9 @@ type machine struct {
 	leads atomic.Uint64
 	// observer is called around each batch of rows, if set.
 	observer atomic.Pointer[func(*kv.Batch) (done func())]
+	guard    *Guard
+	gate     gate
+	digests  digests
 
 	// The rest is for the goroutine that calls Apply.
 	term  uint64
@@ -67,6 +70,8 @@ func (m *machine) apply(e *log.Entry, data []byte) (void any, err error) {
 		return m.apply(e, whole)
 	case entry.Rows:
 		return m.rows(e, body)
+	case entry.Digest:
+		return m.digest(e, body)
 	}
 	return nil, fmt.Errorf("%w: kind %d has no place among replicated rows", entry.ErrUnknown, kind)
 }
@@ -83,6 +88,7 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 	if e.Again {
 		return nil, nil
 	}
+	m.gate.enter(e.Index)
 	old := m.replaced(e)
 	e.Mark(&m.batch)
 	if err := m.write(); err != nil {

@@ -10,11 +10,12 @@ import (
 	"github.com/varve-db/varve/kv"
 )
 
-// Store is this node's copy of the common rows. Reads go to the store below.
+// Store is this node's copy of the common rows. Reads go to the store below, through a Guard.
 type Store struct {
 	kv.Store
 	machine *machine
 	group   *log.Group
+	id      uint16     // of the group
 	cutting sync.Mutex // held by who writes parts: see parts
 }
 
@@ -22,7 +23,10 @@ var _ kv.Store = (*Store)(nil)
 
 // Open starts a group of host, whose store is base. The group has to be founded.
 func Open(host *log.Host, group uint16, base kv.Store) (*Store, error) {
-	s := &Store{Store: base, machine: &machine{base: base}}
+	m := &machine{base: base}
+	m.guard = newGuard(base, m.alone)
+	m.gate.moved.L = &m.gate.mu
+	s := &Store{Store: m.guard, machine: m, id: group}
 	var err error
 	if s.group, err = host.Group(group, s.machine); err != nil {
 		return nil, fmt.Errorf("open replicated rows: %w", err)
@@ -33,6 +37,9 @@ func Open(host *log.Host, group uint16, base kv.Store) (*Store, error) {
 
 // Group returns the log, for barriers, members and its state.
 func (s *Store) Group() *log.Group { return s.group }
+
+// Guard returns the store below, with reads that fail at damage.
+func (s *Store) Guard() *Guard { return s.machine.guard }
 
 // Observe calls observer before each batch that this node applies, and done after it.
 func (s *Store) Observe(observer func(*kv.Batch) (done func())) { s.machine.observer.Store(&observer) }
