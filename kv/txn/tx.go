@@ -10,7 +10,7 @@ import (
 // Tx reads the store with the writes of its lane, and collects its own. It copies what it is
 // given. It and its iterators are valid until the transaction's function returns.
 type Tx struct {
-	store   kv.Store
+	store   kv.Reader
 	writes  writes
 	garbage []garbage
 	size    int
@@ -98,7 +98,7 @@ func (t *Tx) Garbage(key []byte, size int) {
 // Follows returns kv.ErrNotLeader if another node has led since fence was taken from the
 // replicated store. A writer calls it that has read through that fence before the transaction.
 func (t *Tx) Follows(fence kv.Store) error {
-	if fence != t.store {
+	if kv.Reader(fence) != t.store {
 		return fmt.Errorf("continue a write: %w", kv.ErrNotLeader)
 	}
 	return nil
