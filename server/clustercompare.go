@@ -3,10 +3,18 @@ package server
 import (
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/compare"
+	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/server/auth"
 )
 
-// comparison compares the samples of all nodes at request.
+// comparisonReport is the report on samples, and that on keys in a field of its own.
+type comparisonReport struct {
+	compare.Report
+	Keys spans.Report `json:"keys"`
+}
+
+// comparison compares the samples and the keys of all nodes at request.
 func (c *clustered) comparison() route {
 	return route{methods: post, path: "/api/v1/admin/cluster/compare", handle: c.compareNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless}
 }
@@ -21,5 +29,10 @@ func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 		comeAgain(ctx, err.Error())
 		return
 	}
-	succeedAPI(ctx, report)
+	keys, err := c.CompareKeys(ctx)
+	if err != nil {
+		comeAgain(ctx, err.Error())
+		return
+	}
+	succeedAPI(ctx, comparisonReport{report, keys})
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -33,6 +34,9 @@ func (v *values) attachDocuments(_ context.Context, p *parts) error {
 	})
 	for _, r := range door.Routes() {
 		served := route{methods: r.Methods, path: r.Path, handle: v.read(r.Handle), scope: auth.Read, shared: true}
+		if strings.HasSuffix(r.Path, "/_watch") {
+			served.handle = v.readHere(r.Handle)
+		}
 		if r.AtLeader {
 			served.handle = v.lead(r.Handle)
 		}

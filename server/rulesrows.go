@@ -14,10 +14,10 @@ func (c *clustered) rows(local kv.Store) kv.Store {
 	if c == nil {
 		return local
 	}
-	return replicatedRows{local, c.Member}
+	return replicatedRows{c.Rows(), c.Member}
 }
 
-// replicatedRows reads the local store and writes through the samples' log.
+// replicatedRows reads the local store, where damage is an error, and writes through the samples' log.
 type replicatedRows struct {
 	kv.Store
 	member *member.Member

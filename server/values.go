@@ -74,7 +74,7 @@ func (v *values) routes() []route {
 		{methods: get, path: "/kv/v1/*", handle: v.guard(v.readKeys()), scope: auth.Read, shared: true},
 		{methods: kvChanges, path: "/kv/v1/*", handle: v.guard(v.lead(s.Handle)), scope: auth.Write, shared: true},
 		{methods: post, path: "/kv/txn", handle: v.lead(s.HandleTransaction), scope: auth.Write, shared: true},
-		{methods: get, path: "/kv/watch/{name}", handle: v.read(s.HandleWatch), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
+		{methods: get, path: "/kv/watch/{name}", handle: v.readHere(s.HandleWatch), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
 		{methods: get, path: "/kv/spaces", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
 		{methods: get, path: "/kv/spaces/{name}", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
 		{methods: []string{fasthttp.MethodDelete, fasthttp.MethodPut}, path: "/kv/spaces/{name}", handle: v.lead(s.HandleSpaces), scope: auth.Admin, shared: true},
@@ -106,11 +106,6 @@ func (v *values) readKeys() fasthttp.RequestHandler {
 // lead has the leader of the keyspaces serve a route.
 func (v *values) lead(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return v.common.lead(join.GroupValues, handle)
-}
-
-// read has this node serve a route once it has applied all that was acknowledged.
-func (v *values) read(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	return v.common.read(join.GroupValues, handle)
 }
 
 // close waits for writes whose clients have left. The cluster's logs have ended before.

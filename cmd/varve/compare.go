@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,12 +18,13 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const clusterCompareHelp = `Compare the samples that the nodes of a cluster have. They do so hourly by themselves.
+const clusterCompareHelp = `Compare the samples and keys that the nodes of a cluster have. By themselves they
+compare samples hourly, and keys daily. Comparing keys reads all of them.
 
   varve cluster compare
   varve cluster compare --url=http://n2:7480 --json
 
-Exits with 1 if some have different ones.
+Exits with 1 if nodes differ, or if one cannot read its keys.
 
 `
 
@@ -34,7 +37,7 @@ type clusterCompare struct {
 
 func (p *program) clusterCompareCommand() *cobra.Command {
 	var c clusterCompare
-	cmd := newCommand("compare", "tell whether all nodes have the same samples", clusterCompareHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("compare", "tell whether all nodes have the same data", clusterCompareHelp, func(ctx context.Context, _ []string) error {
 		return p.clusterCompare(ctx, &c)
 	})
 	set := cmd.Flags()
@@ -55,6 +58,21 @@ type comparison struct {
 		Outvoted   []string
 	}
 	Differing map[string]int
+	Keys      *keysComparison // nil: the node is of an older version
+}
+
+// keysComparison is what the leader has found of keys, documents and memory keyspaces.
+type keysComparison struct {
+	Skipped     string
+	Nodes       []string
+	Absent      map[string]string
+	Spans       int
+	Unread      map[string]int
+	Differences []struct {
+		Holds    string
+		Lower    []byte
+		Outvoted []string
+	}
 }
 
 func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
@@ -71,10 +89,17 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
 	} else {
 		err = writeAsText(p.stdout, found.write)
 	}
-	if err == nil && len(found.Differences) > 0 {
-		err = errors.New("nodes have different samples")
+	switch keys := found.Keys; {
+	case err != nil:
+		return err
+	case len(found.Differences) > 0:
+		return errors.New("nodes have different samples")
+	case keys != nil && len(keys.Differences) > 0:
+		return errors.New("nodes have different keys")
+	case keys != nil && len(keys.Unread) > 0:
+		return errors.New("nodes cannot read all their keys")
 	}
-	return err
+	return nil
 }
 
 func (c *comparison) write(w io.Writer) error {
@@ -89,5 +114,29 @@ func (c *comparison) write(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "tenant %s, partition of %s: nodes differ, %s\n", terminal.Text(d.TenantName), time.UnixMilli(d.Start).UTC().Format(time.RFC3339), who)
 	}
+	if c.Keys != nil {
+		c.Keys.write(w)
+	}
 	return nil
+}
+
+func (c *keysComparison) write(w io.Writer) {
+	if c.Skipped != "" {
+		fmt.Fprintf(w, "keys not compared: %s\n", terminal.Text(c.Skipped))
+		return
+	}
+	fmt.Fprintf(w, "keys compared on %s: %d spans\n", orDash(strings.Join(c.Nodes, ", ")), c.Spans)
+	for _, name := range slices.Sorted(maps.Keys(c.Absent)) {
+		fmt.Fprintf(w, "keys of %s not compared: %s\n", name, terminal.Text(c.Absent[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Unread)) {
+		fmt.Fprintf(w, "%s cannot read %d spans: its log says why\n", name, c.Unread[name])
+	}
+	for _, d := range c.Differences {
+		who := "and no majority agrees, so nothing is changed"
+		if len(d.Outvoted) > 0 {
+			who = strings.Join(d.Outvoted, ", ") + " is outvoted and repairs them"
+		}
+		fmt.Fprintf(w, "%s, from %.48q: nodes differ, %s\n", d.Holds, d.Lower, who)
+	}
 }

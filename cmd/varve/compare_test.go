@@ -35,3 +35,26 @@ func TestClusterCompare(t *testing.T) {
 		t.Errorf("it says %s", got)
 	}
 }
+
+func TestClusterCompareReportsKeys(t *testing.T) {
+	for _, c := range []struct {
+		keys, says string
+		code       int
+	}{
+		{`{"nodes":["n1","n2"],"spans":7,"absent":{"n3":"its disk is full"}}`, "keys compared on n1, n2: 7 spans\nkeys of n3 not compared: its disk is full\n", exitOK},
+		{`{"skipped":"n3 runs an older version"}`, "keys not compared: n3 runs an older version\n", exitOK},
+		{`{"unread":{"n2":1}}`, "n2 cannot read 1 spans", exitFailed},
+		{`{"differences":[{"holds":"memory keyspaces","lower":"Uw==","outvoted":["n2"]}]}`, `memory keyspaces, from "S": nodes differ, n2 is outvoted`, exitFailed},
+		{`{"differences":[{"holds":"memory keyspaces","lower":"Uw=="}]}`, "no majority agrees", exitFailed},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"status":"success","data":{"keys":%s}}`, c.keys)
+		}))
+		var out strings.Builder
+		p := program{args: []string{"cluster", "compare", "--url=" + server.URL}, stdout: &out, stderr: &out}
+		if code := p.run(t.Context()); code != c.code || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%s: exit code %d: %s", c.keys, code, &out)
+		}
+		server.Close()
+	}
+}

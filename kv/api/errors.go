@@ -47,6 +47,18 @@ type placedError interface {
 	Where() string
 }
 
+// damagedError is an error of a cluster's member whose own copy is damaged.
+type damagedError interface {
+	error
+	NeedsRepair()
+}
+
+// NeedsRepair reports whether err is due to damage that other nodes do not have.
+func NeedsRepair(err error) bool {
+	_, damaged := errors.AsType[damagedError](err)
+	return damaged
+}
+
 // refusalOf finds the answer to an error.
 func refusalOf(err error) *refusal {
 	if r := refusalOfClient(err); r != nil {
@@ -64,6 +76,8 @@ func refusalOf(err error) *refusal {
 		return &refusal{fasthttp.StatusServiceUnavailable, "full", "the disk space reserve is reached" + where + ": writes are refused until there is space"}
 	case errors.Is(err, record.ErrBusy), errors.Is(err, txn.ErrBusy):
 		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "nothing was written: other writes wait for the store"}
+	case NeedsRepair(err):
+		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", err.Error()}
 	case errors.Is(err, kv.ErrNotLeader):
 		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "nothing was written: another node takes writes now, or none does yet"}
 	case errors.Is(err, record.ErrUnknown), errors.Is(err, kv.ErrUnconfirmed):

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/redis"
@@ -31,11 +32,26 @@ type Term struct {
 	Set    *space.Set
 	Server *redis.Server
 
-	lead *strong.Term // nil: the node is alone
-	tail tailFiles    // none in a cluster
+	lead *strong.Term  // nil: the node is alone
+	rows *strong.Lease // nil: the node is alone
+	tail tailFiles     // none in a cluster
 }
 
-func (t *Term) goesOn() bool { return t.Set.Err() == nil && (t.lead == nil || t.lead.Current()) }
+func (t *Term) goesOn() bool {
+	return t.Set.Err() == nil && (t.lead == nil || t.lead.Current() && t.rows.Check(memorySpans...) == nil)
+}
+
+// memorySpans are the rows of the keyspaces.
+var memorySpans = spans.Memory()
+
+// checkpoint folds the log while this node has no term.
+func (s *Service) checkpoint(ctx context.Context) error {
+	store := s.options.Store
+	if m := s.options.Member; m != nil {
+		store = m.Rows().Lease()
+	}
+	return space.Checkpoint(ctx, store, s.spaceOptions())
+}
 
 // runTerms serves whenever this node may, and checkpoints in between. A failure of the
 // keyspaces does not stop the node: it is logged, told to clients, and retried.
@@ -48,7 +64,7 @@ func (s *Service) runTerms(ctx context.Context) {
 		if errors.Is(err, errFollows) {
 			select {
 			case <-checkpoints.C:
-				err = space.Checkpoint(ctx, s.options.Store, s.spaceOptions())
+				err = s.checkpoint(ctx)
 			default:
 				continue
 			}
@@ -82,7 +98,8 @@ func (s *Service) serveTerm(ctx context.Context) error {
 		}
 	}
 	cause := t.Set.Err()
-	if errors.Is(cause, kv.ErrNotLeader) || errors.Is(cause, kv.ErrClosed) {
+	_, damaged := errors.AsType[*strong.DamagedError](cause)
+	if errors.Is(cause, kv.ErrNotLeader) && !damaged || errors.Is(cause, kv.ErrClosed) {
 		cause = nil
 	}
 	s.term.Store(nil)
@@ -100,11 +117,14 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 		return nil, errFollows
 	}
 	t, o, options := &Term{}, &s.options, s.spaceOptions()
+	store := o.Store
 	if o.Member != nil {
 		if t.lead, err = o.Member.BeginTerm(ctx); err != nil {
 			return nil, errFollows
 		}
 		options.Replicas = t.lead
+		t.rows = o.Member.Rows().Lease()
+		store = t.rows
 	} else {
 		if t.tail, err = openTail(o.Store, o.Folder); err != nil {
 			return nil, err
@@ -117,7 +137,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	defer s.mu.Unlock()
 	options.Policies = s.policies
 	if options.Named, err = s.storedPolicies(); err == nil {
-		t.Set, err = space.Open(o.Store, options)
+		t.Set, err = space.Open(store, options)
 	}
 	if err != nil {
 		return nil, errors.Join(err, t.tail.close(true))

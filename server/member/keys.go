@@ -1,6 +1,82 @@
 package member
 
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/cluster/mend/spans"
+	"github.com/varve-db/varve/cluster/strong"
+)
+
+const (
+	// outvotedFolder, in the data folder, keeps rows that a repair has replaced.
+	outvotedFolder = "outvoted"
+	// problemKeys is the kind of problem of keys that differ without a majority.
+	problemKeys = "keys"
+)
+
 // keysPart is what a member keeps to protect its copy of the keyspaces.
 type keysPart struct {
 	levels levels
+	keeper *spans.Keeper
+}
+
+// openKeys has the keyspaces compared and repaired, once their log is open.
+func (m *Member) openKeys() error {
+	disk, ok := m.store.(spans.Disk)
+	if !ok {
+		return fmt.Errorf("the store cannot replace spans of keys: %w", errors.ErrUnsupported)
+	}
+	o, queue := &m.options, m.Damage()
+	m.keys.keeper = spans.New(spans.Options{
+		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Disk: disk, Upgraded: m.AllMend,
+		Folder: filepath.Join(o.Folder, outvotedFolder), Now: o.Now, Log: o.Log,
+		Dial: func(ctx context.Context, address string) (net.Conn, error) {
+			return m.port.Dial(ctx, address, spans.Protocol)
+		},
+		Outvoted: func(s strong.Span) {
+			queue.NoteRows(s.Lower, s.Upper, mend.Outvoted, "most nodes have other keys")
+		},
+		Undecided: func(text string) { m.SetProblem(problemKeys, text) },
+	})
+	for _, p := range queue.Status().Pending { // of the last process
+		if p.Kind == mend.Keys && p.Cause == mend.Outvoted {
+			spans.Distrust(m.Rows(), strong.Span{Lower: p.Lower, Upper: p.Upper})
+		}
+	}
+	queue.Handle(mend.Keys, m.repairKeys)
+	return nil
+}
+
+// keepKeys answers other nodes and compares daily, until ctx ends.
+func (m *Member) keepKeys(ctx context.Context) error {
+	m.keys.keeper.Run(ctx, m.port.Accept(spans.Protocol))
+	return nil
+}
+
+// repairKeys fetches a span. Older versions give none, but they give a copy of their store.
+func (m *Member) repairKeys(ctx context.Context, d mend.Damage) (source string, err error) {
+	source, err = m.keys.keeper.Repair(ctx, strong.Span{Lower: d.Lower, Upper: d.Upper}, d.Cause == mend.Outvoted)
+	switch {
+	case !errors.Is(err, spans.ErrNoSource):
+		return source, err
+	case m.LevelFloor() < mendLevel:
+		return "", fmt.Errorf("%w: %w", mend.ErrWholeStore, err)
+	}
+	return "", fmt.Errorf("%w: %w", mend.ErrWait, err)
+}
+
+// Rows returns this node's store, with reads that fail at damage. Its writes stay on this node.
+func (m *Member) Rows() *strong.Guard { return m.values.Guard() }
+
+// KeysDamaged reports whether keys of this node await a repair.
+func (m *Member) KeysDamaged() bool { return m.Damage().Has(mend.Keys, mend.Store) }
+
+// CompareKeys compares the keys, documents and memory keyspaces of all nodes now.
+func (m *Member) CompareKeys(ctx context.Context) (spans.Report, error) {
+	return m.keys.keeper.Compare(ctx)
 }

@@ -177,7 +177,7 @@ func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (kv.Store, error) {
 		return nil, err
 	}
 	m.leading.open(m)
-	return m.values, nil
+	return m.values, m.openKeys()
 }
 
 // Run keeps the node in its cluster until ctx ends. An error means that it cannot go on:
@@ -196,7 +196,7 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
-	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels}
+	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {

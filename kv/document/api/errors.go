@@ -56,6 +56,8 @@ func toRefusal(err error) *refusal {
 		return refuse(fasthttp.StatusPreconditionFailed, "precondition_failed", "the version is not the expected one; read it again")
 	case errors.Is(err, kv.ErrFull):
 		return refuse(fasthttp.StatusServiceUnavailable, "full", "the disk space reserve is reached: writes are refused until there is space")
+	case kvapi.NeedsRepair(err):
+		return unavailable(err.Error())
 	case errors.Is(err, kv.ErrNotLeader):
 		return unavailable("another node takes writes now, or none does yet")
 	case errors.Is(err, kv.ErrUnconfirmed):

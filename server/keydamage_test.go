@@ -1,0 +1,138 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/server/config"
+)
+
+// inStore restarts a node, and calls change on its store in between.
+func (c *cuttableCluster) inStore(node int, change func(store *pebblekv.Store, folder string)) *testNode {
+	c.t.Helper()
+	return c.restart(node, func(settings *config.Config) {
+		folder := filepath.Join(settings.Storage.Path, config.StoreFolder)
+		for _, step := range []func(*pebblekv.Store, string){c.foldKeyspaces, change} { // the second start has all in tables
+			store, err := pebblekv.Open(folder, pebblekv.Options{Reserve: -1})
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			step(store, folder)
+			if err := store.Close(); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+	})
+}
+
+func (c *cuttableCluster) foldKeyspaces(store *pebblekv.Store, _ string) {
+	if err := space.Checkpoint(c.t.Context(), store, space.Options{}); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// flipIn flips a bit in the first block of each table of the families.
+func flipIn(t *testing.T, families ...byte) func(*pebblekv.Store, string) {
+	t.Helper()
+	return func(store *pebblekv.Store, folder string) {
+		for _, family := range families {
+			flipped := 0
+			paths, _ := filepath.Glob(filepath.Join(folder, "*.sst"))
+			for _, path := range paths {
+				rows, err := store.RowsIn(filepath.Base(path))
+				if err != nil || len(rows) == 0 || rows[0].Lower[0] != family {
+					continue
+				}
+				content, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				content[10] ^= 1
+				if err := os.WriteFile(path, content, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				flipped++
+			}
+			if flipped == 0 {
+				t.Fatalf("no table has rows of %c", family)
+			}
+		}
+	}
+}
+
+// keysAgree waits until all nodes can read the same keys, and one of them has repaired spans only.
+func keysAgree(n *testNode) {
+	n.t.Helper()
+	n.answers(`"nodes":["a","b","c"],"absent":{},"spans":7,"unread":{},"differences":[]}`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
+	eventually(n.t, "a repair of spans", func() string {
+		var s mend.Status
+		n.get("/api/v1/status/damage").data(n.t, &s)
+		if len(s.Pending) > 0 || s.Repaired[mend.Keys] == 0 || s.Repaired[mend.Store] > 0 {
+			return fmt.Sprintf("%+v\n%s", s, n.log)
+		}
+		return ""
+	})
+}
+
+func TestDamagedKeysAreNeverAbsentAndAreRepaired(t *testing.T) {
+	c := startCuttableCluster(t, func(_ string, settings *config.Config) { withRedis(settings, nil) })
+	c.settled()
+	first := c.nodes[0]
+	first.answered(201, "PUT", "/kv/v1/plain/key", "value")
+	first.answered(201, "PUT", "/kv/docs/things/one", `{"n":1}`)
+	for i := range 20 {
+		first.redis().want(fmt.Sprint("SET k", i, " ", strings.Repeat("x", 300)), "OK")
+	}
+	reads := map[string]string{"/kv/v1/plain/key": "value", "/kv/docs/things/one": `"n":1`, "/kv/docs/things/_count": "1"}
+	for _, n := range c.nodes {
+		n.get("/kv/v1/plain/key").want(t, "a read", 200, "value")
+	}
+
+	for _, node := range []int{1, 2} { // so one of them has to take the lead
+		c.inStore(node, flipIn(t, keyspace.Structures, keyspace.Generic, keyspace.Documents)).awaitReady()
+	}
+	c.restart(0, func(*config.Config) {})
+	for _, n := range c.nodes[1:] {
+		for path, text := range reads {
+			eventually(t, path, func() string {
+				a := n.get(path)
+				if a.code != 503 {
+					a.want(t, path, 200, text)
+					return ""
+				}
+				return a.body
+			})
+		}
+		for i := range 20 {
+			eventually(t, "a key in memory", func() string {
+				problem := n.redis().lacks(fmt.Sprint("STRLEN k", i), "300")
+				if strings.Contains(problem, "<nil>") && !strings.Contains(problem, "ERR") && !strings.Contains(problem, "DOWN") && !strings.Contains(problem, "TRYAGAIN") {
+					t.Fatal(problem)
+				}
+				return problem
+			})
+		}
+	}
+	keysAgree(c.nodes[1])
+	keysAgree(c.nodes[2])
+
+	// A row that is gone without a trace is found by its digest.
+	n := c.inStore(2, func(store *pebblekv.Store, _ string) {
+		var b kv.Batch
+		b.DeleteRange([]byte{keyspace.Generic}, []byte{keyspace.Generic + 1})
+		if err := store.Apply(&b, kv.Sync); err != nil {
+			t.Fatal(err)
+		}
+	}).awaitReady()
+	n.answers(`"outvoted":["c"]`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
+	n.get("/kv/v1/plain/key").want(t, "a read at the outvoted node", 200, "value")
+	keysAgree(n)
+}
