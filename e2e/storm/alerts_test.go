@@ -1,0 +1,179 @@
+//go:build e2e
+
+package storm
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const alertRules = `groups:
+- name: storm
+  rules:
+  - {alert: Trouble, expr: storm_trouble == 1}
+  - {alert: Muted, expr: vector(1)}
+  - {alert: Slow, expr: vector(1), for: 1d}
+`
+
+// alerts raises one alert after another by a sample, and ends each once it is notified.
+// The alert Muted has a silence, and Slow has to stay pending since the same moment.
+type alerts struct {
+	s *storm
+
+	mu        sync.Mutex
+	id        int  // the present alert
+	firing    bool // it has been notified
+	cleared   bool // a sample that ends it has been sent
+	lastMs    int64
+	repeated  int
+	slowSince string
+}
+
+func alertsDoor(s *storm) *door {
+	a := &alerts{s: s}
+	listener, err := net.Listen("tcp", s.host+":0")
+	s.must(err)
+	hook := &httptest.Server{Listener: listener, Config: &http.Server{Handler: a}}
+	hook.Start()
+	s.t.Cleanup(hook.Close)
+	s.save("rules.yml", "groups: []")
+	s.save("prometheus.yml", "global: {evaluation_interval: 500ms}\nrule_files: [rules.yml]\n")
+	s.save("alertmanager.yml", fmt.Sprintf(`route: {receiver: hook, group_by: ['...'], group_wait: 0s, group_interval: 500ms}
+receivers: [{name: hook, webhook_configs: [{url: %q}]}]
+`, hook.URL))
+	return &door{
+		name: "alerts", every: time.Second, prepare: a.prepare, write: a.write, read: a.read, judge: a.judge,
+		flags: []string{"--config.file=" + filepath.Join(s.folder, "prometheus.yml"), "--alertmanager.config.file=" + filepath.Join(s.folder, "alertmanager.yml")},
+	}
+}
+
+func (a *alerts) prepare(ctx context.Context, n *node) error {
+	_, err := n.call(ctx, http.MethodPost, "/alertmanager/api/v2/silences", `{"matchers":[{"name":"alertname","value":"Muted","isRegex":false}],
+		"startsAt":"2000-01-01T00:00:00Z","endsAt":"2999-01-01T00:00:00Z","createdBy":"test","comment":"work"}`, "Content-Type", "application/json")
+	if err == nil {
+		a.setRules(alertRules)
+	}
+	return err
+}
+
+func (a *alerts) setRules(text string) {
+	a.s.save("rules.yml", text)
+	for _, n := range a.s.nodes {
+		if n.process != nil {
+			a.s.signal(n, syscall.SIGHUP)
+		}
+	}
+}
+
+// write sends the present value of the alert's series. Its time keeps the order, however late it comes.
+func (a *alerts) write(ctx context.Context, n *node) error {
+	a.mu.Lock()
+	a.lastMs = max(a.lastMs+1, time.Now().UnixMilli())
+	a.cleared = a.firing
+	value := 1.0
+	if a.cleared {
+		value = 0
+	}
+	series := sample("storm_trouble", "id", strconv.Itoa(a.id), a.lastMs, value)
+	a.mu.Unlock()
+	return n.remoteWrite(ctx, series)
+}
+
+// errNoAlert is a failed read: a new leader may not have evaluated its rules yet.
+var errNoAlert = errors.New("the pending alert is not listed")
+
+func (a *alerts) read(ctx context.Context, n *node) error {
+	var answer struct {
+		Data struct {
+			Alerts []struct {
+				Labels   struct{ Alertname string }
+				ActiveAt string
+			}
+		}
+	}
+	if err := n.decode(ctx, http.MethodGet, "/api/v1/alerts", "", &answer); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, alert := range answer.Data.Alerts {
+		if alert.Labels.Alertname != "Slow" {
+			continue
+		}
+		was := a.slowSince
+		a.slowSince = alert.ActiveAt
+		if was != "" && was != alert.ActiveAt {
+			return wrongf("an alert is pending since %s, before since %s", alert.ActiveAt, was)
+		}
+		return nil
+	}
+	return errNoAlert
+}
+
+func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	var message struct {
+		Alerts []struct {
+			Status string
+			Labels struct{ Alertname, ID string }
+		}
+	}
+	if json.NewDecoder(r.Body).Decode(&message) != nil {
+		return // the node has died
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, alert := range message.Alerts {
+		id, err := strconv.Atoi(alert.Labels.ID)
+		switch firing := alert.Status == "firing"; {
+		case err != nil || id > a.id || id == a.id && !firing && !a.cleared:
+			a.s.failf("%+v is notified without a reason", alert)
+		case id < a.id || firing && a.firing:
+			a.repeated++
+			a.s.notef("  %+v is notified again", alert)
+		case firing:
+			a.firing = true
+		default:
+			a.id++
+			a.firing = false
+			a.cleared = false
+		}
+	}
+}
+
+// judge sees the present alert through, and ends the rules, whose samples would keep the nodes
+// from sealing the same.
+func (a *alerts) judge() string {
+	state := func() (id, repeated int) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.id, a.repeated
+	}
+	last, _ := state()
+	a.s.expect("an alert fires and resolves", patience/3, func() error {
+		if id, _ := state(); id > last {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("alert %d is open", last), attempt(a.write, a.s.nodes[0]))
+	})
+	a.setRules("groups: []")
+	// A leader repeats a notification if its predecessor fell between the request and its record.
+	resolved, repeated := state()
+	faults := 0
+	for _, times := range a.s.suffered {
+		faults += times
+	}
+	if repeated > 3+faults/2 {
+		a.s.failf("%d notifications were repeated in %d faults", repeated, faults)
+	}
+	return fmt.Sprintf("%d fired and resolved, %d notifications repeated", resolved, repeated)
+}

@@ -1,0 +1,30 @@
+// Package storm tests a cluster of real processes under load at all doors, through a seeded
+// series of faults.
+//
+// Each door has a client that writes and one that reads at each node. A ledger knows which
+// writes were acknowledged, refused or left open, and judges every read. After each fault the
+// storm judges the pauses at the other nodes. At its end all nodes have to agree.
+//
+// The tests are behind the build tag e2e, and take their settings from the environment:
+//
+//	VARVE_BINARY        the program; without it, one is built
+//	VARVE_SEED          repeats the faults of an earlier run
+//	VARVE_STORM         a duration: run all kinds of faults, again and again for so long
+//	VARVE_STORM_FAULTS  a regular expression: run only the faults with such names
+//	VARVE_STORM_NODES   the number of nodes (3)
+//	VARVE_STORM_BITS    how many bits TestDamage flips
+//	VARVE_STORM_KEEP    keep the logs of a run that passes, too
+//	VARVE_OLDER         the program that TestUpgrade begins with
+//	VARVE_FIRST         the first release, for TestFirstRelease
+//
+// As root the tests move into network and mount namespaces of their own. Each node then has
+// its own network and a disk in memory. Faults that lack root, ip, nft, tc or strace are
+// skipped and named.
+//
+// A new door is a file with a function that returns a door, and a row in doors. A new fault is
+// a function and a row in faults.
+//
+// Above: nobody. Below: the program, by its ports and its command line.
+// Concurrency: the test's goroutine runs faults and owns the processes. Clients run beside it.
+// Read storm_test.go first, then faults_test.go, load_test.go and ledger_test.go.
+package storm

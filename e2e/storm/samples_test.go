@@ -1,0 +1,143 @@
+//go:build e2e
+
+package storm
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/klauspost/compress/snappy"
+	"github.com/prometheus/prometheus/prompb"
+)
+
+func sample(metric, label, value string, at int64, v float64) prompb.TimeSeries {
+	return prompb.TimeSeries{
+		Labels:  []prompb.Label{{Name: "__name__", Value: metric}, {Name: label, Value: value}},
+		Samples: []prompb.Sample{{Timestamp: at, Value: v}},
+	}
+}
+
+func (n *node) remoteWrite(ctx context.Context, series ...prompb.TimeSeries) error {
+	raw, err := (&prompb.WriteRequest{Timeseries: series}).Marshal()
+	if err == nil {
+		_, err = n.call(ctx, http.MethodPost, "/api/v1/write", string(snappy.Encode(nil, raw)),
+			"Content-Type", "application/x-protobuf", "Content-Encoding", "snappy")
+	}
+	return err
+}
+
+// matrix asks a query, and returns its values by time in milliseconds and by the label lane.
+// A warning says that the answer lacks something, which a cluster must not let happen.
+func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]float64, error) {
+	var answer struct {
+		Warnings []string
+		Data     struct {
+			Result []struct {
+				Metric struct{ Lane string }
+				Values [][2]any
+			}
+		}
+	}
+	if err := n.decode(ctx, http.MethodGet, path, "", &answer); err != nil {
+		return nil, err
+	}
+	if len(answer.Warnings) > 0 {
+		return nil, wrongf("%s warns: %q", path, answer.Warnings)
+	}
+	points := map[int64]map[string]float64{}
+	for _, series := range answer.Data.Result {
+		for _, point := range series.Values {
+			at, _ := point[0].(float64)
+			value, err := strconv.ParseFloat(fmt.Sprint(point[1]), 64)
+			if err != nil {
+				return nil, wrongf("%s answers %v", path, point)
+			}
+			ms := int64(math.Round(at * 1000))
+			if points[ms] == nil {
+				points[ms] = map[string]float64{}
+			}
+			points[ms][series.Metric.Lane] = value
+		}
+	}
+	return points, nil
+}
+
+func seconds(ms int64) string { return fmt.Sprintf("%d.%03d", ms/1000, ms%1000) }
+
+// samplesDoor sends small requests by remote write. Each is there whole or not at all.
+func samplesDoor(*storm) *door {
+	base := time.Now().Add(-time.Hour).UnixMilli()
+	// All requests have one series, every fifth has another, and some have one of their own.
+	lanes := func(id int) map[string]float64 {
+		values := map[string]float64{"all": float64(id), strconv.Itoa(id % 5): -float64(id) / 3}
+		if id%10 == 0 {
+			values[fmt.Sprint("new ", id)] = float64(id) + 0.5
+		}
+		return values
+	}
+	return numberedDoor("samples", 400*time.Millisecond, shelf{
+		put: func(ctx context.Context, n *node, id int) error {
+			var series []prompb.TimeSeries
+			for lane, v := range lanes(id) {
+				series = append(series, sample("storm_number", "lane", lane, base+int64(id), v))
+			}
+			return n.remoteWrite(ctx, series...)
+		},
+		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
+			query := url.QueryEscape(fmt.Sprintf("storm_number[%dms]", pageSize))
+			points, err := n.matrix(ctx, "/api/v1/query?query="+query+"&time="+seconds(base+int64(from+pageSize-1)))
+			for at, values := range points {
+				id := int(at - base)
+				if maps.Equal(values, lanes(id)) {
+					found = append(found, id)
+					continue
+				}
+				for lane, v := range values {
+					if want, sent := lanes(id)[lane]; !sent || v != want {
+						return nil, wrongf("request %d has %v, not %v", id, values, lanes(id))
+					}
+				}
+				found = append(found, inPart(id))
+			}
+			return found, err
+		},
+	})
+}
+
+// historyDoor sends many series for a day long ago, which a shorter retention would drop.
+func historyDoor(*storm) *door {
+	const width = 500
+	base := time.Now().Truncate(24 * time.Hour).Add(-40 * 24 * time.Hour).UnixMilli()
+	return numberedDoor("history", 3*time.Second, shelf{
+		put: func(ctx context.Context, n *node, id int) error {
+			series := make([]prompb.TimeSeries, width)
+			for i := range series {
+				series[i] = sample("storm_history", "i", strconv.Itoa(i), base+int64(id)*1000, float64((id+1)*(i+1)))
+			}
+			return n.remoteWrite(ctx, series...)
+		},
+		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
+			start := base + int64(from)*1000
+			points, err := n.matrix(ctx, "/api/v1/query_range?step=1&query="+url.QueryEscape("sum(sum_over_time(storm_history[1s]))")+
+				"&start="+seconds(start)+"&end="+seconds(start+(pageSize-1)*1000))
+			for at, values := range points {
+				id := int(at-base) / 1000
+				switch want := float64((id + 1) * width * (width + 1) / 2); {
+				case values[""] == want:
+					found = append(found, id)
+				case values[""] > want:
+					return nil, wrongf("the samples of request %d add up to %v, not %v", id, values[""], want)
+				default:
+					found = append(found, inPart(id))
+				}
+			}
+			return found, err
+		},
+	})
+}

@@ -1,0 +1,161 @@
+//go:build e2e
+
+package storm
+
+import (
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+)
+
+// TestStorm runs each short fault once, or all faults for the time in VARVE_STORM.
+func TestStorm(t *testing.T) {
+	var length time.Duration
+	seed := 1
+	if text := os.Getenv("VARVE_STORM"); text != "" {
+		var err error
+		if length, err = time.ParseDuration(text); err != nil || length <= 0 {
+			t.Fatalf("VARVE_STORM is %q, it must be a duration", text)
+		}
+		seed = 1 + rand.IntN(1<<30)
+	}
+	s := newStorm(t, seed)
+	chosen := s.chooseFaults(length > 0)
+	s.foundFromSingleNode(program, doors)
+	end := time.Now().Add(length)
+	for round := 0; round == 0 || time.Now().Before(end); round++ {
+		for _, i := range s.dice.Perm(len(chosen)) {
+			if round == 0 || time.Now().Before(end) {
+				s.suffer(chosen[i])
+			}
+		}
+	}
+	s.finish()
+	if length > 0 {
+		s.restoreCluster()
+	}
+}
+
+// chooseFaults returns the faults that are asked for, and names those that cannot run here.
+func (s *storm) chooseFaults(long bool) (chosen []fault) {
+	pattern := os.Getenv("VARVE_STORM_FAULTS")
+	asked, err := regexp.Compile(pattern)
+	s.must(err)
+	for _, f := range faults {
+		if !asked.MatchString(f.name) || pattern == "" && !long && !f.short {
+			continue
+		}
+		if lack := f.lacks(); lack != "" {
+			s.t.Logf("SKIPPED for lack of %s: %s", lack, f.name)
+			continue
+		}
+		chosen = append(chosen, f)
+	}
+	if len(chosen) == 0 {
+		s.t.Skip("no fault is left to run")
+	}
+	return chosen
+}
+
+// TestDamage flips bits in all kinds of files of one node. No answer may be wrong or
+// incomplete, and the node has to mend everything by itself.
+func TestDamage(t *testing.T) {
+	bits := number(t, "VARVE_STORM_BITS", 0)
+	if bits == 0 {
+		t.Skip("VARVE_STORM_BITS is not set")
+	}
+	s := newStorm(t, 1+rand.IntN(1<<30))
+	s.found()
+	victim := s.any()
+	s.burst("history", 200)
+	s.burst("keys", 1000)
+	s.burst("documents", 500)
+	s.burst("Redis", 500)
+	s.restartCleanly(victim) // a start writes the rows into tables
+	const tableBits, otherBits = 25, 3
+	kinds := slices.DeleteFunc(s.fileKinds(victim), func(kind string) bool { return kind == tables })
+	for round := 0; bits > 0 || round < 2*len(kinds); round++ {
+		hit := damage{kind: tables, bits: tableBits, running: round%4 == 0}
+		if round%2 == 1 {
+			hit = damage{kind: kinds[round/2%len(kinds)], bits: otherBits}
+		}
+		if hit.kind == tables && bits <= 0 {
+			continue
+		}
+		s.suffer(fault{name: "flip bits in " + hit.kind, victim: func(*storm) *node { return victim }, pause: pauseMax, run: func(s *storm, n *node) {
+			bits -= s.spoil(n, hit)
+		}})
+	}
+	if !regexp.MustCompile(`(?i)damage|corrupt`).Match(s.logOf(victim)) {
+		s.failf("%s has logged no damage", victim)
+	}
+	s.finish()
+}
+
+// TestUpgrade replaces an older program by the present one, node by node. Each version leads
+// each mixed cluster.
+func TestUpgrade(t *testing.T) {
+	older := os.Getenv("VARVE_OLDER")
+	if older == "" {
+		t.Skip("VARVE_OLDER names no program")
+	}
+	s := newStorm(t, 1+rand.IntN(1<<30))
+	for _, n := range s.nodes {
+		n.program = older
+	}
+	s.found()
+	for i, place := range s.dice.Perm(len(s.nodes)) {
+		s.suffer(fault{name: "upgrade", victim: func(*storm) *node { return s.nodes[place] }, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
+			s.stop(n)
+			s.awaitService(s.others(n)...)
+			n.program = program
+			s.start(n)
+		}})
+		if i < len(s.nodes)-1 {
+			s.letLead(program)
+			s.letLead(older)
+		}
+	}
+	s.suffer(faultNamed("stop the leader"))
+	s.suffer(faultNamed("replace the leader"))
+	s.finish()
+}
+
+// letLead disturbs leaders until nodes with this program lead all logs, and lets them work.
+func (s *storm) letLead(wanted string) {
+	const attemptsMax = 30
+	for attempt := 0; ; attempt++ {
+		leaders := s.leaders()
+		i := slices.IndexFunc(leaders, func(n *node) bool { return n.program != wanted })
+		if i < 0 {
+			break
+		}
+		if attempt == attemptsMax {
+			s.fatalf("%s does not lead after %d attempts", wanted, attempt)
+		}
+		// A leader that stops may always choose the same heir. An election is left to chance.
+		f := faultNamed([]string{"stop the leader", "kill the leader"}[attempt%2])
+		f.victim = func(*storm) *node { return leaders[i] }
+		s.suffer(f)
+	}
+	s.notef("%s leads", wanted)
+	time.Sleep(3 * time.Second)
+	s.seal()
+	s.settle()
+	s.verify(s.nodes...)
+}
+
+// TestFirstRelease founds a cluster with a folder that the first release has written.
+func TestFirstRelease(t *testing.T) {
+	first := os.Getenv("VARVE_FIRST")
+	if first == "" {
+		t.Skip("VARVE_FIRST names no program")
+	}
+	s := newStorm(t, 1)
+	s.nodes[0].plain = true
+	s.foundFromSingleNode(first, []func(*storm) *door{samplesDoor, historyDoor, keysDoor})
+	s.finish()
+}
