@@ -15,8 +15,8 @@
 #   make clients   the client libraries of the protocols against the built binary
 #   make overload  ten times the admitted load for a minute
 #   make soak      long: end to end with kills, power losses, fuzzing
-#   make soak-cluster  long: three nodes that are killed, cut off, damaged and replaced,
-#                  CLUSTERTIME a part, and simulated clusters, SEEDS each; wants root
+#   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
+#                  OLDER, and simulated clusters, SEEDS each; wants root
 #   make fuzz      every fuzz target for FUZZTIME
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
@@ -50,9 +50,10 @@ STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
 FUZZTIME ?= 20s
 ROUNDS   ?= 20
 SOAKTIME ?= 30m
-CLUSTERTIME ?= 3m
+STORMTIME ?= 30m
+STORMBITS ?= 200
 SEEDS    ?= 200
-# The release from which a cluster is upgraded, a commit; empty: the present one.
+# The release from which a cluster is upgraded, a commit; empty: no upgrade is tested.
 OLDER    ?=
 FIRST    := b9fae1b
 FUZZRUNS ?= 3400000x
@@ -155,8 +156,8 @@ bin/varve-%:
 	rm -rf bin/source-$*
 
 soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) VARVE_SOAK_CLUSTER=$(CLUSTERTIME) \
-		$(STATIC) go test -tags e2e -count=1 -timeout 24h -run '^TestCluster' -v ./e2e
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
+		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v ./e2e/storm
 	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storms' ./cluster/...
 
 # go test fuzzes one target of one package at a time.

@@ -16,7 +16,7 @@ import (
 )
 
 // client is that of all tests.
-var client = &http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 16, DialContext: dial}}
+var client = &http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
 
 // endpoint is an HTTP server.
 type endpoint struct {

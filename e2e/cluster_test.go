@@ -5,8 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,10 +20,11 @@ type cluster struct {
 }
 
 // hasty is the client of those that turn to another node when one does not answer.
-var hasty = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 16, DialContext: dial}}
+var hasty = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
 
-// newCluster prepares nodes that are not started yet, each in a place if there are any.
-func newCluster(t testing.TB, many int, places []*place, more ...string) *cluster {
+// startCluster starts three nodes and waits until they take writes. Tests of what all doors
+// promise through failures belong into the package storm.
+func startCluster(t testing.TB, more ...string) *cluster {
 	t.Helper()
 	folder := t.TempDir()
 	secret := filepath.Join(folder, "secret")
@@ -34,15 +33,10 @@ func newCluster(t testing.TB, many int, places []*place, more ...string) *cluste
 	}
 	c := &cluster{t: t}
 	var inner []string
-	for i := range many {
+	for i := range 3 {
 		n := &node{t: t, folder: filepath.Join(folder, fmt.Sprint("node", i+1)), address: freeAddress(t)}
-		between := freeAddress(t)
-		if places != nil {
-			n.at = places[i]
-			n.address, between = net.JoinHostPort(n.at.address, "7480"), net.JoinHostPort(n.at.address, "7481")
-		}
 		n.endpoint = endpoint{t, "http://" + n.address}
-		inner = append(inner, between)
+		inner = append(inner, freeAddress(t))
 		c.nodes = append(c.nodes, n)
 	}
 	for i, n := range c.nodes {
@@ -50,15 +44,6 @@ func newCluster(t testing.TB, many int, places []*place, more ...string) *cluste
 			"--cluster.join=" + strings.Join(inner, ","), "--cluster.listen=" + inner[i],
 			fmt.Sprint("--cluster.name=node", i+1), "--cluster.secret-file=" + secret,
 		}, more...)
-	}
-	return c
-}
-
-// startCluster starts nodes and waits until they take writes.
-func startCluster(t testing.TB, many int, places []*place, more ...string) *cluster {
-	t.Helper()
-	c := newCluster(t, many, places, more...)
-	for _, n := range c.nodes {
 		n.start()
 	}
 	c.awaitReady()
@@ -76,15 +61,6 @@ func (c *cluster) awaitReady() {
 		})
 	}
 }
-
-func (c *cluster) urls() (all []string) {
-	for _, n := range c.nodes {
-		all = append(all, n.url)
-	}
-	return all
-}
-
-func (c *cluster) any(random *rand.Rand) *node { return c.nodes[random.IntN(len(c.nodes))] }
 
 // other returns a node that is not n.
 func (c *cluster) other(n *node) *node {
@@ -122,8 +98,6 @@ func (c *cluster) named(name string) *node {
 // member is a node as another one sees it.
 type member struct {
 	Name  string
-	State string
-	Role  string
 	Leads []string
 }
 
@@ -138,34 +112,4 @@ func (n *node) members() []member {
 		return nil
 	}
 	return answer.Data.Nodes
-}
-
-// digest returns the checksum of what a node has sealed.
-func (n *node) digest() string {
-	n.t.Helper()
-	var blocks struct{ SealedDigest string }
-	answer := n.get("/api/v1/status/tsdb/blocks").want(n.t, "list blocks", 200).envelope(n.t)
-	unmarshal(n.t, answer.Data, &blocks)
-	return blocks.SealedDigest
-}
-
-// sealAll writes everything into partitions on all nodes, and checks that they are equal.
-// Nobody may write meanwhile.
-func (c *cluster) sealAll() {
-	c.t.Helper()
-	for _, n := range c.nodes { // the one that leads has all others end their epochs
-		n.flush()
-	}
-	var digests []string
-	for _, n := range c.nodes {
-		n.ask("/api/v1/query", "query", "vector(1)").want(c.t, "query", 200) // all that was acknowledged is here now
-		n.flush()
-		n.post("/api/v1/admin/tsdb/seal", "", nil).want(c.t, "seal", 200)
-		digests = append(digests, n.digest())
-	}
-	for i, d := range digests {
-		if d != digests[0] || d == "" {
-			c.t.Errorf("node %d has sealed %q, node 1 %q", i+1, d, digests[0])
-		}
-	}
 }

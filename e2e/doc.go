@@ -16,15 +16,11 @@
 //	E2E_SEED          repeats the random choices of an earlier run
 //	GRAFANA_CONTRACT  full path of a script that judges the API as Grafana uses it
 //	VARVE_SOAK        a duration: send for so long, and kill 200 times
-//	VARVE_SOAK_CLUSTER  a duration: each long test of a cluster takes about so long;
-//	                  those that cut nodes off want root and iproute2
-//	VARVE_FIRST       the first release, whose folder becomes a cluster's
-//	VARVE_OLDER       the program that a cluster is upgraded from
 //
 // Above: nobody. Below: the program, over HTTP and its command line; only
 // Prometheus's packages are linked, as the reference.
 // Concurrency: tests run in parallel, each with folders and ports of its own.
 // Every process is stopped by its id when its test ends.
-// Read main_test.go first, then process_test.go and node_test.go; for clusters
-// cluster_test.go, then clusterload_test.go.
+// Read main_test.go first, then process_test.go and node_test.go. The package storm
+// tests clusters through failures.
 package e2e

@@ -164,7 +164,7 @@ func TestIndexesEqualARebuildAfterKills(t *testing.T) {
 
 func TestIndexesEqualARebuildAfterTheLeaderIsKilled(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, nil)
+	c := startCluster(t)
 	l := newIndexedLoad(t, c.nodes[0])
 	for range max(killRounds(t)/5, 1) {
 		var leader *node

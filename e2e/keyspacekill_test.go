@@ -5,11 +5,9 @@ package e2e
 import (
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -142,54 +140,4 @@ func TestKeyspacesSurviveKills(t *testing.T) {
 			t.Logf("%d kills, %d transactions", killRounds(t), kept)
 		})
 	}
-}
-
-// The leader is killed, frozen, or replaced by an empty node, in turn.
-func TestKeyspacesSurviveTheLeader(t *testing.T) {
-	nodes, c := newCluster(t, 3, nil, "--redis.max-memory=16MiB"), &counting{t: t, taken: map[int]bool{}}
-	for i, n := range nodes.nodes {
-		c.addresses = append(c.addresses, freeAddress(t))
-		n.more = append(n.more, "--redis.listen="+c.addresses[i])
-	}
-	// The founder was a single node, and was killed.
-	single := newNode(t, "--redis.listen="+c.addresses[0])
-	stop := c.write()
-	c.advance(100)
-	single.kill()
-	nodes.nodes[0].folder = single.folder
-	for _, n := range nodes.nodes {
-		n.start()
-	}
-	nodes.awaitReady()
-	for round := range number(t, "E2E_LEADER_ROUNDS", 2) {
-		c.advance(500)
-		var leader *node
-		wait(t, "a node leads", func() bool { leader = nodes.leader("keyspaces"); return leader != nil })
-		began, frozen := time.Now(), round%3 == 1
-		if frozen {
-			leader.signal(syscall.SIGSTOP)
-		} else {
-			leader.kill()
-		}
-		c.advance(2 * countingWriters)
-		t.Logf("round %d: writes went on after %s", round, time.Since(began).Round(time.Millisecond))
-		if round%3 == 2 {
-			if err := os.RemoveAll(leader.folder); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if frozen {
-			leader.signal(syscall.SIGCONT)
-		} else {
-			leader.restart()
-		}
-		nodes.awaitReady()
-	}
-	stop()
-	for _, address := range c.addresses {
-		if kept := c.kept(address); kept < c.acknowledged() {
-			t.Errorf("%s has %d of %d transactions", address, kept, c.acknowledged())
-		}
-	}
-	t.Logf("%d transactions", c.acknowledged())
 }

@@ -50,7 +50,7 @@ func (b repeatedBlock) ReadAt(p []byte, offset int64) (n int, _ error) {
 }
 
 // transferClient has no deadline, as a transfer takes as long as its value is large.
-var transferClient = &http.Client{Transport: &http.Transport{DialContext: dial, ResponseHeaderTimeout: patience}}
+var transferClient = &http.Client{Transport: &http.Transport{ResponseHeaderTimeout: patience}}
 
 func (n *node) declareFiles(policy string) {
 	n.t.Helper()
@@ -235,7 +235,7 @@ func TestLargeValueInS3(t *testing.T) {
 }
 
 func TestLargeValueInCluster(t *testing.T) {
-	c := startCluster(t, 3, nil)
+	c := startCluster(t)
 	var leader *node
 	wait(t, "a node leads", func() bool { leader = c.leader("keyspaces"); return leader != nil })
 	follower := c.other(leader)

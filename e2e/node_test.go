@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"cmp"
 	"net/http"
 	"path/filepath"
 	"testing"
@@ -19,8 +18,6 @@ type node struct {
 	folder  string
 	address string
 	more    []string // flags beyond those of all servers
-	program string   // "": that of all tests
-	at      *place   // nil: the machine's own network
 }
 
 // newNode chooses a folder and an address, and starts a server there, with more flags.
@@ -44,9 +41,7 @@ func flags(folder, address string) []string {
 // start starts the server, which may have run before.
 func (n *node) start() {
 	n.t.Helper()
-	n.at.visit(n.t, func() {
-		n.process = start(n.t, "varve", cmp.Or(n.program, program), append(flags(n.folder, n.address), n.more...)...)
-	})
+	n.process = start(n.t, "varve", program, append(flags(n.folder, n.address), n.more...)...)
 }
 
 // ready reports whether the server says that it is. It fails the test if the

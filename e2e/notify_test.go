@@ -202,7 +202,7 @@ func TestNotificationsOnAFullDisk(t *testing.T) {
 func TestAClusterNotifiesOnce(t *testing.T) {
 	t.Parallel()
 	hook := newWebhook(t)
-	c := startCluster(t, 3, nil, troubleFlags(t, t.TempDir(), hook, "")...)
+	c := startCluster(t, troubleFlags(t, t.TempDir(), hook, "")...)
 	var leader *node
 	findLeader := func() bool { leader = c.leader("samples"); return leader != nil }
 	silence := func(id string) {

@@ -133,7 +133,7 @@ func (s *topicScale) awaitLength(topic string, want int) {
 
 // open returns a stream of events whose head has arrived.
 func (s *topicScale) open(path string) (net.Conn, *bufio.Scanner) {
-	conn, err := dial(s.b.Context(), "tcp", s.address)
+	conn, err := new(net.Dialer).DialContext(s.b.Context(), "tcp", s.address)
 	s.must(err)
 	_, err = io.WriteString(conn, "GET /kv/topics/"+path+" HTTP/1.1\r\nHost: varve\r\nAccept: text/event-stream\r\n\r\n")
 	s.must(err)

@@ -259,31 +259,9 @@ func TestTopicsSurviveKills(t *testing.T) {
 	t.Logf("the server and each of %d consumers were killed %d times", len(c.consumers), killRounds(t))
 }
 
-func TestTopicsAndHotKeysInACluster(t *testing.T) {
-	nodes := newCluster(t, 3, nil)
-	var addresses []string
-	for i, n := range nodes.nodes {
-		addresses = append(addresses, freeAddress(t))
-		n.more = append(n.more, "--redis.listen="+addresses[i])
-		n.start()
-	}
-	nodes.awaitReady()
-	checkHotKeyAtAllNodes(t, nodes)
-	c := startTopicClients(t, nodes.urls(), addresses)
-	for range number(t, "E2E_LEADER_ROUNDS", 1) {
-		c.advance(100)
-		var leader *node
-		wait(t, "a node leads", func() bool { leader = nodes.leader("keyspaces"); return leader != nil })
-		leader.kill()
-		c.killConsumers()
-		c.advance(100)
-		leader.restart()
-	}
-	c.judge()
-}
-
-// checkHotKeyAtAllNodes makes a key hot at one follower, whose cache must follow all writes.
-func checkHotKeyAtAllNodes(t *testing.T, nodes *cluster) {
+// TestHotKeysInACluster makes a key hot at one follower, whose cache must follow all writes.
+func TestHotKeysInACluster(t *testing.T) {
+	nodes := startCluster(t)
 	var leader *node
 	wait(t, "a node leads", func() bool { leader = nodes.leader("keyspaces"); return leader != nil })
 	follower := nodes.other(leader)

@@ -29,32 +29,23 @@ type fleet struct {
 type writer struct {
 	id      int
 	base    int64
-	urls    []string // of equal servers: what one does not take, the next one gets
-	client  *http.Client
+	url     string
 	retries bool // send again what was not acknowledged, as most senders do
-	failed  int  // deliveries
 
 	mu    sync.Mutex
-	last  time.Time       // of the last acknowledgement
-	waits []time.Duration // long ones between two acknowledgements
-	sent  int             // requests that may have reached the server
-	acked []bool          // by request
-	count int             // requests acknowledged
-	err   error           // the reply that no sender may get
+	sent  int    // requests that may have reached the server
+	acked []bool // by request
+	count int    // requests acknowledged
+	err   error  // the reply that no sender may get
 }
 
 // startFleet starts writers; every other one tries each request only once. The
 // fleet stops with the test at the latest.
 func startFleet(t testing.TB, url string, writers int) *fleet {
-	return startFleetAt(t, client, []string{url}, writers)
-}
-
-// startFleetAt lets the writers begin at one of several equal servers each.
-func startFleetAt(t testing.TB, by *http.Client, urls []string, writers int) *fleet {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &fleet{t: t, base: time.Now().Add(-time.Hour).UnixMilli(), cancel: cancel}
 	for id := range writers {
-		w := &writer{id: id, base: f.base, urls: urls, client: by, retries: id%2 == 0, failed: id / 2, last: time.Now()}
+		w := &writer{id: id, base: f.base, url: url, retries: id%2 == 0}
 		f.writers = append(f.writers, w)
 		f.ended.Go(func() { w.run(ctx) })
 	}
@@ -100,7 +91,6 @@ func (w *writer) run(ctx context.Context) {
 				w.acknowledge(k)
 				break
 			}
-			w.failed++
 			pause(ctx, 5*time.Millisecond)
 			if !w.retries {
 				break
@@ -111,7 +101,7 @@ func (w *writer) run(ctx context.Context) {
 
 // deliver sends a request once and reports whether it was acknowledged.
 func (w *writer) deliver(body []byte) bool {
-	r, err := sendBy(w.client, http.MethodPost, w.urls[w.failed%len(w.urls)]+"/api/v1/write", writeV1Type, body, "Content-Encoding", "snappy")
+	r, err := send(http.MethodPost, w.url+"/api/v1/write", writeV1Type, body, "Content-Encoding", "snappy")
 	switch {
 	case err != nil: // the server is down, or was killed in the middle
 		return false
@@ -141,28 +131,6 @@ func (w *writer) acknowledge(k int) {
 	defer w.mu.Unlock()
 	w.acked[k-1] = true
 	w.count++
-	now := time.Now()
-	if wait := now.Sub(w.last); wait >= longWait {
-		w.waits = append(w.waits, wait)
-	}
-	w.last = now
-}
-
-// longWait is what a writer takes note of.
-const longWait = 100 * time.Millisecond
-
-// waited returns how long the writers have waited for an acknowledgement, the longest of
-// each since the last call.
-func (f *fleet) waited() (longest []time.Duration) {
-	for _, w := range f.writers {
-		w.mu.Lock()
-		if len(w.waits) > 0 {
-			longest = append(longest, slices.Max(w.waits))
-			w.waits = w.waits[:0]
-		}
-		w.mu.Unlock()
-	}
-	return longest
 }
 
 func (w *writer) fail(err error) {

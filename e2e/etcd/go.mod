@@ -3,7 +3,6 @@ module github.com/varve-db/varve/e2e/etcd
 go 1.26.7
 
 require (
-	github.com/anishathalye/porcupine v1.3.1
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.27.1

@@ -4,7 +4,6 @@
 // the modules of programs/ themselves.
 //
 //	VARVE_BINARY  the server; without it one is built
-//	VARVE_KILLS   how often the leader of a cluster is killed
 //
 // Read node_test.go first.
 package mongo

@@ -24,17 +24,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for !done() {
-		if time.Sleep(10 * time.Millisecond); ctx.Err() != nil {
-			t.Fatal("waited in vain until " + what)
-		}
-	}
-}
-
 // command prepares a program in programs/. The server would take VARVE_ variables for settings.
 func command(ctx context.Context, line ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
