@@ -79,6 +79,9 @@ func (g *Group) take(now time.Time, ticks int) (active bool) {
 func (g *Group) receive(now time.Time) {
 	crowded, spare := g.crowded(), g.spare()
 	for _, m := range g.inbox.take() {
+		if g.diverges(m) {
+			continue
+		}
 		switch m.GetType() {
 		case pb.MsgApp:
 			if size := sizeOf(m.GetEntries()); size > 0 && (crowded || size > spare && !g.indispensable(m, now)) {

@@ -77,6 +77,8 @@ type Host struct {
 
 	standing standing
 
+	diverged atomic.Pointer[string] // see diverge.go
+
 	mu     sync.RWMutex
 	groups []*Group
 	closed bool
