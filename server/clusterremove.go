@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"errors"
+	"strconv"
 
 	"github.com/valyala/fasthttp"
 
@@ -26,9 +28,14 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	name, _ := ctx.UserValue("name").(string)
-	switch err := m.Remove(ctx, name); {
+	keepVoters, err := strconv.ParseBool(cmp.Or(string(ctx.QueryArgs().Peek("keep_voters")), "false"))
+	if err != nil {
+		failAPI(ctx, kindBadData, "keep_voters has to be true or false")
+		return
+	}
+	switch err := m.Remove(ctx, name, keepVoters); {
 	case err == nil:
-		n.log.Info("node removed from the cluster", "node", name)
+		n.log.Info("node removed from the cluster", "node", name, "keep_voters", keepVoters)
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	case errors.Is(err, member.ErrNoNode):
 		failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, err.Error())

@@ -574,8 +574,11 @@ paths:
       summary: Removes a node that does not come back from the cluster
       x-example: 'curl -X DELETE http://127.0.0.1:7480/api/v1/admin/cluster/nodes/n3'
       x-answer: 404
+      parameters:
+        - {name: keep_voters, in: query, description: 'Lets an even number of voters stay. Of three nodes, each write is then still on two disks, but both nodes have to be up.', schema: {type: boolean, default: false}}
       responses:
         '204': {description: It is no member any more.}
+        '400': {description: keep_voters is neither true nor false.}
         '404': {description: 'The cluster has no such node, or this one is alone.'}
         '409': {description: The node is alive.}
         '503': {$ref: '#/components/responses/Disabled'}

@@ -1,9 +1,11 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
@@ -16,12 +18,31 @@ const silentAfter = 3 * time.Second
 var (
 	errTaken = errors.New("a node of this name is alive in the cluster: names have to be unique")
 	errLast  = errors.New("it is the only member that votes")
+	errOld   = errors.New("the cluster writes formats that the node's version cannot read: upgrade it")
 )
 
 // admitTo has a node admitted to the group that is asked for, or to all.
 func (n *Node) admitTo(ctx context.Context, a admission) error {
 	return n.lead(ctx, a.Group, pathAdmit, func(group uint16) any { a.Group = group; return a },
-		func(g *log.Group) error { return admit(ctx, g, a.Member, n.o.Now()) })
+		func(g *log.Group) error {
+			if err := n.recent(g, a); err != nil {
+				return err
+			}
+			return admit(ctx, g, a.Member, n.o.Now())
+		})
+}
+
+// recent refuses a new member whose version is older than those of all others.
+func (n *Node) recent(g *log.Group, a admission) error {
+	parts, err := n.open()
+	if err != nil || parts.LevelFloor == nil {
+		return err
+	}
+	known := slices.ContainsFunc(g.Status().Members, func(m log.MemberStatus) bool { return m.ID == a.Member.ID })
+	if level, floor := cmp.Or(a.Level, levelUntold), parts.LevelFloor(); !known && level < floor {
+		return fmt.Errorf("%w (%q has level %d, the cluster %d)", errOld, a.Member.Name, level, floor)
+	}
+	return nil
 }
 
 // admit makes a node a learner, or gives a member its present name and address. Learners
@@ -50,9 +71,10 @@ func admit(ctx context.Context, g *log.Group, who log.Member, now time.Time) err
 	return g.Change(ctx, changes...)
 }
 
-// Remove makes a node that does not come back no member any more.
-func (n *Node) Remove(ctx context.Context, name string) error {
-	if err := n.remove(ctx, removal{Cluster: n.Cluster(), Name: name}); err != nil {
+// Remove makes a node that does not come back no member any more. If an even number of
+// voters is left, one of them becomes a learner, unless keepVoters is set.
+func (n *Node) Remove(ctx context.Context, name string, keepVoters bool) error {
+	if err := n.remove(ctx, removal{Cluster: n.Cluster(), Name: name, KeepVoters: keepVoters}); err != nil {
 		return fmt.Errorf("remove node %q: %w", name, err)
 	}
 	return nil
@@ -60,7 +82,7 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 
 func (n *Node) remove(ctx context.Context, q removal) error {
 	return n.lead(ctx, q.Group, pathRemove, func(group uint16) any { q.Group = group; return q }, func(g *log.Group) error {
-		changes, err := planWithout(g.Status(), q.Name, n.o.Now())
+		changes, err := planWithout(g.Status(), q, n.o.Now())
 		if err != nil || len(changes) == 0 {
 			return err
 		}

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/varve-db/varve/kv"
@@ -35,6 +34,10 @@ type copyRequest struct {
 	Cluster string `json:"cluster"`
 	// Held are the files that the other side has.
 	Held []listedFile `json:"held,omitempty"`
+	// Verifies says that the other side verifies the copy. Older versions do not.
+	Verifies bool `json:"verifies,omitempty"`
+	// Damaged says that it takes a damaged store, because no member has a whole one.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // listedFile is a file of a store.
@@ -69,6 +72,9 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 	if err == nil && !n.hello().Open {
 		err = errors.New("this node lacks a leader, or entries")
 	}
+	if err == nil {
+		request.Damaged, err = n.withhold(r.Context(), request)
+	}
 	if err != nil {
 		refuse(w, http.StatusServiceUnavailable, err)
 		return
@@ -86,7 +92,16 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	started := n.o.Now()
-	sent, err := n.sendStore(r.Context(), w, parts.Store, request)
+	var sent int64
+	made := false // a damaged MANIFEST fails the checkpoint, with errors of many kinds
+	err = n.withCheckpoint(parts.Store, func(dir string) (err error) {
+		made = true
+		sent, err = n.sendStore(r.Context(), w, dir, request)
+		return err
+	})
+	if !made || errors.Is(err, kv.ErrCorrupt) {
+		n.suspect(err.Error())
+	}
 	if err != nil {
 		n.o.Log.Warn("copy of the store ended early", "to", r.RemoteAddr, "sent_bytes", sent, "error", err)
 		panic(http.ErrAbortHandler) // the other side sees that there is no more
@@ -94,17 +109,8 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 	n.o.Log.Info("store copied by another node", "to", r.RemoteAddr, "sent_bytes", sent, "seconds", n.o.Now().Sub(started).Seconds())
 }
 
-// sendStore writes a checkpoint of the store to w.
-func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, store kv.Checkpointer, request copyRequest) (sent int64, err error) {
-	folder := filepath.Join(n.o.Folder, copiesFolder)
-	if err := os.MkdirAll(folder, 0o750); err != nil {
-		return 0, err
-	}
-	dir := filepath.Join(folder, strconv.FormatUint(n.o.Random(), 36))
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if err := store.Checkpoint(dir); err != nil {
-		return 0, err
-	}
+// sendStore writes the checkpoint in dir to w.
+func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string, request copyRequest) (sent int64, err error) {
 	files, total, err := list(dir)
 	if err != nil {
 		return 0, err
@@ -117,7 +123,18 @@ func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, store kv.Ch
 	if err := s.line(beginning{len(files), total}); err != nil {
 		return 0, err
 	}
-	for _, f := range files {
+	verdict := func() error { return nil }
+	if !request.Verifies && !request.Damaged {
+		var stop func()
+		verdict, stop = n.verifyBeside(ctx, dir)
+		defer stop()
+	}
+	for i, f := range files {
+		if i == len(files)-1 {
+			if err := errors.Join(s.out.Flush(), verdict()); err != nil {
+				return s.sent, err
+			}
+		}
 		if err := s.file(dir, f, held[f.Path]); err != nil {
 			return s.sent, fmt.Errorf("file %s: %w", f.Path, err)
 		}

@@ -2,7 +2,6 @@ package join
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -13,7 +12,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/wire"
@@ -33,6 +31,13 @@ type copying struct {
 	id   uint64              // 0: not admitted
 	when time.Time           // it was
 	sums map[string]heldFile // by path; of files that were read in an earlier attempt
+
+	running    bool      // the node's store is in use
+	allDamaged time.Time // since when no member is whole
+}
+
+func (n *Node) newCopying() *copying {
+	return &copying{node: n, sums: map[string]heldFile{}}
 }
 
 // heldFile is a file that is here, and what it was when its sum was found.
@@ -43,16 +48,12 @@ type heldFile struct {
 }
 
 // run makes the node a learner and copies the store of one of the members.
-func (c *copying) run(ctx context.Context, members []answer) error {
+func (c *copying) run(ctx context.Context, cluster string, answers []answer) error {
 	n := c.node
-	cluster := members[0].hello.Cluster
-	members = slices.DeleteFunc(slices.Clone(members), func(a answer) bool { return !a.hello.Open })
+	members := c.sources(cluster, answers)
 	if len(members) == 0 {
 		return fmt.Errorf("a member of cluster %s that is ready", cluster)
 	}
-	slices.SortStableFunc(members, func(a, b answer) int { // leaders have enough to do
-		return cmp.Compare(b2i(a.hello.Leads), b2i(b.hello.Leads))
-	})
 	if !n.located() {
 		return errors.New("an address of this node that others reach: name it")
 	}
@@ -62,18 +63,14 @@ func (c *copying) run(ctx context.Context, members []answer) error {
 	if err := c.admitted(ctx, cluster, members); err != nil {
 		return err
 	}
-	var failed error
-	for _, m := range members {
-		err := c.copy(ctx, cluster, m.named)
-		if err == nil {
-			return n.become(identity{Stage: stageCopied, Cluster: cluster, Name: n.o.Name, ID: c.id})
-		}
-		failed = errors.Join(failed, err)
-		if ctx.Err() != nil {
-			break
-		}
+	_, err := c.copyWhole(ctx, cluster, members)
+	if err != nil && c.hopeless(answers) {
+		err = c.lastResort(ctx, cluster, members)
 	}
-	return fmt.Errorf("copy the store of a member: %w", failed)
+	if err != nil {
+		return fmt.Errorf("a whole copy of a member's store: %w", err)
+	}
+	return n.become(identity{Stage: stageCopied, Cluster: cluster, Name: n.o.Name, ID: c.id})
 }
 
 func b2i(b bool) int {
@@ -89,7 +86,7 @@ func (c *copying) admitted(ctx context.Context, cluster string, members []answer
 	defer cancel()
 	var failed error
 	for _, m := range members {
-		err := c.node.ask(ctx, m.named, pathAdmit, admission{Cluster: cluster, Member: c.node.self(c.id)}, nil)
+		err := c.node.ask(ctx, m.named, pathAdmit, admission{Cluster: cluster, Member: c.node.self(c.id), Level: c.node.o.Level}, nil)
 		if err == nil {
 			return nil
 		}
@@ -99,13 +96,17 @@ func (c *copying) admitted(ctx context.Context, cluster string, members []answer
 }
 
 // copy brings the files of a member's store into the folder of joining ones.
-func (c *copying) copy(ctx context.Context, cluster, from string) error {
+func (c *copying) copy(ctx context.Context, from string, request copyRequest) error {
 	n := c.node
 	folder := filepath.Join(n.o.Folder, joiningFolder)
 	if err := os.MkdirAll(folder, 0o750); err != nil {
 		return err
 	}
-	held, err := c.held(ctx, n.StoreFolder(), folder)
+	folders := []string{n.StoreFolder(), folder}
+	if c.running {
+		folders = folders[1:] // the files of a store in use change
+	}
+	held, err := c.held(ctx, folders...)
 	if err != nil {
 		return err
 	}
@@ -113,7 +114,6 @@ func (c *copying) copy(ctx context.Context, cluster, from string) error {
 	defer cancel(nil)
 	watch := time.AfterFunc(stalledMax, func() { cancel(fmt.Errorf("nothing came from %s for %s", from, stalledMax)) })
 	defer watch.Stop()
-	request := copyRequest{Cluster: cluster}
 	for _, f := range held {
 		request.Held = append(request.Held, f.listedFile)
 	}
@@ -128,7 +128,7 @@ func (c *copying) copy(ctx context.Context, cluster, from string) error {
 	}
 	defer root.Close()
 	r := &receiving{
-		in: bufio.NewReaderSize(body, chunkBytes), to: root, folder: folder, held: held,
+		in: bufio.NewReaderSize(body, chunkBytes), to: root, folder: folder, held: held, fits: c.fits,
 		advance: func(done, total int64) {
 			watch.Reset(stalledMax)
 			n.progressed(Progress{From: from, Done: done, Total: total})
@@ -142,6 +142,18 @@ func (c *copying) copy(ctx context.Context, cluster, from string) error {
 	}
 	n.o.Log.Info("store copied", "from", from, "bytes", r.total, "received", r.received)
 	return nil
+}
+
+// fits refuses a copy that would fill the disk of a running node.
+func (c *copying) fits(bytes int64) error {
+	if !c.running || c.node.o.Free == nil {
+		return nil
+	}
+	free, err := c.node.o.Free(c.node.o.Folder)
+	if needed := uint64(bytes + bytes/4); err == nil && free < needed {
+		err = fmt.Errorf("the copy needs %d MiB of free disk beside the old store, and there are %d", needed>>20, free>>20)
+	}
+	return err
 }
 
 // held returns the files in the folders, with their sums, by path. Those of later folders
@@ -187,6 +199,7 @@ type receiving struct {
 	folder  string
 	held    map[string]heldFile
 	advance func(done, total int64)
+	fits    func(bytes int64) error
 
 	done, total, received int64
 }
@@ -198,6 +211,9 @@ func (r *receiving) run() error {
 	}
 	if b.Files < 1 || b.Files > filesMax || b.Bytes < 0 {
 		return fmt.Errorf("%w: %d files of %d bytes", wire.ErrCorrupt, b.Files, b.Bytes)
+	}
+	if err := r.fits(b.Bytes); err != nil {
+		return err
 	}
 	r.total = b.Bytes
 	r.advance(0, r.total)

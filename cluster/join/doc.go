@@ -20,7 +20,8 @@
 //
 // Who founds is decided in decide.go: only when all named nodes answer and none of them
 // knows a cluster, so that an emptied node never founds a second one. Who votes is
-// decided in plan.go.
+// decided in plan.go. verify.go keeps damage out of copies, anew.go replaces the store of a
+// running member, and split.go deals with histories that have parted.
 //
 // Above: server. Below: cluster/log, cluster/wire, tsdb.
 // Concurrency: Enter, Take and Run are called one after the other, all else at any time.
@@ -29,7 +30,8 @@
 //
 // In the node's folder lie, beside the store: cluster.json, which says what the node is
 // in which cluster; joining, a copy that is not complete; replaced, the store that a copy
-// has taken the place of, until that was opened; copies, checkpoints that others copy.
+// has taken the place of, until that has caught up; copies, checkpoints that others copy;
+// kept-<time>, a store that a damaged copy has taken the place of.
 //
 // Read node.go first, then enter.go and run.go.
 package join

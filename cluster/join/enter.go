@@ -41,15 +41,18 @@ func (n *Node) Enter(ctx context.Context) error {
 	case stageCopied:
 		return n.replace()
 	case stageMember:
+		if n.stored() && i.Reset {
+			return n.refuseSplit(ctx)
+		}
 		if n.stored() {
 			return nil
 		}
-		if err := n.Renounce("its store has gone"); !errors.Is(err, ErrAnew) {
+		if err := n.renounce("its store has gone", ""); !errors.Is(err, ErrAnew) {
 			return err
 		}
 	}
 	defer n.progressed(Progress{})
-	c := &copying{node: n, sums: map[string]heldFile{}}
+	c := n.newCopying()
 	for {
 		answers := n.askAll(ctx)
 		n.find(answers)
@@ -64,7 +67,7 @@ func (n *Node) Enter(ctx context.Context) error {
 		case d.wait != "":
 			n.progressed(Progress{Waiting: d.wait})
 		default:
-			err := c.run(ctx, d.join)
+			err := c.run(ctx, d.join[0].hello.Cluster, n.withMembers(ctx, answers))
 			if err == nil {
 				return n.replace()
 			}
@@ -102,14 +105,17 @@ func (n *Node) found() error {
 }
 
 // askAll asks all named nodes at once who they are.
-func (n *Node) askAll(ctx context.Context) []answer {
-	answers := make([]answer, len(n.o.Nodes))
+func (n *Node) askAll(ctx context.Context) []answer { return n.askEach(ctx, n.o.Nodes, 0) }
+
+// askEach asks the nodes at once, as the member with this Raft id; 0: as none.
+func (n *Node) askEach(ctx context.Context, addresses []string, id uint64) []answer {
+	answers := make([]answer, len(addresses))
 	var all sync.WaitGroup
-	for i, address := range n.o.Nodes {
+	for i, address := range addresses {
 		all.Go(func() {
 			a := answer{named: address}
 			if a.err = n.single(ctx, address); a.err == nil {
-				a.hello, a.err = n.askHello(ctx, address, 0)
+				a.hello, a.err = n.askHello(ctx, address, id)
 			}
 			answers[i] = a
 		})
@@ -169,21 +175,19 @@ func (n *Node) single(ctx context.Context, address string) error {
 }
 
 // replace puts a complete copy in the place of the store, which is kept until the copy has
-// been taken. It goes on where an earlier process has stopped.
+// caught up. It goes on where an earlier process has stopped.
 func (n *Node) replace() error {
 	copied := filepath.Join(n.o.Folder, joiningFolder)
 	if _, err := os.Stat(copied); errors.Is(err, os.ErrNotExist) {
 		return n.look()
 	}
 	replaced := filepath.Join(n.o.Folder, replacedFolder)
-	if n.stored() {
-		if err := os.RemoveAll(replaced); err != nil {
-			return fmt.Errorf("replace the store: %w", err)
-		}
+	// If an old store is kept already, the present one is a copy that never caught up.
+	if _, err := os.Stat(replaced); errors.Is(err, os.ErrNotExist) && n.stored() {
 		if err := os.Rename(n.StoreFolder(), replaced); err != nil {
 			return fmt.Errorf("replace the store: %w", err)
 		}
-	} else if err := os.RemoveAll(n.StoreFolder()); err != nil { // an empty folder
+	} else if err := os.RemoveAll(n.StoreFolder()); err != nil {
 		return fmt.Errorf("replace the store: %w", err)
 	}
 	if err := errors.Join(os.Rename(copied, n.StoreFolder()), platform.SyncFolder(n.o.Folder)); err != nil {

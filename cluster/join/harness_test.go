@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 )
@@ -58,6 +59,11 @@ type place struct {
 	nodes   []string
 	options func(*join.Options)
 	log     log.Options
+	network wire.Network // nil: the machine's
+
+	known    atomic.Pointer[string] // damage that the node knows of
+	problems sync.Map               // by kind
+	floor    uint32                 // the lowest level among the members
 
 	copied, received atomic.Int64 // bytes of the last copy, and of those that were sent for it
 }
@@ -79,6 +85,29 @@ func places(t *testing.T, names ...string) []*place {
 		p.nodes = nodes
 	}
 	return all
+}
+
+// virtual returns nodes that name each other, on a network in memory. It is for a bubble.
+func virtual(t *testing.T, names ...string) []*place {
+	network := wiretest.New(1)
+	var all []*place
+	var nodes []string
+	for i, name := range names {
+		host := fmt.Sprint("127.0.1.", i+1)
+		all = append(all, &place{t: t, name: name, folder: t.TempDir(), address: host + ":7481", network: network.Host(name, host)})
+		nodes = append(nodes, host+":7481")
+	}
+	for _, p := range all {
+		p.nodes = nodes
+	}
+	return all
+}
+
+func (p *place) damaged() error {
+	if reason := p.known.Load(); reason != nil {
+		return errors.New(*reason)
+	}
+	return nil
 }
 
 // process is a node that runs.
@@ -143,12 +172,13 @@ func (w events) Write(line []byte) (int, error) {
 
 func (x *process) run(ctx context.Context) (err error) {
 	logger := slog.New(slog.NewJSONHandler(events{x.place}, nil))
-	port, err := wire.Listen(ctx, wire.Options{Address: x.address, Log: logger})
+	port, err := wire.Listen(ctx, wire.Options{Address: x.address, Network: x.network, Log: logger})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, port.Close()) }()
-	o := join.Options{Port: port, Name: x.name, Nodes: x.nodes, Folder: x.folder, Log: logger}
+	o := join.Options{Port: port, Name: x.name, Nodes: x.nodes, Folder: x.folder, Log: logger, Verify: pebblekv.Verify}
+	o.Problem = func(kind, text string) { x.problems.Store(kind, text) }
 	if x.options != nil {
 		x.options(&o)
 	}
@@ -225,17 +255,22 @@ func (x *process) serve(ctx context.Context, port *wire.Port, node *join.Node, l
 		x.mu.Unlock()
 	}()
 	running, stop := context.WithCancel(context.Background())
+	var releasing sync.WaitGroup
+	defer releasing.Wait()
 	for _, g := range groups {
-		go func() { // all that is applied is in the store
+		releasing.Go(func() { // all that is applied is in the store
 			for running.Err() == nil {
 				g.Release(g.Status().Applied)
 				time.Sleep(50 * time.Millisecond)
 			}
-		}()
+		})
 	}
 	driven := make(chan error, 1)
 	go func() { driven <- host.Run(running) }()
-	err = node.Run(ctx, join.Parts{Store: store, Peers: peers, Groups: groups})
+	err = node.Run(ctx, join.Parts{
+		Store: store, Peers: peers, Groups: groups, Damaged: x.damaged,
+		Found: func(err error) { x.known.Store(new(err.Error())) }, LevelFloor: func() uint32 { return x.floor },
+	})
 	stop()
 	return errors.Join(err, <-driven)
 }

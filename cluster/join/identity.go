@@ -41,6 +41,12 @@ type identity struct {
 	Fresh bool `json:"fresh,omitempty"`
 	// Leaving says that the node is to be one of its own, see Leave.
 	Leaving bool `json:"leaving,omitempty"`
+	// Reset says that the cluster began by Reset, and that no other node has joined it yet.
+	Reset bool `json:"reset,omitempty"`
+	// Diverged says how the node's committed entries differ from the cluster's.
+	Diverged string `json:"diverged,omitempty"`
+	// Source names the member of which a joining node has fetched a copy.
+	Source string `json:"source,omitempty"`
 	// Mark rises every now and then, in the store and then here, and Store is the store's
 	// own identity. One that was put back from a backup has others.
 	Mark  uint64 `json:"mark,omitempty"`

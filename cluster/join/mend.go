@@ -37,11 +37,16 @@ func (n *Node) Mend(ctx context.Context, cause error) error {
 // spared reports whether another member leads, and keeps doing so: then a majority has all
 // that was acknowledged.
 func (n *Node) spared(ctx context.Context) bool {
+	return n.holds(ctx, func() bool { return n.othersLead(ctx) })
+}
+
+// holds reports whether somebody leads for sparedFor without a break, within sparedMax.
+func (n *Node) holds(ctx context.Context, leads func() bool) bool {
 	var led time.Time
 	for until := n.o.Now().Add(sparedMax); n.o.Now().Before(until); {
 		now := n.o.Now()
 		switch {
-		case !n.othersLead(ctx):
+		case !leads():
 			led = time.Time{}
 		case led.IsZero():
 			led = now

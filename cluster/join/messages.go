@@ -21,6 +21,10 @@ const (
 	pathAdmit       = "/v1/admit"
 	pathRemove      = "/v1/remove"
 	pathCopy        = "/v1/copy"
+	pathSuspect     = "/v1/suspect"
+
+	// levelUntold is the level of the last version whose admissions name none.
+	levelUntold = 4
 
 	nodesMax      = 100
 	nameBytesMax  = 128
@@ -49,6 +53,15 @@ type hello struct {
 	Removed bool `json:"removed,omitempty"`
 	// Data says that it has a store that belongs to no cluster.
 	Data bool `json:"data,omitempty"`
+
+	// Older versions lack the fields below.
+
+	// Damage says why its store should not be copied.
+	Damage string `json:"damage,omitempty"`
+	// Objection says why the member that asks must not give up its vote now.
+	Objection string `json:"objection,omitempty"`
+	// Members are the addresses of its cluster's members, by name.
+	Members map[string]string `json:"members,omitempty"`
 }
 
 func (h *hello) check() error {
@@ -67,6 +80,8 @@ type admission struct {
 	Member  log.Member `json:"member"` // its role is not asked
 	// Group is the one whose leader is asked. 0: the node is to ask the leaders of all.
 	Group uint16 `json:"group,omitempty"`
+	// Level is the node's Options.Level.
+	Level uint32 `json:"level,omitempty"`
 }
 
 func (a *admission) check(cluster string) error {
@@ -84,6 +99,8 @@ type removal struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
 	Group   uint16 `json:"group,omitempty"` // as in admission
+	// KeepVoters lets all remaining voters vote, also an even number of them.
+	KeepVoters bool `json:"keep_voters,omitempty"`
 }
 
 // failure is the body of an answer that is none.

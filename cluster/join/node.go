@@ -38,6 +38,7 @@ const (
 	joiningFolder  = "joining"
 	replacedFolder = "replaced"
 	copiesFolder   = "copies"
+	keptPrefix     = "kept-"
 )
 
 // ErrAnew means that the node may not go on with its store: it was lost or put back from
@@ -71,6 +72,15 @@ type Options struct {
 	CopyRate int64
 	Copies   int
 
+	// Verify checks each block of the store in a folder, and reports damage as kv.ErrCorrupt.
+	// Free returns the free bytes of a folder's disk. Without them nothing is checked.
+	Verify func(ctx context.Context, folder string) error
+	Free   func(folder string) (uint64, error)
+	// Problem publishes a problem of this node; an empty text withdraws it.
+	Problem func(kind, text string)
+	// Level says which formats this version reads, see Parts.LevelFloor.
+	Level uint32
+
 	// Resolve returns the addresses of a host; default: the system's resolver.
 	Resolve func(ctx context.Context, host string) ([]string, error)
 	Now     func() time.Time // default: time.Now
@@ -94,6 +104,9 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Resolve == nil {
 		o.Resolve = net.DefaultResolver.LookupHost
 	}
+	if o.Problem == nil {
+		o.Problem = func(string, string) {}
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -115,6 +128,9 @@ type Node struct {
 	server *http.Server
 	client *http.Client
 
+	// shunned has, by life, when a member sent a damaged copy. It belongs to Enter or CopyAnew.
+	shunned map[string]time.Time
+
 	ended   chan struct{} // the server has
 	closing sync.Once
 	closed  error
@@ -127,6 +143,7 @@ type Node struct {
 	address  string // as others dial it; empty: not known yet
 	data     bool   // the store has content
 	parts    *Parts // while Run does
+	repair   repair
 	progress Progress
 	said     struct { // in the log
 		waiting string
@@ -157,6 +174,7 @@ func Open(o Options) (*Node, error) {
 	n := &Node{
 		o: o, life: strconv.FormatUint(o.Random(), 36), copies: make(chan struct{}, o.Copies),
 		address: o.Address, rate: rate.NewLimiter(rate.Inf, chunkBytes), ended: make(chan struct{}),
+		shunned: map[string]time.Time{},
 	}
 	if o.CopyRate > 0 {
 		n.rate.SetLimit(rate.Limit(o.CopyRate))
@@ -235,9 +253,17 @@ func (n *Node) become(i identity) error {
 // Renounce gives up the identity of this life of the store, for instance after
 // log.ErrForgotten. It returns ErrAnew, or why that could not be written.
 func (n *Node) Renounce(reason string) error {
+	if n.known().Diverged != "" {
+		return fmt.Errorf("%s: %w", reason, errDiverged)
+	}
+	return n.renounce(reason, "")
+}
+
+// renounce is Renounce for a node that has fetched a copy of source, if that is not empty.
+func (n *Node) renounce(reason, source string) error {
 	i := n.known()
 	n.o.Log.Warn("this node needs a new copy of its store", "reason", reason, "raft_id", i.ID)
-	if err := n.become(identity{Stage: stageJoining, Cluster: i.Cluster, Name: n.o.Name}); err != nil {
+	if err := n.become(identity{Stage: stageJoining, Cluster: i.Cluster, Name: n.o.Name, Source: source}); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: %s", ErrAnew, reason)

@@ -67,12 +67,12 @@ func plan(s *log.Status, now time.Time) (changes []log.Member) {
 
 // planWithout returns the changes with which a node leaves a group for good. Where it
 // leaves an even number of voters, a learner follows it, or one less votes: that which was
-// not heard for longest.
-func planWithout(s log.Status, name string, now time.Time) ([]log.Member, error) {
+// not heard for longest. With KeepVoters all go on voting.
+func planWithout(s log.Status, q removal, now time.Time) ([]log.Member, error) {
 	var gone []log.Member
 	var rest []log.MemberStatus
 	for _, m := range s.Members {
-		if m.Name == name {
+		if m.Name == q.Name {
 			m.Role = log.Gone
 			gone = append(gone, m.Member)
 		} else {
@@ -93,7 +93,7 @@ func planWithout(s log.Status, name string, now time.Time) ([]log.Member, error)
 	if len(voters) == 0 {
 		return nil, errLast
 	}
-	if len(voters)%2 == 0 && !slices.ContainsFunc(next, func(m log.Member) bool { return m.Role == log.Voter }) {
+	if len(voters)%2 == 0 && !q.KeepVoters && !slices.ContainsFunc(next, func(m log.Member) bool { return m.Role == log.Voter }) {
 		silent := slices.MinFunc(voters, func(a, b log.MemberStatus) int {
 			if a.ID == s.ID || b.ID == s.ID { // the leader is there
 				return cmp.Compare(b2i(a.ID == s.ID), b2i(b.ID == s.ID))

@@ -32,6 +32,8 @@ func TestPlan(t *testing.T) {
 		{"while members change", "1A 2B? 3C 4D", ""},
 		{"without b: the next follows", "1A 2B 3C 4d", "-2B +4d"},
 		{"without b: nobody follows", "1A 2B? 3C", "-2B =3C"},
+		{"without b: two voters are kept", "1A 2B? 3C", "-2B"},
+		{"two voters stay", "1A 3C", ""},
 		{"without b: of five", "1A 2B 3C 4D? 5E", "-2B =4D"},
 		{"without b: a learner", "1A 2b", "-2b"},
 		{"without b: it is none", "1A 3c", ""},
@@ -58,7 +60,7 @@ func TestPlan(t *testing.T) {
 		changes := plan(&s, now)
 		if strings.HasPrefix(c.name, "without b") {
 			var err error
-			if changes, err = planWithout(s, "b", now); err != nil {
+			if changes, err = planWithout(s, removal{Name: "b", KeepVoters: strings.HasSuffix(c.name, "kept")}, now); err != nil {
 				t.Error(err)
 			}
 		}
@@ -74,7 +76,7 @@ func TestPlan(t *testing.T) {
 
 func TestRemoveLastVoter(t *testing.T) {
 	s := log.Status{ID: 1, Members: []log.MemberStatus{{Member: log.Member{ID: 1, Name: "a"}}, {Member: log.Member{ID: 2, Name: "b", Role: log.Learner}}}}
-	if _, err := planWithout(s, "a", time.Now()); !errors.Is(err, errLast) {
+	if _, err := planWithout(s, removal{Name: "a"}, time.Now()); !errors.Is(err, errLast) {
 		t.Error(err)
 	}
 }

@@ -76,7 +76,7 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 	if err != nil {
 		return c, err
 	}
-	i := identity{Stage: stageMember, Cluster: newCluster(o.Random), Name: old.Name, ID: newID(o.Random), Mark: 1, Leaving: o.Alone}
+	i := identity{Stage: stageMember, Cluster: newCluster(o.Random), Name: old.Name, ID: newID(o.Random), Mark: 1, Leaving: o.Alone, Reset: true}
 	// Name and address are told anew at the next start.
 	if err := log.Reset(store, log.Member{ID: i.ID, Name: old.Name}); err != nil {
 		return c, err
@@ -96,6 +96,17 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 	}
 	c.Membership = Membership{i.Cluster, i.Name, i.ID, i.Leaving}
 	return c, i.write(folder)
+}
+
+// Disown takes the vote from a member's folder whose store is about to lose rows. At the next
+// start the node copies another member's store, unless Reset comes first.
+// It reports whether the folder was a member's.
+func Disown(folder string) (bool, error) {
+	i, err := readIdentity(folder)
+	if err != nil || i.Cluster == "" || i.Leaving || i.Diverged != "" {
+		return false, err // the last two take no part in a cluster, and their stores must stay
+	}
+	return true, identity{Stage: stageJoining, Cluster: i.Cluster, Name: i.Name}.write(folder)
 }
 
 // Leave removes all of a cluster from a store that was reset to be alone, once its logs have

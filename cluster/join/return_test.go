@@ -169,7 +169,7 @@ func TestRemovedNode(t *testing.T) {
 	if err := running[2].stop(); err != nil {
 		t.Fatal(err)
 	}
-	if err := running[0].member().Remove(t.Context(), "c"); err != nil {
+	if err := running[0].member().Remove(t.Context(), "c", false); err != nil {
 		t.Fatal(err)
 	}
 	running[0].voting(t, 1, 1)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -39,6 +41,15 @@ type Parts struct {
 	Store  Store
 	Peers  Book
 	Groups map[uint16]*log.Group
+
+	// The functions may be nil.
+
+	// Damaged says what of the store is damaged or being repaired.
+	Damaged func() error
+	// Found takes the error of a checkpoint that could not be made, or not be verified.
+	Found func(error)
+	// LevelFloor is the lowest level among the members. A node below it is not admitted.
+	LevelFloor func() uint32
 }
 
 // Run does a member's duties until ctx ends: it lets others copy the store, keeps their
@@ -47,6 +58,7 @@ type Parts struct {
 func (n *Node) Run(ctx context.Context, p Parts) error {
 	n.mu.Lock()
 	n.parts = &p
+	n.repair = repair{}
 	n.mu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
@@ -61,6 +73,8 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 		all.Go(func() { n.leadGroup(ctx, id, g) })
 	}
 	all.Go(func() { n.locate(ctx) })
+	all.Go(func() { n.verifySuspected(ctx, p) })
+	all.Go(func() { n.watchSplit(ctx) })
 	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, led: n.o.Now(), marked: n.o.Now()}
 	for {
 		if err := w.look(ctx); err != nil {
@@ -113,16 +127,24 @@ func (n *Node) leadGroup(ctx context.Context, id uint16, g *log.Group) {
 
 // watcher looks after what a member knows of the others. It belongs to Run.
 type watcher struct {
-	node   *Node
-	parts  Parts
-	known  map[uint64]bool // members whose addresses the book has
-	marked time.Time       // when the store was
-	moved  time.Time       // when the present address was last told
-	led    time.Time       // when all groups last had a leader for this member, or others were asked why not
+	node    *Node
+	parts   Parts
+	known   map[uint64]bool // members whose addresses the book has
+	marked  time.Time       // when the store was
+	moved   time.Time       // when the present address was last told
+	led     time.Time       // when all groups last had a leader for this member, or others were asked why not
+	told    bool            // that this node has diverged
+	cleared bool            // the store that this one has replaced is removed
 }
 
 func (w *watcher) look(ctx context.Context) error {
 	n, now := w.node, w.node.o.Now()
+	if diverged, err := w.diverged(); diverged {
+		return err
+	}
+	if r := n.repairing(); r.source != "" {
+		return n.renounce(r.reason, r.source)
+	}
 	members := map[uint64]log.Member{}
 	led, whole := true, true // all groups, this member among them; the cluster
 	for id, g := range w.parts.Groups {
@@ -159,12 +181,27 @@ func (w *watcher) look(ctx context.Context) error {
 	if now.Sub(w.marked) >= markPause {
 		w.mark(now)
 	}
+	if led && !w.cleared && w.complete(now) {
+		w.clear()
+	}
+	if i := n.known(); i.Reset && len(members) > 1 {
+		i.Reset = false
+		return n.become(i)
+	}
 	if i := n.known(); i.Fresh && whole {
 		n.o.Log.Info("the cluster is complete and takes writes", "cluster", i.Cluster)
 		i.Fresh = false
 		return n.become(i)
 	}
 	return nil
+}
+
+// clear removes the store that a copy has replaced.
+func (w *watcher) clear() {
+	w.cleared = true
+	if err := os.RemoveAll(filepath.Join(w.node.o.Folder, replacedFolder)); err != nil {
+		w.node.o.Log.Warn("replaced store not removed", "error", err)
+	}
 }
 
 // whole reports whether all nodes that were named at first have what the founder has, and
@@ -238,7 +275,7 @@ func (w *watcher) move(ctx context.Context, own log.Member) {
 	n := w.node
 	ctx, cancel := context.WithTimeout(ctx, helloMax)
 	defer cancel()
-	err := n.admitTo(ctx, admission{Cluster: n.Cluster(), Member: own})
+	err := n.admitTo(ctx, admission{Cluster: n.Cluster(), Member: own, Level: n.o.Level})
 	if err != nil && ctx.Err() == nil {
 		n.o.Log.Warn("members not told of this node's address", "address", own.Address, "error", err)
 	}

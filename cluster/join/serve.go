@@ -34,12 +34,14 @@ func (n *Node) newServer() *http.Server {
 		h := n.hello()
 		if id, err := strconv.ParseUint(r.FormValue("raft_id"), 10, 64); err == nil && id != 0 {
 			h.Removed = n.lacks(id)
+			h.Objection = n.objects(id)
 		}
 		reply(w, h)
 	})
 	mux.HandleFunc("POST "+pathAdmit, n.serveAdmit)
 	mux.HandleFunc("POST "+pathRemove, n.serveRemove)
 	mux.HandleFunc("POST "+pathCopy, n.serveCopy)
+	mux.HandleFunc("POST "+pathSuspect, n.serveSuspicion)
 	return &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !n.enter() {
@@ -76,22 +78,28 @@ func refuse(w http.ResponseWriter, status int, err error) {
 }
 
 func (n *Node) hello() hello {
+	damage := n.damage()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	i := n.identity
 	h := hello{
 		Version: protocolVersion, Life: n.life, Name: n.o.Name, Cluster: i.Cluster,
 		Member: i.Stage == stageMember || i.Stage == stageFounding, Data: n.data && i.Stage == stageNone,
+		Damage: fmt.Sprintf("%.500s", damage),
 	}
 	if i.Stage == stageJoining && !n.data {
 		h.Cluster = "" // nothing is here of it
 	}
 	if n.parts != nil {
-		h.Open = true
+		h.Open = i.Stage == stageMember && i.Diverged == ""
+		h.Members = map[string]string{}
 		for _, g := range n.parts.Groups {
 			s := g.Status()
 			h.Leads = h.Leads || s.Leader == s.ID
 			h.Open = h.Open && s.Leader != 0 && !s.Behind && s.Err == nil
+			for _, m := range s.Members {
+				h.Members[m.Name] = m.Address
+			}
 		}
 	}
 	return h
@@ -161,7 +169,7 @@ func answerChange(w http.ResponseWriter, err error) {
 		reply(w, struct{}{})
 	case errors.As(err, &refused):
 		refuse(w, refused.status, err)
-	case errors.Is(err, errTaken), errors.Is(err, errLast):
+	case errors.Is(err, errTaken), errors.Is(err, errLast), errors.Is(err, errOld):
 		refuse(w, http.StatusConflict, err)
 	default:
 		refuse(w, http.StatusServiceUnavailable, err)

@@ -60,11 +60,8 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 	if err := n.mark(&b, store, row, i); err != nil {
 		return err
 	}
-	if err := n.look(); err != nil {
-		return err
-	}
-	// The store that a copy has replaced is of no use any more.
-	return os.RemoveAll(filepath.Join(n.o.Folder, replacedFolder))
+	// A process that was killed in CopyAnew has left a part of a copy.
+	return errors.Join(n.look(), os.RemoveAll(filepath.Join(n.o.Folder, joiningFolder)))
 }
 
 // foundGroups adds the beginnings of the cluster's logs to b.

@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -100,10 +101,12 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	m.node, err = join.Open(join.Options{
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,
+		Verify: pebblekv.Verify, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
 	})
 	if err != nil {
 		return nil, err
 	}
+	o.Damage.Handle(mend.Store, m.copyAnew)
 	o.Entering(m)
 	return m, m.node.Enter(ctx)
 }
@@ -226,7 +229,7 @@ func (m *Member) Drive(ctx context.Context) error {
 }
 
 func (m *Member) duties(ctx context.Context) error {
-	return m.node.Run(ctx, join.Parts{Store: m.store, Peers: book{m}, Groups: m.groups()})
+	return m.node.Run(ctx, m.parts())
 }
 
 // book has the addresses of members. What they say of themselves now counts more than what the

@@ -16,8 +16,9 @@ var (
 )
 
 // Remove makes a node that does not come back no member any more, so that the others stop
-// to count its vote and to keep their logs for it.
-func (m *Member) Remove(ctx context.Context, name string) error {
+// to count its vote and to keep their logs for it. With keepVoters all other voters go on
+// voting, also an even number of them.
+func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error {
 	s := m.Status()
 	same := func(n NodeStatus) bool { return n.Name == name }
 	if !slices.ContainsFunc(s.Nodes, same) || s.Waiting != "" {
@@ -28,5 +29,11 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	}) {
 		return fmt.Errorf("remove %q: %w", name, ErrAlive)
 	}
-	return m.node.Remove(ctx, name)
+	for _, other := range m.running.Load().members.List() {
+		// An older leader would ignore the choice.
+		if keepVoters && other.Name != name && other.Level < mendLevel {
+			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, ErrMixedVersions, other.Name, other.Version)
+		}
+	}
+	return m.node.Remove(ctx, name, keepVoters)
 }

@@ -1,0 +1,142 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/kv"
+)
+
+const (
+	// shunFor is how long a member is not asked again after its copy was damaged.
+	shunFor = 10 * time.Minute
+	// lastResortAfter is how long a node without a usable store waits for a whole one, when
+	// all members are damaged. They may be mending themselves.
+	lastResortAfter = time.Minute
+)
+
+// askMembers asks the named nodes, and the other members that they know of.
+func (n *Node) askMembers(ctx context.Context) []answer {
+	return n.withMembers(ctx, n.askAll(ctx))
+}
+
+// withMembers adds the answers of members that are not among the named nodes.
+func (n *Node) withMembers(ctx context.Context, named []answer) []answer {
+	lacking := map[string]string{}
+	for _, a := range named {
+		maps.Copy(lacking, a.hello.Members)
+	}
+	delete(lacking, n.o.Name)
+	for _, a := range named {
+		delete(lacking, a.hello.Name)
+	}
+	return slices.Concat(named, n.askEach(ctx, slices.Sorted(maps.Values(lacking)), 0))
+}
+
+// sources returns the members of a cluster that can be copied now, the best first.
+func (c *copying) sources(cluster string, answers []answer) []answer {
+	members := slices.DeleteFunc(slices.Clone(answers), func(a answer) bool {
+		return a.err != nil || !a.hello.Open || a.hello.Cluster != cluster || a.hello.Life == c.node.life
+	})
+	fetched := c.node.known().Source // most of its files are here
+	slices.SortStableFunc(members, func(a, b answer) int {
+		return cmp.Or(
+			cmp.Compare(b2i(a.hello.Name != fetched), b2i(b.hello.Name != fetched)),
+			cmp.Compare(b2i(a.hello.Leads), b2i(b.hello.Leads)), // leaders have enough to do
+		)
+	})
+	return members
+}
+
+// damaged reports whether a member says that it is damaged, or has sent a damaged copy lately.
+func (c *copying) damaged(a answer) bool {
+	sent, ok := c.node.shunned[a.hello.Life]
+	return a.hello.Damage != "" || ok && c.node.o.Now().Sub(sent) < shunFor
+}
+
+// copyWhole brings a verified copy into the joining folder, and returns the name of its source.
+func (c *copying) copyWhole(ctx context.Context, cluster string, members []answer) (source string, failed error) {
+	for _, m := range members {
+		if c.damaged(m) {
+			failed = errors.Join(failed, fmt.Errorf("the store of %s is damaged: %s", m.hello.Name, cmp.Or(m.hello.Damage, "its last copy was")))
+			continue
+		}
+		err := c.copy(ctx, m.named, copyRequest{Cluster: cluster, Verifies: true})
+		if err == nil {
+			err = c.verify(ctx, cluster, m)
+		}
+		if err == nil {
+			return m.hello.Name, nil
+		}
+		if failed = errors.Join(failed, err); ctx.Err() != nil {
+			break
+		}
+	}
+	return "", cmp.Or(failed, errors.New("no other member is ready"))
+}
+
+// verify drops a damaged copy, and tells its source.
+func (c *copying) verify(ctx context.Context, cluster string, from answer) error {
+	n := c.node
+	folder := filepath.Join(n.o.Folder, joiningFolder)
+	err := n.verify(ctx, folder)
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, kv.ErrCorrupt) {
+		return fmt.Errorf("verify the copy of %s: %w", from.hello.Name, err)
+	}
+	n.o.Log.Error("the copy of another node's store is damaged, and is dropped", "from", from.hello.Name, "error", err)
+	maps.DeleteFunc(n.shunned, func(_ string, sent time.Time) bool { return n.o.Now().Sub(sent) >= shunFor })
+	n.shunned[from.hello.Life] = n.o.Now()
+	clear(c.sums) // a file here may have changed since its sum was found
+	ctx, cancel := context.WithTimeout(ctx, helloMax)
+	defer cancel()
+	if untold := n.ask(ctx, from.named, pathSuspect, suspicion{cluster, err.Error()}, nil); untold != nil {
+		n.o.Log.Warn("node not told that its store is damaged: run varve check there", "node", from.hello.Name, "error", untold)
+	}
+	// The damage is not this node's, so the error does not wrap it.
+	return errors.Join(fmt.Errorf("the copy of %s is damaged: %v", from.hello.Name, err), os.RemoveAll(folder))
+}
+
+// hopeless reports whether all members have been damaged for lastResortAfter.
+func (c *copying) hopeless(answers []answer) bool {
+	now := c.node.o.Now()
+	if !noneWhole(answers, c.damaged) {
+		c.allDamaged = time.Time{}
+		return false
+	}
+	if c.allDamaged.IsZero() {
+		c.allDamaged = now
+	}
+	return now.Sub(c.allDamaged) >= lastResortAfter
+}
+
+// lastResort copies a damaged store, which protects the rest of the data better than no store.
+// The node's old store may have the rows that the copy lacks, so it is kept for good.
+func (c *copying) lastResort(ctx context.Context, cluster string, members []answer) error {
+	n := c.node
+	from := members[n.o.Random()%uint64(len(members))] // if it does not open, another one may
+	if err := c.copy(ctx, from.named, copyRequest{Cluster: cluster, Verifies: true, Damaged: true}); err != nil {
+		return err
+	}
+	n.o.Log.Error("no member has a whole store, so this node takes a damaged one", "from", from.hello.Name)
+	old := filepath.Join(n.o.Folder, replacedFolder)
+	if _, err := os.Stat(old); err != nil {
+		if !n.stored() {
+			return nil
+		}
+		old = n.StoreFolder()
+	}
+	kept := filepath.Join(n.o.Folder, keptPrefix+n.o.Now().UTC().Format("20060102T150405.000Z"))
+	n.o.Log.Warn("the old store is kept until somebody removes it", "folder", kept)
+	return errors.Join(os.Rename(old, kept), platform.SyncFolder(n.o.Folder), n.look())
+}
