@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -39,7 +40,18 @@ type repairReport struct {
 	Nameless int64  `json:"nameless"`
 	Repaired bool   `json:"repaired"`
 	Kept     string `json:"kept,omitempty"` // the damaged store's new folder
+	// Disowned says that the folder is a cluster member's, and that its store does not vote again.
+	Disowned bool `json:"disowned,omitempty"`
 }
+
+// What a repair tells about the folder of a cluster's member.
+const (
+	adviceMember = "this folder belongs to a cluster, and the other nodes have the data: start the node, which replaces what is damaged, " +
+		"or move the folder away and start it with an empty one. Only if the others are lost, --accept-loss repairs the folder without the data, " +
+		"and varve cluster reset goes on with it"
+	adviceDisowned = "the repaired store differs from those of the other nodes, so it does not vote again: at its next start the node copies " +
+		"their data. If they are lost, run varve cluster reset to go on with this store"
+)
 
 // Run repairs the folder, or inspects it if its files are whole.
 func (r Repair) Run(ctx context.Context) (err error) {
@@ -82,9 +94,27 @@ func (r Repair) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if (gone || len(report.Lost) > 0) && !r.AcceptLoss {
-		err = fmt.Errorf("%w: nothing was changed; --accept-loss repairs the folder without it", ErrLoss)
-		return errors.Join(err, old.Discard(), r.write(report))
+	return r.finish(old, report, gone || len(report.Lost) > 0)
+}
+
+// finish takes the new store, unless it has a loss that is not accepted.
+func (r Repair) finish(old *pebblekv.Salvage, report repairReport, loss bool) error {
+	member, err := join.Read(r.Path)
+	if err != nil {
+		return errors.Join(err, old.Discard())
+	}
+	if loss && !r.AcceptLoss {
+		advice := "--accept-loss repairs the folder without it"
+		if member.Cluster != "" && !member.Leaving {
+			advice = adviceMember
+		}
+		return errors.Join(fmt.Errorf("%w: nothing was changed; %s", ErrLoss, advice), old.Discard(), r.write(report))
+	}
+	// The vote goes before the store changes, so that a crash leaves no voter with a loss.
+	if loss || !old.Exact() {
+		if report.Disowned, err = join.Disown(r.Path); err != nil {
+			return errors.Join(err, old.Discard())
+		}
 	}
 	if report.Kept, err = old.Take(); err != nil {
 		return err
@@ -150,6 +180,9 @@ func (r Repair) write(report repairReport) error {
 	}
 	if report.Repaired {
 		fmt.Fprintf(&s, "repaired; the damaged store is kept in %s\n", report.Kept)
+	}
+	if report.Disowned {
+		s.WriteString(adviceDisowned + "\n")
 	}
 	_, err := io.WriteString(r.Out, s.String())
 	return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -28,9 +29,9 @@ func fileNames(t *testing.T, dir string) string {
 	return all.String()
 }
 
-// TestRepairAsks repairs a folder of which samples are gone: only when told so.
-func TestRepairAsks(t *testing.T) {
-	dir, _ := flipFolder(t, 0)
+// spoilTables damages the first block of each table beyond repair.
+func spoilTables(t *testing.T, dir string) {
+	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, config.StoreFolder, "*.sst"))
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +48,44 @@ func TestRepairAsks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestRepairOfAMember(t *testing.T) {
+	const identity = `{"version":1,"stage":"member","cluster":"c1","name":"n2","raft_id":7}`
+	repair := func(dir string, accept bool) (said string, id uint64) {
+		var out strings.Builder
+		if err := (Repair{Inspection: Inspection{Path: dir, Out: &out, Progress: io.Discard}, AcceptLoss: accept}).Run(t.Context()); err != nil {
+			out.WriteString(err.Error())
+		}
+		member, err := join.Read(dir)
+		if err != nil || member.Cluster != "c1" {
+			t.Fatalf("%+v, %v", member, err)
+		}
+		return out.String(), member.ID
+	}
+	dir, _ := flipFolder(t, 0)
+	if err := os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(identity), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, config.StoreFolder, "FORMAT"), []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if said, id := repair(dir, false); !strings.Contains(said, "repaired;") || id != 7 {
+		t.Errorf("a repair without a loss leaves the id %d: %s", id, said)
+	}
+	spoilTables(t, dir)
+	if said, id := repair(dir, false); !strings.Contains(said, "the other nodes have the data") || id != 7 {
+		t.Errorf("a refused repair leaves the id %d: %s", id, said)
+	}
+	if said, id := repair(dir, true); !strings.Contains(said, "does not vote again") || id != 0 {
+		t.Errorf("a repair with a loss leaves the id %d: %s", id, said)
+	}
+}
+
+// TestRepairAsks repairs a folder of which samples are gone: only when told so.
+func TestRepairAsks(t *testing.T) {
+	dir, _ := flipFolder(t, 0)
+	spoilTables(t, dir)
 	before := fileNames(t, dir)
 	run := func(accept bool) (repairReport, error) {
 		var out strings.Builder
