@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/offline"
 )
 
@@ -45,7 +47,11 @@ for a majority, and keep no log for it. To replace it, start the new node with t
 old one's name instead: it takes its place by itself.
 
   varve cluster remove n3
-  varve cluster remove n3 --url=http://n1:7480
+  varve cluster remove n3 --url=http://n1:7480 --keep-voters
+
+When two of three nodes are left, choose: by default only one votes, so it goes on
+without the other, and an acknowledged write may be on its disk alone. With
+--keep-voters both vote: each write is on two disks, and writes stop when either fails.
 
 Any running node takes the request, if it was started with --web.enable-admin-api.
 
@@ -60,6 +66,7 @@ is that of a single node again.
 
 This is for a node that leaves its cluster, and for a cluster that has lost most of
 its nodes for good. What the others took and this one did not get is not in it.
+The node refuses to start while a node of --cluster.join still leads the old cluster.
 
 `
 
@@ -102,8 +109,9 @@ func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 
 // clusterRemove are the flags of varve cluster remove.
 type clusterRemove struct {
-	url   string
-	reach connect.Options
+	url        string
+	keepVoters bool
+	reach      connect.Options
 }
 
 func (p *program) clusterRemoveCommand() *cobra.Command {
@@ -113,6 +121,7 @@ func (p *program) clusterRemoveCommand() *cobra.Command {
 	})
 	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node that runs")
+	set.BoolVar(&c.keepVoters, "keep-voters", false, "let all other voters go on voting, also an even number of them")
 	bindReach(set, &c.reach)
 	return cmd
 }
@@ -121,11 +130,60 @@ func (p *program) clusterRemove(ctx context.Context, c *clusterRemove, args []st
 	if len(args) != 1 {
 		return fmt.Errorf("%w: varve cluster remove takes the name of one node, as varve cluster status shows it", errUsage)
 	}
-	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, "/api/v1/admin/cluster/nodes/"+url.PathEscape(args[0])); err != nil {
+	path := "/api/v1/admin/cluster/nodes/" + url.PathEscape(args[0])
+	if c.keepVoters {
+		path += "?keep_voters=true"
+	}
+	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, path); err != nil {
 		return err
 	}
 	fmt.Fprintf(p.stdout, "%s is no member of the cluster any more\n", terminal.Text(args[0]))
+	voters, err := c.votersLeft(ctx, args[0])
+	if err != nil {
+		fmt.Fprintf(p.stderr, "see varve cluster status for how many nodes vote now: %s\n", terminal.Text(err.Error()))
+		return nil
+	}
+	fmt.Fprintln(p.stdout, terminal.Text(safetyOf(voters)))
 	return nil
+}
+
+// votersLeft returns the names of the voters, once the node that is asked knows of the removal.
+func (c *clusterRemove) votersLeft(ctx context.Context, removed string) ([]string, error) {
+	for range 50 {
+		data, err := callNode(ctx, &c.reach, http.MethodGet, c.url, "/api/v1/status/cluster")
+		if err != nil {
+			return nil, err
+		}
+		var s member.Status
+		if err := json.Unmarshal(data, &s); err != nil {
+			return nil, err
+		}
+		var voters []string
+		known := false
+		for _, n := range s.Nodes {
+			known = known || n.Name == removed
+			if n.Role == "voter" {
+				voters = append(voters, n.Name)
+			}
+		}
+		if !known {
+			return slices.Compact(voters), nil
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return nil, errors.New("the node that was asked has not learned of the removal yet")
+}
+
+// safetyOf says what a cluster with these voters promises.
+func safetyOf(voters []string) string {
+	switch n := len(voters); n {
+	case 1:
+		return "only " + voters[0] + " votes: an acknowledged write may be on its disk alone, until the cluster has three nodes"
+	case 2:
+		return strings.Join(voters, " and ") + " vote: an acknowledged write is on 2 disks, and writes stop when either node fails"
+	default:
+		return fmt.Sprintf("%d nodes vote: an acknowledged write is on %d disks", n, n/2+1)
+	}
 }
 
 // callNode returns the data of a node's answer.

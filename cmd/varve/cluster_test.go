@@ -157,7 +157,7 @@ func TestLifeOfACluster(t *testing.T) {
 	one.says("alive", "cluster", "remove", "two")
 	one.says("no node of this name", "cluster", "remove", "three")
 	two.stop()
-	one.says("two is no member", "cluster", "remove", "two")
+	one.says("two is no member of the cluster any more\nonly one votes: an acknowledged write may be on its disk alone", "cluster", "remove", "two")
 	one.stop()
 
 	if code, _, errs := ask(t, "serve", "--storage.path="+two.folder, "--http.listen=127.0.0.1:0"); code != exitFailed || !strings.Contains(errs, "varve cluster reset --alone") {
@@ -191,8 +191,8 @@ func TestClusterTable(t *testing.T) {
 			{"name":"n3","state":"unknown","role":"learner","copying":true}]}}`
 	method, path := "", ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		method, path = r.Method, r.URL.EscapedPath()
 		if r.Method == http.MethodDelete {
+			method, path = r.Method, r.URL.RequestURI()
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
@@ -213,6 +213,9 @@ n3          unknown  learner  -          copies all  -        -
 	}
 	if code, out, errs := ask(t, "cluster", "remove", "a/b", "--url="+s.URL); code != exitOK || method != "DELETE" || path != "/api/v1/admin/cluster/nodes/a%2Fb" {
 		t.Errorf("exit %d, %s%s, asked %s %s", code, out, errs, method, path)
+	}
+	if _, out, errs := ask(t, "cluster", "remove", "n4", "--keep-voters", "--url="+s.URL); !strings.HasSuffix(path, "n4?keep_voters=true") || !strings.Contains(out, "n1 and n2 vote: an acknowledged write is on 2 disks") {
+		t.Errorf("%s%s, asked %s", out, errs, path)
 	}
 	if code, _, errs := ask(t, "cluster", "stats"); code != exitUsage || !strings.Contains(errs, "status, settings, compare, remove and reset") {
 		t.Errorf("exit %d, %s", code, errs)
