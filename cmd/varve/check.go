@@ -26,6 +26,8 @@ Exits with 1 if anything is damaged, and says where.
 makes a damaged folder usable: all that can be read goes into a new store, and the
 damaged one is kept beside it. Where samples or values are gone that were acknowledged,
 it says which, changes nothing and exits with 1, unless --accept-loss is given.
+A member of a cluster needs no repair: it gets the data from the others. After a repair
+with a loss its store does not vote again.
 
 `
 
