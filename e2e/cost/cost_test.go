@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+const roundsMax = 9
+
 // load is a row of the table.
 type load struct {
 	name     string
@@ -29,9 +31,9 @@ type load struct {
 
 var loads = []load{
 	idle(5),
-	samples("samples, 2,000 a request, at the leader", 2000, 3_000_000, false),
-	samples("samples, 2,000 a request, at a follower", 2000, 3_000_000, true),
-	sealed(samples("samples, 10,000 a request, flushed and sealed", 10_000, 6_000_000, false)),
+	recent("samples, 2,000 a request, at the leader", false),
+	recent("samples, 2,000 a request, at a follower", true),
+	sealed("samples, 10,000 a request, flushed and sealed"),
 	redis("SET, 16 clients, at the leader", "set", 16, 16_000, false),
 	redis("SET, 16 clients, at a follower", "set", 16, 16_000, true),
 	put("PUT to /kv/v1, 16 clients, at the leader", 16, 6400),
@@ -45,23 +47,32 @@ func idle(seconds int) load {
 	return load{name: "idle, a second", log: "samples", units: seconds, requests: seconds, send: send}
 }
 
-func samples(name string, each, count int, follower bool) load {
-	// Each run goes on where the last one on the same nodes has ended.
-	const series, interval = 100_000, 15 * time.Second
+// samples returns a load that sends count samples of 100,000 series, 15 s apart. Each run on the same
+// nodes begins a step later in sample time than the one before.
+func samples(each, count int, step time.Duration) load {
 	next := map[*node]time.Time{}
 	send := func(b *testing.B, all nodes, to *node, share float64) {
-		sent := int(share * float64(count))
-		from := cmp.Or(next[all[0]], time.Now().Add(-24*time.Hour))
-		next[all[0]] = from.Add(time.Duration(sent/series+1) * interval)
+		from := cmp.Or(next[all[0]], time.Now().Add(-(roundsMax+1)*step))
+		next[all[0]] = from.Add(step)
 		run(b, os.Getenv("VARVE_BINARY"), "bench", "ingest", "--url="+to.url+"/api/v1/write", "--start="+from.Format(time.RFC3339),
-			fmt.Sprint("--series=", series), fmt.Sprint("--samples-per-request=", each), fmt.Sprint("--samples=", sent))
+			"--series=100000", fmt.Sprint("--samples-per-request=", each), fmt.Sprint("--samples=", int(share*float64(count))))
 	}
-	return load{name: name, log: "samples", follower: follower, units: count, requests: count / each, send: send}
+	return load{log: "samples", units: count, requests: count / each, send: send}
 }
 
-// sealed adds a flush and a seal on every node to a load.
-func sealed(l load) load {
+// recent sends samples of the last hour, which stay in memory.
+func recent(name string, follower bool) load {
+	l := samples(2000, 2_000_000, 5*time.Minute)
+	l.name = name
+	l.follower = follower
+	return l
+}
+
+// sealed sends the samples of each run to another partition, which every node flushes and seals.
+func sealed(name string) load {
+	l := samples(10_000, 6_000_000, 24*time.Hour)
 	ingest := l.send
+	l.name = name
 	l.send = func(b *testing.B, all nodes, to *node, share float64) {
 		ingest(b, all, to, share)
 		for _, step := range []string{"flush", "seal"} {
@@ -145,8 +156,8 @@ func BenchmarkCost(b *testing.B) {
 	picked, err := regexp.Compile(os.Getenv("VARVE_LOAD"))
 	check(b, err)
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("VARVE_ROUNDS"), "3"))
-	if err != nil || rounds < 1 {
-		b.Fatal("VARVE_ROUNDS must be a whole number above 0")
+	if err != nil || rounds < 1 || rounds > roundsMax {
+		b.Fatalf("VARVE_ROUNDS must be a whole number from 1 to %d", roundsMax)
 	}
 	fmt.Println("| One node / three | Processor time, µs | Factor | Fsyncs | Wakeups | Wall time, ms |\n|---|--:|--:|--:|--:|--:|")
 	for _, l := range loads {
