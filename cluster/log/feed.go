@@ -20,8 +20,9 @@ import (
 // itself. So nothing here bears on safety, and followers need not know of it.
 
 const (
-	// holdMax is how long an append is held.
-	holdMax = 50 * time.Millisecond
+	// holdMax is how long an append is held after AllowLag, and holdWatchedMax without it.
+	holdMax        = 50 * time.Millisecond
+	holdWatchedMax = 10 * time.Millisecond
 	// holdEntriesMax bounds a held append, well below what Raft keeps in flight.
 	holdEntriesMax = inFlightMax / 2
 	// loadRounds is how many rounds must add entries within holdMax for appends to be held.
@@ -32,8 +33,16 @@ const (
 	readingFor = 100 * time.Millisecond
 )
 
-// holdTimes are holdMax and lateAfter. Simulations stretch them, as their steps are coarse.
-type holdTimes struct{ max, late time.Duration }
+// holdTimes are holdMax, holdWatchedMax and lateAfter. Simulations stretch them, as their steps are coarse.
+type holdTimes struct{ max, watched, late time.Duration }
+
+// AllowLag says that no client watches the machine of a follower: all readers ask for a barrier.
+// Under load a follower may then be 50 ms behind, in place of 10 ms.
+func (g *Group) AllowLag() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.peers.mayLag = true
+}
 
 // feed is what a leader holds back. It belongs to the cycle.
 type feed struct {
@@ -45,6 +54,7 @@ type feed struct {
 	// awaited is an entry that has waited for its commit since awaitedSince, or 0.
 	awaited      uint64
 	awaitedSince time.Time
+	holdFor      time.Duration
 }
 
 // follower is another voter, as its leader feeds it.
@@ -97,7 +107,6 @@ func (g *Group) deliver(messages []*pb.Message, now time.Time) {
 		f.rounds[loadRounds-1] = now
 	}
 	g.rank(now)
-	times := g.host.options.hold
 	var out []*pb.Message
 	for _, m := range messages {
 		x := f.find(m.GetTo())
@@ -113,13 +122,13 @@ func (g *Group) deliver(messages []*pb.Message, now time.Time) {
 		if x.held == nil {
 			continue
 		}
-		if x.urgent() || now.Sub(x.heldSince) >= times.max {
+		if x.urgent() || now.Sub(x.heldSince) >= f.holdFor {
 			out = x.release(out)
 			continue
 		}
-		g.host.wakeAt(x.heldSince.Add(times.max))
+		g.host.wakeAt(x.heldSince.Add(f.holdFor))
 		if f.awaited != 0 {
-			g.host.wakeAt(f.awaitedSince.Add(times.late))
+			g.host.wakeAt(f.awaitedSince.Add(g.host.options.hold.late))
 		}
 	}
 	g.send(out)
@@ -146,12 +155,16 @@ func (g *Group) rank(now time.Time) {
 	late := f.awaited != 0 && now.Sub(f.awaitedSince) >= times.late
 	g.mu.Lock()
 	changing := status.LeadTransferee != 0 || g.changes.now != nil || len(g.members.Outgoing) > 0
-	watched := len(g.peers.waits) > 0
+	paced := len(g.peers.waits) > 0
+	f.holdFor = times.watched
+	if g.peers.mayLag {
+		f.holdFor = times.max
+	}
 	g.mu.Unlock()
 	needed := len(g.members.Voters) / 2
 	for i, x := range f.followers {
 		switch {
-		case !loaded || late || changing || watched || !x.steady || now.Sub(x.read) < readingFor:
+		case !loaded || late || changing || paced || !x.steady || now.Sub(x.read) < readingFor:
 			x.wants = wantsAll
 		case i < needed:
 			x.wants = wantsEntries

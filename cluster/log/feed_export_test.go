@@ -3,7 +3,7 @@ package log
 import pb "go.etcd.io/raft/v3/raftpb"
 
 // HoldLonger has a leader hold appends although the steps of a simulation take 10 ms.
-func HoldLonger(o *Options) { o.hold = holdTimes{10 * holdMax, 20 * lateAfter} }
+func HoldLonger(o *Options) { o.hold = holdTimes{10 * holdMax, 10 * holdMax, 20 * lateAfter} }
 
 // AsksForVotes reports whether a frame begins an election.
 func AsksForVotes(frame []byte) bool {

@@ -172,6 +172,7 @@ func (c *timedCluster) followers() []*timedNode {
 
 // loaded writes until the leader holds entries back, and returns the two followers.
 func (c *timedCluster) loaded() (second, third *timedNode) {
+	c.leader.group.AllowLag()
 	c.write(30)
 	others := c.followers()
 	if others[1].group.Status().Last+10 > others[0].group.Status().Last {
@@ -194,6 +195,7 @@ func TestVotersBeyondTheMajorityGetBatches(t *testing.T) {
 	const entries = 500
 	for _, voters := range []int{3, 5} {
 		onVirtualTime(t, voters, func(c *timedCluster) {
+			c.leader.group.AllowLag()
 			if took := c.write(entries); took[0] > commitTime {
 				c.t.Errorf("an entry took %v, want %v", took[0], commitTime)
 			}
@@ -209,6 +211,22 @@ func TestVotersBeyondTheMajorityGetBatches(t *testing.T) {
 			c.wantAllApplied(c.nodes...)
 		})
 	}
+}
+
+func TestWatchedFollowersStayWithin10ms(t *testing.T) {
+	onVirtualTime(t, 3, func(c *timedCluster) {
+		const lagMax = int(10*time.Millisecond/commitTime) + 3
+		most := 0
+		for range 200 {
+			c.write(1)
+			for _, n := range c.nodes {
+				most = max(most, len(c.leader.machine.data())-len(n.machine.data()))
+			}
+		}
+		if most > lagMax || most < lagMax/2 {
+			c.t.Errorf("a follower lacked %d entries, want nearly %d", most, lagMax)
+		}
+	})
 }
 
 func TestRareEntriesReachAllAtOnce(t *testing.T) {

@@ -108,7 +108,7 @@ func Open(o Options) (*Host, error) {
 		o.WaitingBytes = 64 << 20
 	}
 	if o.hold == (holdTimes{}) {
-		o.hold = holdTimes{holdMax, lateAfter}
+		o.hold = holdTimes{holdMax, holdWatchedMax, lateAfter}
 	}
 	h := &Host{options: o, news: make(chan struct{}, 1)}
 	if o.Registerer != nil {

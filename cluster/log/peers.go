@@ -120,6 +120,7 @@ type peers struct {
 	progress  map[uint64]progress
 	full      bool // too many of their disks are
 	waits     []*memberWait
+	mayLag    bool // see AllowLag
 }
 
 type progress struct {

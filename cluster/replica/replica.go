@@ -74,6 +74,7 @@ func (r *Replica) Open(host *log.Host, db *tsdb.DB) (err error) {
 	if r.group, err = host.Group(Group, r); err != nil {
 		return fmt.Errorf("open replica: %w", err)
 	}
+	r.group.AllowLag()
 	close(r.opened)
 	return nil
 }
