@@ -26,6 +26,9 @@ type Config struct {
 	digest    [sha256.Size]byte
 }
 
+// Digest is equal for configurations with the same content, templates and secrets.
+func (c *Config) Digest() string { return string(c.digest[:]) }
+
 // acceptUTF8 selects the matcher syntax that the Alertmanager program has by default.
 // The library keeps that choice in package variables.
 var acceptUTF8 = sync.OnceFunc(func() { compat.InitFromFlags(slog.New(slog.DiscardHandler), featurecontrol.NoopFlags{}) })

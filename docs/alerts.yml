@@ -218,6 +218,20 @@ groups:
         annotations:
           summary: A node was told to keep something else than its cluster does
           action: Look at `varve cluster settings`, and correct the node's flags or apply them to all.
+      - alert: VarveSettingsDiffer
+        expr: max by (node) (varve_cluster_problem{kind="settings"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A node has other settings, rules or users than its cluster
+          action: Look at `varve cluster settings`, and make the nodes equal before that one leads. See CLUSTER, *Settings that differ*.
+      - alert: VarveNodeNotReady
+        expr: max by (node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Requests do not work on a node of the cluster
+          action: "`varve cluster status` has the reason. See CLUSTER, *Readiness*."
       - alert: VarveNodeWaits
         expr: varve_cluster_waiting > 0 and (varve_cluster_copy_bytes == 0 or changes(varve_cluster_copied_bytes[10m]) == 0)
         for: 15m

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/kv/blob"
 	"github.com/varve-db/varve/kv/blob/s3"
 	"github.com/varve-db/varve/kv/record"
+	"github.com/varve-db/varve/server/config"
 )
 
 // attachBlobs adds large values to the parts of a node.
@@ -26,6 +27,10 @@ func (v *values) attachBlobs(_ context.Context, p *parts) error {
 		options.Disk = v.store
 	}
 	blobs := blob.New(v.opened.values, options)
+	v.agreement.follow(func(c config.Config) error {
+		blobs.SetKeepObjects(c.Blobs.KeepObjects)
+		return nil
+	})
 	v.options.Retire = blobs.Retire
 	v.options.Large = kvapi.NewLargeValues(blobs, v.memory, v.config.HTTP.ReadTimeout, v.config.HTTP.WriteTimeout)
 	p.jobs = append(p.jobs, job{"large values", blobs.Run})

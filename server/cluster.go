@@ -200,6 +200,9 @@ func (c *clustered) take(ctx context.Context, settings config.Config, store *peb
 		if err := member.Found(store, settings.Common()); err != nil {
 			return err
 		}
+		if err := member.WriteShared(store, settings.Shared()); err != nil {
+			return err
+		}
 	}
 	return c.Take(store, lastEpoch(ctx, c.node, settings, store))
 }

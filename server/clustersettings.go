@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/retain"
@@ -162,6 +163,10 @@ type shownSettings struct {
 	Node     string              `json:"node,omitempty"`
 	Settings config.Common       `json:"settings"`
 	Differ   []config.Difference `json:"differ"`
+	// Shared are the settings for keys that the cluster has taken.
+	Shared config.Shared `json:"shared,omitempty"`
+	// Nodes are the settings that differ between nodes, or from Shared.
+	Nodes []agree.Difference `json:"nodes,omitempty"`
 }
 
 func (k *keeping) show(ctx *fasthttp.RequestCtx) {
@@ -169,6 +174,7 @@ func (k *keeping) show(ctx *fasthttp.RequestCtx) {
 	shown := shownSettings{Alone: k.common == nil, Settings: k.common.obeyed(own).Common()}
 	if k.common != nil {
 		shown.Node = k.common.Name()
+		shown.Shared, shown.Nodes = k.common.differences()
 	}
 	shown.Differ = shown.Settings.Differences(own.Common())
 	succeedAPI(ctx, shown)

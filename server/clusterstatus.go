@@ -1,6 +1,9 @@
 package server
 
 import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/server/config"
@@ -11,14 +14,24 @@ import (
 type clusterStatus struct {
 	Alone bool `json:"alone"`
 	*member.Status
+	// NotReady says why requests do not work on this node; empty: they do.
+	NotReady string `json:"notReady,omitempty"`
 	// Overruled are the settings that this node was told otherwise than its cluster.
 	Overruled []config.Difference `json:"overruled,omitempty"`
 }
 
 // entering takes the member that this node is, before it is one.
 func (n *Node) entering(m *member.Member) {
+	n.health.staleReads = func() time.Duration { return n.Config().Cluster.StaleReads }
 	n.health.member.Store(m)
-	n.registry.MustRegister(m.Metrics())
+	n.registry.MustRegister(m.Metrics(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "varve_cluster_ready", Help: "1 while reads and writes work on this node; stale reads do not count.",
+	}, func() float64 {
+		if n.health.obstacle() != nil {
+			return 0
+		}
+		return 1
+	}))
 }
 
 // tellCluster answers from the first moment on, also while the node waits for others.
@@ -29,7 +42,7 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	status := member.Status{Node: c.Name, Waiting: n.health.phase().name, Groups: []member.GroupStatus{}, Nodes: []member.NodeStatus{}, Problems: []member.Problem{}}
-	answer := clusterStatus{Status: &status}
+	answer := clusterStatus{Status: &status, NotReady: n.health.publish()}
 	if m := n.health.member.Load(); m != nil {
 		status = m.Status()
 		if common, ok := m.Settings(); ok {

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/kv/document"
 	documentapi "github.com/varve-db/varve/kv/document/api"
 	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
 )
 
 // documentsPart is what the other parts need of documents.
@@ -31,6 +32,11 @@ func (v *values) attachDocuments(_ context.Context, p *parts) error {
 	door := documentapi.New(store, documentapi.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.memory, Streams: v.streams,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.common.writeWait(), Gather: v.askOtherNodes,
+	})
+	v.agreement.follow(func(c config.Config) error {
+		store.SetChangeLimits(c.Documents.ChangesAge, int64(c.Documents.ChangesBytesMax))
+		door.SetDatabase(c.Documents.Database)
+		return nil
 	})
 	for _, r := range door.Routes() {
 		served := route{methods: r.Methods, path: r.Path, handle: v.read(r.Handle), scope: auth.Read, shared: true}

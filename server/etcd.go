@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/revision"
 	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/port"
 )
 
@@ -64,7 +65,12 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 			o.URL = "https://" + address
 		}
 	}
-	d.server = etcd.New(revision.New(v.transactions, keys), o)
+	revisions := revision.New(v.transactions, keys)
+	v.agreement.follow(func(c config.Config) error {
+		revisions.SetHistory(c.Etcd.History)
+		return nil
+	})
+	d.server = etcd.New(revisions, o)
 	p.senders = append(p.senders, job{"etcd", d.run}) // keys do not wait for the replay of samples
 	closeParts := p.close
 	p.close = func() error { return errors.Join(d.port.Close(), closeParts()) }

@@ -1,10 +1,14 @@
 package server
 
 import (
+	"errors"
+	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -27,6 +31,8 @@ var (
 type health struct {
 	current atomic.Pointer[phase]
 	member  atomic.Pointer[member.Member] // nil: not yet, or the node is alone
+	// staleReads returns cluster.stale-reads. It is set before member.
+	staleReads func() time.Duration
 }
 
 func (h *health) set(p phase) { h.current.Store(&p) }
@@ -43,12 +49,49 @@ func (h *health) healthy(ctx *fasthttp.RequestCtx) {
 	ctx.SetBodyString("Varve is healthy.\n")
 }
 
+// obstacle returns why requests do not work on this node, or nil. It does not block.
+func (h *health) obstacle() error {
+	p, m := h.phase(), h.member.Load()
+	var inCluster error
+	if m != nil && (p.ready || p == phaseReplaying) {
+		inCluster = m.Serves()
+	}
+	switch {
+	case p.ready:
+		return inCluster
+	case inCluster != nil:
+		return fmt.Errorf("%s; %w", p.name, inCluster)
+	}
+	return errors.New(p.name)
+}
+
+// answersStale reports whether cluster.stale-reads lets this node answer queries by itself.
+func (h *health) answersStale() bool {
+	m := h.member.Load()
+	return m != nil && h.phase().ready && h.staleReads() > 0 && m.Age(join.GroupSamples) <= h.staleReads()
+}
+
+// publish lets the other members know whether this one is ready, and returns the reason if not.
+func (h *health) publish() (reason string) {
+	if err := h.obstacle(); err != nil {
+		reason = err.Error()
+	}
+	if m := h.member.Load(); m != nil {
+		m.SetProblem(member.ProblemUnready, reason)
+	}
+	return reason
+}
+
+// readiness counts stale answers as ready, unless the request has strict=true.
 func (h *health) readiness(ctx *fasthttp.RequestCtx) {
-	p := h.phase()
-	if !p.ready {
-		failText(ctx, fasthttp.StatusServiceUnavailable, "Varve is not ready: "+p.name+".")
-		return
+	text := "Varve is ready.\n"
+	if err := h.obstacle(); err != nil {
+		if ctx.QueryArgs().GetBool("strict") || !h.answersStale() {
+			failText(ctx, fasthttp.StatusServiceUnavailable, "Varve is not ready: "+err.Error()+".")
+			return
+		}
+		text = "Varve is ready for stale reads only: " + err.Error() + ".\n"
 	}
 	ctx.SetContentType("text/plain; charset=utf-8")
-	ctx.SetBodyString("Varve is ready.\n")
+	ctx.SetBodyString(text)
 }

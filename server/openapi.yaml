@@ -1133,7 +1133,7 @@ paths:
       parameters: [{name: after, in: query, schema: {type: string}}, {name: filter, in: query, schema: {type: string}}, {name: lookup, in: query, schema: {type: boolean}}]
       responses: {'200': {description: 'Events.'}, '400': {description: 'after is no id of an event.'}, '410': {description: 'The changes after it are not kept.'}}
   /-/healthy: {get: {tags: [status], summary: 200 as long as the process lives, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/healthy', responses: {'200': {description: Alive.}}}}
-  /-/ready: {get: {tags: [status], summary: 200 when it can be asked; it can be written to before, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops; the text tells how far it is.'}}}}
+  /-/ready: {get: {tags: [status], summary: 200 when it can be asked; it can be written to before, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', parameters: [{name: strict, in: query, schema: {type: boolean}, description: A node of a cluster that gives only stale answers is not ready., example: true}], responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops, or cannot serve in its cluster; the text says why.'}}}}
   /-/reload:
     post: &reload {tags: [admin], summary: Reads the configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/-/reload', responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '500': {description: 'The configuration has a mistake, and nothing has changed; or a rule file has one, and everything else is in force.'}}}
     put: *reload

@@ -38,7 +38,7 @@ type redisPart struct{ service *keyspaces.Service }
 func (v *values) attachRedis(ctx context.Context, p *parts) error {
 	n, c, o := v.node, v.config, v.opened
 	options := keyspaces.Options{
-		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies,
+		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies, TopicsDatabase: c.Topics.Database,
 		Store: o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
@@ -46,6 +46,7 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 	options.OtherBytes = int64(n.resources.Memory+n.resources.KeyMemory) - options.MemoryBytes
 	if o.common != nil {
 		options.Member = o.common.Member
+		options.Settle = v.agreement.obey
 	}
 	if most := n.resources.Files / redisFileShare; c.Redis.On() && most > 0 && most < options.ClientsMax {
 		n.log.Warn("few files may be open, so fewer Redis clients are served", "files", n.resources.Files, "clients", most, "redis.max-clients", options.ClientsMax)
@@ -76,7 +77,10 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 		}
 		return service.Started(ctx)
 	}
-	p.apply = func(c config.Config) error { return errors.Join(apply(c), service.Reload(c.Redis)) }
+	v.agreement.follow(service.Follow)
+	if o.common == nil {
+		p.apply = func(c config.Config) error { return errors.Join(apply(c), service.Reload(c.Redis)) }
+	}
 	p.close = func() error { return errors.Join(service.Close(), closeParts()) }
 	return nil
 }

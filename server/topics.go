@@ -26,7 +26,7 @@ const batchesShare = 4
 func (v *values) attachTopics(_ context.Context, p *parts) error {
 	memory := v.memory.Use("topics")
 	broker := pubsub.New(v.topicsEngine, pubsub.Options{
-		Database: v.config.Topics.Database, Memory: memory, BatchesBytesMax: v.memory.Limit() / batchesShare,
+		Memory: memory, BatchesBytesMax: v.memory.Limit() / batchesShare,
 		Restored: v.origin.Time(),
 	})
 	door := topicsapi.New(broker, v.streams, topicsapi.Options{
@@ -59,8 +59,9 @@ func (v *values) attachTopics(_ context.Context, p *parts) error {
 
 // guardTopics applies the rates of the topics' database. A refused request has done nothing.
 func (v *values) guardTopics(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	name := space.Name(v.config.Topics.Database)
-	return func(ctx *fasthttp.RequestCtx) { v.serveWithinRate(ctx, name, handle) }
+	return func(ctx *fasthttp.RequestCtx) {
+		v.serveWithinRate(ctx, space.Name(v.redis.service.TopicsDatabase()), handle)
+	}
 }
 
 func (v *values) topicsEngine(ctx context.Context) (pubsub.Engine, error) {
@@ -68,7 +69,7 @@ func (v *values) topicsEngine(ctx context.Context) (pubsub.Engine, error) {
 	if err != nil {
 		return pubsub.Engine{}, err
 	}
-	return pubsub.Engine{Server: term.Server, Set: term.Set}, nil
+	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase}, nil
 }
 
 // relayToLeader returns nil for a node that is alone.

@@ -25,6 +25,7 @@ type values struct {
 	transactions *txn.Store
 	policies     *policy.Catalog
 	streams      *sse.Streams
+	agreement    *agreement // nil: the node is alone
 
 	// options is what spaces will be built with, once all parts are attached.
 	options kvapi.Options
@@ -39,6 +40,7 @@ type values struct {
 
 func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *values {
 	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, txn.Options{Origin: o.origin})}
+	v.agreement = newAgreement(n, c, o)
 	v.policies = policy.NewCatalog(v.transactions, n.log)
 	v.streams = sse.New(sse.Options{Alive: o.common.inTouch, Permit: n.access.permitStream})
 	v.guard = func(handle fasthttp.RequestHandler) fasthttp.RequestHandler { return handle }
@@ -59,6 +61,7 @@ func (v *values) attach(ctx context.Context, p *parts, believed func() time.Time
 			return err
 		}
 	}
+	v.agreement.attach(p)
 	v.spaces = kvapi.New(v.transactions.Rows(), v.options)
 	p.jobs = append(p.jobs, job{"sweep", (&sweep{spaces: v.spaces, now: believed, log: v.node.log}).run})
 	p.routes = append(p.routes, v.routes()...)

@@ -38,7 +38,13 @@ const clusterStatusHelp = `Show the nodes of a cluster: who leads, who is there,
   varve cluster status
   varve cluster status --url=http://n2:7480 --json
 
-Every node answers, also one that still waits for others.
+Every node answers, also one that still waits for others. The exit code says
+whether an upgrade may go on:
+
+  0  all nodes are up and ready, and lack nothing
+  1  the node could not be asked
+  3  the node serves, but another failure may stop the cluster
+  4  requests do not work on the node
 
 `
 
@@ -101,10 +107,14 @@ func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 		return err
 	}
 	if c.json {
-		_, err := fmt.Fprintf(p.stdout, "%s\n", data)
+		_, err = fmt.Fprintf(p.stdout, "%s\n", data)
+	} else {
+		err = writeAsText(p.stdout, func(w io.Writer) error { return writeCluster(w, data) })
+	}
+	if err != nil {
 		return err
 	}
-	return writeAsText(p.stdout, func(w io.Writer) error { return writeCluster(w, data) })
+	return judgeCluster(data)
 }
 
 // clusterRemove are the flags of varve cluster remove.

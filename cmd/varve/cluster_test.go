@@ -208,7 +208,7 @@ n1          up       voter    keyspaces  nothing     n1:7480  1.2.3
 n2 (asked)  up       voter    -          4 entries   -        -
 n3          unknown  learner  -          copies all  -        -
 `
-	if code, out, errs := ask(t, "cluster", "status", "--url="+s.URL); code != exitOK || out != want {
+	if code, out, errs := ask(t, "cluster", "status", "--url="+s.URL); code != exitNotServing || out != want {
 		t.Errorf("exit %d, %s\n%s", code, errs, out)
 	}
 	if code, out, errs := ask(t, "cluster", "remove", "a/b", "--url="+s.URL); code != exitOK || method != "DELETE" || path != "/api/v1/admin/cluster/nodes/a%2Fb" {

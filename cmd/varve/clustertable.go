@@ -44,6 +44,12 @@ func clusterNews(s *member.Status) (lines []string) {
 	if s.Cluster != "" {
 		lines = append(lines, "cluster "+s.Cluster)
 	}
+	switch {
+	case s.WriteDisks == 1:
+		lines = append(lines, "an acknowledged write is on the disk of 1 node only (1 votes)")
+	case s.WriteDisks > 1:
+		lines = append(lines, fmt.Sprintf("an acknowledged write is on the disks of %d nodes (%d vote)", s.WriteDisks, s.Voters))
+	}
 	if s.Waiting != "" {
 		lines = append(lines, s.Node+" waits for "+s.Waiting)
 	}
@@ -67,7 +73,11 @@ func clusterNews(s *member.Status) (lines []string) {
 		}
 	}
 	for _, p := range s.Problems {
-		lines = append(lines, fmt.Sprintf("%s has a problem (%s): %s", p.Node, p.Kind, p.Text))
+		if p.Kind == member.ProblemUnready {
+			lines = append(lines, p.Node+" is not ready: "+p.Text)
+		} else {
+			lines = append(lines, fmt.Sprintf("%s has a problem (%s): %s", p.Node, p.Kind, p.Text))
+		}
 	}
 	return lines
 }

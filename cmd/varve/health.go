@@ -19,7 +19,8 @@ const healthHelp = `Ask a server whether it is ready, for the health check of a 
   varve health
   varve health --url=https://varve:7480 --tls.ca-file=ca.crt --timeout=1s
 
-Exits with 0 if it is, else with 1.
+Exits with 0 if it is, else with 1. A node of a cluster is ready while requests work on
+it, or while cluster.stale-reads lets it answer queries. --strict does not count those.
 
 `
 
@@ -27,6 +28,7 @@ Exits with 0 if it is, else with 1.
 type asked struct {
 	url     string
 	timeout time.Duration
+	strict  bool
 	reach   connect.Options
 }
 
@@ -38,6 +40,7 @@ func (p *program) healthCommand() *cobra.Command {
 	set := cmd.Flags()
 	bindAddress(set, &a.url, "address of the server")
 	bindDuration(set, &a.timeout, "timeout", 3*time.Second, "how long to wait for its answer")
+	set.BoolVar(&a.strict, "strict", false, "a node that gives only stale answers is not ready")
 	bindReach(set, &a.reach)
 	return cmd
 }
@@ -49,6 +52,9 @@ func (p *program) health(ctx context.Context, a *asked) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(a.url, "/")+"/-/ready", nil)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	if a.strict {
+		request.URL.RawQuery = "strict=true"
 	}
 	client, err := a.reach.Client(1)
 	if err != nil {

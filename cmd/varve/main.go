@@ -27,6 +27,9 @@ const (
 	exitOK     = 0
 	exitFailed = 1
 	exitUsage  = 2
+	// Of varve cluster status.
+	exitDegraded   = 3
+	exitNotServing = 4
 )
 
 func main() {
@@ -108,8 +111,13 @@ func (p *program) exitCode(err error) int {
 		return exitOK
 	}
 	fmt.Fprintf(p.stderr, "varve: %s\n", terminal.Lines(err.Error())) // others' texts may be in it
-	if errors.Is(err, errUsage) {
+	switch {
+	case errors.Is(err, errUsage):
 		return exitUsage
+	case errors.Is(err, errDegraded):
+		return exitDegraded
+	case errors.Is(err, errNotServing):
+		return exitNotServing
 	}
 	return exitFailed
 }

@@ -15,19 +15,22 @@ import (
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/retain"
 )
 
-const clusterSettingsHelp = `Show what all nodes of a cluster keep: retention, widths of windows and of partitions.
-The nodes obey the cluster's settings, whatever their own flags and files say.
+const clusterSettingsHelp = `Show the settings that all nodes of a cluster obey, whatever their own flags and files
+say, and the other settings in which nodes differ.
 
   varve cluster settings
   varve cluster settings --url=http://n2:7480 --apply
 
-To change them, change the flags or the file of one node, restart or reload it, and
-apply its settings: then they are those of all. That node needs --web.enable-admin-api.
+To change retention or downsampling, change the flags or the file of one node, restart
+or reload it, and apply its settings. That node needs --web.enable-admin-api.
 Data that only the earlier settings keep stays on disk for retention.grace.
+
+The settings for keys change when all nodes have been given the same new value.
 
 `
 
@@ -45,7 +48,7 @@ func (p *program) clusterSettingsCommand() *cobra.Command {
 	})
 	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node")
-	set.BoolVar(&c.apply, "apply", false, "make this node's settings those of all")
+	set.BoolVar(&c.apply, "apply", false, "make this node's retention and downsampling those of all")
 	set.BoolVar(&c.json, "json", false, "report in JSON")
 	bindReach(set, &c.reach)
 	return cmd
@@ -100,6 +103,8 @@ func writeSettings(w io.Writer, data json.RawMessage) error {
 		Node     string
 		Settings map[string]string
 		Differ   []config.Difference
+		Shared   map[string]string
+		Nodes    []agree.Difference
 	}
 	if err := json.Unmarshal(data, &shown); err != nil {
 		return fmt.Errorf("read the answer: %w", err)
@@ -116,6 +121,25 @@ func writeSettings(w io.Writer, data json.RawMessage) error {
 			}
 		}
 		fmt.Fprintln(t)
+	}
+	for _, name := range slices.Sorted(maps.Keys(shown.Shared)) {
+		fmt.Fprintf(t, "%s\t%s\n", terminal.Text(name), onLine(shown.Shared[name]))
+	}
+	if len(shown.Nodes) > 0 {
+		fmt.Fprintln(t, "\nDIFFERS\tNODE\tITS VALUE")
+	}
+	for _, d := range shown.Nodes {
+		counts := ""
+		if _, taken := shown.Shared[d.Setting]; taken && d.Setting != config.KeyMemorySetting {
+			counts = " (not counted)"
+		}
+		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
+			value := onLine(d.Nodes[node])
+			if slices.Contains(d.Odd, node) {
+				value += counts
+			}
+			fmt.Fprintf(t, "%s\t%s\t%s\n", terminal.Text(d.Setting), terminal.Text(node), value)
+		}
 	}
 	return t.Flush()
 }

@@ -209,6 +209,17 @@ func (c Config) YAML() string {
 	return inAddress.ReplaceAllString(string(text), "${1}xxxxx@")
 }
 
+// Content describes the sections and all jobs, also those of other files, to compare two
+// configurations. It leaves out the names of rule files, and secrets but those in addresses.
+func (c Config) Content() string {
+	loaded := c.orDefault()
+	text, err := yamlv2.Marshal([]any{loaded.GlobalConfig, loaded.AlertingConfig, loaded.ScrapeConfigs})
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
+}
+
 // inAddress finds passwords in addresses, which end at the last @ before the path: names
 // may be those of mailboxes. Prometheus hides those of its own fields.
 var inAddress = regexp.MustCompile(`(://[^\s:/?#]*:)[^\s/?#]+@`)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -82,7 +83,8 @@ type Store struct {
 	buffers sync.Pool     // of *[]byte with room for a chunk
 	commits sync.WaitGroup
 
-	orphans orphanSearch
+	orphans     orphanSearch
+	keepObjects atomic.Int64 // Options.KeepObjects, as SetKeepObjects has changed it
 
 	mu      sync.Mutex
 	closed  bool
@@ -94,11 +96,16 @@ type Store struct {
 // New returns a Store on store, which outlives it.
 func New(store kv.Store, options Options) *Store {
 	options = options.withDefaults()
-	return &Store{
+	s := &Store{
 		store: store, options: options, metrics: newMetrics(options.Registerer), wake: make(chan struct{}, 1),
 		uploads: map[id]struct{}{}, readers: map[*Reader]struct{}{},
 	}
+	s.SetKeepObjects(options.KeepObjects)
+	return s
 }
+
+// SetKeepObjects replaces Options.KeepObjects for values that are removed from now on.
+func (s *Store) SetKeepObjects(d time.Duration) { s.keepObjects.Store(int64(d)) }
 
 // Retire adds to b the removal of the value that head describes. It is called for the batch
 // that replaces, deletes or expires the head, once that has the write of the key.
@@ -117,7 +124,7 @@ func (s *Store) retireContent(b *kv.Batch, blob id, address string) {
 	if address == "" {
 		b.DeleteRange(chunkSpan(blob))
 	} else {
-		s.retireObject(b, blob, address, s.options.KeepObjects)
+		s.retireObject(b, blob, address, time.Duration(s.keepObjects.Load()))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/document/expr"
 	"github.com/varve-db/varve/kv/txn"
 )
@@ -49,14 +50,15 @@ type Options struct {
 
 // Store holds the collections of a node.
 type Store struct {
-	rows    *txn.Store
-	options Options
-	metrics metrics
-	slow    slowLog
-	traffic traffic
-	spares  spares
-	work    chan struct{} // wakes Run
-	damage  atomic.Int64
+	rows        *txn.Store
+	options     Options
+	metrics     metrics
+	slow        slowLog
+	traffic     traffic
+	spares      spares
+	work        chan struct{} // wakes Run
+	damage      atomic.Int64
+	keepChanges atomic.Pointer[changes.Limits] // nil: those of options
 
 	mu     sync.RWMutex
 	caches map[string]*cache // by name

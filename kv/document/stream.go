@@ -156,7 +156,7 @@ func (c *collection) positionAt(since time.Time) (streamPosition, error) {
 		}))
 		return reached
 	})
-	kept := c.store.options.Now().Sub(since) < c.store.options.ChangesAge && head.Dropped == head.Last // only age empties a log
+	kept := c.store.options.Now().Sub(since) < c.store.changeLimits().Age && head.Dropped == head.Last // only age empties a log
 	if err == nil && earlier == 0 && head.Dropped > 0 && !kept {
 		err = changes.ErrTooOld
 	}

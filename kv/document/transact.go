@@ -3,6 +3,7 @@ package document
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
@@ -113,14 +114,22 @@ func (w *Writer) logEvents() error {
 		return err
 	}
 	// Run trims by age. A fast writer would outrun it, so it trims by size itself.
-	before, step := w.state.logged, uint64(w.store.options.ChangesBytes/16+1)
+	before, step := w.state.logged, uint64(w.store.changeLimits().Bytes/16+1)
 	if w.state.logged += uint64(w.events.bytes); before/step == w.state.logged/step {
 		return nil
 	}
 	return log.Trim(w.tx, w.now, w.store.changeLimits())
 }
 
+// SetChangeLimits replaces Options.ChangesAge and Options.ChangesBytes.
+func (s *Store) SetChangeLimits(age time.Duration, bytes int64) {
+	s.keepChanges.Store(&changes.Limits{Age: age, Bytes: bytes})
+}
+
 func (s *Store) changeLimits() changes.Limits {
+	if set := s.keepChanges.Load(); set != nil {
+		return *set
+	}
 	return changes.Limits{Age: s.options.ChangesAge, Bytes: s.options.ChangesBytes}
 }
 

@@ -40,12 +40,12 @@ type Server interface {
 type Engine struct {
 	Server
 	Set *space.Set
+	// Database is the number of the database that has the topics.
+	Database int
 }
 
 // Options tune a Broker. The zero value works.
 type Options struct {
-	// Database is the number of the database that has the topics.
-	Database int
 	// Memory bounds the messages on their way to consumers; nil bounds nothing.
 	Memory *budget.Use
 	// BatchesBytesMax is the part of that memory for whole batches; the default is 32 MiB. Beyond
@@ -90,7 +90,7 @@ func (b *Broker) Publish(ctx context.Context, topic string, messages []memory.Me
 	for mayWait := true; ; {
 		result := b.run(ctx, func(e Engine, db *memory.DB, stamp memory.Stamp) error {
 			if mayWait {
-				e.Set.NeedRoom(&delay, b.options.Database)
+				e.Set.NeedRoom(&delay, e.Database)
 			}
 			if delay.Pending() {
 				return nil
@@ -106,7 +106,7 @@ func (b *Broker) Publish(ctx context.Context, topic string, messages []memory.Me
 
 // writable returns t, which refuses to grow while the disk is full.
 func (b *Broker) writable(e Engine, t memory.Topic) memory.Topic {
-	if err := e.Set.Writable(b.options.Database); err != nil {
+	if err := e.Set.Writable(e.Database); err != nil {
 		t.Full = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return t
@@ -134,9 +134,9 @@ func (b *Broker) run(ctx context.Context, f step) (o outcome) {
 	}
 	o.engine = e
 	o.ticket, err = e.Do(func() {
-		if o.err = b.checkPolicy(e.Set); o.err == nil {
+		if o.err = b.checkPolicy(e); o.err == nil {
 			e.Set.RequireSync()
-			o.err = f(e, e.Set.DB(b.options.Database), e.Set.Stamp())
+			o.err = f(e, e.Set.DB(e.Database), e.Set.Stamp())
 		}
 	})
 	if err != nil {
@@ -167,9 +167,9 @@ func (o *outcome) wait() error {
 	return o.err
 }
 
-func (b *Broker) checkPolicy(set *space.Set) error {
+func (b *Broker) checkPolicy(e Engine) error {
 	const advice = "change it in redis.policies, or choose another database with topics.database"
-	switch n, p := b.options.Database, set.Policy(b.options.Database); {
+	switch n, p := e.Database, e.Set.Policy(e.Database); {
 	case p.Durability == space.None:
 		return fmt.Errorf("%w: database %d has durability none: %s", ErrUnsafe, n, advice)
 	case strings.HasPrefix(p.Eviction, "allkeys"):

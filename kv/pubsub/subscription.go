@@ -197,7 +197,7 @@ func (a *attempt) read(e Engine, db *memory.DB, stamp memory.Stamp) (err error) 
 		err = a.readAfter(t)
 	}
 	if err == nil && len(a.page.Messages) == 0 {
-		a.ready = e.Ready(a.broker.options.Database, a.Topic)
+		a.ready = e.Ready(e.Database, a.Topic)
 	}
 	if a.page.NextDue > 0 {
 		a.due = time.Duration(min(a.page.NextDue-stamp.Now, time.Hour.Milliseconds())) * time.Millisecond

@@ -32,6 +32,9 @@ func (s *Store) Compact(ctx context.Context, revision int64) (newest int64, err 
 	return newest, err
 }
 
+// SetHistory replaces Options.History.
+func (s *Store) SetHistory(d time.Duration) { s.history.Store(int64(d)) }
+
 // compactor is the leader's upkeep of the history.
 type compactor struct {
 	store *Store
@@ -60,7 +63,7 @@ func (c *compactor) step(ctx context.Context) error {
 			return err
 		}
 	}
-	now, history := s.options.Now(), s.options.History
+	now, history := s.options.Now(), time.Duration(s.history.Load())
 	if history == 0 || h.revision <= max(h.compacted, firstRevision) || now.Sub(time.UnixMilli(h.markedAt)).Abs() < history {
 		return nil
 	}

@@ -45,6 +45,7 @@ type Store struct {
 	hub     hub
 	timers  timers
 	tallies tallies
+	history atomic.Int64 // Options.History, as SetHistory has changed it
 
 	expired, damaged atomic.Int64
 	damageLog        rate.Sometimes
@@ -69,6 +70,7 @@ func New(rows *txn.Store, o Options) *Store {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Store{rows: rows, options: o, hub: hub{opened: make(chan struct{}, 1)}}
+	s.SetHistory(o.History)
 	s.damageLog.Interval, s.failureLog.Interval = time.Minute, time.Minute
 	return s
 }

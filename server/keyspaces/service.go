@@ -23,23 +23,27 @@ import (
 	"github.com/varve-db/varve/server/port"
 )
 
-// Options are what a Service gets from its node. All but Member have to be set.
+// Options are what a Service gets from its node. All but Member and Settle have to be set.
 type Options struct {
 	config.Redis
-	MemoryBytes int64           // for the keys of all databases
-	OtherBytes  int64           // the rest of the node's memory
-	Store       kv.Store        // this node's own
-	Folder      string          // of the store
-	Member      *member.Member  // nil: the node is alone
-	Policies    *policy.Catalog // of the named keyspaces
-	FirstUse    func()          // is called before the keyspaces start without a listener
-	Gate        *auth.Gate
-	Rates       func(database int) hot.Rates // nil limits nothing
-	Version     string
-	Now         func() time.Time
-	Random      func() uint64
-	Log         *slog.Logger
-	Registerer  prometheus.Registerer
+	MemoryBytes    int64           // for the keys of all databases
+	OtherBytes     int64           // the rest of the node's memory
+	Store          kv.Store        // this node's own
+	Folder         string          // of the store
+	Member         *member.Member  // nil: the node is alone
+	Policies       *policy.Catalog // of the named keyspaces
+	FirstUse       func()          // is called before the keyspaces start without a listener
+	Gate           *auth.Gate
+	Rates          func(database int) hot.Rates // nil limits nothing
+	TopicsDatabase int
+	// Settle runs before a member's term begins, and calls Follow if the cluster has other
+	// settings. After an error the term does not begin.
+	Settle     func() error
+	Version    string
+	Now        func() time.Time
+	Random     func() uint64
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
 }
 
 // Service is a node's part in serving the memory keyspaces. Until a listener or a caller wants
@@ -51,6 +55,7 @@ type Service struct {
 	counters space.Counters
 	term     atomic.Pointer[Term]
 	failure  atomic.Pointer[error] // why the last term did not begin
+	topics   atomic.Int64          // number of their database; changed under mu
 	ended    atomic.Bool           // Run has returned
 
 	wanting sync.Once
@@ -66,6 +71,7 @@ type Service struct {
 // Open takes the port. Clients wait until Run.
 func Open(ctx context.Context, o Options) (s *Service, err error) {
 	s = &Service{options: o, wanted: make(chan struct{})}
+	s.topics.Store(int64(o.TopicsDatabase))
 	if m := o.Member; m != nil {
 		s.relay = port.Relay{Section: "redis", Gate: o.Gate, Leader: m.KeyspacesLeader, Dial: m.DialRelay}
 	}
@@ -153,6 +159,33 @@ func (s *Service) Reload(c config.Redis) error {
 	s.policies = policies
 	return nil
 }
+
+// Follow takes over the settings of a cluster. A change that the present term cannot follow ends
+// it, and the next one begins with the new settings.
+func (s *Service) Follow(c config.Config) error {
+	policies, err := c.Redis.Policies()
+	if err == nil {
+		err = space.ValidatePolicies(policies, s.options.MemoryBytes)
+	}
+	if err != nil {
+		return fmt.Errorf("redis.policies: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sameDatabases := len(policies) == len(s.policies) && c.Topics.Database == s.TopicsDatabase()
+	if sameDatabases && slices.Equal(policies, s.policies) {
+		return nil
+	}
+	if t := s.term.Load(); t != nil && (!sameDatabases || s.changePoliciesLocked(policies) != nil) {
+		t.Set.Stop()
+	}
+	s.policies = policies
+	s.topics.Store(int64(c.Topics.Database))
+	return nil
+}
+
+// TopicsDatabase returns the number of the database that has the topics.
+func (s *Service) TopicsDatabase() int { return int(s.topics.Load()) }
 
 func (s *Service) changePoliciesLocked(policies []space.Policy) error {
 	if t := s.term.Load(); t != nil {

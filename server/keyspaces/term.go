@@ -31,6 +31,8 @@ var errFollows = errors.New("this node does not serve the keyspaces now")
 type Term struct {
 	Set    *space.Set
 	Server *redis.Server
+	// TopicsDatabase is the number of the database that has the topics.
+	TopicsDatabase int
 
 	lead *strong.Term  // nil: the node is alone
 	rows *strong.Lease // nil: the node is alone
@@ -122,6 +124,9 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 		if t.lead, err = o.Member.BeginTerm(ctx); err != nil {
 			return nil, errFollows
 		}
+		if err := o.Settle(); err != nil {
+			return nil, err
+		}
 		options.Replicas = t.lead
 		t.rows = o.Member.Rows().Lease()
 		store = t.rows
@@ -136,6 +141,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	options.Policies = s.policies
+	t.TopicsDatabase = s.TopicsDatabase()
 	if options.Named, err = s.storedPolicies(); err == nil {
 		t.Set, err = space.Open(store, options)
 	}

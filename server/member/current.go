@@ -28,6 +28,9 @@ func (m *Member) Staleness() (age time.Duration, known bool) {
 
 // Faults returns the texts of this node's problems that concern its data.
 func (m *Member) Faults() (texts []string) {
+	if err := m.Damage().Err(); err != nil { // it knows before the problem is published
+		return []string{err.Error()}
+	}
 	published := m.board.get().Problems
 	for _, kind := range []string{"damage", "repair", "diverged", "split"} {
 		if text := published[kind]; text != "" {

@@ -17,8 +17,14 @@ type Problem struct {
 	Text string `json:"text"`
 }
 
-// Kinds of problems that the status itself finds. They do not endanger data.
+// Advisory reports whether the cluster can lose a node as safely with this problem as without.
+func (p Problem) Advisory() bool {
+	return p.Kind == ProblemUDP || p.Kind == ProblemSettings || p.Kind == "voters"
+}
+
+// Kinds of problems.
 const (
+	ProblemUnready  = "unready"
 	ProblemUDP      = "udp"
 	ProblemSettings = "settings"
 )

@@ -25,6 +25,10 @@ type Status struct {
 	Copy    *CopyStatus   `json:"copy,omitempty"` // nil: this node copies nothing
 	Groups  []GroupStatus `json:"groups"`
 	Nodes   []NodeStatus  `json:"nodes"` // by name
+	// Voters is the number of nodes that vote, and WriteDisks of those that have a write when it
+	// is acknowledged. Both are 0 on a node that is on its way in.
+	Voters     int `json:"voters"`
+	WriteDisks int `json:"writeDisks"`
 	// Problems are those of all nodes.
 	Problems []Problem `json:"problems"`
 }
@@ -115,10 +119,16 @@ func (m *Member) Status() Status {
 	}
 	s.Problems = m.problems(w.heard, w.blocked(m.name))
 	differing := m.comparer.Last().Differing
+	voters := map[string]bool{}
 	for _, n := range w.nodes {
+		if n.Role == roleVoter {
+			voters[n.Name] = true
+		}
 		n.Differs = differing[n.Name]
 		s.Nodes = append(s.Nodes, *n)
 	}
+	s.Voters = len(voters)
+	s.WriteDisks = s.Voters/2 + 1
 	slices.SortFunc(s.Nodes, func(a, b NodeStatus) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.RaftID, b.RaftID))
 	})

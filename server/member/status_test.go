@@ -1,6 +1,14 @@
 package member
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/log"
+)
 
 // TestMembersHaveTimeToApply expects what was committed a moment ago not to be due yet.
 func TestMembersHaveTimeToApply(t *testing.T) {
@@ -23,5 +31,25 @@ func TestOthersCanUseAddresses(t *testing.T) {
 		if got := reachable(c.listener, c.address); got != c.want {
 			t.Errorf("%s of %s is %s, want %s", c.listener, c.address, got, c.want)
 		}
+	}
+}
+
+// An earlier version sends no heartbeats while UDP is blocked.
+func TestMemberThatALogHearsIsUp(t *testing.T) {
+	now := time.Unix(1000, 0)
+	w := wholeCluster{self: 1, now: now, nodes: map[uint64]*NodeStatus{}, logOnly: map[uint64]bool{}}
+	s := log.Status{Leader: 2}
+	for id, silence := range map[uint64]time.Duration{2: time.Second, 3: time.Minute} {
+		name := fmt.Sprint("n", id)
+		old := cluster.Figures{Applied: map[uint16]uint64{1: 5}}
+		w.heard = append(w.heard, cluster.Member{Node: cluster.Node{Name: name, RaftID: id}, State: cluster.Down, Figures: old})
+		s.Members = append(s.Members, log.MemberStatus{Member: log.Member{ID: id, Name: name}, Heard: now.Add(-silence)})
+	}
+	w.add(1, s, 600)
+	if leader, other := w.nodes[2], w.nodes[3]; leader.State != "up" || len(leader.Lag) != 0 || other.State != "down" {
+		t.Errorf("%+v, %+v", leader, other)
+	}
+	if found := w.blocked("n1"); len(found) != 1 || !strings.HasPrefix(found[0].Text, "UDP from n2 does not") {
+		t.Errorf("%+v", found)
 	}
 }

@@ -91,9 +91,11 @@ resources:
   requests: {cpu: 250m, memory: 2Gi}
   limits: {memory: 2Gi}
 
-# A node is healthy but not ready while it replays its log or copies another node's data.
+# A node is healthy but not ready while it replays its log or copies another node's data,
+# and while it reaches no majority.
 probes:
   enabled: true # turn off if web.yml demands client certificates: the kubelet has none
+  strict: true # stale reads do not count as ready, so a rollout halts at a pod that is cut off
 terminationGracePeriodSeconds: 120
 
 podSecurityContext:

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -50,12 +51,23 @@ type Handler struct {
 	opener                    intake.Opener
 	queryPlaces, streamPlaces chan struct{}
 	transfers                 transfers
+	database                  atomic.Pointer[string] // nil: that of options
 
 	life context.Context // ends with Cancel
 	end  context.CancelFunc
 
 	mu      sync.Mutex // orders additions to streams with the end of life
 	streams sync.WaitGroup
+}
+
+// SetDatabase replaces Options.Database.
+func (h *Handler) SetDatabase(name string) { h.database.Store(&name) }
+
+func (h *Handler) defaultDatabase() string {
+	if name := h.database.Load(); name != nil {
+		return *name
+	}
+	return h.options.Database
 }
 
 // Route is one path of the door. The server passes its named segments as user values.
@@ -176,7 +188,7 @@ func (h *Handler) handler(serve func(*call) error) fasthttp.RequestHandler {
 
 func (h *Handler) fullName(name string) (string, error) {
 	if name = strings.Clone(name); !strings.Contains(name, ".") {
-		name = h.options.Database + "." + name
+		name = h.defaultDatabase() + "." + name
 	}
 	return name, document.CheckName(name)
 }

@@ -56,7 +56,7 @@ func (c *call) overview() error {
 	}
 	inside := func(name string) bool { return database == "" || strings.HasPrefix(name, database+".") }
 	o := overview{
-		DefaultDatabase: c.options.Database, Collections: []collectionReport{}, SlowQueries: []slowQuery{}, Nodes: 1, Unreached: []string{},
+		DefaultDatabase: c.defaultDatabase(), Collections: []collectionReport{}, SlowQueries: []slowQuery{}, Nodes: 1, Unreached: []string{},
 		Transfers: c.transfers.report(func(t *transfer) bool { return inside(t.Collection) }),
 	}
 	for _, collection := range collections {

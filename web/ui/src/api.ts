@@ -106,6 +106,7 @@ export interface ClusterStatus {
   waiting?: string // what this node waits for on its way into the cluster
   copy?: { from: string; done: number; total: number } // bytes
   groups?: ClusterGroup[]; nodes?: ClusterNode[] // none of a node on its way in
+  notReady?: string // why requests do not work on this node
   problems?: { node: string; kind: string; text: string }[] // of all nodes
 }
 // ClusterGroup is a log that the nodes have in common, of samples or of keyspaces.

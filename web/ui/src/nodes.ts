@@ -87,7 +87,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   const problems = c.problems ?? []
   const troubled = [...new Set(problems.map((p) => p.node))]
   if (troubled.length > 0) faults.push(`${list(troubled)} ${troubled.length > 1 ? 'have problems' : 'has a problem'}`)
-  const published = problems.map((p) => `${visible(p.node)}: ${visible(p.text)}`)
+  const published = problems.map((p) => `${visible(p.node)}${p.kind === 'unready' ? ' is not ready' : ''}: ${visible(p.text)}`)
   const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons: [...reasons, ...published] })
 
   if (c.copy) return verdict('warn', `This node copies the data of ${visible(c.copy.from)}, and serves once it has everything.`)
@@ -105,6 +105,8 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes can be heard, and ${needed} are needed.`)
   if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have chosen who leads the ${list(leaderless)}.`)
   if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
+
+  if (c.notReady) return verdict('bad', 'Requests do not work on this node.')
 
   const versions = [...new Set(nodes.map((n) => n.version).filter(Boolean))]
   if (versions.length > 1) {

@@ -17,6 +17,11 @@ describe('a cluster', () => {
     expect(said(cluster([a, b, c]))).toEqual({ state: 'good', text: 'All is well: 3 nodes are up and have the same data, and any one of them may fail.', reasons: [] })
     expect(said(cluster(['a', 'b', 'c', 'd', 'e'].map((name) => node(name)))).text).toContain('any 2 of them')
   })
+  it('shows the problems that nodes publish', () => {
+    const problems = [{ node: 'b', kind: 'damage', text: 'a table is damaged' }]
+    expect(said(cluster([a, b, c], { problems }))).toEqual({ state: 'warn', text: 'Writes and queries work, but b has a problem.', reasons: ['b: a table is damaged'] })
+    expect(said(cluster([a, b, c], { notReady: 'it is behind' })).state).toBe('bad')
+  })
   it('goes on without one node', () => {
     const v = said(cluster([a, b, node('c', down)]))
     expect([v.state, v.text]).toEqual(['warn', 'Writes and queries work, but c is down.'])

@@ -99,7 +99,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 12
           readinessProbe:
-            httpGet: {path: /-/ready, port: http, scheme: {{ include "varve.scheme" . | upper }}}
+            httpGet: {path: "/-/ready{{ if .Values.probes.strict }}?strict=true{{ end }}", port: http, scheme: {{ include "varve.scheme" . | upper }}}
             timeoutSeconds: 5
             periodSeconds: 5
           {{- end }}

@@ -1,0 +1,232 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/server/agree"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
+)
+
+// agreementLook is the interval at which a member compares settings and publishes its readiness.
+const agreementLook = 2 * time.Second
+
+// agreement has a member obey the cluster's settings for keys, and compares all other settings
+// with the other nodes'. It is nil on a node that is alone.
+//
+//  1. Each node publishes its own settings, at its start and after a reload.
+//  2. The leader of the keyspaces stores each shared value that all members have published.
+//  3. Each node passes the stored values to its parts: at every look, and before it serves keys.
+type agreement struct {
+	common *clustered
+	node   *Node
+	values kv.Store
+
+	mu        sync.Mutex
+	followers []func(config.Config) error
+	own       config.Config
+	compared  map[string]string // of own
+	users     auth.Revision     // that was published
+	obeyed    config.Shared     // nil: the followers have yet to get own and the stored values
+	failure   error             // why they cannot be obeyed
+	withdraw  func()            // ends this node's abstention; nil: there is none
+
+	told []string // differences that the log has; of run's goroutine
+}
+
+func newAgreement(n *Node, c config.Config, o opened) *agreement {
+	if o.common == nil {
+		return nil
+	}
+	return &agreement{common: o.common, node: n, values: o.values, own: c}
+}
+
+// follow has f called with the settings in force, before the node serves and when they change.
+func (a *agreement) follow(f func(config.Config) error) {
+	if a != nil {
+		a.followers = append(a.followers, f)
+	}
+}
+
+// attach comes after all calls of follow.
+func (a *agreement) attach(p *parts) {
+	if a == nil {
+		return
+	}
+	_ = a.reload(a.own) // the node publishes the failure and serves all else
+	p.senders = append(p.senders, job{"settings", a.run})
+	others, recovered := p.apply, p.recovered
+	p.apply = func(c config.Config) error { return errors.Join(others(c), a.reload(c)) }
+	p.recovered = func(ctx context.Context) error {
+		err := recovered(ctx)
+		_ = a.obey() // the log may have brought other values
+		return err
+	}
+}
+
+func (a *agreement) reload(c config.Config) error {
+	compared := c.Compared()
+	a.mu.Lock()
+	a.own = c
+	a.compared = compared
+	a.obeyed = nil
+	a.publishLocked()
+	a.mu.Unlock()
+	return a.obey()
+}
+
+func (a *agreement) publishLocked() {
+	gate := a.node.access.gate
+	a.users = gate.Revision()
+	values := maps.Clone(a.compared)
+	values["users and tokens"] = config.Digest(gate.Digest())
+	values["TLS"] = fmt.Sprint(gate.TLS() != nil)
+	a.common.PublishSettings(values)
+}
+
+// obey passes the stored values on if they have changed. After an error this node must not serve
+// the memory keyspaces.
+func (a *agreement) obey() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	taken, err := a.common.Shared()
+	if err != nil {
+		a.obeyed = nil
+		a.judgeLocked(err, "")
+		return err
+	}
+	if a.obeyed != nil && maps.Equal(taken, a.obeyed) {
+		return a.failure
+	}
+	a.obeyed = taken
+	c, err := a.own.Share(taken)
+	if err != nil {
+		a.judgeLocked(err, "")
+		return a.failure
+	}
+	for _, f := range a.followers {
+		err = errors.Join(err, f(c))
+	}
+	a.judgeLocked(err, a.shortage(c))
+	return a.failure
+}
+
+// shortage says so if this node has set aside less memory for keys than the cluster's value.
+func (a *agreement) shortage(c config.Config) string {
+	all := a.node.resources.Memory + a.node.resources.KeyMemory
+	has, _ := a.own.Redis.Memory(all) // the start has checked it
+	if needs, err := c.Redis.Memory(all); err == nil && needs <= has {
+		return ""
+	}
+	return fmt.Sprintf("its %s is below the cluster's %s", config.KeyMemorySetting, c.Shared()[config.KeyMemorySetting])
+}
+
+// judgeLocked leaves the lead to others while this node would keep keys otherwise than they do.
+func (a *agreement) judgeLocked(failure error, reason string) {
+	a.failure = nil
+	if failure != nil {
+		a.failure = fmt.Errorf("the cluster's settings for keys do not work on this node: %w", failure)
+		reason = a.failure.Error()
+	}
+	switch {
+	case reason != "" && a.withdraw == nil:
+		a.node.log.Warn("this node leaves the lead to others", "reason", reason)
+		a.withdraw = a.common.Abstain(reason)
+	case reason == "" && a.withdraw != nil:
+		a.withdraw()
+		a.withdraw = nil
+	}
+	text := ""
+	if failure != nil {
+		text = reason
+	}
+	a.common.SetProblem("keyspaces", text)
+}
+
+func (a *agreement) run(ctx context.Context) error {
+	tick := time.NewTicker(agreementLook)
+	defer tick.Stop()
+	for {
+		a.node.health.publish()
+		a.mu.Lock()
+		if a.node.access.gate.Revision() != a.users {
+			a.publishLocked()
+		}
+		own := a.own
+		a.mu.Unlock()
+		if err := a.propose(own); err != nil && ctx.Err() == nil {
+			a.node.log.Warn("the cluster did not take the settings that all nodes have; the attempt is repeated", "error", err)
+		}
+		_ = a.obey() // it publishes its failure
+		a.tell()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// propose has the leader store the values that all members have.
+func (a *agreement) propose(own config.Config) error {
+	if !a.common.Leads(join.GroupValues) || !a.common.Complete() {
+		return nil
+	}
+	nodes, all := a.common.PublishedSettings()
+	taken, err := a.common.Shared()
+	if err != nil || !all || a.common.AllMend() != nil {
+		return err
+	}
+	next := agree.Next(nodes, taken, own)
+	if maps.Equal(next, taken) {
+		return nil
+	}
+	if err := member.WriteShared(a.values, next); err != nil {
+		return err
+	}
+	maps.DeleteFunc(next, func(name, value string) bool {
+		before, ok := taken[name]
+		return ok && before == value
+	})
+	a.node.log.Info("the cluster takes settings that all nodes have", "settings", next)
+	return nil
+}
+
+// differences compares the nodes' settings with each other and with the cluster's.
+func (c *clustered) differences() (config.Shared, []agree.Difference) {
+	taken, _ := c.Shared() // obey publishes the error
+	nodes, _ := c.PublishedSettings()
+	return taken, agree.Differences(nodes, taken, c.Name())
+}
+
+// tell logs each difference once, and publishes those in which this node is the odd one.
+func (a *agreement) tell() {
+	_, differences := a.common.differences()
+	var told, odd []string
+	for _, d := range differences {
+		line := d.Setting + " " + d.String()
+		told = append(told, line)
+		if !slices.Contains(a.told, line) {
+			a.node.log.Warn("nodes have different settings", "setting", d.Setting, "values", d.String())
+		}
+		if slices.Contains(d.Odd, a.common.Name()) {
+			odd = append(odd, d.Setting)
+		}
+	}
+	a.told = told
+	text := ""
+	if len(odd) > 0 {
+		text = "varve cluster settings shows how it differs from the cluster in: " + strings.Join(odd, ", ")
+	}
+	a.common.SetProblem(member.ProblemSettings, text)
+}

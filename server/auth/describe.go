@@ -1,0 +1,29 @@
+package auth
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Digest is equal for two configurations that let the same callers do the same. It is empty if
+// there are no users and no tokens. It depends on secrets, so it is not for users.
+func (g *Gate) Digest() string {
+	s := g.current.Load()
+	var lines []string
+	add := func(secret string, who *Identity) {
+		lines = append(lines, fmt.Sprintf("%q %q %d %t %q", secret, who.Name, who.Scopes, who.Tenants == nil, slices.Sorted(slices.Values(who.Tenants))))
+	}
+	for name, who := range s.users {
+		add(s.hashes[name], who)
+	}
+	for sum, who := range s.tokens {
+		add(string(sum[:]), who)
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+	slices.Sort(lines)
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(lines, "\n"))))
+}

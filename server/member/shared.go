@@ -1,0 +1,73 @@
+package member
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/server/config"
+)
+
+// sharedKey, N | "shared", holds the cluster's config.Shared in JSON. It changes through the log
+// of the keyspaces, so a node that begins to lead them has the newest.
+var sharedKey = keyspace.AppendString([]byte{keyspace.Node}, "shared")
+
+// WriteShared replaces the shared settings. The store is that of the keyspaces on their leader,
+// or the founder's own before others copy it.
+func WriteShared(store kv.Store, s config.Shared) error {
+	row, err := json.Marshal(s)
+	if err == nil {
+		var b kv.Batch
+		b.Set(sharedKey, row)
+		err = store.Apply(&b, kv.Sync)
+	}
+	if err != nil {
+		return fmt.Errorf("store the cluster's settings for keys: %w", err)
+	}
+	return nil
+}
+
+// Shared returns the settings that the cluster has taken, as far as this node has applied its log.
+func (m *Member) Shared() (config.Shared, error) {
+	shared := config.Shared{}
+	row, err := m.store.Get(sharedKey)
+	if err == nil {
+		err = json.Unmarshal(row, &shared)
+	}
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return nil, fmt.Errorf("read the cluster's settings for keys: %w", err)
+	}
+	return shared, nil
+}
+
+// PublishSettings tells the other nodes this one's own settings. The caller leaves the map alone.
+func (m *Member) PublishSettings(values map[string]string) {
+	m.board.change(func(n *cluster.Notes) { n.Settings = values })
+}
+
+// PublishedSettings returns the settings of the members that are up, by node, for reading only.
+// All is false if a member is missing: it is not up, or of a version that publishes none.
+func (m *Member) PublishedSettings() (byNode map[string]map[string]string, all bool) {
+	byNode = map[string]map[string]string{m.name: m.board.get().Settings}
+	r := m.running.Load()
+	if r == nil {
+		return byNode, false
+	}
+	heard := r.members.List()
+	all = true
+	for _, one := range m.logMembers() {
+		i := slices.IndexFunc(heard, func(other cluster.Member) bool { return other.RaftID == one.ID })
+		switch {
+		case one.ID == m.node.ID():
+		case i >= 0 && heard[i].State == cluster.Up && heard[i].Notes != nil && heard[i].Notes.Settings != nil:
+			byNode[heard[i].Name] = heard[i].Notes.Settings
+		default:
+			all = false
+		}
+	}
+	return byNode, all
+}
