@@ -74,7 +74,7 @@ func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err e
 	}
 	o.values, err = o.common.open(o.db, o.known, o.store)
 	if err == nil {
-		err = o.db.SetDownsampling(c.Downsample.List())
+		err = errors.Join(o.db.SetDownsampling(c.Downsample.List()), o.damage.watchAlone(&o))
 	}
 	if err != nil {
 		err = errors.Join(err, o.common.stop(), o.db.Close())

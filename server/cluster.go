@@ -114,7 +114,7 @@ func (c *clustered) share(routes []route) []route {
 			r.path == "/api/v1/rules", r.path == "/api/v1/alerts":
 			r.handle = c.lead(join.GroupSamples, r.handle)
 		default:
-			r.handle = c.read(join.GroupSamples, r.handle)
+			r.handle = c.read(join.GroupSamples, c.sound(r.handle))
 		}
 	}
 	return routes

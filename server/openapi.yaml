@@ -490,6 +490,7 @@ paths:
         - {$ref: '#/components/parameters/limit'}
       responses: *object
   /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
   /api/v1/status/retention: {get: {tags: [status], summary: 'Retention in force, data that waits to be dropped, and policies that do not fit', x-example: 'curl http://127.0.0.1:7480/api/v1/status/retention', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
@@ -583,10 +584,18 @@ paths:
         '409': {description: The node is alive.}
         '503': {$ref: '#/components/responses/Disabled'}
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: n3}]
+  /api/v1/admin/scrub:
+    post:
+      tags: [admin]
+      summary: Starts a check of all data of this node for damage
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/scrub'
+      x-answer: 202
+      responses:
+        '202': {description: 'The check has begun. The data is that of /api/v1/status/damage.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}}}}
   /api/v1/admin/cluster/compare:
     post:
       tags: [admin]
-      summary: Compares the samples that the nodes of a cluster have, as they do hourly
+      summary: Compares the samples and keys that the nodes of a cluster have
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/compare'
       x-answer: 404
       responses:

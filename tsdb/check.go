@@ -171,11 +171,9 @@ func (c *checker) run() error {
 		sizes[i] = c.size(id.Prefix())
 		c.total += sizes[i]
 	}
-	visits := map[byte]func(key, value []byte) error{
-		keyspace.Node: c.node, keyspace.FlushedEpochs: c.flushedEpoch, keyspace.WriteAhead: c.logRecords(),
-		keyspace.MetricMetadata: c.metadata, keyspace.Generic: c.generic, keyspace.Generations: c.directory,
-		keyspace.Deletions: func(key, value []byte) error { _, err := decodeDeletion(key, value); return err },
-	}
+	visits := c.rowChecks()
+	visits[keyspace.WriteAhead] = c.logRecords()
+	visits[keyspace.Generations] = c.directory
 	maps.Copy(visits, c.options.Families)
 	for _, f := range keyspace.Families() {
 		if err := c.family(f.Prefix, visits[f.Prefix]); err != nil {
@@ -199,6 +197,14 @@ func (c *checker) run() error {
 		c.options.Progress(c.total, c.total)
 	}
 	return nil
+}
+
+// rowChecks returns the checks that look at one row alone, by family.
+func (c *checker) rowChecks() map[byte]func(key, value []byte) error {
+	return map[byte]func(key, value []byte) error{
+		keyspace.Node: c.node, keyspace.FlushedEpochs: c.flushedEpoch, keyspace.MetricMetadata: c.metadata, keyspace.Generic: c.generic,
+		keyspace.Deletions: func(key, value []byte) error { _, err := decodeDeletion(key, value); return err },
+	}
 }
 
 // family walks the rows of a family other than partitions; what visit returns is

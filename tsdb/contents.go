@@ -21,6 +21,8 @@ type Contents struct {
 	Horizon    int64               `json:"horizon"`
 	Partitions []PartitionContents `json:"partitions"` // in order
 	More       bool                `json:"more"`       // there are others behind them
+	// Damaged are the partitions that await repair. What Partitions says of them does not count.
+	Damaged []PartitionKey `json:"damaged,omitempty"`
 }
 
 // PartitionKey names a partition of samples as they were written.
@@ -53,6 +55,9 @@ func (db *DB) Contents(after *PartitionKey, most int) (c Contents, err error) {
 		return c, err
 	}
 	c.Horizon = db.horizon.Load()
+	for _, p := range db.damages.Marked() {
+		c.Damaged = append(c.Damaged, PartitionKey{p.Tenant, p.Start})
+	}
 	if i := slices.IndexFunc(v.Epochs, func(e *view.Epoch) bool { return !e.Flushed }); i >= 0 {
 		c.Unflushed = v.Epochs[i].ID
 	}
@@ -97,7 +102,7 @@ func contentsOf(p view.Partition, generations []*view.Generation) PartitionConte
 			}
 		}
 	}
-	if s := generations[0].Flushes[0].Sealed; len(generations) == 1 && s != nil {
+	if s := generations[0].Flushes[0].Sealed; len(generations) == 1 && s != nil && !generations[0].Incomplete {
 		sum := sealedDigest{}
 		sum.add(p.Tenant, s.Digests)
 		c.Digest = sum.String()

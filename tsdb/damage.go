@@ -20,6 +20,11 @@ type DamagedPart struct {
 	Part string `json:"part"`
 }
 
+// DamageWarningEnd is how each warning of a querier ends that names damaged data.
+const DamageWarningEnd = read.DamageWarningEnd
+
+const partSetAside = "set aside"
+
 // DamagedParts lists what answers lack of the generations there are, as far as it was
 // met since Open, by tenant and time.
 func (c *catalog) DamagedParts() ([]DamagedPart, error) {
@@ -30,7 +35,7 @@ func (c *catalog) DamagedParts() ([]DamagedPart, error) {
 	defer c.readable.Views.Release(v)
 	present := map[block.ID]bool{}
 	found := map[DamagedPart]bool{}
-	for _, id := range c.readable.Unreadable {
+	for _, id := range c.readable.StillUnreadable() {
 		present[id] = true
 	}
 	for _, g := range v.All() {
@@ -65,7 +70,7 @@ func describeDamage(d read.Damage) DamagedPart {
 	case read.DamagedWhole:
 		part = "all"
 	case read.DamagedBefore:
-		part = "set aside"
+		part = partSetAside
 	}
 	return DamagedPart{Tenant: d.ID.Tenant, Generation: d.ID.Generation, Resolution: resolutionText(d.ID), Start: d.ID.Start, Part: part}
 }

@@ -68,20 +68,37 @@ func (c *catalog) DeletionReach(ctx context.Context, d Deletion) (read.Reach, er
 }
 
 // DeleteBefore is Delete of what the epochs before epoch have, which is held. An error leaves
-// it held: then it is tried again, or given up by PassDeletion.
+// it held: then it is tried again, or given up by PassDeletion. On a replica that repairs, it
+// passes over damaged partitions and hides them.
 func (u *upkeep) DeleteBefore(ctx context.Context, epoch uint64, d Deletion) (DeletionReport, error) {
-	r, err := u.delete(ctx, d, epoch)
-	if err == nil {
-		u.epochs.letGo(epoch)
+	for {
+		r, err := u.delete(ctx, d, epoch)
+		if err == nil {
+			u.epochs.letGo(epoch)
+			return r, nil
+		}
+		if again, err := u.passOver(err); !again {
+			return r, err
+		}
 	}
-	return r, err
 }
 
-// PassDeletion gives up the deletion before an epoch that is held.
-func (u *upkeep) PassDeletion(epoch uint64) error {
-	err := u.deletions.pass(epoch)
+// PassDeletion gives up the deletion before an epoch that is held, because of cause. A replica that
+// repairs hides the partitions in its range. An error leaves the epoch held.
+func (u *upkeep) PassDeletion(ctx context.Context, epoch uint64, d Deletion, cause error) error {
+	if err := u.flushFrozen(ctx); err != nil { // a later flush would show deleted samples
+		return err
+	}
+	u.sealMu.Lock() // a repair in between would fetch the samples from before the deletion
+	defer u.sealMu.Unlock()
+	if err := u.missAllLocked(d, cause); err != nil {
+		return err
+	}
+	if err := u.deletions.pass(epoch); err != nil {
+		return err
+	}
 	u.epochs.letGo(epoch)
-	return err
+	return nil
 }
 
 // delete is Delete of what lies before an epoch of a shared log; 0: of all there is.
@@ -156,7 +173,7 @@ func (e *erasure) run(ctx context.Context) error {
 	for _, p := range parts {
 		if err := e.rewrite(ctx, p); err != nil {
 			e.abandon()
-			return err
+			return damageIn(p, err)
 		}
 		e.advance()
 	}

@@ -51,7 +51,7 @@ func (e *erasure) rewriteWindows(ctx context.Context, concerned []*view.Generati
 		if d.Partial || !d.Outdated && (g.ID.Start < samples.Last || !e.upkeep.windows.Makes(g.ID.WindowWidth())) {
 			var err error
 			if w.made, err = e.rewriteWindowsOf(ctx, g); err != nil {
-				return fmt.Errorf("rewrite %s: %w", g.ID, err)
+				return damageIn(g.Partition(), fmt.Errorf("rewrite %s: %w", g.ID, err))
 			}
 		}
 		if d.Partial { // of others the samples tell

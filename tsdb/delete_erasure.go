@@ -77,7 +77,7 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 			continue
 		}
 		if found, err := e.concerns(g); err != nil {
-			return nil, nil, err
+			return nil, nil, damageIn(g.Partition(), err)
 		} else if !found {
 			continue
 		}

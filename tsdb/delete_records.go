@@ -100,6 +100,20 @@ func (d *deletions) recorded() (list []deletionRecord, err error) {
 	return list, nil
 }
 
+// last returns the epoch before which the last deletion of a shared log was carried out.
+func (d *deletions) last() (uint64, error) {
+	value, err := d.store.Get(deletedKey)
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		return 0, nil
+	case err == nil && len(value) != 8:
+		err = kv.ErrCorrupt
+	case err == nil:
+		return binary.BigEndian.Uint64(value), nil
+	}
+	return 0, fmt.Errorf("read the place of the last deletion: %w", err)
+}
+
 // pass notes that there is nothing to delete before an epoch any more.
 func (d *deletions) pass(before uint64) error {
 	if before == 0 {

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -157,3 +158,6 @@ func measureHeld(store kv.Reader, held []*view.Generation) ([]uint64, error) {
 func (p *Partition) has(id block.ID) bool {
 	return p.Tenant == id.Tenant && p.Resolution == id.Resolution && p.Start == id.Start
 }
+
+// Width returns the window of a partition.
+func (c *catalog) Width() time.Duration { return time.Duration(c.readable.Width) * time.Millisecond }

@@ -23,6 +23,7 @@ type upkeep struct {
 	sealing
 	dropping
 	eraser
+	marks
 	deletions deletions
 	stored    *read.Storage
 	// downsampling and deleting are how far these jobs are.

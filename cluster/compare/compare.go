@@ -33,6 +33,11 @@ type Options struct {
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
 	// Current returns once this node has applied all that the others had applied before.
 	Current func(ctx context.Context) error
+	// Damage returns the damage that this node knows of; nil: it is not asked.
+	Damage func() error
+	// Outvoted has a partition of this node repaired; nodes are all that differ from most. Nil: the
+	// difference is only reported.
+	Outvoted func(p tsdb.PartitionKey, nodes []string) error
 	// Tenant returns the name of a tenant.
 	Tenant     func(id series.TenantID) string
 	Now        func() time.Time
@@ -54,6 +59,8 @@ type Report struct {
 	// Differences are the first of them, Differing by node the number of all.
 	Differences []Difference   `json:"differences"`
 	Differing   map[string]int `json:"differing"`
+	// Damaged says, by node, what it knows to be damaged. Such partitions are not compared.
+	Damaged map[string]string `json:"damaged"`
 }
 
 // differencesMax bounds those that a Report lists.
@@ -84,6 +91,7 @@ func (r *Report) add(v verdict, tenant func(series.TenantID) string) {
 type Comparer struct {
 	o         Options
 	differing *prometheus.GaugeVec
+	soon      chan time.Duration // after which Run compares next
 
 	comparing sync.Mutex // one comparison at a time
 	mu        sync.Mutex
@@ -92,7 +100,7 @@ type Comparer struct {
 
 // New returns a Comparer that has compared nothing yet.
 func New(o Options) *Comparer {
-	c := &Comparer{o: o, differing: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	c := &Comparer{o: o, soon: make(chan time.Duration, 1), differing: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "varve_compare_differing_partitions", Help: "Partitions of which a node has other samples than most nodes, or two nodes different ones, when this node last compared.",
 	}, []string{"node"})}
 	if o.Registerer != nil {
@@ -104,20 +112,44 @@ func New(o Options) *Comparer {
 const (
 	firstAfter = 10 * time.Minute
 	every      = time.Hour
+	// afterDifference is when a comparison looks whether the last one's differences are repaired.
+	afterDifference = time.Minute
 )
 
-// Run compares hourly until ctx ends.
+// Run compares hourly, and sooner after a difference, until ctx ends.
 func (c *Comparer) Run(ctx context.Context) error {
-	for wait := firstAfter; ; wait = every {
+	for wait := firstAfter; ; {
 		select {
 		case <-ctx.Done():
 			return nil
+		case wait = <-c.soon:
+			continue
 		case <-time.After(wait):
 		}
+		wait = every
 		if _, err := c.Compare(ctx); err != nil && ctx.Err() == nil {
 			c.o.Log.Warn("replicas not compared", "error", err)
 		}
 	}
+}
+
+// compareAfter has Run compare after a time.
+func (c *Comparer) compareAfter(wait time.Duration) {
+	select {
+	case c.soon <- wait:
+	default:
+	}
+}
+
+// damage returns what this node knows to be damaged, "" for nothing.
+func (c *Comparer) damage() string {
+	if c.o.Damage == nil {
+		return ""
+	}
+	if err := c.o.Damage(); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // Last returns what the last comparison has found.
@@ -131,18 +163,24 @@ func (c *Comparer) Last() Report {
 func (c *Comparer) Compare(ctx context.Context) (Report, error) {
 	c.comparing.Lock()
 	defer c.comparing.Unlock()
-	r := Report{At: c.o.Now(), Nodes: []string{}, Missing: []string{}, Differences: []Difference{}, Differing: map[string]int{}}
+	r := Report{At: c.o.Now(), Nodes: []string{}, Missing: []string{}, Differences: []Difference{}, Differing: map[string]int{}, Damaged: map[string]string{}}
+	if damage := c.damage(); damage != "" {
+		r.Damaged[c.o.Name] = damage
+	}
 	peers := c.o.Peers()
 	for after, more := (*tsdb.PartitionKey)(nil), true; more; {
 		var sides []side
 		peers = slices.DeleteFunc(peers, func(p Peer) bool {
-			found, err := c.ask(ctx, p.Address, after)
+			found, err := c.ask(ctx, p.Address, question{After: after})
 			if err != nil {
 				c.o.Log.Warn("a node does not tell what it has", "node", p.Name, "error", err)
 				r.Missing = append(r.Missing, p.Name)
 				return true
 			}
-			sides = append(sides, side{p.Name, found})
+			if found.Damage != "" {
+				r.Damaged[p.Name] = found.Damage
+			}
+			sides = append(sides, side{p.Name, found.Contents})
 			return false
 		})
 		if len(sides) == 0 {
@@ -159,7 +197,9 @@ func (c *Comparer) Compare(ctx context.Context) (Report, error) {
 		own := side{c.o.Name, found}
 		var keys []tsdb.PartitionKey
 		keys, more = common(append(slices.Clone(sides), own))
-		r.add(judge(own, sides, keys, c.o.Source.Expiring), c.o.Tenant)
+		v := judge(own, sides, keys, c.o.Source.Expiring)
+		r.add(v, c.o.Tenant)
+		c.repairOwn(v)
 		if more {
 			after = &keys[len(keys)-1]
 		}
@@ -168,7 +208,37 @@ func (c *Comparer) Compare(ctx context.Context) (Report, error) {
 		r.Nodes = append(r.Nodes, p.Name)
 	}
 	c.tell(r)
+	c.followUp(ctx, r, peers)
 	return r, nil
+}
+
+// repairOwn hands over the partitions in which this node is outvoted.
+func (c *Comparer) repairOwn(v verdict) {
+	for _, d := range v.differences {
+		if c.o.Outvoted == nil || !slices.Contains(d.Outvoted, c.o.Name) {
+			continue
+		}
+		if err := c.o.Outvoted(d.PartitionKey, d.Outvoted); err != nil {
+			c.o.Log.Warn("an outvoted partition is not on record", "error", err)
+		}
+	}
+}
+
+// followUp has the nodes that are outvoted compare for themselves: each repairs only what it has
+// found. This node looks again soon.
+func (c *Comparer) followUp(ctx context.Context, r Report, peers []Peer) {
+	if len(r.Differences) == 0 || c.o.Outvoted == nil {
+		return
+	}
+	c.compareAfter(afterDifference)
+	for _, p := range peers {
+		if !slices.ContainsFunc(r.Differences, func(d Difference) bool { return slices.Contains(d.Outvoted, p.Name) }) {
+			continue
+		}
+		if _, err := c.ask(ctx, p.Address, question{Outvoted: true}); err != nil {
+			c.o.Log.Warn("a node is not told that it is outvoted", "node", p.Name, "error", err)
+		}
+	}
 }
 
 // common returns the partitions that any side has, in order, up to where all of them have told
@@ -209,7 +279,7 @@ func (c *Comparer) tell(r Report) {
 		if slices.ContainsFunc(before.Differences, func(o Difference) bool { return o.PartitionKey == d.PartitionKey }) {
 			continue
 		}
-		c.o.Log.Error("nodes have different samples: replace the one that the others outvote",
+		c.o.Log.Error("nodes have different samples: one that the others outvote copies theirs",
 			"tenant", d.Name, "partition", time.UnixMilli(d.Start).UTC().Format(time.RFC3339), "outvoted", d.Outvoted, "digests", d.Digests)
 	}
 }

@@ -5,8 +5,8 @@
 // Each node asks the others for digests of their partitions and compares them with its own.
 // Replicas flush, seal, delete and drop at moments of their own, so two digests count only
 // where both sides are known to have all records of the log that the other side has in the
-// partition (judge.go says how). Nothing is mended: who differs is told, and a person replaces
-// the node that the others outvote.
+// partition (judge.go says how). A node that the others outvote hands the partition
+// over for repair. Partitions that a node knows to be damaged are reported, and not compared.
 //
 // Concurrency: all methods may be called together.
 // Invariant: replicas that have applied the same log never differ, whatever each of them has

@@ -28,11 +28,14 @@ const (
 // question asks for the partitions behind one.
 type question struct {
 	After *tsdb.PartitionKey `json:"after,omitempty"`
+	// Outvoted tells the node that it should compare now.
+	Outvoted bool `json:"outvoted,omitempty"`
 }
 
 type answer struct {
 	tsdb.Contents
-	Error string `json:"error,omitempty"`
+	Error  string `json:"error,omitempty"`
+	Damage string `json:"damage,omitempty"`
 }
 
 // Serve answers other nodes until ctx ends.
@@ -73,7 +76,10 @@ func (c *Comparer) answer(conn net.Conn) {
 	if json.NewDecoder(io.LimitReader(conn, questionMax)).Decode(&q) != nil {
 		return
 	}
-	var a answer
+	if q.Outvoted {
+		c.compareAfter(0)
+	}
+	a := answer{Damage: c.damage()}
 	var err error
 	if a.Contents, err = c.o.Source.Contents(q.After, pagePartitions); err != nil {
 		a.Error = err.Error()
@@ -82,21 +88,21 @@ func (c *Comparer) answer(conn net.Conn) {
 }
 
 // ask returns what another node has.
-func (c *Comparer) ask(ctx context.Context, address string, after *tsdb.PartitionKey) (tsdb.Contents, error) {
+func (c *Comparer) ask(ctx context.Context, address string, q question) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	conn, err := c.o.Dial(ctx, address)
 	if err != nil {
-		return tsdb.Contents{}, err
+		return answer{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	var a answer
-	if err = json.NewEncoder(conn).Encode(question{after}); err == nil {
+	if err = json.NewEncoder(conn).Encode(q); err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, answerMax)).Decode(&a)
 	}
 	if err == nil && a.Error != "" {
 		err = errors.New(a.Error)
 	}
-	return a.Contents, err
+	return a, err
 }

@@ -76,7 +76,7 @@ func judge(own side, others []side, keys []tsdb.PartitionKey, expiring func(tsdb
 // Unflushed. Of these they have the same samples once they have carried out the same deletions
 // and dropped neither. A digest tells the samples once all are in one sealed generation.
 func comparable(a, b *side, key tsdb.PartitionKey) (ofA, ofB string, ok bool) {
-	if a.Deleted != b.Deleted || key.Start < max(a.Horizon, b.Horizon) {
+	if a.Deleted != b.Deleted || key.Start < max(a.Horizon, b.Horizon) || slices.Contains(a.Damaged, key) || slices.Contains(b.Damaged, key) {
 		return "", "", false
 	}
 	inA, hasA := a.find(key)

@@ -35,6 +35,7 @@ const (
 	Incomplete     Cause = "incomplete"      // rows were left out earlier
 	Outvoted       Cause = "outvoted"        // most replicas have other rows
 	MissedDeletion Cause = "missed deletion" // it holds samples that were deleted
+	Discarded      Cause = "discarded"       // its unreadable rows were taken out of the store
 )
 
 // Partition names a tenant's partition with its windows.
@@ -53,6 +54,8 @@ type Damage struct {
 	Partition *Partition `json:"partition,omitempty"`
 	Files     []string   `json:"files,omitempty"` // in the store's folder
 	Reason    string     `json:"reason"`
+	// Unsound names the nodes that were outvoted too: they are no source.
+	Unsound []string `json:"unsound,omitempty"`
 }
 
 // keyFamilies follow from the log of the keyspaces alone, so a replica can give their rows.
@@ -125,7 +128,7 @@ func (d *Damage) joins(other *Damage) bool {
 const filesMax = 16
 
 // weights order the causes. Damage with two causes keeps the one that demands more of its repair.
-var weights = map[Cause]int{Incomplete: 1, Outvoted: 2, MissedDeletion: 3}
+var weights = map[Cause]int{Unreadable: 1, Outvoted: 2, Discarded: 3, MissedDeletion: 4}
 
 // absorb widens d by damage that joins it, and reports whether d has changed.
 func (d *Damage) absorb(other *Damage) (changed bool) {
@@ -143,9 +146,13 @@ func (d *Damage) absorb(other *Damage) (changed bool) {
 			changed = true
 		}
 	}
+	if len(other.Unsound) > 0 {
+		d.Unsound = other.Unsound
+	}
 	if weights[other.Cause] > weights[d.Cause] {
 		d.Cause, d.Reason = other.Cause, other.Reason
 		changed = true
 	}
-	return changed
+	// A partition is noted with each new mark, and a repair under way may have ended the last one.
+	return changed || d.Partition != nil
 }

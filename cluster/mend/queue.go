@@ -38,6 +38,7 @@ type Pending struct {
 	Damage
 	Name  string    `json:"what"`
 	Found time.Time `json:"found"`
+	Seen  time.Time `json:"seen"` // when it was last met
 	Tries int       `json:"tries"`
 	Error string    `json:"error,omitempty"` // of the last try
 
@@ -129,11 +130,12 @@ func (q *Queue) addLocked(d Damage) (changed bool) {
 		return q.addLocked(Damage{Kind: Store, Cause: d.Cause, Reason: fmt.Sprintf("more than %d places are damaged", pendingMax)})
 	}
 	if i < 0 {
-		q.pending = append(q.pending, &Pending{Damage: d, Name: d.What(), Found: q.o.Now()})
+		q.pending = append(q.pending, &Pending{Damage: d, Name: d.What(), Found: q.o.Now(), Seen: q.o.Now()})
 		q.o.Log.Error("damage found", "kind", d.Kind, "cause", d.Cause, "what", d.What(), "reason", d.Reason)
 		return true
 	}
 	p := q.pending[i]
+	p.Seen = q.o.Now()
 	if !p.absorb(&d) {
 		return false
 	}

@@ -22,6 +22,9 @@ var (
 	ErrWholeStore = errors.New("the whole store has to be copied")
 )
 
+// errLost ends the repair of damage that all replicas have alike, and have had for good.
+var errLost = errors.New("no replica has the data")
+
 // Stop is what a Repairer returns to have Run end with err, as when the node has to start anew.
 func Stop(err error) error { return stopped{err} }
 
@@ -87,9 +90,13 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) error {
 		if err == nil {
 			err = q.noteRemains(store, &before.Damage)
 		}
-		if err == nil {
+		switch {
+		case err == nil:
 			q.succeeded(p, before.version, source)
-		} else if ctx.Err() == nil {
+		case errors.Is(err, errLost):
+			q.forget(&before)
+			q.o.Log.Error("data is lost on all replicas, and answers say so", "what", before.Name)
+		case ctx.Err() == nil:
 			q.failed(p, err)
 		}
 	}
@@ -169,20 +176,5 @@ func (q *Queue) failed(p *Pending, err error) {
 	q.showLocked()
 	if q.unsaved {
 		q.logUnsaved(q.saveLocked())
-	}
-}
-
-// Forget drops the damage of which gone says that its rows have left the store, as by retention.
-// It is for a node that cannot repair.
-func (q *Queue) Forget(gone func(Damage) bool) {
-	for _, known := range q.Status().Pending {
-		if !gone(known.Damage) {
-			continue
-		}
-		q.mu.Lock()
-		q.pending = slices.DeleteFunc(q.pending, func(p *Pending) bool { return p.version == known.version && p.joins(&known.Damage) })
-		q.logUnsaved(q.commitLocked())
-		q.mu.Unlock()
-		q.o.Log.Info("damaged data has left the store", "what", known.Name)
 	}
 }

@@ -46,9 +46,7 @@ type ScrubOptions struct {
 	Files Files
 	// Rows checks some rows from a key on, queues their damage, and returns where to go on; nil
 	// at the end. It calls pace with the bytes that it reads.
-	Rows func(ctx context.Context, from []byte, pace func(bytes int) error) (next []byte, err error)
-	// Begin is called at the start of each pass, for the node's other files.
-	Begin    func()
+	Rows     func(ctx context.Context, from []byte, pace func(bytes int) error) (next []byte, err error)
 	Rate     int64         // bytes a second; 0: no limit
 	Interval time.Duration // between the starts of passes; 0: only on request
 }
@@ -172,7 +170,7 @@ func (s *scrubber) begin(ctx context.Context) error {
 	s.update(false, func(p *Progress) {
 		*p = Progress{Running: true, Passes: p.Passes, Began: s.q.o.Now(), Finished: p.Finished}
 	})
-	s.Begin()
+	s.q.removeOutvoted()
 	if err := s.note(s.Files.VerifyFiles(ctx)); err != nil {
 		return err
 	}

@@ -129,14 +129,27 @@ func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, don
 		}
 		r.log.Warn("deletion failed on this replica", "epoch", epoch, "try", try+1, "of", deletionTries, "error", err)
 	}
-	if err != nil {
-		r.log.Error("deletion given up on this replica, which has more samples than the others now: replace it", "epoch", epoch, "error", err)
-		if passed := r.db.PassDeletion(epoch); passed != nil {
-			r.log.Error("the next start tries the deletion again", "epoch", epoch, "error", passed)
-		}
-	}
 	if done != nil {
 		done <- deleted{report, err}
+	}
+	if err != nil {
+		r.giveUp(ctx, epoch, d, err)
+	}
+}
+
+// giveUp lets the log go on without a deletion. The database hides the partitions in its range
+// until they are repaired.
+func (r *Replica) giveUp(ctx context.Context, epoch uint64, d tsdb.Deletion, cause error) {
+	r.log.Error("deletion given up on this replica, which copies the partitions in its range from another", "epoch", epoch, "error", cause)
+	for {
+		err := r.db.PassDeletion(ctx, epoch, d, cause)
+		if err == nil || errors.Is(err, tsdb.ErrClosed) || ctx.Err() != nil {
+			return
+		}
+		r.log.Error("the deletion cannot be passed over yet, and flushes wait for it", "epoch", epoch, "error", err)
+		if !pause(ctx, deletionPause<<deletionTries) {
+			return
+		}
 	}
 }
 

@@ -24,7 +24,8 @@ compare samples hourly, and keys daily. Comparing keys reads all of them.
   varve cluster compare
   varve cluster compare --url=http://n2:7480 --json
 
-Exits with 1 if nodes differ, or if one cannot read its keys.
+Exits with 1 if nodes differ, if one cannot read its keys, or if one knows of damage.
+varve scrub looks for damage of samples.
 
 `
 
@@ -58,6 +59,7 @@ type comparison struct {
 		Outvoted   []string
 	}
 	Differing map[string]int
+	Damaged   map[string]string
 	Keys      *keysComparison // nil: the node is of an older version
 }
 
@@ -98,6 +100,8 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
 		return errors.New("nodes have different keys")
 	case keys != nil && len(keys.Unread) > 0:
 		return errors.New("nodes cannot read all their keys")
+	case len(found.Damaged) > 0:
+		return errors.New("nodes have damaged data")
 	}
 	return nil
 }
@@ -113,6 +117,9 @@ func (c *comparison) write(w io.Writer) error {
 			who = strings.Join(d.Outvoted, ", ") + " has other samples than the others"
 		}
 		fmt.Fprintf(w, "tenant %s, partition of %s: nodes differ, %s\n", terminal.Text(d.TenantName), time.UnixMilli(d.Start).UTC().Format(time.RFC3339), who)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Damaged)) {
+		fmt.Fprintf(w, "%s: %s\n", name, terminal.Text(c.Damaged[name]))
 	}
 	if c.Keys != nil {
 		c.Keys.write(w)

@@ -71,6 +71,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.clusterCommand(),
 		p.retentionCommand(),
 		p.healthCommand(),
+		p.scrubCommand(),
 		p.completionCommand(root),
 		p.manCommand(),
 		p.versionCommand(),

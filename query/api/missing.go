@@ -27,6 +27,10 @@ const (
 	paramDeny = "deny_partial_response"
 )
 
+// CutAtDamage is the key of a user value. With it an answer fails if it meets damage after its
+// first byte was sent, so that the client asks again: another replica has the data.
+type CutAtDamage struct{}
+
 // missing collects what an answer of samples lacks.
 type missing struct {
 	call *call
@@ -102,8 +106,11 @@ func (m *missing) send(from source, send func(source) error) error {
 	if gone := m.gone.String(); gone != "" {
 		header.Set(headerGone, gone)
 	}
+	cut := false
 	tell := func() error {
-		if damage := m.damage(); damage != "" {
+		if damage := m.damage(); damage != "" && cut {
+			return &incompleteError{damage}
+		} else if damage != "" {
 			header.Set(headerDamaged, damage)
 		}
 		if m.deny {
@@ -121,6 +128,7 @@ func (m *missing) send(from source, send func(source) error) error {
 	if body.done || len(header.Peek(headerDamaged)) > 0 {
 		return nil
 	}
+	cut = m.call.http.UserValue(CutAtDamage{}) != nil
 	return header.AddTrailer(headerDamaged)
 }
 

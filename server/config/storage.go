@@ -24,6 +24,8 @@ type Storage struct {
 	EpochAge       time.Duration
 	FutureBound    time.Duration
 	MonthCopies    bool
+	ScrubRate      uint64
+	ScrubInterval  time.Duration
 }
 
 // Sync says when a write is acknowledged: after its own fsync when Interval is
@@ -50,6 +52,10 @@ func (s *Storage) settings() []Setting {
 			value: durationValue{&s.FutureBound}},
 		{Name: "storage.month-copies", Default: "true", Live: true, Help: "Keep a merged copy of days with few samples a series, for faster queries over months. It takes up to as much disk space as those days. There are no copies while retention.size is set.",
 			value: boolValue{&s.MonthCopies}},
+		{Name: "storage.scrub-rate", Default: "10MiB", Help: "Bytes a second that the scrubber reads while it checks the store for damage; 0: no limit.",
+			value: sizeValue{&s.ScrubRate}},
+		{Name: "storage.scrub-interval", Default: "1w", Help: "How often the scrubber checks the whole store; 0: only on request.",
+			value: durationValue{&s.ScrubInterval}},
 	}
 }
 
@@ -60,6 +66,7 @@ func (s *Storage) validate(*Config) error {
 		check(wholeDays(s.PartitionWidth), "storage.partition-width is %s: use a divisor of a day (2h, 3h, 4h, 6h, 8h, 12h) or whole days", model.Duration(s.PartitionWidth)),
 		within("storage.epoch-age", s.EpochAge, 10*time.Second, 2*time.Hour),
 		within("storage.future-bound", s.FutureBound, time.Second, 10*365*24*time.Hour),
+		check(s.ScrubInterval == 0 || s.ScrubInterval >= time.Second, "storage.scrub-interval is %s: use at least 1s, or 0", model.Duration(s.ScrubInterval)),
 		check(s.Sync.Interval <= time.Minute, "storage.sync is an interval of %s: use at most 1m", model.Duration(s.Sync.Interval)),
 		check(s.Memory.Auto || s.Memory.Bytes >= 64<<20, "storage.memory is %s: use at least 64MiB, or auto", FormatSize(s.Memory.Bytes)),
 	)

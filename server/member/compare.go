@@ -20,6 +20,7 @@ func (m *Member) newComparer(db *tsdb.DB) *compare.Comparer {
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, compare.Protocol)
 		},
+		Damage: m.Damage().Err, Outvoted: func(p tsdb.PartitionKey, nodes []string) error { return m.mending.partitions.Outvoted(p, nodes) },
 		Current: func(ctx context.Context) error { return m.Barrier(ctx, join.GroupSamples) },
 		Tenant: func(id series.TenantID) string {
 			if t := m.known.ByID(id); t != nil {

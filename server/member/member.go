@@ -63,6 +63,7 @@ type Member struct {
 	settings settings // see settings.go
 	board    board    // see problems.go
 	comparer *compare.Comparer
+	mending  mending // see damage.go
 	keys     keysPart
 
 	leading leading // see group.go
@@ -172,7 +173,10 @@ func (m *Member) Samples() tsdb.SharedLog { return m.samples }
 func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (kv.Store, error) {
 	m.known = known
 	m.comparer = m.newComparer(db)
-	var err error
+	err := m.openMending(db)
+	if err != nil {
+		return nil, err
+	}
 	if m.values, err = strong.Open(m.host, join.GroupValues, m.store); err != nil {
 		return nil, err
 	}

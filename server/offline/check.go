@@ -68,7 +68,22 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	var generic uint64
-	families := map[byte]func(key, value []byte) error{
+	families := RowChecks()
+	families[keyspace.Generic] = func(_, value []byte) error {
+		generic++
+		return record.CheckRow(value, func(head []byte) error { return blob.Verify(store, head) })
+	}
+	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
+		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))
+	}})
+	report.Generic = generic
+	fmt.Fprint(c.Progress, "\r\x1b[K")
+	return report, err
+}
+
+// RowChecks returns the checks that look at one row alone, by family. They also suit a store in use.
+func RowChecks() map[byte]func(key, value []byte) error {
+	return map[byte]func(key, value []byte) error{
 		keyspace.Alertmanager: alertmanager.CheckRow,
 		keyspace.Rules:        rows.Check,
 		keyspace.Catalog:      space.CheckRow,
@@ -78,17 +93,8 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 		keyspace.Documents:    document.CheckRow,
 		keyspace.Policies:     policy.CheckRow,
 		keyspace.Revisions:    revision.CheckRow,
-		keyspace.Generic: func(_, value []byte) error {
-			generic++
-			return record.CheckRow(value, func(head []byte) error { return blob.Verify(store, head) })
-		},
+		keyspace.Generic:      func(_, value []byte) error { return record.CheckRow(value, func([]byte) error { return nil }) },
 	}
-	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
-		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))
-	}})
-	report.Generic = generic
-	fmt.Fprint(c.Progress, "\r\x1b[K")
-	return report, err
 }
 
 // writeCheck writes a report for a person.

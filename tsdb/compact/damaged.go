@@ -26,6 +26,10 @@ var errNotAside = errors.New("damaged rows cannot be set aside")
 // with rows that can be read behind it, or a deletion is carried out, of which no copy of
 // the rows may stay.
 func (s *Merge) leaveOut(in *Input, err error) error {
+	if repair := s.Pace.env.Repair; repair != nil && block.IsDamage(err) {
+		repair(in.Held.ID, err)
+		return err
+	}
 	if err == nil || !block.IsPartial(err) || s.Strict {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tsdb/block"
 )
 
 // Steps of a seal at which it looks around: whether it has to end, whether
@@ -59,6 +60,8 @@ type Env struct {
 	Ended func() error
 	// Incomplete is told of each input of which rows were left out.
 	Incomplete func()
+	// Repair, if set, is told of a damaged input instead. Then no rows are left out: the job fails.
+	Repair func(id block.ID, err error)
 
 	// Wanted is how many seals were asked for and have not ended: nothing pauses then.
 	Wanted  atomic.Int64

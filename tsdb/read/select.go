@@ -95,6 +95,8 @@ type generationReader struct {
 //
 // Damaged rows are left out at every step, and the answer has a warning (tolerate).
 func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, error) {
+	// A mark is set before its partition is hidden, and ends after the repair is in the view.
+	marked := s.Damages.Marked()
 	v, err := s.Views.Acquire()
 	if err != nil {
 		return nil, err
@@ -107,7 +109,8 @@ func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, e
 	oldest := max(horizon, expired.First)
 	q := &Querier{storage: s, view: v, tenant: tenant, mint: max(mint, oldest), maxt: maxt, asked: max(mint, horizon), now: now, expiry: expired}
 	q.collect()
-	for _, id := range s.Unreadable {
+	q.warnOfMarks(append(marked, s.Damages.Marked()...))
+	for _, id := range s.StillUnreadable() {
 		if id.Tenant == tenant && id.Resolution == block.Raw && id.Start <= q.maxt && id.Start+s.Width > q.mint {
 			q.warn(Damage{id, DamagedWhole})
 		}
@@ -189,6 +192,7 @@ func (q *Querier) warn(d Damage) bool {
 		q.warned = map[Damage]struct{}{}
 	}
 	q.warned[d] = struct{}{}
+	q.storage.Damages.warned.Add(1)
 	what := fmt.Sprintf("flush %d of %s", d.Flush, d.ID)
 	switch d.Flush {
 	case DamagedIndex:
@@ -197,8 +201,10 @@ func (q *Querier) warn(d Damage) bool {
 		what = d.ID.String()
 	case DamagedBefore:
 		what = fmt.Sprintf("a part of what %s was made of", d.ID)
+	case AwaitsRepair:
+		what = fmt.Sprintf("a part of the partition from %s, which awaits repair,", time.UnixMilli(d.ID.Start).UTC().Format(time.RFC3339))
 	}
-	q.warnings.Add(fmt.Errorf("incomplete answer: %s is damaged and left out", what))
+	q.warnings.Add(fmt.Errorf("incomplete answer: %s %s", what, DamageWarningEnd))
 	return true
 }
 

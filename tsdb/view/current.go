@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -12,6 +13,7 @@ import (
 // Current is the view that new readers get.
 type Current struct {
 	remover Remover
+	named   atomic.Int64 // generations that some view names
 
 	mu    sync.Mutex
 	view  *View               // nil once it is closed
@@ -57,10 +59,21 @@ func (c *Current) Release(v *View) {
 		}
 	}
 	for _, g := range v.held() {
-		if g.refs.Add(-1) == 0 && g.Dropped.Load() {
+		if g.refs.Add(-1) > 0 {
+			continue
+		}
+		c.named.Add(-1)
+		if g.Dropped.Load() {
 			c.remover.Remove(g.Generation)
 		}
 	}
+}
+
+// Lingering reports whether an older view still names a generation that the current one lacks.
+func (c *Current) Lingering() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.view != nil && c.named.Load() > int64(len(c.view.held()))
 }
 
 // WithoutEpochs gives v back, and returns a view of some of its generations alone. A long job
@@ -93,7 +106,9 @@ func (c *Current) Swap(change func(*View)) {
 		c.alive[e.ID] = struct{}{}
 	}
 	for _, g := range next.held() {
-		g.refs.Add(1)
+		if g.refs.Add(1) == 1 {
+			c.named.Add(1)
+		}
 	}
 	c.view = next
 	c.mu.Unlock()

@@ -113,3 +113,27 @@ func (v *View) Set(g block.Generation) *Generation {
 	*list = slices.Insert(*list, i, added)
 	return added
 }
+
+// Remove takes those of a partition's generations out of the view that goes names, with the months
+// that copy them, and returns them. The flushed epoch goes too: it may hold the same samples.
+func (v *View) Remove(p Partition, goes func(*Generation) bool) (removed []*Generation) {
+	for _, list := range []*[]*Generation{&v.Generations, &v.Derived} {
+		*list = slices.DeleteFunc(*list, func(g *Generation) bool {
+			if g.Partition() != p || !goes(g) {
+				return false
+			}
+			removed = append(removed, g)
+			return true
+		})
+	}
+	for _, m := range v.Months {
+		if slices.ContainsFunc(m.Sources, func(g *Generation) bool { return g.Partition() == p }) {
+			m.Dropped.Store(true)
+		}
+	}
+	v.Epochs = slices.DeleteFunc(v.Epochs, func(e *Epoch) bool { return e.Flushed })
+	return removed
+}
+
+// Named reports whether some view names the generation.
+func (g *Generation) Named() bool { return g.refs.Load() > 0 }

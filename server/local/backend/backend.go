@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -44,6 +45,10 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 	if len(result.Warnings) > 0 {
 		warnings, _ = result.Warnings.AsStrings(text, 0, 0)
 		slices.Sort(warnings)
+	}
+	// A replica stores no result of damaged data: it hands over, and another one evaluates.
+	if i := slices.IndexFunc(warnings, func(w string) bool { return strings.HasSuffix(w, tsdb.DamageWarningEnd) }); i >= 0 && r.DB.Repairs() {
+		return nil, 0, nil, errors.New(warnings[i])
 	}
 	read := result.Work.Decoded + result.Work.Windows
 	switch v := result.Value.(type) {

@@ -1,0 +1,204 @@
+package mend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"golang.org/x/time/rate"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// Peer is another node.
+type Peer struct{ Name, Address string }
+
+// PartitionStore is the store below the database.
+type PartitionStore interface {
+	Tables
+	kv.SpaceUser
+}
+
+// PartitionOptions say what is repaired, and from where.
+type PartitionOptions struct {
+	DB    *tsdb.DB
+	Store PartitionStore
+	// Peers returns the other members that are up, and whether those are all.
+	Peers func() (up []Peer, all bool)
+	Dial  func(ctx context.Context, address string) (net.Conn, error)
+	// Unfit returns why this node must neither change its samples nor give them to others, or nil.
+	Unfit func() error
+	// Rate bounds the bytes a second that this node sends; 0: no limit.
+	Rate int64
+}
+
+// Partitions repairs this node's samples from other replicas, and is their source in turn.
+type Partitions struct {
+	o     PartitionOptions
+	queue *Queue
+	rate  *rate.Limiter
+}
+
+// causes are those of the flaws that a database tells of.
+var causes = map[tsdb.Flaw]Cause{
+	tsdb.Unreadable: Unreadable, tsdb.Incomplete: Incomplete, tsdb.MissedDeletion: MissedDeletion, tsdb.Discarded: Discarded,
+}
+
+// Watch queues the damage that db finds, before the database's jobs run. It first sets the marks of
+// an earlier process again. With repairs the database expects other replicas to have its data.
+func (q *Queue) Watch(db *tsdb.DB, repairs bool) error {
+	earlier := q.Status().Pending
+	err := db.Watch(tsdb.Watcher{Repairs: repairs, Found: func(p tsdb.PartitionKey, flaw tsdb.Flaw, reason error) error {
+		text, _, _ := strings.Cut(reason.Error(), "\n")
+		return q.Note(Damage{Kind: Samples, Cause: causes[flaw], Partition: (*Partition)(&p), Reason: text})
+	}})
+	for _, d := range earlier {
+		switch p := (*tsdb.PartitionKey)(d.Partition); {
+		case p == nil:
+		case d.Cause == MissedDeletion:
+			err = errors.Join(err, db.Hide(*p, tsdb.MissedDeletion, errors.New(d.Reason)))
+		case d.Cause == Discarded:
+			err = errors.Join(err, db.Hide(*p, tsdb.Discarded, errors.New(d.Reason)))
+		case repairs:
+			db.Mark(*p)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("mark damaged partitions: %w", err)
+	}
+	return nil
+}
+
+// NewPartitions registers the repairer of samples with q.
+func NewPartitions(q *Queue, o PartitionOptions) *Partitions {
+	const burstBytes = 1 << 20
+	r := &Partitions{o: o, queue: q, rate: rate.NewLimiter(rate.Inf, burstBytes)}
+	if o.Rate > 0 {
+		r.rate.SetLimit(rate.Limit(o.Rate))
+	}
+	q.Handle(Samples, r.repair)
+	return r
+}
+
+// Outvoted queues a partition of which most replicas have other samples. Nodes are all those that
+// differ from most.
+func (r *Partitions) Outvoted(p tsdb.PartitionKey, nodes []string) error {
+	r.o.DB.Mark(p)
+	return r.queue.Note(Damage{Kind: Samples, Cause: Outvoted, Partition: (*Partition)(&p), Unsound: nodes, Reason: "most replicas have other samples"})
+}
+
+func (r *Partitions) repair(ctx context.Context, d Damage) (source string, err error) {
+	if err := r.o.Unfit(); err != nil {
+		return "", fmt.Errorf("%w: %w", ErrWait, err)
+	}
+	if d.Partition == nil {
+		source, err = r.removeTables(ctx, &d)
+	} else {
+		source, err = r.replace(ctx, &d)
+	}
+	if errors.Is(err, tsdb.ErrBusy) || errors.Is(err, kv.ErrFull) {
+		err = fmt.Errorf("%w: %w", ErrWait, err)
+	}
+	return source, err
+}
+
+// fromAny calls try with each peer until one is a source.
+func (r *Partitions) fromAny(d *Damage, try func(Peer) error) (source string, err error) {
+	var reasons []string
+	peers, allIncomplete := r.o.Peers()
+	for _, peer := range peers {
+		if slices.Contains(d.Unsound, peer.Name) {
+			continue
+		}
+		err := try(peer)
+		if !errors.Is(err, errSource) {
+			return peer.Name, err
+		}
+		allIncomplete = allIncomplete && errors.Is(err, tsdb.ErrIncomplete)
+		reasons = append(reasons, fmt.Sprintf("%s gives %v", peer.Name, err))
+	}
+	if allIncomplete && d.Cause == Incomplete {
+		return "", errLost
+	}
+	if len(reasons) == 0 {
+		reasons = []string{"no other node is up"}
+	}
+	return "", fmt.Errorf("%w: there is no sound source: %s", ErrWait, strings.Join(reasons, "; "))
+}
+
+// replace fetches a partition.
+func (r *Partitions) replace(ctx context.Context, d *Damage) (source string, err error) {
+	p := tsdb.PartitionKey(*d.Partition)
+	source, err = r.fromAny(d, func(peer Peer) error {
+		return r.o.DB.Repair(ctx, p, func(need tsdb.Standing, begin func(tsdb.Manifest) error, row func(key, value []byte) error) error {
+			err := r.ask(ctx, peer.Address, question{Partition: p, Need: need}, begin, row)
+			if err == nil && d.Cause == Outvoted {
+				err = r.keepOutvoted(ctx, p)
+			}
+			return err
+		})
+	})
+	if errors.Is(err, errLost) {
+		r.o.DB.Unmark(p)
+	}
+	if block.IsDamage(err) && r.queue.HasRows([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1}) {
+		err = fmt.Errorf("%w: a damaged table has to leave the store first: %w", ErrWait, err)
+	}
+	return source, err
+}
+
+// rewriteBytesMax bounds the rows that are written anew to get rid of a table: flushes wait for it.
+const rewriteBytesMax = 1 << 30
+
+// removeTables takes damaged tables out of the store. Before it does, it hides and queues the
+// partitions that they cost, and makes sure that another replica can read each of them.
+func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string, err error) {
+	if gone, err := d.FilesGone(r.o.Store); gone || err != nil {
+		return "", err
+	}
+	if size, err := r.o.Store.Usage(d.Lower, d.Upper); err == nil && size > rewriteBytesMax {
+		return "", fmt.Errorf("%w: the table lies over %d bytes of rows, more than %d", ErrWholeStore, size, rewriteBytesMax)
+	}
+	if err := r.o.DB.Recovered(ctx); err != nil {
+		return "", err
+	}
+	damaged, err := r.o.DB.DamagedIn(ctx, d.Lower, d.Upper)
+	if err != nil {
+		return "", err
+	}
+	need, err := r.o.DB.Standing()
+	if err != nil {
+		return "", err
+	}
+	for _, p := range damaged {
+		source, err = r.fromAny(d, func(peer Peer) error {
+			begin, row := func(tsdb.Manifest) error { return nil }, func(_, _ []byte) error { return nil }
+			return r.ask(ctx, peer.Address, question{Partition: p, Need: need, Probe: true}, begin, row)
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	for _, p := range damaged {
+		if err := r.o.DB.Hide(p, tsdb.Discarded, errors.New(d.Reason)); err != nil {
+			return "", err
+		}
+	}
+	return source, r.o.DB.RewriteRows(ctx, d.Lower, d.Upper)
+}
+
+// FilesGone reports whether the damage is of tables, and all of them have left the store.
+func (d *Damage) FilesGone(store Tables) (bool, error) {
+	for _, file := range d.Files {
+		if rows, err := store.RowsIn(file); err != nil || len(rows) > 0 {
+			return false, err
+		}
+	}
+	return len(d.Files) > 0 && len(d.Files) < filesMax && len(d.Upper) > 0, nil
+}
