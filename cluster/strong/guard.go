@@ -72,6 +72,7 @@ type Guard struct {
 
 	mu         sync.Mutex             // held to change distrusted
 	distrusted atomic.Pointer[[]Span] // nil: none
+	doubter    atomic.Pointer[func(key []byte, cause error) bool]
 }
 
 func newGuard(base kv.Store, alone func() bool) *Guard {
@@ -93,7 +94,31 @@ func (g *Guard) Snapshot() kv.Snapshot {
 // Close does nothing: the store below has other users.
 func (*Guard) Close() error { return nil }
 
-// Distrust makes reads of a span fail until its rows are replaced.
+// OnDoubt has Doubt call distrusts, which reports whether it has called Distrust for the row.
+func (g *Guard) OnDoubt(distrusts func(key []byte, cause error) bool) { g.doubter.Store(&distrusts) }
+
+// Doubt is for a data model that has read a row and cannot use it. After nil the model may skip
+// the row, as on a single node. After an error, whatever it goes on to write is refused.
+func (g *Guard) Doubt(key []byte, cause error) error {
+	if distrusts := g.doubter.Load(); distrusts == nil || g.alone() || !(*distrusts)(key, cause) {
+		return nil
+	}
+	return &DamagedError{cause.Error()}
+}
+
+// trusted returns nil if all that was read since an era can be relied on.
+func (g *Guard) trusted(era uint64) error {
+	if g.distrusted.Load() != nil { // first: a replacement raises the era before it ends the distrust
+		return errDistrusted
+	}
+	if era%2 != 0 || era != g.era.Load() {
+		return errReplaced
+	}
+	return nil
+}
+
+// Distrust makes reads of a span fail until its rows are replaced. Meanwhile this node decides
+// no write.
 func (g *Guard) Distrust(s Span) {
 	g.changeDistrusted(func(all []Span) []Span {
 		if slices.ContainsFunc(all, func(other Span) bool { return other.Covers(s) }) {
@@ -103,20 +128,28 @@ func (g *Guard) Distrust(s Span) {
 	})
 }
 
+// Trust takes back Distrust of all that lies within a span.
+func (g *Guard) Trust(s Span) {
+	g.changeDistrusted(func(all []Span) []Span { return slices.DeleteFunc(all, s.Covers) })
+}
+
+// Distrusted returns the spans that await their replacement. Callers must not change them.
+func (g *Guard) Distrusted() []Span {
+	if all := g.distrusted.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
 // Distrusts reports whether Distrust has named a key in [lower, upper).
 func (g *Guard) Distrusts(lower, upper []byte) bool {
-	all := g.distrusted.Load()
-	return all != nil && slices.ContainsFunc(*all, func(s Span) bool { return s.Overlaps(lower, upper) })
+	return slices.ContainsFunc(g.Distrusted(), func(s Span) bool { return s.Overlaps(lower, upper) })
 }
 
 func (g *Guard) changeDistrusted(change func([]Span) []Span) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var all []Span
-	if before := g.distrusted.Load(); before != nil {
-		all = slices.Clone(*before)
-	}
-	if all = change(all); len(all) == 0 {
+	if all := change(slices.Clone(g.Distrusted())); len(all) == 0 {
 		g.distrusted.Store(nil)
 	} else {
 		g.distrusted.Store(&all)
@@ -150,7 +183,7 @@ func (v *view) current() bool { return !v.pinned || v.era%2 == 0 && v.era == v.g
 
 // Get implements kv.Reader.
 func (v *view) Get(key []byte) ([]byte, error) {
-	if all := v.guard.distrusted.Load(); all != nil && slices.ContainsFunc(*all, func(s Span) bool { return s.Has(key) }) {
+	if slices.ContainsFunc(v.guard.Distrusted(), func(s Span) bool { return s.Has(key) }) {
 		return nil, errDistrusted
 	}
 	value, err := v.rows.Get(key)
@@ -216,11 +249,14 @@ func (l *Lease) Check(spans ...Span) error {
 func (l *Lease) Apply(b *kv.Batch, d kv.Durability) error {
 	l.guard.replacing.RLock()
 	defer l.guard.replacing.RUnlock()
-	if !l.current() {
-		return errReplaced
+	if err := l.guard.trusted(l.era); err != nil {
+		return err
 	}
 	return l.guard.base.Apply(b, d)
 }
+
+// Doubt is that of the Guard.
+func (l *Lease) Doubt(key []byte, cause error) error { return l.guard.Doubt(key, cause) }
 
 // Snapshot implements kv.Store.
 func (l *Lease) Snapshot() kv.Snapshot {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -131,13 +130,7 @@ func (h *Hold) Replace(ctx context.Context, index uint64, spans []Span, switchRo
 		return err
 	}
 	m := h.store.machine
-	if observer := m.observer.Load(); observer != nil {
-		var b kv.Batch
-		for _, s := range spans {
-			b.DeleteRange(s.Lower, s.Upper)
-		}
-		defer (*observer)(&b)()
-	}
+	defer m.observeDeletion(spans)()
 	g := m.guard
 	g.replacing.Lock()
 	defer g.replacing.Unlock()
@@ -146,10 +139,30 @@ func (h *Hold) Replace(ctx context.Context, index uint64, spans []Span, switchRo
 	if err := switchRows(); err != nil {
 		return err
 	}
-	g.changeDistrusted(func(all []Span) []Span {
-		return slices.DeleteFunc(all, func(one Span) bool {
-			return slices.ContainsFunc(spans, func(s Span) bool { return s.Covers(one) })
-		})
-	})
+	for _, s := range spans {
+		g.Trust(s)
+	}
 	return nil
+}
+
+// Distrust is that of the Guard, and empties the caches too. No read may be under way in its
+// goroutine.
+func (s *Store) Distrust(spans []Span) {
+	defer s.machine.observeDeletion(spans)()
+	for _, one := range spans {
+		s.machine.guard.Distrust(one)
+	}
+}
+
+// observeDeletion shows observers a batch that deletes the spans.
+func (m *machine) observeDeletion(spans []Span) (done func()) {
+	observer := m.observer.Load()
+	if observer == nil {
+		return func() {}
+	}
+	var b kv.Batch
+	for _, s := range spans {
+		b.DeleteRange(s.Lower, s.Upper)
+	}
+	return (*observer)(&b)
 }

@@ -41,6 +41,9 @@ func (s *Store) Group() *log.Group { return s.group }
 // Guard returns the store below, with reads that fail at damage.
 func (s *Store) Guard() *Guard { return s.machine.guard }
 
+// Doubt is that of the Guard.
+func (s *Store) Doubt(key []byte, cause error) error { return s.machine.guard.Doubt(key, cause) }
+
 // Observe calls observer before each batch that this node applies, and done after it.
 func (s *Store) Observe(observer func(*kv.Batch) (done func())) { s.machine.observer.Store(&observer) }
 
@@ -130,16 +133,22 @@ func (s *Store) Pace() (wait func()) {
 // The entry of such a batch names the term in which this node leads, and has applied all of
 // earlier terms. An entry that gets into the log under another term is void. Writers of
 // one term are all on this node: they exclude each other by locks.
-func (s *Store) Fence() kv.Store { return fenced{s, s.machine.leads.Load()} }
+func (s *Store) Fence() kv.Store {
+	return fenced{s, s.machine.leads.Load(), s.machine.guard.era.Load()}
+}
 
 type fenced struct {
 	*Store
 	term uint64
+	era  uint64 // of the Guard
 }
 
 func (f fenced) Apply(batch *kv.Batch, _ kv.Durability) error {
 	if f.term == 0 {
 		return fmt.Errorf("replicate batch: %w", kv.ErrNotLeader)
+	}
+	if err := f.machine.guard.trusted(f.era); err != nil {
+		return fmt.Errorf("replicate batch: %w", err)
 	}
 	if len(batch.Ops()) == 0 {
 		return f.confirm()

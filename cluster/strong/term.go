@@ -13,12 +13,13 @@ import (
 type Term struct {
 	store  *Store
 	number uint64
+	era    uint64 // of the Guard
 }
 
 // BeginTerm returns once this node has applied every batch that can still be committed, even
 // one that an earlier Term gave up waiting for. Only the leader can: kv.ErrNotLeader.
 func (s *Store) BeginTerm(ctx context.Context) (*Term, error) {
-	t := &Term{s, s.machine.leads.Load()}
+	t := &Term{s, s.machine.leads.Load(), s.machine.guard.era.Load()}
 	if t.number == anyTerm {
 		return nil, fmt.Errorf("begin term: %w", kv.ErrNotLeader)
 	}
@@ -37,6 +38,9 @@ func (t *Term) Room() error { return t.store.group.Room() }
 // Commit makes batch durable on a majority and applies it here. The batch has to fit one entry.
 // Success also proves that no other node has led before the call; an empty batch asks only that.
 func (t *Term) Commit(ctx context.Context, batch *kv.Batch) error {
+	if err := t.store.machine.guard.trusted(t.era); err != nil {
+		return err
+	}
 	if len(batch.Ops()) > 0 {
 		return t.propose(ctx, batch)
 	}

@@ -107,7 +107,11 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 		}
 		found, err := r.examine(ctx)
 		if errors.Is(err, kv.ErrCorrupt) {
-			r.collection.store.damaged(r.collection.documentKey(r.id), err)
+			key := r.collection.documentKey(r.id)
+			if err := r.collection.store.rows.Doubt(key, err); err != nil {
+				return false, err
+			}
+			r.collection.store.damaged(key, err)
 			r.damaged++
 			continue
 		}

@@ -39,7 +39,16 @@ func CheckRow(key, value []byte) error {
 	return rows.Check(key[prefixBytes:], value)
 }
 
+// doubter is the store of a cluster's member. After an error from Doubt it refuses checkpoints,
+// and Replicas refuses commits, so nothing that follows from the damage is stored or answered.
+type doubter interface {
+	Doubt(key []byte, cause error) error
+}
+
 func (o *Options) damaged(key []byte, err error) {
+	if o.doubter != nil && o.doubter.Doubt(append([]byte{keyspace.Structures}, key...), err) != nil {
+		return
+	}
 	if o.Counters.DamagedRows.Add(1) <= damageLoggedMax {
 		o.Log.Error("damaged row of a memory keyspace is skipped", "key", fmt.Sprintf("%.128q", key), "error", err)
 	}

@@ -19,6 +19,7 @@ import (
 // Checkpoint folds the log of a store without a Set into its rows. Followers call it while
 // their log grows.
 func Checkpoint(ctx context.Context, store kv.Store, o Options) error {
+	o.doubter, _ = store.(doubter)
 	_, err := checkpointAll(ctx, store, o.withDefaults())
 	return err
 }

@@ -67,6 +67,7 @@ type Options struct {
 	Log      *slog.Logger
 
 	repairs repairQueue // of the Set that checkpoints
+	doubter doubter     // nil on a single node
 }
 
 func (o Options) withDefaults() Options {
@@ -139,6 +140,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	if len(o.Policies) > DatabasesMax {
 		return nil, fmt.Errorf("%d databases, the limit is %d", len(o.Policies), DatabasesMax)
 	}
+	o.doubter, _ = store.(doubter)
 	last, err := checkpointAll(context.Background(), store, o)
 	if err != nil {
 		return nil, err

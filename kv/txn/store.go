@@ -67,6 +67,15 @@ func (s *Store) Rows() kv.Store { return s.rows }
 // Leads reports whether this node may write now, as far as it knows.
 func (s *Store) Leads() bool { return s.replicated == nil || s.replicated.Leads() }
 
+// Doubt tells a cluster's member of a row that was read and cannot be used. After nil the caller
+// may skip the row. After an error another node has to answer, and transactions that have begun fail.
+func (s *Store) Doubt(key []byte, cause error) error {
+	if member, ok := s.rows.(interface{ Doubt([]byte, error) error }); ok {
+		return member.Doubt(key, cause)
+	}
+	return nil
+}
+
 // Update runs change once, in the caller's goroutine, after the earlier transactions of the
 // lane. If change returns nil, its writes are durable when Update returns. Otherwise they are
 // dropped, and Update returns that error as it is.

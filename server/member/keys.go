@@ -38,14 +38,18 @@ func (m *Member) openKeys() error {
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, spans.Protocol)
 		},
-		Outvoted: func(s strong.Span) {
-			queue.NoteRows(s.Lower, s.Upper, mend.Outvoted, "most nodes have other keys")
+		Damaged: func(s strong.Span, outvoted bool, reason string) {
+			cause := mend.Unreadable
+			if outvoted {
+				cause = mend.Outvoted
+			}
+			queue.NoteRows(s.Lower, s.Upper, cause, reason)
 		},
 		Undecided: func(text string) { m.SetProblem(problemKeys, text) },
 	})
 	for _, p := range queue.Status().Pending { // of the last process
 		if p.Kind == mend.Keys && p.Cause == mend.Outvoted {
-			spans.Distrust(m.Rows(), strong.Span{Lower: p.Lower, Upper: p.Upper})
+			m.keys.keeper.Distrust(strong.Span{Lower: p.Lower, Upper: p.Upper})
 		}
 	}
 	queue.Handle(mend.Keys, m.repairKeys)

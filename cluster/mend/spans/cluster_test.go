@@ -186,7 +186,7 @@ func (n *node) options(t *testing.T, dial func(context.Context, string) (net.Con
 	return Options{
 		Name: n.name, Cluster: "c", Store: n.store, Disk: n.disk, Dial: dial, Folder: t.TempDir(),
 		Now: time.Now, Log: slog.New(slog.DiscardHandler), Upgraded: func() error { return nil },
-		Outvoted: func(s strong.Span) {
+		Damaged: func(s strong.Span, _ bool, _ string) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.outvoted = append(n.outvoted, s)

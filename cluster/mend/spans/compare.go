@@ -228,8 +228,8 @@ func (k *Keeper) obey(v verdict) {
 			k.o.Log.Error("nodes have different keys, and no majority agrees: nothing is changed", "holds", d.Holds, "span", d.String(), "digests", d.Digests)
 		case slices.Contains(d.Outvoted, k.o.Name):
 			k.o.Log.Error("this node has other keys than the majority, and replaces them", "holds", d.Holds, "span", d.String(), "digests", d.Digests)
-			Distrust(k.o.Store.Guard(), d.Span)
-			k.o.Outvoted(d.Span)
+			k.Distrust(d.Span)
+			k.o.Damaged(d.Span, true, "most nodes have other keys")
 		}
 	}
 	if len(undecided) == 0 {

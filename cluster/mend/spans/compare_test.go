@@ -47,7 +47,7 @@ func TestOutvotedReplicaRepairsItselfAndKeepsItsRowsForAWeek(t *testing.T) {
 		files, err := filepath.Glob(filepath.Join(odd.o.Folder, "*"))
 		must(t, err)
 		for _, age := range []time.Duration{keptFor - time.Minute, keptFor} {
-			later := New(Options{Folder: odd.o.Folder, Now: func() time.Time { return time.Now().Add(age) }})
+			later := Keeper{o: Options{Folder: odd.o.Folder, Now: func() time.Time { return time.Now().Add(age) }}}
 			later.removeOldFiles()
 			if kept, _ := os.ReadFile(files[0]); (string(kept) == `{"key":"S2E=","value":"d3Jvbmc="}`+"\n") != (age < keptFor) {
 				t.Errorf("after %s the file has %q", age, kept)
@@ -103,7 +103,7 @@ func TestLeaderComparesByItselfOnceAllAreUpgraded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := start(t)
 		nodes[2].spoil(t, "Ja", []byte("stray"))
-		old := New(Options{Upgraded: func() error { return os.ErrInvalid }})
+		old := Keeper{o: Options{Upgraded: func() error { return os.ErrInvalid }}}
 		if r, err := old.compareAsLeader(t.Context()); err != nil || r.Skipped == "" {
 			t.Errorf("with an old member: %+v, %v", r, err)
 		}

@@ -37,8 +37,8 @@ type Options struct {
 	Dial    func(ctx context.Context, address string) (net.Conn, error)
 	// Upgraded returns nil if all members know digests.
 	Upgraded func() error
-	// Outvoted asks for a call of Repair.
-	Outvoted func(strong.Span)
+	// Damaged asks for a call of Repair.
+	Damaged func(s strong.Span, outvoted bool, reason string)
 	// Undecided says in which way this node differs from others without a majority; empty: in none.
 	Undecided func(text string)
 	// Folder takes the outvoted rows.
@@ -55,11 +55,14 @@ type Keeper struct {
 	mu       sync.Mutex
 	hashing  *hashing // the last one; nil: none yet
 	digestAt time.Time
+	doubts   doubts
 }
 
 // New returns a Keeper. It needs Run.
 func New(o Options) *Keeper {
-	return &Keeper{o: o, comparing: make(chan struct{}, 1)}
+	k := &Keeper{o: o, comparing: make(chan struct{}, 1), doubts: doubts{rows: map[string]bool{}}}
+	o.Store.Guard().OnDoubt(k.doubt)
+	return k
 }
 
 const (
@@ -84,6 +87,9 @@ func (k *Keeper) Run(ctx context.Context, questions net.Listener) {
 	defer questions.Close()
 	for pause(ctx, dueLook) {
 		k.removeOldFiles()
+		for _, s := range k.o.Store.Guard().Distrusted() { // a repair that was ending may have taken the first request for its own
+			k.o.Damaged(s, false, "its rows may differ from those of the other nodes")
+		}
 		k.mu.Lock()
 		due := k.o.Now().Sub(k.digestAt) >= every
 		k.mu.Unlock()
@@ -198,11 +204,9 @@ func unit(s strong.Span) ([]strong.Span, error) {
 }
 
 // Distrust makes reads fail of what Repair replaces for s.
-func Distrust(g *strong.Guard, s strong.Span) {
+func (k *Keeper) Distrust(s strong.Span) {
 	spans, _ := unit(s) // other rows are not read through a span
-	for _, one := range spans {
-		g.Distrust(one)
-	}
+	k.o.Store.Distrust(spans)
 }
 
 // describe names what a span holds, for people.

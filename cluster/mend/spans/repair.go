@@ -22,6 +22,9 @@ import (
 // ErrNoSource means that no other node gave the rows. Nothing was changed.
 var ErrNoSource = errors.New("no other node has a sound copy of these keys")
 
+// errDoubts is what a source answers for a span that it distrusts. It travels as text.
+var errDoubts = errors.New("its own copy needs a repair")
+
 const (
 	// A frame ends behind the row that takes it above rowsFrameBytes; a table likewise.
 	rowsFrameBytes = 1 << 20
@@ -39,6 +42,7 @@ func (k *Keeper) Repair(ctx context.Context, s strong.Span, outvoted bool) (sour
 		return "", err
 	}
 	var refusals []string
+	allDoubt := !outvoted
 	for _, p := range k.members() {
 		if p.Name == k.o.Name {
 			continue
@@ -51,6 +55,12 @@ func (k *Keeper) Repair(ctx context.Context, s strong.Span, outvoted bool) (sour
 			return "", err
 		}
 		refusals = append(refusals, p.Name+": "+err.Error())
+		allDoubt = allDoubt && err.Error() == errDoubts.Error()
+	}
+	if allDoubt { // each node waits for the others, so one has to give way
+		for _, one := range spans {
+			k.o.Store.Guard().Trust(one)
+		}
 	}
 	return "", fmt.Errorf("%w (%s)", ErrNoSource, cmp.Or(strings.Join(refusals, "; "), "there is none"))
 }
@@ -100,6 +110,9 @@ func (k *Keeper) sendRows(ctx context.Context, l *link, r rowsRequest) error {
 	spans, err := unit(r.Span)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(spans, func(s strong.Span) bool { return k.o.Store.Guard().Distrusts(s.Lower, s.Upper) }) {
+		return errDoubts
 	}
 	if family(keyspace.Blobs).Covers(r.Span) && k.o.Disk.Low() {
 		return errors.New("its disk is full, so it may have dropped large values ahead of the log")
