@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -68,7 +70,7 @@ func flipIn(t *testing.T, families ...byte) func(*pebblekv.Store, string) {
 	}
 }
 
-// keysAgree waits until all nodes can read the same keys, and one of them has repaired spans only.
+// keysAgree waits until all nodes can read the same keys, and n has repaired spans without a copy of the store.
 func keysAgree(n *testNode) {
 	n.t.Helper()
 	n.answers(`"nodes":["a","b","c"],"absent":{},"spans":7,"unread":{},"differences":[]}`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
@@ -88,33 +90,34 @@ func TestDamagedKeysAreNeverAbsentAndAreRepaired(t *testing.T) {
 	first := c.nodes[0]
 	first.answered(201, "PUT", "/kv/v1/plain/key", "value")
 	first.answered(201, "PUT", "/kv/docs/things/one", `{"n":1}`)
+	client := first.redis()
 	for i := range 20 {
-		first.redis().want(fmt.Sprint("SET k", i, " ", strings.Repeat("x", 300)), "OK")
+		client.want(fmt.Sprint("SET k", i, " ", strings.Repeat("x", 300)), "OK")
 	}
 	reads := map[string]string{"/kv/v1/plain/key": "value", "/kv/docs/things/one": `"n":1`, "/kv/docs/things/_count": "1"}
 	for _, n := range c.nodes {
 		n.get("/kv/v1/plain/key").want(t, "a read", 200, "value")
 	}
 
+	right := func(a answer, text string) (refusal string) {
+		if a.code == 503 {
+			return a.body
+		}
+		a.want(t, "a read", 200, text)
+		return ""
+	}
 	for _, node := range []int{1, 2} { // so one of them has to take the lead
 		c.inStore(node, flipIn(t, keyspace.Structures, keyspace.Generic, keyspace.Documents)).awaitReady()
 	}
 	c.restart(0, func(*config.Config) {})
 	for _, n := range c.nodes[1:] {
 		for path, text := range reads {
-			eventually(t, path, func() string {
-				a := n.get(path)
-				if a.code != 503 {
-					a.want(t, path, 200, text)
-					return ""
-				}
-				return a.body
-			})
+			eventually(t, path, func() string { return right(n.get(path), text) })
 		}
 		for i := range 20 {
 			eventually(t, "a key in memory", func() string {
 				problem := n.redis().lacks(fmt.Sprint("STRLEN k", i), "300")
-				if strings.Contains(problem, "<nil>") && !strings.Contains(problem, "ERR") && !strings.Contains(problem, "DOWN") && !strings.Contains(problem, "TRYAGAIN") {
+				if strings.Contains(problem, "<nil>") && !strings.Contains(problem, "repair") && !strings.Contains(problem, "TRYAGAIN") {
 					t.Fatal(problem)
 				}
 				return problem
@@ -124,15 +127,22 @@ func TestDamagedKeysAreNeverAbsentAndAreRepaired(t *testing.T) {
 	keysAgree(c.nodes[1])
 	keysAgree(c.nodes[2])
 
-	// A row that is gone without a trace is found by its digest.
+	// The store cannot tell of these: a document is garbled, and a key is gone without a trace.
 	n := c.inStore(2, func(store *pebblekv.Store, _ string) {
 		var b kv.Batch
 		b.DeleteRange([]byte{keyspace.Generic}, []byte{keyspace.Generic + 1})
-		if err := store.Apply(&b, kv.Sync); err != nil {
-			t.Fatal(err)
+		err := kv.Walk(store, []byte("Jc"), []byte("Jd"), nil, func(key, _ []byte) bool {
+			if bytes.Contains(key, []byte("one")) {
+				b.Set(bytes.Clone(key), []byte("garbled"))
+			}
+			return true
+		})
+		if err := errors.Join(err, store.Apply(&b, kv.Sync)); err != nil || len(b.Ops()) != 2 {
+			t.Fatal(err, b.Ops())
 		}
 	}).awaitReady()
+	n.answers(`"n":1`, func() answer { return n.get("/kv/docs/things") })
 	n.answers(`"outvoted":["c"]`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
-	n.get("/kv/v1/plain/key").want(t, "a read at the outvoted node", 200, "value")
+	eventually(t, "a read at the outvoted node", func() string { return right(n.get("/kv/v1/plain/key"), "value") })
 	keysAgree(n)
 }

@@ -106,6 +106,9 @@ func (l Log) writableHead(tx *txn.Tx, now time.Time) (Head, error) {
 	if !errors.Is(err, kv.ErrCorrupt) {
 		return h, err
 	}
+	if err := tx.Doubt(l.headKey(), err); err != nil {
+		return h, err
+	}
 	h = Head{Last: max(uint64(txn.OriginAt(now)), l.origin+1)}
 	l.drop(tx, &h, h.Last)
 	return h, nil

@@ -168,15 +168,16 @@ func (s *Store) listRows(ctx context.Context, prefix []byte) ([]listed, error) {
 	}
 	defer func() { _ = snapshot.Close() }() // it was only read
 	var all []listed
+	var refused error
 	err = kv.Walk(snapshot, prefix, keyspace.PrefixEnd(prefix), s.damaged, func(key, row []byte) bool {
 		if number, err := decodeNumber(row); err != nil {
-			s.damaged(key, err)
+			refused = s.skip(key, err)
 		} else {
 			all = append(all, listed{string(key[2:]), number})
 		}
-		return true
+		return refused == nil
 	})
-	return all, err
+	return all, errors.Join(err, refused)
 }
 
 // List describes the collections of a database, or of all if that is "", in the order of their names.

@@ -118,8 +118,9 @@ func (c *collection) loadRows() error {
 		c.state, err = decodeState(row)
 	}
 	if c.uncounted = isLost(err); c.uncounted {
-		c.store.damaged(key, err)
-	} else if err != nil {
+		err = c.store.skip(key, err)
+	}
+	if err != nil {
 		return err
 	}
 	if d := c.cache.definition.Load(); d != nil && !c.uncounted && d.hash == c.state.definition {
@@ -144,7 +145,9 @@ func (c *collection) loadDefinition() error {
 	}
 	switch {
 	case isLost(err):
-		c.store.damaged(key, err)
+		if err := c.store.skip(key, err); err != nil {
+			return err
+		}
 		c.undefined = fmt.Errorf("%w: the indexes and the schema of %s are lost; export its documents, drop it and import them", kv.ErrCorrupt, c.name)
 	case err != nil:
 		return err
@@ -191,7 +194,7 @@ func (c *collection) stored(id []byte) (Document, error) {
 func (c *collection) walk(ctx context.Context, after, last []byte, visit func(id []byte, d Document) bool) (damage int64, err error) {
 	damaged := func(key []byte, err error) {
 		damage++
-		c.store.damaged(key, err)
+		_ = c.store.skip(key, err) // after an error the member refuses what the caller writes
 	}
 	lower, upper := append(c.documentKey(after), 0), append(c.documentKey(last), 0)
 	if slices.Compare(lower, upper) >= 0 {

@@ -107,11 +107,9 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 		}
 		found, err := r.examine(ctx)
 		if errors.Is(err, kv.ErrCorrupt) {
-			key := r.collection.documentKey(r.id)
-			if err := r.collection.store.rows.Doubt(key, err); err != nil {
+			if err := r.collection.store.skip(r.collection.documentKey(r.id), err); err != nil {
 				return false, err
 			}
-			r.collection.store.damaged(key, err)
 			r.damaged++
 			continue
 		}

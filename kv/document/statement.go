@@ -200,7 +200,9 @@ func (w *Writer) rewrite(st *statement, id []byte, stored, current, after bson.R
 // modifyDamaged lets a statement that names a damaged document delete or replace it. Other
 // statements skip it.
 func (w *Writer) modifyDamaged(ctx context.Context, st *statement, id []byte, damage error) error {
-	w.store.damaged(w.documentKey(id), damage)
+	if err := w.store.skip(w.documentKey(id), damage); err != nil {
+		return err
+	}
 	switch {
 	case st.query.onlyID() == nil:
 		return nil

@@ -126,7 +126,9 @@ func (v *View) visitEvents(positions []position, visit func(event) error) error 
 			return err
 		}
 		if e, ok := decodeEvent(row, value); !ok {
-			v.store.skipDamaged(row)
+			if err := v.skip(row); err != nil {
+				return err
+			}
 		} else if err := visit(e); errors.Is(err, errEnough) {
 			break
 		} else if err != nil {

@@ -26,6 +26,7 @@ type hub struct {
 // followChanges moves the hub to each revision that becomes durable on this node, while
 // there are streams.
 func (s *Store) followChanges(ctx context.Context) {
+	s.rows.Observe(s.tallies.observe)
 	for ctx.Err() == nil {
 		changed, stop := s.rows.Changed(rowKey(kindHead, 0))
 		var retry <-chan time.Time

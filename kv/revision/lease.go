@@ -276,7 +276,7 @@ func (v *View) decodeLifetime(row, value []byte) int64 {
 	if _, ttl, ok := decodeLease(row, value); ok {
 		return ttl
 	}
-	v.store.skipDamaged(row)
+	_ = v.skip(row) // after an error the member refuses what is written with this lifetime
 	return damagedTTL
 }
 

@@ -65,7 +65,9 @@ func (v *View) readStoredHead() error {
 		return nil
 	}
 	if found {
-		v.store.skipDamaged(row)
+		if err := v.skip(row); err != nil {
+			return err
+		}
 	}
 	return v.deriveHead()
 }
@@ -111,8 +113,7 @@ func (v *View) Find(key []byte) (e Entry, found bool, err error) {
 		return e, false, err
 	}
 	if e, found = decodeCurrent(key, value); !found {
-		v.store.skipDamaged(row)
-		return Entry{}, false, nil
+		return Entry{}, false, v.skip(row)
 	}
 	return e, true, nil
 }
@@ -121,7 +122,10 @@ func (v *View) Find(key []byte) (e Entry, found bool, err error) {
 func (v *View) Load(e *Entry) (bool, error) {
 	row := versionKey(e.Key, e.position())
 	value, _, err := v.get(row)
-	return err == nil && v.setValue(e, row, value), err
+	if err != nil {
+		return false, err
+	}
+	return v.setValue(e, row, value)
 }
 
 // LoadAll calls visit with each entry and its value, but for those whose value was lost to
@@ -149,24 +153,25 @@ func (v *View) LoadAll(entries []Entry, visit func(*Entry) error) error {
 			if err := it.Err(); err != nil {
 				return err
 			}
-			if v.setValue(e, row, value) {
-				if err := visit(e); err != nil {
-					return err
-				}
+			loaded, err := v.setValue(e, row, value)
+			if loaded {
+				err = visit(e)
+			}
+			if err != nil {
+				return err
 			}
 		}
 		return nil
 	})
 }
 
-func (v *View) setValue(e *Entry, row, value []byte) bool {
+func (v *View) setValue(e *Entry, row, value []byte) (bool, error) {
 	loaded, ok := decodeVersion(e.Key, e.position(), value)
 	if !ok {
-		v.store.skipDamaged(row)
-		return false
+		return false, v.skip(row)
 	}
 	*e = loaded
-	return true
+	return true, nil
 }
 
 // Walk visits the entries of a span at a revision, in the order of their keys and without
@@ -189,8 +194,7 @@ func (v *View) Walk(span Span, revision int64, visit func(Entry) error) error {
 	return v.walkRows(lower, upper, func(row, value []byte) error {
 		e, ok := decodeCurrent(row[prefixBytes:], value)
 		if !ok {
-			v.store.skipDamaged(row)
-			return nil
+			return v.skip(row)
 		}
 		return visit(e)
 	})
@@ -204,7 +208,9 @@ func (v *View) walkPast(span Span, revision int64, visit func(Entry) error) erro
 		for more := true; more; {
 			key, at, ok := decodeVersionKey(it.Key())
 			if !ok {
-				v.store.skipDamaged(it.Key())
+				if err := v.skip(it.Key()); err != nil {
+					return err
+				}
 				more = it.Next()
 				continue
 			}
@@ -214,9 +220,13 @@ func (v *View) walkPast(span Span, revision int64, visit func(Entry) error) erro
 			}
 			if value := it.Value(); len(value) > 0 {
 				e, ok := decodeVersion(key, at, value)
-				if e.Value = nil; !ok {
-					v.store.skipDamaged(it.Key())
-				} else if err := visit(e); err != nil {
+				var err error
+				if e.Value = nil; ok {
+					err = visit(e)
+				} else {
+					err = v.skip(it.Key())
+				}
+				if err != nil {
 					return err
 				}
 			}
@@ -231,8 +241,7 @@ func (v *View) walkEvents(first, last position, visit func(event) error) error {
 	return v.walkRows(eventKey(first), append(eventKey(last), 0), func(row, value []byte) error {
 		e, ok := decodeEvent(row, value)
 		if !ok {
-			v.store.skipDamaged(row)
-			return nil
+			return v.skip(row)
 		}
 		return visit(e)
 	})

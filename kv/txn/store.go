@@ -69,8 +69,10 @@ func (s *Store) Leads() bool { return s.replicated == nil || s.replicated.Leads(
 
 // Doubt tells a cluster's member of a row that was read and cannot be used. After nil the caller
 // may skip the row. After an error another node has to answer, and transactions that have begun fail.
-func (s *Store) Doubt(key []byte, cause error) error {
-	if member, ok := s.rows.(interface{ Doubt([]byte, error) error }); ok {
+func (s *Store) Doubt(key []byte, cause error) error { return doubt(s.rows, key, cause) }
+
+func doubt(rows kv.Reader, key []byte, cause error) error {
+	if member, ok := rows.(interface{ Doubt([]byte, error) error }); ok {
 		return member.Doubt(key, cause)
 	}
 	return nil

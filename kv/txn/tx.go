@@ -95,6 +95,9 @@ func (t *Tx) Garbage(key []byte, size int) {
 	t.garbage = append(t.garbage, garbage{bytes.Clone(key), size})
 }
 
+// Doubt is that of the Store.
+func (t *Tx) Doubt(key []byte, cause error) error { return doubt(t.store, key, cause) }
+
 // Follows returns kv.ErrNotLeader if another node has led since fence was taken from the
 // replicated store. A writer calls it that has read through that fence before the transaction.
 func (t *Tx) Follows(fence kv.Store) error {

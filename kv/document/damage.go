@@ -1,0 +1,11 @@
+package document
+
+// skip returns nil if the store may go on without a damaged row. A member of a cluster fails
+// instead, and fetches the row from another one.
+func (s *Store) skip(key []byte, damage error) error {
+	if err := s.rows.Doubt(key, damage); err != nil {
+		return err
+	}
+	s.damaged(key, damage)
+	return nil
+}
