@@ -131,6 +131,8 @@ func (k *Keeper) answer(ctx context.Context, l *link) {
 	switch {
 	case q.Cluster != k.o.Cluster:
 		err = errors.New("it belongs to another cluster")
+	case k.o.Store.Group().Diverged() != "":
+		err = errDiverged
 	case q.Rows != nil:
 		if err = k.sendRows(ctx, l, *q.Rows); err == nil {
 			return

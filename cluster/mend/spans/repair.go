@@ -22,6 +22,10 @@ import (
 // ErrNoSource means that no other node gave the rows. Nothing was changed.
 var ErrNoSource = errors.New("no other node has a sound copy of these keys")
 
+// errDiverged keeps a node from giving and taking rows: its indexes name other entries, and it may
+// have the only copy of some writes.
+var errDiverged = errors.New("its log differs from the leader's")
+
 // errDoubts is what a source answers for a span that it distrusts. It travels as text.
 var errDoubts = errors.New("its own copy needs a repair")
 
@@ -40,6 +44,9 @@ func (k *Keeper) Repair(ctx context.Context, s strong.Span, outvoted bool) (sour
 	spans, err := unit(s)
 	if err != nil {
 		return "", err
+	}
+	if k.o.Store.Group().Diverged() != "" {
+		return "", fmt.Errorf("%w (this node: %w)", ErrNoSource, errDiverged)
 	}
 	var refusals []string
 	allDoubt := !outvoted

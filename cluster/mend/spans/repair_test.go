@@ -90,6 +90,19 @@ func TestNoRepairFromAReplicaThatLags(t *testing.T) {
 	})
 }
 
+func TestDivergedNodeNeitherGivesNorTakesRows(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nodes := start(t)
+		nodes[1].store.Group().Diverge("it came from a snapshot")
+		nodes[0].store.Guard().Distrust(generic)
+		for _, n := range nodes[1:] {
+			if _, err := n.Repair(t.Context(), generic, false); !errors.Is(err, ErrNoSource) || !strings.Contains(err.Error(), errDiverged.Error()) {
+				t.Errorf("the repair: %v", err)
+			}
+		}
+	})
+}
+
 func TestRepairEndsCachesSnapshotsAndLeases(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := start(t)
