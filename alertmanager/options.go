@@ -12,6 +12,7 @@ import (
 	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/series"
 )
 
@@ -29,9 +30,8 @@ type Options struct {
 	TenantLabel model.LabelName
 	TenantName  func(series.TenantID) string
 
-	// Term is 0 while this node must not notify. It changes whenever another node may have
-	// written rows. The default is always 1.
-	Term func() uint64
+	// Group says while this node notifies. The default is always.
+	Group lead.Group
 	// Confirm is called before each attempt to notify. After an error the attempt waits.
 	Confirm func(ctx context.Context) error
 
@@ -50,8 +50,8 @@ func (o Options) withDefaults() Options {
 	if o.TenantName == nil {
 		o.TenantName = func(id series.TenantID) string { return fmt.Sprint(uint32(id)) }
 	}
-	if o.Term == nil {
-		o.Term = func() uint64 { return 1 }
+	if o.Group == nil {
+		o.Group = lead.Alone
 	}
 	if o.Confirm == nil {
 		o.Confirm = func(context.Context) error { return nil }

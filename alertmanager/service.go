@@ -16,8 +16,8 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// termInterval is how often Run checks whether this node leads.
-const termInterval = 250 * time.Millisecond
+// retryInterval is how soon Run tries again after a failed start.
+const retryInterval = time.Second
 
 // Service is the embedded Alertmanager of all tenants.
 type Service struct {
@@ -49,10 +49,10 @@ func New(store kv.Store, c *Config, o Options) *Service {
 // Run notifies whenever this node leads, until ctx ends. It must be called once.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.Close()
-	term, sweep := time.NewTicker(termInterval), time.NewTicker(sweepInterval)
-	defer term.Stop()
+	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	for failed := false; ctx.Err() == nil; {
+		changed := s.options.Group.View().Changed
 		// A receiver's certificate may have gone since the file was read. The node goes on.
 		_, err := s.tenant(series.DefaultTenant)
 		fails := err != nil && !errors.Is(err, ErrInactive)
@@ -60,9 +60,14 @@ func (s *Service) Run(ctx context.Context) error {
 			s.options.Log.Error("embedded Alertmanager not started, trying again", "err", err)
 		}
 		failed = fails
+		var retry <-chan time.Time
+		if fails {
+			retry = time.After(retryInterval)
+		}
 		select {
 		case <-ctx.Done():
-		case <-term.C:
+		case <-changed:
+		case <-retry:
 		case <-s.wake:
 		case now := <-sweep.C:
 			for _, t := range s.tenants() {
@@ -165,7 +170,7 @@ func (s *Service) followTermLocked() (err error) {
 		return nil
 	}
 	s.endSessionLocked()
-	term := s.options.Term()
+	term := s.options.Group.View().OwnTerm()
 	if term == 0 || s.closed {
 		return ErrInactive
 	}

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -141,29 +141,29 @@ func TestChangesUseTheDiskReserve(t *testing.T) {
 
 func TestACutOffLeaderStaysSilent(t *testing.T) {
 	onSite(t, func(t *testing.T, s *site) {
-		var oldTerm, newTerm atomic.Uint64
-		oldTerm.Store(1)
-		old := s.start(Options{Term: oldTerm.Load, Confirm: func(context.Context) error {
-			if newTerm.Load() > 0 {
+		var oldTerm, newTerm leadtest.Group
+		oldTerm.Lead()
+		old := s.start(Options{Group: &oldTerm, Confirm: func(context.Context) error {
+			if newTerm.View().Here {
 				return errors.New("no majority")
 			}
 			return nil
 		}})
-		heir := s.start(Options{Term: newTerm.Load})
+		heir := s.start(Options{Group: &newTerm})
 		old.send(0, "A", day)
 		s.expect(flush, "pager firing A")
 		contains(t, heir.silence(0, "A"), ErrInactive.Error())
 
 		old.disk.full.Store(true) // its writes reach nobody
-		newTerm.Store(2)
+		newTerm.Lead()
 		old.send(0, "A", 0)
 		old.send(0, "Stale", day)
 		heir.send(0, "B", day)
 		s.expect(3*flush, "pager firing B")
 
 		// The old leader is elected again, and must forget what it held in memory.
-		oldTerm.Store(3)
-		newTerm.Store(0)
+		oldTerm.Lead()
+		newTerm.Resign()
 		old.disk.full.Store(false)
 		old.send(0, "B", 0)
 		s.expect(2*flush, "pager resolved B")
@@ -172,10 +172,10 @@ func TestACutOffLeaderStaysSilent(t *testing.T) {
 
 func TestAFailedStartIsTriedAgain(t *testing.T) {
 	onSite(t, func(t *testing.T, s *site) {
-		var term atomic.Uint64
-		p := s.start(Options{Term: term.Load})
+		var term leadtest.Group
+		p := s.start(Options{Group: &term})
 		p.disk.dead.Store(true)
-		term.Store(1)
+		term.Lead()
 		s.expect(time.Second)
 		contains(t, p.ask(0, "GET", "status", ""), "read the state")
 		p.disk.dead.Store(false)

@@ -64,7 +64,7 @@ func (s *session) tenant(id series.TenantID) (*tenantState, error) {
 	return t, nil
 }
 
-func (s *session) leads() bool { return s.options.Term() == s.term }
+func (s *session) leads() bool { return s.options.Group.View().OwnTerm() == s.term }
 
 // confirm returns nil if no other node can have notified since the session began.
 func (s *session) confirm(ctx context.Context) error {

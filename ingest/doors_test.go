@@ -375,7 +375,7 @@ func TestDoorsSpeakOfErrors(t *testing.T) {
 		for _, c := range []struct {
 			err    error
 			status int
-		}{{ErrThrottled, 429}, {ErrOverloaded, 503}, {kv.ErrFull, 503}, {io.ErrNoProgress, 500}} {
+		}{{ErrThrottled, 429}, {ErrOverloaded, 503}, {ErrUnconfirmed, 503}, {kv.ErrFull, 503}, {io.ErrNoProgress, 500}} {
 			if uri == "/write" && c.err == ErrThrottled {
 				c.status = 503 // Telegraf drops what is answered 4xx
 			}

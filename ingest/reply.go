@@ -79,6 +79,9 @@ func (h *Handler) verdict(ctx *fasthttp.RequestCtx, a *account, err error) (stat
 		h.metrics.overloaded.Inc()
 		h.complaints.failed("overloaded", slog.LevelWarn, ctx, err)
 		return fasthttp.StatusServiceUnavailable, err.Error()
+	case errors.Is(err, ErrUnconfirmed):
+		h.complaints.failed("unconfirmed", slog.LevelWarn, ctx, err)
+		return fasthttp.StatusServiceUnavailable, err.Error()
 	case errors.Is(err, kv.ErrFull):
 		h.complaints.failed("disk full", slog.LevelError, ctx, err)
 		return fasthttp.StatusServiceUnavailable, err.Error()

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -66,7 +67,7 @@ type node struct {
 	broken   error // of the last reload
 
 	on, failing, cutOff atomic.Bool
-	term                atomic.Uint64
+	group               leadtest.Group
 	skew                atomic.Int64
 
 	sentMu sync.Mutex
@@ -83,9 +84,9 @@ type delivery struct {
 func newNode(t testing.TB) *node {
 	n := &node{t: t, disk: &disk{Store: memkv.New(memkv.Options{})}, folder: t.TempDir(), stop: func() {}}
 	n.files = []string{filepath.Join(n.folder, "*.yml")}
-	n.term.Store(1)
+	n.group.Lead()
 	n.options = Options{
-		ResendDelay: time.Minute, WarmUp: 2 * time.Minute, Term: n.term.Load,
+		ResendDelay: time.Minute, WarmUp: 2 * time.Minute, Group: &n.group,
 		Now: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 		Send: func(_ series.TenantID, alerts ...*notifier.Alert) {
 			n.sentMu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 )
@@ -57,9 +58,9 @@ type Settings struct {
 type Options struct {
 	// Send takes firing and resolved alerts. It must not block.
 	Send func(tenant series.TenantID, alerts ...*notifier.Alert)
-	// Term is 0 while another node evaluates, and changes whenever another one may have.
-	// Confirm fails unless this node still leads. Both are nil on a single node.
-	Term    func() uint64
+	// Group says while this node evaluates; the default is always. Confirm fails unless this
+	// node still leads. It is nil on a single node.
+	Group   lead.Group
 	Confirm func(context.Context) error
 
 	// ResendDelay is the least time between two sends of an unchanged alert.
@@ -84,8 +85,8 @@ func (o Options) withDefaults() Options {
 	if o.Send == nil {
 		o.Send = func(series.TenantID, ...*notifier.Alert) {}
 	}
-	if o.Term == nil {
-		o.Term = func() uint64 { return 1 }
+	if o.Group == nil {
+		o.Group = lead.Alone
 	}
 	if o.Confirm == nil {
 		o.Confirm = func(context.Context) error { return nil }

@@ -37,9 +37,9 @@ func (n *node) feed(minutes int, v float64) {
 var outages = map[string]func(n *node, minutes int){
 	"restart": (*node).restart,
 	"leader change": func(n *node, minutes int) {
-		term := n.term.Swap(0)
+		n.group.Resign()
 		n.wait(minutes)
-		n.term.Store(term + 1)
+		n.group.Lead()
 		n.groups()
 	},
 }

@@ -22,7 +22,7 @@ func (n *node) wantNoStoredAlerts() {
 func TestAlertsOutlastInterruptions(t *testing.T) {
 	for name, interrupt := range map[string]func(*node){
 		"restart":       func(n *node) { n.restart(0) },
-		"leader change": func(n *node) { n.term.Add(1); n.groups() },
+		"leader change": func(n *node) { n.group.Lead(); n.groups() },
 		"reload":        (*node).reload,
 	} {
 		t.Run(name, func(t *testing.T) {

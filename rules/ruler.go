@@ -15,8 +15,8 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// termLook is how often Run looks whether this node leads.
-const termLook = 200 * time.Millisecond
+// retryEvery is how often Run tries again to load the rules, or to settle an edit.
+const retryEvery = time.Second
 
 // Ruler runs the groups of all tenants while this node leads.
 type Ruler struct {
@@ -59,9 +59,10 @@ func New(backend Backend, store kv.Store, o Options) *Ruler {
 
 // Run evaluates rules whenever this node leads, until ctx ends.
 func (r *Ruler) Run(ctx context.Context) error {
-	tick := time.NewTicker(termLook)
+	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
 	for failing := false; ctx.Err() == nil; {
+		changed := r.env.Group.View().Changed
 		err := r.refresh()
 		failed := err != nil && !errors.Is(err, ErrInactive)
 		if failed && !failing {
@@ -70,6 +71,7 @@ func (r *Ruler) Run(ctx context.Context) error {
 		failing = failed
 		select {
 		case <-ctx.Done():
+		case <-changed:
 		case <-tick.C:
 		}
 	}
@@ -92,7 +94,7 @@ func (r *Ruler) refresh() error {
 
 // leadLocked starts or stops the groups if the term has changed. After nil, r.leading is set.
 func (r *Ruler) leadLocked() error {
-	term := r.env.Term()
+	term := r.env.Group.View().OwnTerm()
 	if r.leading != nil && r.leading.term == term {
 		return nil
 	}

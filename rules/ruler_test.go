@@ -158,7 +158,7 @@ func TestOnlyAConfirmedLeaderSends(t *testing.T) {
 		n.expect(5, "firing", "")
 		n.cutOff.Store(false)
 		n.expect(1, "firing", "firing")
-		n.term.Store(0)
+		n.group.Resign()
 		n.wait(6)
 		n.wantSeries("ALERTS", 0)
 		if err := n.put(Edit{}, "h", forThree); !errors.Is(err, ErrInactive) || n.metric("evaluating") != 0 || len(n.takeSent()) > 0 {

@@ -46,7 +46,7 @@ func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store) *alertmana
 	return alertmanager.New(a.common.rows(store), c.Loaded, alertmanager.Options{
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
 		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax,
-		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Term: a.common.term, Confirm: a.common.confirm,
+		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: a.common.group(join.GroupSamples), Confirm: a.common.confirm,
 		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
 	})
 }

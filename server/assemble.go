@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/internal/memory"
@@ -100,7 +101,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	n.registry.MustRegister(tenant.NewCollector(known, db.SeriesByTenant))
 	kept := newKeeping(ctx, n, o)
 	relabeler := newRelabeler(n, c, stored)
-	scraper := newScraper(n, c, relabeler, db, common.active())
+	scraper := newScraper(n, c, relabeler, db, common.group(join.GroupSamples))
 	shared := newMemory(n, c)
 	alerts := newAlerting(n, c, o, scraper)
 	alerts.omitted.failures = scraper.Failures

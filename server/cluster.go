@@ -143,15 +143,6 @@ func (c *clustered) serve(ctx context.Context) error {
 	}
 }
 
-// active says whether this node scrapes targets: three nodes with one configuration would do it
-// three times. Nil: always.
-func (c *clustered) active() func() bool {
-	if c == nil {
-		return nil
-	}
-	return func() bool { return c.Leads(join.GroupSamples) }
-}
-
 // sending is an Appender for what the node itself has to store.
 type sending struct {
 	next Appender

@@ -9,10 +9,19 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 )
+
+// group returns a log for doors and jobs. A node that is alone always leads.
+func (c *clustered) group(id uint16) lead.Group {
+	if c == nil {
+		return lead.Alone
+	}
+	return c.Group(id)
+}
 
 // lead has the leader of a group serve a route.
 func (c *clustered) lead(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv/document"
 	documentapi "github.com/varve-db/varve/kv/document/api"
 	"github.com/varve-db/varve/server/auth"
@@ -24,7 +25,7 @@ func (v *values) attachDocuments(_ context.Context, p *parts) error {
 		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
 		SortBytesMax: int(sortBytesMax), Memory: v.memory.Use("documents"),
 		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
-		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax),
+		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.common.group(join.GroupValues),
 	})
 	v.documents.store = store
 	p.jobs = append(p.jobs, job{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }})

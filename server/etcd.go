@@ -58,7 +58,10 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 	address := d.address(c.Listen)
 	if v.common != nil {
 		cluster := v.common.Etcd()
-		o.Cluster, keys.Term, d.peers, address = cluster, cluster.Term, cluster.Peers(), cluster.Reachable(address)
+		o.Cluster = cluster
+		keys.Term = func() uint64 { return cluster.View().OwnTerm() }
+		d.peers = v.common.Door(etcd.Protocol)
+		address = cluster.Reachable(address)
 	}
 	if o.Guessed = o.URL == ""; o.Guessed {
 		if o.URL = "http://" + address; d.gate.TLS() != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules"
@@ -42,7 +43,7 @@ func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts
 	r := &ruling{node: n, common: o.common, known: o.known, memory: shared, slots: cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))}
 	samples := ruleBackend{backend.Rules{DB: o.db, Engine: r.engine.Load}, o.known}
 	r.Ruler = rules.New(samples, o.common.rows(o.store), rules.Options{
-		Send: alerts.send, Term: o.common.term, Confirm: o.common.confirm,
+		Send: alerts.send, Group: o.common.group(join.GroupSamples), Confirm: o.common.confirm,
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
 		LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})

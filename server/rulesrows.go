@@ -26,15 +26,6 @@ type replicatedRows struct {
 // Apply implements kv.Store. Every batch is durable on a majority.
 func (r replicatedRows) Apply(b *kv.Batch, _ kv.Durability) error { return r.member.WriteRows(b) }
 
-// term is 0 while this node must neither evaluate rules nor notify. It changes whenever another
-// node may have done so in between.
-func (c *clustered) term() uint64 {
-	if c == nil {
-		return 1
-	}
-	return c.Term()
-}
-
 // confirm returns nil if a majority still takes this node for the leader.
 func (c *clustered) confirm(ctx context.Context) error {
 	if c == nil {

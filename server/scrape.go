@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/query/api"
@@ -31,10 +32,10 @@ func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabe
 	})
 }
 
-func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, active func() bool) *scrape.Scraper {
+func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, group lead.Group) *scrape.Scraper {
 	return scrape.New(to, db.Queryable(series.DefaultTenant), c.Scrape.Jobs, scrape.Options{
 		LabelRules: labelRules(c), Stored: to.Stored, StartTimestamps: c.Scrape.StartTimestamps,
-		Log: n.log, Registerer: n.registry, Active: active, Recovered: db.Recovered, HTTP: n.options.clientOptions(),
+		Log: n.log, Registerer: n.registry, Group: group, Recovered: db.Recovered, HTTP: n.options.clientOptions(),
 	})
 }
 

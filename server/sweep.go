@@ -42,7 +42,8 @@ const (
 	sweepRests = 3
 )
 
-func (s *sweep) run(ctx context.Context) error {
+// run sweeps until ctx ends. Only the leader can.
+func (s *sweep) run(ctx context.Context) {
 	var due, all sweeper
 	due = sweeper{every: sweepEvery, step: func() (bool, error) {
 		did, err := s.spaces.SweepDue(ctx, s.believed(), sweepDueRows)
@@ -65,7 +66,7 @@ func (s *sweep) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			next.Stop()
-			return nil
+			return
 		case <-next.C:
 		}
 	}

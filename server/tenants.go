@@ -99,8 +99,11 @@ type appender struct {
 // Append implements ingest.Appender.
 func (a appender) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
 	outcome, err := a.db.Append(ctx, id, b)
-	if errors.Is(err, tsdb.ErrBacklog) || errors.Is(err, tsdb.ErrRecovering) || errors.Is(err, tsdb.ErrClosed) || errors.Is(err, tsdb.ErrFollowing) || errors.Is(err, log.ErrUnknown) || errors.Is(err, log.ErrClosed) {
+	switch {
+	case errors.Is(err, tsdb.ErrBacklog), errors.Is(err, tsdb.ErrRecovering), errors.Is(err, tsdb.ErrClosed):
 		err = fmt.Errorf("%w: %w", ingest.ErrOverloaded, err)
+	case errors.Is(err, tsdb.ErrFollowing), errors.Is(err, log.ErrUnknown), errors.Is(err, log.ErrClosed):
+		err = fmt.Errorf("%w: %w", ingest.ErrUnconfirmed, err)
 	}
 	if t := a.known.ByID(id); t != nil && err == nil {
 		t.Usage.Note(&outcome)

@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
 	kvapi "github.com/varve-db/varve/kv/api"
@@ -63,7 +64,11 @@ func (v *values) attach(ctx context.Context, p *parts, believed func() time.Time
 	}
 	v.agreement.attach(p)
 	v.spaces = kvapi.New(v.transactions.Rows(), v.options)
-	p.jobs = append(p.jobs, job{"sweep", (&sweep{spaces: v.spaces, now: believed, log: v.node.log}).run})
+	expired := &sweep{spaces: v.spaces, now: believed, log: v.node.log}
+	p.jobs = append(p.jobs, job{"sweep", func(ctx context.Context) error {
+		lead.While(ctx, v.common.group(join.GroupValues), expired.run)
+		return nil
+	}})
 	p.routes = append(p.routes, v.routes()...)
 	cancel, closeParts := p.cancel, p.close
 	p.cancel = func() { cancel(); v.streams.Close() }

@@ -22,7 +22,7 @@ var (
 )
 
 // Do repeats a failed try under an unchanged view after retryMin, and then ever more slowly.
-const retryMin, retryMax = 10 * time.Millisecond, 200 * time.Millisecond
+const retryMin, retryMax = 10 * time.Millisecond, 100 * time.Millisecond
 
 // View is what this node knows about one log's leader.
 type View struct {
@@ -38,6 +38,14 @@ type View struct {
 
 	changed *signal
 	tenure  *tenure
+}
+
+// OwnTerm returns the term if this node takes writes in it, and else 0.
+func (v View) OwnTerm() uint64 {
+	if v.Here {
+		return v.Term
+	}
+	return 0
 }
 
 // OnChange calls f in a goroutine once the view is out of date, unless stop came first.
@@ -104,13 +112,13 @@ func Do(ctx context.Context, g Group, wait time.Duration, try func(View) (again 
 
 // While runs job once for each period in which this node leads, until ctx ends. The job's context
 // ends with the period. Two runs never overlap.
-func While(ctx context.Context, g Group, job func(context.Context, View)) {
+func While(ctx context.Context, g Group, job func(context.Context)) {
 	for ctx.Err() == nil {
 		v := g.View()
 		if v.Here {
 			period, end := context.WithCancel(ctx)
 			stop := v.OnChange(end)
-			job(period, v)
+			job(period)
 			stop()
 			end()
 		}

@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/logging"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
 	"github.com/varve-db/varve/internal/filesd"
 	"github.com/varve-db/varve/series"
@@ -45,9 +47,9 @@ type Options struct {
 	// effect; default 1 s.
 	UpdateInterval time.Duration
 
-	// Active says whether this node scrapes at present, where one of several does; nil:
-	// always.
-	Active func() bool
+	// Group says while this node scrapes: three nodes with one configuration would do it three
+	// times. The default is always.
+	Group lead.Group
 
 	// HTTP changes the clients for targets, for example how they dial.
 	HTTP []commonconfig.HTTPClientOption
@@ -161,13 +163,10 @@ func (s *Scraper) StoredChanged() { s.newest.forget(time.Now()) }
 func (s *Scraper) Run(ctx context.Context) error {
 	defer close(s.ended)
 	var running *session
-	wanted, active := s.initial, s.options.Active == nil
-	var look <-chan time.Time
-	if !active {
-		tick := time.NewTicker(activeLook)
-		defer tick.Stop()
-		look = tick.C
-	}
+	group := cmp.Or(s.options.Group, lead.Alone)
+	view := group.View()
+	wanted := s.initial
+	active := view.Here
 	apply := func(c Config) (err error) {
 		wanted = c
 		s.lateWindow.Store(c.lateWindow().Milliseconds())
@@ -201,9 +200,10 @@ func (s *Scraper) Run(ctx context.Context) error {
 			return nil
 		case <-sweep.C:
 			s.sweep()
-		case <-look:
-			if on := s.options.Active(); on != active {
-				active = on
+		case <-view.Changed:
+			view = group.View()
+			if view.Here != active {
+				active = view.Here
 				s.newest.forget(time.Now())
 				if err := apply(wanted); err != nil {
 					s.options.Log.Error("scrape configuration not applied", "error", err)
@@ -222,9 +222,6 @@ func (s *Scraper) sweep() {
 		s.refusals.sweep(m.TargetsActive())
 	}
 }
-
-// activeLook is how often Run asks whether this node scrapes.
-const activeLook = 200 * time.Millisecond
 
 // session is Prometheus's discovery and scraping at work.
 type session struct {

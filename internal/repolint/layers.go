@@ -100,9 +100,10 @@ var layers = []layer{
 	{path: "chunks/window", row: 1, step: 2},
 	{path: "cluster/entry", row: 1, step: 1},
 	{path: "cluster/wire", row: 1, step: 1},
-	{path: "cluster/lead", row: 1, step: 1},
 	{path: "cluster", row: 1, step: 2},
 
+	{path: "cluster/lead", row: 0},
+	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
 	{path: "series", row: 0},
 	{path: "internal", row: 0},
 }

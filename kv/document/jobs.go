@@ -13,12 +13,8 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-const (
-	// droppedLogAge is how long the change log of a dropped collection stays.
-	droppedLogAge = time.Minute
-	// leaderCheck is how soon a new leader takes the work up.
-	leaderCheck = time.Second
-)
+// droppedLogAge is how long the change log of a dropped collection stays.
+const droppedLogAge = time.Minute
 
 // Run does the background work until ctx ends. Every node refreshes its statistics. The leader
 // builds indexes, rewrites migrated documents, deletes expired ones and trims change logs. All
@@ -27,10 +23,10 @@ func (s *Store) Run(ctx context.Context) {
 	var expiring sync.WaitGroup
 	defer expiring.Wait()
 	expiring.Go(func() { s.spares.expire(ctx) })
-	ticker, election := time.NewTicker(s.options.Interval), time.NewTicker(leaderCheck)
+	ticker := time.NewTicker(s.options.Interval)
 	defer ticker.Stop()
-	defer election.Stop()
-	leads, always := s.rows.Leads(), make(chan struct{})
+	view := s.options.Group.View()
+	always := make(chan struct{})
 	close(always)
 	var busy []string // collections with more work
 	for due := true; ctx.Err() == nil; {
@@ -47,10 +43,9 @@ func (s *Store) Run(ctx context.Context) {
 		select {
 		case <-again:
 			due = false
-		case <-election.C:
-			led := leads
-			leads = s.rows.Leads()
-			due = leads && !led
+		case <-view.Changed:
+			view = s.options.Group.View()
+			due = view.Here
 		case <-ticker.C:
 		case <-s.work:
 		case <-ctx.Done():

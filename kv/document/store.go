@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/document/expr"
@@ -46,6 +47,8 @@ type Options struct {
 	ChangesBytes int64
 	// Interval is how often Run looks for work; the default is 10 s.
 	Interval time.Duration
+	// Group tells Run when this node begins to lead; the default is lead.Alone.
+	Group lead.Group
 }
 
 // Store holds the collections of a node.
@@ -77,6 +80,7 @@ func New(rows *txn.Store, options Options) *Store {
 	options.SortBytesMax = cmp.Or(options.SortBytesMax, 64<<20)
 	options.ChangesAge = cmp.Or(options.ChangesAge, time.Hour)
 	options.ChangesBytes = cmp.Or(options.ChangesBytes, 64<<20)
+	options.Group = cmp.Or(options.Group, lead.Alone)
 	options.Interval = cmp.Or(options.Interval, 10*time.Second)
 	s := &Store{
 		rows: rows, options: options, metrics: newMetrics(options.Registerer),

@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/url"
 	"sync"
@@ -11,27 +10,26 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/varve-db/varve/cluster/lead"
 )
+
+// Protocol names the connections on which nodes forward calls. The other node gives them to ServePeer.
+const Protocol = "varve-etcd"
 
 // Cluster is the node's view of the others.
 type Cluster interface {
+	lead.Group
 	// State is called several times for each call.
 	State() State
-	// LeaderAddress returns the address of the other node that leads, or nothing.
-	LeaderAddress() string
 	// Log describes the replicated log.
 	Log() Log
-	// Barrier returns once this node has applied all acknowledged writes.
-	Barrier(ctx context.Context) error
-	// Dial opens a connection that the other node gives to ServePeer.
-	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
 // State says who leads.
 type State struct {
 	Cluster, Self, Leader uint64 // IDs; Leader is zero while there is none
 	Term                  uint64
-	Leads                 bool // this node takes writes
 }
 
 // Log is the members of the replicated log, and how far it is on this node.
@@ -48,22 +46,16 @@ type Member struct {
 }
 
 // alone is the cluster of a single node.
-type alone struct{ name string }
+type alone struct {
+	lead.Group
+	name string
+}
 
 // State implements Cluster.
-func (alone) State() State { return State{Cluster: 1, Self: 1, Leader: 1, Term: 1, Leads: true} }
-
-// LeaderAddress implements Cluster.
-func (alone) LeaderAddress() string { return "" }
+func (alone) State() State { return State{Cluster: 1, Self: 1, Leader: 1, Term: 1} }
 
 // Log implements Cluster.
 func (a alone) Log() Log { return Log{Members: []Member{{ID: 1, Name: a.name}}} }
-
-// Barrier implements Cluster.
-func (alone) Barrier(context.Context) error { return nil }
-
-// Dial implements Cluster.
-func (alone) Dial(context.Context, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 
 // How long MemberList waits for the URL of another node: one that has never told it, and one
 // whose last URL can stand in.

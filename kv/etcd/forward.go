@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/revision"
 )
@@ -26,16 +28,25 @@ import (
 const (
 	// callMax is how long a write may take, with the wait for a leader. It is etcd's limit.
 	callMax = 7 * time.Second
-	// leaderPoll is how often a call looks for a leader.
-	leaderPoll = 20 * time.Millisecond
-	// deposedPoll is how often a forwarded call checks that its node still leads.
-	deposedPoll = 500 * time.Millisecond
 	// A connection to a node that answers no ping is opened anew.
 	peerPing, peerPingMax = 10 * time.Second, 5 * time.Second
 )
 
-// errUnreached means that nothing was sent to the leader.
-var errUnreached = status.Error(codes.Unavailable, "etcdserver: the node that leads cannot be reached (etcd.listen has to be set on all nodes)")
+// unreachedError means that nothing was sent to the leader.
+type unreachedError struct {
+	address string
+	cause   error // of the last dial; nil: it went through
+}
+
+func (e unreachedError) Error() string { return e.GRPCStatus().Err().Error() }
+
+// GRPCStatus is what the client gets.
+func (e unreachedError) GRPCStatus() *status.Status {
+	if e.cause == nil || errors.Is(e.cause, lead.ErrNoDoor) {
+		return status.New(codes.Unavailable, "etcdserver: the node that leads cannot be reached (etcd.listen has to be set on all nodes)")
+	}
+	return status.Newf(codes.Unavailable, "etcdserver: the node that leads cannot be reached at %s: %v", e.address, e.cause)
+}
 
 // read runs visit on this node's rows. Unless serializable, they have all acknowledged writes.
 func (s *Server) read(ctx context.Context, serializable bool, visit func(*revision.View) error) error {
@@ -51,60 +62,49 @@ func (s *Server) read(ctx context.Context, serializable bool, visit func(*revisi
 }
 
 // onLeader calls here if this node leads, and otherwise forwards the request. It tries again
-// only while it is certain that nothing was written.
-func onLeader[R any](ctx context.Context, s *Server, method string, request any, here func(context.Context) (*R, error)) (*R, error) {
+// only while it is certain that nothing was written, or if the call may be made twice.
+func onLeader[R any](ctx context.Context, s *Server, method string, request any, here func(context.Context) (*R, error)) (response *R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	for {
-		failure := rpctypes.ErrGRPCNoLeader
-		if s.cluster.State().Leads {
-			if response, err := here(ctx); !errors.Is(err, kv.ErrNotLeader) {
-				return response, err
+	repeatable := method == pb.Lease_LeaseKeepAlive_FullMethodName || method == pb.Lease_LeaseTimeToLive_FullMethodName
+	err = lead.Do(ctx, s.cluster, callMax, func(v lead.View) (again bool, err error) {
+		if v.Here {
+			if response, err = here(ctx); !errors.Is(err, kv.ErrNotLeader) {
+				return false, err
 			}
 		}
-		if forwarded(ctx) {
-			return nil, rpctypes.ErrGRPCNotLeader
+		switch {
+		case forwarded(ctx):
+			return false, rpctypes.ErrGRPCNotLeader
+		case v.Address == "":
+			return true, rpctypes.ErrGRPCNoLeader
 		}
-		if address := s.cluster.LeaderAddress(); address != "" {
-			response := new(R)
-			switch err := s.forward(ctx, address, method, request, response); {
-			case errors.Is(err, errUnreached):
-				failure = err
-			case !errors.Is(err, rpctypes.ErrGRPCNotLeader):
-				return response, err
-			}
+		response = new(R)
+		err = s.forward(ctx, v, method, request, response)
+		if errors.Is(err, rpctypes.ErrGRPCNotLeader) {
+			return true, rpctypes.ErrGRPCNoLeader
 		}
-		select {
-		case <-ctx.Done():
-			return nil, failure
-		case <-time.After(leaderPoll):
-		}
+		return errors.As(err, new(unreachedError)) || repeatable && errors.Is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail), err
+	})
+	if err != nil {
+		return nil, err
 	}
+	return response, nil
 }
 
-// forward makes a call on the leader, and gives up soon after that has lost the lead.
-func (s *Server) forward(ctx context.Context, address, method string, request, response any) error {
-	conn, err := s.peers.connection(address)
+// forward makes a call on the leader of v, and gives up when that leader is lost.
+func (s *Server) forward(ctx context.Context, v lead.View, method string, request, response any) error {
+	conn, err := s.peers.connection(v.Address)
 	if err != nil {
 		return err
 	}
 	if conn.GetState() != connectivity.Ready {
 		conn.Connect()
-		return errUnreached
+		return unreachedError{v.Address, s.peers.dialFailure(v.Address)}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var check func()
-	check = func() {
-		switch {
-		case ctx.Err() != nil:
-		case s.cluster.LeaderAddress() == address:
-			time.AfterFunc(deposedPoll, check)
-		default: // a leader that has handed over still answers
-			time.AfterFunc(deposedPoll, cancel)
-		}
-	}
-	defer time.AfterFunc(deposedPoll, check).Stop()
+	defer v.OnLoss(cancel)()
 	err = conn.Invoke(ctx, method, request, response)
 	switch code := status.Code(err); {
 	case code == codes.DeadlineExceeded:
@@ -117,7 +117,7 @@ func (s *Server) forward(ctx context.Context, address, method string, request, r
 
 // peers holds a connection to each other node that was called, and the URL that it has told.
 type peers struct {
-	dial func(ctx context.Context, address string) (net.Conn, error)
+	group lead.Group
 
 	mu     sync.Mutex
 	known  map[string]*knownPeer // by address
@@ -125,8 +125,28 @@ type peers struct {
 }
 
 type knownPeer struct {
-	conn *grpc.ClientConn
-	urls []string
+	conn    *grpc.ClientConn
+	urls    []string
+	failure error // of the last dial
+}
+
+func (p *peers) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := p.group.Dial(ctx, address, Protocol)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if known := p.known[address]; known != nil {
+		known.failure = err
+	}
+	return conn, err
+}
+
+func (p *peers) dialFailure(address string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if known := p.known[address]; known != nil {
+		return known.failure
+	}
+	return nil
 }
 
 func (p *peers) connection(address string) (*grpc.ClientConn, error) {

@@ -15,6 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv/revision"
 	"github.com/varve-db/varve/kv/txn"
@@ -24,7 +26,23 @@ import (
 type pair struct {
 	rows   *txn.Store
 	nodes  [3]*node
+	groups [3]leadtest.Group
 	leader atomic.Uint64
+}
+
+// elect makes a node the leader; 0: none.
+func (p *pair) elect(leader uint64) {
+	p.leader.Store(leader)
+	for id := uint64(1); id <= 2; id++ {
+		switch leader {
+		case 0:
+			p.groups[id].Resign()
+		case id:
+			p.groups[id].Lead()
+		default:
+			p.groups[id].Follow(fmt.Sprint(leader), nil)
+		}
+	}
 }
 
 type pairMember struct {
@@ -34,7 +52,7 @@ type pairMember struct {
 
 func startPair(t *testing.T, u Users) *pair {
 	p := &pair{rows: newRows()}
-	p.leader.Store(1)
+	p.elect(1)
 	for id := uint64(1); id <= 2; id++ {
 		term := func() uint64 {
 			if p.leader.Load() == id {
@@ -49,15 +67,10 @@ func startPair(t *testing.T, u Users) *pair {
 
 func (m pairMember) State() State {
 	leader := m.leader.Load()
-	return State{Cluster: 9, Self: m.id, Leader: leader, Term: leader, Leads: leader == m.id}
+	return State{Cluster: 9, Self: m.id, Leader: leader, Term: leader}
 }
 
-func (m pairMember) LeaderAddress() string {
-	if s := m.State(); s.Leader != 0 && !s.Leads {
-		return fmt.Sprint(s.Leader)
-	}
-	return ""
-}
+func (m pairMember) View() lead.View { return m.groups[m.id].View() }
 
 func (pairMember) Log() Log {
 	return Log{Members: []Member{{ID: 1, Address: "1"}, {ID: 2, Address: "2"}}}
@@ -70,7 +83,7 @@ func (m pairMember) Barrier(context.Context) error {
 	return nil
 }
 
-func (m pairMember) Dial(context.Context, string) (net.Conn, error) {
+func (m pairMember) Dial(context.Context, string, string) (net.Conn, error) {
 	other := m.nodes[3-m.id]
 	return other.dial(other.ServePeer), nil
 }
@@ -99,13 +112,13 @@ func TestCallsWithoutLeader(t *testing.T) {
 		patient := n.watch(t.Context())
 		strict := n.watch(metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader))
 		synctest.Wait()
-		p.leader.Store(0)
+		p.elect(0)
 		const refused = "error Unavailable: etcdserver: no leader"
 		n.script(`KV/Put key:"k"`, refused, `KV/Range key:"k"`, refused, `KV/Txn compare:{key:"k"}`, refused, `KV/Range key:"k" serializable:true`, "header:{revision:1}")
 		n.wantHTTP("GET /health", "", "503 ")
 		strict.expectEnd(rpctypes.ErrGRPCNoLeader)
 		patient.ask(`create_request:{key:"k"}`, "header:{revision:1} created:true")
-		time.AfterFunc(3*time.Second, func() { p.leader.Store(1) })
+		time.AfterFunc(3*time.Second, func() { p.elect(1) })
 		n.put("k", "")
 		patient.expect(`header:{revision:2} events:{kv:{key:"k" create_revision:2 mod_revision:2 version:1}}`)
 	})
@@ -118,7 +131,7 @@ func TestUnansweredWriteIsNotSentAgain(t *testing.T) {
 		go func() {
 			_ = p.nodes[1].store.Update(t.Context(), func(*revision.Write) error { // holds the leader up
 				time.Sleep(time.Second)
-				p.leader.Store(2)
+				p.elect(2)
 				time.Sleep(3 * time.Second)
 				return nil
 			})

@@ -15,6 +15,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/revision"
 )
@@ -97,9 +98,9 @@ func New(store *revision.Store, o Options) *Server {
 		clientConns: newHandover(), nodeConns: newHandover(), jsonConns: newHandover(), stopping: make(chan struct{}),
 	}
 	if s.cluster == nil {
-		s.cluster = alone{cmp.Or(o.Name, "varve")}
+		s.cluster = alone{lead.Alone, cmp.Or(o.Name, "varve")}
 	}
-	s.peers.dial = s.cluster.Dial
+	s.peers.group = s.cluster
 	return s
 }
 

@@ -3,10 +3,12 @@ package mongo
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/document/value"
 	"github.com/varve-db/varve/kv/mongo/wire"
@@ -17,26 +19,15 @@ import (
 // the leader. It begins with the BSON document {user, rights, client}; then messages and replies
 // follow unchanged.
 
-const leaderPoll = 25 * time.Millisecond
-
-// Dial connects to a listener from which the leader calls ServeForwarded.
-type Dial func(context.Context) (net.Conn, error)
-
-// Cluster tells a server which node runs commands.
-type Cluster interface {
-	// Leader returns a context that ends when the leader changes, and the way to the leader.
-	// Dial is nil on the leader itself. The error says why there is no leader.
-	Leader() (term context.Context, dial Dial, err error)
-	// Barrier returns once this node has all writes that were acknowledged.
-	Barrier(context.Context) error
-}
+// Protocol names the connections on which nodes forward commands. The leader gives them to
+// ServeForwarded.
+const Protocol = "varve-mongo"
 
 // upstream is a client's connection to the leader.
 type upstream struct {
 	net.Conn
-	user    User
-	term    <-chan struct{}
-	unwatch func() bool
+	user User
+	view <-chan struct{} // Changed of the view by which it was opened
 }
 
 // ServeForwarded answers what another node forwards for one client. It trusts that node.
@@ -59,9 +50,9 @@ func (s *Server) ServeForwarded(ctx context.Context, conn net.Conn) {
 func (r *request) runAtLeader(ctx context.Context) error {
 	repeatable := r.command.traits&writes == 0 && r.command.name != "getMore" || r.has("txnNumber")
 	var open error // of an attempt that may be applied
-	err := r.untilLeader(ctx, func() (again bool, err error) {
+	err := r.untilLeader(ctx, func(v lead.View) (again bool, err error) {
 		r.beginReply(r.out[:0])
-		if err = r.attempt(ctx); err == nil {
+		if err = r.attempt(ctx, v); err == nil {
 			return false, nil
 		}
 		switch classify(err, r.applied).Code {
@@ -80,39 +71,26 @@ func (r *request) runAtLeader(ctx context.Context) error {
 }
 
 // untilLeader repeats try while it asks for it, for as long as a client waits for a leader.
-func (r *request) untilLeader(ctx context.Context, try func() (again bool, err error)) error {
-	var patience <-chan time.Time
-	wait, limited := r.server.options.LeaderWait, false
-	if r.timeLimit > 0 && r.timeLimit < wait && r.command.name != "getMore" {
-		wait, limited = r.timeLimit, true
+func (r *request) untilLeader(ctx context.Context, try func(lead.View) (again bool, err error)) error {
+	wait := r.server.options.LeaderWait
+	limited := r.timeLimit > 0 && r.timeLimit < wait && r.command.name != "getMore"
+	if limited {
+		wait = r.timeLimit
 	}
-	for {
-		again, err := try()
-		if !again {
-			return err
-		}
-		if patience == nil {
-			patience = time.After(wait)
-		}
-		select {
-		case <-time.After(leaderPoll):
-			continue
-		case <-ctx.Done():
-		case <-patience:
-			if limited {
-				return errTimeLimit
-			}
-		}
-		return err
+	unfinished := false
+	err := lead.Do(ctx, r.server.options.Cluster, wait, func(v lead.View) (again bool, err error) {
+		unfinished, err = try(v)
+		return unfinished, err
+	})
+	if unfinished && limited && ctx.Err() == nil {
+		return errTimeLimit
 	}
+	return err
 }
 
 // awaitLeader lets the handshake fail on a node that is cut off, so that drivers choose another.
 func (r *request) awaitLeader(ctx context.Context) error {
-	return r.untilLeader(ctx, func() (again bool, err error) {
-		_, _, err = r.server.options.Cluster.Leader()
-		return err != nil, noLeader(err)
-	})
+	return r.untilLeader(ctx, func(v lead.View) (again bool, err error) { return v.Err != nil, noLeader(v.Err) })
 }
 
 // noLeader marks the cause for which a command did not run.
@@ -129,37 +107,40 @@ type leaderError struct{ cause error }
 func (e leaderError) Error() string { return e.cause.Error() }
 func (e leaderError) Unwrap() error { return kv.ErrNotLeader }
 
-func (r *request) attempt(ctx context.Context) error {
-	term, dial, err := r.server.options.Cluster.Leader()
-	if err != nil {
-		return noLeader(err)
+func (r *request) attempt(ctx context.Context, v lead.View) error {
+	if v.Err != nil {
+		return noLeader(v.Err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(term, cancel)()
-	if dial == nil {
+	defer v.OnLoss(cancel)()
+	if v.Here {
 		return r.execute(ctx)
 	}
 	if r.connection.forwarded {
 		return kv.ErrNotLeader
 	}
-	if err := r.connection.reachLeader(ctx, term, dial, r.user); err != nil {
-		return noLeader(fmt.Errorf("reach the leader: %w", err))
+	err := r.connection.reachLeader(ctx, v, r.user)
+	if errors.Is(err, lead.ErrNoDoor) {
+		err = fmt.Errorf("%w (mongo.listen has to be set on all nodes)", err)
+	}
+	if err != nil {
+		return noLeader(err)
 	}
 	return r.forward(ctx)
 }
 
-// reachLeader keeps the connection to the leader while the term and the user's rights last.
-func (c *connection) reachLeader(ctx, term context.Context, dial Dial, user User) error {
-	if u := c.upstream; u != nil && u.term == term.Done() && u.user == user {
+// reachLeader keeps the connection to the leader while the view and the user's rights last.
+func (c *connection) reachLeader(ctx context.Context, v lead.View, user User) error {
+	if u := c.upstream; u != nil && u.view == v.Changed && u.user == user {
 		return nil
 	}
 	c.leaveLeader()
-	conn, err := dial(ctx)
+	conn, err := lead.Dial(ctx, c.server.options.Cluster, v, Protocol)
 	if err != nil {
 		return err
 	}
-	c.upstream = &upstream{conn, user, term.Done(), context.AfterFunc(term, func() { _ = conn.Close() })}
+	c.upstream = &upstream{conn, user, v.Changed}
 	if _, err = conn.Write(object("user", user.Name, "rights", int(user.Rights), "client", c.client)); err != nil {
 		c.leaveLeader()
 	}
@@ -168,7 +149,6 @@ func (c *connection) reachLeader(ctx, term context.Context, dial Dial, user User
 
 func (c *connection) leaveLeader() {
 	if u := c.upstream; u != nil {
-		u.unwatch()
 		_, c.upstream = u.Close(), nil
 	}
 }

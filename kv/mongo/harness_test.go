@@ -3,7 +3,6 @@ package mongo
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	driver "go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/document"
 	"github.com/varve-db/varve/kv/document/value"
@@ -64,44 +64,7 @@ type testServer struct {
 	running   sync.WaitGroup
 }
 
-// fakeCluster is one node's view of who leads.
-type fakeCluster struct {
-	barrier func(context.Context) error // nil: at once
-	mu      sync.Mutex
-	term    context.Context // nil: nobody leads
-	end     context.CancelFunc
-	dial    Dial
-}
-
-func (c *fakeCluster) Leader() (context.Context, Dial, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.term == nil {
-		return nil, nil, errors.New("no majority")
-	}
-	return c.term, c.dial, nil
-}
-
-func (c *fakeCluster) Barrier(ctx context.Context) error {
-	if c.barrier == nil {
-		return nil
-	}
-	return c.barrier(ctx)
-}
-
-// follow begins a term. With a nil dial the node itself leads.
-func (c *fakeCluster) follow(dial Dial) *fakeCluster {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.end != nil {
-		c.end()
-	}
-	c.term, c.end = context.WithCancel(context.Background())
-	c.dial = dial
-	return c
-}
-
-func asRouter() Options { return Options{Cluster: new(fakeCluster).follow(nil)} }
+func asRouter() Options { return Options{Cluster: new(leadtest.Group).Lead()} }
 
 // door is the way for other nodes to this server.
 func (s *testServer) door(context.Context) (net.Conn, error) {
@@ -112,7 +75,7 @@ func (s *testServer) door(context.Context) (net.Conn, error) {
 
 // startFollower returns a server that forwards to a leader.
 func startFollower(leader *testServer, o Options) *testServer {
-	o.Cluster = new(fakeCluster).follow(leader.door)
+	o.Cluster = new(leadtest.Group).Follow("leader", leader.door)
 	return start(leader.t, o)
 }
 

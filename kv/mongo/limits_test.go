@@ -11,6 +11,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/kv/document/value"
 )
 
@@ -127,13 +128,13 @@ func TestBatchesShrinkWhenMemoryIsShort(t *testing.T) {
 
 func TestReadsEndAtTheirLimitOrWhenAsked(t *testing.T) {
 	var waiting atomic.Int64
-	stuck := &fakeCluster{barrier: func(ctx context.Context) error {
+	stuck := &leadtest.Group{OnBarrier: func(ctx context.Context) error {
 		waiting.Add(1)
 		defer waiting.Add(-1)
 		<-ctx.Done()
 		return ctx.Err()
 	}}
-	s := startFollower(start(t, Options{Cluster: stuck.follow(nil)}), Options{})
+	s := startFollower(start(t, Options{Cluster: stuck.Lead()}), Options{})
 	c, other := s.dial(), s.dial()
 	c.want("{'find': 'c', 'maxTimeMS': 1}", "MaxTimeMSExpired")
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv/document"
 	"github.com/varve-db/varve/kv/txn"
 )
@@ -27,7 +28,7 @@ type Options struct {
 	Users Users // nil: everybody may do everything
 	// Cluster is nil on a single node. With it the server calls itself a router, so that drivers
 	// take a list of nodes.
-	Cluster       Cluster
+	Cluster       lead.Group
 	LeaderWait    time.Duration // 10 seconds
 	ClientsMax    int           // 10,000
 	CursorsMax    int           // 10,000

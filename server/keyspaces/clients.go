@@ -7,12 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv/redis"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )
 
 const (
+	// relayProtocol names the connections of clients that another node relays.
+	relayProtocol = "varve-resp"
 	// leaderWait is how long a new client waits for a node that serves.
 	leaderWait = 5 * time.Second
 	refusalMax = time.Second
@@ -30,39 +33,33 @@ func (s *Service) serveClient(ctx context.Context, conn net.Conn) {
 		refuse(conn, "DENIED "+s.port.ProtectedMessage())
 		return
 	}
-	for patience := time.After(leaderWait); ; {
-		if t := s.term.Load(); t != nil {
+	err = lead.Do(ctx, s.group, leaderWait, func(v lead.View) (again bool, err error) {
+		if t := s.open(v); t != nil {
 			t.Server.ServeConn(ctx, conn)
-			return
+			return false, nil
 		}
-		err := s.forward(ctx, conn)
-		if err == nil {
-			return
+		if v.Address == "" {
+			return true, s.obstacle()
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-patience:
-			refuse(conn, "TRYAGAIN "+err.Error())
-			return
-		case <-time.After(leaderPoll):
-		}
+		err = s.relay.Forward(ctx, conn, v)
+		return err != nil, err
+	})
+	if err != nil && ctx.Err() == nil {
+		refuse(conn, "TRYAGAIN "+err.Error())
 	}
 }
 
-// forward relays a client to the leader. After an error nothing was read from the client.
-func (s *Service) forward(ctx context.Context, client net.Conn) error {
-	if m := s.options.Member; m != nil {
-		if address := m.KeyspacesLeader(); address != "" {
-			return s.relay.Forward(ctx, client, address)
-		}
+// open returns the term if it takes new clients, or nil.
+func (s *Service) open(v lead.View) *Term {
+	if t := s.term.Load(); v.Here && t != nil && t.goesOn() {
+		return t
 	}
-	return s.obstacle()
+	return nil
 }
 
 // serveRelayed answers the client of another node.
 func (s *Service) serveRelayed(ctx context.Context, conn net.Conn) {
-	t := s.term.Load()
+	t := s.open(s.group.View())
 	if client, ok := port.TakeRelayed(conn, s.options.Gate, t != nil); ok {
 		t.Server.ServeConn(ctx, client)
 	}

@@ -1,6 +1,7 @@
 package keyspaces
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/port"
 )
 
@@ -42,13 +42,13 @@ func (s *Service) Term(ctx context.Context) (*Term, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	for m := s.options.Member; ; {
+	for {
 		switch t := s.term.Load(); {
 		case t != nil && t.goesOn():
 			return t, nil
 		case s.ended.Load():
 			return nil, kv.ErrClosed
-		case m != nil && !m.Leads(join.GroupValues):
+		case !s.group.View().Here:
 			return nil, kv.ErrNotLeader
 		}
 		if s.want(); !port.Pause(ctx, termPoll) {
@@ -59,13 +59,11 @@ func (s *Service) Term(ctx context.Context) (*Term, error) {
 
 // obstacle returns why this node has no term.
 func (s *Service) obstacle() error {
-	switch failure, m := s.failure.Load(), s.options.Member; {
+	switch failure, v := s.failure.Load(), s.group.View(); {
 	case failure != nil:
 		return *failure
-	case m != nil && !m.Complete():
-		return member.ErrIncomplete
-	case m != nil && !m.Leads(join.GroupValues):
-		return member.ErrNoLeader
+	case !v.Here:
+		return cmp.Or(v.Err, lead.ErrNoLeader)
 	}
 	return errors.New("the log of the keyspaces is being read")
 }

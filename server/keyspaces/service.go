@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/hot"
 	"github.com/varve-db/varve/kv/policy"
@@ -50,6 +50,7 @@ type Options struct {
 // them, it only checkpoints the log that a cluster sends.
 type Service struct {
 	options  Options
+	group    lead.Group
 	port     *port.Port // nil: redis.listen is not set
 	relay    port.Relay
 	counters space.Counters
@@ -70,11 +71,9 @@ type Service struct {
 
 // Open takes the port. Clients wait until Run.
 func Open(ctx context.Context, o Options) (s *Service, err error) {
-	s = &Service{options: o, wanted: make(chan struct{})}
+	s = &Service{options: o, group: o.Member.Keyspaces(), wanted: make(chan struct{})}
+	s.relay = port.Relay{Section: "redis", Gate: o.Gate, Group: s.group, Protocol: relayProtocol}
 	s.topics.Store(int64(o.TopicsDatabase))
-	if m := o.Member; m != nil {
-		s.relay = port.Relay{Section: "redis", Gate: o.Gate, Leader: m.KeyspacesLeader, Dial: m.DialRelay}
-	}
 	if err := s.Reload(o.Redis); err != nil {
 		return nil, err
 	}
@@ -120,7 +119,7 @@ func (s *Service) Run(ctx context.Context) error {
 		most := s.options.ClientsMax + spareConnections
 		running.Go(func() { port.Accept(ctx, s.port.Listener(), most, s.serveClient) })
 		if m := s.options.Member; m != nil {
-			running.Go(func() { port.Accept(ctx, m.Relays(), most, s.serveRelayed) })
+			running.Go(func() { port.Accept(ctx, m.Door(relayProtocol), most, s.serveRelayed) })
 		}
 	}
 	s.runTerms(ctx)
@@ -130,7 +129,7 @@ func (s *Service) Run(ctx context.Context) error {
 // Started returns once Run serves, has failed to, or leaves it to another node.
 func (s *Service) Started(ctx context.Context) error {
 	for s.isWanted() && s.term.Load() == nil && s.failure.Load() == nil {
-		if m := s.options.Member; m != nil && (!m.Leads(join.GroupValues) || !m.Complete()) {
+		if !s.group.View().Here {
 			break
 		}
 		if !port.Pause(ctx, time.Millisecond) {

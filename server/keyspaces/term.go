@@ -11,12 +11,15 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/redis"
 	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )
 
 const (
-	// leaderPoll is the interval at which a node checks who leads.
-	leaderPoll = 25 * time.Millisecond
+	// termCheck is how often a term looks for its own failure, and for changed users.
+	termCheck = 250 * time.Millisecond
+	// beginPause follows an attempt to begin a term that the log did not take.
+	beginPause = 25 * time.Millisecond
 	// followerCheckpoint is the interval of checkpoints without a term. It bounds the log
 	// that a new leader has to read.
 	followerCheckpoint = 2 * time.Second
@@ -60,23 +63,64 @@ func (s *Service) checkpoint(ctx context.Context) error {
 func (s *Service) runTerms(ctx context.Context) {
 	checkpoints := time.NewTicker(followerCheckpoint)
 	defer checkpoints.Stop()
-	for wait := time.Duration(0); port.Pause(ctx, wait); {
-		wait = leaderPoll
+	for ctx.Err() == nil {
+		v := s.group.View()
+		wanted := s.wanted
 		err := s.serveTerm(ctx)
 		if errors.Is(err, errFollows) {
+			var again <-chan time.Time
+			if s.isWanted() {
+				wanted = nil
+				if v.Here {
+					again = time.After(beginPause)
+				}
+			}
 			select {
 			case <-checkpoints.C:
 				err = s.checkpoint(ctx)
-			default:
+			case <-v.Changed:
 				continue
+			case <-wanted:
+				continue
+			case <-again:
+				continue
+			case <-ctx.Done():
+				return
 			}
 		}
 		if err == nil || ctx.Err() != nil {
 			s.failure.Store(nil)
 			continue
 		}
-		if wait = failurePause; s.failure.Swap(&err) == nil {
+		if s.failure.Swap(&err) == nil {
 			s.options.Log.Error("memory keyspaces failed on this node and are retried", "error", err)
+		}
+		port.Pause(ctx, failurePause)
+	}
+}
+
+// watchTerm returns when the term is over. While this node hands over the lead it holds the
+// clients, so that their last commands are answered before their connections end.
+func (s *Service) watchTerm(ctx context.Context, t *Term, users auth.Revision) {
+	check := time.NewTicker(termCheck)
+	defer check.Stop()
+	var resume func()
+	for v := s.group.View(); ctx.Err() == nil && t.goesOn(); v = s.group.View() {
+		switch {
+		case !v.Here && resume == nil:
+			resume = t.Server.Hold()
+		case v.Here && resume != nil:
+			resume()
+			resume = nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-v.Changed:
+		case <-check.C:
+		}
+		if now := s.options.Gate.Revision(); now != users {
+			users = now
+			t.Server.Reauthenticate()
 		}
 	}
 }
@@ -93,12 +137,7 @@ func (s *Service) serveTerm(ctx context.Context) error {
 		return err
 	}
 	s.options.Log.Info("serving the memory keyspaces", "max_memory", s.options.MemoryBytes)
-	for port.Pause(ctx, 4*leaderPoll) && t.goesOn() {
-		if now := s.options.Gate.Revision(); now != users {
-			users = now
-			t.Server.Reauthenticate()
-		}
-	}
+	s.watchTerm(ctx, t, users)
 	cause := t.Set.Err()
 	_, damaged := errors.AsType[*strong.DamagedError](cause)
 	if errors.Is(cause, kv.ErrNotLeader) && !damaged || errors.Is(cause, kv.ErrClosed) {

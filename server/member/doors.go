@@ -1,14 +1,7 @@
 package member
 
-import (
-	"context"
-	"net"
-)
+import "net"
 
-// DialDoor connects to the Door of another node.
-func (m *Member) DialDoor(ctx context.Context, address, protocol string) (net.Conn, error) {
-	return m.port.Dial(ctx, address, protocol)
-}
-
-// Door returns the connections of a protocol that other nodes open to this one.
+// Door returns the connections of a protocol that other nodes open to this one, through the
+// Dial of a Group.
 func (m *Member) Door(protocol string) net.Listener { return m.port.Accept(protocol) }

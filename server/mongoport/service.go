@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 	"sync"
-	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv/document"
 	"github.com/varve-db/varve/kv/document/value"
 	"github.com/varve-db/varve/kv/mongo"
@@ -15,9 +15,6 @@ import (
 )
 
 const (
-	// protocol names the connections on which nodes forward commands.
-	protocol   = "varve-mongo"
-	leaderPoll = 25 * time.Millisecond
 	// followersMax is the number of nodes whose clients the leader takes, if all have their most.
 	followersMax = 4
 	// spareConnections are accepted above mongo.max-clients, so that they can be told why not.
@@ -38,7 +35,6 @@ type Service struct {
 	options Options
 	port    *port.Port
 	server  *mongo.Server
-	cluster *cluster // nil: the node is alone
 }
 
 // Open takes the port. Clients wait until Run.
@@ -50,8 +46,7 @@ func Open(ctx context.Context, o Options) (*Service, error) {
 	s := &Service{options: o, port: listener}
 	o.Server.Users = users{o.Port.Gate}
 	if o.Member != nil {
-		s.cluster = &cluster{member: o.Member}
-		o.Server.Cluster = s.cluster
+		o.Server.Cluster = o.Member.Keyspaces()
 	}
 	s.server = mongo.New(o.Documents, o.Rows, o.Server)
 	return s, nil
@@ -62,9 +57,14 @@ func (s *Service) Run(ctx context.Context) error {
 	most := s.options.Server.ClientsMax + spareConnections
 	var running sync.WaitGroup
 	running.Go(func() { s.server.Run(ctx) })
-	if s.cluster != nil {
-		running.Go(func() { s.cluster.run(ctx, s.server.CloseCursors) })
-		running.Go(func() { port.Accept(ctx, s.options.Member.Door(protocol), followersMax*most, s.server.ServeForwarded) })
+	if m := s.options.Member; m != nil {
+		running.Go(func() {
+			lead.While(ctx, m.Keyspaces(), func(leading context.Context) {
+				<-leading.Done()
+				s.server.CloseCursors()
+			})
+		})
+		running.Go(func() { port.Accept(ctx, m.Door(mongo.Protocol), followersMax*most, s.server.ServeForwarded) })
 	}
 	port.Accept(ctx, s.port.Listener(), most, s.serveClient)
 	running.Wait()

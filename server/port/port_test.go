@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/server/auth"
 )
 
@@ -52,7 +53,7 @@ func TestRelayKeepsWhatTheClientsNodeAsksFor(t *testing.T) {
 	}{"it has no users": {tokens, true}, "it is not ready": {"{}", false}} {
 		var leader sync.WaitGroup
 		open := openGate(t, "{}")
-		relay := Relay{Gate: openGate(t, c.web), Dial: func(context.Context, string) (net.Conn, error) {
+		group := new(leadtest.Group).Follow("leader", func(context.Context) (net.Conn, error) {
 			near, far := net.Pipe()
 			leader.Go(func() {
 				if _, ok := TakeRelayed(far, open, c.serving); ok {
@@ -60,9 +61,10 @@ func TestRelayKeepsWhatTheClientsNodeAsksFor(t *testing.T) {
 				}
 			})
 			return near, nil
-		}}
+		})
+		relay := Relay{Gate: openGate(t, c.web), Group: group}
 		client, _ := net.Pipe()
-		if err := relay.Forward(t.Context(), client, "leader"); err == nil || !strings.Contains(err.Error(), want) {
+		if err := relay.Forward(t.Context(), client, group.View()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 		leader.Wait()

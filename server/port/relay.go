@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/server/auth"
 )
 
@@ -25,7 +26,6 @@ const (
 	relayTaken, relayNotServing, relayNoUsers = 0, 1, 2
 
 	relayOpenMax     = 2 * time.Second
-	relayPoll        = 250 * time.Millisecond
 	relayBufferBytes = 8 << 10
 )
 
@@ -33,10 +33,9 @@ const (
 type Relay struct {
 	Section string // of the protocol's settings, such as "redis"
 	Gate    *auth.Gate
-	// Leader returns the address of the other node that leads, or nothing.
-	Leader func() string
-	// Dial connects to the listener from which that node calls TakeRelayed.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Group   lead.Group
+	// Protocol is that of the listener from which the leader calls TakeRelayed.
+	Protocol string
 
 	open atomic.Int64
 }
@@ -44,12 +43,12 @@ type Relay struct {
 // Connections returns the number of clients that are being relayed.
 func (r *Relay) Connections() int64 { return r.open.Load() }
 
-// Forward connects a client to the leader at address, until one of them closes or the leader
-// changes. After an error nothing was read from the client.
-func (r *Relay) Forward(ctx context.Context, client net.Conn, address string) error {
-	leader, err := r.greet(ctx, address, client)
+// Forward connects a client to the leader of v, until one of them closes or that leader is lost.
+// After an error nothing was read from the client.
+func (r *Relay) Forward(ctx context.Context, client net.Conn, v lead.View) error {
+	leader, err := r.greet(ctx, v, client)
 	if err != nil {
-		return fmt.Errorf("the node at %s leads the keyspaces and does not take this client: %w", address, err)
+		return fmt.Errorf("the node at %s leads the keyspaces and does not take this client: %w", v.Address, err)
 	}
 	r.open.Add(1)
 	defer r.open.Add(-1)
@@ -66,24 +65,24 @@ func (r *Relay) Forward(ctx context.Context, client net.Conn, address string) er
 		_ = forward(client, leader) // the relay ends either way
 		end()
 	})
-	for Pause(ctx, relayPoll) {
-		if r.Leader() != address {
-			break
-		}
-	}
+	defer v.OnLoss(end)()
+	<-ctx.Done()
 	_, _ = client.Close(), leader.Close()
 	copying.Wait()
 	return nil
 }
 
-func (r *Relay) greet(ctx context.Context, address string, client net.Conn) (net.Conn, error) {
+func (r *Relay) greet(ctx context.Context, v lead.View, client net.Conn) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, relayOpenMax)
 	defer cancel()
-	leader, err := r.Dial(ctx, address)
-	if err != nil {
-		return nil, fmt.Errorf("%w (%s.listen has to be set on all nodes)", err, r.Section)
+	defer v.OnChange(cancel)()
+	leader, err := lead.Dial(ctx, r.Group, v, r.Protocol)
+	if errors.Is(err, lead.ErrNoDoor) {
+		return nil, fmt.Errorf("%w (%s.listen has to be set on all nodes)", lead.ErrNoDoor, r.Section)
+	} else if err != nil {
+		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = leader.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = leader.Close() })
 	from, _ := AddrPort(client.RemoteAddr()).MarshalText() // never fails
 	greeting := append([]byte{0, byte(len(from))}, from...)
 	if r.Gate.NeedsLogin() {
@@ -93,8 +92,10 @@ func (r *Relay) greet(ctx context.Context, address string, client net.Conn) (net
 	if _, err = leader.Write(greeting); err == nil {
 		_, err = io.ReadFull(leader, answer[:])
 	}
-	switch {
+	switch open := stop(); {
 	case err != nil:
+	case !open:
+		err = ctx.Err()
 	case answer[0] == relayTaken:
 		return leader, nil
 	case answer[0] == relayNoUsers:
