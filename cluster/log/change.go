@@ -39,7 +39,7 @@ func (g *Group) Change(ctx context.Context, members ...Member) error {
 		defer g.mu.Unlock()
 		return fmt.Errorf("change members: %w", g.err)
 	}
-	g.changes.queue = append(g.changes.queue, c)
+	g.steering.changes.queue = append(g.steering.changes.queue, c)
 	g.mu.Unlock()
 	g.host.wake()
 	select {
@@ -51,8 +51,8 @@ func (g *Group) Change(ctx context.Context, members ...Member) error {
 	case <-ctx.Done():
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if i := slices.Index(g.changes.queue, c); i >= 0 {
-			g.changes.queue = slices.Delete(g.changes.queue, i, i+1)
+		if i := slices.Index(g.steering.changes.queue, c); i >= 0 {
+			g.steering.changes.queue = slices.Delete(g.steering.changes.queue, i, i+1)
 			return fmt.Errorf("change members: %w", context.Cause(ctx))
 		}
 		return fmt.Errorf("change members: %w: %w", ErrUnknown, context.Cause(ctx))
@@ -63,7 +63,7 @@ func (g *Group) Change(ctx context.Context, members ...Member) error {
 func (g *Group) submitChange() *change {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	q := &g.changes
+	q := &g.steering.changes
 	if len(q.queue) == 0 || q.now != nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (g *Group) changed(e *pb.Entry) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.changes.settle(place{e.GetIndex(), e.GetTerm()}, e.GetType() == pb.EntryConfChangeV2, len(g.members.Outgoing) > 0)
+	g.steering.changes.settle(place{e.GetIndex(), e.GetTerm()}, e.GetType() == pb.EntryConfChangeV2, len(g.members.Outgoing) > 0)
 	return nil
 }
 

@@ -78,8 +78,8 @@ func (g *Group) idleUnder() (leader uint64, heard time.Time) {
 	defer g.inbox.mu.Unlock()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	waiting := len(g.proposals.queue) + len(g.proposals.logged) + len(g.readers.asking) + len(g.changes.queue) + len(g.peers.waits)
-	if waiting > 0 || g.changes.now != nil || g.steering.heir != 0 {
+	waiting := len(g.proposals.queue) + len(g.proposals.logged) + len(g.readers.asking) + len(g.steering.changes.queue) + len(g.peers.waits)
+	if waiting > 0 || g.steering.changes.now != nil || g.steering.heir != 0 {
 		return 0, heard
 	}
 	return g.lead.id, g.inbox.heard[g.lead.id]

@@ -154,7 +154,7 @@ func (g *Group) rank(now time.Time) {
 	loaded := now.Sub(f.rounds[0]) < times.max
 	late := f.awaited != 0 && now.Sub(f.awaitedSince) >= times.late
 	g.mu.Lock()
-	changing := status.LeadTransferee != 0 || g.changes.now != nil || len(g.members.Outgoing) > 0
+	changing := status.LeadTransferee != 0 || g.steering.changes.now != nil || len(g.members.Outgoing) > 0
 	paced := len(g.peers.waits) > 0
 	f.holdFor = times.watched
 	if g.peers.mayLag {

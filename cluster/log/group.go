@@ -46,7 +46,6 @@ type Group struct {
 	mu        sync.Mutex
 	proposals proposals
 	readers   readers
-	changes   changes
 	members   *members
 	lead      struct{ id, term uint64 } // id 0: nobody, as far as is known
 	applying  applying
@@ -165,6 +164,6 @@ func (g *Group) fail(err error) {
 	g.announceLocked()
 	g.proposals.end(err)
 	g.readers.end(err)
-	g.changes.end(err)
+	g.steering.changes.end(err)
 	g.applying.wake()
 }

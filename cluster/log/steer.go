@@ -30,7 +30,7 @@ const (
 	lateSeconds = 4
 )
 
-// steering is the state by which a group chooses and announces its leader. Group.mu guards it.
+// steering is the state by which a group chooses its leader and members. Group.mu guards it.
 // Only the cycle writes heir, so the cycle may read it without the lock.
 type steering struct {
 	reports  map[uint64]report // of other members
@@ -40,6 +40,8 @@ type steering struct {
 	led      time.Time // when a leader was last known
 	// committed is what was known to be committed anywhere: now, a second ago, and so on.
 	committed [lateSeconds + 1]uint64
+
+	changes changes // of members, see change.go
 
 	follows *Group
 	heir    uint64 // of the handover that is under way

@@ -106,6 +106,7 @@ var layers = []layer{
 	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
 	{path: "series", row: 0},
 	{path: "internal", row: 0},
+	{path: "internal/bubble", row: 0, tests: true},
 }
 
 // guard keeps a package, of this module or another, to those who may know it.
