@@ -1,4 +1,4 @@
-// Package lifetest holds one test. It lives through years of a database on virtual time,
+// Package lifetest tests whole nodes. TestLife lives through years of a database on virtual time,
 // beside a model that keeps every sample. After each step, every way of reading has to give
 // the model's answer for what the policies promise to keep, or name what it lacks.
 //
@@ -6,6 +6,8 @@
 //	VARVE_SEED=17 go test -v ./server/lifetest                    one seed, with its steps
 //
 // A seed fixes the steps. It does not fix the order in which the nodes' goroutines run.
+//
+// Beside it, failover_test.go lets leaders fail, stop and refuse connections on virtual time.
 //
 // Above: nobody. Below: whole nodes, through their settings, their HTTP API and the
 // functions behind their commands.
