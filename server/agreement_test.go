@@ -30,7 +30,6 @@ func (c *cuttableCluster) awaitServing() {
 }
 
 func TestFlagsOfOneNodeDoNotDecideWhatIsKept(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(name string, c *config.Config) {
 		if name != "a" { // the founder
 			otherKeySettings(c)
@@ -74,7 +73,6 @@ func TestFlagsOfOneNodeDoNotDecideWhatIsKept(t *testing.T) {
 }
 
 func TestUpgradedClusterTakesOnlySettingsOfAllNodes(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(name string, c *config.Config) {
 		c.Documents.Database = "of_" + name
 		c.Topics.Database = 4
@@ -104,7 +102,6 @@ func TestUpgradedClusterTakesOnlySettingsOfAllNodes(t *testing.T) {
 }
 
 func TestNodeWithLessMemoryForKeysLeavesTheLeadToOthers(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(_ string, c *config.Config) { c.Redis.MaxMemory = config.AutoSize{Bytes: 32 << 20} })
 	cluster.awaitServing()
 	a := cluster.restart(0, func(c *config.Config) { c.Redis.MaxMemory.Bytes = 2 << 20 })

@@ -8,7 +8,6 @@ import (
 )
 
 func TestReadyMeansThatRequestsWork(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(name string, c *config.Config) {
 		if name == "b" {
 			c.Cluster.StaleReads = time.Hour
@@ -44,7 +43,6 @@ func TestReadyMeansThatRequestsWork(t *testing.T) {
 }
 
 func TestNodesAreUpWithoutUDP(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(string, *config.Config) {})
 	cluster.awaitServing()
 	cluster.network.Lose(1)

@@ -18,7 +18,6 @@ import (
 const snapshotPath = "/api/v1/admin/tsdb/snapshot"
 
 func TestBackupOfAMemberIsCurrentOrFails(t *testing.T) {
-	t.Parallel()
 	cluster := startCuttableCluster(t, func(string, *config.Config) {})
 	cluster.settled()
 	a, c := cluster.nodes[0], cluster.nodes[2]
