@@ -30,7 +30,7 @@ type load struct {
 }
 
 var loads = []load{
-	idle(5),
+	idle(15), // Each node scrapes itself once in that time.
 	recent("samples, 2,000 a request, at the leader", false),
 	recent("samples, 2,000 a request, at a follower", true),
 	sealed("samples, 10,000 a request, flushed and sealed"),
