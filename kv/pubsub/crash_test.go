@@ -59,7 +59,7 @@ func (p *powerCuts) boot() (broker *Broker, shutDown func()) {
 	set, err := space.Open(store, space.Options{Policies: []space.Policy{{Durability: space.EverySec}}, SegmentBytes: 16 << 10})
 	must(p.t, err)
 	server := redis.New(set, redis.Options{})
-	engine := Engine{server, set}
+	engine := Engine{Server: server, Set: set}
 	if p.cut = false; p.planted {
 		engine.Server = hasty{server}
 	}

@@ -24,7 +24,7 @@ func withTopic(t *testing.T, shared *budget.Budget) *Broker {
 		server.Close()
 		must(t, set.Close())
 	})
-	b := New(func(context.Context) (Engine, error) { return Engine{server, set}, nil }, Options{Memory: shared.Use("topics")})
+	b := New(func(context.Context) (Engine, error) { return Engine{Server: server, Set: set}, nil }, Options{Memory: shared.Use("topics")})
 	must(t, b.Do(t.Context(), "t", func(topic memory.Topic) error {
 		_, err := topic.Configure(memory.DefaultTopicSettings())
 		return err
