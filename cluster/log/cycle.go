@@ -84,6 +84,7 @@ func (g *Group) receive(now time.Time) {
 		}
 		switch m.GetType() {
 		case pb.MsgApp:
+			g.steering.offered = max(g.steering.offered, m.GetCommit())
 			if size := sizeOf(m.GetEntries()); size > 0 && (crowded || size > spare && !g.indispensable(m, now)) {
 				continue // the leader sends them again
 			} else {

@@ -72,6 +72,11 @@ type Lag struct {
 	Entries uint64
 	// Late says that some of them were committed seconds ago.
 	Late bool
+	// Applied is the last entry that the machine has taken.
+	Applied uint64
+	// Flowing says that entries have come in the last seconds. A node that receives a backlog may
+	// not know where it ends: the news of that waits behind it.
+	Flowing bool
 }
 
 // Lag returns how far this node is from serving the group. It is cheaper than Status.
@@ -80,7 +85,10 @@ func (g *Group) Lag() Lag {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, applied := &g.steering, g.applying.applied
-	return Lag{Leaderless: now.Sub(s.led), Entries: max(g.committedLocked(), applied) - applied, Late: applied < s.committed[lateSeconds]}
+	return Lag{
+		Leaderless: now.Sub(s.led), Entries: max(g.committedLocked(), applied) - applied, Late: applied < s.committed[lateSeconds],
+		Applied: applied, Flowing: g.applying.committed > s.committed[lateSeconds],
+	}
 }
 
 // Silence returns how long nothing has come from the member at an address.

@@ -31,7 +31,7 @@ const (
 )
 
 // steering is the state by which a group chooses its leader and members. Group.mu guards it.
-// Only the cycle writes heir, so the cycle may read it without the lock.
+// Only the cycle writes heir, so the cycle may read it without the lock. Offered is the cycle's alone.
 type steering struct {
 	reports  map[uint64]report // of other members
 	own      report            // as last sent
@@ -40,6 +40,8 @@ type steering struct {
 	led      time.Time // when a leader was last known
 	// committed is what was known to be committed anywhere: now, a second ago, and so on.
 	committed [lateSeconds + 1]uint64
+	// offered is the highest commit index that came with entries. Reports wait behind a backlog.
+	offered uint64
 
 	changes changes // of members, see change.go
 
@@ -130,7 +132,7 @@ func (g *Group) steer(now time.Time, tick bool) {
 func (g *Group) report(now time.Time) {
 	g.mu.Lock()
 	s := &g.steering
-	s.committed[0] = g.committedLocked()
+	s.committed[0] = max(g.committedLocked(), s.offered)
 	due := s.ticks%noticeTicks == 0 || now.Sub(s.own.at) >= noticeTicks*tick
 	if due {
 		s.ticks = 0
@@ -159,7 +161,7 @@ func (g *Group) report(now time.Time) {
 
 // committedLocked returns the last entry that is known to be committed, here or elsewhere.
 func (g *Group) committedLocked() uint64 {
-	return max(g.applying.committed, g.readers.latest, g.steering.reports[g.lead.id].committed)
+	return max(g.applying.committed, g.readers.latest, g.steering.committed[0], g.steering.reports[g.lead.id].committed)
 }
 
 // handOver begins, continues or gives up a handover.

@@ -313,7 +313,7 @@ func TestNodeThatIsBehindWaitsAndSaysSo(t *testing.T) {
 		c.slow[b].Store(true)
 		c.start(b)
 		time.Sleep(7 * time.Second)
-		c.contains("readiness", c.ask(b, "GET", "/-/ready", ""), "503 ", "this node is behind", "entries of the log of the keyspaces")
+		c.contains("readiness", c.ask(b, "GET", "/-/ready", ""), "503 ", "this node is behind", "log of the keyspaces up to entry")
 		select {
 		case <-c.nodes[b].running.Ready():
 		case <-time.After(2 * time.Minute):

@@ -159,14 +159,38 @@ func (g *group) obstacle(opened *log.Group) error {
 	if opened.OutOfSpace() {
 		return errBehindFull
 	}
-	if lag := opened.Lag(); lag.Entries > 0 && lag.Leaderless < leaderlessAfter {
-		return g.behind(lag)
+	if err := g.m.leading.behind(func(log.Lag) bool { return true }); err != nil {
+		return err
 	}
 	return ErrNoLeader
 }
 
-func (g *group) behind(lag log.Lag) error {
-	return fmt.Errorf("%w: it has %d entries of the log of the %s still to apply", ErrBehind, lag.Entries, g.name)
+// behind returns how far this node is behind a leader, if that counts, or nil. It looks at both
+// logs: they share a connection, on which the backlog of one holds up the heartbeats of the other.
+func (l *leading) behind(counts func(log.Lag) bool) error {
+	for _, g := range l.groups {
+		opened := g.log.Load()
+		if opened == nil {
+			continue
+		}
+		switch lag := opened.Lag(); {
+		case lag.Entries == 0 && !lag.Flowing || lag.Leaderless >= leaderlessAfter || !counts(lag):
+		case opened.OutOfSpace():
+			return errBehindFull
+		default:
+			return fmt.Errorf("%w: it has applied the log of the %s up to entry %d, and at least %d more are to come",
+				ErrBehind, g.name, lag.Applied, max(lag.Entries, 1))
+		}
+	}
+	return nil
+}
+
+// applied returns a number that grows whenever either log applies an entry.
+func (l *leading) applied() (sum uint64) {
+	for _, g := range l.groups {
+		sum += g.log.Load().Status().Applied
+	}
+	return sum
 }
 
 func (g *group) lastConfirmed() time.Time {

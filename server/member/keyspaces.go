@@ -3,7 +3,6 @@ package member
 import (
 	"context"
 
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/kv"
 )
@@ -11,7 +10,7 @@ import (
 // BeginTerm begins a period in which this node serves the memory keyspaces. It fails at once
 // on a node that does not lead them.
 func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
-	if !m.Leads(join.GroupValues) {
+	if !m.Keyspaces().View().Here {
 		return nil, kv.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, barrierMax)

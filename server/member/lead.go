@@ -64,9 +64,12 @@ func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c Cal
 	})
 }
 
-// Leads reports whether this node takes writes of a group now, as far as it knows. One that
-// hands over does not.
-func (m *Member) Leads(group uint16) bool { return m.group(group).View().Here }
+// Leads reports whether this node leads a group now, as far as it knows. One that hands over does
+// not. A founder does, although it takes no writes of clients before its cluster is complete.
+func (m *Member) Leads(group uint16) bool {
+	v := m.group(group).View()
+	return v.Here || errors.Is(v.Err, ErrIncomplete)
+}
 
 // Complete reports whether the cluster takes writes: a new one waits for its nodes.
 func (m *Member) Complete() bool { return m.node.Complete() }

@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -27,31 +28,29 @@ const (
 // Serves returns why requests would not work on this node now, or nil. It does not block. The
 // error wraps ErrNoLeader, ErrBehind or ErrUnreached.
 func (m *Member) Serves() error {
-	for _, g := range m.leading.groups {
-		if err := g.serves(); err != nil {
+	l := &m.leading
+	starts := slices.ContainsFunc(l.groups[:], func(g *group) bool { return g.lastConfirmed().IsZero() })
+	if err := l.behind(func(lag log.Lag) bool { return lag.Late || starts }); err != nil {
+		return err
+	}
+	for _, g := range l.groups {
+		if err := g.reachesLeader(); err != nil {
 			return err
 		}
 	}
-	for _, g := range m.leading.groups {
-		if g.lastConfirmed().IsZero() {
-			return fmt.Errorf("%w: this node has not caught up with a majority since its start", ErrNoLeader)
-		}
+	if starts {
+		return fmt.Errorf("%w: this node has not caught up with a majority since its start", ErrNoLeader)
 	}
 	return nil
 }
 
-func (g *group) serves() error {
+func (g *group) reachesLeader() error {
 	opened := g.log.Load()
 	if opened == nil {
 		return nil // It has passed no barrier either.
 	}
-	switch lag := opened.Lag(); {
-	case lag.Leaderless >= leaderlessAfter:
-		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", ErrNoLeader, g.name, lag.Leaderless.Round(time.Second))
-	case lag.Late && opened.OutOfSpace():
-		return errBehindFull
-	case lag.Late, lag.Entries > 0 && g.lastConfirmed().IsZero():
-		return g.behind(lag)
+	if d := opened.Lag().Leaderless; d >= leaderlessAfter {
+		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", ErrNoLeader, g.name, d.Round(time.Second))
 	}
 	return g.m.leading.reach.failure(g.View().Address)
 }
@@ -97,7 +96,7 @@ func replayed(ctx context.Context, g *log.Group) error {
 // catchUp repeats a barrier for as long as there is progress, or a leader that can help.
 func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 	o, opened := &g.m.options, g.log.Load()
-	applied := opened.Status().Applied
+	applied := g.m.leading.applied()
 	hoped := o.Now()
 	var said time.Time
 	for {
@@ -110,16 +109,16 @@ func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 			return false, fmt.Errorf("apply the log: %w", s.Err)
 		case !pause(ctx, appliedLook):
 			return false, ctx.Err()
-		case s.Applied > applied, s.Leader != 0 && !opened.OutOfSpace():
+		case g.m.leading.applied() > applied, s.Leader != 0 && !opened.OutOfSpace():
 			hoped = now
 		case now.Sub(hoped) >= leaderlessMax:
 			o.Log.Warn("this node has not caught up with the cluster, and goes on trying", "log", g.name, "error", failure)
 			return false, nil
 		}
-		applied = s.Applied
-		if lag := opened.Lag(); lag.Entries > 0 && now.Sub(said) >= behindEvery {
+		applied = g.m.leading.applied()
+		if errors.Is(failure, ErrBehind) && now.Sub(said) >= behindEvery {
 			said = now
-			o.Log.Info("this node is behind and catches up", "log", g.name, "applied", applied, "entries_left", lag.Entries)
+			o.Log.Info("this node is behind and catches up", "progress", failure)
 		}
 	}
 }
