@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
@@ -33,7 +34,7 @@ func TestProtectedMode(t *testing.T) {
 			t.Fatal(err)
 		}
 		bubble.Test(t, func(t *testing.T) {
-			s := &Service{port: p}
+			s := &Service{group: lead.Alone, port: p}
 			client, server := net.Pipe()
 			defer func() { _ = client.Close() }()
 			go s.serveClient(t.Context(), claimedConn{server, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.from))})
