@@ -16,7 +16,7 @@ import (
 )
 
 // TestNodesCompareWhatTheyHave takes series away on one of three nodes, behind the back of the
-// log: all of them name it.
+// log: another one names it, and it copies the partition.
 func TestNodesCompareWhatTheyHave(t *testing.T) {
 	cluster := startCluster(t, func(string, *config.Config, *Options) {})
 	b := cluster.nodes[1]
@@ -52,17 +52,21 @@ func TestNodesCompareWhatTheyHave(t *testing.T) {
 	b.stop()
 	takeAway(t, settings, noon.Add(-3*day))
 	cluster.nodes[1] = openNode(t, func(c *config.Config, o *Options) { *c, o.Now = settings, b.options.Now }, nil).serve().awaitReady()
+	a, b := cluster.nodes[0], cluster.nodes[1]
+	r := compared(a, 1) // b has flushed nothing yet after its start
+	if !slices.Equal(r.Differences[0].Outvoted, []string{"b"}) || r.Differing["b"] != 1 || r.Differences[0].Start != noon.Add(-3*day).Truncate(day).UnixMilli() {
+		t.Errorf("a node does not see what b lacks: %+v", r)
+	}
+	if !strings.Contains(a.log.String(), "nodes have different samples") || !strings.Contains(a.get("/metrics").body, `varve_compare_differing_partitions{node="b"} 1`) {
+		t.Error("a node does not say that b differs")
+	}
+	if s := a.get("/api/v1/status/cluster").body; strings.Count(s, `"differs":1`) != 1 || strings.Count(s, `"differs":0`) != 2 {
+		t.Errorf("status %s", s)
+	}
+	b.answers(`"repairs":[{"kind":"partition","cause":"outvoted"`, func() answer { return b.get("/api/v1/status/damage") })
+	b.counts("cpu", 30)
 	for _, n := range cluster.nodes {
-		r := compared(n, 1) // b has flushed nothing yet after its start
-		if !slices.Equal(r.Differences[0].Outvoted, []string{"b"}) || r.Differing["b"] != 1 || r.Differences[0].Start != noon.Add(-3*day).Truncate(day).UnixMilli() {
-			t.Errorf("a node does not see what b lacks: %+v", r)
-		}
-		if !strings.Contains(n.log.String(), "nodes have different samples") || !strings.Contains(n.get("/metrics").body, `varve_compare_differing_partitions{node="b"} 1`) {
-			t.Error("a node does not say that b differs")
-		}
-		if s := n.get("/api/v1/status/cluster").body; strings.Count(s, `"differs":1`) != 1 || strings.Count(s, `"differs":0`) != 2 {
-			t.Errorf("status %s", s)
-		}
+		compared(n, 0)
 	}
 }
 
