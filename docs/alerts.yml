@@ -28,11 +28,18 @@ groups:
           summary: At this rate the disk reserve is reached within a day
           action: Enlarge the disk, or bound the data with `retention.size` or `retention.time`; the cardinality page shows what grows.
       - alert: VarveDamagedData
-        expr: varve_tsdb_damaged_rows_total > 0 or varve_kv_corrupt_tables_total > 0 or varve_space_damaged_rows_total > 0
+        expr: varve_mend_pending > 0 or varve_kv_set_aside_bytes > 0 or increase(varve_space_damaged_rows_total[1h]) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Damaged rows were met and left out of answers
-          action: See OPERATIONS, *Damaged data*.
+          summary: A node has damaged data that is not repaired
+          action: The status page says what is damaged, and why it stays. See DAMAGE.
+      - alert: VarveDamageRepaired
+        expr: increase(varve_mend_repairs_total[6h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A node has repaired damaged data from another replica
+          action: Look at its disk. See DAMAGE.
       - alert: VarveCheckpointsFail
         expr: increase(varve_space_checkpoint_failures_total[5m]) > 0
         for: 10m
@@ -206,11 +213,12 @@ groups:
           summary: A node has stopped to take what the others store, because it could not apply an entry as they did
           action: The log names the cause. Stop the node, move its data folder away, and start it with an empty one, so that it copies that of another node.
       - alert: VarveNodesDiffer
-        expr: max by (node) (varve_compare_differing_partitions) > 0
+        expr: max by (node) (varve_compare_differing_partitions) > 0 or max by (node) (varve_cluster_problem{kind="keys"}) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A node of the cluster has other samples than the others
-          action: Stop the node, empty its folder and start it again. See CLUSTER, *Nodes have different samples*.
+          summary: A node of the cluster has other samples or keys than the others
+          action: A node that is outvoted repairs itself; without a majority nothing changes. See CLUSTER, *Nodes have different samples* and *Nodes have different keys*.
       - alert: VarveSettingsOverruled
         expr: varve_server_overruled_settings > 0
         for: 1h

@@ -23,7 +23,7 @@ func Advice(err error) string {
 	case errors.Is(err, kv.ErrNewerFormat):
 		return "a newer version wrote the data folder: start that version again, or restore a copy made before the upgrade"
 	case errors.Is(err, kv.ErrCorrupt):
-		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/OPERATIONS.md, \"Damaged data\")"
+		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/DAMAGE.md)"
 	case platform.Is(err, syscall.EADDRINUSE):
 		return "another process has the port: stop it, or choose another with --http.listen"
 	case platform.Is(err, syscall.EADDRNOTAVAIL):

@@ -17,7 +17,10 @@ import (
 )
 
 // Peer is another node.
-type Peer struct{ Name, Address string }
+type Peer struct {
+	Name, Address string
+	Old           bool // of a release that gives no partitions, only its whole store
+}
 
 // PartitionStore is the store below the database.
 type PartitionStore interface {
@@ -112,8 +115,12 @@ func (r *Partitions) repair(ctx context.Context, d Damage) (source string, err e
 func (r *Partitions) fromAny(d *Damage, try func(Peer) error) (source string, err error) {
 	var reasons []string
 	peers, allIncomplete := r.o.Peers()
+	// A new copy of the store may be as incomplete as this one, and would be made again and again.
+	if len(peers) > 0 && d.Cause != Incomplete && !slices.ContainsFunc(peers, func(p Peer) bool { return !p.Old }) {
+		return "", fmt.Errorf("%w: the other nodes are of an earlier release", ErrWholeStore)
+	}
 	for _, peer := range peers {
-		if slices.Contains(d.Unsound, peer.Name) {
+		if peer.Old || slices.Contains(d.Unsound, peer.Name) {
 			continue
 		}
 		err := try(peer)
@@ -127,7 +134,7 @@ func (r *Partitions) fromAny(d *Damage, try func(Peer) error) (source string, er
 		return "", errLost
 	}
 	if len(reasons) == 0 {
-		reasons = []string{"no other node is up"}
+		reasons = []string{"no node that could give it is up"}
 	}
 	return "", fmt.Errorf("%w: there is no sound source: %s", ErrWait, strings.Join(reasons, "; "))
 }

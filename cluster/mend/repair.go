@@ -22,7 +22,8 @@ var (
 	ErrWholeStore = errors.New("the whole store has to be copied")
 )
 
-// errLost ends the repair of damage that all replicas have alike, and have had for good.
+// errLost ends the repair of an incomplete partition that no replica can give whole. The next start
+// asks again.
 var errLost = errors.New("no replica has the data")
 
 // Stop is what a Repairer returns to have Run end with err, as when the node has to start anew.
@@ -95,7 +96,7 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) error {
 			q.succeeded(p, before.version, source)
 		case errors.Is(err, errLost):
 			q.forget(&before)
-			q.o.Log.Error("data is lost on all replicas, and answers say so", "what", before.Name)
+			q.o.Log.Error("no replica can give the lost data, and answers say that they lack it", "what", before.Name)
 		case ctx.Err() == nil:
 			q.failed(p, err)
 		}

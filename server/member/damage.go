@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -51,11 +52,11 @@ func (m *Member) unfit() error {
 // sources returns the other members that are up, and whether those are all.
 func (m *Member) sources() (up []mend.Peer, all bool) {
 	members := m.samples.Log().Status().Members
-	others := m.others()
+	others := m.members.List()
 	for _, member := range members {
 		for _, other := range others {
-			if other.Name == member.Name && member.ID != m.node.ID() {
-				up = append(up, mend.Peer(other))
+			if other.RaftID == member.ID && member.ID != m.node.ID() && other.State == cluster.Up {
+				up = append(up, mend.Peer{Name: other.Name, Address: other.Address, Old: other.Level < mendLevel})
 				break
 			}
 		}

@@ -11,7 +11,10 @@ type Metrics = Map<string, number>
 export function damaged(m: Metrics): string[] {
   const v = (name: string) => m.get('varve_' + name) ?? 0
   const all: string[] = []
+  // The counters also count what a repair has taken away since.
+  if (v('mend_repairs_total') > 0 && v('mend_pending') === 0 && v('kv_set_aside_bytes') === 0) return all
   const say = (n: number, noun: string, rest: string) => { if (n > 0) all.push(`${counted(n, noun)} ${rest}`) }
+  say(v('mend_pending'), 'damaged place', 'not repaired.')
   say(v('tsdb_damaged_rows_total'), 'damaged row', 'left out of answers.')
   say(v('kv_corrupt_tables_total'), 'damaged file', 'in the store.')
   say(v('kv_corrupt_blocks_total'), 'damaged block', 'in files of the store.')
@@ -59,7 +62,45 @@ export function Damaged({ since, utc }: { since: string; utc: boolean }) {
         <li>With the node stopped, <code>varve check --repair</code> makes the folder usable, and keeps the damaged one beside it. Where acknowledged data is gone it says what, and changes nothing without <code>--accept-loss</code>.</li>
         <li>Senders that still hold their samples fill the gap when they send them again.</li>
       </ol>
-      <p class="note">The operations manual (docs/OPERATIONS.md) has more under “Damaged data”.</p>
+      <p class="note">A member of a cluster needs none of this: it repairs itself. The manual (docs/DAMAGE.md) has more.</p>
+    </Card>
+  )
+}
+
+interface Found { kind: string; cause: string; what: string; found: string }
+interface Mending {
+  pending: (Found & { error?: string })[]
+  repairs: (Found & { repaired: string; source?: string })[]
+  scrub: { running: boolean; finished?: string; bytes: number; totalBytes: number; error?: string }
+}
+
+// Repairs shows the scrubber, the damage that awaits repair, and past repairs.
+export function Repairs({ utc }: { utc: boolean }) {
+  const status = useData('repairs', (signal) => get<Mending>('status/damage', {}, signal), 10000)
+  if (!status.data) return <Problem error={status.error} />
+  const { pending, repairs, scrub } = status.data
+  const when = (time: string) => formatTime(Date.parse(time), utc)
+  const rows = [
+    ...pending.slice(0, partsShown).map((p) => ({ ...p, state: p.error ? `not repaired yet: ${p.error}` : 'not repaired' })),
+    ...[...repairs].reverse().map((r) => ({ ...r, state: `repaired ${when(r.repaired)}${r.source ? ` from ${r.source}` : ''}` })),
+  ]
+  return (
+    <Card title="Checks and repairs">
+      <p class="note">
+        {scrub.running && `The scrubber is checking all data: ${Math.min(99, Math.floor(100 * scrub.bytes / Math.max(scrub.totalBytes, 1)))} % done. `}
+        {scrub.error && `It is held up: ${scrub.error}. `}
+        {scrub.finished ? `The last check ended ${when(scrub.finished)}.` : 'No check has ended yet.'} <code>varve scrub</code> starts one.
+      </p>
+      {rows.length > 0 && (
+        <div class="scroll" tabIndex={0} role="region" aria-label="Damage and repairs">
+          <table class="result">
+            <thead><tr><th>Found</th><th>Data</th><th>Cause</th><th>State</th></tr></thead>
+            <tbody>
+              {rows.map((r, i) => <tr key={i}><td class="when">{when(r.found)}</td><td>{r.what}</td><td>{r.cause}</td><td>{r.state}</td></tr>)}
+            </tbody>
+          </table>
+        </div>
+      )}
     </Card>
   )
 }

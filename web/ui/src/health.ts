@@ -23,7 +23,7 @@ export function remarks(m: Metrics): Remark[] {
   else say('good', `${freeText} of the disk are free; writes stop below ${reserveText}.`)
 
   if (damaged(m).length > 0) say('bad', 'Some of the stored data is damaged and left out of answers: the status page says what, and what to do.')
-  else say('good', 'No damage has been met since the start.')
+  else say('good', 'No damage is known.')
 
   const waiting = v('tsdb_frozen_epochs')
   if (waiting > 4) say('bad', `${waiting} epochs wait to be flushed: writes are answered 503.`)

@@ -2,7 +2,7 @@
 
 import { ofNode, useAccess } from './access'
 import { get } from './api'
-import { Damaged } from './damage'
+import { Damaged, Repairs } from './damage'
 import { formatNumber } from './format'
 import { Memory } from './memory'
 import { OmittedConfiguration } from './omitted'
@@ -31,7 +31,7 @@ export function StatusPage() {
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
       <OmittedConfiguration />
-      {access?.wholeNode && <><Damaged since={when(r?.startTime)} utc={utc} /><Memory /></>}
+      {access?.wholeNode && <><Damaged since={when(r?.startTime)} utc={utc} /><Repairs utc={utc} /><Memory /></>}
       {access && !access.wholeNode && <p class="note">{ofNode(access, 'Memory and damage are')}</p>}
       <div class="columns">
         <Card title="Configuration"><Problem error={config.error} /><pre class="json" tabIndex={0}>{config.data?.yaml}</pre></Card>
