@@ -195,9 +195,9 @@ func (c *client) run(ctx context.Context, l *load) {
 			l.s.failf("%s: %v", c, err)
 		}
 		pause := c.door.every/2 + rand.N(c.door.every)
-		switch {
-		case err != nil:
-			pause = retryPause
+		switch _, waiting, _ := c.state(); {
+		case err != nil: // a quick retry measures a pause well; a long outage needs none
+			pause = min(max(retryPause, time.Since(waiting)/20), time.Second)
 		case time.Now().UnixNano() < l.rushing.Load():
 			pause /= rushFactor
 		}
