@@ -136,6 +136,7 @@ func (n *node) compare() error {
 }
 
 // awaitWhole waits until each node is ready, and sees all nodes up and enough of them voting.
+// As an operator does before the next step, it then waits for a good status.
 func (s *storm) awaitWhole() {
 	for _, n := range s.nodes {
 		s.await(n.name+" is ready and sees a whole cluster", func() error {
@@ -155,6 +156,9 @@ func (s *storm) awaitWhole() {
 			return cmp.Or(err, n.ready())
 		})
 		n.exits = 0
+	}
+	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.program == program }); i >= 0 {
+		s.await("varve cluster status exits with 0", func() error { return s.varve("cluster", "status", "--url="+s.nodes[i].url()) })
 	}
 }
 
@@ -205,7 +209,7 @@ func (s *storm) expectAgreement() {
 	if err := errors.Join(s.varve("cluster", "compare", "--url="+n.url()), s.varve("health", "--url="+n.url())); err != nil {
 		s.failf("%v", err)
 	}
-	s.expect("the status is good", 10*time.Second, func() error { return s.varve("cluster", "status", "--url="+n.url()) })
+	s.awaitWhole()
 }
 
 func (s *storm) stopAndCheck() {

@@ -113,6 +113,7 @@ func (s *storm) judgePauses(f fault, victim *node, began time.Time, mixed bool) 
 	}
 	var longest span
 	var whose *client
+	var excused string
 	for _, c := range s.load.clients {
 		pauses, failures := c.takeRecord()
 		if c.node == victim || c.door.roams {
@@ -137,8 +138,11 @@ func (s *storm) judgePauses(f fault, victim *node, began time.Time, mixed bool) 
 			}
 		}
 		if f.gentle && (!mixed || c.door.name == "samples") {
-			s.judgeFailures(f, c, failures, began)
+			excused = cmp.Or(s.judgeFailures(f, c, failures, began), excused)
 		}
+	}
+	if excused != "" {
+		s.notef("  a stall excuses failed requests, such as: %s", excused)
 	}
 	if whose != nil {
 		s.notef("  longest pause: %v from %s, %s; the machine stalled for %v",
@@ -149,7 +153,8 @@ func (s *storm) judgePauses(f fault, victim *node, began time.Time, mixed bool) 
 
 func (p span) length() time.Duration { return p.to.Sub(p.from) }
 
-func (s *storm) judgeFailures(f fault, c *client, failures []span, began time.Time) {
+// judgeFailures returns the last failure that a stall excuses.
+func (s *storm) judgeFailures(f fault, c *client, failures []span, began time.Time) (excused string) {
 	// A node that stalls for most of an election's timeout may cause one.
 	const before, stallMax = 1200 * time.Millisecond, time.Second
 	for _, failure := range failures {
@@ -157,11 +162,12 @@ func (s *storm) judgeFailures(f fault, c *client, failures []span, began time.Ti
 		case failure.from.Before(began) || c.door.breaks != nil && c.door.breaks(failure.err):
 		case s.stalls.total(failure.from.Add(-before), failure.to) > stallMax+failure.length()/2:
 			s.excused++
-			s.notef("  excused by a stall: %s failed at %s: %v", c, clock(failure.from), failure.err)
+			excused = fmt.Sprintf("%s failed at %s: %v", c, clock(failure.from), failure.err)
 		default:
 			s.failf("%s: %s failed at %s after %v: %v", f.name, c, clock(failure.from), rounded(failure.length()), failure.err)
 		}
 	}
+	return excused
 }
 
 func killNode(s *storm, n *node) {
