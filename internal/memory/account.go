@@ -6,6 +6,9 @@ import "sync/atomic"
 // charges touch nothing that requests share.
 const quantumBytes = 256 << 10
 
+// overdraftShare is the part of the limit by which Overdraw may exceed it.
+const overdraftShare = 2
+
 // Account is what one request holds. A nil Account bounds nothing.
 type Account struct {
 	use    *Use
@@ -41,8 +44,8 @@ func (u *Use) Open(done <-chan struct{}) *Account {
 	return a
 }
 
-// Lasting returns an account of what is held by no single request, and is charged by Add
-// alone: others wait for what it holds.
+// Lasting returns an account of what is held by no single request. It is charged by Add, Try
+// and Overdraw, never by Take: others wait for what it holds.
 func (u *Use) Lasting() *Account {
 	if u == nil {
 		return nil
@@ -88,6 +91,36 @@ func (a *Account) Take(n int64) error {
 	return a.use.budget.take(a)
 }
 
+// Try charges n bytes if they are free now. It is for work that holds a lock and must not wait.
+// The error is a TooLargeError or ErrBusy; then nothing is charged.
+func (a *Account) Try(n int64) error { return a.try(n, false) }
+
+// Overdraw is Try for work that cannot be undone. It may exceed the limit by half.
+func (a *Account) Overdraw(n int64) error { return a.try(n, true) }
+
+func (a *Account) try(n int64, overdraw bool) error {
+	if a == nil || a.held.Add(n) <= a.granted.Load() {
+		return nil
+	}
+	b := a.use.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	most, missing := b.limit+quantumBytes, a.missing()
+	if overdraw {
+		most += b.limit / overdraftShare
+	}
+	if missing == 0 || b.granted+missing <= most || a.use.preferred && a.use.granted+missing <= b.limit/preferredReserve {
+		b.grantLocked(a, missing)
+		return nil
+	}
+	a.held.Add(-n)
+	a.use.refused++
+	if n > b.limit {
+		return &TooLargeError{b.limit}
+	}
+	return ErrBusy
+}
+
 // Add charges n bytes that are held already, without a bound: others wait then.
 func (a *Account) Add(n int64) {
 	if a == nil || a.held.Add(n) <= a.granted.Load() {
@@ -107,13 +140,16 @@ func (a *Account) Give(n int64) {
 		return
 	}
 	const kept = 4 * quantumBytes // of what is charged again soon
-	if held := a.held.Add(-n); a.granted.Load()-held <= kept {
+	held, keep := a.held.Add(-n), int64(quantumBytes)
+	if held == 0 && n >= quantumBytes && !a.request {
+		keep = 0 // it has no Close to come
+	} else if a.granted.Load()-held <= kept {
 		return
 	}
 	b := a.use.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if surplus := a.granted.Load() - a.held.Load() - quantumBytes; surplus > 0 && !a.closed {
+	if surplus := a.granted.Load() - a.held.Load() - keep; surplus > 0 && !a.closed {
 		b.grantLocked(a, -surplus)
 		b.admitLocked()
 	}

@@ -3,13 +3,14 @@ package memory
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 )
 
 // ErrBusy means that others hold the memory, and went on to while this waited. The
 // same request may pass later.
-var ErrBusy = errors.New("memory is short: other requests hold it, try again later")
+var ErrBusy = errors.New("memory is short: other requests hold it, try again later (the limit follows storage.memory)")
 
 // ErrEnded means that the request ended while it waited.
 var ErrEnded = errors.New("the request ended while it waited for memory")
@@ -22,7 +23,7 @@ type TooLargeError struct {
 
 // Error names the limit.
 func (e *TooLargeError) Error() string {
-	return fmt.Sprintf("the request needs more than %d MiB of memory, which is all that requests may take together", e.Max>>20)
+	return fmt.Sprintf("the request needs more than %d MiB of memory, which is all that requests may take together (it follows storage.memory)", e.Max>>20)
 }
 
 // Options tune a Budget; the zero value works.
@@ -82,6 +83,14 @@ type Use struct {
 	accounts  int
 	refused   uint64
 	preferred bool
+}
+
+// Limit returns the limit of u's budget. A nil Use has the greatest one.
+func (u *Use) Limit() int64 {
+	if u == nil {
+		return math.MaxInt64
+	}
+	return u.budget.limit
 }
 
 // Prefer keeps other work from starving u, and returns u. Its requests may together hold an

@@ -5,7 +5,8 @@
 // Concurrency: everything may be called together; an Account may be charged by several
 // goroutines of its request.
 // Invariants: what accounts were granted never exceeds the limit, but for an eighth
-// that small ones may take, an eighth for a preferred Use, and what Add charged.
+// that small ones may take, an eighth for a preferred Use, half for Overdraw, and what Add
+// charged.
 // When all that hold much wait for each other the youngest is refused, so somebody
 // always gets on.
 // Read budget.go first, then account.go and queue.go.

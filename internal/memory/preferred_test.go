@@ -40,3 +40,18 @@ func TestPreferredWorkWaitsAtTheHeadOfTheQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestTryNeitherWaitsNorKeepsARefusedCharge(t *testing.T) {
+	const limit = 16 << 20
+	b := New(limit, Options{})
+	a := b.Use("locked").Lasting()
+	if _, tooLarge := errors.AsType[*TooLargeError](a.Try(2 * limit)); !tooLarge || a.Try(limit) != nil {
+		t.Fatal("the limit is not what Try may take")
+	}
+	if !errors.Is(a.Try(1<<20), ErrBusy) || a.Overdraw(limit/2) != nil || !errors.Is(a.Overdraw(1<<20), ErrBusy) {
+		t.Fatal("a full budget allows other than an overdraft of half")
+	}
+	if a.Give(limit + limit/2); b.Held()[0].Bytes != 0 {
+		t.Errorf("%+v is left", b.Held())
+	}
+}
