@@ -52,7 +52,7 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 	keys := revision.Options{History: c.History, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	o := etcd.Options{
 		Users: d, URL: c.AdvertiseURL, Disk: v.etcdDisk, Memory: v.memory.Use("etcd"), Now: n.options.Now, Log: n.log, Registerer: n.registry,
-		RequestBytesMax: int(c.RequestBytesMax), TxnOpsMax: c.TxnOpsMax, ProgressInterval: c.ProgressInterval,
+		RequestMemory: v.memory.Use("etcd requests").Prefer(), RequestBytesMax: int(c.RequestBytesMax), TxnOpsMax: c.TxnOpsMax, ProgressInterval: c.ProgressInterval,
 	}
 	o.Name, _ = os.Hostname() // without one the default counts
 	address := d.address(c.Listen)

@@ -45,7 +45,17 @@ type Account struct {
 	Rights      Rights
 }
 
-// neededRights returns what a call needs. Clients ask for the members before they log in.
+// openToGuests reports whether a call needs no login. Clients ask for the members before they log in.
+func openToGuests(method string) bool {
+	switch method {
+	case pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName, pb.Cluster_MemberList_FullMethodName,
+		healthpb.Health_Check_FullMethodName:
+		return true
+	}
+	return false
+}
+
+// neededRights returns what a call needs that is not open to guests.
 func neededRights(method string, request any) Rights {
 	switch method {
 	case pb.KV_Range_FullMethodName, pb.Watch_Watch_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName,
@@ -60,9 +70,6 @@ func neededRights(method string, request any) Rights {
 			return rights
 		}
 		return Read
-	case pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName, pb.Cluster_MemberList_FullMethodName,
-		healthpb.Health_Check_FullMethodName:
-		return 0
 	}
 	return Admin
 }
@@ -98,22 +105,30 @@ func txnRights(r *pb.TxnRequest) (rights Rights) {
 // admit returns an error unless the caller may make a call. A stream outlives the expiry of its
 // token, as in etcd, so that is judged by when the call has begun.
 func (s *Server) admit(ctx context.Context, method string, request any, begun time.Time) error {
-	if err := s.checkOrigin(ctx); err != nil || !s.options.Users.NeedsLogin() {
+	rights, err := s.identify(ctx, method, begun)
+	if err != nil || openToGuests(method) {
 		return err
 	}
-	needed := neededRights(method, request)
-	if needed == 0 {
-		return nil
+	if needed := neededRights(method, request); rights&needed != needed {
+		return rpctypes.ErrGRPCPermissionDenied
+	}
+	return nil
+}
+
+// identify returns the caller's rights. It needs only the headers of a call, so it runs before
+// the request is read. A guest has no rights.
+func (s *Server) identify(ctx context.Context, method string, begun time.Time) (Rights, error) {
+	if err := s.checkOrigin(ctx); err != nil || openToGuests(method) {
+		return 0, err
+	}
+	if !s.options.Users.NeedsLogin() {
+		return Read | Write | Admin, nil
 	}
 	token := presentedToken(ctx)
 	if token == "" {
-		return rpctypes.ErrGRPCUserEmpty
+		return 0, rpctypes.ErrGRPCUserEmpty
 	}
-	rights, err := s.verifyToken(ctx, token, begun)
-	if err == nil && rights&needed != needed {
-		return rpctypes.ErrGRPCPermissionDenied
-	}
-	return err
+	return s.verifyToken(ctx, token, begun)
 }
 
 // checkOrigin refuses callers whose address may make no call.

@@ -22,7 +22,9 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	s.metrics.connections.Inc()
 	defer s.metrics.connections.Dec()
 	if string(start) == http2Start {
-		s.clientConns.serve(ctx, conn, start)
+		in := &inflow{Conn: conn, server: s, done: ctx.Done()}
+		defer in.release()
+		s.clientConns.serve(ctx, in, start)
 	} else {
 		s.jsonConns.serve(ctx, conn, start)
 	}

@@ -4,7 +4,8 @@
 //
 //  1. ServeConn tells gRPC from HTTP/1.1 by the first bytes. The JSON gateway calls the same
 //     handlers through the same interceptors.
-//  2. An interceptor checks protected mode, token and rights.
+//  2. The token is checked before the request is read, and a large request is charged to the
+//     node's memory (entrance.go, inflow.go). An interceptor then checks the rights.
 //  3. Reads and watches use this node's rows, after a barrier where they must be linearizable.
 //     Writes and leases run on the leader; another node forwards them with the same API.
 //  4. The interceptor fills the header, and turns errors into etcd's.

@@ -1,11 +1,12 @@
 package etcd
 
 import (
+	"context"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/revision"
 )
 
@@ -14,6 +15,8 @@ const (
 	cancelRows = 1024
 	// chargeBytes is the step in which an answer takes memory from the node's budget.
 	chargeBytes = 256 << 10
+	// An answer and its encodings take so many times its size.
+	grpcCopies, jsonCopies = 2, 5
 )
 
 // execution runs one request on one state of the keys.
@@ -22,30 +25,36 @@ type execution struct {
 	write    *revision.Write // nil: the request only reads
 	canceled func() error
 
-	bytes   int                    // that the answer holds
-	open    func() *memory.Account // nil: the request must not wait for memory
-	account *memory.Account        // nil while the answer is small
-	charged int
+	bytes, charged int // of the answer
+	take           func(bytes int64) error
 }
 
-// grow counts more memory of the answer, and may wait for it.
+// answerCopies returns how many times its size the answer to a call takes.
+func answerCopies(ctx context.Context) int64 {
+	if ctx.Value(jsonKey{}) != nil {
+		return jsonCopies
+	}
+	return grpcCopies
+}
+
+// grow counts more memory of the answer.
 func (x *execution) grow(bytes int) error {
 	if x.bytes += bytes; x.bytes > revision.AnswerBytesMax {
 		return revision.ErrTooLarge
 	}
 	more := x.bytes - x.charged
-	if more < chargeBytes || x.open == nil {
+	if more < chargeBytes {
 		return nil
 	}
-	if x.account == nil {
-		x.account = x.open()
-	}
 	x.charged = x.bytes
-	return x.account.Take(2 * int64(more)) // it is encoded into as much again
+	return x.take(int64(more))
 }
 
 // walk is View.Walk that ends when the client has left.
 func (x *execution) walk(span revision.Span, at int64, visit func(revision.Entry) error) error {
+	if err := x.canceled(); err != nil { // a transaction may have many short walks
+		return err
+	}
 	rows := 0
 	return x.view.Walk(span, at, func(e revision.Entry) error {
 		if rows++; rows%cancelRows == 0 {
@@ -94,7 +103,7 @@ func (x *execution) put(r *pb.PutRequest) (*pb.PutResponse, error) {
 	response := &pb.PutResponse{Header: header(x.view.Revision())}
 	if r.GetPrevKv() && previous.Version > 0 {
 		kvs, err := x.keyValues([]revision.Entry{previous}, true)
-		if len(kvs) == 0 {
+		if err != nil || len(kvs) == 0 {
 			return response, err
 		}
 		response.PrevKv = kvs[0]

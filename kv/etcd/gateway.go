@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // gatewayMethods are the calls by their path behind /v3/.
@@ -87,6 +88,10 @@ func (g *gateway) RegisterService(description *grpc.ServiceDesc, service any) {
 	prefix := "/" + description.ServiceName + "/"
 	for _, m := range description.Methods {
 		g.calls[prefix+m.MethodName] = func(ctx context.Context, e *exchange) {
+			if err := g.readBody(ctx, e, prefix+m.MethodName); err != nil {
+				e.fail(err, false)
+				return
+			}
 			response, err := m.Handler(service, ctx, e.decodeOnly, g.clientCall)
 			if err == nil {
 				err = e.answer(response)
@@ -97,6 +102,10 @@ func (g *gateway) RegisterService(description *grpc.ServiceDesc, service any) {
 	for _, m := range description.Streams {
 		info := &grpc.StreamServerInfo{FullMethod: prefix + m.StreamName}
 		g.calls[info.FullMethod] = func(ctx context.Context, e *exchange) {
+			if err := g.readBody(ctx, e, info.FullMethod); err != nil {
+				e.fail(err, !errors.Is(err, rpctypes.ErrGRPCRequestTooLarge))
+				return
+			}
 			e.context = func() context.Context { return ctx }
 			e.fail(g.clientStream(service, e, info, m.Handler), true)
 		}
@@ -108,7 +117,10 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.serving.RLock()
 	defer g.serving.RUnlock()
 	w.Header().Set("Content-Type", "application/json")
-	e, ctx := &exchange{client: w}, callContext(r)
+	e, ctx := &exchange{client: w, request: r}, callContext(r)
+	defer func() { e.account.Close() }()
+	// The deadline also holds for a body that is only discarded. Only writers of tests have none.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(greetingMax))
 	select {
 	case <-g.stopping:
 		e.fail(rpctypes.ErrGRPCStopped, false)
@@ -131,9 +143,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusMethodNotAllowed, errorBody(status.New(codes.Unimplemented, "calls have to use POST")))
 		return
 	default:
-		if e.requests, err = g.readBody(w, r); err == nil {
-			call(ctx, e)
-		}
+		call(ctx, e)
 	}
 	e.fail(err, false)
 }
@@ -143,6 +153,9 @@ func (g *gateway) wait() {
 	g.serving.Lock()
 	defer g.serving.Unlock()
 }
+
+// jsonKey marks the context of a call of the gateway.
+type jsonKey struct{}
 
 // callContext gives a request the peer and metadata that a gRPC call has.
 func callContext(r *http.Request) context.Context {
@@ -156,34 +169,91 @@ func callContext(r *http.Request) context.Context {
 		}
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value is no loopback address
-	return peer.NewContext(metadata.NewIncomingContext(r.Context(), md), &peer.Peer{Addr: net.TCPAddrFromAddrPort(from)})
+	ctx := context.WithValue(r.Context(), jsonKey{}, true)
+	return peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{Addr: net.TCPAddrFromAddrPort(from)})
 }
 
-// readBody reads all requests of a call, also those of a stream.
-func (g *gateway) readBody(w http.ResponseWriter, r *http.Request) (*json.Decoder, error) {
-	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(greetingMax)) // only writers of tests have no deadlines
-	defer func() { _ = control.SetReadDeadline(time.Time{}) }()
-	most := int64(g.options.RequestBytesMax/3*4 + envelopeBytes) // bytes are in base64
-	text, err := g.opener.Open(http.MaxBytesReader(w, r.Body, 2*most))
-	var body []byte
-	if err == nil {
-		defer text.Close()
-		body, err = io.ReadAll(io.LimitReader(text, most+1))
+// readBody checks the caller's token, and then reads all requests of a call, also those of a stream.
+func (g *gateway) readBody(ctx context.Context, e *exchange, method string) (err error) {
+	defer func() {
+		if err = toStatus(err); err != nil {
+			g.metrics.count(method, err)
+		}
+	}()
+	if _, err := g.identify(ctx, method, g.options.Now()); err != nil {
+		return err
 	}
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge || int64(len(body)) > most {
-		return nil, rpctypes.ErrGRPCRequestTooLarge
+	most := g.options.RequestBytesMax/3*4 + envelopeBytes // bytes are in base64
+	if openToGuests(method) {
+		most = guestBytesMax
 	}
+	body, err := g.readAll(ctx, e, e.request.Body, 2*most)
 	if err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "read the request: %v", err)
+		return err
 	}
-	return json.NewDecoder(bytes.NewReader(body)), nil
+	_ = http.NewResponseController(e.client).SetReadDeadline(time.Time{}) // only writers of tests have no deadlines
+	text, err := g.opener.Open(bytes.NewReader(body))
+	if err != nil {
+		return unreadable(err)
+	}
+	defer text.Close()
+	if body, err = g.readAll(ctx, e, text, most); err != nil {
+		return err
+	}
+	e.requests = json.NewDecoder(bytes.NewReader(body))
+	// The decoder, the raw message and the decoded one each have a copy.
+	if err := g.charge(ctx, e, 3*len(body)+messageBytes*bytes.Count(body, []byte("{"))); err != nil {
+		return err
+	}
+	e.account.Settle()
+	return nil
+}
+
+// readAll charges its buffer before each growth.
+func (g *gateway) readAll(ctx context.Context, e *exchange, from io.Reader, most int) ([]byte, error) {
+	all := make([]byte, 0, bytes.MinRead)
+	for {
+		n, err := from.Read(all[len(all):cap(all)])
+		all = all[:len(all)+n]
+		switch {
+		case len(all) > most:
+			return nil, rpctypes.ErrGRPCRequestTooLarge
+		case errors.Is(err, io.EOF):
+			return all, nil
+		case err != nil:
+			return nil, unreadable(err)
+		case len(all) == cap(all):
+			more := min(len(all), most+1-len(all))
+			if err := g.charge(ctx, e, more); err != nil {
+				return nil, err
+			}
+			all = append(make([]byte, 0, len(all)+more), all...)
+		}
+	}
+}
+
+func unreadable(err error) error {
+	return status.Errorf(codes.InvalidArgument, "read the request: %v", err)
+}
+
+// charge counts more memory of a request, and may wait for it.
+func (g *gateway) charge(ctx context.Context, e *exchange, bytes int) error {
+	if e.bytes += bytes; e.bytes <= unchargedBytes {
+		return nil
+	}
+	if e.account == nil {
+		e.account = g.options.RequestMemory.Open(ctx.Done())
+	}
+	return e.account.Take(int64(e.bytes) - e.account.Held())
 }
 
 // exchange is one call of the gateway. It is a grpc.ServerStream whose headers nobody uses.
 type exchange struct {
 	grpc.ServerStream
 	client   http.ResponseWriter
+	request  *http.Request
+	bytes    int             // that the request holds
+	account  *memory.Account // nil while that is little
 	requests *json.Decoder
 	context  func() context.Context
 	answered bool

@@ -64,10 +64,17 @@ func (s kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Co
 // query runs a request that only reads on this node.
 func query[Q, R any](ctx context.Context, s *Server, serializable bool, request *Q, run func(*execution, *Q) (*R, error)) (response *R, err error) {
 	err = s.read(ctx, serializable, func(v *revision.View) (err error) {
-		x := execution{view: v, canceled: ctx.Err, open: func() *memory.Account { return s.options.Memory.Open(ctx.Done()) }}
+		var account *memory.Account
+		x := execution{view: v, canceled: ctx.Err, take: func(bytes int64) error {
+			if account == nil {
+				account = s.options.Memory.Open(ctx.Done())
+			}
+			return account.Take(answerCopies(ctx) * bytes)
+		}}
 		defer func() {
-			if x.account != nil { // the answer still has to be encoded and sent
-				context.AfterFunc(ctx, x.account.Close)
+			if account != nil { // the answer still has to be encoded and sent
+				account.Settle()
+				context.AfterFunc(ctx, account.Close)
 			}
 		}()
 		response, err = run(&x, request)
@@ -76,11 +83,21 @@ func query[Q, R any](ctx context.Context, s *Server, serializable bool, request 
 	return response, err
 }
 
-// update runs a request on the leader as one write. Writes build their answers one at a time.
+// update runs a request on the leader as one write. A write holds the lane, so it does not wait
+// for memory.
 func update[Q, R any](ctx context.Context, s *Server, method string, request *Q, run func(*execution, *Q) (*R, error)) (*R, error) {
+	call := ctx
+	take := func(bytes int64) error {
+		bytes *= answerCopies(call)
+		err := s.kept.Overdraw(bytes)
+		if err == nil {
+			context.AfterFunc(call, func() { s.kept.Give(bytes) })
+		}
+		return err
+	}
 	return onLeader(ctx, s, method, request, func(ctx context.Context) (response *R, err error) {
 		err = s.store.Update(ctx, func(w *revision.Write) (err error) {
-			response, err = run(&execution{view: &w.View, write: w, canceled: ctx.Err}, request)
+			response, err = run(&execution{view: &w.View, write: w, canceled: ctx.Err, take: take}, request)
 			return err
 		})
 		return response, err

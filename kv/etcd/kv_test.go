@@ -100,7 +100,7 @@ func TestSortedRangeWithLimitSeesAllKeys(t *testing.T) {
 
 func TestLargeAnswersShareTheNodesMemory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		budget := memory.New(4<<20, memory.Options{})
+		budget := memory.New(8<<20, memory.Options{})
 		n := start(t, Options{Memory: budget.Use("etcd")})
 		wantHeld := func(when string, want bool) {
 			if synctest.Wait(); (budget.Held()[0].Bytes > 0) != want {

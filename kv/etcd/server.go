@@ -55,7 +55,9 @@ type Options struct {
 	// Disk returns the bytes that the keys take, and whether writes are refused for lack of space.
 	Disk func() (bytes int64, full bool)
 
-	Memory *memory.Use // of large answers; nil: only each one is bounded
+	// Memory is charged for large answers, and RequestMemory for large requests. With nil only
+	// each one is bounded.
+	Memory, RequestMemory *memory.Use
 
 	RequestBytesMax  int           // default: 1.5 MiB
 	TxnOpsMax        int           // default: 128
@@ -74,6 +76,8 @@ type Server struct {
 	secret  atomic.Pointer[[]byte] // of tokens; nil until it was read
 	peers   peers
 	metrics *metrics
+	// kept is charged by those who must not wait: writes, watchers and encoded answers.
+	kept *memory.Account
 
 	calls, streams chan struct{} // a place for each one in progress
 
@@ -93,7 +97,7 @@ func New(store *revision.Store, o Options) *Server {
 		o.Disk = func() (int64, bool) { return 0, false }
 	}
 	s := &Server{
-		store: store, options: o, cluster: o.Cluster, metrics: newMetrics(o.Registerer, store),
+		store: store, options: o, cluster: o.Cluster, metrics: newMetrics(o.Registerer, store), kept: o.Memory.Lasting(),
 		calls: make(chan struct{}, callsMax), streams: make(chan struct{}, streamsMax),
 		clientConns: newHandover(), nodeConns: newHandover(), jsonConns: newHandover(), stopping: make(chan struct{}),
 	}
@@ -114,23 +118,26 @@ func (s *Server) register(r grpc.ServiceRegistrar) {
 	pb.RegisterAuthServer(r, authService{Server: s})
 }
 
-func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor) *grpc.Server {
-	server := grpc.NewServer(
+func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {
+	return grpc.NewServer(append(more,
 		grpc.UnaryInterceptor(unary), grpc.StreamInterceptor(stream), grpc.WaitForHandlers(true),
 		grpc.MaxRecvMsgSize(s.options.RequestBytesMax+envelopeBytes), grpc.MaxHeaderListSize(64<<10),
 		grpc.MaxConcurrentStreams(streamsMax), grpc.NumStreamWorkers(streamWorkers), grpc.ConnectionTimeout(greetingMax),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(windowBytes),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingIntervalMin, PermitWithoutStream: true}),
-	)
-	s.register(server)
-	return server
+	)...)
 }
 
 // Run serves until ctx ends. It then ends all streams, lets calls finish for a moment, and
 // closes all connections.
 func (s *Server) Run(ctx context.Context) {
-	clients, nodes := s.newGRPC(s.clientCall, s.clientStream), s.newGRPC(s.peerCall, s.peerStream)
-	healthpb.RegisterHealthServer(clients, healthService{Server: s})
+	in := &entrance{Server: s, methods: map[string]bool{}}
+	clients := s.newGRPC(s.clientCall, s.clientStream, grpc.InTapHandle(in.checkHeaders), grpc.ForceServerCodecV2(newCodec(s.kept)))
+	in.clients = clients
+	s.register(in)
+	healthpb.RegisterHealthServer(in, healthService{Server: s})
+	nodes := s.newGRPC(s.peerCall, s.peerStream)
+	s.register(nodes)
 	gateway := newGateway(s)
 	web := &http.Server{
 		Handler: http.NewCrossOriginProtection().Handler(gateway), ReadHeaderTimeout: greetingMax, IdleTimeout: idleMax,

@@ -17,6 +17,9 @@ import (
 // noWatcher is the ID in answers to a refused watch, and in those for the whole stream.
 const noWatcher = -1
 
+// watcherBytes is what a watcher takes beside its keys.
+const watcherBytes = 256
+
 // progressPoll is how often a stream looks whether it can answer a request for progress.
 const progressPoll = 10 * time.Millisecond
 
@@ -41,7 +44,8 @@ type watchStream struct {
 type watcherState struct {
 	from             int64
 	fragment, notify bool
-	busy             bool // it has had events since the last notifications
+	bytes            int64 // that are charged for it
+	busy             bool  // it has had events since the last notifications
 }
 
 // Watch implements pb.WatchServer. Watchers go on when the client has no more requests.
@@ -49,6 +53,11 @@ func (s watchService) Watch(client pb.Watch_WatchServer) (err error) {
 	ctx := client.Context()
 	w := &watchStream{Server: s.Server, client: client, stream: s.store.NewStream(), watchers: map[int64]*watcherState{}}
 	defer w.stream.Close()
+	defer func() {
+		for id := range w.watchers {
+			w.forget(id)
+		}
+	}()
 	requests, failure := receive(ctx, client.Recv)
 	notifications := time.NewTicker(s.options.ProgressInterval)
 	defer notifications.Stop()
@@ -84,7 +93,7 @@ func (w *watchStream) handle(ctx context.Context, r *pb.WatchRequest) (err error
 		return w.create(ctx, request.CreateRequest)
 	case *pb.WatchRequest_CancelRequest:
 		if id := request.CancelRequest.GetWatchId(); w.stream.Cancel(id) {
-			delete(w.watchers, id)
+			w.forget(id)
 			return w.client.Send(&pb.WatchResponse{Header: w.localHeader(), WatchId: id, Canceled: true})
 		}
 	case *pb.WatchRequest_ProgressRequest:
@@ -100,6 +109,15 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) erro
 	if refusal != "" {
 		return w.refuse(refusal)
 	}
+	bytes := int64(watcherBytes + 2*(len(r.GetKey())+len(r.GetRangeEnd())))
+	if err := w.kept.Overdraw(bytes); err != nil {
+		return w.refuse(err.Error())
+	}
+	defer func() {
+		if w.watchers[watch.ID] == nil {
+			w.kept.Give(bytes)
+		}
+	}()
 	if watch.From == 0 && w.cluster.State().Leader != 0 {
 		// A watch from now on should not show what was acknowledged before. Without a majority it may.
 		_ = w.cluster.Barrier(ctx)
@@ -120,8 +138,16 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) erro
 	if watch.From == 0 {
 		watch.From = newest + 1
 	}
-	w.watchers[watch.ID] = &watcherState{from: watch.From, fragment: r.GetFragment(), notify: r.GetProgressNotify()}
+	w.watchers[watch.ID] = &watcherState{from: watch.From, fragment: r.GetFragment(), notify: r.GetProgressNotify(), bytes: bytes}
 	return nil
+}
+
+// forget gives the memory of a watcher back.
+func (w *watchStream) forget(id int64) {
+	if state := w.watchers[id]; state != nil {
+		w.kept.Give(state.bytes)
+		delete(w.watchers, id)
+	}
 }
 
 // toWatch chooses an ID if the request has none. Refusals are in etcd's words.
@@ -198,7 +224,7 @@ func (w *watchStream) notify(through int64) error {
 func (w *watchStream) send(d *revision.Delivery) error {
 	response := &pb.WatchResponse{Header: header(d.Revision), WatchId: d.ID}
 	if d.Err != nil {
-		delete(w.watchers, d.ID)
+		w.forget(d.ID)
 		if response.Canceled = true; errors.Is(d.Err, revision.ErrCompacted) {
 			response.CompactRevision = d.Compacted
 		} else {
