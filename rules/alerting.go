@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -26,6 +27,8 @@ type alerting struct {
 	// waiting are alerts from before a restart or a change, by the hash of their labels. They
 	// are not in the machine yet.
 	waiting map[uint64]*waiting
+	// roundBytes are the labels and annotations of the last round that succeeded.
+	roundBytes int64
 	// restored says that ALERTS_FOR_STATE was read for this rule.
 	restored bool
 	// warmUntil is how long after a start no alert begins to fire while its input is missing.
@@ -74,6 +77,7 @@ func (a *alerting) each(visit func(alert *promrules.Alert, may sending)) {
 func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, result promql.Vector) (promql.Vector, error) {
 	a := r.alerting
 	if len(result) == 0 && len(a.waiting) == 0 && a.machine.ActiveAlertsCount() == 0 {
+		a.roundBytes = 0
 		return nil, nil
 	}
 	var raw []labels.Labels
@@ -82,10 +86,14 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 			raw = append(raw, s.Metric)
 		}
 	}
-	annotations := a.expand(ctx, expansion{group: g, rule: r, alert: r.name, at: at, samples: result})
-	if err := ctx.Err(); err != nil {
+	meter := &roundMeter{group: g, replaced: a.roundBytes}
+	defer meter.endTemplate()
+	annotations, err := a.expand(ctx, expansion{group: g, rule: r, meter: meter, alert: r.name, at: at, samples: result})
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		meter.cancel()
 		return nil, err // a template may have failed for that, and changed the labels
 	}
+	a.roundBytes = meter.kept
 	if len(a.waiting) > 0 || len(raw) > 0 {
 		result = r.holdBack(ctx, g, at, result, raw)
 		if err := a.admit(ctx, at, result, annotations); err != nil {
@@ -106,9 +114,19 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 
 // expand gives each sample of e the labels of its alert. It returns the annotations by the
 // hash of these labels.
-func (a *alerting) expand(ctx context.Context, e expansion) map[uint64]labels.Labels {
+func (a *alerting) expand(ctx context.Context, e expansion) (map[uint64]labels.Labels, error) {
 	result := e.samples
+	ctx, cancel := context.WithTimeoutCause(ctx, templatesTimeMax, errTemplatesSlow)
+	defer cancel()
+	bytes := len(result) * (alertBytes + len(e.alert) + fixedBytes(a.labels) + fixedBytes(a.annotations))
+	for _, s := range result {
+		bytes += int(s.Metric.ByteSize())
+	}
+	e.keep(bytes)
 	labelValues, annotationValues := e.fields(ctx, a.labels), e.fields(ctx, a.annotations)
+	if e.err != nil {
+		return nil, e.err
+	}
 	annotations := make(map[uint64]labels.Labels, len(result))
 	builder, scratch := labels.NewBuilder(labels.EmptyLabels()), labels.NewScratchBuilder(len(a.annotations))
 	for i := range result {
@@ -124,5 +142,5 @@ func (a *alerting) expand(ctx context.Context, e expansion) map[uint64]labels.La
 		}
 		annotations[result[i].Metric.Hash()] = scratch.Labels()
 	}
-	return annotations
+	return annotations, nil
 }

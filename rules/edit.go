@@ -80,7 +80,7 @@ func (r *Ruler) Put(e Edit, d Draft) (uint64, error) {
 	}
 	id := rows.GroupID{Tenant: e.Tenant, Source: e.Namespace, Name: group.Name}
 	version := l.stored[id].version
-	if err := errors.Join(e.check(version), r.checkNotFile(id), r.checkRoom(l, id, len(group.Rules))); err != nil {
+	if err := errors.Join(e.check(version), r.checkNotFile(id), r.checkRoom(l, id, len(group.Rules)), r.checkBytes(l, id, &group)); err != nil {
 		return 0, err
 	}
 	value, err := rows.Encode(rows.Group{Version: version + 1, Changed: r.env.Now().UTC(), Author: e.Author, YAML: d.text})
@@ -119,6 +119,24 @@ func (r *Ruler) checkRoom(l *leadership, id rows.GroupID, rules int) error {
 	}
 	if limit := r.settings.Load().RulesMax; limit > 0 && total > limit {
 		return fmt.Errorf("%w: the tenant would have %d stored rules, and may have %d (rules.max-per-tenant)", ErrInvalid, total, limit)
+	}
+	return nil
+}
+
+// checkBytes refuses a group that makes the tenant's definitions outgrow their share of the memory.
+func (r *Ruler) checkBytes(l *leadership, id rows.GroupID, group *definition.Group) error {
+	total := int64(group.Bytes)
+	for other, s := range l.stored {
+		switch {
+		case other.Tenant != id.Tenant || s.err != nil:
+		case other != id:
+			total += int64(s.group.Bytes)
+		case group.Bytes <= s.group.Bytes:
+			return nil
+		}
+	}
+	if limit := r.env.Memory.Limit() / definitionsShare; total > limit {
+		return fmt.Errorf("%w: the tenant's stored rules would have more than %d MiB of text (it follows storage.memory)", ErrInvalid, limit>>20)
 	}
 	return nil
 }

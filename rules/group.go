@@ -36,6 +36,7 @@ type Group struct {
 	urgent bool
 	saved  map[rows.AlertID]savedAlert // what the store holds
 	counts counts
+	held   heldBytes
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
 }
@@ -84,6 +85,7 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 		g.rules = newRules(p.definition)
 	}
 	g.loadAlerts(stored)
+	g.recount()
 	g.publish()
 	return g
 }
@@ -105,6 +107,7 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	env := g.tenant.env
 	began, troubled := env.Now(), g.problem != nil
 	g.problem = nil
+	defer g.recount()
 	g.restore(ctx, at)
 	w := writer{group: g}
 	for _, r := range g.rules {

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 )
@@ -73,6 +74,10 @@ type Options struct {
 	// ConcurrencyMax bounds the running queries of one tenant; default 4. All tenants together
 	// may run twice as many.
 	ConcurrencyMax int
+
+	// Memory is charged for alerts and templates, and its limit sizes the tenants' shares. Nil
+	// bounds nothing.
+	Memory *memory.Use
 
 	LabelRules series.LabelRules
 	TenantName func(series.TenantID) string

@@ -102,7 +102,7 @@ func (r *Ruler) leadLocked() error {
 	if term == 0 || r.stopped {
 		return ErrInactive
 	}
-	contents, err := rows.ReadAll(r.env.store)
+	contents, err := rows.ReadWithin(r.env.store, r.env.Memory.Limit()/storedShare)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ func (g *Group) run(ctx context.Context) {
 	env := g.tenant.env
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	defer g.releaseMemory()
 	g.tenant.hadOutage(ctx) // before anything is imported
 	var last time.Time      // slot
 	var interval time.Duration

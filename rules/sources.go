@@ -83,6 +83,9 @@ func (r *Ruler) loadStoredLocked(contents rows.Contents) {
 			r.env.Log.Error("stored rule group not loaded", "tenant", r.env.TenantName(row.ID.Tenant), "namespace", row.ID.Source, "group", row.ID.Name, "err", err)
 		}
 	}
+	if contents.Bare > 0 {
+		r.env.Log.Warn("stored alerts exceed their share of storage.memory, and lack annotations until their rules have run", "alerts", contents.Bare)
+	}
 	for _, damage := range contents.Damaged {
 		r.env.Log.Error("row of rules is damaged and left out", "key", fmt.Sprintf("%x", damage.Key), "err", damage.Err)
 		if !damage.Alert {

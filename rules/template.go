@@ -1,7 +1,9 @@
 package rules
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +27,13 @@ const (
 	stepsPerAlert = 200
 	// expandedBytesMax bounds one expanded label or annotation.
 	expandedBytesMax = 64 << 10
+	// templatesTimeMax bounds all templates of a rule in one round.
+	templatesTimeMax = 2 * time.Minute
+)
+
+var (
+	errTemplatesSlow = fmt.Errorf("the templates of the rule take more than %v", templatesTimeMax)
+	errGroupRemoved  = errors.New("the group was removed")
 )
 
 // field is a label or an annotation of an alerting rule.
@@ -47,6 +56,16 @@ func newFields(pairs labels.Labels, bounded bool) (fields []field) {
 		fields = append(fields, f)
 	})
 	return fields
+}
+
+// fixedBytes returns what fields add to each alert, without the results of templates.
+func fixedBytes(fields []field) (n int) {
+	for _, f := range fields {
+		if n += valueBytes + len(f.name); !f.templated {
+			n += len(f.text)
+		}
+	}
+	return n
 }
 
 // parseTemplate returns the templates that text defines, and text itself under the name separator.
@@ -103,28 +122,58 @@ func appendLoopStarts(starts []parse.Pos, list *parse.ListNode) []parse.Pos {
 // expansion expands the templates of one rule for the samples of one round.
 type expansion struct {
 	group   *Group
-	rule    *rule // takes the warnings of queries; may be nil
+	rule    *rule       // takes the warnings of queries; may be nil
+	meter   *roundMeter // nil: the node's memory is not charged
 	alert   string
 	at      time.Time
 	samples promql.Vector
 	data    []any // of each sample, made on demand
 	steps   int
 	bytes   *allowance // nil: they are not counted
+	err     error      // fails the rule, while the error of a template only replaces its text
 }
 
-// fields returns the value of each field for each sample.
+// keep charges bytes that the alerts will hold.
+func (e *expansion) keep(bytes int) {
+	if e.err == nil && e.meter != nil {
+		e.err = e.meter.keep(int64(bytes))
+	}
+}
+
+// hold charges the bytes that the running template holds.
+func (e *expansion) hold(bytes int) error {
+	if e.err == nil && e.meter != nil {
+		e.err = e.meter.holdForTemplate(int64(bytes))
+	}
+	return e.err
+}
+
+// interrupted returns an error once the templates have to end.
+func (e *expansion) interrupted(ctx context.Context) error {
+	if wanted := e.group.wanted.Load(); wanted != nil && wanted.definition == nil {
+		e.err = cmp.Or(e.err, errGroupRemoved)
+	} else if ctx.Err() != nil {
+		e.err = cmp.Or(e.err, context.Cause(ctx))
+	}
+	return e.err
+}
+
+// fields returns the value of each field for each sample. They are incomplete if e.err is set.
 func (e *expansion) fields(ctx context.Context, fields []field) [][]string {
 	values := make([][]string, len(fields))
-	for i, f := range fields {
-		if !f.templated || len(e.samples) == 0 {
+	for i := 0; i < len(fields) && e.err == nil; i++ {
+		if f := fields[i]; !f.templated || len(e.samples) == 0 {
 			values[i] = slices.Repeat([]string{f.text}, len(e.samples))
 			continue
 		}
-		values[i] = e.field(ctx, f)
-		for j, value := range values[i] {
+		values[i] = e.field(ctx, fields[i])
+		for j := 0; j < len(values[i]) && e.err == nil; j++ {
+			value := values[i][j]
 			// The copy frees what is cut off.
 			values[i][j] = strings.ToValidUTF8(strings.Clone(value[:min(len(value), expandedBytesMax)]), "\uFFFD")
+			e.keep(len(values[i][j]))
 		}
+		_ = e.interrupted(ctx) // it sets e.err
 	}
 	return values
 }
@@ -139,15 +188,18 @@ func (e *expansion) field(ctx context.Context, f field) []string {
 			e.data = append(e.data, template.AlertTemplateData(s.Metric.Map(), settings.ExternalLabels, address, s))
 		}
 	}
-	e.reset(f)
+	e.reset(ctx, f)
 	all, err := e.execute(ctx, `{{range .}}{{block "\xff" .}}`+f.text+separator+"{{end}}{{end}}", e.data)
 	if values := strings.Split(all, separator); err == nil && len(values) == len(e.data)+1 {
 		return values[:len(e.data)]
 	}
-	e.reset(f)
+	e.reset(ctx, f)
 	values := make([]string, len(e.data))
 	var failure error
 	for i, data := range e.data {
+		if e.interrupted(ctx) != nil {
+			return nil
+		}
 		if values[i], err = e.execute(ctx, f.text, data); err != nil {
 			values[i], failure = fmt.Sprintf("<error expanding template: %s>", err), err
 		}
@@ -159,9 +211,11 @@ func (e *expansion) field(ctx context.Context, f field) []string {
 }
 
 // reset gives a field all its steps and bytes.
-func (e *expansion) reset(f field) {
+func (e *expansion) reset(ctx context.Context, f field) {
 	if e.steps, e.bytes = 0, nil; f.bounded {
-		e.bytes = &allowance{limit: bytesBase + bytesPerAlert*len(e.samples)}
+		e.bytes = &allowance{limit: bytesBase + bytesPerAlert*len(e.samples), hold: func(bytes int) error {
+			return cmp.Or(e.interrupted(ctx), e.hold(bytes))
+		}}
 	}
 }
 
@@ -179,8 +233,9 @@ func (e *expansion) execute(ctx context.Context, text string, data any) (string,
 		if e.steps++; e.steps > stepsMax {
 			return "", fmt.Errorf("the template takes more than %d steps", stepsMax)
 		}
-		return "", ctx.Err()
+		return "", e.interrupted(ctx)
 	}})
+	expander.Funcs(patterns{e.bytes, func() error { return e.interrupted(ctx) }}.functions())
 	if e.bytes != nil {
 		expander.Funcs(e.bytes.functions())
 	}

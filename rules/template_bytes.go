@@ -87,14 +87,21 @@ func countPipe(pipe *parse.PipeNode, printed bool) {
 }
 
 // allowance counts the bytes that a template has produced.
-type allowance struct{ spent, limit int }
+type allowance struct {
+	spent, limit int
+	// hold is told how much memory the template may hold now. Its error ends the template.
+	hold func(bytes int) error
+}
 
-// check fails unless there is room for so many times n bytes.
+// check fails unless there is room for so many times n bytes. A nil allowance has room.
 func (a *allowance) check(times, n int) error {
+	if a == nil {
+		return nil
+	}
 	if n > (a.limit-a.spent)/times {
 		return fmt.Errorf("the template produces more than %d MiB", a.limit>>20)
 	}
-	return nil
+	return a.hold(2 * (a.spent + times*n)) // a buffer grows by copying
 }
 
 // size estimates the bytes of v. It stops counting above the limit.
@@ -131,7 +138,7 @@ func (a *allowance) functions() map[string]any {
 			a.spent += n
 			return v, err
 		},
-		"print": a.checked(fmt.Sprint), "println": a.checked(fmt.Sprintln), "printf": a.printf, "reReplaceAll": a.replaceAll,
+		"print": a.checked(fmt.Sprint), "println": a.checked(fmt.Sprintln), "printf": a.printf,
 		"html": a.checked(template.HTMLEscaper), "js": a.checked(template.JSEscaper), "urlquery": a.checked(template.URLQueryEscaper),
 	}
 }
@@ -173,15 +180,4 @@ func (a *allowance) printf(format string, args ...any) (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf(format, args...), nil
-}
-
-func (a *allowance) replaceAll(pattern, replacement, text string) (string, error) {
-	if err := a.check(len(text)+1, len(replacement)); err != nil {
-		return "", err
-	}
-	compiled, err := regexp.Compile(pattern)
-	if err != nil {
-		return "", err
-	}
-	return compiled.ReplaceAllString(text, replacement), nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/series"
@@ -25,13 +26,16 @@ type environment struct {
 	slots   chan struct{}
 	batches sync.Pool
 	metrics *metrics
+	// account holds all alerts and running templates. storedBytes are the alerts of stored groups.
+	account     *memory.Account
+	storedBytes atomic.Int64
 }
 
 func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
 	o = o.withDefaults()
 	return &environment{
 		Options: o, backend: backend, store: store, slots: make(chan struct{}, 2*o.ConcurrencyMax),
-		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer),
+		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer), account: o.Memory.Lasting(),
 	}
 }
 
@@ -45,6 +49,8 @@ type tenant struct {
 	// outage is what hadOutage has found.
 	outage     bool
 	outageOnce sync.Once
+	// storedBytes are the alerts of its stored groups.
+	storedBytes atomic.Int64
 	// broken are the rule files that could not be loaded.
 	broken atomic.Pointer[[]file]
 

@@ -45,7 +45,7 @@ func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts
 	r.Ruler = rules.New(samples, o.common.rows(o.store), rules.Options{
 		Send: alerts.send, Group: o.common.group(join.GroupSamples), Confirm: o.common.confirm,
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
-		LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
+		Memory: shared.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	_ = r.apply(c) // a broken file does not stop the start; the ruler logs and reports it
 	return r

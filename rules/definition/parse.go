@@ -24,6 +24,8 @@ type Group struct {
 	// Source is the path of the group's file, or its namespace if it is Stored.
 	Source string
 	Stored bool
+	// Bytes is the text of a Stored group, with its aliases expanded and its labels in each rule.
+	Bytes int
 	// Inputs has an entry for each rule.
 	Inputs []Inputs
 }
@@ -128,6 +130,9 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 	if len(text) > GroupBytesMax {
 		return sent.RuleGroup, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
 	}
+	if err := checkKeys(text); err != nil {
+		return sent.RuleGroup, err
+	}
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
 	switch err = decoder.Decode(&sent); {
@@ -147,6 +152,9 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 // GroupBytesMax bounds the text of a single group.
 const GroupBytesMax = 1 << 20
 
+// sharedBytesMax bounds the labels of a group times its rules, as each rule gets a copy.
+const sharedBytesMax = 16 << 20
+
 // Group parses and checks a single group of a namespace.
 func (p Parser) Group(namespace string, content []byte) (Group, error) {
 	decoded, err := Decode(content)
@@ -155,6 +163,10 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 	}
 	if size := textBytes(decoded); size > GroupBytesMax {
 		return Group{}, fmt.Errorf("the group has %d bytes with its aliases expanded, more than the %d that are accepted", size, GroupBytesMax)
+	}
+	shared := len(decoded.Rules) * pairBytes(decoded.Labels)
+	if shared > sharedBytesMax {
+		return Group{}, fmt.Errorf("the group's labels take %d bytes in all its rules, more than the %d that are accepted", shared, sharedBytesMax)
 	}
 	// Only whole files can be validated. Positions in this file would mislead the sender.
 	file, err := Encode(map[string][]rulefmt.RuleGroup{"groups": {decoded}})
@@ -169,18 +181,21 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 		return Group{}, errors.Join(errs...)
 	}
 	groups[0].Stored = true
+	groups[0].Bytes = textBytes(decoded) + shared
 	return groups[0], nil
 }
 
 // textBytes is the length of all texts in the rules of a group.
 func textBytes(g rulefmt.RuleGroup) (n int) {
 	for _, r := range g.Rules {
-		n += len(r.Record) + len(r.Alert) + len(r.Expr)
-		for _, pairs := range []map[string]string{r.Labels, r.Annotations} {
-			for name, value := range pairs {
-				n += len(name) + len(value)
-			}
-		}
+		n += len(r.Record) + len(r.Alert) + len(r.Expr) + pairBytes(r.Labels) + pairBytes(r.Annotations)
+	}
+	return n
+}
+
+func pairBytes(pairs map[string]string) (n int) {
+	for name, value := range pairs {
+		n += len(name) + len(value)
 	}
 	return n
 }

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -16,6 +19,8 @@ type Contents struct {
 	Groups  []Group
 	Alerts  []Alert
 	Damaged []Damage
+	// Bare counts the alerts that ReadWithin left without their annotations.
+	Bare int
 }
 
 // Damage is a row that cannot be decoded or, without Key, a span that cannot be read.
@@ -27,12 +32,17 @@ type Damage struct {
 }
 
 // ReadAll reads the whole family.
-func ReadAll(r kv.Reader) (Contents, error) { return read(r, []byte{keyspace.Rules}) }
+func ReadAll(r kv.Reader) (Contents, error) { return ReadWithin(r, math.MaxInt64) }
+
+// ReadWithin is ReadAll that leaves annotations out once they have filled annotationBytes.
+func ReadWithin(r kv.Reader, annotationBytes int64) (Contents, error) {
+	return read(r, []byte{keyspace.Rules}, annotationBytes)
+}
 
 // ReadGroups reads one stored group, a namespace, or all of a tenant: see GroupID.Key.
-func ReadGroups(r kv.Reader, id GroupID) (Contents, error) { return read(r, id.Key()) }
+func ReadGroups(r kv.Reader, id GroupID) (Contents, error) { return read(r, id.Key(), math.MaxInt64) }
 
-func read(r kv.Reader, from []byte) (c Contents, err error) {
+func read(r kv.Reader, from []byte, annotationBytes int64) (c Contents, err error) {
 	it, err := r.Scan(from, keyspace.PrefixEnd(from))
 	if err != nil {
 		return c, fmt.Errorf("read rules: %w", err)
@@ -40,7 +50,11 @@ func read(r kv.Reader, from []byte) (c Contents, err error) {
 	defer func() { _ = it.Close() }() // it would repeat what Err has said
 	for {
 		for ok := it.SeekGE(from); ok; ok = it.Next() {
+			alerts := len(c.Alerts)
 			_ = c.decode(it.Key(), it.Value()) // damage is listed in c
+			if len(c.Alerts) > alerts {
+				annotationBytes -= c.fit(&c.Alerts[alerts], annotationBytes)
+			}
 		}
 		if err = it.Err(); !errors.Is(err, kv.ErrCorrupt) {
 			return c, err
@@ -52,6 +66,16 @@ func read(r kv.Reader, from []byte) (c Contents, err error) {
 		}
 		from = next
 	}
+}
+
+// fit removes the annotations of an alert if they exceed the room, and returns what they take.
+func (c *Contents) fit(a *Alert, room int64) int64 {
+	if size := int64(a.Annotations.ByteSize()); size <= room {
+		return size
+	}
+	a.Annotations = labels.EmptyLabels()
+	c.Bare++
+	return 0
 }
 
 // Tenants lists the tenants that have rows.
