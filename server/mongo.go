@@ -28,7 +28,7 @@ func (v *values) attachMongo(ctx context.Context, p *parts) error {
 		Port: port.Options{Protocol: "MongoDB", Section: "mongo", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: n.access.gate, Log: n.log},
 		Server: mongo.Options{
 			ClientsMax: c.ClientsMax, CursorsMax: c.CursorsMax, CursorTimeout: c.CursorTimeout, Version: n.options.Build.Version,
-			Host: host, Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
+			Memory: v.memory.Use("mongo"), Host: host, Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
 		Documents: v.documents.store, Rows: v.transactions,
 	}

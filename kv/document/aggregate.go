@@ -34,8 +34,10 @@ func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hi
 		return s.lookup(ctx, database+"."+other, filter)
 	}
 	allowance := s.newAllowance()
+	scope := s.scope(allowance.interrupted)
+	scope.Hold = allowance.hold
 	p, err := pipeline.Compile(source, pipeline.Options{
-		Scope: s.scope(allowance.interrupted), Lookup: lookup, BytesMax: s.options.SortBytesMax, Hold: allowance.hold,
+		Scope: scope, Lookup: lookup, BytesMax: s.options.SortBytesMax, Hold: allowance.hold,
 	})
 	if err != nil {
 		return nil, err

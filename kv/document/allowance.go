@@ -60,9 +60,26 @@ func (a *allowance) resize(bytes int) error {
 		a.account.Give(-change)
 		return nil
 	}
-	err := a.account.Take(change)
+	return memoryError(a.account.Take(change))
+}
+
+// holdAtOnce is hold for the expressions of all but pipelines. They may run in a lane, so they
+// do not wait. As with hold, refused bytes stay charged until they are given back.
+func (s *Store) holdAtOnce(bytes int) error {
+	if bytes < 0 {
+		s.evaluating.Give(int64(-bytes))
+		return nil
+	}
+	err := s.evaluating.Overdraw(int64(bytes))
+	if err != nil {
+		s.evaluating.Add(int64(bytes))
+	}
+	return memoryError(err)
+}
+
+func memoryError(err error) error {
 	if errors.Is(err, memory.ErrBusy) { // each door finds the error that it knows
-		return fmt.Errorf("%w: %w", value.Errorf(value.ExceededMemoryLimit, "", "the query got no memory to sort or group"), err)
+		return fmt.Errorf("%w: %w", value.Errorf(value.ExceededMemoryLimit, "", "the query got no memory for its documents"), err)
 	}
 	if _, tooLarge := errors.AsType[*memory.TooLargeError](err); tooLarge {
 		return value.Errorf(value.QueryExceededMemoryLimit, "", "%v", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -231,4 +232,39 @@ func TestExpiryGoesOnBehindWhatItHasDeleted(t *testing.T) {
 	must(t, f.SetExpiry(t.Context(), users, parseValue("'at_1'"), 7*24*3600))
 	f.settle()
 	wantEqual(t, "left with a longer life", fmt.Sprint(ids(f.find(Query{}))), "[2000]")
+}
+
+func TestDocumentsInFlightAreCharged(t *testing.T) {
+	budget := memory.New(4<<20, memory.Options{WaitMax: time.Millisecond})
+	f := fixtureOn(t, memkv.New(memkv.Options{}), Options{Memory: budget.Use("documents")})
+	f.insert(parse("{'_id':1,'text':'" + strings.Repeat("x", 200_000) + "'}"))
+	repeat := func(times int, stages ...string) []string {
+		return append(slices.Repeat(stages, times), "{'$count':'n'}")
+	}
+	nested := func(depth int) string {
+		return strings.Repeat("{'$size':[['$text',", depth) + "1" + strings.Repeat("]]}", depth)
+	}
+	const lookup = "{'$lookup':{'from':'users','as':'a','pipeline':[{'$set':{'k':{'$range':[0,15]}}},{'$unwind':'$k'}]}}"
+	for _, c := range []struct {
+		stages []string
+		fits   bool
+	}{
+		{repeat(5, "{'$set':{'k':[1]}}", "{'$unwind':'$k'}"), true},
+		{repeat(50, "{'$set':{'k':[1]}}", "{'$unwind':'$k'}"), false},
+		{repeat(100, "{'$set':{'k':[1]}}"), true},
+		{repeat(1, lookup), false},
+		{repeat(1, "{'$facet':{'a':[{'$set':{'k':{'$range':[0,15]}}},{'$unwind':'$k'}]}}"), false},
+		{repeat(1, "{'$set':{'k':"+nested(3)+"}}"), true},
+		{repeat(1, "{'$set':{'k':"+nested(20)+"}}"), false},
+		{repeat(1, "{'$set':{'k':{'$reduce':{'input':{'$range':[0,100]},'initialValue':'','in':{'$concat':['$text','']}}}}}"), true},
+	} {
+		if _, err := drain(t.Context(), f.aggregate(t.Context(), c.stages...)); c.fits {
+			must(t, err)
+		} else {
+			wantCode(t, err, value.QueryExceededMemoryLimit)
+		}
+	}
+	_, err := f.Count(t.Context(), users, Query{Filter: parse("{'$expr':" + nested(20) + "}")})
+	wantCode(t, err, value.ExceededMemoryLimit)
+	wantEqual(t, "held at the end", budget.Held()[0].Bytes, 0)
 }

@@ -62,6 +62,8 @@ type Store struct {
 	work        chan struct{} // wakes Run
 	damage      atomic.Int64
 	keepChanges atomic.Pointer[changes.Limits] // nil: those of options
+	// evaluating holds the values of expressions outside of pipelines.
+	evaluating *memory.Account
 
 	mu     sync.RWMutex
 	caches map[string]*cache // by name
@@ -84,14 +86,14 @@ func New(rows *txn.Store, options Options) *Store {
 	options.Interval = cmp.Or(options.Interval, 10*time.Second)
 	s := &Store{
 		rows: rows, options: options, metrics: newMetrics(options.Registerer),
-		work: make(chan struct{}, 1), caches: map[string]*cache{},
+		work: make(chan struct{}, 1), caches: map[string]*cache{}, evaluating: options.Memory.Lasting(),
 	}
 	rows.Observe(s.traffic.observe)
 	return s
 }
 
 func (s *Store) scope(interrupted func() error) expr.Scope {
-	return expr.Scope{Now: s.options.Now(), Random: s.options.Random, Interrupted: interrupted}
+	return expr.Scope{Now: s.options.Now(), Random: s.options.Random, Interrupted: interrupted, Hold: s.holdAtOnce}
 }
 
 // wake has Run look for work now.

@@ -138,6 +138,7 @@ func (c *connection) read(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 		c.reserved = int64(length)
+		c.server.account.Add(c.reserved)
 	}
 	message := make([]byte, length)
 	if length <= c.in.Buffered() { // it needs no timer
@@ -168,11 +169,13 @@ func (c *connection) reserve(bytes int64) bool {
 		return false
 	}
 	c.reserved += bytes
+	c.server.account.Add(bytes)
 	return true
 }
 
 func (c *connection) release() {
 	if c.reserved > 0 {
+		c.server.account.Give(c.reserved)
 		c.server.buffers.Release(c.reserved)
 		c.reserved = 0
 	}

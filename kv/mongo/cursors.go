@@ -42,8 +42,9 @@ type cursor struct {
 
 // cursors are the open cursors of a server.
 type cursors struct {
-	most int
-	now  func() time.Time
+	bytesMax int64 // cursorsBytesMax, or the memory that requests share if that is less
+	most     int
+	now      func() time.Time
 
 	mu    sync.Mutex
 	byID  map[int64]*cursor
@@ -67,8 +68,8 @@ func (s *cursors) keep(c *cursor) error {
 		return errKilled
 	case c.id == 0 && len(s.byID) >= s.most:
 		return errorf(exceededLimit, "%d cursors are open, which is the limit (mongo.max-cursors): close cursors, or read them to their end", s.most)
-	case bytes > c.bytes && bytes > smallBytes && s.bytes-c.bytes+bytes > cursorsBytesMax:
-		return errorf(exceededLimit, "open cursors hold %d MiB, the limit is %d MiB: sort by an index, or set a limit", s.bytes>>20, cursorsBytesMax>>20)
+	case bytes > c.bytes && bytes > smallBytes && s.bytes-c.bytes+bytes > int(s.bytesMax):
+		return errorf(exceededLimit, "open cursors hold %d MiB, the limit is %d MiB: sort by an index, or set a limit", s.bytes>>20, s.bytesMax>>20)
 	}
 	for c.id == 0 {
 		if id := int64(secretNumber() >> 1); s.byID[id] == nil {

@@ -13,12 +13,14 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/document"
 	"github.com/varve-db/varve/kv/txn"
 )
 
 const (
-	// buffersBytesMax bounds the large messages and batches of all connections together.
+	// buffersBytesMax bounds the large messages and batches of all connections together. So does
+	// half of the memory that requests share, if the largest message fits into that.
 	buffersBytesMax = 256 << 20
 	upkeepInterval  = 10 * time.Second
 )
@@ -29,6 +31,7 @@ type Options struct {
 	// Cluster is nil on a single node. With it the server calls itself a router, so that drivers
 	// take a list of nodes.
 	Cluster       lead.Group
+	Memory        *memory.Use   // is charged for large messages and batches; may be nil
 	LeaderWait    time.Duration // 10 seconds
 	ClientsMax    int           // 10,000
 	CursorsMax    int           // 10,000
@@ -50,6 +53,7 @@ type Server struct {
 	commands  map[string]*command
 	cursors   *cursors
 	buffers   *semaphore.Weighted
+	account   *memory.Account // holds what buffers has handed out
 
 	lastConnection, lastOperation atomic.Int32
 	clients, loginFailures        atomic.Int64
@@ -74,8 +78,9 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 	}
 	s := &Server{
 		documents: documents, rows: rows, options: o, started: o.Now(), commands: commandTable(),
-		cursors: &cursors{most: o.CursorsMax, now: o.Now, byID: map[int64]*cursor{}},
-		buffers: semaphore.NewWeighted(buffersBytesMax), connections: map[*connection]struct{}{},
+		cursors: &cursors{most: o.CursorsMax, bytesMax: min(cursorsBytesMax, o.Memory.Limit()), now: o.Now, byID: map[int64]*cursor{}},
+		buffers: semaphore.NewWeighted(min(buffersBytesMax, max(o.Memory.Limit()/2, messageBytesMax))),
+		account: o.Memory.Lasting(), connections: map[*connection]struct{}{},
 	}
 	if o.Registerer != nil {
 		o.Registerer.MustRegister(newCollector(s))

@@ -255,8 +255,9 @@ func (c *compiler) reduceItems(operand value.Value, place string) (evaluator, er
 		if !ok {
 			return value.Null
 		}
-		result := initial(f)
+		before, result := f.liveBytes, initial(f)
 		for items.Next() && f.charge(result, place) {
+			f.setLive(before+len(result.Data), place)
 			f.locals[l.slot], f.locals[l.slot+1] = items.Value, result
 			result = l.body(f)
 			// Only here can a value get deeper with each item of the data.

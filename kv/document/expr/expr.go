@@ -18,6 +18,9 @@ const workBytesMax = 1 << 30
 // checkBytes is the work between two calls of Scope.Interrupted.
 const checkBytes = 64 << 10
 
+// holdBytes is the step in which an evaluation tells Scope.Hold of its values.
+const holdBytes = 256 << 10
+
 // Scope is what a request gives to its expressions. The zero Scope has no
 // time, no randomness and no variables, and refuses what needs them.
 type Scope struct {
@@ -27,6 +30,9 @@ type Scope struct {
 	// Interrupted returns an error once the request has ended. Evaluations then fail with it.
 	// It may be nil.
 	Interrupted func() error
+	// Hold is told of the bytes that a large evaluation takes, and of those that it gives back as
+	// a negative number. Its error ends the evaluation. It may be nil.
+	Hold func(bytes int) error
 	// Worked, if set, sums the work of all evaluations, which then share one limit. They must not
 	// run together.
 	Worked *int
@@ -37,6 +43,7 @@ type Expression struct {
 	run         evaluator
 	slots       int
 	interrupted func() error
+	hold        func(bytes int) error
 	worked      *int
 	random      bool
 }
@@ -53,6 +60,10 @@ type frame struct {
 
 	interrupted func() error
 	nextCheck   int // the workBytes from which interrupted is called again
+
+	hold func(bytes int) error
+	// liveBytes are the values that unfinished operators have got. heldBytes were passed to hold.
+	liveBytes, heldBytes int
 }
 
 // compiler holds the local variables that are visible, by their slots.
@@ -71,7 +82,7 @@ func Compile(spec value.Value, scope Scope, place string) (*Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Expression{run: run, slots: c.slots, interrupted: scope.Interrupted, worked: scope.Worked, random: c.random}, nil
+	return &Expression{run: run, slots: c.slots, interrupted: scope.Interrupted, hold: scope.Hold, worked: scope.Worked, random: c.random}, nil
 }
 
 // Random reports whether two evaluations for one document can differ.
@@ -79,7 +90,7 @@ func (e *Expression) Random() bool { return e.random }
 
 // Eval returns the expression's value for a document. It may be Missing, and may share memory with doc.
 func (e *Expression) Eval(doc []byte) (value.Value, error) {
-	f := frame{root: value.Document(doc), locals: make([]value.Value, e.slots), interrupted: e.interrupted}
+	f := frame{root: value.Document(doc), locals: make([]value.Value, e.slots), interrupted: e.interrupted, hold: e.hold}
 	if e.worked != nil {
 		f.workBytes = *e.worked
 	}
@@ -89,6 +100,9 @@ func (e *Expression) Eval(doc []byte) (value.Value, error) {
 	}
 	if e.worked != nil {
 		*e.worked = f.workBytes
+	}
+	if f.heldBytes > 0 {
+		_ = f.hold(-f.heldBytes) // giving back does not fail
 	}
 	if f.err != nil {
 		return value.Missing, f.err
@@ -157,7 +171,32 @@ func (f *frame) charge(v value.Value, place string) bool {
 	return f.err == nil
 }
 
+// setLive notes the bytes of the values in use. A builder may take twice its size.
+func (f *frame) setLive(bytes int, place string) {
+	f.liveBytes = bytes
+	if more := 2*bytes - f.heldBytes; more >= holdBytes && f.hold != nil && f.err == nil {
+		f.heldBytes += more
+		if err := f.hold(more); err != nil {
+			f.fail(err, place)
+		}
+	}
+}
+
+// compile compiles any expression. The result of an operator replaces its operands in memory.
 func (c *compiler) compile(spec value.Value, place string) (evaluator, error) {
+	run, err := c.compileBare(spec, place)
+	if err != nil || c.scope.Hold == nil || spec.Type != value.TypeArray && spec.Type != value.TypeDocument {
+		return run, err
+	}
+	return func(f *frame) value.Value {
+		before := f.liveBytes
+		v := run(f)
+		f.setLive(before+len(v.Data), place)
+		return v
+	}, nil
+}
+
+func (c *compiler) compileBare(spec value.Value, place string) (evaluator, error) {
 	switch spec.Type {
 	case value.TypeString:
 		if strings.HasPrefix(value.Text(spec), "$") {
@@ -320,6 +359,7 @@ func (f *frame) grown(b *value.Builder, v value.Value, place string) bool {
 	if err := b.Check(); err != nil {
 		f.fail(err, place)
 	}
+	f.setLive(f.liveBytes+len(v.Data), place)
 	return f.charge(v, place)
 }
 

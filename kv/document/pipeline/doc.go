@@ -2,7 +2,8 @@
 //
 // Each stage pushes documents into the next. Only $sort, $group, $sample and
 // $facet hold documents, each within Options.BytesMax, and let go of them as
-// they pass them on.
+// they pass them on. Options.Hold is told of these, and of the documents that
+// $unwind, $lookup and the other stages have in flight.
 //
 // Above: kv/document, update. Below: project, order, match, expr, value.
 // Concurrency: a Pipeline is immutable; its runs are independent.

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,17 +49,19 @@ func (o Options) facet(operand value.Value, place string) (stage, error) {
 		names, pipelines = append(names, name), append(pipelines, p)
 	}
 	return stage{open: func(ctx context.Context, next sink) sink {
-		f := &facets{results: make([]value.Builder, n), place: place}
+		f := &facets{results: make([]value.Builder, n), place: place, memory: holding{hold: o.Hold}}
 		for i, p := range pipelines {
 			f.all = append(f.all, connect(ctx, p.stages, f.collector(i)))
 		}
 		f.hungry = slices.Clone(f.all)
-		return sink{push: f.push, finish: func() error {
+		push := func(doc bson.Raw) error { return o.while(len(doc), func() error { return f.push(doc) }) }
+		return sink{push: push, finish: func() error {
 			doc, err := f.result(names)
 			if err != nil {
 				return err
 			}
-			return feedOne(ctx, doc, next)
+			f.results = nil
+			return f.memory.drain(ctx, held(slices.Values([]bson.Raw{doc})), next)
 		}}
 	}}, nil
 }
@@ -68,14 +71,21 @@ type facets struct {
 	all, hungry []sink
 	results     []value.Builder
 	bytes       int
+	memory      holding
 	place       string
 }
 
 func (f *facets) collector(i int) sink {
 	return sink{finish: func() error { return nil }, push: func(doc bson.Raw) error {
-		f.results[i].Push(value.Document(doc))
 		f.bytes += len(doc)
-		return value.At(value.CheckSize(f.bytes), f.place)
+		if err := value.CheckSize(f.bytes); err != nil {
+			return value.At(err, f.place)
+		}
+		if err := f.memory.resize(2 * f.bytes); err != nil { // the results are copied into one document
+			return err
+		}
+		f.results[i].Push(value.Document(doc))
+		return nil
 	}}
 }
 
@@ -144,7 +154,7 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 	}
 	j.pipeline, err = o.nested(j.stages, place+".pipeline")
 	return stage{open: func(ctx context.Context, next sink) sink {
-		return reshaping(func(doc bson.Raw) (bson.Raw, error) { return j.extend(ctx, doc) })(ctx, next)
+		return j.options.reshaping(func(doc bson.Raw) (bson.Raw, error) { return j.extend(ctx, doc) })(ctx, next)
 	}}, err
 }
 
@@ -178,8 +188,12 @@ func (j *join) extend(ctx context.Context, doc bson.Raw) (_ bson.Raw, err error)
 		filter = match.Conjunction(equal, filter)
 	}
 	var found value.Builder
+	memory := holding{hold: o.Hold}
 	for other, err := range p.Run(ctx, o.Lookup(ctx, j.from, filter)) {
 		if err != nil {
+			return nil, err
+		}
+		if err := memory.resize(memory.bytes + 2*len(other)); err != nil {
 			return nil, err
 		}
 		found.Push(value.Document(other))
@@ -188,7 +202,7 @@ func (j *join) extend(ctx context.Context, doc bson.Raw) (_ bson.Raw, err error)
 		}
 	}
 	doc = withField(doc, j.as, found.Array())
-	return doc, checkResult(doc, j.place)
+	return doc, cmp.Or(memory.resize(0), checkResult(doc, j.place))
 }
 
 // equality is the filter for documents whose foreign field equals a value of doc's local field.
@@ -237,7 +251,9 @@ func (o Options) unionWith(operand value.Value, place string) (_ stage, err erro
 				if enough {
 					return next.finish()
 				}
-				return feed(ctx, p.Run(ctx, o.Lookup(ctx, name, p.head.Filter)), next)
+				// The other collection's cursor keeps a copy of each document while later stages run.
+				push := func(doc bson.Raw) error { return o.while(len(doc), func() error { return next.push(doc) }) }
+				return feed(ctx, p.Run(ctx, o.Lookup(ctx, name, p.head.Filter)), sink{push: push, finish: next.finish})
 			},
 		}
 	}}, err

@@ -105,7 +105,7 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 			return nil, err
 		}
 		if s.name = name; s.reshape != nil {
-			s.open = reshaping(s.reshape)
+			s.open = o.reshaping(s.reshape)
 		}
 		p.stages = append(p.stages, s)
 	}
@@ -271,6 +271,21 @@ func (h *holding) drain(ctx context.Context, kept Documents, next sink) error {
 		}
 		return next.finish()
 	}})
+}
+
+// passingBytesMin is the size from which documents on their way through a stage are charged.
+const passingBytesMin = 2 << 10
+
+// while runs work with bytes charged for it.
+func (o *Options) while(bytes int, work func() error) error {
+	if bytes < passingBytesMin || o.Hold == nil {
+		return work()
+	}
+	if err := o.Hold(bytes); err != nil {
+		return err
+	}
+	err := work()
+	return cmp.Or(o.Hold(-bytes), err)
 }
 
 func (o Options) overLimit(place string) error {

@@ -57,7 +57,7 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 	case "$sample":
 		return o.sample(operand, place)
 	case "$unwind":
-		return unwind(operand, place)
+		return o.unwind(operand, place)
 	case "$group":
 		return o.group(operand, place)
 	case "$sortByCount":
@@ -85,16 +85,28 @@ func matching(filter *match.Filter) func(context.Context, sink) sink {
 	}
 }
 
-func reshaping(reshape func(bson.Raw) (bson.Raw, error)) func(context.Context, sink) sink {
-	return func(_ context.Context, next sink) sink {
+// reshaping charges a document and its copy only while it reshapes: it keeps neither.
+func (o Options) reshaping(reshape func(bson.Raw) (bson.Raw, error)) func(context.Context, sink) sink {
+	return func(ctx context.Context, next sink) sink {
 		return sink{finish: next.finish, push: func(doc bson.Raw) error {
-			doc, err := reshape(doc)
+			doc, err := o.reshapeCharged(ctx, reshape, doc)
 			if err != nil {
 				return err
 			}
 			return next.push(doc)
 		}}
 	}
+}
+
+func (o *Options) reshapeCharged(ctx context.Context, reshape func(bson.Raw) (bson.Raw, error), doc bson.Raw) (result bson.Raw, err error) {
+	if len(doc) >= passingBytesMin && ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	err = o.while(2*len(doc), func() (err error) {
+		result, err = reshape(doc)
+		return err
+	})
+	return result, err
 }
 
 func projecting(p *project.Projection, err error) (stage, error) {
@@ -247,7 +259,7 @@ type unwinding struct {
 	preserve        bool
 }
 
-func unwind(operand value.Value, place string) (_ stage, err error) {
+func (o Options) unwind(operand value.Value, place string) (_ stage, err error) {
 	specs := []value.Value{operand, value.Missing, value.Missing}
 	if operand.Type != value.TypeString {
 		if specs, err = expr.Parameters(operand, "path includeArrayIndex? preserveNullAndEmptyArrays?", place); err != nil {
@@ -266,7 +278,10 @@ func unwind(operand value.Value, place string) (_ stage, err error) {
 		u.indexPath, err = value.ParseFieldPath(value.Text(specs[1]), place+".includeArrayIndex")
 	}
 	return stage{open: func(ctx context.Context, next sink) sink {
-		return sink{finish: next.finish, push: func(doc bson.Raw) error { return u.push(ctx, doc, next) }}
+		return sink{finish: next.finish, push: func(doc bson.Raw) error {
+			// The document and its copy without the array stay while later stages run.
+			return o.while(2*len(doc), func() error { return u.push(ctx, doc, next) })
+		}}
 	}}, err
 }
 
