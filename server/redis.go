@@ -39,7 +39,8 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 	n, c, o := v.node, v.config, v.opened
 	options := keyspaces.Options{
 		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies, TopicsDatabase: c.Topics.Database,
-		Store: o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
+		Requests: v.memory.Use("redis").Prefer(),
+		Store:    o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)

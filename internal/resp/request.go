@@ -29,6 +29,9 @@ type Parser struct {
 	// Guest applies the smaller limits of a client that has not authenticated.
 	Guest bool
 
+	// Wanted is the least length of an incomplete request, as far as its headers have told.
+	Wanted int
+
 	// An incomplete request is checked up to here, and lacks so many arguments.
 	checked, missing int
 }
@@ -36,7 +39,7 @@ type Parser struct {
 // Next reads the first request of input and returns its length. It returns 0 for
 // an incomplete one; the next input must then begin with the same bytes.
 func (p *Parser) Next(input []byte) (int, error) {
-	p.Args = p.Args[:0]
+	p.Args, p.Wanted = p.Args[:0], 0
 	if len(input) == 0 {
 		return 0, nil
 	} else if input[0] != '*' {
@@ -77,6 +80,7 @@ func (p *Parser) arguments(input []byte, at, count int) (int, error) {
 			return 0, ProtocolError("unauthenticated bulk length")
 		case start == 0 || start+size+2 > len(input):
 			p.checked, p.missing = at, count
+			p.Wanted = start + size + 2
 			return 0, nil
 		}
 		p.Args = append(p.Args, input[start:start+size:start+size])

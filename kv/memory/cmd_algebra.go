@@ -60,6 +60,7 @@ func (r *request) newAlgebra(operation setOperation, keys [][]byte, kind effect.
 			a.inputs[i] = weighted{r.collection(&e, kind), 1}
 		}
 	}
+	r.checkVisits(&a)
 	return a
 }
 
@@ -144,8 +145,9 @@ func sintercard(r *request) {
 		limit = r.atLeast(i, 0, errNegativeMax)
 	}
 	a := r.newAlgebra(intersection, r.args[2:2+n], effect.Set)
-	a.limit = limit
-	r.Int(a.count())
+	if a.limit = limit; !r.failed() {
+		r.Int(a.count())
+	}
 }
 
 func combineSorted(operation setOperation) func(*request) {

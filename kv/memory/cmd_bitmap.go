@@ -141,6 +141,7 @@ func bitop(r *request) {
 	and, or, not := r.is(1, "and"), r.is(1, "or"), r.is(1, "not")
 	r.failIf(!and && !or && !not && !r.is(1, "xor"), errSyntax)
 	r.failIf(not && len(r.args) != 4, "ERR BITOP NOT must be called with a single source key.")
+	r.checkBitBytes(r.args[3:])
 	result := r.text[:0]
 	for i, key := range r.args[3:] {
 		e := r.readString(key)

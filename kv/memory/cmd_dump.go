@@ -24,6 +24,14 @@ func dump(r *request) {
 		r.Null()
 		return
 	}
+	// The payload is built beside the reply, so the reply gets its memory first.
+	size := len(e.payload())
+	if c := r.db.collection(&e); c != nil {
+		size = int(c.bytes)
+	}
+	if !r.Reserve(size) {
+		return
+	}
 	r.text = append(append(r.text[:0], dumpMagic...), byte(e.kind()))
 	if c := r.db.collection(&e); c != nil {
 		c.cells(func(cell, value []byte) { r.text = effect.AppendField(effect.AppendField(r.text, cell), value) })

@@ -61,10 +61,7 @@ func hstrlen(r *request) { r.length(len(r.readCollection(r.args[1], effect.Hash)
 
 func hmget(r *request) {
 	c := r.readCollection(r.args[1], effect.Hash)
-	r.Array(len(r.args) - 2)
-	for _, field := range r.args[2:] {
-		r.value(c.get(field))
-	}
+	r.values(r.args[2:], c.get, c.get)
 }
 
 func hgetall(r *request) {

@@ -91,7 +91,7 @@ func xread(r *request) {
 	r.checkHistorySize(cursors)
 	// A plain read changes nothing, so it can be refused this late.
 	for i, s := range cursors {
-		if r.failIf(s.group == nil && len(r.Buf)-r.start > repeatedBytesMax, errReplySize) {
+		if r.failIf(s.group == nil && r.replyBytes() > repeatedBytesMax, errReplySize) {
 			return
 		}
 		served += countTrue(r.readStream(&o, r.args[o.keysAt+i], s))

@@ -12,19 +12,18 @@ func get(r *request) {
 }
 
 func mget(r *request) {
-	r.Array(len(r.args) - 1)
-	for _, key := range r.args[1:] {
-		if e := r.read(key); e.exists() && e.kind() == effect.String {
-			r.value(e.payload())
-		} else {
-			r.Null()
+	text := func(e entry) []byte {
+		if e.exists() && e.kind() == effect.String {
+			return e.payload()
 		}
+		return nil
 	}
+	r.values(r.args[1:], func(key []byte) []byte { return text(r.read(key)) }, func(key []byte) []byte { return text(r.db.find(key)) })
 }
 
 func getdel(r *request) {
 	e := r.readString(r.args[1])
-	if r.value(e.payload()); e.exists() {
+	if r.value(e.payload()); r.checkReply() && e.exists() {
 		r.db.discard(e.ref, 'g', "del")
 	}
 }
@@ -33,7 +32,7 @@ func getex(r *request) {
 	options := r.setOptions(2, "persist")
 	r.failIf(options.ifAbsent || options.ifPresent || options.get, errSyntax)
 	e := r.readString(r.args[1])
-	if r.value(e.payload()); !e.exists() {
+	if r.value(e.payload()); !r.checkReply() || !e.exists() {
 		return
 	}
 	if options.timeAt != 0 {
@@ -104,6 +103,7 @@ func (r *request) setWith(value []byte, o setOptions) {
 		r.countRead(&e)
 		r.expect(&e, effect.String)
 		r.value(e.payload())
+		r.checkReply()
 	case skip:
 		r.Null()
 	default:

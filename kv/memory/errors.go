@@ -25,5 +25,7 @@ const (
 	errNegativeMax = "ERR LIMIT can't be negative"
 	errStringSize  = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	errKeySize     = "ERR key is longer than the limit of 65536 bytes"
+	errReplyMemory = "OOM the reply does not fit into the memory that requests share (it follows storage.memory)"
+	errVisits      = "ERR the operation would repeat more than the limit of 134217728 visits of members"
 	errReplySize   = "ERR reply is larger than the limit of 256 MiB"
 )

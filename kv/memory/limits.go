@@ -1,11 +1,20 @@
 package memory
 
+import (
+	"math"
+
+	"github.com/varve-db/varve/kv/memory/effect"
+)
+
 const (
 	// overdraftBytesMax is how far a transaction or script may exceed the memory limit. A short
 	// command such as SETRANGE or COPY can add 64 MiB and more.
 	overdraftBytesMax = 256 << 20
 	// effectBytesMax bounds the effects of a transaction or script, which wait in memory.
 	effectBytesMax = 512 << 20
+	// Nothing interrupts a command. These bound the members that a set operation visits beyond
+	// those of its inputs, and the bytes that BITOP reads. Each takes some seconds.
+	visitsMax, bitBytesMax = 1 << 27, 8 << 30
 	// readerNameBytesMax bounds the names of groups and consumers, which every delivery repeats.
 	readerNameBytesMax = 1024
 )
@@ -51,4 +60,44 @@ func (r *request) checkHistorySize(cursors []streamCursor) {
 		seen[s.collection] = true
 	}
 	r.failIf(size > repeatedBytesMax, errReplySize)
+}
+
+// checkVisits refuses a set operation that would visit its members too often.
+func (r *request) checkVisits(a *algebra) {
+	if len(a.inputs) == 0 {
+		return
+	}
+	var visits, smallest int64 = 0, math.MaxInt64
+	for _, input := range a.inputs {
+		visits += int64(input.len())
+		smallest = min(smallest, int64(input.len()))
+	}
+	switch a.operation {
+	case intersection:
+		visits = smallest * int64(len(a.inputs))
+	case difference:
+		visits = int64(a.inputs[0].len()) * int64(len(a.inputs))
+	}
+	if visits <= visitsMax {
+		return
+	}
+	seen := map[*collection]bool{}
+	for _, input := range a.inputs {
+		if !seen[input.collection] {
+			seen[input.collection] = true
+			visits -= int64(input.len())
+		}
+	}
+	r.failIf(visits > visitsMax, errVisits)
+}
+
+// checkBitBytes refuses a BITOP whose keys have too many bytes.
+func (r *request) checkBitBytes(keys [][]byte) {
+	var size int64
+	for _, key := range keys {
+		if e := r.db.find(key); e.exists() && e.kind() == effect.String {
+			size += int64(len(e.payload()))
+		}
+	}
+	r.failIf(size > bitBytesMax, "ERR the keys of BITOP have more than the limit of 8 GiB")
 }

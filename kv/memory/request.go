@@ -88,7 +88,7 @@ func (db *DB) Exec(cmd *Command, call *Call) Outcome {
 	}
 	switch {
 	case r.failed():
-		r.Buf = r.Buf[:r.start]
+		r.Truncate(r.start)
 		r.Error(r.refusal)
 		return Failed
 	case r.blocked:
@@ -268,13 +268,41 @@ func (r *request) flag(b bool) bool {
 
 // value replies with a string, or null for nil, within repeatedBytesMax.
 func (r *request) value(b []byte) {
-	if r.failIf(len(r.Buf)-r.start > repeatedBytesMax, errReplySize) {
+	if r.failIf(r.replyBytes() > repeatedBytesMax, errReplySize) {
 		return
 	}
-	if b == nil {
-		r.Null()
-	} else {
+	if b != nil {
 		r.Bulk(b)
+	} else if r.Reserve(0) {
+		r.Null()
+	}
+}
+
+// replyBytes returns the size of the command's reply so far.
+func (r *request) replyBytes() int { return len(r.Buf) - r.start + r.Dropped }
+
+// checkReply refuses a write whose reply has got no memory, before it changes anything.
+func (r *request) checkReply() bool {
+	return !r.failIf(r.Dropped > 0 && r.cmd.Flags&Write != 0, errReplyMemory)
+}
+
+// values replies with an array of the value for each name. Before a reply gets large, it sums up
+// the rest by peek, which has no effects, so that nothing is copied in vain.
+func (r *request) values(names [][]byte, read, peek func(name []byte) []byte) {
+	r.Array(len(names))
+	for i, summed := 0, false; i < len(names) && !r.failed() && r.Dropped == 0; i++ {
+		value := read(names[i])
+		if !summed && r.replyBytes()+len(value) > reply.FreeBytes {
+			summed = true
+			size := 0
+			for _, name := range names[i:] {
+				size += len(peek(name)) + len("$67108864\r\n\r\n")
+			}
+			if r.failIf(r.replyBytes()+size > repeatedBytesMax+effect.StringBytesMax, errReplySize) || !r.Reserve(size) {
+				return
+			}
+		}
+		r.value(value)
 	}
 }
 

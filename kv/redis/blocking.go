@@ -13,12 +13,21 @@ import (
 type blockedCommand struct {
 	memory.Wait
 	command *command
+	bytes   int // of Args
 	timer   *time.Timer
 }
 
 func (c *session) block(cmd *command) {
 	s, b := c.server, &blockedCommand{Wait: c.call.Wait, command: cmd}
-	c.blocked, c.call.Wait = b, memory.Wait{}
+	c.call.Wait = memory.Wait{}
+	for _, arg := range b.Args {
+		b.bytes += len(arg) + argumentOverhead
+	}
+	if err := c.holdState(2*b.bytes + len(b.Keys)*nameOverhead); err != nil {
+		c.reply.Error(outOfMemory("the keys to wait for", err))
+		return
+	}
+	c.blocked = b
 	s.clients.blocked++
 	for _, key := range b.Keys {
 		s.databases[c.database].blocked.insert(string(key), c)

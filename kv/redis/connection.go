@@ -22,9 +22,14 @@ const (
 	// lingerMax is how long a closing connection discards requests: closing a
 	// socket with unread bytes may lose the last reply.
 	lingerMax = time.Second
+	// Replies from unreadBytesMin on have to make progress within unreadMax.
+	unreadBytesMin = 4 << 20
+	unreadMax      = time.Minute
 	// promptRoundsMin is the number of rounds without a wait after which the event loop takes over.
 	promptRoundsMin = 32
 )
+
+var errNoRoom = errors.New("there is no memory for more input")
 
 // socket is a net.Conn, or the file that remains of one after the event loop had it.
 type socket interface {
@@ -35,14 +40,16 @@ type socket interface {
 // link moves a session's bytes. It belongs to the connection's goroutine or to an
 // event loop; others may call wake and close.
 type link struct {
-	parser   resp.Parser
-	input    []byte
-	consumed int          // bytes of input that have run
-	sending  []byte       // replies that wait for the ticket or the socket
-	ticket   space.Ticket // of sending
-	more     bool         // input may hold further whole requests
-	last     bool         // the connection closes after sending
-	rounds   int          // in a row that an event loop could have served; 0 before a command that waits
+	memory                 *sharedMemory
+	inputHeld, sendingHeld charge
+	parser                 resp.Parser
+	input                  []byte
+	consumed               int          // bytes of input that have run
+	sending                []byte       // replies that wait for the ticket or the socket
+	ticket                 space.Ticket // of sending
+	more                   bool         // input may hold further whole requests
+	last                   bool         // the connection closes after sending
+	rounds                 int          // in a row that an event loop could have served; 0 before a command that waits
 
 	stalled     *time.Timer
 	writing     atomic.Bool
@@ -52,14 +59,19 @@ type link struct {
 	socket socket
 	poke   func() // replaces socket while an event loop has the connection
 	closed bool
+	cancel func() // ends a wait for memory; may be nil
 }
 
 // ServeConn answers a client until it leaves, ctx ends or the Server closes. It closes conn.
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
-	c := &session{server: s, link: link{socket: conn, doneReading: make(chan struct{}, 1)}}
+	c := &session{server: s, link: link{memory: &s.memory, socket: conn, doneReading: make(chan struct{}, 1)}}
 	c.about = description{address: conn.RemoteAddr().String(), localAddress: conn.LocalAddr().String(), command: "NULL"}
 	c.reply, c.login.remote = &c.out.Writer, conn.RemoteAddr()
+	c.out.Allow, c.out.deferred.Allow = c.allowOutput, func(int) bool { return !c.closing }
 	defer c.link.close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.link.cancel, c.held.done = cancel, ctx.Done()
 	defer context.AfterFunc(ctx, c.link.close)()
 	if !s.admit(c) {
 		return
@@ -68,6 +80,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	err := c.serve()
 	s.lock()
 	c.release()
+	c.releaseMemory()
 	delete(s.clients.byID, c.about.id)
 	s.unlock()
 	if err == nil {
@@ -118,7 +131,10 @@ func (c *session) serve() error {
 		if err := l.write(); err != nil || l.last {
 			return err
 		}
-		if l.more {
+		if c.held.wanted > 0 {
+			c.awaitReplyMemory()
+		}
+		if l.more || !c.awaitInputMemory() {
 			continue
 		} else if err := l.read(); err != nil {
 			return err
@@ -128,26 +144,41 @@ func (c *session) serve() error {
 
 func (l *link) pending() []byte { return l.input[l.consumed:] }
 
-// room returns free space behind the input.
+// room returns free space behind the input, or none if there is no memory for it.
 func (l *link) room() []byte {
 	full := len(l.input) == cap(l.input)
 	if l.consumed > 0 {
 		if cap(l.input) > bufferBytesKept && len(l.pending()) < bufferBytesKept/4 {
 			l.input, l.parser.Args = append([]byte(nil), l.pending()...), nil
+			l.memory.release(&l.inputHeld)
 		} else {
 			l.input = l.input[:copy(l.input, l.pending())]
 		}
 		l.consumed = 0
 	}
 	if len(l.input) == cap(l.input) || full && cap(l.input) < bufferBytesKept/4 {
-		l.input = slices.Grow(l.input, cap(l.input)+readBytesMin)
+		if capacity := l.nextCapacity(); l.memory.try(&l.inputHeld, capacity) == nil {
+			l.input = append(make([]byte, 0, capacity), l.input...)
+		}
 	}
 	return l.input[len(l.input):cap(l.input)]
 }
 
+// nextCapacity doubles a small buffer. A large one grows by a quarter, or at once to a long argument.
+func (l *link) nextCapacity() int {
+	if size := cap(l.input); size < bufferBytesKept {
+		return min(2*size+readBytesMin, bufferBytesKept)
+	}
+	return max(cap(l.input)+cap(l.input)/4, l.parser.Wanted+readBytesMin)
+}
+
 // read waits for bytes or for wake.
 func (l *link) read() error {
-	n, err := l.socket.Read(l.room())
+	room := l.room()
+	if len(room) == 0 {
+		return errNoRoom
+	}
+	n, err := l.socket.Read(room)
 	if l.input = l.input[:len(l.input)+n]; n > 0 {
 		return nil
 	} else if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -158,6 +189,7 @@ func (l *link) read() error {
 
 func (l *link) write() error {
 	if len(l.sending) == 0 {
+		l.sent()
 		return nil
 	}
 	if l.writing.Store(true); l.stalled == nil {
@@ -165,14 +197,39 @@ func (l *link) write() error {
 	} else {
 		l.stalled.Reset(stalledAfter)
 	}
-	_, err := l.socket.Write(l.sending)
+	err := l.send()
 	if l.writing.Store(false); !l.stalled.Stop() {
 		l.wake()
 		<-l.doneReading
 		l.more = true
 	}
-	l.sending = emptied(l.sending)
+	l.sent()
 	return err
+}
+
+// send closes a connection whose client takes nothing of a large reply: others need the memory.
+func (l *link) send() error {
+	if l.sendingHeld < unreadBytesMin {
+		_, err := l.socket.Write(l.sending)
+		return err
+	}
+	unread := time.AfterFunc(unreadMax, l.close)
+	defer unread.Stop()
+	for piece := range slices.Chunk(l.sending, bufferBytesKept) {
+		if _, err := l.socket.Write(piece); err != nil {
+			return err
+		}
+		unread.Reset(unreadMax)
+	}
+	return nil
+}
+
+// sent empties the buffer of replies.
+func (l *link) sent() {
+	if l.sending = emptied(l.sending); l.sendingHeld > 0 {
+		l.sending = nil // it may be the short rest of a large one
+		l.memory.release(&l.sendingHeld)
+	}
 }
 
 // readAhead reads while a write stalls. Many clients send a whole pipeline before
@@ -206,6 +263,9 @@ func (l *link) wake() {
 func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.cancel != nil {
+		l.cancel()
+	}
 	if l.closed = true; l.poke != nil {
 		l.poke()
 		return

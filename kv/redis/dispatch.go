@@ -25,6 +25,7 @@ func (c *session) process(mayWait bool) {
 		c.delay.Release()
 	}
 	s.current = nil
+	c.settleMemory()
 	if !l.more && !c.closing && len(l.pending()) > inputBytesMax {
 		c.failAndClose(reasonInput, fmt.Sprintf("ERR Protocol error: waiting requests exceed the limit of %d MiB", inputBytesMax>>20))
 	}
@@ -32,6 +33,7 @@ func (c *session) process(mayWait bool) {
 		return // the output holds messages of a script whose writes are not logged yet
 	}
 	l.sending, c.out.Buf = c.out.Buf, l.sending
+	l.sendingHeld, c.held.output = c.held.output, l.sendingHeld
 	l.ticket, c.out.ticket = c.out.ticket, space.Ticket{}
 }
 
@@ -77,7 +79,11 @@ func (c *session) runRequests(mayWait bool) (more bool) {
 			now, began = s.uptime(), s.uptime()
 		}
 		l.consumed += size
-		now = c.answer(cmd, l.parser.Args, refusal, now)
+		if now = c.answer(cmd, l.parser.Args, refusal, now); c.held.wanted > 0 {
+			l.consumed -= size // it runs again when there is memory for its reply
+			l.rounds = 0
+			return true
+		}
 	}
 	return false
 }
@@ -139,8 +145,12 @@ func (c *session) answer(cmd *command, args [][]byte, refusal string, now time.D
 		c.queue(cmd, args)
 	default:
 		c.call.AllowOOM = false
-		now = c.runTimed(cmd, args, now)
+		if now = c.runTimed(cmd, args, now); c.held.wanted > 0 {
+			c.appendDeferred()
+			return now
+		}
 	}
+	c.held.endWait()
 	if c.out.off || c.out.skip > 0 {
 		c.out.Buf, c.out.skip = c.out.Buf[:start], max(0, c.out.skip-1)
 	}
@@ -211,11 +221,19 @@ func (c *session) run(cmd *command, args [][]byte) {
 	if len(c.server.clients.monitors) > 0 {
 		c.showToMonitors(cmd, args)
 	}
-	start := len(c.reply.Buf)
+	c.checkOutput()
+	start, outer := len(c.reply.Buf), c.held.refusable
+	c.held.refusable = cmd.has(runsScript) || cmd.data != nil && cmd.Flags&memory.Write == 0
 	if cmd.data == nil {
 		cmd.handle(c, args)
 	} else if c.execute(cmd, args) == memory.Blocked {
 		c.block(cmd)
+	}
+	if c.reply.Dropped > 0 {
+		c.replaceReply(cmd, start)
+	}
+	if c.held.refusable = outer; c.held.wanted > 0 {
+		return
 	}
 	if cmd.counts.calls++; len(c.reply.Buf) > start && c.reply.Buf[start] == '-' {
 		cmd.counts.failed++

@@ -21,7 +21,9 @@ const (
 	// loadPollsMax ends the loading of a library after some ten million steps. A
 	// limit of time could refuse a stored library on a busy machine.
 	loadPollsMax = 1000
-	dumpTag      = "varve-functions-1"
+	// allPollsMax bounds the loading of all libraries together, which each start repeats.
+	allPollsMax = 30 * loadPollsMax
+	dumpTag     = "varve-functions-1"
 )
 
 type libraries map[string]*script.Library
@@ -32,26 +34,38 @@ func (all libraries) sorted() []*script.Library {
 
 func (h *scripting) loadStoredLibraries() {
 	h.libraries, h.functions = libraries{}, map[string]*script.Script{}
+	h.starting = true
+	defer func() { h.starting = false }()
+	polls := 0
 	for key, source := range h.server.set.DB(space.Internal).Meta() {
 		name, ok := strings.CutPrefix(key, libraryPrefix)
 		if !ok {
 			continue
 		}
-		library, err := h.compileLibrary(source)
-		if err != nil { // it stays listed, without functions, until it is replaced or deleted
+		library, err := h.compileLibrary(source, allPollsMax-polls)
+		if polls += min(loadPollsMax, allPollsMax-polls) - max(h.loadPolls, 0); err != nil { // it stays listed, without functions, until it is replaced or deleted
 			h.server.options.Logger.Error("stored function library does not load", "library", name, "err", err)
 			library = &script.Library{Name: name, Source: string(source)}
 		}
 		h.libraries[name] = library
+		h.recount()
 		for _, f := range library.Functions {
 			h.functions[strings.ToLower(f.Name)] = f
 		}
 	}
 }
 
-func (h *scripting) compileLibrary(source []byte) (*script.Library, error) {
-	h.loadPolls = loadPollsMax
-	return script.LoadLibrary(h.environment(), string(source))
+// compileLibrary loads a library within the polls that the others have left.
+func (h *scripting) compileLibrary(source []byte, left int) (*script.Library, error) {
+	allowed := min(loadPollsMax, left)
+	h.loadPolls = allowed
+	library, err := script.LoadLibrary(h.environment(), string(source))
+	if err == nil {
+		library.Polls = allowed - h.loadPolls
+	} else if h.loadPolls < 0 && allowed < loadPollsMax {
+		err = script.Error("ERR the limit is 300 million steps for loading all libraries together")
+	}
+	return library, err
 }
 
 func (h *scripting) pollLoading() error {
@@ -67,15 +81,20 @@ func (h *scripting) install(base libraries, sources [][]byte, replace bool) (nam
 	if err := h.server.set.Writable(space.Internal); err != nil {
 		return "", "MISCONF " + err.Error()
 	}
-	next, bytes := maps.Clone(base), 0
+	defer h.recount()
+	next, bytes, left := maps.Clone(base), 0, allPollsMax
+	for _, library := range base {
+		left -= library.Polls
+	}
 	for _, source := range sources {
-		library, err := h.compileLibrary(source)
+		library, err := h.compileLibrary(source, left)
 		if err != nil {
 			return "", err.Error()
 		} else if name = library.Name; next[name] != nil && !replace {
 			return "", "ERR Library '" + name + "' already exists"
 		}
 		next[name], bytes = library, 0
+		left -= library.Polls
 		for _, library := range next {
 			bytes += len(library.Source)
 		}
@@ -109,6 +128,7 @@ func (h *scripting) replaceLibraries(next libraries) (problem string) {
 		}
 	}
 	h.libraries, h.functions = next, functions
+	h.recount()
 	return ""
 }
 

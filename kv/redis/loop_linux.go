@@ -215,7 +215,9 @@ func (e *eventLoop) read(m *member) {
 	l := &m.link
 	if l.more { // it is poked, and reads on when its input has run
 		return
-	} else if n, errno := transfer(unix.SYS_RECVFROM, m.fd, l.room()); n > 0 {
+	} else if room := l.room(); len(room) == 0 {
+		e.giveBack(m)
+	} else if n, errno := transfer(unix.SYS_RECVFROM, m.fd, room); n > 0 {
 		l.input = l.input[:len(l.input)+n]
 		e.schedule(m)
 	} else if errno != unix.EAGAIN {
@@ -248,12 +250,12 @@ func (e *eventLoop) answer() {
 		ready := s.set.Prompt(l.ticket) && s.set.Wait(l.ticket) == nil
 		if ready && len(l.sending) > 0 {
 			if n, _ := transfer(unix.SYS_SENDTO, m.fd, l.sending); n == len(l.sending) {
-				l.sending = emptied(l.sending)
+				l.sent()
 			} else {
 				l.sending = l.sending[max(n, 0):]
 			}
 		}
-		if !ready || len(l.sending) > 0 || l.rounds == 0 || l.last {
+		if !ready || len(l.sending) > 0 || l.sendingHeld > 0 || l.rounds == 0 || l.last {
 			e.giveBack(m)
 		} else if l.more {
 			e.poke(m)

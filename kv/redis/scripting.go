@@ -3,6 +3,7 @@ package redis
 import (
 	"crypto/sha1"
 	"fmt"
+	"math"
 	"runtime"
 	"time"
 
@@ -31,6 +32,9 @@ type scripting struct {
 	busy bool
 	// loadPolls counts down while a library loads.
 	loadPolls int
+	// held is the memory of all scripts and libraries. starting says that stored ones are loading.
+	held     int
+	starting bool
 }
 
 type scriptRun struct {
@@ -56,7 +60,10 @@ func (h *scripting) open(s *Server) {
 }
 
 func (h *scripting) environment() script.Environment {
-	return script.Environment{Host: h, Logger: h.server.options.Logger, Seed: uint32(h.server.set.Stamp().Seed)}
+	return script.Environment{
+		Host: h, Logger: h.server.options.Logger, Seed: uint32(h.server.set.Stamp().Seed),
+		Hold: h.hold, CacheBytesMax: int(min(h.server.memory.use.Limit()/cacheShare, math.MaxInt32)),
+	}
 }
 
 func (h *scripting) bySource(source []byte) (*script.Script, error) {
@@ -235,5 +242,6 @@ func (c *session) scriptFlush(args [][]byte) {
 		return
 	}
 	c.server.scripts.cache = script.NewCache(c.server.scripts.environment())
+	c.server.scripts.recount()
 	c.reply.OK()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/hot"
 	"github.com/varve-db/varve/kv/memory"
 	"github.com/varve-db/varve/kv/space"
@@ -28,6 +29,8 @@ type Options struct {
 	// Rates returns the limits of a database. It is called under the lock, at most ten times a
 	// second for each. Nil limits nothing.
 	Rates func(database int) hot.Rates
+	// Memory is charged for large requests and replies, and for scripts. Nil bounds only each one.
+	Memory *budget.Use
 	// Version and Port appear in INFO.
 	Version string
 	Port    int
@@ -46,6 +49,7 @@ type Server struct {
 	loops    eventLoops
 	closed   chan struct{}
 	serving  sync.WaitGroup
+	memory   sharedMemory
 
 	// mu stands before the Set's lock. A slow script keeps that one and yields
 	// this one, so that other clients can be told -BUSY.
@@ -90,6 +94,7 @@ func New(set *space.Set, options Options) *Server {
 		options.Authenticate = func(string, string, net.Addr) (Rights, bool) { return Rights{true, true, true}, true }
 	}
 	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
+	s.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
 	s.clients.byID = map[int64]*session{}
 	s.databases = make([]database, set.Databases())
 	s.lock()
@@ -121,6 +126,7 @@ func (s *Server) Close() {
 	s.unlock()
 	s.serving.Wait()
 	s.loops.stop()
+	s.memory.account.Close()
 	if first && s.options.Registerer != nil {
 		s.options.Registerer.Unregister(collector{s})
 	}

@@ -21,7 +21,7 @@ const (
 	// namesBytesMax bounds watched keys, subscriptions and tracked prefixes together.
 	namesBytesMax   = 64 << 20
 	nameOverhead    = 128
-	bufferBytesKept = 256 << 10
+	bufferBytesKept = reply.FreeBytes
 )
 
 // session is the state of one connection.
@@ -44,6 +44,7 @@ type session struct {
 	tracking      trackingOptions
 	nameBytes     int
 	delay         space.Delay
+	held          heldMemory
 }
 
 // description is what CLIENT LIST shows.
@@ -75,7 +76,7 @@ func (c *session) messages() *reply.Writer {
 		c.markReceived()
 	}
 	if len(w.Buf) > backlogBytesMax {
-		w.Buf = nil
+		w.Buf = w.Buf[:0]
 		c.cutOff(reasonOutput, fmt.Sprintf("more than %d MiB of messages are unread", backlogBytesMax>>20))
 	}
 	return w
@@ -136,8 +137,13 @@ func (c *session) roomForNames(names [][]byte) bool {
 	}
 	if total > namesBytesMax {
 		c.failf("ERR the connection's watched keys, subscriptions and prefixes would exceed the limit of %d MiB", namesBytesMax>>20)
+		return false
 	}
-	return total <= namesBytesMax
+	if err := c.holdState(total - c.nameBytes); err != nil {
+		c.reply.Error(outOfMemory("the names", err))
+		return false
+	}
+	return true
 }
 
 // sessionsByName lists sessions by key or channel, in the order of their arrival.

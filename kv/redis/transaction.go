@@ -42,6 +42,10 @@ func (c *session) queue(cmd *command, args [][]byte) {
 		c.refuse(cmd, args, fmt.Sprintf("ERR the transaction exceeds the limit of %d MiB", inputBytesMax>>20))
 		return
 	}
+	if err := c.reserveRequest(args); err != nil {
+		c.refuse(cmd, args, outOfMemory("the transaction", err))
+		return
+	}
 	if cmd.Flags&memory.DenyOOM != 0 && !slices.Contains(t.growing, t.database) {
 		if problem := c.server.fullError(t.database); problem != "" {
 			c.refuse(cmd, args, problem)
@@ -96,7 +100,7 @@ func (c *session) runQueued() {
 		c.call.AllowOOM = cmd.data != nil
 		rest, now = rest[size:], c.runTimed(cmd, t.parser.Args, now)
 		if len(c.out.Buf) > execReplyBytesMax {
-			c.out.Buf = c.out.Buf[:start]
+			c.out.Truncate(start)
 			c.cutOff(reasonOutput, fmt.Sprintf("the reply of EXEC exceeds %d MiB", execReplyBytesMax>>20))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/hot"
 	"github.com/varve-db/varve/kv/policy"
@@ -44,6 +45,8 @@ type Options struct {
 	Random     func() uint64
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
+	// Requests is charged for requests, replies and scripts. It may be nil.
+	Requests *memory.Use
 }
 
 // Service is a node's part in serving the memory keyspaces. Until a listener or a caller wants

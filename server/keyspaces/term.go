@@ -190,7 +190,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	t.Server = redis.New(t.Set, redis.Options{
 		Authenticate: s.authenticate, ClientsMax: o.ClientsMax, SlowerThan: o.SlowerThan, ScriptTime: o.ScriptTime,
 		Version: o.Version, Port: s.portNumber(), Now: o.Now, Logger: o.Log, Registerer: o.Registerer,
-		Rates: o.Rates,
+		Rates: o.Rates, Memory: o.Requests,
 	})
 	s.failure.Store(nil)
 	s.term.Store(t)

@@ -14,13 +14,55 @@ import (
 type Writer struct {
 	Buf   []byte
 	RESP3 bool
+	// Allow is asked before Buf grows to a capacity above FreeBytes. Nil allows all.
+	Allow func(capacity int) bool
+	// Dropped counts the bytes of strings that were left out since Allow has refused. Buf is then
+	// no valid reply, and its owner calls Truncate.
+	Dropped int
 }
 
+// FreeBytes is the capacity that a buffer may have without Writer.Allow.
+const FreeBytes = 256 << 10
+
+// framingBytes is more than a string's header and line end take. The rest is room for the
+// numbers and headers up to the next string, which are not reserved.
+const framingBytes = 128
+
+// Reserve makes room for n more bytes. If that is refused, it adds them to Dropped.
+func (w *Writer) Reserve(n int) bool {
+	return w.Dropped == 0 && n+framingBytes <= cap(w.Buf)-len(w.Buf) || w.grow(n)
+}
+
+func (w *Writer) grow(n int) bool {
+	least := len(w.Buf) + n + framingBytes
+	if w.Dropped == 0 {
+		// Growth by a factor keeps the copying linear.
+		for _, capacity := range [2]int{max(least, 2*cap(w.Buf)), max(least, cap(w.Buf)+cap(w.Buf)/8)} {
+			if least <= FreeBytes {
+				capacity = min(capacity, FreeBytes)
+			}
+			if capacity <= FreeBytes || w.Allow == nil || w.Allow(capacity) {
+				w.Buf = append(make([]byte, 0, capacity), w.Buf...)
+				return true
+			}
+		}
+	}
+	w.Dropped += n + len("$0\r\n\r\n")
+	return false
+}
+
+// Truncate removes what was written since len(Buf) was start, and forgets what was dropped.
+func (w *Writer) Truncate(start int) { w.Buf, w.Dropped = w.Buf[:start], 0 }
+
 // Reset empties the buffer and keeps its memory.
-func (w *Writer) Reset() { w.Buf = w.Buf[:0] }
+func (w *Writer) Reset() { w.Truncate(0) }
 
 // Raw appends bytes that are encoded already.
-func (w *Writer) Raw(b []byte) { w.Buf = append(w.Buf, b...) }
+func (w *Writer) Raw(b []byte) {
+	if w.Reserve(len(b)) {
+		w.Buf = append(w.Buf, b...)
+	}
+}
 
 // OK writes the status OK.
 func (w *Writer) OK() { w.Buf = append(w.Buf, "+OK\r\n"...) }
@@ -36,6 +78,9 @@ func (w *Writer) Int(n int64) { w.header(':', n) }
 
 // Bulk writes a binary string.
 func (w *Writer) Bulk(b []byte) {
+	if !w.Reserve(len(b)) {
+		return
+	}
 	w.header('$', int64(len(b)))
 	w.Buf = append(w.Buf, b...)
 	w.Buf = append(w.Buf, '\r', '\n')
@@ -43,6 +88,9 @@ func (w *Writer) Bulk(b []byte) {
 
 // BulkString is Bulk for a string.
 func (w *Writer) BulkString(s string) {
+	if !w.Reserve(len(s)) {
+		return
+	}
 	w.header('$', int64(len(s)))
 	w.Buf = append(w.Buf, s...)
 	w.Buf = append(w.Buf, '\r', '\n')
@@ -113,6 +161,8 @@ func (w *Writer) Verbatim(format, text string) {
 	if !w.RESP3 {
 		w.BulkString(text)
 		return
+	} else if !w.Reserve(len(text)) {
+		return
 	}
 	w.header('=', int64(len(text)+4))
 	w.Buf = append(append(w.Buf, (format + "   ")[:3]...), ':')
@@ -168,6 +218,9 @@ func (w *Writer) either(resp2, resp3 string) {
 }
 
 func (w *Writer) line(kind byte, s string) {
+	if !w.Reserve(len(s)) {
+		return
+	}
 	w.Buf = append(w.Buf, kind)
 	for _, b := range []byte(s) {
 		if b == '\r' || b == '\n' {

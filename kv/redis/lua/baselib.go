@@ -205,7 +205,8 @@ func (c Call) load(source string) int {
 	if !c.Arg(2).IsNil() {
 		name = c.StringArg(2)
 	}
-	compiled, err := Compile(`[string "`+name[:min(len(name), 60)]+`"]`, source)
+	c.Step(len(source))
+	compiled, _, err := CompileWithin(`[string "`+name[:min(len(name), 60)]+`"]`, source, c.options.Hold)
 	if err != nil {
 		return c.Return(Value{}, String(err.Error()))
 	}

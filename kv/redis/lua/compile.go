@@ -74,10 +74,32 @@ type compiler struct {
 }
 
 // Compile returns source as a function; name appears in its error messages.
-func Compile(name, source string) (compiled Value, err error) {
+func Compile(name, source string) (Value, error) {
+	compiled, _, err := CompileWithin(name, source, nil)
+	return compiled, err
+}
+
+// CompileWithin is Compile that tells hold, which may be nil, of the memory that parsing takes.
+// It also returns the bytes of the compiled code.
+func CompileWithin(name, source string, hold func(bytes int) error) (compiled Value, bytes int, err error) {
 	if len(source) > SourceBytesMax {
-		return Value{}, fmt.Errorf("%s: the source has %d bytes, the limit is %d", name, len(source), SourceBytesMax)
+		return Value{}, 0, fmt.Errorf("%s: the source has %d bytes, the limit is %d", name, len(source), SourceBytesMax)
 	}
+	tokens, err := countTokens(name, source)
+	if err != nil {
+		return Value{}, 0, err
+	}
+	if parsing := 2*len(source) + tokens*parsedTokenBytes; hold != nil {
+		if err := hold(parsing); err != nil {
+			return Value{}, 0, err
+		}
+		defer func() { _ = hold(-parsing) }() // giving back does not fail
+	}
+	compiled, err = compile(name, source)
+	return compiled, len(source) + tokens*compiledTokenBytes, err
+}
+
+func compile(name, source string) (compiled Value, err error) {
 	statements, err := parse.Parse(strings.NewReader(source), name)
 	if syntax, ok := errors.AsType[*parse.Error](err); ok {
 		if syntax.Pos.Line == parse.EOF {

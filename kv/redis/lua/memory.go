@@ -19,6 +19,8 @@ const (
 	coroutineBytes = 8 << 10
 	depthBytes     = 128 // of Go stack
 	sourceFactor   = 16  // compiled code against its source
+	// creditMin is the least that a script allocates between two censuses.
+	creditMin = 256 << 10
 	// sharedBytesMin is the length from which a string counts once, however often it is held.
 	sharedBytesMin = 64
 )
@@ -50,11 +52,47 @@ func (s *State) Substring(text string) Value {
 	return String(strings.Clone(text))
 }
 
+// checkMemory holds memory for what is used, and for the credit until the next census. The credit
+// grows with the use, so that censuses take a constant part of the time.
 func (s *State) checkMemory(wanted int) {
-	used := s.usedBytes() + wanted
-	s.credit = max(s.options.MemoryMax-used, s.options.MemoryMax/8)
+	used, limit := s.usedBytes()+wanted, s.options.MemoryMax
+	s.credit = 0
 	s.Fit(used)
-	s.poll()
+	credit := min(max(used, creditMin), max(limit-used, limit/8))
+	if err := s.resize(used + credit); err != nil {
+		s.abort(err)
+	}
+	s.credit = credit
+	s.Step(min(credit>>10, stepsPerPoll))
+}
+
+// Settle gives back the memory that is no longer reachable. The owner calls it between runs.
+func (s *State) Settle() {
+	if s.counted {
+		s.Measure()
+	}
+}
+
+// Measure makes what is reachable now the memory that the State holds, as far as Hold allows it.
+func (s *State) Measure() {
+	used := s.usedBytes()
+	s.counted, s.credit = false, min(max(used/8, creditMin), s.options.MemoryMax/8)
+	if s.resize(used+used/8) != nil {
+		s.credit = 0 // the next allocation reports the refusal
+	}
+}
+
+// Held returns the sum of what Options.Hold was told.
+func (s *State) Held() int { return s.held }
+
+func (s *State) resize(bytes int) error {
+	if s.options.Hold != nil {
+		if err := s.options.Hold(bytes - s.held); err != nil {
+			return err
+		}
+	}
+	s.held = bytes
+	return nil
 }
 
 type census struct {

@@ -21,6 +21,9 @@ const (
 type Options struct {
 	// MemoryMax bounds the bytes that scripts can reach. Zero means 64 MiB.
 	MemoryMax int
+	// Hold is told how many more bytes the State may hold, before it allocates them, or how many
+	// fewer as a negative number. An error ends the script. It may be nil.
+	Hold func(bytes int) error
 	// Poll is called regularly while a script runs. An error ends the script.
 	Poll func() error
 }
@@ -35,8 +38,10 @@ type State struct {
 
 	options    Options
 	stringMeta *Table
-	steps      int // left until the next poll
-	credit     int // bytes left until the next census
+	steps      int  // left until the next poll
+	credit     int  // bytes left until the next census
+	counted    bool // a census has run since the last Settle
+	held       int  // bytes that were passed to Options.Hold
 	census     uint32
 	random     uint64
 	running    *coroutine
@@ -93,7 +98,7 @@ func New(options Options) *State {
 	if options.MemoryMax == 0 {
 		options.MemoryMax = 64 << 20
 	}
-	s := &State{Globals: &Table{}, options: options, credit: options.MemoryMax / 2, coroutines: map[*coroutine]struct{}{}}
+	s := &State{Globals: &Table{}, options: options, credit: min(creditMin, options.MemoryMax/2), coroutines: map[*coroutine]struct{}{}}
 	s.openBase()
 	s.openString()
 	s.openTable()
@@ -105,6 +110,7 @@ func New(options Options) *State {
 // Run calls body, which may use the State, and returns the *Error that it raised.
 func (s *State) Run(body func()) error {
 	s.steps = stepsPerPoll
+	census := s.census
 	failure := s.protect(body)
 	s.stopCoroutines()
 	if len(s.stack) > 16*stackInitial {
@@ -113,6 +119,7 @@ func (s *State) Run(body func()) error {
 		clear(s.stack[:s.peak])
 	}
 	s.top, s.peak = 0, 0
+	s.counted = s.counted || s.census != census
 	if failure != nil {
 		return failure
 	}

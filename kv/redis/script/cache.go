@@ -24,15 +24,17 @@ type Cache struct {
 }
 
 type queue struct {
-	order list.List
-	bytes int
+	order         list.List
+	bytes         int // of source
+	compiledBytes int
 }
 
 type cached struct {
 	Script
-	source string
-	queue  *queue
-	place  *list.Element
+	source        string
+	compiledBytes int
+	queue         *queue
+	place         *list.Element
 }
 
 // NewCache returns an empty Cache.
@@ -42,6 +44,11 @@ func NewCache(environment Environment) *Cache {
 
 // Len returns the number of scripts.
 func (c *Cache) Len() int { return len(c.byName) }
+
+// Held returns the bytes that Environment.Hold was told of for the cache and its scripts.
+func (c *Cache) Held() int {
+	return c.evaluated.compiledBytes + c.loaded.compiledBytes + c.interpreter.state.Held()
+}
 
 // Lookup returns the script with that SHA-1, or nil.
 func (c *Cache) Lookup(name []byte) *Script {
@@ -69,14 +76,18 @@ func (c *Cache) Compile(source []byte, load bool) (*Script, error) {
 		if err != nil {
 			return nil, err
 		}
-		body, err := lua.Compile("user_script", code)
+		body, bytes, err := lua.CompileWithin("user_script", code, c.interpreter.Hold)
 		if err != nil {
 			return nil, Error("ERR Error compiling script (new function): " + err.Error())
 		}
+		entry.compiledBytes = bytes
 		entry.Script = Script{Name: sha1Hex(source), Flags: flags, interpreter: c.interpreter, body: body}
 	}
 	if load {
 		entry.queue = &c.loaded
+	}
+	if err := c.interpreter.hold(entry.compiledBytes); err != nil {
+		return nil, Error("OOM cannot keep the script: " + err.Error())
 	}
 	c.insert(entry)
 	return &entry.Script, nil
@@ -86,7 +97,10 @@ func (c *Cache) insert(entry *cached) {
 	q := entry.queue
 	c.byName[entry.Name], c.bySource[entry.source] = entry, entry
 	entry.place = q.order.PushBack(entry)
-	for q.bytes += len(entry.source); q.bytes > cachedBytesMax || q.order.Len() > cachedScriptsMax; {
+	q.bytes += len(entry.source)
+	q.compiledBytes += entry.compiledBytes
+	most := c.interpreter.CacheBytesMax
+	for q.order.Len() > 1 && (q.bytes > cachedBytesMax || q.order.Len() > cachedScriptsMax || most > 0 && q.compiledBytes > most) {
 		c.remove(q.order.Front().Value.(*cached))
 	}
 }
@@ -96,6 +110,8 @@ func (c *Cache) remove(entry *cached) {
 	delete(c.bySource, entry.source)
 	entry.queue.order.Remove(entry.place)
 	entry.queue.bytes -= len(entry.source)
+	entry.queue.compiledBytes -= entry.compiledBytes
+	_ = c.interpreter.hold(-entry.compiledBytes) // giving back does not fail
 }
 
 func sha1Hex(data []byte) string {

@@ -18,6 +18,18 @@ type Library struct {
 	Name      string
 	Source    string
 	Functions []*Script
+	// Polls is how long its loading took, for the use of the host.
+	Polls int
+
+	state *lua.State // nil: it did not load
+}
+
+// Held returns the bytes that Environment.Hold was told of for the library.
+func (l *Library) Held() int {
+	if l.state == nil {
+		return 0
+	}
+	return l.state.Held()
 }
 
 // LoadLibrary runs source, which registers its functions.
@@ -26,7 +38,7 @@ func LoadLibrary(environment Environment, source string) (*Library, error) {
 	if err != nil {
 		return nil, err
 	}
-	body, err := lua.Compile("user_function", code)
+	body, _, err := lua.CompileWithin("user_function", code, environment.Hold)
 	if err != nil {
 		return nil, Error("ERR Error compiling function: " + err.Error())
 	}
@@ -44,6 +56,8 @@ func LoadLibrary(environment Environment, source string) (*Library, error) {
 	} else if len(library.Functions) == 0 {
 		return nil, Error("ERR No functions registered")
 	}
+	library.state = in.state
+	in.state.Measure()
 	return library, nil
 }
 

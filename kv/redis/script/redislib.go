@@ -74,7 +74,7 @@ func require(c lua.Call, ok bool, message string) {
 
 func (in *interpreter) call(c lua.Call, raise bool) int {
 	c.Step(100)
-	in.replies.Buf = in.replies.Buf[:0]
+	in.replies.Reset()
 	if problem := in.readCommand(c); problem != "" {
 		in.replies.Error("ERR " + problem)
 	} else {

@@ -73,7 +73,7 @@ func (in *interpreter) readAggregate(item resp.Item, rest []byte) (lua.Value, []
 // writeReply converts a script's result.
 func (in *interpreter) writeReply(out *reply.Writer, v lua.Value, depth int) {
 	// A reply may be twice the limit: it has framing, and earlier replies lie before it.
-	in.state.Fit(len(out.Buf) / 2)
+	in.state.Fit((len(out.Buf) + out.Dropped) / 2)
 	switch {
 	case depth > nestingMax:
 		in.state.Fail("reached lua stack limit")

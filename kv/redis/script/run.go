@@ -24,6 +24,11 @@ type Environment struct {
 	Host   Host
 	Logger *slog.Logger
 	Seed   uint32 // of math.random
+	// Hold is told of the bytes that scripts take, and of those that they give back as a negative
+	// number. Its error refuses them. It may be nil.
+	Hold func(bytes int) error
+	// CacheBytesMax bounds the compiled code in each queue of a Cache; 0: only its source is bounded.
+	CacheBytesMax int
 }
 
 // Error is an error reply that begins with its code.
@@ -49,17 +54,19 @@ const bufferBytesKept = 64 << 10
 // interpreter is a Lua state with the libraries of Redis.
 type interpreter struct {
 	Environment
-	state    *lua.State
-	json     jsonOptions
-	args     [][]byte
-	argBytes []byte
-	replies  reply.Writer // of redis.call; RESP3 after redis.setresp(3)
-	loading  *Library
+	state       *lua.State
+	json        jsonOptions
+	args        [][]byte
+	argBytes    []byte
+	replies     reply.Writer // of redis.call; RESP3 after redis.setresp(3)
+	repliesHeld int          // bytes of replies that Hold was told of
+	loading     *Library
 }
 
 func newInterpreter(environment Environment) *interpreter {
 	in := &interpreter{Environment: environment, json: jsonDefaults}
-	in.state = lua.New(lua.Options{Poll: environment.Host.Poll})
+	in.state = lua.New(lua.Options{Poll: environment.Host.Poll, Hold: environment.Hold})
+	in.replies.Allow = in.allowReplies
 	in.state.Seed(environment.Seed)
 	globals := in.state.Globals
 	globals.SetMetatable(strict())
@@ -69,6 +76,21 @@ func newInterpreter(environment Environment) *interpreter {
 	globals.SetField("struct", structLibrary().Value())
 	globals.SetField("bit", bitLibrary().Value())
 	return in
+}
+
+func (e *Environment) hold(bytes int) error {
+	if e.Hold == nil {
+		return nil
+	}
+	return e.Hold(bytes)
+}
+
+func (in *interpreter) allowReplies(capacity int) bool {
+	if in.hold(capacity-in.repliesHeld) != nil {
+		return false
+	}
+	in.repliesHeld = capacity
+	return true
 }
 
 // strict returns a metatable that refuses to read missing fields.
@@ -97,9 +119,11 @@ func (s *Script) Run(keys, args [][]byte, out *reply.Writer) {
 	state.Globals.SetField("ARGV", lua.Value{})
 	if cap(in.argBytes) > bufferBytesKept || cap(in.replies.Buf) > bufferBytesKept {
 		in.args, in.argBytes, in.replies.Buf = nil, nil, nil
+		in.allowReplies(0)
 	}
+	state.Settle()
 	if failure, ok := errors.AsType[*lua.Error](err); ok {
-		out.Buf = out.Buf[:start]
+		out.Truncate(start)
 		message := errorText(failure.Value)
 		if failure.Source != "" {
 			message = fmt.Sprintf("%s script: %s, on @%s:%d.", message, s.Name, failure.Source, failure.Line)
