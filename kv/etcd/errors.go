@@ -41,6 +41,12 @@ func toStatus(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
+	if _, damaged := errors.AsType[interface {
+		error
+		NeedsRepair()
+	}](err); damaged {
+		return status.Error(codes.Unavailable, err.Error())
+	}
 	for _, known := range etcdErrors {
 		if errors.Is(err, known.ours) {
 			return known.etcds
