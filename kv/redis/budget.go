@@ -93,7 +93,7 @@ func (h *heldMemory) endWait() {
 // allowOutput implements reply.Writer.Allow. A message, or the reply of a command that has changed
 // something, may overdraw the budget. Beyond that only closing tells the client the truth.
 func (c *session) allowOutput(capacity int) bool {
-	m, h := &c.server.memory, &c.held
+	m, h := &c.server.clients.memory, &c.held
 	switch {
 	case c.closing:
 		return false
@@ -117,7 +117,7 @@ func (c *session) checkOutput() {
 
 // replaceReply handles a command whose reply has got no memory.
 func (c *session) replaceReply(cmd *command, start int) {
-	m, h := &c.server.memory, &c.held
+	m, h := &c.server.clients.memory, &c.held
 	size := len(c.reply.Buf) - start + c.reply.Dropped
 	c.reply.Truncate(start)
 	err, refusable, inScript := m.explain(size), h.refusable, c.reply != &c.out.Writer
@@ -145,9 +145,9 @@ func (c *session) awaitReplyMemory() {
 	var credit *budget.Account
 	var err error
 	if wanted := int64(c.held.wanted); wanted > bufferBytesKept/2 { // a shorter one fits into the emptied buffer
-		credit = c.server.memory.use.Open(c.held.done)
+		credit = c.server.clients.memory.use.Open(c.held.done)
 		// The size is an estimate, and the buffer grows in steps.
-		if err = credit.Take(min(wanted+wanted/4, c.server.memory.use.Limit())); err != nil {
+		if err = credit.Take(min(wanted+wanted/4, c.server.clients.memory.use.Limit())); err != nil {
 			credit.Close()
 			credit = nil
 		}
@@ -163,7 +163,7 @@ func (c *session) awaitReplyMemory() {
 // error and returns false. Connections that wait while they hold memory could wait for each
 // other, so only one does.
 func (c *session) awaitInputMemory() bool {
-	l, m := &c.link, &c.server.memory
+	l, m := &c.link, &c.server.clients.memory
 	if len(l.input) < cap(l.input) || len(l.room()) > 0 {
 		return true
 	}
@@ -213,7 +213,7 @@ func (c *session) stateBytes() int {
 
 // holdState charges what the session is about to keep in addition.
 func (c *session) holdState(more int) error {
-	return c.server.memory.try(&c.held.state, c.stateBytes()+more)
+	return c.server.clients.memory.try(&c.held.state, c.stateBytes()+more)
 }
 
 // reserveRequest makes room for one more request of the transaction.
@@ -235,7 +235,7 @@ func (c *session) reserveRequest(args [][]byte) error {
 
 // settleMemory follows a round of commands. Numbers and headers grow a reply without asking.
 func (c *session) settleMemory() {
-	m, h := &c.server.memory, &c.held
+	m, h := &c.server.clients.memory, &c.held
 	c.checkOutput()
 	if cap(c.link.parser.Args) > argumentsKept {
 		c.link.parser.Args = nil
@@ -249,14 +249,14 @@ func (c *session) settleMemory() {
 func (c *session) releaseMemory() {
 	c.held.endWait()
 	for _, held := range []*charge{&c.held.output, &c.held.state, &c.link.inputHeld, &c.link.sendingHeld} {
-		c.server.memory.release(held)
+		c.server.clients.memory.release(held)
 	}
 }
 
 // hold implements script.Environment.Hold. Scripts run one at a time and cannot wait, so they
 // may overdraw the budget, but together never hold more than all of it.
 func (h *scripting) hold(bytes int) error {
-	m := &h.server.memory
+	m := &h.server.clients.memory
 	switch limit := m.use.Limit(); {
 	case bytes <= 0:
 		m.account.Give(int64(-bytes))

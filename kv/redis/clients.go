@@ -15,6 +15,8 @@ import (
 const labelBytesMax = 4096
 
 type clients struct {
+	memory sharedMemory // needs no lock
+
 	byID     map[int64]*session
 	monitors []*session
 	blocked  int

@@ -62,7 +62,7 @@ func (h *scripting) open(s *Server) {
 func (h *scripting) environment() script.Environment {
 	return script.Environment{
 		Host: h, Logger: h.server.options.Logger, Seed: uint32(h.server.set.Stamp().Seed),
-		Hold: h.hold, CacheBytesMax: int(min(h.server.memory.use.Limit()/cacheShare, math.MaxInt32)),
+		Hold: h.hold, CacheBytesMax: int(min(h.server.clients.memory.use.Limit()/cacheShare, math.MaxInt32)),
 	}
 }
 

@@ -49,7 +49,6 @@ type Server struct {
 	loops    eventLoops
 	closed   chan struct{}
 	serving  sync.WaitGroup
-	memory   sharedMemory
 
 	// mu stands before the Set's lock. A slow script keeps that one and yields
 	// this one, so that other clients can be told -BUSY.
@@ -94,7 +93,7 @@ func New(set *space.Set, options Options) *Server {
 		options.Authenticate = func(string, string, net.Addr) (Rights, bool) { return Rights{true, true, true}, true }
 	}
 	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
-	s.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
+	s.clients.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
 	s.clients.byID = map[int64]*session{}
 	s.databases = make([]database, set.Databases())
 	s.lock()
@@ -126,7 +125,7 @@ func (s *Server) Close() {
 	s.unlock()
 	s.serving.Wait()
 	s.loops.stop()
-	s.memory.account.Close()
+	s.clients.memory.account.Close()
 	if first && s.options.Registerer != nil {
 		s.options.Registerer.Unregister(collector{s})
 	}
