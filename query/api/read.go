@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,12 +21,19 @@ import (
 // readBytesMax bounds a remote read request, compressed and not.
 const readBytesMax = 32 << 20
 
+const (
+	// readMessageBytes is what a decoded query or matcher takes, with its result.
+	readMessageBytes = 192
+	// readUnchargedBytes is what each step of decoding may take without the node's budget.
+	readUnchargedBytes = 256 << 10
+)
+
 // read answers a remote read: samples in one message, or chunks in a stream of
 // frames, whichever the client names first.
 func (a *API) read(ctx context.Context, c *call) error {
-	request, err := decodeRead(c)
+	request, err := a.decodeRead(ctx, c)
 	if err != nil {
-		return badData(err)
+		return err
 	}
 	kind, err := readKind(request.AcceptedResponseTypes)
 	if err != nil {
@@ -51,27 +59,48 @@ func (a *API) read(ctx context.Context, c *call) error {
 	return a.readSamples(ctx, c, budget, request, lacks)
 }
 
-func decodeRead(c *call) (*prompb.ReadRequest, error) {
+func (a *API) decodeRead(ctx context.Context, c *call) (*prompb.ReadRequest, error) {
+	if err := a.holdRead(ctx, c, 2*min(c.http.Request.Header.ContentLength(), readBytesMax)); err != nil {
+		return nil, err
+	}
 	body, err := readBody(c.http, readBytesMax)
 	if err != nil {
-		return nil, err
+		return nil, badData(err)
 	}
 	size, err := snappy.DecodedLen(body)
 	if err != nil {
-		return nil, err
+		return nil, badData(err)
 	}
 	if size > readBytesMax {
-		return nil, fmt.Errorf("snappy: decoded length %d exceeds limit %d", size, readBytesMax)
+		return nil, badData(fmt.Errorf("snappy: decoded length %d exceeds limit %d", size, readBytesMax))
+	}
+	if err := a.holdRead(ctx, c, 3*size); err != nil {
+		return nil, err
 	}
 	raw, err := snappy.Decode(nil, body)
 	if err != nil {
+		return nil, badData(err)
+	}
+	const queryTag, matcherTag = 0x0a, 0x1a
+	messages := bytes.Count(raw, []byte{queryTag}) + bytes.Count(raw, []byte{matcherTag}) // at most
+	if err := a.holdRead(ctx, c, messages*readMessageBytes); err != nil {
 		return nil, err
 	}
 	request := &prompb.ReadRequest{}
 	if err := request.Unmarshal(raw); err != nil {
-		return nil, err
+		return nil, badData(err)
 	}
 	return request, nil
+}
+
+// holdRead charges the memory of a large request until it is answered.
+func (a *API) holdRead(ctx context.Context, c *call, size int) error {
+	if size <= readUnchargedBytes {
+		return nil
+	}
+	release, err := a.deps.Engine.HoldRequest(ctx, int64(size))
+	c.atEnd(release)
+	return err
 }
 
 // readKind chooses the kind of answer; old clients name none and want samples.
