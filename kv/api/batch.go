@@ -120,6 +120,9 @@ func (h *Handler) checkOperations(n int) error {
 }
 
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
+	if err := h.checkItems(body); err != nil {
+		return nil, err
+	}
 	var request batchRequest
 	if err := decodeStrictly(body, &request); err != nil {
 		return nil, err

@@ -111,6 +111,9 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 }
 
 func (h *Handler) decodeTransaction(body []byte) (batch *record.Batch, engine string, err error) {
+	if err := h.checkItems(body); err != nil {
+		return nil, "", err
+	}
 	var request txnRequest
 	if err := decodeStrictly(body, &request); err != nil {
 		return nil, "", err
