@@ -145,6 +145,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 		return nil, errors.Join(err, p.close())
 	}
 	ruler.attach(p)
+	chargeBodies(shared, p.routes)
 	if c.SelfScrape.Interval > 0 {
 		scrape := newSelfScrape(n, c, common.sending(stored))
 		scrape.instance = common.instance(scrape.instance)

@@ -1,7 +1,12 @@
 package server
 
 import (
+	"bytes"
+	"errors"
+	"unicode/utf8"
+
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/server/config"
@@ -17,6 +22,48 @@ func newMemory(n *Node, c config.Config) *memory.Budget {
 	b := memory.New(int64(float64(n.resources.Memory)*requestShare), memory.Options{WaitMax: c.Query.QueueWait})
 	n.registry.MustRegister(newHeldMemory(b))
 	return b
+}
+
+// What a decoded body of JSON or YAML takes for each of its bytes, and for each value.
+const (
+	bodyCopies     = 4
+	bodyValueBytes = 320
+)
+
+// chargeBodies has the routes that read a large body whole wait for the memory to decode it.
+func chargeBodies(shared *memory.Budget, routes []route) {
+	use := shared.Use("bodies").Prefer()
+	for i, r := range routes {
+		if r.bodyBytesMax <= bodyless {
+			continue
+		}
+		routes[i].handle = func(ctx *fasthttp.RequestCtx) {
+			account := use.Open(nil)
+			defer account.Close()
+			switch err := account.Take(decodedBytes(ctx.Request.Body(), shared.Limit())); {
+			case errors.Is(err, memory.ErrBusy):
+				comeAgain(ctx, err.Error())
+			case err != nil:
+				failText(ctx, fasthttp.StatusRequestEntityTooLarge, err.Error())
+			default:
+				account.Settle()
+				r.handle(ctx)
+			}
+		}
+	}
+}
+
+// decodedBytes estimates a body by its separators. One that is compressed shows none, so it gets
+// half of the limit.
+func decodedBytes(body []byte, limit int64) int64 {
+	if !utf8.Valid(body) {
+		return limit / 2
+	}
+	values := 0
+	for _, separator := range []byte(",{[\n") {
+		values += bytes.Count(body, []byte{separator})
+	}
+	return int64(bodyCopies*len(body) + bodyValueBytes*values)
 }
 
 // heldMemory tells who holds what, as metrics.
