@@ -21,7 +21,7 @@ type stages struct {
 }
 
 // Aggregate runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
-func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hint bson.RawValue) (*Cursor, error) {
+func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hint bson.RawValue) (_ *Cursor, err error) {
 	source, err := checkedArray(given, "pipeline")
 	if err == nil {
 		err = checkValue(hint, "hint")
@@ -34,6 +34,14 @@ func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hi
 		return s.lookup(ctx, database+"."+other, filter)
 	}
 	allowance := s.newAllowance()
+	defer func() {
+		if err != nil {
+			allowance.close()
+		}
+	}()
+	if err := allowance.holdCompiled(ctx, source.Data); err != nil {
+		return nil, err
+	}
 	scope := s.scope(allowance.interrupted)
 	scope.Hold = allowance.hold
 	p, err := pipeline.Compile(source, pipeline.Options{

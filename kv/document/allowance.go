@@ -1,9 +1,12 @@
 package document
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/document/value"
@@ -12,6 +15,13 @@ import (
 // unchargedBytes is what a query may hold before it opens an account. Most stay below it.
 const unchargedBytes = 64 << 10
 
+const (
+	// From compiledBytesMin on, each value of a filter or stage counts compiledValueBytes.
+	compiledBytesMin, compiledValueBytes = 8 << 10, 256
+	// From readBytesMin on, a document counts as the store's block and as the copy that is returned.
+	readBytesMin, readCopies = 1 << 20, 2
+)
+
 // allowance is the time and the memory of one query. A cursor outlives the call that opens it,
 // so each call of Next enters with its own context. A nil allowance bounds nothing.
 type allowance struct {
@@ -19,6 +29,7 @@ type allowance struct {
 	account *memory.Account // nil until the query has held more than unchargedBytes
 	done    <-chan struct{}
 	bytes   int
+	largest int // of the documents that were read
 	settled bool
 }
 
@@ -47,20 +58,53 @@ func (a *allowance) hold(bytes int) error {
 	if a == nil {
 		return nil
 	}
-	return a.resize(a.bytes + bytes)
-}
-
-// resize is hold for a query that knows its total.
-func (a *allowance) resize(bytes int) error {
-	if a.bytes = bytes; a.account == nil && bytes > unchargedBytes {
+	if a.bytes += bytes; a.account == nil && a.bytes > unchargedBytes {
 		a.account = a.use.Open(a.done)
 	}
-	change := int64(bytes) - a.account.Held()
+	change := int64(a.bytes) - a.account.Held()
 	if change <= 0 {
 		a.account.Give(-change)
 		return nil
 	}
 	return memoryError(a.account.Take(change))
+}
+
+// holdCompiled charges what filters and stages take once they are compiled and planned. It ignores
+// those that are no valid BSON: compiling refuses them.
+func (a *allowance) holdCompiled(ctx context.Context, specs ...bson.Raw) error {
+	bytes := 0
+	for _, spec := range specs {
+		if len(spec) >= compiledBytesMin && value.Validate(spec) == nil {
+			bytes += 2*len(spec) + compiledValueBytes*countValues(spec)
+		}
+	}
+	if bytes == 0 {
+		return nil
+	}
+	a.enter(ctx)
+	if err := a.hold(bytes); err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return nil
+}
+
+func countValues(doc []byte) (n int) {
+	for _, v := range value.Fields(doc) {
+		if n++; v.Type == value.TypeDocument || v.Type == value.TypeArray {
+			n += countValues(v.Data)
+		}
+	}
+	return n
+}
+
+// read charges the largest document that the query has read, until it ends.
+func (a *allowance) read(bytes int) error {
+	if a == nil || bytes < readBytesMin || bytes <= a.largest {
+		return nil
+	}
+	more := bytes - a.largest
+	a.largest = bytes
+	return a.hold(readCopies * more)
 }
 
 // holdAtOnce is hold for the expressions of all but pipelines. They may run in a lane, so they
@@ -79,7 +123,7 @@ func (s *Store) holdAtOnce(bytes int) error {
 
 func memoryError(err error) error {
 	if errors.Is(err, memory.ErrBusy) { // each door finds the error that it knows
-		return fmt.Errorf("%w: %w", value.Errorf(value.ExceededMemoryLimit, "", "the query got no memory for its documents"), err)
+		return fmt.Errorf("%w: %w", value.Errorf(value.ExceededMemoryLimit, "", "the query got no memory: other requests hold it (the limit follows storage.memory)"), err)
 	}
 	if _, tooLarge := errors.AsType[*memory.TooLargeError](err); tooLarge {
 		return value.Errorf(value.QueryExceededMemoryLimit, "", "%v", err)

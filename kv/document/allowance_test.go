@@ -266,5 +266,7 @@ func TestDocumentsInFlightAreCharged(t *testing.T) {
 	}
 	_, err := f.Count(t.Context(), users, Query{Filter: parse("{'$expr':" + nested(20) + "}")})
 	wantCode(t, err, value.ExceededMemoryLimit)
+	_, err = f.Count(t.Context(), users, Query{Filter: parse("{'n':{'$in':[1" + strings.Repeat(",1", 20_000) + "]}}")})
+	wantCode(t, err, value.QueryExceededMemoryLimit)
 	wantEqual(t, "held at the end", budget.Held()[0].Bytes, 0)
 }

@@ -78,12 +78,25 @@ const naturalName = "$natural"
 
 // Find returns a cursor over the matching documents.
 func (s *Store) Find(ctx context.Context, name string, given Query) (*Cursor, error) {
+	return s.findCharged(ctx, name, given, "find")
+}
+
+// findCharged opens a cursor whose memory counts against the node's budget.
+func (s *Store) findCharged(ctx context.Context, name string, given Query, operation string) (_ *Cursor, err error) {
 	allowance := s.newAllowance()
+	defer func() {
+		if err != nil {
+			allowance.close()
+		}
+	}()
+	if err := allowance.holdCompiled(ctx, given.Filter, given.Projection); err != nil {
+		return nil, err
+	}
 	q, err := compileQuery(given, s.scope(allowance.interrupted))
 	if err != nil {
 		return nil, err
 	}
-	q.allowance = allowance
+	q.allowance, q.operation, q.countOnly = allowance, operation, operation == "count"
 	return s.find(ctx, name, q)
 }
 
@@ -101,20 +114,15 @@ func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error)
 
 // Count returns how many documents Find would give. Without a filter it reads none.
 func (s *Store) Count(ctx context.Context, name string, given Query) (int64, error) {
-	q, err := compileQuery(Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint}, s.scope(ctx.Err))
-	if err != nil {
-		return 0, err
-	}
-	q.operation, q.countOnly = "count", true
-	cursor, err := s.find(ctx, name, q)
+	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint}, "count")
 	if err != nil {
 		return 0, err
 	}
 	defer cursor.Close()
 	if c := cursor.reading.collection; value.Len(given.Filter) == 0 && !c.uncounted {
-		n := max(c.state.documents-q.skip, 0)
-		if q.limit > 0 {
-			n = min(n, q.limit)
+		n := max(c.state.documents-given.Skip, 0)
+		if given.Limit > 0 {
+			n = min(n, given.Limit)
 		}
 		cursor.unread = true
 		return n, nil
@@ -132,25 +140,21 @@ func (s *Store) Distinct(ctx context.Context, name, path string, filter bson.Raw
 	if err != nil {
 		return nil, err
 	}
-	q, err := compileQuery(Query{Filter: filter}, s.scope(ctx.Err))
-	if err != nil {
-		return nil, err
-	}
-	q.operation = "distinct"
-	allowance := s.newAllowance()
-	allowance.enter(ctx)
-	defer allowance.close()
-	cursor, err := s.find(ctx, name, q)
+	cursor, err := s.findCharged(ctx, name, Query{Filter: filter}, "distinct")
 	if err != nil {
 		return nil, err
 	}
 	defer cursor.Close()
 	set := valueSet{seen: map[string]struct{}{}, values: []bson.RawValue{}}
+	allowance, held := cursor.reading.query.allowance, 0
+	allowance.settled = true // no client sets the pace, so it keeps its turn
 	for cursor.Next(ctx) {
 		if !parsed.Walk(cursor.Document(), set.addFound) {
 			return nil, value.CheckSize(set.bytes)
 		}
-		if err := allowance.resize(2*set.bytes + distinctValueBytes*len(set.values)); err != nil {
+		before := held
+		held = 2*set.bytes + distinctValueBytes*len(set.values)
+		if err := allowance.hold(held - before); err != nil {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}

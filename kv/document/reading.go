@@ -234,6 +234,9 @@ func (r *reading) examine(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if err := r.query.allowance.read(len(row)); err != nil {
+		return false, err
+	}
 	if r.document, err = r.collection.decode(ctx, row); err != nil {
 		return false, err
 	}
