@@ -77,7 +77,9 @@ func (e *entrance) checkHeaders(ctx context.Context, info *tap.Info) (context.Co
 		e.metrics.count(info.FullMethodName, err)
 		return ctx, err
 	}
-	in.known.Store(!openToGuests(info.FullMethodName))
+	guest := openToGuests(info.FullMethodName)
+	in.known.Store(!guest)
+	in.announced.Store(guest)
 	return ctx, nil
 }
 

@@ -33,6 +33,9 @@ type inflow struct {
 	done   <-chan struct{}
 	known  atomic.Bool // a call had a valid token, or needed none for lack of users
 
+	// announced says that the headers of a guest's call have come, and its handler has not begun.
+	announced atomic.Bool
+
 	mu        sync.Mutex
 	receiving int // calls whose request is incomplete
 	bytes     int // the most that they hold
@@ -64,7 +67,7 @@ func (in *inflow) Read(p []byte) (int, error) {
 	n, err := in.Conn.Read(p)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.receiving > 0 {
+	if in.receiving > 0 || in.announced.Load() {
 		in.bytes += n
 	}
 	return n, err
@@ -115,6 +118,7 @@ func (in *inflow) beginRequest() error {
 		in.watchLocked()
 	}
 	in.receiving++
+	in.announced.Store(false)
 	return nil
 }
 
