@@ -67,7 +67,6 @@ func sortKey(r *request) {
 		for _, pattern := range o.get {
 			if value := r.substitute(pattern, items[i].element); o.storeAt == 0 {
 				r.value(value)
-				r.checkReply()
 			} else if !r.failIf(result.bytes > repeatedBytesMax, errReplySize) {
 				result.insertElement(result.len(), value)
 			}

@@ -282,9 +282,7 @@ func (r *request) value(b []byte) {
 func (r *request) replyBytes() int { return len(r.Buf) - r.start + r.Dropped }
 
 // checkReply refuses a write whose reply has got no memory, before it changes anything.
-func (r *request) checkReply() bool {
-	return !r.failIf(r.Dropped > 0 && r.cmd.Flags&Write != 0, errReplyMemory)
-}
+func (r *request) checkReply() bool { return !r.failIf(r.Dropped > 0, errReplyMemory) }
 
 // values replies with an array of the value for each name. Before a reply gets large, it sums up
 // the rest by peek, which has no effects, so that nothing is copied in vain.

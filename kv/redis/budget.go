@@ -13,6 +13,9 @@ const (
 	argumentOverhead = 24
 	// argumentsKept bounds the list of arguments that a connection keeps between requests.
 	argumentsKept = bufferBytesKept / argumentOverhead
+	// measuredBytes is the size from which a read only measures its reply. It then runs again with
+	// a buffer of that size, or is refused without having filled one.
+	measuredBytes = 4 << 20
 	// cacheShare is the part of the shared memory for each queue of the script cache.
 	cacheShare = 8
 )
@@ -75,10 +78,13 @@ type heldMemory struct {
 	done          <-chan struct{} // ends a wait
 	// refusable says that the running command may get an error in place of its reply.
 	refusable bool
+	// repeatable says that it is a read that may run again.
+	repeatable bool
 	// wanted is the size of a reply for which the next command waits.
 	wanted int
 	// After that wait, the command has credit bytes for its reply, or the reason why it has none.
 	waited  bool
+	size    int // of the reply, as it was measured
 	credit  *budget.Account
 	failure error
 }
@@ -101,6 +107,8 @@ func (c *session) allowOutput(capacity int) bool {
 		m.force(&h.output, capacity)
 		h.credit.Close()
 		return true
+	case h.repeatable && len(c.out.Buf) > measuredBytes:
+		return false
 	case h.refusable:
 		return m.try(&h.output, capacity) == nil
 	}
@@ -115,15 +123,27 @@ func (c *session) checkOutput() {
 	}
 }
 
+// prepareReply notes what a command may do if its reply gets no memory. SORT changes something
+// only with STORE, and then replies with a number.
+func (c *session) prepareReply(cmd *command) {
+	h := &c.held
+	reads := cmd.data != nil && (cmd.Flags&memory.Write == 0 || cmd.Name == "sort")
+	h.refusable, h.repeatable = reads || cmd.has(runsScript), reads && !c.nested && !h.waited
+	if h.credit != nil && !c.out.Reserve(h.size) {
+		c.out.Dropped = 0 // the command finds out how much it needs now
+	}
+}
+
 // replaceReply handles a command whose reply has got no memory.
 func (c *session) replaceReply(cmd *command, start int) {
 	m, h := &c.server.clients.memory, &c.held
 	size := len(c.reply.Buf) - start + c.reply.Dropped
 	c.reply.Truncate(start)
 	err, refusable, inScript := m.explain(size), h.refusable, c.reply != &c.out.Writer
-	h.refusable = false // the error has to fit
+	repeatable := h.repeatable
+	h.refusable, h.repeatable = false, false // the error has to fit
 	switch {
-	case refusable && cmd.data != nil && !c.nested && !h.waited && errors.Is(err, budget.ErrBusy):
+	case repeatable && errors.Is(err, budget.ErrBusy):
 		h.wanted = size
 	case h.failure != nil:
 		c.reply.Error(outOfMemory("the reply", h.failure))
@@ -147,14 +167,18 @@ func (c *session) awaitReplyMemory() {
 	if wanted := int64(c.held.wanted); wanted > bufferBytesKept/2 { // a shorter one fits into the emptied buffer
 		credit = c.server.clients.memory.use.Open(c.held.done)
 		// The size is an estimate, and the buffer grows in steps.
-		if err = credit.Take(min(wanted+wanted/4, c.server.clients.memory.use.Limit())); err != nil {
+		wanted = min(wanted+wanted/4, c.server.clients.memory.use.Limit())
+		if credit.Try(wanted) != nil { // it takes its turn only if memory is short
+			err = credit.Take(wanted)
+		}
+		if err != nil {
 			credit.Close()
 			credit = nil
 		}
 		credit.Settle()
 	}
 	c.server.lock()
-	c.held.wanted = 0
+	c.held.size, c.held.wanted = c.held.wanted, 0
 	c.held.waited, c.held.credit, c.held.failure = true, credit, err
 	c.link.ticket = c.link.ticket.Join(c.server.unlock())
 }

@@ -45,7 +45,7 @@ func TestRepliesBeyondTheBudgetFail(t *testing.T) {
 			t.Errorf("%d bytes were taken before the size was known", peak)
 		}
 		c.Expect(tooLarge, "HRANDFIELD", "h", "-30", "WITHVALUES")
-		c.Expect("OOM the reply does not fit", append([]string{"SORT", "l", "BY", "none"}, slices.Repeat([]string{"GET", "*"}, 30)...)...)
+		c.Expect(tooLarge, append([]string{"SORT", "l", "BY", "none"}, slices.Repeat([]string{"GET", "*"}, 30)...)...)
 		c.Expect("OOM no memory for the reply", "EVAL", "return redis.call('hrandfield', 'h', -30, 'withvalues')", "0")
 		c.Expect("OOM no memory for the reply", "EVAL", "local v, t = redis.call('get', 'k'), {} for i = 1, 30 do t[i] = v end return t", "0")
 		c.Do("MULTI")
@@ -87,6 +87,19 @@ func TestLargeCommandsWaitForMemoryWhileSmallOnesPass(t *testing.T) {
 		eventually(t, "the reader waits", func() bool { return b.Waiting() == 1 })
 		f.stop() // it ends the wait
 	})
+}
+
+func TestALongReplyIsMeasuredFirst(t *testing.T) {
+	o, b := withBudget(64 << 20)
+	c := start(t, o).dial()
+	c.Expect(":1", "SADD", "s", strings.Repeat("v", 100_000))
+	c.Expect("more than 64 MiB", "SRANDMEMBER", "s", "-1000")
+	if peak := b.Held()[0].Peak; peak > 3*measuredBytes {
+		t.Errorf("a refused reply took %d bytes", peak)
+	}
+	if got := c.Do("SRANDMEMBER", "s", "-100"); strings.Count(got, "v") != 100*100_000 {
+		t.Errorf("a reply that fits: %.100s", got)
+	}
 }
 
 func TestAWriteWithoutMemoryForItsReplyChangesNothing(t *testing.T) {

@@ -223,7 +223,7 @@ func (c *session) run(cmd *command, args [][]byte) {
 	}
 	c.checkOutput()
 	start, outer := len(c.reply.Buf), c.held.refusable
-	c.held.refusable = cmd.has(runsScript) || cmd.data != nil && cmd.Flags&memory.Write == 0
+	c.prepareReply(cmd)
 	if cmd.data == nil {
 		cmd.handle(c, args)
 	} else if c.execute(cmd, args) == memory.Blocked {
@@ -232,7 +232,8 @@ func (c *session) run(cmd *command, args [][]byte) {
 	if c.reply.Dropped > 0 {
 		c.replaceReply(cmd, start)
 	}
-	if c.held.refusable = outer; c.held.wanted > 0 {
+	c.held.refusable, c.held.repeatable = outer, false
+	if c.held.wanted > 0 {
 		return
 	}
 	if cmd.counts.calls++; len(c.reply.Buf) > start && c.reply.Buf[start] == '-' {
