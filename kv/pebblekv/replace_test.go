@@ -30,7 +30,7 @@ func TestReplaceTakesADamagedTableOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
+	defer func() { s.Close() }()
 	if err := s.Ingest(t.Context(), tableWith(t, s, "K", 5000, strings.Repeat("old", 10))); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,10 @@ func TestReplaceTakesADamagedTableOut(t *testing.T) {
 	if err == nil {
 		_, err = file.WriteAt([]byte("spoilt"), 20)
 	}
-	if err = errors.Join(err, file.Close()); err != nil {
+	if err = errors.Join(err, file.Close(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if s, err = Open(dir, Options{Reserve: -1}); err != nil { // with an empty cache
 		t.Fatal(err)
 	}
 	var met []kv.Flaw
