@@ -24,6 +24,7 @@
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
 #   make bench-rules    the same rules on Varve and Prometheus
+#   make bench-cluster  processor time of three nodes beside one
 #   make bench-redis  processor time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
@@ -70,7 +71,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-redis soak-redis web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-cluster bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -158,7 +159,7 @@ bin/varve-%:
 soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
 		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v ./e2e/storm
-	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storms' ./cluster/...
+	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
 
 # go test fuzzes one target of one package at a time.
 fuzz:
@@ -189,6 +190,9 @@ bench-rules: build
 
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)
+
+bench-cluster: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost
 
 # BENCH picks from ProcessorTime, OneClient, Memory and WhileSaving.
 bench-redis: build
