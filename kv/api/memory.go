@@ -2,7 +2,9 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -35,6 +37,22 @@ func (h *Handler) hold(ctx *fasthttp.RequestCtx, limit int) (*memory.Account, er
 		return nil, noRoom(err)
 	}
 	return held, nil
+}
+
+// lockedWaitMax is how long after its arrival a transaction still waits for memory. It holds the
+// locks of its keys meanwhile, so the waits of those behind it would add up.
+const lockedWaitMax = 10 * time.Second
+
+// takeBefore is Account.Take that waits until a deadline at most.
+func takeBefore(deadline time.Time, held *memory.Account, bytes int64) error {
+	wait, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	held.Until(wait.Done())
+	defer held.Until(nil)
+	if err := held.Take(bytes); !errors.Is(err, memory.ErrEnded) {
+		return err
+	}
+	return memory.ErrBusy
 }
 
 // noRoom is the answer to a request for which there is no memory.

@@ -73,7 +73,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 		if held == nil {
 			held = h.memory.Open(nil)
 		}
-		if err := held.Take(readCopies * int64(bytes-charged)); err != nil {
+		if err := takeBefore(ctx.Time().Add(lockedWaitMax), held, readCopies*int64(bytes-charged)); err != nil {
 			return noRoom(err)
 		}
 		charged = bytes
