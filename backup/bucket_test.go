@@ -34,10 +34,12 @@ func bucketServer(t *testing.T, fault func(r *http.Request) int) string {
 	return strings.TrimPrefix(server.URL, "http://")
 }
 
-func openBucket(t *testing.T, endpoint string) *Bucket {
+func openBucket(t *testing.T, endpoint string) *Bucket { return openPatientBucket(t, endpoint, 1) }
+
+func openPatientBucket(t *testing.T, endpoint string, attempts int) *Bucket {
 	t.Helper()
 	bucket, err := NewBucket("metrics", "/varve/", BucketOptions{
-		Endpoint: endpoint, Region: "us-east-1", Insecure: true, PathStyle: true, Attempts: 1,
+		Endpoint: endpoint, Region: "us-east-1", Insecure: true, PathStyle: true, Attempts: attempts, Pause: time.Millisecond,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -49,8 +50,7 @@ func TestBucketBehindABadLine(t *testing.T) {
 		}
 		return false
 	})
-	bucket := openBucket(t, endpoint)
-	bucket.attempts, bucket.pauseFirst = 5, time.Millisecond
+	bucket := openPatientBucket(t, endpoint, 8)
 	save(t, folderOf(monday), bucket, taken)
 	got, _ := restoreInto(t, bucket, Latest)
 	equal(t, got, monday)
@@ -67,11 +67,10 @@ func TestDownloadGoesOnWhereItBroke(t *testing.T) {
 		t.Fatal(err)
 	}
 	var ranges []string
-	bucket := openBucket(t, brokenLine(t, server, func(r *http.Request) bool {
+	bucket := openPatientBucket(t, brokenLine(t, server, func(r *http.Request) bool {
 		ranges = append(ranges, r.Header.Get("Range"))
 		return len(ranges) <= 2
-	}))
-	bucket.attempts, bucket.pauseFirst = 3, time.Millisecond
+	}), 3)
 	in, err := bucket.Get(t.Context(), "objects/large")
 	if err != nil {
 		t.Fatal(err)
@@ -89,24 +88,23 @@ func TestDownloadGoesOnWhereItBroke(t *testing.T) {
 func TestAttemptsAreBounded(t *testing.T) {
 	var down atomic.Bool
 	var requests atomic.Int64
-	bucket := openBucket(t, bucketServer(t, func(*http.Request) int {
+	bucket := openPatientBucket(t, bucketServer(t, func(*http.Request) int {
 		requests.Add(1)
 		if down.Load() {
 			return http.StatusServiceUnavailable
 		}
 		return 0
-	}))
-	bucket.attempts, bucket.pauseFirst = 4, time.Millisecond
+	}), 4)
 	save(t, fstest.MapFS{"a": {Data: []byte("a")}}, bucket, taken)
 	down.Store(true)
 	requests.Store(0)
 	if _, err := bucket.List(t.Context(), ""); err == nil || requests.Load() != 4 {
 		t.Errorf("%d requests, %v", requests.Load(), err)
 	}
-	nobody := openBucket(t, "127.0.0.1:1")
-	nobody.attempts = 10
-	began := time.Now()
-	if _, err := nobody.List(t.Context(), ""); err == nil || time.Since(began) > pauseFirst {
-		t.Errorf("nobody listens: %v after %s", err, time.Since(began))
+	// With all attempts this would take minutes.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := openPatientBucket(t, "127.0.0.1:1", 10_000).List(ctx, ""); err == nil || ctx.Err() != nil {
+		t.Errorf("nobody listens: %v, %v", err, ctx.Err())
 	}
 }

@@ -296,12 +296,3 @@ func (r reader) Read(p []byte) (int, error) {
 	}
 	return r.in.Read(p)
 }
-
-// Seek implements io.Seeker, for a repository that reads the content again.
-func (r reader) Seek(offset int64, whence int) (int64, error) {
-	in, ok := r.in.(io.Seeker)
-	if !ok {
-		return 0, errors.ErrUnsupported
-	}
-	return in.Seek(offset, whence)
-}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/internal/s3client"
 	kvapi "github.com/varve-db/varve/kv/api"
 	"github.com/varve-db/varve/kv/blob"
 	"github.com/varve-db/varve/kv/blob/s3"
@@ -15,12 +15,12 @@ import (
 // attachBlobs adds large values to the parts of a node.
 func (v *values) attachBlobs(_ context.Context, p *parts) error {
 	c, n := v.config.Blobs, v.node
-	client, err := backup.BucketOptions{Endpoint: c.Endpoint, Region: c.Region, Insecure: c.Insecure, PathStyle: c.PathStyle, Attempts: 1}.Client()
+	client, err := s3client.New(s3client.Options{Endpoint: c.Endpoint, Region: c.Region, Insecure: c.Insecure, PathStyle: c.PathStyle, Timeout: c.Timeout})
 	if err != nil {
 		return fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
 	options := blob.Options{
-		Objects: s3.New(client, s3.Options{Timeout: c.Timeout}), KeepObjects: c.KeepObjects,
+		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects,
 		Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if v.common == nil {
@@ -39,6 +39,7 @@ func (v *values) attachBlobs(_ context.Context, p *parts) error {
 		blobs.Close()
 		err := closeParts()
 		blobs.Wait()
+		client.Close()
 		return err
 	}
 	return nil

@@ -2,6 +2,7 @@ package blob_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -15,9 +16,9 @@ import (
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
-	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/varve-db/varve/internal/s3client"
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/blob"
@@ -36,6 +37,7 @@ const (
 	breaks         // does the work and sends half of the answer
 	pauses         // does the work, sends half of the answer and waits
 	faults
+	lacks // answers 501
 )
 
 const (
@@ -55,7 +57,7 @@ type external struct {
 	fault func(*http.Request) fault
 }
 
-func newExternal(t *testing.T, options s3.Options) *external {
+func newExternal(t *testing.T, options s3client.Options) *external {
 	t.Helper()
 	e := &external{t: t, backend: s3mem.New()}
 	if err := e.backend.CreateBucket("files"); err != nil {
@@ -64,14 +66,17 @@ func newExternal(t *testing.T, options s3.Options) *external {
 	e.server = gofakes3.New(e.backend).Server()
 	server := httptest.NewServer(e)
 	t.Cleanup(server.Close)
-	client, err := minio.New(strings.TrimPrefix(server.URL, "http://"), &minio.Options{
-		Creds: credentials.NewStaticV4("key", "secret", ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath, MaxRetries: 1,
-	})
+	options.Endpoint = strings.TrimPrefix(server.URL, "http://")
+	options.Region = "us-east-1"
+	options.Insecure = true
+	options.Attempts = cmp.Or(options.Attempts, 5)
+	options.Pause = time.Millisecond
+	options.Keys = []s3client.KeySource{{Provider: &credentials.Static{Value: credentials.Value{AccessKeyID: "key", SecretAccessKey: "secret"}}}}
+	client, err := s3client.New(options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	options.PartBytes, options.Pause = partBytes, time.Millisecond
-	e.OneKey = blob.NewKey(t, memkv.New(memkv.Options{}), blob.Options{Objects: s3.New(client, options), Now: func() time.Time { return time.Unix(e.clock.Load(), 0) }})
+	e.OneKey = blob.NewKey(t, memkv.New(memkv.Options{}), blob.Options{Objects: s3.New(client, partBytes), Now: func() time.Time { return time.Unix(e.clock.Load(), 0) }})
 	return e
 }
 
@@ -92,13 +97,15 @@ func (e *external) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if e.fault != nil {
 		f = e.fault(r)
 	}
-	if f != refuses && f != stalls && r.Context().Err() == nil {
+	if f != refuses && f != lacks && f != stalls && r.Context().Err() == nil {
 		e.server.ServeHTTP(answer, r)
 	}
 	e.mu.Unlock()
 	switch f {
 	case refuses, forgets:
 		w.WriteHeader(http.StatusInternalServerError)
+	case lacks:
+		w.WriteHeader(http.StatusNotImplemented)
 	case stalls, isSilent:
 		<-r.Context().Done()
 	default:
@@ -160,7 +167,7 @@ func (e *external) wantObjects(n int) {
 }
 
 func TestThresholdChoosesTheObjectStore(t *testing.T) {
-	e := newExternal(t, s3.Options{})
+	e := newExternal(t, s3client.Options{})
 	for i, size := range []int{externalAbove, externalAbove + 1, partBytes, 2 * partBytes, 5*partBytes + 1} {
 		for _, sized := range []bool{true, false} {
 			value := blob.Content(byte(i), size)
@@ -181,7 +188,7 @@ func TestThresholdChoosesTheObjectStore(t *testing.T) {
 }
 
 func TestWrongBucketsLeaveNoRows(t *testing.T) {
-	e := newExternal(t, s3.Options{})
+	e := newExternal(t, s3client.Options{})
 	v := e.value(blob.Content(1, 5000), true)
 	v.External = "S3://files"
 	e.MustPut(v)
@@ -198,7 +205,7 @@ func TestWrongBucketsLeaveNoRows(t *testing.T) {
 // TestStalledDownloadGoesOn has the server stop in the middle of its first answer.
 func TestStalledDownloadGoesOn(t *testing.T) {
 	t.Parallel()
-	e := newExternal(t, s3.Options{Timeout: 500 * time.Millisecond, Attempts: 50})
+	e := newExternal(t, s3client.Options{Timeout: 500 * time.Millisecond, Attempts: 50})
 	value := blob.Content(1, 5000)
 	e.MustPut(e.value(value, true))
 	next := pauses
@@ -210,7 +217,7 @@ func TestStalledDownloadGoesOn(t *testing.T) {
 }
 
 func TestObjectOutlivesItsHead(t *testing.T) {
-	e := newExternal(t, s3.Options{})
+	e := newExternal(t, s3client.Options{})
 	old := blob.Content(1, 20_000)
 	e.MustPut(e.value(old, true))
 	r, err := e.OpenValue(0, -1)
@@ -238,8 +245,23 @@ func TestObjectOutlivesItsHead(t *testing.T) {
 	e.wantObjects(0)
 }
 
+func TestObjectsAreDeletedWhereUploadsCannotBeListed(t *testing.T) {
+	e := newExternal(t, s3client.Options{})
+	e.fail(func(r *http.Request) fault {
+		if r.Method == http.MethodGet && r.URL.Query().Has("uploads") {
+			return lacks
+		}
+		return works
+	})
+	e.MustPut(e.value(blob.Content(1, 5000), true))
+	if err := e.Write(nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	e.wantObjects(0)
+}
+
 func TestChangedObjectsAreDamage(t *testing.T) {
-	e := newExternal(t, s3.Options{})
+	e := newExternal(t, s3client.Options{})
 	e.MustPut(e.value(blob.Content(1, 5000), true))
 	name := e.objects()[0]
 	if _, err := e.backend.PutObject("files", name, map[string]string{}, bytes.NewReader(blob.Content(2, 5000)), 5000, nil); err != nil {
@@ -260,7 +282,7 @@ func TestChangedObjectsAreDamage(t *testing.T) {
 func TestEachFaultIsSurvived(t *testing.T) {
 	t.Parallel()
 	for _, f := range []fault{refuses, forgets, breaks} {
-		e := newExternal(t, s3.Options{})
+		e := newExternal(t, s3client.Options{})
 		seen := map[string]bool{}
 		e.fail(func(r *http.Request) fault {
 			request := r.Method + r.URL.String()
@@ -283,7 +305,7 @@ func TestEachFaultIsSurvived(t *testing.T) {
 // often the key then has another value than the last one acknowledged, or no object.
 func headsWithoutObjects(t *testing.T, put func(*external, blob.Value) error) (wrong int) {
 	t.Helper()
-	e := newExternal(t, s3.Options{Timeout: 100 * time.Millisecond, Attempts: 2})
+	e := newExternal(t, s3client.Options{Timeout: 100 * time.Millisecond, Attempts: 2})
 	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
 	var present []byte
 	failed := 0
@@ -355,7 +377,7 @@ func TestPlantedHeadWrittenFirst(t *testing.T) {
 }
 
 func TestSilentObjectStoreDelaysNoChunks(t *testing.T) {
-	e := newExternal(t, s3.Options{Timeout: time.Hour})
+	e := newExternal(t, s3client.Options{Timeout: time.Hour})
 	e.MustPut(e.value(blob.Content(1, 2*externalAbove), true))
 	if err := e.Write(nil, nil); err != nil {
 		t.Fatal(err)

@@ -189,16 +189,13 @@ func (s rowSource) appendRow(dst, key []byte) ([]byte, error) {
 	return append(dst, value...), err
 }
 
-// objectSource reads chunks from an object, and asks again when an answer breaks off.
+// objectSource reads chunks from an object. Objects resumes a download that breaks off.
 type objectSource struct {
 	open func(offset int64) (io.ReadCloser, error)
 	fail func(error) error
 	head *Head
 	body io.ReadCloser // positioned at the next chunk; nil before the first and after an error
 }
-
-// breaksMax is how many answers in a row may break off within one chunk.
-const breaksMax = 5
 
 func (s *Store) newObjectSource(ctx context.Context, h *Head, end int64) *objectSource {
 	end = min((end+h.chunkBytes-1)/h.chunkBytes*h.chunkBytes, h.Size) // checksums are of whole chunks
@@ -207,21 +204,19 @@ func (s *Store) newObjectSource(ctx context.Context, h *Head, end int64) *object
 	}}
 }
 
-func (s *objectSource) chunk(n int, buffer []byte) (_ []byte, err error) {
-	for range breaksMax {
-		if s.body == nil {
-			body, err := s.open(int64(n) * s.head.chunkBytes)
-			if err != nil {
-				return nil, s.fail(err)
-			}
-			s.body = body
+func (s *objectSource) chunk(n int, buffer []byte) ([]byte, error) {
+	if s.body == nil {
+		body, err := s.open(int64(n) * s.head.chunkBytes)
+		if err != nil {
+			return nil, s.fail(err)
 		}
-		if _, err = io.ReadFull(s.body, buffer); err == nil {
-			return buffer, nil
-		}
-		err = errors.Join(err, s.Close())
+		s.body = body
 	}
-	return nil, s.fail(fmt.Errorf("%d answers broke off: %s", breaksMax, err.Error())) // it must not pass for an end
+	if _, err := io.ReadFull(s.body, buffer); err != nil {
+		err = errors.Join(err, s.Close())
+		return nil, s.fail(fmt.Errorf("the download broke off: %s", err.Error())) // it must not pass for an end
+	}
+	return buffer, nil
 }
 
 func (s *objectSource) Close() error {

@@ -155,7 +155,13 @@ func (p Policy) checkRanges() error {
 		refuseIf(p.ExternalAbove < 0, "external_above is %s: use 0 or more", p.ExternalAbove),
 		refuseIf(p.External != "" && (err != nil || bucket.Scheme != "s3" || bucket.Host == "" || bucket.User != nil || len(p.External) > 1024),
 			"external is not of the form s3://bucket/prefix"),
+		refuseIf(err == nil && hasDotSegment(bucket.Path), "external has a segment . or ..: S3 servers and proxies disagree on where that leads"),
 	)
+}
+
+func hasDotSegment(path string) bool {
+	path += "/"
+	return strings.Contains(path, "/./") || strings.Contains(path, "/../")
 }
 
 // checkEngine refuses fields that only the other engine has.

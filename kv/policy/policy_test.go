@@ -33,6 +33,8 @@ func TestRefusalsNameTheFields(t *testing.T) {
 		`{"rate":10,"client_rate":20}`:                                       "client_rate rate",
 		`{"external_above":5}`:                                               "external_above external",
 		`{"external":"s3://b","value_max":"1KiB"}`:                           "external_above value_max",
+		`{"external":"s3://media/../other"}`:                                 "external segment",
+		`{"external":"s3://media/a/."}`:                                      "external segment",
 		`{"external":"s3://key:secret@b"}`:                                   "external s3://bucket/prefix",
 		`{"engine":"Disk"}`:                                                  "engine disk memory",
 		`{"max-memory":1}`:                                                   "max-memory max_memory",

@@ -26,7 +26,7 @@ func (b *Blobs) settings() []Setting {
 			value: boolValue{&b.Insecure}},
 		{Name: "kv.s3.path-style", Default: "false", Help: "Put the bucket into the path, not into the host name.",
 			value: boolValue{&b.PathStyle}},
-		{Name: "kv.s3.timeout", Default: "1m", Help: "Time for one request to the S3 server, of up to 5 MiB, and for each pause in a download. A request is sent up to five times.",
+		{Name: "kv.s3.timeout", Default: "1m", Help: "Longest wait for the S3 server to take or send more bytes. A request is sent up to eight times.",
 			value: durationValue{&b.Timeout}},
 		{Name: "kv.s3.keep-deleted", Default: "1h", Help: "Time for which the object of a deleted or replaced value stays. Downloads at other nodes and restored backups rely on it.",
 			value: durationValue{&b.KeepObjects}},

@@ -1,56 +1,73 @@
-package s3
+package s3client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
 	"io"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 )
 
+// PartBytes is the default size of a part of an upload. S3 takes no smaller ones but the last.
+const PartBytes = 5 << 20
+
+// abortMax bounds the request that removes the parts of a failed upload.
+const abortMax = time.Second
+
+// Content is what an object is made of.
+type Content struct {
+	Body      io.Reader
+	Type      string
+	PartBytes int
+}
+
 // upload is one object on its way.
 type upload struct {
-	*Objects
+	*Client
 	bucket, name string
 	settings     minio.PutObjectOptions
 	content      io.Reader
+	partBytes    int
 
 	part []byte // that was read last
 	last bool   // the content ends with it
 }
 
-// Put implements blob.Objects. The parts of an upload that failed stay until Remove.
-func (o *Objects) Put(ctx context.Context, address, contentType string, content io.Reader) error {
-	u := &upload{Objects: o, content: content, settings: minio.PutObjectOptions{ContentType: contentType, DisableContentSha256: true}}
-	u.bucket, u.name = split(address)
-	err := checkNames(u.bucket, u.name)
-	if err == nil {
-		err = u.read()
+// Upload stores an object, in parts if it is large. Each part has its own attempts. The parts of
+// a failed upload may stay until RemoveParts.
+func (c *Client) Upload(ctx context.Context, bucket, name string, content Content) error {
+	if err := CheckNames(bucket, name); err != nil {
+		return err
 	}
-	switch {
-	case err != nil:
-	case u.last:
-		err = o.request(ctx, func(ctx context.Context) error {
-			_, err := o.core.PutObject(ctx, u.bucket, u.name, bytes.NewReader(u.part), int64(len(u.part)), digest(u.part), "", u.settings)
-			return err
-		})
-	default:
-		err = u.sendParts(ctx)
+	u := &upload{
+		Client: c, bucket: bucket, name: name, content: content.Body, partBytes: cmp.Or(content.PartBytes, PartBytes),
+		settings: minio.PutObjectOptions{ContentType: content.Type, DisableContentSha256: true},
 	}
-	return wrap("upload", address, err)
+	if err := u.read(); err != nil {
+		return err
+	}
+	if !u.last {
+		return u.sendParts(ctx)
+	}
+	return c.repeat(ctx, func() error {
+		_, err := c.core.PutObject(ctx, bucket, name, bytes.NewReader(u.part), int64(len(u.part)), digest(u.part), "", u.settings)
+		return err
+	})
 }
 
 // read reads the next part. Only io.EOF ends the content.
 func (u *upload) read() error {
-	part, short := bytes.NewBuffer(u.part[:0]), u.options.PartBytes/16 // a short object needs no whole buffer
+	part, short := bytes.NewBuffer(u.part[:0]), u.partBytes/16 // a short object needs no whole buffer
 	_, err := part.ReadFrom(io.LimitReader(u.content, int64(short)))
 	if err == nil && part.Len() == short {
-		part.Grow(u.options.PartBytes - short + bytes.MinRead)
-		_, err = part.ReadFrom(io.LimitReader(u.content, int64(u.options.PartBytes-short)))
+		part.Grow(u.partBytes - short + bytes.MinRead)
+		_, err = part.ReadFrom(io.LimitReader(u.content, int64(u.partBytes-short)))
 	}
-	u.part, u.last = part.Bytes(), part.Len() < u.options.PartBytes
+	u.part, u.last = part.Bytes(), part.Len() < u.partBytes
 	return err
 }
 
@@ -63,7 +80,7 @@ func digest(part []byte) string {
 func (u *upload) sendParts(ctx context.Context) error {
 	var id string
 	begun := 0
-	err := u.request(ctx, func(ctx context.Context) (err error) {
+	err := u.repeat(ctx, func() (err error) {
 		begun++
 		id, err = u.core.NewMultipartUpload(ctx, u.bucket, u.name, u.settings)
 		return err
@@ -74,7 +91,7 @@ func (u *upload) sendParts(ctx context.Context) error {
 		sent := minio.CompletePart{PartNumber: len(parts) + 1}
 		settings := minio.PutObjectPartOptions{Md5Base64: digest(u.part), DisableContentSha256: true}
 		attempts := 0
-		err = u.request(ctx, func(ctx context.Context) error {
+		err = u.repeat(ctx, func() error {
 			attempts++
 			answer, err := u.core.PutObjectPart(ctx, u.bucket, u.name, id, sent.PartNumber, bytes.NewReader(u.part), int64(len(u.part)), settings)
 			sent.ETag = answer.ETag
@@ -92,24 +109,29 @@ func (u *upload) sendParts(ctx context.Context) error {
 		err = u.complete(ctx, id, parts, size)
 	}
 	if err == nil && begun > 1 {
-		// A lost answer may have left an upload without parts. If this fails, Remove finds it.
-		_ = u.removeParts(ctx, u.bucket, u.name)
+		// A lost answer may have left an upload without parts. If this fails, it only takes a name.
+		_ = u.RemoveParts(ctx, u.bucket, u.name)
+	}
+	if err != nil && id != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortMax)
+		defer cancel()
+		_ = u.core.AbortMultipartUpload(ctx, u.bucket, u.name, id) // err is the news
 	}
 	return err
 }
 
 // complete joins the parts. If the answer to an attempt was lost, the next one finds no upload:
-// then the object tells whether it was completed, as nobody else writes under its name.
+// then the object tells whether it was completed, as a name has only one content.
 func (u *upload) complete(ctx context.Context, id string, parts []minio.CompletePart, size int64) error {
-	failed := u.request(ctx, func(ctx context.Context) error {
+	failed := u.repeat(ctx, func() error {
 		_, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.name, id, parts, u.settings)
 		return err
 	})
-	if minio.ToErrorResponse(failed).Code != minio.NoSuchUpload {
+	if code(failed) != minio.NoSuchUpload {
 		return failed
 	}
 	var object minio.ObjectInfo
-	err := u.request(ctx, func(ctx context.Context) (err error) {
+	err := u.repeat(ctx, func() (err error) {
 		object, err = u.core.StatObject(ctx, u.bucket, u.name, minio.StatObjectOptions{})
 		return err
 	})

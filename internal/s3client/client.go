@@ -1,0 +1,125 @@
+package s3client
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+)
+
+// Options say how a server is reached. The zero value is Amazon's S3 over TLS.
+type Options struct {
+	Endpoint  string // host:port
+	Region    string // empty: ask the server
+	Insecure  bool   // plain HTTP
+	PathStyle bool   // the bucket is in the path, not in the host name
+	// Timeout bounds each wait for the server to take or send bytes. The default is a minute.
+	Timeout time.Duration
+	// Attempts is how often a request is sent. The default is 8, which bridges 25 seconds.
+	Attempts int
+	// Pause is the wait before the second attempt, and doubles. The default is 200 ms.
+	Pause time.Duration
+	// Keys are asked in order. The default is the environment, the credentials file of the
+	// AWS tools, and the machine's role.
+	Keys []KeySource
+}
+
+// Client reaches the buckets of one server.
+type Client struct {
+	core        minio.Core
+	options     Options
+	keys        *keyChain
+	credentials *credentials.Credentials
+	transport   *http.Transport
+	reached     atomic.Bool // a connection has been made
+}
+
+// New returns a client. It does not connect yet.
+func New(o Options) (*Client, error) {
+	o.Endpoint = cmp.Or(o.Endpoint, "s3.amazonaws.com")
+	o.Timeout = cmp.Or(o.Timeout, time.Minute)
+	o.Attempts = cmp.Or(o.Attempts, 8)
+	o.Pause = cmp.Or(o.Pause, 200*time.Millisecond)
+	if o.Keys == nil {
+		o.Keys = defaultKeys()
+	}
+	transport, err := minio.DefaultTransport(!o.Insecure)
+	if err != nil {
+		return nil, err
+	}
+	transport.ResponseHeaderTimeout = 0 // timed has the timer
+	lookup := minio.BucketLookupAuto
+	if o.PathStyle {
+		lookup = minio.BucketLookupPath
+	}
+	c := &Client{options: o, keys: &keyChain{sources: o.Keys}, transport: transport}
+	c.credentials = credentials.New(c.keys)
+	c.core.Client, err = minio.New(o.Endpoint, &minio.Options{
+		Creds: c.credentials, Secure: !o.Insecure, Region: o.Region, BucketLookup: lookup, MaxRetries: 1,
+		Transport: timed{transport, o.Timeout},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Close closes the idle connections.
+func (c *Client) Close() { c.transport.CloseIdleConnections() }
+
+// CheckNames refuses what no object can be called.
+func CheckNames(bucket, name string) error {
+	return cmp.Or(s3utils.CheckValidBucketName(bucket), s3utils.CheckValidObjectName(name))
+}
+
+// NoObject reports whether err says that an object does not exist.
+func NoObject(err error) bool { return code(err) == minio.NoSuchKey }
+
+// NoBucket reports whether err says that a bucket does not exist.
+func NoBucket(err error) bool { return code(err) == minio.NoSuchBucket }
+
+// Object is an entry of a listing.
+type Object struct {
+	Name    string
+	Size    int64 // bytes
+	Changed time.Time
+}
+
+// List returns all objects whose names begin with prefix.
+func (c *Client) List(ctx context.Context, bucket, prefix string) (list []Object, err error) {
+	err = c.repeat(ctx, func() error {
+		list = nil
+		for info := range c.core.ListObjectsIter(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+			if info.Err != nil {
+				return info.Err
+			}
+			list = append(list, Object{info.Key, info.Size, info.LastModified})
+		}
+		return ctx.Err() // the library ends a listing silently then
+	})
+	return list, err
+}
+
+// Remove deletes an object. One that does not exist is no error.
+func (c *Client) Remove(ctx context.Context, bucket, name string) error {
+	err := c.repeat(ctx, func() error { return c.core.RemoveObject(ctx, bucket, name, minio.RemoveObjectOptions{}) })
+	if NoObject(err) {
+		return nil
+	}
+	return err
+}
+
+// RemoveParts aborts the unfinished uploads of an object. A server that cannot list uploads, or
+// forbids it, is no error: asking again would not help.
+func (c *Client) RemoveParts(ctx context.Context, bucket, name string) error {
+	err := c.repeat(ctx, func() error { return c.core.RemoveIncompleteUpload(ctx, bucket, name) })
+	if err != nil && transient(err) {
+		return err
+	}
+	return nil
+}
