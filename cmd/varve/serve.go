@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -43,6 +44,12 @@ func withSettings(cmd *cobra.Command) *cobra.Command {
 
 // serve runs a node until ctx ends.
 func (p *program) serve(ctx context.Context, args []string) error {
+	// Both hold for the life of the process. A SIGHUP would end it, so one that comes before the
+	// node is open waits here.
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	// Go ends a crash with exitUsage, which no service manager should restart. This makes it SIGABRT.
+	debug.SetTraceback("crash")
 	load := func() (config.Config, error) {
 		return config.Load(config.Sources{Args: args, Env: p.env, ReadFile: p.readFile})
 	}
@@ -57,7 +64,7 @@ func (p *program) serve(ctx context.Context, args []string) error {
 	log.Info("varve starts", "version", build().Version, "storage", c.Storage.Path)
 	o := server.Options{Build: build(), Log: log, Level: level, Reload: load, KeepMemoryLimit: p.has("GOMEMLIMIT")}
 	for {
-		c, err = serveOnce(ctx, c, o)
+		c, err = serveOnce(ctx, c, o, hangup)
 		if !errors.Is(err, server.ErrAgain) || ctx.Err() != nil {
 			return err
 		}
@@ -66,26 +73,26 @@ func (p *program) serve(ctx context.Context, args []string) error {
 }
 
 // serveOnce opens and serves a node. It returns the settings that were in force at its end.
-func serveOnce(ctx context.Context, c config.Config, o server.Options) (config.Config, error) {
+func serveOnce(ctx context.Context, c config.Config, o server.Options, hangup <-chan os.Signal) (config.Config, error) {
 	node, err := server.Open(ctx, c, o)
 	if server.Misconfigured(err) {
 		return c, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	if err != nil && ctx.Err() != nil && errors.Is(err, context.Canceled) { // a stop during the start
+		return c, nil
 	}
 	if err != nil {
 		return c, advised(err)
 	}
 	reloads, end := context.WithCancel(ctx)
 	defer end()
-	go reloadOnHangup(reloads, node, o.Log)
+	go reloadOnHangup(reloads, node, hangup, o.Log)
 	err = errors.Join(advised(node.Serve(ctx)), node.Close())
 	return node.Config(), err
 }
 
 // reloadOnHangup reloads the configuration at every SIGHUP until ctx ends.
-func reloadOnHangup(ctx context.Context, node *server.Node, log *slog.Logger) {
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP)
-	defer signal.Stop(hangup)
+func reloadOnHangup(ctx context.Context, node *server.Node, hangup <-chan os.Signal, log *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
