@@ -2,10 +2,11 @@
 // folder or a bucket, every file once by its content, each backup whole or not
 // there.
 //
-// A repository holds two kinds of objects:
+// A repository holds three kinds of objects:
 //
 //	objects/ab/abcd...        a file, named by the SHA-256 of its content
 //	backups/TIME-ID.json      a backup: which files, of which content
+//	locks/HOLDER              a backup or pruning that is running
 //
 // Files of a store never change once written, so that the next backup uploads
 // what is new and names the rest. A backup's own object is written last, after
@@ -13,8 +14,8 @@
 // upload got.
 //
 // Above: server, which takes the snapshot that is copied and opens what is
-// restored. Below: the standard library and minio-go.
+// restored. Below: internal/s3client.
 // Concurrency: a Repository may be used by several goroutines. Backups into one
-// repository may run together; Prune should not run beside them.
-// Read save.go first, then manifest.go and restore.go.
+// repository may run together; a Lock keeps Prune away from them.
+// Read save.go first, then manifest.go and restore.go; job.go has the schedule.
 package backup

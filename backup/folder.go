@@ -108,7 +108,7 @@ func (f *Folder) List(ctx context.Context, prefix string) ([]Object, error) {
 		}
 		info, err := entry.Info()
 		if err != nil {
-			return err
+			return ignoreMissing(err) // it was renamed or removed meanwhile
 		}
 		list = append(list, Object{name, info.Size(), info.ModTime()})
 		return nil

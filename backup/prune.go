@@ -9,10 +9,13 @@ import (
 )
 
 // Keep says which backups Prune leaves. A backup stays if any rule keeps it; the
-// newest always does. Damaged ones stay too, and do not count.
+// newest always does, and so does the newest without warnings. Damaged ones stay too, and do not count.
 type Keep struct {
 	Last   int           // so many of the newest
 	Within time.Duration // and those taken within this time
+	// Source, if set, leaves all backups of other sources alone, and those dated in the future. So a
+	// server that has lost its data does not prune the backups of that data.
+	Source string
 }
 
 // orphanAge is how old an object must be that no backup names before it goes: a
@@ -30,6 +33,7 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 	used := map[string]bool{}
 	var damaged error
 	age := 0 // in backups that can be read
+	goodKept := false
 	for _, name := range slices.Backward(names) {
 		m, err := Load(ctx, in, name)
 		if errors.Is(err, ErrCorrupt) {
@@ -40,8 +44,14 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 		if err != nil {
 			return nil, 0, fmt.Errorf("prune: %w", err)
 		}
-		age++
-		if age == 1 || age <= keep.Last || now.Sub(m.Taken) <= keep.Within {
+		stays := keep.Source != "" && (m.Source != keep.Source || m.Taken.Sub(now) > skewMax)
+		if !stays {
+			age++
+			good := len(m.Warnings) == 0
+			stays = age == 1 || age <= keep.Last || now.Sub(m.Taken) <= keep.Within || good && !goodKept
+			goodKept = goodKept || good
+		}
+		if stays {
 			for _, f := range m.Files {
 				used[f.object()] = true
 			}

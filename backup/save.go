@@ -30,6 +30,9 @@ type Options struct {
 	// Now and Random name backups; they must be set for Save.
 	Now    func() time.Time
 	Random func() uint64
+	// Source, Node and Warnings go into the manifest.
+	Source, Node string
+	Warnings     []string
 }
 
 func (o Options) withDefaults() Options {
@@ -63,7 +66,7 @@ func Save(ctx context.Context, from fs.FS, to Repository, o Options) (Report, er
 	taken := o.Now().UTC()
 	m := &Manifest{
 		Format: manifestFormat, Version: o.Version, Taken: taken, Files: files,
-		Name: nameOf(taken, uint16(o.Random())),
+		Name: nameOf(taken, uint16(o.Random())), Source: o.Source, Node: o.Node, Warnings: o.Warnings,
 	}
 	s := &saving{copying{options: o, total: m.Bytes()}, from, to, nil, nil}
 	if s.held, err = heldObjects(ctx, to); err != nil {

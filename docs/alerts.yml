@@ -47,6 +47,19 @@ groups:
         annotations:
           summary: Checkpoints of Redis keys fail, and writes are refused once their log is full
           action: The server's log says why; see KEYSPACES.
+      - alert: VarveBackupOverdue
+        expr: varve_backup_overdue_seconds > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled backup is due, and no good one has been made since
+          action: The Storage page and the log say why. If a backup takes longer than this alert waits, raise `for`.
+      - alert: VarveBackupsFail
+        expr: increase(varve_backup_failures_total[1h]) > 0
+        labels: {severity: info}
+        annotations:
+          summary: A backup has failed, or older ones could not be removed
+          action: The Storage page and the log of that node say why. The backup is tried again.
       - alert: VarveRequestsFail
         expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[5m])) > 0.1
         for: 5m

@@ -17,8 +17,9 @@ import (
 // admin serves what may change or copy the whole database.
 type admin struct {
 	enabled  bool
-	folder   string     // where snapshots go
-	member   replicated // nil: the node is alone
+	folder   string       // where snapshots go
+	member   replicated   // nil: the node is alone
+	save     func() error // brings the memory keyspaces into the store; it may be nil
 	snapshot func(dir string) error
 	flush    func(ctx context.Context) error
 	seal     func(ctx context.Context) ([]tsdb.SealReport, error)

@@ -110,11 +110,12 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	writes := ingest.New(door{relabeler, known, n.options.Now}, ingestOptions(n, c, shared, db))
 	values := newValues(n, c, o, shared)
 	flushes := job{"flushes", db.Run}
+	operate := common.admin(newAdmin(n, c, db, store))
 	p := &parts{
 		writes:    writeRoutes(writes),
 		senders:   append(common.jobs(flushes), job{"scrape", scraper.Run}, job{"pace", pace{n.resources.Cores}.run}),
 		recovered: common.recovered(db),
-		routes:    dataRoutes(common.admin(newAdmin(n, c, db, store)), reads, queries),
+		routes:    dataRoutes(operate, reads, queries),
 		jobs:      []job{{"seals", db.RunSeals}, {"months", tsdb.NewMonths(db, kept.wantsMonths).Run}, {"downsampling", downsample.New(db, downsample.Options{Log: n.log}).Run}, {"retention", kept.forget.Run}},
 		leave:     common.leave,
 		cancel:    reads.Close,
@@ -144,6 +145,8 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	if err := values.attach(ctx, p, kept.forget.Believed); err != nil {
 		return nil, errors.Join(err, p.close())
 	}
+	operate.save = values.redis.service.Save
+	attachBackups(p, n, o, operate)
 	ruler.attach(p)
 	chargeBodies(shared, p.routes)
 	if c.SelfScrape.Interval > 0 {

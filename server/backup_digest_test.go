@@ -34,7 +34,7 @@ func (c *checkpointCopier) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	taken, err := filepath.Glob(filepath.Join(c.from, config.SnapshotFolder, "*"))
-	if err == nil && len(taken) == 1 {
+	if err == nil && len(taken) == 1 && r.Method == http.MethodPost {
 		err = os.CopyFS(c.to, os.DirFS(taken[0]))
 	}
 	return response, err

@@ -52,12 +52,25 @@ func digests(n *testNode) string {
 	return s.String()
 }
 
-func TestBackupOfAnotherFolder(t *testing.T) {
-	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
+func TestBackupFromAnyFolderLeavesNoSnapshot(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
 	b := backupOf(n, t.TempDir(), &bytes.Buffer{})
 	b.Path = t.TempDir()
-	if err := b.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "--storage.path") {
-		t.Errorf("got %v", err)
+	if err := b.Run(t.Context()); err != nil {
+		t.Errorf("from another folder, without the admin API: %v", err)
+	}
+	if err := os.RemoveAll(filepath.Join(b.Where, "objects")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(b.Where, "objects"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Run(t.Context()); err == nil {
+		t.Error("a repository that takes no files has a backup")
+	}
+	b.Where = ""
+	if err := b.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "has no backup.to") {
+		t.Errorf("without any place: %v", err)
 	}
 	if left, _ := os.ReadDir(filepath.Join(n.config.Load().Storage.Path, config.SnapshotFolder)); len(left) > 0 {
 		t.Errorf("%v stays in the server's folder for ever", left)
@@ -130,9 +143,6 @@ func TestBackupOffline(t *testing.T) {
 	n := startFull(t, t.TempDir(), nil)
 	n.write("/api/v1/write", writeRequest(t, "a", noon, 10)).want(t, "write", 204, "")
 	b := backupOf(n, t.TempDir(), new(bytes.Buffer))
-	if err := b.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "admin") {
-		t.Errorf("without the admin API: %v", err)
-	}
 	b.URL = ""
 	if err := b.Run(t.Context()); err == nil {
 		t.Error("a folder in use was opened")

@@ -491,6 +491,7 @@ paths:
       responses: *object
   /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
+  /api/v1/status/backup: {get: {tags: [status], summary: 'The last good backup in backup.to, the next one, and errors', x-example: 'curl http://127.0.0.1:7480/api/v1/status/backup', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
   /api/v1/status/retention: {get: {tags: [status], summary: 'Retention in force, data that waits to be dropped, and policies that do not fit', x-example: 'curl http://127.0.0.1:7480/api/v1/status/retention', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
@@ -533,6 +534,42 @@ paths:
         '200': {description: 'The name of the folder, with stale and warnings if the snapshot lacks something.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {name: 20300102T030405Z-1f0e3dad99908345}}}}}
         '503': {description: 'The admin API is disabled; or the node of a cluster cannot catch up, or has damaged data.'}
     put: *snapshot
+  /api/v1/admin/backup:
+    post:
+      tags: [admin]
+      summary: Makes a backup into backup.to
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/backup'
+      x-answer: 400
+      parameters: &tolerance
+        - {name: stale, in: query, schema: {type: string}, description: How old the data may be if a node of a cluster cannot catch up., example: 1h}
+        - {name: damaged, in: query, schema: {type: boolean}, description: Accepts a node of a cluster that has damaged data., example: true}
+      responses:
+        '200': {description: 'The backup is complete. Its name and size, with warnings if it lacks something.'}
+        '400': {description: The server has no backup.to.}
+        '503': {description: 'A backup is running; or the node stops, cannot catch up, or has damaged data.'}
+  /api/v1/admin/backup/snapshots:
+    post:
+      tags: [admin]
+      summary: Lends a snapshot for five minutes, as varve backup needs it
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/backup/snapshots'
+      parameters: *tolerance
+      responses:
+        '200': {description: 'The name and the path of the folder, with stale and warnings if the snapshot lacks something.'}
+        '503': {description: 'Four snapshots are lent; or the node cannot catch up, or has damaged data.'}
+  /api/v1/admin/backup/snapshots/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}}]
+    put:
+      tags: [admin]
+      summary: Keeps a lent snapshot for five more minutes
+      x-example: 'curl -X PUT http://127.0.0.1:7480/api/v1/admin/backup/snapshots/lent-20300102T030405Z-1f0e3dad99908345'
+      x-answer: 404
+      responses: &loan {'204': {description: Done.}, '404': {description: No such snapshot is lent.}}
+    delete:
+      tags: [admin]
+      summary: Removes a lent snapshot
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/api/v1/admin/backup/snapshots/lent-20300102T030405Z-1f0e3dad99908345'
+      x-answer: 404
+      responses: *loan
   /api/v1/admin/tsdb/flush:
     post: &flush {tags: [admin], summary: Writes all samples in memory into partitions, x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/tsdb/flush', responses: {'204': {description: Done.}, '503': {$ref: '#/components/responses/Disabled'}}}
     put: *flush

@@ -58,11 +58,6 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 		return err
 	}
 	v.redis.service, v.options.Engine = service, keyspaces.NewEngine(service)
-	for i, r := range p.routes {
-		if r.path == "/api/v1/admin/tsdb/snapshot" {
-			p.routes[i].handle = afterSave(service, r.handle)
-		}
-	}
 	status := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, service.Status()) }
 	if c.Redis.On() {
 		status = v.lead(status)
@@ -95,17 +90,6 @@ func (v *values) leadIfLed(handle fasthttp.RequestHandler) fasthttp.RequestHandl
 		} else {
 			handle(ctx)
 		}
-	}
-}
-
-// afterSave runs handle once the store has all keys that were acknowledged.
-func afterSave(service *keyspaces.Service, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	return func(ctx *fasthttp.RequestCtx) {
-		if err := service.Save(); err != nil {
-			comeAgain(ctx, err.Error())
-			return
-		}
-		handle(ctx)
 	}
 }
 

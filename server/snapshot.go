@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +36,7 @@ type tolerance struct {
 // takenSnapshot describes a snapshot.
 type takenSnapshot struct {
 	Name string `json:"name"`
+	Path string `json:"path,omitempty"` // of one that is lent
 	// Stale is the time of which it may lack the writes; empty: it is current.
 	Stale    string   `json:"stale,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
@@ -42,6 +44,9 @@ type takenSnapshot struct {
 
 // errNoSnapshot means that this node cannot give the snapshot that is asked for. Another may.
 var errNoSnapshot = errors.New("no snapshot taken")
+
+// snapshotName matches the end of the names that take makes.
+var snapshotName = regexp.MustCompile(`\d{8}T\d{6}Z-[0-9a-f]{16}$`)
 
 // damageNamedMax is how many damaged places a message names.
 const damageNamedMax = 5
@@ -53,7 +58,11 @@ func (a *admin) takeSnapshot(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, err.Error())
 		return
 	}
-	taken, err := a.take(context.Background(), allowed)
+	taken, err := a.take(context.Background(), allowed, "")
+	a.answerSnapshot(ctx, taken, err)
+}
+
+func (a *admin) answerSnapshot(ctx *fasthttp.RequestCtx, taken takenSnapshot, err error) {
 	switch {
 	case errors.Is(err, errNoSnapshot):
 		comeAgain(ctx, err.Error())
@@ -85,14 +94,19 @@ func parseTolerance(ctx *fasthttp.RequestCtx) (t tolerance, err error) {
 }
 
 // take copies the database into a folder of its own, which can be served as it is.
-func (a *admin) take(ctx context.Context, allowed tolerance) (taken takenSnapshot, err error) {
+func (a *admin) take(ctx context.Context, allowed tolerance, prefix string) (taken takenSnapshot, err error) {
 	if err := a.checkAge(ctx, allowed.stale, &taken); err != nil {
 		return taken, err
 	}
 	if err := a.checkDamage(allowed.damaged, &taken); err != nil {
 		return taken, err
 	}
-	taken.Name = fmt.Sprintf("%s-%016x", a.now().UTC().Format("20060102T150405Z0700"), a.random())
+	if a.save != nil {
+		if err := a.save(); err != nil {
+			return taken, fmt.Errorf("%w: %w", errNoSnapshot, err)
+		}
+	}
+	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, a.now().UTC().Format("20060102T150405Z0700"), a.random())
 	if err := a.copyInto(filepath.Join(a.folder, taken.Name)); err != nil {
 		return taken, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,34 +13,44 @@ import (
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
 )
 
-const backupHelp = `Back up a data folder, while its server goes on, into a folder or an S3 bucket.
+const backupHelp = `Back up a server, while it goes on, into a folder or an S3 bucket.
 What an earlier backup holds is not sent again.
 
-  varve backup --to=/mnt/backups                 of ./data, by the server at 127.0.0.1:7480
+  varve backup                                   the server stores it in its backup.to
+  varve backup --to=/mnt/backups                 this command copies it
   varve backup --to=s3://bucket/varve --keep-last=7 --keep-within=30d
   varve backup --to=/mnt/backups --offline       of a folder that no server uses
   varve backup --to=/mnt/backups --list
   varve backup --to=/mnt/backups --verify=latest
 
-The server takes the snapshot and must run with --web.enable-admin-api, on this
-machine. Keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from
-the credentials file of the AWS tools, or from the machine's role.
+It needs the scope admin. With --to it must be able to read the server's data folder.
+Keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the
+credentials file of the AWS tools, or from the machine's role.
 
 A node of a cluster first catches up with the others. The backup fails if it cannot,
 or if the node has damaged data, unless --stale or --damaged accepts that.
 
 `
 
+// flagsOfTo mean nothing to a server that makes the backup itself.
+var flagsOfTo = []string{
+	"to", "offline", "list", "verify", "keep-last", "keep-within", "trust-upload", "parallel", "storage.path",
+	"s3.endpoint", "s3.region", "s3.insecure", "s3.path-style",
+}
+
 // run makes, lists or verifies backups.
 func (f *backupFlags) run(ctx context.Context, _ []string) error {
 	if f.Keep.Last < 0 { // it would keep the newest alone
 		return fmt.Errorf("%w: --keep-last cannot be negative; leave it out to keep all backups", errUsage)
 	}
-	if f.Where == "" {
-		return fmt.Errorf("%w: say where backups are: --to=/mnt/backups or --to=s3://bucket/path", errUsage)
+	for _, name := range flagsOfTo {
+		if f.Where == "" && f.set.Changed(name) {
+			return fmt.Errorf("%w: with --%s, say where backups are: --to=/mnt/backups or --to=s3://bucket/path", errUsage, name)
+		}
 	}
 	if f.offline {
 		f.URL = ""
@@ -64,6 +75,7 @@ type backupFlags struct {
 	offline, list bool
 	verify        string
 	reach         connect.Options
+	set           *pflag.FlagSet
 }
 
 func (p *program) backupCommand() *cobra.Command {
@@ -71,8 +83,9 @@ func (p *program) backupCommand() *cobra.Command {
 	b.Options.Version, b.Options.Now, b.Options.Random = build().Version, time.Now, rand.Uint64
 	cmd := newCommand("backup", "back up a data folder into a folder or an S3 bucket", backupHelp, b.run)
 	set := cmd.Flags()
+	b.set = set
 	repositoryFlags(set, &b.Repository, "to")
-	set.StringVar(&b.Path, "storage.path", "./data", "data folder")
+	set.StringVar(&b.Path, "storage.path", "./data", "data folder, for --offline or if the server sees it under another path")
 	bindAddress(set, &b.URL, "address of the server that uses the folder")
 	set.BoolVar(&b.offline, "offline", false, "no server uses the folder")
 	bindDuration(set, &b.Stale, "stale", 0, "accept data up to this old from a cluster's node that cannot catch up")
@@ -98,9 +111,14 @@ interrupted goes on when it is called again.
 
 func (p *program) restoreCommand() *cobra.Command {
 	r := offline.Restore{Console: p.console(), Random: rand.Uint64}
+	var ifEmpty bool
 	cmd := newCommand("restore", "make a data folder from a backup", restoreHelp, func(ctx context.Context, _ []string) error {
 		if r.Where == "" {
 			return fmt.Errorf("%w: say where backups are: --from=/mnt/backups or --from=s3://bucket/path", errUsage)
+		}
+		if _, err := os.Stat(filepath.Join(r.Path, config.StoreFolder)); err == nil && ifEmpty {
+			fmt.Fprintf(p.stderr, "%s holds a store: nothing is restored\n", r.Path)
+			return nil
 		}
 		return r.Run(ctx)
 	})
@@ -108,6 +126,7 @@ func (p *program) restoreCommand() *cobra.Command {
 	repositoryFlags(set, &r.Repository, "from")
 	set.StringVar(&r.Name, "backup", "latest", "which backup")
 	set.StringVar(&r.Path, "storage.path", "./data", "data folder to make")
+	set.BoolVar(&ifEmpty, "if-empty", false, "succeed without restoring if the folder holds a store, as an init container must")
 	set.BoolVar(&r.JSON, "json", false, "report in JSON")
 	return cmd
 }

@@ -56,7 +56,7 @@ func (c *Cluster) validate(all *Config) error {
 		check(err == nil && port != "", "cluster.listen is %q: write it as host:port, or :port for all addresses", c.Listen),
 		check((c.CertFile == "") == (c.KeyFile == "") && (c.CertFile == "") == (c.CAFile == ""), "cluster.cert-file, cluster.key-file and cluster.ca-file belong together"),
 		check(c.SecretFile == "" || c.CertFile == "", "cluster.secret-file and cluster.cert-file exclude each other"),
-		check(all.Storage.Sync.Interval == 0, "storage.sync is %s: nodes of a cluster confirm only what is on disk, use always", syncValue{&all.Storage.Sync}),
+		check(all.Storage.Sync.Interval == 0, "storage.sync is %s: nodes of a cluster confirm only what is on disk, use fsync", syncValue{&all.Storage.Sync}),
 		check(c.StaleReads >= 0, "cluster.stale-reads is %s: use 0s or more", c.StaleReads),
 	}
 	seen := map[string]bool{}

@@ -18,6 +18,7 @@ type Config struct {
 	Storage    Storage
 	Retention  Retention
 	Downsample Downsample
+	Backup     Backup
 	HTTP       HTTP
 	Web        Web
 	Pages      Pages
@@ -60,6 +61,7 @@ func (c Config) SeenBy(id series.TenantID) Config {
 		c.Scrape, c.Retention.Policies, c.Tenants.Limits = Scrape{StartTimestamps: c.Scrape.StartTimestamps}, nil, nil
 		c.Alertmanager.File, c.Alertmanager.Loaded, c.Alertmanager.omitted = "", nil, nil
 		c.File, c.Storage.Path, c.Web.ConfigFile = "", "", ""
+		c.Backup.To = ""
 	}
 	return c
 }

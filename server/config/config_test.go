@@ -97,6 +97,8 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"rules.alert.warm-up": "7s",
 		"redis.listen":        "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 
+		"backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",
+
 		"kv.s3.endpoint": "127.0.0.1:3", "kv.s3.timeout": "7s", "topics.database": "7", "documents.database": "shop",
 		"etcd.listen": "127.0.0.1:4", "etcd.advertise-url": "http://127.0.0.1:4", "mongo.listen": "127.0.0.1:5",
 	}

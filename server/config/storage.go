@@ -11,6 +11,8 @@ import (
 const (
 	StoreFolder    = "store"
 	SnapshotFolder = "snapshots"
+	// LentPrefix begins the name of a snapshot that varve backup is copying.
+	LentPrefix = "lent-"
 )
 
 // Storage is where and how samples are stored.

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,37 +25,7 @@ import (
 )
 
 // Repository is where backups are: a folder, or s3://bucket/path.
-type Repository struct {
-	Where  string
-	Bucket backup.BucketOptions
-}
-
-const bucketScheme = "s3://"
-
-// open returns the repository; a folder is made if it may be.
-func (r Repository) open(make bool) (backup.Repository, func() error, error) {
-	if rest, ok := strings.CutPrefix(r.Where, bucketScheme); ok {
-		name, prefix, _ := strings.Cut(rest, "/")
-		if name == "" {
-			return nil, nil, fmt.Errorf("open repository %q: the bucket has no name", r.Where)
-		}
-		bucket, err := backup.NewBucket(name, prefix, r.Bucket)
-		return bucket, func() error { return nil }, err
-	}
-	if r.Where == "" {
-		return nil, nil, errors.New("open repository: say where backups are")
-	}
-	if make {
-		if err := os.MkdirAll(r.Where, 0o750); err != nil {
-			return nil, nil, fmt.Errorf("open repository: %w", err)
-		}
-	}
-	root, err := os.OpenRoot(r.Where)
-	if err != nil {
-		return nil, nil, fmt.Errorf("open repository: %w", err)
-	}
-	return backup.NewFolder(root), root.Close, nil
-}
+type Repository = backup.Location
 
 // Console is where a command tells what it does.
 type Console struct {
@@ -101,7 +69,7 @@ func (c Console) report(v any, text string) error {
 type Backup struct {
 	Repository
 	Console
-	Path string // the data folder (storage.path)
+	Path string // the data folder (storage.path); a server tells its own
 	// URL is the server that uses the folder, which takes a snapshot of it; ""
 	// when none does.
 	URL     string
@@ -117,13 +85,17 @@ type Backup struct {
 // snapshot is a copy of a store, with what it lacks.
 type snapshot struct {
 	dir      string
+	release  func() error
 	Stale    string   `json:"stale,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Run takes a snapshot, copies it, and removes it again.
+// Run takes a snapshot, copies it, and removes it again. Without Where the server does that.
 func (b Backup) Run(ctx context.Context) (err error) {
-	to, done, err := b.open(true)
+	if b.Where == "" && b.URL != "" {
+		return b.runOnServer(ctx)
+	}
+	to, done, err := b.Open(true)
 	if err != nil {
 		return err
 	}
@@ -131,89 +103,54 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	var taken snapshot
 	if b.URL == "" {
 		taken.dir, err = b.snapshotOffline(&taken)
+		taken.release = func() error { return os.RemoveAll(taken.dir) }
 	} else {
-		taken.dir, err = b.snapshotServer(ctx, &taken)
+		taken, err = b.borrowSnapshot(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(taken.dir)) }()
+	defer func() { err = errors.Join(err, taken.release()) }()
 	options := b.Options
 	options.Progress = b.progress("backed up")
-	report, err := backup.Save(ctx, os.DirFS(taken.dir), to, options)
+	result := backup.Result{Warnings: taken.Warnings}
+	lock := backup.Lock{Holder: fmt.Sprintf("%s%016x", backup.CommandHolder, options.Random()), Work: backup.CommandBackup, Now: options.Now}
+	err = lock.Hold(ctx, to, func(ctx context.Context) (err error) {
+		result.Report, err = backup.Save(ctx, os.DirFS(taken.dir), to, options)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("back up %s: %w", b.Path, err)
+		return fmt.Errorf("back up: %w", err)
 	}
-	text := fmt.Sprintf("backup   %s\nsize     %s in %d files\ncopied   %s in %d files\n", report.Name,
-		terminal.Bytes(uint64(report.Bytes)), report.Files, terminal.Bytes(uint64(report.CopiedBytes)), report.CopiedFiles)
-	for _, warning := range taken.Warnings {
-		text += "warning  " + terminal.Text(warning) + "\n"
+	prunes := b.Keep != (backup.Keep{})
+	if prunes { // the new backup is there, and is reported, even if this fails
+		lock.Work = backup.Pruning
+		err = lock.Hold(ctx, to, func(ctx context.Context) (err error) {
+			result.Removed, result.Freed, err = backup.Prune(ctx, to, b.Keep, options.Now())
+			return err
+		})
 	}
-	result := struct {
-		backup.Report
-		snapshot
-		Removed []string `json:"removed,omitempty"`
-		Freed   int64    `json:"freedBytes,omitempty"`
-	}{Report: report, snapshot: taken}
-	if b.Keep != (backup.Keep{}) {
-		// The new backup is there, and is reported, even if this fails.
-		result.Removed, result.Freed, err = backup.Prune(ctx, to, b.Keep, b.Options.Now())
-		text += fmt.Sprintf("removed  %d older backups, %s\n", len(result.Removed), terminal.Bytes(uint64(result.Freed)))
+	if errors.Is(err, backup.ErrBusy) {
+		result.Warnings = append(result.Warnings, "older backups were not removed: "+err.Error())
+		err = nil
 	}
-	return errors.Join(err, b.report(result, text))
+	return errors.Join(err, b.report(struct {
+		backup.Result
+		Stale string `json:"stale,omitempty"`
+	}{result, taken.Stale}, describe(result, prunes)))
 }
 
-// snapshotServer asks the server for a snapshot and returns its folder. It notes in taken what
-// the snapshot lacks.
-func (b Backup) snapshotServer(ctx context.Context, taken *snapshot) (string, error) {
-	// A snapshot that is not found cannot be removed.
-	if _, err := os.Stat(filepath.Join(b.Path, config.StoreFolder)); err != nil {
-		return "", fmt.Errorf("find the data folder: %w (--storage.path must be the folder that the server uses)", err)
+// describe returns the report of a backup for a person.
+func describe(r backup.Result, pruned bool) string {
+	text := fmt.Sprintf("backup   %s\nsize     %s in %d files\ncopied   %s in %d files\n", terminal.Text(r.Name),
+		terminal.Bytes(uint64(r.Bytes)), r.Files, terminal.Bytes(uint64(r.CopiedBytes)), r.CopiedFiles)
+	for _, warning := range r.Warnings {
+		text += "warning  " + terminal.Text(warning) + "\n"
 	}
-	at, err := url.JoinPath(b.URL, "/api/v1/admin/tsdb/snapshot")
-	if err != nil {
-		return "", fmt.Errorf("take a snapshot: %w", err)
+	if pruned {
+		text += fmt.Sprintf("removed  %d older backups, %s\n", len(r.Removed), terminal.Bytes(uint64(r.Freed)))
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, at, nil)
-	if err != nil {
-		return "", fmt.Errorf("take a snapshot: %w", err)
-	}
-	query := url.Values{}
-	if b.Stale > 0 {
-		query.Set("stale", fmt.Sprintf("%dms", b.Stale.Milliseconds()))
-	}
-	if b.Damaged {
-		query.Set("damaged", "true")
-	}
-	request.URL.RawQuery = query.Encode()
-	response, err := b.Client.Do(request)
-	if err != nil {
-		return "", fmt.Errorf("take a snapshot: %w (is a server running? --offline backs up a folder that none uses)", err)
-	}
-	defer response.Body.Close()
-	var reply struct {
-		Error string
-		Data  struct {
-			Name     string
-			Stale    string
-			Warnings []string
-		}
-	}
-	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&reply)
-	if err != nil || response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("take a snapshot: %s answers %s: %s", at, response.Status, reply.Error)
-	}
-	taken.Stale = reply.Data.Stale
-	taken.Warnings = reply.Data.Warnings
-	name := reply.Data.Name
-	if !fs.ValidPath(name) || name == "." || strings.Contains(name, "/") { // the folder is removed in the end
-		return "", fmt.Errorf("take a snapshot: %s answers with %q instead of the name of one: is it a Varve?", at, name)
-	}
-	dir := filepath.Join(b.Path, config.SnapshotFolder, name)
-	if _, err := os.Stat(dir); err != nil {
-		return "", fmt.Errorf("find the snapshot: %w (--storage.path must be the folder that the server uses; the snapshot stays there)", err)
-	}
-	return dir, nil
+	return text
 }
 
 // snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
@@ -256,7 +193,7 @@ type Backups struct {
 
 // List names the backups in a repository; its error names those that are damaged.
 func (b Backups) List(ctx context.Context) (err error) {
-	from, done, err := b.open(false)
+	from, done, err := b.Open(false)
 	if err != nil {
 		return err
 	}
@@ -270,6 +207,8 @@ func (b Backups) List(ctx context.Context) (err error) {
 		Taken time.Time `json:"taken"`
 		Files int       `json:"files"`
 		Bytes int64     `json:"bytes"`
+		// Warnings say what a server's own backup lacks.
+		Warnings []string `json:"warnings,omitempty"`
 	}
 	lines := []line{}
 	var text strings.Builder
@@ -283,16 +222,19 @@ func (b Backups) List(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		l := line{name, m.Taken, len(m.Files), m.Bytes()}
+		l := line{name, m.Taken, len(m.Files), m.Bytes(), m.Warnings}
 		lines = append(lines, l)
 		fmt.Fprintf(&text, "%s  %s  %10s\n", l.Name, l.Taken.Format(time.RFC3339), terminal.Bytes(uint64(l.Bytes)))
+		for _, warning := range l.Warnings {
+			fmt.Fprintf(&text, "  warning: %s\n", terminal.Text(warning))
+		}
 	}
 	return errors.Join(damaged, b.report(lines, text.String()))
 }
 
 // Verify reads a backup and compares all its checksums.
 func (b Backups) Verify(ctx context.Context, name string) (err error) {
-	from, done, err := b.open(false)
+	from, done, err := b.Open(false)
 	if err != nil {
 		return err
 	}
@@ -324,7 +266,7 @@ const restoring = ".restoring"
 // Run restores into a folder beside the data folder, gives the store an identity
 // of its own, and renames it. An interrupted one goes on where it stopped.
 func (r Restore) Run(ctx context.Context) (err error) {
-	from, done, err := r.open(false)
+	from, done, err := r.Open(false)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@
 
 import { against, ofNode, useAccess } from './access'
 import { get, metrics, post, type Block } from './api'
+import { BackupLine } from './backup'
 import { Deletions } from './deletions'
 import { Folder, type DiskStatus } from './folder'
 import { count, formatNumber } from './format'
@@ -85,7 +86,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <div class="columns even">
         <Card title="Health">
           <Problem error={own.error} />
-          <ul class="remarks">{own.data && remarks(own.data).map((r) => <li key={r.text} class={r.state}>{r.text}</li>)}</ul>
+          <ul class="remarks">{own.data && remarks(own.data).map((r) => <li key={r.text} class={r.state}>{r.text}</li>)}<BackupLine /></ul>
         </Card>
         <Card title="Jobs">
           {own.data && jobs(own.data, Date.now()).length === 0 && <p class="empty">Nothing is to be done at the moment.</p>}

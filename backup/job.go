@@ -1,0 +1,326 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Snapshot is a copy of a store that does not change.
+type Snapshot struct {
+	Files    fs.FS
+	Warnings []string // what it lacks
+	Remove   func() error
+}
+
+// Take makes a snapshot, or says why this node cannot give a sound one.
+type Take func(context.Context) (Snapshot, error)
+
+// JobOptions configure a Job. All must be set.
+type JobOptions struct {
+	// Open returns the repository, and what closes it.
+	Open     func() (Repository, func() error, error)
+	Schedule Schedule
+	Keep     int // backups; 0 keeps all
+	// Source names the data: all nodes of a cluster have the same. Node tells them apart.
+	Source, Node string
+	Leads        func() bool
+	Take         Take
+	Version      string
+	Now          func() time.Time
+	Random       func() uint64
+	Log          *slog.Logger
+}
+
+// Job makes a server's backups. The repository is its only state, so every node knows the last
+// backup, also after a restart. A scheduled backup goes so:
+//
+//  1. It is due when a scheduled time has passed since the newest backup of this source.
+//  2. The node that made the last one begins, as the repository has most of its files. If it does
+//     not, the leader does a little later, and then any node.
+//  3. The node takes a snapshot, which fails unless its data is current and whole.
+//  4. It locks the repository, and looks again whether the backup is still due. So no two nodes
+//     make the same one, and a change of the leader interrupts nothing.
+//  5. It saves, and prunes under a lock of its own.
+type Job struct {
+	options JobOptions
+	started time.Time
+	period  time.Duration // between two scheduled times
+
+	working     sync.Mutex // held during a backup
+	running     atomic.Bool
+	done, total atomic.Int64 // bytes of the running backup
+	failures    atomic.Uint64
+
+	looking sync.Mutex         // held while the repository is read
+	read    map[string]Summary // manifests by name; they never change
+
+	mu           sync.Mutex
+	newest, good Summary
+	unreadable   error // why the last look failed
+	failed       error // why the last attempt failed
+}
+
+// Summary describes a backup.
+type Summary struct {
+	Name     string    `json:"name"`
+	Taken    time.Time `json:"taken"`
+	Bytes    int64     `json:"bytes"`
+	Node     string    `json:"node,omitempty"`
+	Warnings []string  `json:"warnings,omitempty"`
+	source   string
+}
+
+// Result is what a backup with its pruning did.
+type Result struct {
+	Report
+	Warnings []string `json:"warnings,omitempty"`
+	Removed  []string `json:"removed,omitempty"`
+	Freed    int64    `json:"freedBytes,omitempty"`
+}
+
+const (
+	lookEveryMax = time.Minute
+	turnMax      = 2 * time.Minute // that a node leaves to the one before it
+	retryMax     = 30 * time.Minute
+	lockLifeMin  = 30 * time.Second
+	// jobParallel is how many files a server copies at a time. Each takes a part's memory.
+	jobParallel = 2
+)
+
+var errNotDue = errors.New("another node has made the backup")
+
+// NewJob returns a job that does nothing until Run or Backup is called.
+func NewJob(o JobOptions) *Job {
+	j := &Job{options: o, started: o.Now(), period: 24 * time.Hour}
+	if next := o.Schedule.Next(j.started); !next.IsZero() {
+		j.period = max(o.Schedule.Next(next).Sub(next), time.Second)
+	}
+	return j
+}
+
+// Run makes the scheduled backups and watches the repository until ctx ends.
+func (j *Job) Run(ctx context.Context) {
+	turn := min(j.period/4, turnMax)
+	retry := turn
+	var notBefore time.Time
+	for {
+		wait := min(turn, lookEveryMax)
+		err := j.inRepository(func(in Repository) error { return j.look(ctx, in) })
+		j.noteLook(ctx, err)
+		at, scheduled := j.myTurn(turn)
+		if at.Before(notBefore) {
+			at = notBefore
+		}
+		switch left := at.Sub(j.options.Now()); {
+		case err != nil || !scheduled:
+		case left > 0:
+			wait = min(wait, left)
+		default:
+			_, err := j.backup(ctx, j.options.Take, true)
+			if err == nil || errors.Is(err, errNotDue) || errors.Is(err, ErrBusy) {
+				retry = turn
+			} else {
+				notBefore = j.options.Now().Add(retry)
+				retry = min(2*retry, retryMax, j.period)
+			}
+			wait = wait/2 + time.Duration(j.options.Random()%uint64(wait/2)) // two that gave way must not meet again
+		}
+		if !sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+// myTurn returns when this node begins the next backup.
+func (j *Job) myTurn(turn time.Duration) (at time.Time, scheduled bool) {
+	j.mu.Lock()
+	newest := j.newest
+	j.mu.Unlock()
+	at = j.dueAfter(newest)
+	switch {
+	case at.IsZero():
+		return at, false
+	case newest.Name != "" && newest.Node == j.options.Node, newest.Name == "" && j.options.Leads():
+		return at, true
+	case j.options.Leads():
+		return at.Add(turn), true
+	}
+	return at.Add(2 * turn), true
+}
+
+// dueAfter returns when the backup after last is due, or the zero time. The first is due at once.
+func (j *Job) dueAfter(last Summary) time.Time {
+	if last.Name == "" && j.options.Schedule != (Schedule{}) {
+		return j.started
+	}
+	return j.options.Schedule.Next(last.Taken)
+}
+
+// Backup makes a backup now, of what take gives. It fails with ErrBusy while a server makes one.
+func (j *Job) Backup(ctx context.Context, take Take) (Result, error) {
+	return j.backup(ctx, take, false)
+}
+
+func (j *Job) backup(ctx context.Context, take Take, scheduled bool) (result Result, err error) {
+	if !j.working.TryLock() {
+		return result, fmt.Errorf("%w: this node is making a backup", ErrBusy)
+	}
+	defer j.working.Unlock()
+	var pruneErr error
+	err = j.inRepository(func(in Repository) (err error) {
+		if result, err = j.save(ctx, in, take, scheduled); err != nil {
+			return err
+		}
+		j.options.Log.Info("backup made", "backup", result.Name, "bytes", result.Bytes, "copied_bytes", result.CopiedBytes)
+		j.noteLook(ctx, j.look(ctx, in))
+		pruneErr = j.prune(ctx, in, &result)
+		return nil
+	})
+	if ctx.Err() != nil || errors.Is(err, errNotDue) || errors.Is(err, ErrBusy) {
+		return result, err
+	}
+	failed := cmp.Or(err, pruneErr)
+	if failed != nil {
+		j.failures.Add(1)
+		j.options.Log.Error("backup or its pruning failed", "err", failed)
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.failed = failed
+	return result, err
+}
+
+func (j *Job) save(ctx context.Context, to Repository, take Take, scheduled bool) (result Result, err error) {
+	lock := j.lock(ServerBackup)
+	if _, err := lock.check(ctx, to); err != nil { // it spares a snapshot
+		return result, err
+	}
+	snapshot, err := take(ctx)
+	if err != nil {
+		return result, err
+	}
+	defer func() { err = errors.Join(err, snapshot.Remove()) }()
+	taken := j.options.Now()
+	result.Warnings = slices.Clone(snapshot.Warnings)
+	err = lock.Hold(ctx, to, func(ctx context.Context) (err error) {
+		if err := j.look(ctx, to); err != nil {
+			return err
+		}
+		if scheduled && j.Status().Next.After(taken) {
+			return errNotDue
+		}
+		j.done.Store(0)
+		j.total.Store(0)
+		j.running.Store(true)
+		defer j.running.Store(false)
+		result.Report, err = Save(ctx, snapshot.Files, to, Options{
+			Version: j.options.Version, Parallel: jobParallel, Now: func() time.Time { return taken }, Random: j.options.Random,
+			Source: j.options.Source, Node: j.options.Node, Warnings: snapshot.Warnings,
+			Progress: func(done, total int64) {
+				j.done.Store(done)
+				j.total.Store(total)
+			},
+		})
+		return err
+	})
+	return result, err
+}
+
+// prune notes in result why it has not run, or has failed.
+func (j *Job) prune(ctx context.Context, in Repository, result *Result) error {
+	if j.options.Keep == 0 {
+		return nil
+	}
+	err := j.lock(Pruning).Hold(ctx, in, func(ctx context.Context) (err error) {
+		result.Removed, result.Freed, err = Prune(ctx, in, Keep{Last: j.options.Keep, Source: j.options.Source}, j.options.Now())
+		return err
+	})
+	if err != nil {
+		result.Warnings = append(result.Warnings, "older backups were not all removed: "+err.Error())
+	}
+	if errors.Is(err, ErrBusy) { // the next backup prunes
+		return nil
+	}
+	return err
+}
+
+// lock has the same holder after a restart, so a node does not wait for the lock that it left.
+func (j *Job) lock(work Work) Lock {
+	sum := sha256.Sum256([]byte(j.options.Source + "/" + j.options.Node))
+	return Lock{Holder: fmt.Sprintf("server-%x", sum[:8]), Work: work, Life: min(max(j.period, lockLifeMin), lockLifeMax), Now: j.options.Now}
+}
+
+// inRepository opens the repository each time: a folder may be mounted later.
+func (j *Job) inRepository(use func(Repository) error) error {
+	in, done, err := j.options.Open()
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(in), done())
+}
+
+// look finds the newest backup of this source, and the newest without warnings.
+func (j *Job) look(ctx context.Context, in Repository) error {
+	j.looking.Lock()
+	defer j.looking.Unlock()
+	names, err := Names(ctx, in)
+	if err != nil {
+		return err
+	}
+	var newest, good Summary
+	read := map[string]Summary{}
+	for _, name := range slices.Backward(names) {
+		s, known := j.read[name]
+		if !known {
+			m, err := Load(ctx, in, name)
+			if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			s = Summary{m.Name, m.Taken, m.Bytes(), m.Node, m.Warnings, m.Source}
+		}
+		read[name] = s
+		if s.source != j.options.Source || s.Taken.Sub(j.options.Now()) > skewMax {
+			continue
+		}
+		if newest.Name == "" {
+			newest = s
+		}
+		if len(s.Warnings) == 0 {
+			good = s
+			break
+		}
+	}
+	j.read = read
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if newest.Name != j.newest.Name {
+		j.failed = nil
+	}
+	j.newest = newest
+	j.good = good
+	return nil
+}
+
+func (j *Job) noteLook(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil && j.unreadable == nil {
+		j.options.Log.Error("the repository of backups cannot be read", "err", err)
+	}
+	j.unreadable = err
+}

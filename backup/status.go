@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Status is what a node knows of its server's backups.
+type Status struct {
+	// Last is the newest good backup: whole in the repository, and without warnings.
+	Last *Summary `json:"last,omitempty"`
+	// AgeSeconds is that of Last.
+	AgeSeconds float64 `json:"ageSeconds,omitempty"`
+	// OverdueSeconds is how long a good backup has been due.
+	OverdueSeconds float64   `json:"overdueSeconds,omitempty"`
+	Next           time.Time `json:"next,omitzero"`
+	Running        bool      `json:"running"` // at this node
+	DoneBytes      int64     `json:"doneBytes,omitempty"`
+	TotalBytes     int64     `json:"totalBytes,omitempty"`
+	Failures       uint64    `json:"failures"`
+	// Error says why the repository cannot be read, or why this node's last attempt failed.
+	Error string `json:"error,omitempty"`
+	// Warnings are those of the newest backup.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Status does not wait for the repository. A nil Job has the zero Status.
+func (j *Job) Status() (s Status) {
+	if j == nil {
+		return s
+	}
+	j.mu.Lock()
+	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed)
+	j.mu.Unlock()
+	now := j.options.Now()
+	s = Status{Next: j.dueAfter(newest), Running: j.running.Load(), Failures: j.failures.Load(), Warnings: newest.Warnings}
+	if good.Name != "" {
+		s.Last = &good
+		s.AgeSeconds = max(now.Sub(good.Taken), 0).Seconds()
+	}
+	if due := j.dueAfter(good); !due.IsZero() {
+		s.OverdueSeconds = max(now.Sub(due), 0).Seconds()
+	}
+	if s.Running {
+		s.DoneBytes = j.done.Load()
+		s.TotalBytes = j.total.Load()
+	}
+	if err != nil {
+		s.Error = err.Error()
+	}
+	return s
+}
+
+// Collectors returns the job's metrics. Those of a nil Job are 0.
+func (j *Job) Collectors() []prometheus.Collector {
+	gauge := func(name, help string, value func(Status) float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(j.Status()) })
+	}
+	return []prometheus.Collector{
+		gauge("varve_backup_last_success_timestamp_seconds", "When the newest good backup in backup.to was taken; 0 if none is known.", func(s Status) float64 {
+			if s.Last == nil {
+				return 0
+			}
+			return float64(s.Last.Taken.Unix())
+		}),
+		gauge("varve_backup_overdue_seconds", "How long a good backup has been due by backup.schedule.", func(s Status) float64 { return s.OverdueSeconds }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "varve_backup_failures_total", Help: "Backups into backup.to that failed at this node, or whose pruning did.",
+		}, func() float64 { return float64(j.Status().Failures) }),
+	}
+}

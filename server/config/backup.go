@@ -1,0 +1,72 @@
+package config
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"github.com/varve-db/varve/backup"
+)
+
+// Backup says where and when the server backs itself up.
+type Backup struct {
+	To        string
+	Schedule  backup.Schedule
+	Keep      int
+	Endpoint  string
+	Region    string
+	Insecure  bool
+	PathStyle bool
+}
+
+// Location returns where the backups go.
+func (b Backup) Location() backup.Location {
+	return backup.Location{Where: b.To, Bucket: backup.BucketOptions{Endpoint: b.Endpoint, Region: b.Region, Insecure: b.Insecure, PathStyle: b.PathStyle}}
+}
+
+func (b *Backup) settings() []Setting {
+	return []Setting{
+		{Name: "backup.to", Help: "Where the server stores its backups: a folder, or s3://bucket/path. Empty makes none. All nodes of a cluster name the same place.",
+			value: textValue{&b.To}},
+		{Name: "backup.schedule", Default: "1d", Help: "When backups are made, in UTC: an interval such as 6h, five fields of cron such as \"30 2 * * *\", or none for backups on request only.",
+			value: scheduleValue{&b.Schedule}},
+		{Name: "backup.keep", Default: "7", Help: "How many of the server's own backups stay in backup.to; 0 keeps all.",
+			value: countValue{&b.Keep}},
+		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty is Amazon's.",
+			value: textValue{&b.Endpoint}},
+		{Name: "backup.s3.region", Help: "Region of the bucket for backups; empty asks the server.",
+			value: textValue{&b.Region}},
+		{Name: "backup.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server for backups.",
+			value: boolValue{&b.Insecure}},
+		{Name: "backup.s3.path-style", Default: "false", Help: "Put the bucket for backups into the path, not into the host name.",
+			value: boolValue{&b.PathStyle}},
+	}
+}
+
+func (b *Backup) validate(c *Config) error {
+	scheme, rest, remote := strings.Cut(b.To, "://")
+	bucket, _, _ := strings.Cut(rest, "/")
+	return errors.Join(
+		check(!remote || scheme == "s3" && bucket != "" && !strings.ContainsAny(bucket, ":@"), "backup.to is neither a folder nor of the form s3://bucket/path"),
+		check(remote || b.To == "" || !inside(b.To, c.Storage.Path), "backup.to lies in storage.path, so the backups would be lost with the data: use another folder"),
+		check(b.Keep >= 0, "backup.keep is %d: use 1 or more, or 0 to keep all", b.Keep),
+		check(!strings.ContainsAny(b.Endpoint, "/@ "), "backup.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set backup.s3.insecure for plain HTTP"),
+	)
+}
+
+// inside reports whether path is folder, or lies below it.
+func inside(path, folder string) bool {
+	path, pathErr := filepath.Abs(path)
+	folder, folderErr := filepath.Abs(folder)
+	relative, err := filepath.Rel(folder, path)
+	return errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
+}
+
+type scheduleValue struct{ p *backup.Schedule }
+
+func (v scheduleValue) Set(s string) (err error) {
+	*v.p, err = backup.ParseSchedule(s)
+	return err
+}
+func (v scheduleValue) String() string { return v.p.String() }
+func (v scheduleValue) Type() string   { return "interval, cron or none" }

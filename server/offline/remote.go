@@ -1,0 +1,177 @@
+package offline
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/server/config"
+)
+
+const (
+	backupRoute = "/api/v1/admin/backup"
+	loansRoute  = backupRoute + "/snapshots"
+	// renewEvery is well within the five minutes after which a server takes its snapshot back.
+	renewEvery = 30 * time.Second
+	returnMax  = 30 * time.Second
+)
+
+var errNoRoute = errors.New("404 Not Found")
+
+// runOnServer has the server make a backup into its backup.to.
+func (b Backup) runOnServer(ctx context.Context) error {
+	var result backup.Result
+	err := b.ask(ctx, http.MethodPost, backupRoute, &result)
+	if errors.Is(err, errNoRoute) {
+		err = fmt.Errorf("%w (an older server makes no backups itself: name a place with --to=/mnt/backups)", err)
+	}
+	if err != nil {
+		return fmt.Errorf("back up: %w", err)
+	}
+	return b.report(result, describe(result, len(result.Removed) > 0))
+}
+
+// borrowSnapshot has the server lend a snapshot, and renews the loan until the snapshot is released.
+func (b Backup) borrowSnapshot(ctx context.Context) (taken snapshot, err error) {
+	var reply snapshotReply
+	err = b.ask(ctx, http.MethodPost, loansRoute, &reply)
+	if errors.Is(err, errNoRoute) {
+		return b.snapshotOfOlderServer(ctx)
+	}
+	if err == nil {
+		err = reply.check(config.LentPrefix)
+	}
+	if err != nil {
+		return taken, fmt.Errorf("take a snapshot: %w", err)
+	}
+	loan := loansRoute + "/" + url.PathEscape(reply.Name)
+	renewing, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { b.renew(renewing, loan) })
+	taken = reply.snapshot
+	taken.release = func() error {
+		stop()
+		running.Wait()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnMax)
+		defer cancel()
+		if err := b.ask(ctx, http.MethodDelete, loan, nil); err != nil && !errors.Is(err, errNoRoute) {
+			fmt.Fprintln(b.Progress, "the server did not take its snapshot back, and removes it later by itself")
+		}
+		return nil
+	}
+	if taken.dir, err = b.find(reply); err != nil {
+		return taken, errors.Join(err, taken.release())
+	}
+	return taken, nil
+}
+
+func (b Backup) renew(ctx context.Context, loan string) {
+	tick := time.NewTicker(renewEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		limited, cancel := context.WithTimeout(ctx, renewEvery)
+		_ = b.ask(limited, http.MethodPut, loan, nil) // the server may be restarting; a lost snapshot fails the copy
+		cancel()
+	}
+}
+
+// find looks for a snapshot below Path, where a container's folder may be mounted, and then where
+// the server says that it is.
+func (b Backup) find(reply snapshotReply) (dir string, err error) {
+	for _, folder := range []string{b.Path, filepath.Dir(filepath.Dir(reply.Path))} {
+		dir = filepath.Join(folder, config.SnapshotFolder, reply.Name)
+		if _, err = os.Stat(filepath.Join(dir, config.StoreFolder)); err == nil {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("find the snapshot: %w (--to needs to read the server's data folder: name it with --storage.path, or leave --to out and the server stores the backup in its backup.to)", err)
+}
+
+// snapshotOfOlderServer uses the admin API. That server neither tells its folder nor removes the
+// snapshot.
+func (b Backup) snapshotOfOlderServer(ctx context.Context) (taken snapshot, err error) {
+	// A snapshot that is not found cannot be removed.
+	if _, err := os.Stat(filepath.Join(b.Path, config.StoreFolder)); err != nil {
+		return taken, fmt.Errorf("find the data folder: %w (--storage.path must be the folder that the server uses)", err)
+	}
+	var reply snapshotReply
+	if err = b.ask(ctx, http.MethodPost, "/api/v1/admin/tsdb/snapshot", &reply); err == nil {
+		err = reply.check("")
+	}
+	if err != nil {
+		return taken, fmt.Errorf("take a snapshot: %w (an older server needs web.enable-admin-api for it)", err)
+	}
+	taken = reply.snapshot
+	taken.dir = filepath.Join(b.Path, config.SnapshotFolder, reply.Name)
+	if _, err := os.Stat(taken.dir); err != nil {
+		return taken, fmt.Errorf("find the snapshot: %w (--storage.path must be the folder that the server uses; the snapshot stays there)", err)
+	}
+	taken.release = func() error { return os.RemoveAll(taken.dir) }
+	return taken, nil
+}
+
+type snapshotReply struct {
+	Name, Path string
+	snapshot
+}
+
+// check refuses a name that could lead to another folder than a snapshot's.
+func (r snapshotReply) check(prefix string) error {
+	if !fs.ValidPath(r.Name) || r.Name == "." || strings.ContainsAny(r.Name, `/\`) || !strings.HasPrefix(r.Name, prefix) {
+		return fmt.Errorf("the server answers with %q instead of the name of a snapshot: is it a Varve?", r.Name)
+	}
+	return nil
+}
+
+// ask sends a request to the server and decodes the data of its response, unless data is nil.
+func (b Backup) ask(ctx context.Context, method, route string, data any) error {
+	at, err := url.JoinPath(b.URL, route)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, method, at, nil)
+	if err != nil {
+		return err
+	}
+	query := url.Values{}
+	if b.Stale > 0 && method == http.MethodPost {
+		query.Set("stale", fmt.Sprintf("%dms", b.Stale.Milliseconds()))
+	}
+	if b.Damaged && method == http.MethodPost {
+		query.Set("damaged", "true")
+	}
+	request.URL.RawQuery = query.Encode()
+	response, err := b.Client.Do(request)
+	if err != nil {
+		return fmt.Errorf("%w (is a server running? --offline backs up a folder that none uses)", err)
+	}
+	defer response.Body.Close()
+	reply := struct {
+		Error string
+		Data  any
+	}{Data: data}
+	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&reply)
+	switch {
+	case response.StatusCode == http.StatusNotFound:
+		return fmt.Errorf("%s answers %w", at, errNoRoute)
+	case response.StatusCode/100 != 2, data != nil && err != nil:
+		return fmt.Errorf("%s answers %s: %s", at, response.Status, reply.Error)
+	}
+	return nil
+}
