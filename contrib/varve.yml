@@ -12,6 +12,13 @@ http:
 retention:
   time: 90d
 
+# Daily backups (docs/BACKUP.md). Keys for S3 go into /etc/varve/varve.env. The service can also
+# write to /var/lib/varve-backups: mount another disk there.
+# backup:
+#   to: s3://bucket/varve
+#   schedule: "30 2 * * *"
+#   keep: 7
+
 # scrape_configs:
 #   - job_name: node
 #     static_configs:

@@ -30,6 +30,7 @@ cluster: {existingSecret: mine}
 web: {existingSecret: users, tls: true}
 alertmanager: {existingSecret: routes}
 redis: {enabled: true}
+backup: {to: "s3://b/p", existingSecret: keys, s3: {region: r, path-style: true}}
 persistence: {enabled: false}
 serviceAccount: {create: false}
 podDisruptionBudget: {enabled: false}
@@ -127,7 +128,7 @@ func (o objects) mount(t *testing.T) []string {
 }
 
 func TestChartLintsAndRenders(t *testing.T) {
-	const always = "ConfigMap/varve Service/varve Service/varve-nodes StatefulSet/varve "
+	const always = "ConfigMap/varve Service/varve Service/varve-nodes Service/varve-write StatefulSet/varve "
 	for name, c := range map[string]struct{ values, want string }{
 		"default":    {"", "ServiceAccount/varve"},
 		"cluster":    {exampleValues(t, "cluster"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve ServiceMonitor/varve"},
@@ -150,6 +151,7 @@ func TestChartLintsAndRenders(t *testing.T) {
 			wantAll(t, pod.Spec.Containers[0].Image, "varve:"+testVersion)
 			wantServiceReaches(t, o["Service/varve"].(*core.Service), pod)
 			wantServiceReaches(t, o["Service/varve-nodes"].(*core.Service), pod)
+			wantServiceReaches(t, o["Service/varve-write"].(*core.Service), pod)
 		})
 	}
 }
@@ -191,7 +193,7 @@ func TestChartOpensTheProtocolsThatAreEnabled(t *testing.T) {
 		}
 		container := o.statefulSet().Template.Spec.Containers[0]
 		for _, port := range container.Ports {
-			if flag := fmt.Sprintf("--%s.listen=:%d", port.Name, port.ContainerPort); port.Name != "cluster" && !slices.Contains(container.Args, flag) {
+			if flag := fmt.Sprintf("--%s.listen=:%d", port.Name, port.ContainerPort); !strings.HasPrefix(port.Name, "cluster") && !slices.Contains(container.Args, flag) {
 				t.Errorf("%q lacks %s", container.Args, flag)
 			}
 		}
@@ -205,7 +207,9 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"redis: {enabled: true}":   "redis.protectedMode=false",
 		"mongo: {enabled: true}":   "mongo.protectedMode=false",
 		"etcd: {enabled: true}":    "etcd.protectedMode=false",
-		"web: {tls: true}":         "web.existingSecret",
+		"backup: {to: /backups}":   "backup.existingClaim",
+		"{replicas: 3, backup: {to: 's3://b', restore: latest}}": "replicas: 1",
+		"web: {tls: true}": "web.existingSecret",
 		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
 	} {
 		if _, err := template(t, values); err == nil || !strings.Contains(err.Error(), want) {
@@ -222,6 +226,45 @@ func TestChartConfigurationPassesCheckConfig(t *testing.T) {
 	if maps.Equal(o.statefulSet().Template.Annotations, render(t, "").statefulSet().Template.Annotations) {
 		t.Error("another configuration does not restart the pods")
 	}
+}
+
+func TestChartServesSendersEarlyAndDeclaresUDP(t *testing.T) {
+	files, err := template(t, "")
+	must(t, err)
+	wantAll(t, files["varve/templates/NOTES.txt"], "http://varve-write.metrics.svc:7480/api/v1/write")
+	o := render(t, exampleValues(t, "cluster"))
+	if !o["Service/varve-write"].(*core.Service).Spec.PublishNotReadyAddresses {
+		t.Error("senders wait for readiness")
+	}
+	ports := o.statefulSet().Template.Spec.Containers[0].Ports
+	if !slices.ContainsFunc(ports, func(p core.ContainerPort) bool { return p.ContainerPort == 7481 && p.Protocol == core.ProtocolUDP }) {
+		t.Errorf("no UDP in %v", ports)
+	}
+}
+
+// TestChartBacksUpAndRestores runs the command lines of a pod, and of its successor on an empty volume.
+func TestChartBacksUpAndRestores(t *testing.T) {
+	varve, repository := artifact(t, hostName+"/varve"), t.TempDir()
+	o := render(t, "backup: {to: /backups, schedule: none, keep: 2, existingClaim: mine, existingSecret: keys, restore: latest}")
+	pod := o.statefulSet().Template.Spec
+	for _, c := range []core.Container{pod.InitContainers[0], pod.Containers[0]} {
+		if c.EnvFrom[0].SecretRef.Name != "keys" || !slices.Contains(c.VolumeMounts, core.VolumeMount{Name: "backups", MountPath: "/backups"}) {
+			t.Errorf("%s lacks the keys or the volume", c.Name)
+		}
+	}
+	serve := func(data string) *node {
+		return start(t, nil, slices.Concat([]string{varve, "serve"}, o.mount(t), []string{"--backup.to=" + repository, "--storage.path=" + data})...)
+	}
+	n := serve(t.TempDir())
+	n.writeSample()
+	n.wantSample()
+	wantAll(t, command(t, varve, "backup", n.flag), "copied")
+	n.stop()
+	data := t.TempDir()
+	for range 2 { // the init container runs at each start of the pod
+		command(t, varve, append(slices.Clone(pod.InitContainers[0].Args), "--from="+repository, "--storage.path="+data)...)
+	}
+	serve(data).wantSample()
 }
 
 // TestChartFormsACluster runs the three pods' command lines, with ports of this machine in

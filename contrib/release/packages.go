@@ -21,15 +21,16 @@ import (
 type distribution struct {
 	packager      nfpm.Packager
 	useradd       string // the package that has it
+	kill          string // the same, for the unit's reload
 	zshCompletion string // folder
 }
 
 func (b *bundle) writeDeb(w io.Writer) error {
-	return b.writePackage(w, distribution{deb.Default, "passwd", "/usr/share/zsh/vendor-completions"})
+	return b.writePackage(w, distribution{deb.Default, "passwd", "procps", "/usr/share/zsh/vendor-completions"})
 }
 
 func (b *bundle) writeRPM(w io.Writer) error {
-	return b.writePackage(w, distribution{rpm.DefaultRPM, "/usr/sbin/useradd", "/usr/share/zsh/site-functions"})
+	return b.writePackage(w, distribution{rpm.DefaultRPM, "/usr/sbin/useradd", "/usr/bin/kill", "/usr/share/zsh/site-functions"})
 }
 
 func (b *bundle) writePackage(w io.Writer, d distribution) error {
@@ -42,7 +43,7 @@ func (b *bundle) writePackage(w io.Writer, d distribution) error {
 		Section: "database", Priority: "optional", Maintainer: b.maintainer, License: license, MTime: b.date,
 		Description: summary + "\nOne static binary stores samples, answers PromQL and serves its own pages.",
 	}
-	info.Depends, info.Recommends = []string{d.useradd}, []string{"ca-certificates"}
+	info.Depends, info.Recommends = []string{d.useradd, d.kill}, []string{"ca-certificates"}
 	info.Scripts = nfpm.Scripts{PostInstall: "scripts/postinstall", PreRemove: "scripts/preremove", PostRemove: "scripts/postremove"}
 	info.RPM.BuildHost = "localhost" // The real name would make two builds differ.
 	if info.Contents, err = stage(installed, filepath.Join(b.scratch, "package")); err != nil {

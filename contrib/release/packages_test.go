@@ -20,7 +20,7 @@ func TestDebFromInstallToPurge(t *testing.T) {
 		return command(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-not-root,script-chrootless,depends", "--path-include=*", action, subject)
 	}
 	dpkg("--install", deb)
-	wantAll(t, dpkg("--status", "varve"), "install ok installed", "Version: 1.2.0~rc.1-1")
+	wantAll(t, dpkg("--status", "varve"), "install ok installed", "Version: 1.2.0~rc.1-1", "Depends: passwd, procps")
 	wantAll(t, read(t, root+"/etc/passwd"), "varve:", ":/var/lib/varve:")
 	wantAll(t, command(t, "gzip", "-dc", root+"/usr/share/man/man1/varve.1.gz"), "varve serve")
 	wantAll(t, read(t, root+"/usr/share/bash-completion/completions/varve"), "__complete")

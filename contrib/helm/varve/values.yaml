@@ -58,6 +58,21 @@ cluster:
   existingSecret: ""
   domain: cluster.local
 
+backup:
+  # Where backups go: s3://bucket/path, or /backups with existingClaim. Empty makes none.
+  to: ""
+  schedule: 1d # in UTC: an interval, or five fields of cron such as "30 2 * * *"
+  keep: 7
+  s3: {} # endpoint, region, insecure, path-style
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it out if the
+  # service account has a role.
+  existingSecret: ""
+  # A PersistentVolumeClaim that is mounted at /backups. A cluster needs ReadWriteMany.
+  existingClaim: ""
+  # The name of a backup in backup.to. It is restored before the start if the volume is
+  # empty. Needs replicas: 1 (docs/BACKUP.md has the steps).
+  restore: ""
+
 rbac:
   # Let kubernetes_sd_configs list targets in all namespaces, and scrape the kubelets.
   create: false

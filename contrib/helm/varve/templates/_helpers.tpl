@@ -60,3 +60,27 @@ web: {{ quote . }}
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* The environment of the server, and of a restore. */}}
+{{- define "varve.environment" -}}
+{{- with .Values.extraEnv }}
+env:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with (.Values.backup | default dict).existingSecret }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
+{{- end }}
+{{- end -}}
+
+{{/* The volumes that the server and a restore both mount. */}}
+{{- define "varve.mounts" -}}
+- {name: data, mountPath: /data}
+- {name: tmp, mountPath: /tmp}
+{{- if (.Values.backup | default dict).existingClaim }}
+- {name: backups, mountPath: /backups}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}

@@ -20,6 +20,19 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
+  name: {{ include "varve.name" . }}-write
+  {{- include "varve.metadata" . | nindent 2 }}
+spec:
+  # A node takes samples while it replays its log, before it is ready for queries.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "varve.selector" . | nindent 4 }}
+  ports:
+    - {name: http, targetPort: http, port: {{ .Values.service.port }}}
+---
+apiVersion: v1
+kind: Service
+metadata:
   name: {{ include "varve.name" . }}-nodes
   {{- include "varve.metadata" . | nindent 2 }}
     app.kubernetes.io/component: nodes
@@ -33,4 +46,5 @@ spec:
     - {name: http, targetPort: http, port: 7480}
     {{- if gt (int .Values.replicas) 1 }}
     - {name: cluster, targetPort: cluster, port: 7481}
+    - {name: cluster-udp, targetPort: cluster-udp, port: 7481, protocol: UDP}
     {{- end }}

@@ -9,6 +9,14 @@
 {{- if and .Values.web.tls (not $secrets.web) }}
 {{- fail "web.tls needs web.existingSecret with the certificate" }}
 {{- end }}
+{{- $backup := .Values.backup | default dict }}
+{{- if and $backup.restore (or (not $backup.to) $secrets.cluster) }}
+{{- fail "backup.restore needs backup.to and replicas: 1; add the other nodes after the restore" }}
+{{- end }}
+{{- if and $backup.to (not (hasPrefix "s3://" $backup.to)) (not $backup.existingClaim) (not .Values.extraVolumeMounts) }}
+{{- fail "backup.to names a folder: mount one with backup.existingClaim, or use s3://bucket/path" }}
+{{- end }}
+{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -55,9 +63,31 @@ spec:
                   matchLabels:
                     {{- include "varve.selector" . | nindent 20 }}
       {{- end }}
+      {{- if $backup.restore }}
+      initContainers:
+        - name: restore
+          image: {{ quote $image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - restore
+            - --if-empty
+            - --storage.path=/data
+            - {{ printf "--from=%s" $backup.to | quote }}
+            - {{ printf "--backup=%s" $backup.restore | quote }}
+            {{- range $flag, $value := $backup.s3 }}
+            - {{ printf "--s3.%s=%v" $flag $value | quote }}
+            {{- end }}
+          {{- include "varve.environment" . | trim | nindent 10 }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            {{- include "varve.mounts" . | nindent 12 }}
+      {{- end }}
       containers:
         - name: varve
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ quote $image }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - serve
@@ -78,17 +108,23 @@ spec:
             - --{{ $protocol }}.listen=:{{ $port }}
             - --{{ $protocol }}.protected-mode={{ (index $.Values $protocol).protectedMode }}
             {{- end }}
+            {{- if $backup.to }}
+            {{- range $flag, $value := pick $backup "to" "schedule" "keep" }}
+            - {{ printf "--backup.%s=%v" $flag $value | quote }}
+            {{- end }}
+            {{- range $flag, $value := $backup.s3 }}
+            - {{ printf "--backup.s3.%s=%v" $flag $value | quote }}
+            {{- end }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          {{- with .Values.extraEnv }}
-          env:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+          {{- include "varve.environment" . | trim | nindent 10 }}
           ports:
             - {name: http, containerPort: 7480}
             {{- if $secrets.cluster }}
             - {name: cluster, containerPort: 7481}
+            - {name: cluster-udp, containerPort: 7481, protocol: UDP}
             {{- end }}
             {{- range $protocol, $port := $protocols }}
             - {name: {{ $protocol }}, containerPort: {{ $port }}}
@@ -108,14 +144,10 @@ spec:
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: tmp, mountPath: /tmp}
+            {{- include "varve.mounts" . | nindent 12 }}
             - {name: config, mountPath: /etc/varve/config, readOnly: true}
             {{- range $folder, $_ := $secrets }}
             - {name: {{ $folder }}, mountPath: /etc/varve/{{ $folder }}, readOnly: true}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
@@ -126,6 +158,11 @@ spec:
         - name: {{ $folder }}
           secret:
             secretName: {{ quote $secret }}
+        {{- end }}
+        {{- with $backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ quote . }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
