@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 
@@ -39,7 +40,7 @@ type tableImporter struct {
 	format, delimiter, decimal, dates string
 	zone, encoding                    string
 	skip                              int
-	yes, dryRun                       bool
+	yes, dryRun, exact                bool
 }
 
 // importCSVCommand copies tables into a server.
@@ -75,6 +76,7 @@ func (t *tableImporter) command() *cobra.Command {
 	set.IntVar(&t.skip, "skip", 0, "with --format: rows above the data")
 	set.BoolVar(&t.yes, "yes", false, "import without a question")
 	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
+	set.BoolVar(&t.exact, "exact", false, "keep the ' that an export puts before a label such as =1+1")
 	t.bindSending(set)
 	return cmd
 }
@@ -104,11 +106,18 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 	}
 	var all []error
 	for n, path := range args {
+		var unmarked atomic.Int64
+		if !t.exact {
+			tables[n].Unmarked = &unmarked
+		}
 		from, err := transfer.OpenLines(path, t.stdin, transfer.CSV, transfer.LineOptions{Now: t.now, Table: tables[n], Page: page})
 		if err != nil {
 			return err
 		}
 		err = t.send(ctx, from)
+		if count := unmarked.Load(); count > 0 {
+			fmt.Fprintf(t.stdout, "%s: %d labels are stored without the ' that marks text for spreadsheets; --exact keeps it\n", path, count)
+		}
 		if err != nil && !errors.Is(err, errLost) {
 			return err
 		}
@@ -224,6 +233,9 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	}
 	if t.encoding != "utf-8" {
 		command += " --encoding=" + word(t.encoding)
+	}
+	if t.exact {
+		command += " --exact"
 	}
 	_, err := fmt.Fprintf(t.stdout, "The same, said by flags:\n  %s\n\n", command)
 	return err

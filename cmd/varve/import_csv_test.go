@@ -99,3 +99,29 @@ func TestCodePagesHaveManyNames(t *testing.T) {
 		}
 	}
 }
+
+func TestALabelThatLooksLikeAFormulaSurvivesCSV(t *testing.T) {
+	url := "--url=" + serveVarve(t)
+	run := func(args ...string) string {
+		t.Helper()
+		var out strings.Builder
+		p := program{args: append(args, url), stdout: &out, stderr: &out}
+		if code := p.run(t.Context()); code != exitOK {
+			t.Fatalf("%q: exit code %d: %s", args, code, &out)
+		}
+		return out.String()
+	}
+	exported := run("query", `label_replace(vector(1), "a", "=1+1", "", "")`, "--format=csv")
+	path := filepath.Join(t.TempDir(), "exported.csv")
+	if err := os.WriteFile(path, []byte(exported), 0o600); err != nil || !strings.Contains(exported, ",'=1+1,") {
+		t.Fatalf("%v: %s", err, exported)
+	}
+	const format = "--format=1:time:rfc3339,2:label:a,3:metric:"
+	if told := run("import", "csv", path, format+"plain"); !strings.Contains(told, "1 labels are stored without the '") {
+		t.Errorf("the import says %s", told)
+	}
+	run("import", "csv", path, format+"kept", "--exact")
+	if got := run("query", "plain or kept", "--format=csv", "--exact"); !strings.Contains(got, ",plain,=1+1,") || !strings.Contains(got, ",kept,'=1+1,") {
+		t.Errorf("stored is %s", got)
+	}
+}

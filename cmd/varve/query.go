@@ -34,7 +34,7 @@ type questioner struct {
 	stdout, stderr io.Writer
 	now            time.Time // its zone is the user's
 	screen         terminal.Size
-	color          bool
+	color, exact   bool
 
 	server, at, start, end, step, format string
 	timeout                              time.Duration
@@ -53,7 +53,8 @@ Times are now, relative to now (-90m, now-1d), 19:40, yesterday, Unix seconds, o
 such as 2026-01-31, 2026-01 and 2026-01-31T12:00:05+01:00, local unless they name a zone.
 --start=2026-01 --end=2026-01 is the whole month.
 
-In CSV a label that a spreadsheet would take for a formula has a ' in front of it.
+In CSV a label that a spreadsheet would take for a formula has a ' in front of it,
+unless --exact is given.
 
 An answer that is incomplete or approximate is printed with a warning, and the exit code is 1.
 
@@ -70,6 +71,7 @@ func (c *questioner) command() *cobra.Command {
 	set.StringVar(&c.end, "end", "", "end of a range query; a day, month or year is included (default now)")
 	set.StringVar(&c.step, "step", "", "step of a range query (default: one that fits the terminal)")
 	set.StringVar(&c.format, "format", "", "table, graph, json or csv (default: graph for ranges, else table)")
+	set.BoolVar(&c.exact, "exact", false, "in CSV, put no ' before text that looks like a formula")
 	bindDuration(set, &c.timeout, "timeout", 0, "time that the server may take (default: its own limit)")
 	bindHeader(set, &c.headers)
 	bindReach(set, &c.reach)
@@ -128,6 +130,8 @@ func (c *questioner) check(set *pflag.FlagSet) error {
 		return fmt.Errorf("%w: --format is %q, it must be%s", errUsage, c.format, strings.Join(formats, " "))
 	}
 	switch {
+	case c.exact && c.format != "csv":
+		return fmt.Errorf("%w: --exact is for --format=csv", errUsage)
 	case c.start != "" && set.Changed("time"):
 		return fmt.Errorf("%w: --time is for instant queries, --start for ranges: give one", errUsage)
 	case c.start == "" && (c.end != "" || c.step != ""):
@@ -184,7 +188,7 @@ func (c *questioner) write(a terminal.Answer, q terminal.Question) error {
 		_, err := fmt.Fprintf(c.stdout, "%s\n", strings.TrimRight(string(a.Raw), "\n"))
 		return err
 	case "csv":
-		return terminal.WriteCSV(c.stdout, a)
+		return terminal.WriteCSV(c.stdout, a, c.exact)
 	case "graph":
 		if a.Kind == "matrix" && len(a.Series) > 0 {
 			return terminal.WriteGraph(c.stdout, a, terminal.GraphOptions{

@@ -9,10 +9,12 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/csvtext"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/decimal"
 )
@@ -44,6 +46,9 @@ type Options struct {
 	Labels []labels.Label
 	// Rules are the limits of label sets.
 	Rules series.LabelRules
+	// Unmarked, if set, counts the labels that lose the apostrophe which an export has put
+	// before text such as =1+1. Without it they keep it.
+	Unmarked *atomic.Int64
 }
 
 // Decoder decodes the rows of one table after another. Begin makes it ready.
@@ -139,7 +144,7 @@ func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 			return 0, fmt.Errorf("%w: it has %d columns, the format names column %d", ErrMalformed, len(cells), len(d.o.Columns))
 		case c.Kind == Label:
 			if len(cells[i]) > 0 {
-				d.labels = append(d.labels, label{[]byte(c.Name), cells[i]})
+				d.labels = append(d.labels, label{[]byte(c.Name), d.unmark(cells[i])})
 			}
 		case Missing(cells[i]):
 		case c.Kind == Metric:
@@ -158,6 +163,15 @@ func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 		}
 	}
 	return d.moment(moments[:seen])
+}
+
+func (d *Decoder) unmark(cell []byte) []byte {
+	text, marked := csvtext.Unmark(cell)
+	if !marked || d.o.Unmarked == nil {
+		return cell
+	}
+	d.o.Unmarked.Add(1)
+	return text
 }
 
 // moment joins what the cells of a row say of its time.

@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/internal/csvtext"
 )
 
 const metricName = "__name__"
@@ -175,8 +177,12 @@ func writeRows(w io.Writer, rows [][]string) error {
 }
 
 // WriteCSV writes a row for each point: its time, the labels, the value. Names and labels
-// that a spreadsheet would take for formulas are marked as text.
-func WriteCSV(w io.Writer, a Answer) error {
+// that a spreadsheet would take for formulas are marked as text, unless exact is set.
+func WriteCSV(w io.Writer, a Answer, exact bool) error {
+	csvText := csvtext.Mark
+	if exact {
+		csvText = func(text string) string { return text }
+	}
 	out := csv.NewWriter(w)
 	if a.Kind == "string" {
 		if err := out.WriteAll([][]string{{"value"}, {csvText(a.Text)}}); err != nil {

@@ -142,7 +142,7 @@ func TestTableAndCSVGolden(t *testing.T) {
 			}
 		}
 		all.WriteString("-- csv\n")
-		if err := WriteCSV(&all, a); err != nil {
+		if err := WriteCSV(&all, a, false); err != nil {
 			t.Fatal(err)
 		}
 		golden(t, name+".txt", all.String())
@@ -160,7 +160,7 @@ func TestScalarsStringsAndNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		var table, csv strings.Builder
-		if err := errors.Join(WriteTable(&table, a, 80, time.UTC), WriteCSV(&csv, a)); err != nil {
+		if err := errors.Join(WriteTable(&table, a, 80, time.UTC), WriteCSV(&csv, a, false)); err != nil {
 			t.Fatal(err)
 		}
 		if got := table.String() + "|" + csv.String(); got != want {
@@ -204,7 +204,7 @@ func FuzzParseReply(f *testing.F) {
 		}
 		var b strings.Builder
 		o := GraphOptions{Width: 60, Height: 10, Start: start, End: start.Add(time.Hour), Step: time.Minute, Zone: time.UTC}
-		if err := errors.Join(WriteTable(&b, a, 80, time.UTC), WriteCSV(&b, a), WriteGraph(&b, a, o)); err != nil {
+		if err := errors.Join(WriteTable(&b, a, 80, time.UTC), WriteCSV(&b, a, false), WriteGraph(&b, a, o)); err != nil {
 			t.Fatal(err)
 		}
 	})

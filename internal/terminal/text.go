@@ -47,15 +47,6 @@ func commands(r rune) bool {
 	return unicode.IsControl(r) || unicode.In(r, unicode.Zl, unicode.Zp, unicode.Bidi_Control)
 }
 
-// csvText marks a cell that others wrote as text, where a spreadsheet would take it for a
-// formula. Values need no mark: they are numbers.
-func csvText(s string) string {
-	if s != "" && strings.IndexByte("=+-@\t\r", s[0]) >= 0 {
-		return "'" + s
-	}
-	return s
-}
-
 // labelText writes the name of a label or metric in PromQL's notation, by which others
 // than the usual ones stand in quotes.
 func labelText(name string) string {

@@ -63,7 +63,7 @@ func TestCSVHasNoFormulas(t *testing.T) {
 		Points: []Point{{Time: start, Value: -1.5}},
 	}}}
 	var b strings.Builder
-	if err := WriteCSV(&b, a); err != nil {
+	if err := WriteCSV(&b, a, false); err != nil {
 		t.Fatal(err)
 	}
 	rows, err := csv.NewReader(strings.NewReader(b.String())).ReadAll()
@@ -72,7 +72,7 @@ func TestCSVHasNoFormulas(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", rows, err, want)
 	}
 	b.Reset()
-	if err := WriteCSV(&b, Answer{Kind: "string", Text: "=1"}); err != nil || b.String() != "value\n'=1\n" {
+	if err := WriteCSV(&b, Answer{Kind: "string", Text: "=1"}, false); err != nil || b.String() != "value\n'=1\n" {
 		t.Errorf("got %q, %v", b.String(), err)
 	}
 }

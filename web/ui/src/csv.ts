@@ -4,8 +4,8 @@ import type { Point, QueryData, Series } from './api'
 import { samples, series } from './data'
 import { csv } from './format'
 
-// inert marks a text that a spreadsheet would run as a formula.
-const inert = (text: string) => (/^[=+\-@\t\r]/.test(text) ? `'${text}` : text)
+// mark marks a text that a spreadsheet would run as a formula, or that looks marked (internal/csvtext).
+const mark = (text: string) => (/^'*[=+\-@\t\r]/.test(text) ? `'${text}` : text)
 
 // goNumber uses an exponent of at least two digits for very small and very large values.
 function goNumber(text: string): string {
@@ -15,8 +15,9 @@ function goNumber(text: string): string {
 }
 
 // toCSV writes a row for each point: the time in UTC, a column for each label, the value.
-// Several expressions get a column that tells them apart.
-export function toCSV(answers: { expr: string; data: QueryData }[]): string {
+// Several expressions get a column that tells them apart. With exact no text is marked.
+export function toCSV(answers: { expr: string; data: QueryData }[], exact = false): string {
+  const inert = (text: string) => (exact ? text : mark(text))
   if (answers.every((a) => a.data.resultType === 'string')) return csv([['value'], ...answers.map((a) => [inert((a.data.result as Point)[1])])])
   const listed = (data: QueryData): Series[] => (data.resultType === 'scalar' ? [{ metric: {}, value: data.result as Point }] : series(data))
   const names = [...new Set(answers.flatMap((a) => listed(a.data).flatMap((s) => Object.keys(s.metric))))]

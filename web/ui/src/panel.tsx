@@ -78,7 +78,7 @@ export function PanelView(p: Props) {
       ))}
       <div class="toolbar slim">
         <Options panel={panel} answers={answers} onChange={onChange} />
-        {answers.length > 0 && <button type="button" title="All values as a file" onClick={() => void exportCSV(answers).then(() => setExportError(undefined), setExportError)}>CSV</button>}
+        {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
         {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
       </div>
       <Problem error={exportError} />
@@ -94,9 +94,9 @@ export function PanelView(p: Props) {
 const canSplit = (a: Answer) => !a.earlier && series(a.data).length > 0 && (a.at === undefined || a.data.resultType === 'vector')
 
 // exportCSV asks again for answers of which the page has only the first series.
-async function exportCSV(answers: Answer[]) {
+async function exportCSV(answers: Answer[], exact: boolean) {
   const whole = await Promise.all(answers.map((a) => (series(a.data).length < seriesMax ? a : ask(a, undefined, 0))))
-  download('varve.csv', 'text/csv', toCSV(whole))
+  download('varve.csv', 'text/csv', toCSV(whole, exact))
 }
 
 interface ExpressionProps { text: string; tag: string; label: string; error?: Error; onChange(text: string): void; onRun(): void; onCancel?: () => void; onClose?: () => void }

@@ -53,5 +53,7 @@ describe('tables', () => {
     const data: QueryData = { resultType: 'vector', result: [{ metric: { a: '1' }, histogram: [1.5, { count: '2', sum: '3' }] }] }
     expect(toCSV([{ expr: 'x', data }, { expr: '-y', data: { resultType: 'scalar', result: [0, '-1'] } }]))
       .toBe('time,expression,a,value\n1970-01-01T00:00:01.500Z,x,1,"histogram(count 2, sum 3)"\n1970-01-01T00:00:00.000Z,\'-y,,-1\n')
+    const text = (value: string) => [{ expr: 'x', data: { resultType: 'string' as const, result: [0, value] as [number, string] } }]
+    expect([toCSV(text("'=1")), toCSV(text('=1'), true)]).toEqual(["value\n''=1\n", 'value\n=1\n'])
   })
 })
