@@ -214,7 +214,7 @@ func newAdmin(n *Node, c config.Config, db *tsdb.DB, store *pebblekv.Store) *adm
 // writeRoutes are the routes that bring samples.
 func writeRoutes(writes *ingest.Handler) (all []route) {
 	for _, r := range writes.Routes() {
-		one := route{methods: r.Methods, path: r.Path, handle: r.Handle, scope: auth.Write, reword: r.Reword}
+		one := route{methods: r.Methods, path: r.Path, handle: r.Handle, scope: auth.Write, reword: r.Reword, foreign: true}
 		if r.Public {
 			one.scope = auth.Public
 		}
@@ -227,7 +227,7 @@ func writeRoutes(writes *ingest.Handler) (all []route) {
 func dataRoutes(operate *admin, reads *api.API, queries *courtesy) []route {
 	all := operate.routes()
 	for _, r := range reads.Routes() {
-		one := route{methods: r.Methods, path: r.Path, handle: queries.query(r.Handle), scope: auth.Read}
+		one := route{methods: r.Methods, path: r.Path, handle: queries.query(r.Handle), scope: auth.Read, accepts: r.Accepts()}
 		if r.Admin {
 			one.scope, one.handle = auth.Admin, operate.guard(r.Handle)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )
@@ -69,10 +70,11 @@ func (b *backups) newJob(n *Node, o opened) *backup.Job {
 
 func (b *backups) routes() []route {
 	const snapshots = "/api/v1/admin/backup/snapshots"
+	source := strict.Parameters("stale damaged")
 	return []route{
 		{methods: get, path: "/api/v1/status/backup", handle: b.tell, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: post, path: "/api/v1/admin/backup", handle: b.backUpNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: post, path: snapshots, handle: b.loans.lend, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
+		{methods: post, path: "/api/v1/admin/backup", handle: b.backUpNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
+		{methods: post, path: snapshots, handle: b.loans.lend, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
 		{methods: []string{fasthttp.MethodPut}, path: snapshots + "/{name}", handle: b.loans.renew, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 		{methods: []string{fasthttp.MethodDelete}, path: snapshots + "/{name}", handle: b.loans.takeBack, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 	}

@@ -40,7 +40,7 @@ func (v *values) attachDocuments(_ context.Context, p *parts) error {
 		return nil
 	})
 	for _, r := range door.Routes() {
-		served := route{methods: r.Methods, path: r.Path, handle: v.read(r.Handle), scope: auth.Read, shared: true}
+		served := route{methods: r.Methods, path: r.Path, handle: v.read(r.Handle), scope: auth.Read, shared: true, accepts: r.Accepts}
 		if strings.HasSuffix(r.Path, "/_watch") {
 			served.handle = v.readHere(r.Handle)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/hot"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/policy"
@@ -44,7 +45,7 @@ func (v *values) attachHot(_ context.Context, p *parts) error {
 		Name: "varve_kv_rate_limited_total", Help: "HTTP requests refused because of a keyspace's rate or client_rate.",
 	})
 	n.registry.MustRegister(hotCollector{v, cache})
-	p.routes = append(p.routes, route{methods: get, path: "/kv/hot", handle: v.tellHotKeys, scope: auth.Read, shared: true, bodyBytesMax: bodyless})
+	p.routes = append(p.routes, route{methods: get, path: "/kv/hot", handle: v.tellHotKeys, scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("limit keyspace")})
 	return nil
 }
 

@@ -151,6 +151,10 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	if r.bodyBytesMax > 0 && !readBody(ctx, r) {
 		return
 	}
+	if err := r.understand(ctx); err != nil {
+		refuse(ctx, r, &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()})
+		return
+	}
 	r.handle(ctx)
 }
 

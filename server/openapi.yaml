@@ -9,8 +9,10 @@ info:
   license: {name: Apache-2.0, url: https://www.apache.org/licenses/LICENSE-2.0}
   description: |
     Everything is served at the root, under /prometheus, and under the route prefix.
-    Parameters of POST stand in the address or in a form in the body. Paths with GET
-    answer HEAD too, those for browsers of other origins OPTIONS.
+    Paths with GET answer HEAD too, those for browsers of other origins OPTIONS.
+    Queries and deletions of series take the parameters of POST in the address or in a form.
+    Varve's own routes answer 400 to unknown parameters and fields, to empty conditions and to
+    Content-Range. All take stale, and any parameter that begins with _.
 servers: [{url: http://127.0.0.1:7480}]
 security: [{}, {basic: []}, {bearer: []}]
 tags:
@@ -181,6 +183,12 @@ paths:
         - {$ref: '#/components/parameters/end'}
         - {name: step, in: query, schema: {type: string}, description: Makes it a range query.}
         - {name: execute, in: query, schema: {type: boolean}}
+        - {$ref: '#/components/parameters/timeout'}
+        - {$ref: '#/components/parameters/lookback'}
+        - {$ref: '#/components/parameters/stats'}
+        - {name: nocache, in: query, schema: {type: boolean}}
+        - {name: limit, in: query, schema: {type: integer}, description: As in a query; it does not change the plan.}
+        - {name: histograms, in: query, schema: {type: string, enum: [exact]}, description: As in a query; it does not change the plan.}
         - {$ref: '#/components/parameters/executor'}
         - {$ref: '#/components/parameters/resolution'}
       responses: &object
@@ -487,6 +495,7 @@ paths:
         - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Series selectors; all series by default., example: [up]}
         - {name: label, in: query, schema: {type: string}, description: Lists only the pairs of this label., example: job}
         - {name: sort, in: query, schema: {type: string, enum: [bytes, series, samples]}, example: bytes}
+        - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/limit'}
       responses: *object
   /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
@@ -672,6 +681,7 @@ paths:
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
+        - {$ref: '#/components/parameters/timeout'}
       responses: *object
     post: *deletionPreview
   /api/v1/admin/retention/dry_run:
@@ -707,7 +717,7 @@ paths:
     put:
       tags: [keyspaces]
       summary: Stores a value
-      description: A declared keyspace streams a body above 1 MiB, up to its value_max, and keeps the Content-Type.
+      description: A declared keyspace streams a body above 1 MiB, up to its value_max, and keeps the Content-Type. Other keyspaces drop it, and say so in the header Varve-Warning.
       x-example: 'curl -X PUT -d soup ''http://127.0.0.1:7480/kv/v1/kitchen/special?ttl=8h'''
       parameters:
         - {$ref: '#/components/parameters/ifMatch'}
@@ -730,7 +740,7 @@ paths:
       x-example: 'curl ''http://127.0.0.1:7480/kv/v1/kitchen?prefix=menu/&limit=10'''
       parameters:
         - {name: prefix, in: query, schema: {type: string}}
-        - {name: after, in: query, schema: {type: string}, description: Only keys above it.}
+        - {name: after, in: query, schema: {type: string}, description: 'Only keys above it: a key, or the next of the page before.'}
         - {name: limit, in: query, schema: {type: integer, default: 100}}
         - {name: values, in: query, schema: {type: boolean, default: true}}
       responses: {'200': {description: Rows; next is the after of the next page., content: {application/json: {schema: {type: object}, example: {rows: [{key: a, value: '1', etag: '"5d"'}], next: a}}}}}
@@ -801,7 +811,7 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/kv/topics'
       parameters:
         - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
-        - {name: after, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}, description: 'A name, or the next of the page before.'}
       responses:
         '200': {description: Topics; next is the after of the next page., content: {application/json: {schema: {type: object}, example: {topics: [{name: orders, length: 1, groups: []}]}}}}
         '429': {$ref: '#/components/responses/Later'}
@@ -1075,7 +1085,7 @@ paths:
       tags: [keyspaces]
       summary: 'Streams documents as JSON lines, a JSON array or CSV'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_export?format=csv'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, puts no apostrophe before text that looks like a formula.'}]
       responses: {'200': {description: 'The file.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1089,7 +1099,7 @@ paths:
       tags: [keyspaces]
       summary: 'Stores JSON lines, a JSON array or CSV of any size'
       x-example: 'curl http://127.0.0.1:7480/kv/docs/users/_import --data-binary ''{"_id":2,"city":"Boston"}'''
-      parameters: [{name: format, in: query, schema: {type: string}}, {name: mode, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: decimal, in: query, schema: {type: string}}, {name: types, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: charset, in: query, schema: {type: string}}]
+      parameters: [{name: format, in: query, schema: {type: string}}, {name: mode, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: decimal, in: query, schema: {type: string}}, {name: types, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: charset, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, keeps an apostrophe before text that looks like a formula.'}]
       requestBody: {description: 'The file, which may be compressed.', content: {application/json: {schema: {}}}}
       responses: {'200': {description: 'All documents are stored.'}, '400': {description: 'Some are not; errors names their lines.'}}
     get:

@@ -36,7 +36,8 @@ type operation struct {
 		Name, In string
 		Ref      string `yaml:"$ref"`
 	}
-	Responses map[string]any
+	RequestBody map[string]any `yaml:"requestBody"`
+	Responses   map[string]any
 }
 
 func readDescription(t *testing.T, text []byte) (description, []operation) {

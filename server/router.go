@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/auth"
 )
 
@@ -33,6 +34,13 @@ type route struct {
 	// reword turns the answer to a request that did not reach the handler, which is in
 	// ctx with these words, into one that the route's clients understand; it may be nil.
 	reword func(ctx *fasthttp.RequestCtx, words string)
+	// accepts names the parameters and conditions of the route; all others are refused.
+	accepts strict.Rule
+	// acceptsBy takes the place of accepts where the path has several meanings; it may be nil.
+	acceptsBy func(*fasthttp.RequestCtx) strict.Rule
+	// foreign marks pages and the routes of other products, which take any parameter.
+	// newTable sets it for foreignPaths.
+	foreign bool
 }
 
 // table finds the route of a request.
@@ -47,6 +55,7 @@ func newTable(routes []route, fallback fasthttp.RequestHandler) *table {
 	t := &table{exact: map[string][]*route{}, fallback: fallback}
 	for i := range routes {
 		r := &routes[i]
+		r.foreign = r.foreign || isForeign(r.path)
 		if strings.ContainsAny(r.path, "{*") {
 			t.patterns = append(t.patterns, r)
 		} else {

@@ -44,7 +44,7 @@ func (n *Node) ownRoutes() []route {
 	}
 	routes = append(routes, n.alertmanagerProbes()...)
 	for _, path := range n.front.pages.Paths() {
-		routes = append(routes, route{methods: get, path: path, handle: n.front.pages.Handle, scope: auth.Read})
+		routes = append(routes, route{methods: get, path: path, handle: n.front.pages.Handle, scope: auth.Read, foreign: true})
 	}
 	if c.Web.EnablePprof {
 		routes = append(routes,

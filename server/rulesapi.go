@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
@@ -21,13 +22,14 @@ func (r *ruling) routes() []route {
 	const all = "/config/v1/rules"
 	const namespace, group = all + "/{namespace}", all + "/{namespace}/{group}"
 	remove := []string{fasthttp.MethodDelete}
+	conditions := strict.Rule{}.WithConditions()
 	return []route{
 		{methods: get, path: all, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
 		{methods: get, path: namespace, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
 		{methods: get, path: group, handle: r.getGroup, scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: post, path: namespace, handle: editRules(r.putGroup), scope: auth.Write, bodyBytesMax: definition.GroupBytesMax},
-		{methods: remove, path: namespace, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless},
-		{methods: remove, path: group, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless},
+		{methods: post, path: namespace, handle: editRules(r.putGroup), scope: auth.Write, bodyBytesMax: definition.GroupBytesMax, accepts: conditions},
+		{methods: remove, path: namespace, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless, accepts: conditions},
+		{methods: remove, path: group, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless, accepts: conditions},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/pubsub"
 	topicsapi "github.com/varve-db/varve/kv/pubsub/api"
 	"github.com/varve-db/varve/kv/space"
@@ -30,11 +31,11 @@ func (v *values) attachTopics(_ context.Context, p *parts) error {
 		Restored: v.origin.Time(),
 	})
 	door := topicsapi.New(broker, v.streams, topicsapi.Options{
-		MessageBytesMax: int(v.config.Topics.MessageBytesMax), Memory: memory, Relay: v.common.relayToLeader(),
+		MessageBytesMax: int(v.config.Topics.MessageBytesMax), Memory: memory, Relay: v.common.relayToLeader(), OldNodes: v.common.hasOldNodes,
 		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Log: v.node.log, Registerer: v.node.registry,
 	})
 	for _, r := range door.Routes() {
-		one := route{methods: []string{r.Method}, path: r.Path, handle: r.Handle, scope: auth.Read, shared: true}
+		one := route{methods: []string{r.Method}, path: r.Path, handle: r.Handle, scope: auth.Read, shared: true, accepts: strict.Parameters(r.Parameters)}
 		if !r.Relays {
 			one.handle = v.lead(r.Handle)
 		}

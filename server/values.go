@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
 	kvapi "github.com/varve-db/varve/kv/api"
 	"github.com/varve-db/varve/kv/policy"
 	"github.com/varve-db/varve/kv/txn"
@@ -48,7 +49,7 @@ func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *value
 	v.options = kvapi.Options{
 		WriteWait: o.common.writeWait(), Now: n.options.Now, Log: n.log, Registerer: n.registry,
 		Memory: shared, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
-		Transactions: v.transactions, Policies: v.policies, Streams: v.streams,
+		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: o.common.hasOldNodes,
 	}
 	return v
 }
@@ -79,11 +80,11 @@ func (v *values) attach(ctx context.Context, p *parts, believed func() time.Time
 func (v *values) routes() []route {
 	s := v.spaces
 	return []route{
-		{methods: get, path: "/kv/v1/*", handle: v.guard(v.readKeys()), scope: auth.Read, shared: true},
-		{methods: kvChanges, path: "/kv/v1/*", handle: v.guard(v.lead(s.Handle)), scope: auth.Write, shared: true},
+		{methods: get, path: "/kv/v1/*", handle: v.guard(v.readKeys()), scope: auth.Read, shared: true, acceptsBy: kvapi.Accepts},
+		{methods: kvChanges, path: "/kv/v1/*", handle: v.guard(v.lead(s.Handle)), scope: auth.Write, shared: true, acceptsBy: kvapi.Accepts},
 		{methods: post, path: "/kv/txn", handle: v.lead(s.HandleTransaction), scope: auth.Write, shared: true},
-		{methods: get, path: "/kv/watch/{name}", handle: v.readHere(s.HandleWatch), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: get, path: "/kv/spaces", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
+		{methods: get, path: "/kv/watch/{name}", handle: v.readHere(s.HandleWatch), scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("prefix after")},
+		{methods: get, path: "/kv/spaces", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("after")},
 		{methods: get, path: "/kv/spaces/{name}", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
 		{methods: []string{fasthttp.MethodDelete, fasthttp.MethodPut}, path: "/kv/spaces/{name}", handle: v.lead(s.HandleSpaces), scope: auth.Admin, shared: true},
 	}

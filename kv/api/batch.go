@@ -1,18 +1,15 @@
 package api
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/record"
 )
 
@@ -26,7 +23,8 @@ import (
 //
 // All conditions are checked against the state before the batch. If one fails,
 // the answer is 412 and nothing is written; else all is written at once. A key
-// may be written by one operation only. The answer has a result per operation:
+// may be written by one operation only. A value that is no string is stored as its JSON.
+// The answer has a result per operation:
 //
 //	{"results":[{"etag":"\"...\""},{"etag":"\"...\""},{"existed":true},{"existed":true}]}
 type batchRequest struct {
@@ -34,19 +32,20 @@ type batchRequest struct {
 }
 
 type operation struct {
-	Op          string  `json:"op"`
-	Key         *string `json:"key"`
-	Key64       *string `json:"key64"`
-	Value       *string `json:"value"`
-	Value64     *string `json:"value64"`
-	TTL         string  `json:"ttl"`
-	ContentType string  `json:"content_type"`
-	IfMatch     string  `json:"if_match"`
-	IfNoneMatch string  `json:"if_none_match"`
+	Op          string       `json:"op"`
+	Key         *string      `json:"key"`
+	Key64       *string      `json:"key64"`
+	Value       *strict.Text `json:"value"`
+	Value64     *string      `json:"value64"`
+	TTL         *string      `json:"ttl"`
+	ContentType string       `json:"content_type"`
+	IfMatch     *string      `json:"if_match"`
+	IfNoneMatch *string      `json:"if_none_match"`
 }
 
 type batchAnswer struct {
 	Results []resultAnswer `json:"results"`
+	Warning string         `json:"warning,omitempty"`
 }
 
 type resultAnswer struct {
@@ -61,6 +60,9 @@ const (
 )
 
 func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
+	if err := checkNoTTLHeader(ctx); err != nil {
+		return err
+	}
 	held, err := h.hold(ctx, h.options.BatchBytesMax)
 	if err != nil {
 		return err
@@ -74,6 +76,7 @@ func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
 	if err != nil {
 		return err
 	}
+	warning := h.dropTypes(operations)
 	did, err := h.writeBatch(t.policy.Engine, operations)
 	if err != nil {
 		return err
@@ -86,7 +89,7 @@ func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
 			results[i].Existed = &did[i].Existed
 		}
 	}
-	text, err := encodeJSON(batchAnswer{results})
+	text, err := encodeJSON(batchAnswer{results, warning})
 	if err != nil {
 		return fmt.Errorf("write batch: %w", err)
 	}
@@ -100,13 +103,8 @@ func decodeStrictly(body []byte, request any) error {
 	if !utf8.Valid(body) {
 		return badRequest("the batch is not UTF-8: send other bytes as key64 and value64")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(request); err != nil {
+	if err := strict.Decode(body, request); err != nil {
 		return badRequest("the batch is not understood: %v", err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return badRequest("the batch goes on after its end")
 	}
 	return nil
 }
@@ -152,19 +150,13 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 	if err != nil {
 		return s, err
 	}
-	match, err := parseTags("if_match", o.IfMatch)
-	if err != nil {
+	if s.If, err = o.condition(); err != nil {
 		return s, err
 	}
-	noneMatch, err := parseTags("if_none_match", o.IfNoneMatch)
-	if err != nil {
-		return s, err
-	}
-	s.If = conditionOf(match, noneMatch)
 	switch o.Op {
 	case opPut:
 		s.Action = record.Put
-		if s.Value, err = bytesOf("value", o.Value, o.Value64); err != nil {
+		if s.Value, err = bytesOf("value", (*string)(o.Value), o.Value64); err != nil {
 			return s, err
 		}
 		if len(s.Value) > h.valueBytesMax(t) {
@@ -174,16 +166,16 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 		if len(o.ContentType) > record.ContentTypeBytesMax || strings.ContainsFunc(o.ContentType, unicode.IsControl) {
 			return s, badRequest("content_type has up to %d printable bytes", record.ContentTypeBytesMax)
 		}
-		if t.declared {
-			s.ContentType = o.ContentType
+		s.ContentType = o.ContentType
+		if o.TTL != nil {
+			s.Lifetime, err = parseTTL(*o.TTL)
 		}
-		s.Lifetime, err = parseTTL(o.TTL)
 		return s, err
 	case opDelete, opCheck:
-		if o.Value != nil || o.Value64 != nil || o.TTL != "" {
-			return s, badRequest("only put has a value and a ttl")
+		if err := o.checkNoValue(); err != nil {
+			return s, err
 		}
-		if o.Op == opCheck && !match.Set && !noneMatch.Set {
+		if o.Op == opCheck && !s.If.Match.Set && !s.If.NoneMatch.Set {
 			return s, badRequest("check has neither if_match nor if_none_match")
 		}
 		if o.Op == opDelete {
@@ -192,6 +184,24 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 		return s, nil
 	}
 	return s, badRequest("op is %q, not put, delete or check", clip(o.Op))
+}
+
+func (o operation) checkNoValue() error {
+	if o.Value != nil || o.Value64 != nil || o.TTL != nil {
+		return badRequest("only put has a value and a ttl")
+	}
+	if o.ContentType != "" {
+		return badRequest("only put has a content_type")
+	}
+	return nil
+}
+
+// checkNoTTLHeader refuses the lifetime of a single key on a batch, whose keys would never expire.
+func checkNoTTLHeader(ctx *fasthttp.RequestCtx) error {
+	if len(ctx.Request.Header.PeekAll(headerTTL)) > 0 {
+		return badRequest("a batch takes no %s: give each put a ttl", headerTTL)
+	}
+	return nil
 }
 
 // bytesOf returns what a field says as text or as base64.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/record"
 )
 
@@ -20,6 +21,27 @@ func headerCondition(ctx *fasthttp.RequestCtx) (record.Condition, error) {
 	}
 	noneMatch, err := parseTags(fasthttp.HeaderIfNoneMatch, text(fasthttp.HeaderIfNoneMatch))
 	return conditionOf(match, noneMatch), err
+}
+
+// condition reads if_match and if_none_match. Null is the same as a field that is left out.
+func (o operation) condition() (record.Condition, error) {
+	match, err := fieldTags("if_match", o.IfMatch)
+	if err != nil {
+		return record.Condition{}, err
+	}
+	noneMatch, err := fieldTags("if_none_match", o.IfNoneMatch)
+	return conditionOf(match, noneMatch), err
+}
+
+func fieldTags(name string, text *string) (record.Tags, error) {
+	if text == nil {
+		return record.Tags{}, nil
+	}
+	tags, err := parseTags(name, *text)
+	if err == nil && !tags.Set {
+		err = badRequest("%v", strict.EmptyCondition(name))
+	}
+	return tags, err
 }
 
 const weakPrefix = "W/"

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/policy"
 	"github.com/varve-db/varve/kv/record"
@@ -60,6 +61,9 @@ type Options struct {
 	Admit func(ctx *fasthttp.RequestCtx, space string) (retryAfter time.Duration)
 	// Large keeps large values; nil: there are none.
 	Large LargeValues
+	// OldNodes reports whether the cluster may have a node that takes every after for a key.
+	// Pages then have a next that it can read. It may be nil.
+	OldNodes func() bool
 }
 
 func (o Options) withDefaults() Options {
@@ -132,6 +136,25 @@ func (h *Handler) Sweep(ctx context.Context, now time.Time, max int) (record.Swe
 
 // Handle answers a request below /kv/v1/.
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.route) }
+
+var (
+	listRule = strict.Parameters("prefix after limit values")
+	putRule  = strict.Parameters("ttl").WithConditions()
+)
+
+// Accepts returns what Handle understands of a request. The server refuses the rest.
+func Accepts(ctx *fasthttp.RequestCtx) strict.Rule {
+	hasKey := bytes.IndexByte(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte(pathPrefix)), '/') >= 0
+	switch {
+	case hasKey && ctx.IsPut():
+		return putRule
+	case hasKey:
+		return strict.Rule{}.WithConditions()
+	case ctx.IsGet() || ctx.IsHead():
+		return listRule
+	}
+	return strict.Rule{}
+}
 
 func (h *Handler) serve(ctx *fasthttp.RequestCtx, route func(*fasthttp.RequestCtx) error) {
 	start := h.options.Now()

@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/blob"
 	"github.com/varve-db/varve/kv/record"
 )
@@ -18,7 +19,7 @@ import (
 // A page of rows answers GET /kv/v1/{keyspace}, with the query's parameters
 //
 //	prefix  only keys that begin with it
-//	after   only keys above it
+//	after   only keys above it: a key, or a next
 //	limit   at most so many rows: 100 if absent
 //	values  false leaves values and tags out
 //
@@ -27,8 +28,8 @@ import (
 //	{"rows":[{"key":"a","value":"1","etag":"\"...\"","expires":"..."}],"next":"a"}
 //
 // Text that is not UTF-8 is sent as key64 or value64 instead, in base64. While
-// there may be more rows, next is the value of after for the next page, already
-// percent-encoded; pages may be shorter than the limit before that. A page shows
+// there may be more rows, next is the value of after for the next page, pasted
+// or encoded; pages may be shorter than the limit before that. A page shows
 // one moment. A large value has size in place of value. omitted counts the keys that the page
 // passes and cannot show, such as the hashes of a Redis database.
 const pageRows = 100
@@ -79,7 +80,7 @@ type pageRequest struct {
 }
 
 func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
-	r := pageRequest{prefix: args.Peek("prefix"), after: args.Peek("after"), limit: pageRows, values: true}
+	r := pageRequest{prefix: args.Peek("prefix"), after: strict.After(args.Peek("after")), limit: pageRows, values: true}
 	if len(r.prefix) > keyBytesMax || len(r.after) > keyBytesMax {
 		return r, badRequest("prefix and after have at most %d bytes", keyBytesMax)
 	}
@@ -141,7 +142,11 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 		page.Rows = append(page.Rows, row)
 		return len(page.Rows) < request.limit && size < h.options.PageBytesMax, nil
 	})
-	page.Next = escape(next)
+	if len(next) > 0 && h.options.OldNodes != nil && h.options.OldNodes() {
+		page.Next = escape(next)
+	} else {
+		page.Next = strict.Next(next)
+	}
 	return page, err
 }
 

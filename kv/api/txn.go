@@ -31,6 +31,11 @@ type txnOperation struct {
 	Prefix64 *string `json:"prefix64"`
 }
 
+type txnAnswer struct {
+	Results []txnResult `json:"results"`
+	Warning string      `json:"warning,omitempty"`
+}
+
 type txnResult struct {
 	rowAnswer
 	Existed *bool       `json:"existed,omitempty"`
@@ -49,6 +54,9 @@ const (
 func (h *Handler) HandleTransaction(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.transaction) }
 
 func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
+	if err := checkNoTTLHeader(ctx); err != nil {
+		return err
+	}
 	held, err := h.hold(ctx, h.options.BatchBytesMax)
 	if err != nil {
 		return err
@@ -79,6 +87,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 		charged = bytes
 		return nil
 	}
+	warning := h.dropTypes(batch)
 	did, err := h.writeBatch(engine, batch)
 	if err != nil {
 		return err
@@ -87,7 +96,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	for i, o := range batch.Operations() {
 		results[i] = resultFor(o.Action, did[i])
 	}
-	return answerJSON(ctx, fasthttp.StatusOK, map[string]any{"results": results})
+	return answerJSON(ctx, fasthttp.StatusOK, txnAnswer{results, warning})
 }
 
 // admit counts a transaction as one request to each of its keyspaces.
@@ -195,15 +204,10 @@ func prefixOperation(o txnOperation, t target) (s record.Operation, err error) {
 
 // readCondition returns the condition of an operation that writes nothing.
 func (o txnOperation) readCondition() (record.Condition, error) {
-	if o.Value != nil || o.Value64 != nil || o.TTL != "" {
-		return record.Condition{}, badRequest("only put has a value and a ttl")
-	}
-	match, err := parseTags("if_match", o.IfMatch)
-	if err != nil {
+	if err := o.checkNoValue(); err != nil {
 		return record.Condition{}, err
 	}
-	noneMatch, err := parseTags("if_none_match", o.IfNoneMatch)
-	return conditionOf(match, noneMatch), err
+	return o.condition()
 }
 
 func resultFor(action record.Action, did record.Result) (r txnResult) {

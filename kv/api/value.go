@@ -4,17 +4,20 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/kv/policy"
 	"github.com/varve-db/varve/kv/record"
 )
 
 const (
 	headerTTL     = "Varve-TTL"
 	headerExpires = "Varve-Expires"
+	headerWarning = "Varve-Warning"
 )
 
 func (h *Handler) get(ctx *fasthttp.RequestCtx, t target) error {
@@ -96,17 +99,50 @@ func setContentType(ctx *fasthttp.RequestCtx, stored string) {
 	}
 }
 
-// contentType returns the type to store with a request's body. That of a form is what curl
-// sends when it is told none.
+// namesType reports whether a content type says anything. That of a form is what curl sends
+// when it is told none.
+func namesType[T string | []byte](sent T) bool {
+	return len(sent) > 0 && string(sent) != untyped && string(sent) != "application/x-www-form-urlencoded"
+}
+
+// contentType returns the type to store with a request's body.
 func contentType(ctx *fasthttp.RequestCtx) (string, error) {
-	switch sent := string(ctx.Request.Header.ContentType()); {
+	switch sent := ctx.Request.Header.ContentType(); {
 	case len(sent) > record.ContentTypeBytesMax:
 		return "", badRequest("Content-Type has %d bytes, more than %d", len(sent), record.ContentTypeBytesMax)
-	case sent == untyped, sent == "application/x-www-form-urlencoded":
-		return "", nil
-	default:
-		return sent, nil
+	case namesType(sent):
+		return string(sent), nil
 	}
+	return "", nil
+}
+
+const typeDropped = "the content type is not stored: only a declared keyspace keeps it, and no Redis database"
+
+func (t target) keepsTypes() bool {
+	if !t.declared {
+		return false
+	}
+	_, database := policy.Database(t.space.Name())
+	return !database
+}
+
+// dropTypes removes the content types that their keyspaces do not keep, and returns a warning
+// if there were any.
+func (h *Handler) dropTypes(b *record.Batch) (warning string) {
+	for i := range b.Operations() {
+		o := &b.Operations()[i]
+		if o.ContentType == "" {
+			continue
+		}
+		if t := (target{space: o.Space}); h.findPolicy(&t) == nil && t.keepsTypes() {
+			continue
+		}
+		if warning == "" && o.ContentType != untyped {
+			warning = fmt.Sprintf("operation %d: %s", i, typeDropped)
+		}
+		o.ContentType = ""
+	}
+	return warning
 }
 
 func (h *Handler) put(ctx *fasthttp.RequestCtx, t target) error {
@@ -114,16 +150,12 @@ func (h *Handler) put(ctx *fasthttp.RequestCtx, t target) error {
 	if err != nil {
 		return err
 	}
-	ttl := string(ctx.QueryArgs().Peek("ttl"))
-	if ttl == "" {
-		ttl = string(ctx.Request.Header.Peek(headerTTL))
-	}
-	lifetime, err := parseTTL(ttl)
+	lifetime, err := requestTTL(ctx)
 	if err != nil {
 		return err
 	}
 	o := &record.Operation{Action: record.Put, Space: t.space, Key: t.key, If: wanted, Lifetime: lifetime}
-	if t.declared {
+	if t.keepsTypes() {
 		if o.ContentType, err = contentType(ctx); err != nil {
 			return err
 		}
@@ -137,6 +169,9 @@ func (h *Handler) put(ctx *fasthttp.RequestCtx, t target) error {
 		return err
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderETag, did.Tag)
+	if !t.keepsTypes() && namesType(ctx.Request.Header.ContentType()) {
+		ctx.Response.Header.Set(headerWarning, typeDropped)
+	}
 	if did.Existed {
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	} else {
@@ -173,11 +208,18 @@ func (h *Handler) delete(ctx *fasthttp.RequestCtx, t target) error {
 // ttlMax keeps expiries far from the end of the clock.
 const ttlMax = 100 * 365 * 24 * time.Hour
 
-// parseTTL reads a lifetime; empty text is none.
-func parseTTL(text string) (time.Duration, error) {
-	if text == "" {
-		return 0, nil
+// requestTTL returns the lifetime that a PUT names, or 0. The parameter wins over the header.
+func requestTTL(ctx *fasthttp.RequestCtx) (time.Duration, error) {
+	if args := ctx.QueryArgs(); args.Has("ttl") {
+		return parseTTL(string(args.Peek("ttl")))
 	}
+	if given := ctx.Request.Header.PeekAll(headerTTL); len(given) > 0 {
+		return parseTTL(string(given[0]))
+	}
+	return 0, nil
+}
+
+func parseTTL(text string) (time.Duration, error) {
 	if text == "never" {
 		return record.Forever, nil
 	}

@@ -32,6 +32,9 @@ type deletionReacher interface {
 
 // previewDeletion takes the parameters of deleteSeries and changes nothing.
 func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
+	if err := previewRule.CheckForm(c.params.values); err != nil {
+		return answer{}, badData(err)
+	}
 	l, err := a.parseDeletion(c.params)
 	if err != nil {
 		return answer{}, err

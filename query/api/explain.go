@@ -11,6 +11,9 @@ import (
 // queryExplain says how a query would be answered: with the parameters of an
 // instant query, or those of a range query if there is a step.
 func (a *API) queryExplain(ctx context.Context, c *call) (answer, error) {
+	if err := explainRule.CheckForm(c.params.values); err != nil {
+		return answer{}, badData(err)
+	}
 	request, err := a.explainRequest(c)
 	if err != nil {
 		return answer{}, err

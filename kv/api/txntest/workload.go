@@ -102,7 +102,9 @@ func (w *Workload) Step(random *rand.Rand, post Post) {
 func (w *Workload) commitOperations(t *transaction, list int, tag string) (ops []operation) {
 	appends := slices.Contains(t.appends, list)
 	check := t.address("check", list)
-	if check["if_match"] = tag; tag == "" {
+	if tag != "" {
+		check["if_match"] = tag
+	} else {
 		check["if_none_match"] = "*"
 	}
 	if appends || isPrefix(list) && !w.SkipPrefixChecks || !isPrefix(list) && !w.SkipKeyChecks {

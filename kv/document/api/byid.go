@@ -106,7 +106,7 @@ func (c *call) condition() (cond document.Condition, err error) {
 }
 
 func (c *call) get() error {
-	p := c.parameters("projection", value.Missing)
+	p := c.parameters(value.Missing)
 	projection := p.spec("projection", 0)
 	id, err := c.id(value.Missing)
 	if err = cmp.Or(p.err, err); err != nil {
@@ -137,7 +137,7 @@ type written struct {
 
 func (c *call) put() error {
 	cond, err := c.condition()
-	if err = cmp.Or(err, c.parameters("", value.Missing).err); err != nil {
+	if err = cmp.Or(err, c.parameters(value.Missing).err); err != nil {
 		return err
 	}
 	body, err := c.body()
@@ -180,7 +180,7 @@ func checkStorable(v value.Value) error {
 
 func (c *call) patch() error {
 	cond, err := c.condition()
-	p := c.parameters("arrayFilters upsert projection", value.Missing)
+	p := c.parameters(value.Missing)
 	w := document.Write{If: cond, Return: document.After, ArrayFilters: p.documents("arrayFilters"), Upsert: p.flag("upsert"), Projection: p.spec("projection", 0)}
 	if err = cmp.Or(err, p.err); err != nil {
 		return err
@@ -230,7 +230,7 @@ func checkOperators(update value.Value) error {
 func (c *call) remove() error {
 	cond, err := c.condition()
 	id, wrongID := c.id(value.Missing)
-	if err = cmp.Or(err, wrongID, c.parameters("", value.Missing).err); err != nil {
+	if err = cmp.Or(err, wrongID, c.parameters(value.Missing).err); err != nil {
 		return err
 	}
 	ctx, cancel := c.writing()

@@ -86,7 +86,7 @@ func (c *call) info() error {
 }
 
 func (c *call) create() error {
-	if p := c.request(""); p.err != nil {
+	if p := c.request(); p.err != nil {
 		return badRequest("", "PUT without an id creates an empty collection and takes nothing; POST inserts a document")
 	}
 	c.http.SetStatusCode(fasthttp.StatusCreated)
@@ -95,7 +95,7 @@ func (c *call) create() error {
 
 // drop refuses parameters: whoever sends a filter does not mean the whole collection.
 func (c *call) drop() error {
-	if p := c.request(""); p.err != nil {
+	if p := c.request(); p.err != nil {
 		return badRequest("", "DELETE without an id drops the whole collection and takes nothing; POST _delete takes a filter")
 	}
 	c.http.SetStatusCode(fasthttp.StatusNoContent)
@@ -103,7 +103,7 @@ func (c *call) drop() error {
 }
 
 func (c *call) rename() error {
-	p := c.request("to replace")
+	p := c.request()
 	p.require("to", "it is the new name")
 	to, err := c.fullName(p.text("to"))
 	replace := p.flag("replace")
@@ -124,7 +124,7 @@ func (c *call) indexes() error {
 
 // createIndexes takes one specification or an array. It waits for the build unless wait is false.
 func (c *call) createIndexes() error {
-	p := c.parameters("wait", value.Missing)
+	p := c.parameters(value.Missing)
 	wait := p.flag("wait") || p.values["wait"].Type == value.TypeMissing
 	body, err := c.body()
 	if err = cmp.Or(p.err, err); err != nil {
@@ -191,7 +191,7 @@ func (c *call) schemas() error {
 }
 
 func (c *call) setSchema() error {
-	p := c.request("schema validator action level migration version")
+	p := c.request()
 	s := document.Schema{
 		Validator: p.document("validator"), Migration: p.documents("migration"), Version: uint32(min(p.count("version"), math.MaxUint32)),
 		Warn: p.choice("action", "error", "warn") == "warn", Moderate: p.choice("level", "strict", "moderate") == "moderate",

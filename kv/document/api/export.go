@@ -14,14 +14,14 @@ import (
 const headerDocuments = "Varve-Documents"
 
 func (c *call) export() error {
-	p := c.request(queryParameters + " format fields delimiter canonical")
+	p := c.request()
 	q, options, format := p.query(), p.bulkOptions(), p.text("format")
 	write := extjson.Append
 	if p.flag("canonical") {
 		write = extjson.AppendCanonical
 	}
-	if format != "csv" && (options.Fields != nil || options.Delimiter != 0) {
-		p.fail(badRequest("format", "fields and delimiter belong to csv; JSON takes a projection"))
+	if format != "csv" && (options.Fields != nil || options.Delimiter != 0 || options.Exact) {
+		p.fail(badRequest("format", "fields, delimiter and exact belong to csv; JSON takes a projection"))
 	}
 	if p.err != nil {
 		return p.err
@@ -63,7 +63,7 @@ func (c *call) tableLayout(q document.Query, o bulk.Options) (layout, error) {
 			return layout{}, err
 		}
 	}
-	table := bulk.NewTable(o.Fields, cmp.Or(o.Delimiter, ','))
+	table := bulk.NewTable(o.Fields, cmp.Or(o.Delimiter, ','), o.Exact)
 	return layout{contentType: "text/csv; charset=utf-8", head: table.Header(), write: table.AppendRow}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/document"
 )
@@ -75,6 +76,8 @@ type Route struct {
 	Methods []string
 	Path    string
 	Handle  fasthttp.RequestHandler
+	// Accepts names the parameters. The server refuses others in the URL, the handler in the body.
+	Accepts strict.Rule
 	// Writes says that the caller must be allowed to write.
 	Writes bool
 	// AtLeader says that the leader of a cluster has to serve it.
@@ -100,43 +103,50 @@ func New(store *document.Store, o Options) *Handler {
 // Routes lists the paths. The first that fits a request serves it.
 func (h *Handler) Routes() []Route {
 	const base = "/kv/docs/{collection}"
-	read := func(methods, path string, serve func(*call) error) Route {
-		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve)}
+	read := func(methods, path string, serve func(*call) error, parameters string) Route {
+		accepts := strict.Parameters(parameters)
+		if strings.HasSuffix(path, "{id}") {
+			accepts = accepts.WithConditions()
+		}
+		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve, accepts.Names()), Accepts: accepts}
 	}
-	write := func(methods, path string, serve func(*call) error) Route {
-		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve), Writes: true, AtLeader: true}
+	write := func(methods, path string, serve func(*call) error, parameters string) Route {
+		r := read(methods, path, serve, parameters)
+		r.Writes = true
+		r.AtLeader = true
+		return r
 	}
-	progress := read("GET", base+"/_import", (*call).importProgress)
+	progress := read("GET", base+"/_import", (*call).importProgress, "")
 	progress.AtLeader = true
 	return []Route{
-		read("GET", "/kv/docs", (*call).overview),
-		read("GET", base, (*call).find),
-		write("POST", base, (*call).insert),
-		write("PUT", base, (*call).create),
-		write("DELETE", base, (*call).drop),
-		read("GET", base+"/_info", (*call).info),
-		write("POST", base+"/_rename", (*call).rename),
-		read("GET POST", base+"/_find", (*call).find),
-		read("GET POST", base+"/_count", (*call).count),
-		read("GET POST", base+"/_distinct", (*call).distinct),
-		read("GET POST", base+"/_aggregate", (*call).aggregate),
-		read("GET POST", base+"/_explain", (*call).explain),
-		write("POST", base+"/_update", (*call).update),
-		write("POST", base+"/_delete", (*call).delete),
-		read("GET", base+"/_indexes", (*call).indexes),
-		write("POST", base+"/_indexes", (*call).createIndexes),
-		write("DELETE", base+"/_indexes/{index}", (*call).dropIndex),
-		read("GET", base+"/_verify", (*call).verify),
-		read("GET", base+"/_schema", (*call).schemas),
-		write("PUT", base+"/_schema", (*call).setSchema),
-		read("GET", base+"/_watch", (*call).watch),
-		write("POST", base+"/_import", (*call).importDocuments),
+		read("GET", "/kv/docs", (*call).overview, "database"),
+		read("GET", base, (*call).find, queryParameters+" cursor"),
+		write("POST", base, (*call).insert, ""),
+		write("PUT", base, (*call).create, ""),
+		write("DELETE", base, (*call).drop, ""),
+		read("GET", base+"/_info", (*call).info, ""),
+		write("POST", base+"/_rename", (*call).rename, "to replace"),
+		read("GET POST", base+"/_find", (*call).find, queryParameters+" cursor"),
+		read("GET POST", base+"/_count", (*call).count, "filter skip limit hint"),
+		read("GET POST", base+"/_distinct", (*call).distinct, "field filter"),
+		read("GET POST", base+"/_aggregate", (*call).aggregate, "pipeline hint"),
+		read("GET POST", base+"/_explain", (*call).explain, queryParameters+" pipeline"),
+		write("POST", base+"/_update", (*call).update, "filter update replacement arrayFilters many upsert sort hint return projection"),
+		write("POST", base+"/_delete", (*call).delete, "filter many sort hint return projection"),
+		read("GET", base+"/_indexes", (*call).indexes, ""),
+		write("POST", base+"/_indexes", (*call).createIndexes, "wait"),
+		write("DELETE", base+"/_indexes/{index}", (*call).dropIndex, ""),
+		read("GET", base+"/_verify", (*call).verify, ""),
+		read("GET", base+"/_schema", (*call).schemas, ""),
+		write("PUT", base+"/_schema", (*call).setSchema, "schema validator action level migration version"),
+		read("GET", base+"/_watch", (*call).watch, "after filter lookup"),
+		write("POST", base+"/_import", (*call).importDocuments, "format mode delimiter decimal types fields charset exact"),
 		progress,
-		read("GET POST", base+"/_export", (*call).export),
-		read("GET", base+"/{id}", (*call).get),
-		write("PUT", base+"/{id}", (*call).put),
-		write("PATCH", base+"/{id}", (*call).patch),
-		write("DELETE", base+"/{id}", (*call).remove),
+		read("GET POST", base+"/_export", (*call).export, queryParameters+" format fields delimiter canonical exact"),
+		read("GET", base+"/{id}", (*call).get, "projection"),
+		write("PUT", base+"/{id}", (*call).put, ""),
+		write("PATCH", base+"/{id}", (*call).patch, "arrayFilters upsert projection"),
+		write("DELETE", base+"/{id}", (*call).remove, ""),
 	}
 }
 
@@ -159,16 +169,17 @@ type call struct {
 	http    *fasthttp.RequestCtx
 	ctx     context.Context // ends after Options.Timeout
 	name    string          // database.collection
+	known   []string        // parameters
 	account *memory.Account
 	place   chan struct{} // where it holds one, or nil
 	wrote   bool          // something may have been written
 }
 
-func (h *Handler) handler(serve func(*call) error) fasthttp.RequestHandler {
+func (h *Handler) handler(serve func(*call) error, known []string) fasthttp.RequestHandler {
 	return func(request *fasthttp.RequestCtx) {
 		ctx, cancel := context.WithTimeout(h.life, h.options.Timeout)
 		defer cancel()
-		c := &call{Handler: h, http: request, ctx: ctx, account: h.memory.Open(h.life.Done())}
+		c := &call{Handler: h, http: request, ctx: ctx, known: known, account: h.memory.Open(h.life.Done())}
 		defer c.release()
 		var err error
 		if name, ok := request.UserValue("collection").(string); ok {

@@ -54,7 +54,7 @@ func (c *call) importProgress() error {
 }
 
 func (c *call) importDocuments() error {
-	p := c.parameters("format mode delimiter decimal types fields charset", value.Missing)
+	p := c.parameters(value.Missing)
 	options, upsert := p.bulkOptions(), p.choice("mode", "insert", "upsert") == "upsert"
 	options.Take = c.account.Take
 	if err := cmp.Or(p.err, c.account.Take(4*batchBytes)); err != nil {
@@ -96,7 +96,7 @@ func (c *call) importDocuments() error {
 func (p *parameters) bulkOptions() bulk.Options {
 	o := bulk.Options{
 		Fields: p.list("fields"), Types: map[string]string{}, DecimalMark: p.choice("decimal", "point", "comma"),
-		Windows1252: p.choice("charset", "utf-8", "windows-1252") == "windows-1252",
+		Windows1252: p.choice("charset", "utf-8", "windows-1252") == "windows-1252", Exact: p.flag("exact"),
 	}
 	switch format := p.choice("format", "jsonl", "json", "csv"); {
 	case format == "csv":

@@ -45,7 +45,7 @@ type activity struct {
 }
 
 func (c *call) overview() error {
-	p := c.parameters("database", value.Missing)
+	p := c.parameters(value.Missing)
 	database := p.text("database")
 	if p.err != nil {
 		return p.err

@@ -40,7 +40,7 @@ func (c *call) open(q document.Query, places chan struct{}) (*document.Cursor, e
 }
 
 func (c *call) find() error {
-	p := c.request(queryParameters + " cursor")
+	p := c.request()
 	q := p.query()
 	size := cmp.Or(q.Limit, pageDocuments)
 	if size > pageDocumentsMax {
@@ -91,7 +91,7 @@ func (c *call) project(doc, spec bson.Raw) (bson.Raw, error) {
 }
 
 func (c *call) count() error {
-	p := c.request("filter skip limit hint")
+	p := c.request()
 	q := p.query()
 	if p.err != nil {
 		return p.err
@@ -104,7 +104,7 @@ func (c *call) count() error {
 }
 
 func (c *call) distinct() error {
-	p := c.request("field filter")
+	p := c.request()
 	p.require("field", "it names the path whose values are wanted")
 	path, filter := p.text("field"), p.document("filter")
 	if err := cmp.Or(p.err, c.hold(c.queryPlaces)); err != nil {
@@ -123,7 +123,7 @@ func (c *call) distinct() error {
 }
 
 // pipelineRequest is request for a body that may also be the array of stages itself.
-func (c *call) pipelineRequest(names string) *parameters {
+func (c *call) pipelineRequest() *parameters {
 	body, err := c.body()
 	if err != nil {
 		return &parameters{err: err}
@@ -131,11 +131,11 @@ func (c *call) pipelineRequest(names string) *parameters {
 	if body.Type == value.TypeArray {
 		body = value.Field("pipeline", body)
 	}
-	return c.parameters(names, body)
+	return c.parameters(body)
 }
 
 func (c *call) aggregate() error {
-	p := c.pipelineRequest("pipeline hint")
+	p := c.pipelineRequest()
 	p.require("pipeline", "it is an array of stages")
 	stages := p.documents("pipeline")
 	if err := cmp.Or(p.err, c.hold(c.streamPlaces)); err != nil {
@@ -151,7 +151,7 @@ func (c *call) aggregate() error {
 }
 
 func (c *call) explain() error {
-	p := c.pipelineRequest(queryParameters + " pipeline")
+	p := c.pipelineRequest()
 	q, stages := p.query(), p.documents("pipeline")
 	_, isPipeline := p.values["pipeline"]
 	if isPipeline && (q.Filter != nil || q.Sort != nil || q.Projection != nil || q.Skip+q.Limit != 0) {

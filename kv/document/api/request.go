@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/document/extjson"
 	"github.com/varve-db/varve/kv/document/value"
 )
@@ -125,19 +126,19 @@ func readFull(r io.Reader, p []byte) (n int, err error) {
 	return n, err
 }
 
-// request reads the named parameters from the URL and from a body that is a document.
-func (c *call) request(names string) *parameters {
+// request reads the parameters from the URL and from a body that is a document.
+func (c *call) request() *parameters {
 	body, err := c.body()
 	if err != nil {
 		return &parameters{err: err}
 	}
-	return c.parameters(names, body)
+	return c.parameters(body)
 }
 
-// parameters joins the URL's parameters and the fields of body, which may be Missing. Others than names are refused.
-func (c *call) parameters(names string, body value.Value) *parameters {
+// parameters joins the URL's parameters and the fields of body, which may be Missing. Unknown ones are refused.
+func (c *call) parameters(body value.Value) *parameters {
 	p := &parameters{values: map[string]value.Value{}}
-	known := slices.AppendSeq(make([]string, 0, 12), strings.FieldsSeq(names))
+	known := c.known
 	if body.Type != value.TypeDocument && body.Type != value.TypeMissing {
 		p.fail(badRequest("", "the body must be a document with the fields %s", strings.Join(known, ", ")))
 		return p
@@ -150,7 +151,7 @@ func (c *call) parameters(names string, body value.Value) *parameters {
 		var v value.Value
 		var err error
 		switch {
-		case name == "stale": // the cluster's
+		case strict.Exempt(name):
 			continue
 		case !utf8.Valid(text):
 			err = badRequest("", "is not UTF-8")

@@ -22,7 +22,7 @@ const (
 
 // watch prefers Last-Event-ID to after: a browser that reconnects repeats its first address.
 func (c *call) watch() error {
-	p := c.parameters("after filter lookup", value.Missing)
+	p := c.parameters(value.Missing)
 	options := document.WatchOptions{
 		After: cmp.Or(string(c.http.Request.Header.Peek("Last-Event-ID")), p.text("after")), StartAfter: true, Lookup: p.flag("lookup"),
 	}

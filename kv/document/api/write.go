@@ -33,7 +33,7 @@ func appendFault(list []fault, f fault, err error) []fault {
 // insert takes one document, or an array of which each succeeds or fails by itself.
 func (c *call) insert() error {
 	body, err := c.body()
-	if err = cmp.Or(err, c.parameters("", value.Missing).err); err != nil {
+	if err = cmp.Or(err, c.parameters(value.Missing).err); err != nil {
 		return err
 	}
 	if body.Type == value.TypeArray {
@@ -99,7 +99,7 @@ func (c *call) insertMany(items []value.Value) error {
 }
 
 func (c *call) update() error {
-	p := c.request("filter update replacement arrayFilters many upsert sort hint return projection")
+	p := c.request()
 	w := p.write()
 	w.ArrayFilters, w.Upsert = p.documents("arrayFilters"), p.flag("upsert")
 	spec := p.values["update"]
@@ -118,7 +118,7 @@ func (c *call) update() error {
 }
 
 func (c *call) delete() error {
-	p := c.request("filter many sort hint return projection")
+	p := c.request()
 	w := p.write()
 	if w.Delete = true; w.Return == document.After {
 		p.fail(badRequest("return", "takes only before in a deletion"))

@@ -71,6 +71,21 @@ var files = []struct {
 		want: `{"a":"1","b":{"$numberDecimal":"1.10"}} !3`},
 	{name: "no header", text: "1,a\n2,b\n", want: "STOP", says: "fields="},
 	{name: "named", text: "1,\xe9,b\n", options: Options{Fields: []string{"n", "t.0", "t.1"}, Windows1252: true}, want: `{"n":1,"t":["é","b"]}`},
+	{name: "mongoexport", text: "_id,n\nObjectId(65f0c0ffee0ddba11ca7f00d),1\n", want: `{"_id":{"$oid":"65f0c0ffee0ddba11ca7f00d"},"n":1}`},
+	{name: "declared ids", text: "a\nObjectId(65f0c0ffee0ddba11ca7f00d)\n65f0c0ffee0ddba11ca7f00e\nObjectId(1)\n", options: Options{Types: map[string]string{"a": "objectId"}},
+		want: `{"a":{"$oid":"65f0c0ffee0ddba11ca7f00d"}} {"a":{"$oid":"65f0c0ffee0ddba11ca7f00e"}} !4`},
+	{name: "no value", text: "n,grade\n1,1\n2,-\n3,none\n4,NA\n5,\n", want: `{"n":1,"grade":1} {"n":2} {"n":3} {"n":4} {"n":5}`,
+		says: `the column grade has 3 cells, such as "-" in line 3, taken for no value`},
+	{name: "NaN", text: "p\n1.5\n2.5\nNaN\n", want: `{"p":"1.5"} {"p":"2.5"} {"p":"NaN"}`, says: `kept as text because of "NaN"`},
+	{name: "prices", text: "p\n$1.50\n2.50 €\n", want: `{"p":"$1.50"} {"p":"2.50 €"}`, says: `without a currency or a percent sign, not as "$1.50"`},
+	{name: "few numbers", text: "p\na\nb\n7\n", want: `{"p":"a"} {"p":"b"} {"p":"7"}`, says: `1 cell, such as "7" in line 4, kept as text`},
+	{name: "many digits", text: "p\n0.1234567890123456789\n", want: `{"p":0.12345678901234568}`, says: "types=p:decimal"},
+	{name: "short rows", text: "a,b,c\n1,2,3\n1,2\n1,2\n", want: `{"a":1,"b":2,"c":3} {"a":1,"b":2} {"a":1,"b":2}`, says: "2 rows, the first in line 3"},
+	{name: "marked", text: "'=x\n'-5\n'tis\n", want: `{"=x":"-5"} {"=x":"'tis"}`, says: "stored without the '"},
+	{name: "exact", text: "'=x\n'-5\n", options: Options{Exact: true}, want: `{"'=x":"'-5"}`},
+	{name: "one name above data", text: "Name,,\nAda,36,x\nBob,41,y\nCy,,\n", want: `!2 !3 {"Name":"Cy"}`, says: "has no name in the header"},
+	{name: "one name above text", text: "name,,\nAda,a,x\nBob,b,y\n", want: `!2 !3`, says: "has no name in the header"},
+	{name: "title above names", text: "report,,\nname,2025,2026\nAda,1,2\n", want: `{"name":"Ada","2025":1,"2026":2}`, says: "title"},
 	{name: "same name", text: "a,a\n1,2\n", want: "STOP", says: "both named"},
 }
 
@@ -123,10 +138,46 @@ func TestTableIsReadBack(t *testing.T) {
 			t.Fatal("too many paths")
 		}
 	}
-	table := NewTable(paths.List(), ',')
+	table := NewTable(paths.List(), ',', false)
 	text := table.AppendRow(table.AppendRow([]byte(table.Header()), docs[0]), docs[1])
 	if got, messages := read(t, strings.NewReader(string(text)), Options{}); got != strings.Join(lines, " ") {
 		t.Errorf("%s\nis read as %s\n%s", text, got, messages)
+	}
+}
+
+func TestExportAndImportChangeNoStringInSilence(t *testing.T) {
+	for _, text := range []string{
+		"=1+1", "'=1", "@SUM(1)", "+49 30", "-5", "-", "\tx", "NA", "", " ", "10001", " 7 ", "1,5", "1e3", ".5", "true", "2026-03-01",
+		"[1]", `{"a":1}`, "ObjectId(65f0c0ffee0ddba11ca7f00d)", "plain",
+	} {
+		var fields value.Builder
+		fields.Add("n", value.Int(-1))
+		fields.Add("=s", value.String(text))
+		doc := fields.Document()
+		for _, exact := range []bool{false, true} {
+			table := NewTable([]string{"n", "=s"}, ',', exact)
+			file := string(table.AppendRow([]byte(table.Header()), doc))
+			got, notes := read(t, strings.NewReader(file), Options{Exact: exact})
+			if got != string(extjson.Append(nil, doc)) && !strings.Contains(notes, "the column =s has 1 cell") {
+				t.Errorf("%q is read as %s, with the notes %q", file, got, notes)
+			}
+			cell, found := strings.CutPrefix(file, "n,'=s\n-1,")
+			if !exact && (!found || strings.IndexAny(strings.Trim(cell, `"`), "=+-@\t") == 0) || exact && !strings.HasPrefix(file, "n,=s\n") {
+				t.Errorf("with exact=%t the file is %q", exact, file)
+			}
+		}
+	}
+}
+
+func TestNotesCountWhatTheyLeaveOut(t *testing.T) {
+	var header strings.Builder
+	const columns = talliesMax + 5
+	for i := range columns {
+		fmt.Fprintf(&header, ",c%d", i)
+	}
+	text := "n" + header.String() + "\n1" + strings.Repeat(",1", columns) + strings.Repeat("\n1"+strings.Repeat(",NA", columns), 30)
+	if _, notes := read(t, strings.NewReader(text), Options{}); !strings.Contains(notes, "c0 has 30 cells") || !strings.HasSuffix(notes, "5 more notes on 150 cells are left out") {
+		t.Error(notes)
 	}
 }
 

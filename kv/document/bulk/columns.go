@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/varve-db/varve/internal/csvtext"
 	"github.com/varve-db/varve/kv/document/expr"
 	"github.com/varve-db/varve/kv/document/extjson"
 	"github.com/varve-db/varve/kv/document/value"
@@ -22,6 +23,8 @@ type Column struct {
 
 	declared bool
 	comma    bool // is the decimal mark
+	exact    bool
+	changes  [changeKinds]tally
 }
 
 // absentWords say that there is no value, in a column that is not text.
@@ -35,7 +38,11 @@ var (
 	spacedThousands = regexp.MustCompile(`^-?[1-9]\d{0,2}([\x{a0}\x{202f}\x{2009}'’]\d{3})+([.,]\d+)?$|^-?[1-9]\d{0,2}( \d{3})+[.,]\d+$`)
 	digitCode       = regexp.MustCompile(`^[-+\d ()/.,]+$`)
 	otherDate       = regexp.MustCompile(`^(\d{1,4}[-./]\d{1,2}[-./]\d{1,4}|\d{1,2}[ -]\pL{3,9}[ -]\d{2,4}|\pL{3,9} \d{1,2}, \d{4})\b`)
-	isoDate         = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ]\d\d:\d\d.*)?$`)
+	amount          = regexp.MustCompile(`^[-+(]?((\pL{0,2}\p{Sc}|[A-Z]{3}[ \x{a0}])[ \x{a0}]?-?\d[\d.,' ]*|\d[\d.,' \x{a0}\x{202f}]*(\p{Sc}|%|[ \x{a0}][A-Z]{3}))\)?$`)
+	// Years and days are usual names of columns.
+	periodName = regexp.MustCompile(`^(19|20)\d\d(-\d\d-\d\d)?$`)
+	fieldName  = regexp.MustCompile(`^[a-z_][a-z0-9_.]*$`)
+	isoDate    = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ]\d\d:\d\d.*)?$`)
 )
 
 // declareColumns gives each named column the first type that fits most of its cells in the sample.
@@ -46,6 +53,10 @@ func (r *tableReader) declareColumns() error {
 			r.columns = append(r.columns, nil)
 			continue
 		}
+		if plain, marked := csvtext.Unmark(name); marked && !r.options.Exact && r.options.Fields == nil {
+			r.notes.add("the column %.80s is named %.80s; exact=true keeps the '", name, plain)
+			name = plain
+		}
 		if err := r.shape.insert(name, i); err != nil {
 			return err
 		}
@@ -55,7 +66,7 @@ func (r *tableReader) declareColumns() error {
 				cells = append(cells, strings.TrimSpace(row.cells[i]))
 			}
 		}
-		c := &Column{Name: name, Type: r.options.Types[name]}
+		c := &Column{Name: name, Type: r.options.Types[name], exact: r.options.Exact}
 		c.declared = c.Type != ""
 		if err := c.findType(cells, r.options); err != nil {
 			return err
@@ -80,9 +91,11 @@ func (r *tableReader) declareColumns() error {
 // explainText tells of a column that stays text though it looks like something else.
 func (r *tableReader) explainText(c *Column, cells []string) {
 	if most(cells, otherDate.MatchString) {
-		r.note("the column %s is kept as text: dates are read as 2026-03-01 or 2026-03-01T12:00:00Z, not as %.40q", c.Name, cells[0])
-	} else if odd := slices.IndexFunc(cells, func(cell string) bool { return !isNumber(cell) }); odd >= 0 && most(cells, isNumber) {
-		r.note("the column %s is kept as text because of %.40q", c.Name, cells[odd])
+		r.notes.add("the column %s is kept as text: dates are read as 2026-03-01 or 2026-03-01T12:00:00Z, not as %.40q", c.Name, cells[0])
+	} else if i := slices.IndexFunc(cells, amount.MatchString); i >= 0 && most(cells, func(cell string) bool { return amount.MatchString(cell) || isNumber(cell) }) {
+		r.notes.add("the column %s is kept as text: numbers are read without a currency or a percent sign, not as %.40q", c.Name, cells[i])
+	} else if odd := slices.DeleteFunc(slices.Clone(cells), isNumber); len(odd) > 0 && 2*len(odd) <= len(cells) {
+		r.notes.add("the column %s is kept as text because of %.40q", c.Name, odd[0])
 	}
 }
 
@@ -105,6 +118,20 @@ func isAbsent(cell string) bool {
 
 func isNumber(cell string) bool {
 	return normalNumber(cell, false) != "" || normalNumber(cell, true) != ""
+}
+
+// looksTyped reports whether a column of cells like this one would not be text.
+func looksTyped(cell string) bool {
+	cell = strings.TrimSpace(cell)
+	switch {
+	case cell == "":
+		return false
+	case cell[0] == '{' || cell[0] == '[' || strings.HasPrefix(cell, objectIDStart):
+		return (&Column{Type: "json"}).convert(cell).Type != value.TypeMissing
+	case strings.IndexByte("0123456789-.,", cell[0]) >= 0 || strings.HasPrefix(cell, "\u2212"):
+		return isNumber(cell) || isoDate.MatchString(cell)
+	}
+	return strings.EqualFold(cell, "true") || strings.EqualFold(cell, "false")
 }
 
 func (c *Column) findType(cells []string, o Options) error {
@@ -165,8 +192,16 @@ func normalNumber(cell string, comma bool) string {
 }
 
 // parse returns the value of a cell, which is Missing if it is empty. A cell that does not fit
-// a declared type is an error; one that does not fit a found type stays text, and misfit is called.
-func (c *Column) parse(cell string, misfit func()) (value.Value, error) {
+// a declared type is an error; one that does not fit a found type stays text. parse counts the
+// cells that it drops or may read differently than their author meant.
+func (c *Column) parse(cell string, line int64, quoted bool) (value.Value, error) {
+	if text, marked := csvtext.Unmark(cell); marked && !c.exact {
+		c.changes[unmarked].count(line, cell)
+		if !c.declared || c.Type == "string" {
+			return value.String(text), nil
+		}
+		cell = text
+	}
 	trimmed := strings.TrimSpace(cell)
 	if c.Type == "any" && !isAbsent(trimmed) { // the sample had no value
 		if err := c.findType([]string{trimmed}, Options{DecimalMark: map[bool]string{true: "comma"}[c.comma]}); err != nil {
@@ -174,21 +209,46 @@ func (c *Column) parse(cell string, misfit func()) (value.Value, error) {
 		}
 	}
 	switch {
-	case cell == "":
+	case cell == "" && !quoted:
 		return value.Missing, nil
-	case c.Type == "string" || c.Type == "any":
+	case cell != "" && (c.Type == "string" || c.Type == "any"):
+		if !c.declared && looksTyped(trimmed) {
+			c.changes[keptAsText].count(line, cell)
+		}
 		return value.String(cell), nil
 	case isAbsent(trimmed):
+		c.changes[dropped].count(line, cell)
 		return value.Missing, nil
 	}
-	if v := c.convert(trimmed); v.Type != value.TypeMissing {
-		return v, nil
+	v := c.convert(trimmed)
+	switch {
+	case v.Type == value.TypeMissing && c.declared:
+		return v, value.Errorf(value.ConversionFailure, c.Name, "%.40q is no %s", cell, c.Type)
+	case v.Type == value.TypeMissing:
+		c.changes[misfit].count(line, cell)
+		return value.String(cell), nil
+	case c.Type == "number" && v.Type == value.TypeDouble && significantDigits(trimmed) > doubleDigitsMax:
+		c.changes[rounded].count(line, cell)
+	case quoted && !c.declared:
+		c.changes[retyped].count(line, cell)
 	}
-	if c.declared {
-		return value.Missing, value.Errorf(value.ConversionFailure, c.Name, "%.40q is no %s", cell, c.Type)
+	return v, nil
+}
+
+// doubleDigitsMax is how many digits it takes to write any double.
+const doubleDigitsMax = 17
+
+// significantDigits counts from the first digit of a number that is not 0 to the last.
+func significantDigits(number string) (n int) {
+	if exponent := strings.IndexAny(number, "eE"); exponent >= 0 {
+		number = number[:exponent]
 	}
-	misfit()
-	return value.String(cell), nil
+	for _, r := range strings.TrimFunc(number, func(r rune) bool { return r < '1' || r > '9' }) {
+		if '0' <= r && r <= '9' {
+			n++
+		}
+	}
+	return n
 }
 
 // convert returns Missing if a cell is not of the column's type.
@@ -210,12 +270,30 @@ func (c *Column) convert(cell string) (v value.Value) {
 			v, _ = expr.Convert(value.String(cell), value.TypeDate)
 		}
 	case "json":
-		if c.declared || cell[0] == '{' || cell[0] == '[' || strings.HasPrefix(cell, "ObjectId(") {
+		if id := objectID(cell); id.Type != value.TypeMissing {
+			return id
+		}
+		if c.declared || cell[0] == '{' || cell[0] == '[' || strings.HasPrefix(cell, objectIDStart) {
 			v, _ = extjson.Parse([]byte(cell))
+		}
+	case "objectId":
+		if v = objectID(cell); v.Type == value.TypeMissing {
+			v, _ = expr.Convert(value.String(cell), value.TypeObjectID)
 		}
 	default:
 		to, _ := value.ParseType(value.String(c.Type))
 		v, _ = expr.Convert(value.String(cmp.Or(normalNumber(cell, c.comma), cell)), to)
+	}
+	return v
+}
+
+const objectIDStart = "ObjectId("
+
+// objectID reads ObjectId(...), with quotes as Varve writes it or without as mongoexport does.
+// It returns Missing for any other cell.
+func objectID(cell string) (v value.Value) {
+	if digits, ok := strings.CutPrefix(cell, objectIDStart); ok && strings.HasSuffix(digits, ")") {
+		v, _ = expr.Convert(value.String(strings.Trim(digits[:len(digits)-1], `"'`)), value.TypeObjectID)
 	}
 	return v
 }

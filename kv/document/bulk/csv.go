@@ -21,7 +21,6 @@ const (
 	// The first rows decide the types of the columns.
 	sampleRows  = 1000
 	sampleBytes = 4 << 20
-	notesMax    = 20
 )
 
 // errShort means that a row goes on behind the text.
@@ -29,9 +28,10 @@ var errShort = errors.New("a quote is not closed")
 
 // row is a record of a table, or why it is none.
 type row struct {
-	cells []string
-	line  int64
-	err   error
+	cells  []string
+	quoted []bool // by cell; it ends with the last one in quotes
+	line   int64
+	err    error
 }
 
 // tableReader reads CSV. It splits rows itself: encoding/csv cannot go back to
@@ -44,7 +44,7 @@ type tableReader struct {
 	shape   *shape
 	width   int   // of the header; 0 before it is known
 	sample  []row // read, and not yet returned
-	notes   []string
+	notes   notes
 }
 
 func openTable(w *window, o Options) (*tableReader, error) {
@@ -94,13 +94,13 @@ func detectDelimiter(text []byte) byte {
 	for _, delimiter := range []byte("\t;,|") {
 		rowsByWidth := map[int]int{}
 		for rest, n := text, 0; len(rest) > 0 && n < 50; n++ {
-			cells, end, err := splitRow(rest, delimiter, true)
+			split, end, err := splitRow(rest, delimiter, true)
 			if err != nil {
 				line, _, _ := bytes.Cut(rest, []byte("\n"))
 				end = min(len(line)+1, len(rest))
 			}
 			rest = rest[end:]
-			width := len(cells)
+			width := len(split.cells)
 			if rowsByWidth[width]++; width > 1 && (rowsByWidth[width] > bestRows || rowsByWidth[width] == bestRows && width > bestWidth) {
 				best, bestRows, bestWidth = delimiter, rowsByWidth[width], width
 			}
@@ -131,8 +131,11 @@ func (r *tableReader) findHeader() error {
 	if start < 0 || 2*several < len(r.sample)-start-1 || several < 2 && start > 0 {
 		start = 0
 	}
+	if start > 0 && lacksNames(r.sample[start-1:]) {
+		start--
+	}
 	for _, title := range r.sample[:start] {
-		r.note("line %d is taken for a title and left out", title.line)
+		r.notes.add("line %d is taken for a title and left out", title.line)
 	}
 	header := r.sample[start]
 	switch {
@@ -146,21 +149,28 @@ func (r *tableReader) findHeader() error {
 	return nil
 }
 
+// lacksNames tells a header with one name, such as "name,,", from a title. It stands right above
+// a row that looks like data, or is written like a field and is not followed by a better header.
+func lacksNames(rows []row) bool {
+	first, second := rows[0], rows[1]
+	if len(first.cells) != len(second.cells) || first.line+1 != second.line {
+		return false
+	}
+	if slices.ContainsFunc(second.cells, func(cell string) bool { return looksTyped(cell) && !periodName.MatchString(cell) }) {
+		return true
+	}
+	return fieldName.MatchString(strings.Join(first.cells, "")) && !slices.ContainsFunc(rows[2:], func(below row) bool {
+		return slices.ContainsFunc(below.cells, looksTyped)
+	})
+}
+
 func (r *tableReader) repeatsHeader(row row) bool {
 	repeats := r.options.Fields == nil && len(r.header) > 1 && slices.Equal(row.cells, r.header)
 	if repeats {
-		r.note("line %d repeats the header and is left out", row.line)
+		r.notes.add("line %d repeats the header and is left out", row.line)
 	}
 	return repeats
 }
-
-func (r *tableReader) note(format string, args ...any) {
-	if len(r.notes) < notesMax {
-		r.notes = append(r.notes, fmt.Sprintf(format, args...))
-	}
-}
-
-func (r *tableReader) Notes() []string { return r.notes }
 
 func (r *tableReader) Columns() (columns []Column) {
 	for _, c := range r.columns {
@@ -193,11 +203,9 @@ func (r *tableReader) document(next row) (bson.Raw, error) {
 		var err error
 		switch {
 		case i < len(r.columns) && r.columns[i] != nil:
-			values[i], err = r.columns[i].parse(cell, func() {
-				r.note("line %d: %.40q does not fit the %s column %s and is kept as text", next.line, cell, r.columns[i].Type, r.columns[i].Name)
-			})
+			values[i], err = r.columns[i].parse(cell, next.line, i < len(next.quoted) && next.quoted[i])
 		case strings.TrimSpace(cell) != "":
-			err = malformed("cell %d, %.40q, has no name in the header; put cells with %q in quotes", i+1, cell, r.options.Delimiter)
+			err = malformed("cell %d, %.40q, has no name in the header; name its column, or put cells with %q in quotes", i+1, cell, r.options.Delimiter)
 		}
 		if err != nil {
 			return nil, err
@@ -207,7 +215,7 @@ func (r *tableReader) document(next row) (bson.Raw, error) {
 		if len(next.cells) == 1 {
 			return nil, malformed("the row has one cell, but the header has %d", len(r.columns))
 		}
-		r.note("line %d has %d of %d cells; the others count as empty", next.line, len(next.cells), len(r.columns))
+		r.notes.shortRows.count(next.line, "")
 	}
 	v, err := r.shape.build(values)
 	if err == nil && v.Type == value.TypeMissing {
@@ -223,11 +231,11 @@ func (r *tableReader) nextRow() row {
 			r.skipLine()
 			continue
 		}
-		cells, end, err := splitRow(r.rest, r.options.Delimiter, errors.Is(r.err, io.EOF))
+		next, end, err := splitRow(r.rest, r.options.Delimiter, errors.Is(r.err, io.EOF))
 		for errors.Is(err, errShort) && r.fill() {
-			cells, end, err = splitRow(r.rest, r.options.Delimiter, errors.Is(r.err, io.EOF))
+			next, end, err = splitRow(r.rest, r.options.Delimiter, errors.Is(r.err, io.EOF))
 		}
-		next := row{cells: cells, line: r.line}
+		next.line = r.line
 		switch {
 		case errors.Is(err, errShort) && r.broken():
 			return row{line: r.line, err: r.end()}
@@ -236,7 +244,7 @@ func (r *tableReader) nextRow() row {
 			return row{line: next.line, err: malformed("%v", err)}
 		}
 		if r.advance(end); next.filled() > 0 {
-			next.err = r.decode(cells)
+			next.err = r.decode(next.cells)
 			return next
 		}
 	}
@@ -256,15 +264,17 @@ func (r *tableReader) decode(cells []string) error {
 
 // splitRow splits the first row of text. last says that no more text follows.
 // Spaces around a cell are dropped, unless they are inside its quotes.
-func splitRow(text []byte, delimiter byte, last bool) (cells []string, end int, err error) {
+func splitRow(text []byte, delimiter byte, last bool) (r row, end int, err error) {
+	var cells []string
 	blanks := strings.ReplaceAll(" \t\r", string(rune(delimiter)), "")
 	skipBlanks := func() { end = len(text) - len(bytes.TrimLeft(text[end:], blanks)) }
 	for len(cells) < columnsMax {
 		var cell string
 		if skipBlanks(); end < len(text) && text[end] == '"' {
 			if cell, end, err = unquote(text, end+1); err != nil {
-				return nil, 0, err
+				return row{}, 0, err
 			}
+			r.quoted = append(append(r.quoted, make([]bool, len(cells)-len(r.quoted))...), true)
 			skipBlanks()
 		} else {
 			from := end
@@ -273,19 +283,20 @@ func splitRow(text []byte, delimiter byte, last bool) (cells []string, end int, 
 			}
 			cell = string(bytes.TrimSpace(text[from:end]))
 		}
-		switch cells = append(cells, cell); {
+		cells = append(cells, cell)
+		switch r.cells = cells; {
 		case end == len(text) && !last:
-			return nil, 0, errShort
+			return row{}, 0, errShort
 		case end == len(text):
-			return cells, end, nil
+			return r, end, nil
 		case text[end] == '\n':
-			return cells, end + 1, nil
+			return r, end + 1, nil
 		case text[end] != delimiter:
-			return nil, 0, fmt.Errorf("a quote in cell %d is not closed, or text follows the closing one; write a quote inside quotes twice", len(cells))
+			return row{}, 0, fmt.Errorf("a quote in cell %d is not closed, or text follows the closing one; write a quote inside quotes twice", len(cells))
 		}
 		end++
 	}
-	return nil, 0, fmt.Errorf("the row has more than %d cells", columnsMax)
+	return row{}, 0, fmt.Errorf("the row has more than %d cells", columnsMax)
 }
 
 // unquote reads a cell from behind its opening quote.

@@ -40,6 +40,8 @@ type Options struct {
 	// Types gives columns one of Types, by their names.
 	Types       map[string]string
 	Windows1252 bool
+	// Exact keeps the apostrophe that an export puts before text such as =1+1.
+	Exact bool
 	// Take is asked before the reader uses more memory, if it is set.
 	Take func(bytes int64) error
 }

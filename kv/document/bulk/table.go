@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/csvtext"
 	"github.com/varve-db/varve/kv/document/extjson"
 	"github.com/varve-db/varve/kv/document/value"
 )
@@ -50,10 +51,14 @@ func cells(prefix, doc []byte, visit func(path []byte, v value.Value)) {
 type Table struct {
 	names     []string
 	delimiter byte
+	exact     bool
 }
 
-// NewTable returns a Table with a column for each dotted path.
-func NewTable(names []string, delimiter byte) *Table { return &Table{names, delimiter} }
+// NewTable returns a Table with a column for each dotted path. Unless it is exact, it marks
+// the names and strings that a spreadsheet would run as formulas.
+func NewTable(names []string, delimiter byte, exact bool) *Table {
+	return &Table{names, delimiter, exact}
+}
 
 // Header returns the first line, or nothing for a table without columns.
 func (t *Table) Header() string {
@@ -62,7 +67,7 @@ func (t *Table) Header() string {
 	}
 	var line []byte
 	for _, name := range t.names {
-		line = append(t.appendCell(line, name), t.delimiter)
+		line = append(t.appendCell(line, t.mark(name)), t.delimiter)
 	}
 	return string(line[:len(line)-1]) + "\n"
 }
@@ -74,11 +79,30 @@ func (t *Table) AppendRow(dst []byte, doc value.Value) []byte {
 			dst = append(dst, t.delimiter)
 		}
 		// A document whose fields have columns of their own is not written twice.
-		if v := lookup(doc, name); v.Type != value.TypeDocument || len(v.Data) == 5 || !t.hasBelow(name) {
+		switch v := lookup(doc, name); {
+		case v.Type == value.TypeString:
+			dst = t.appendString(dst, t.mark(value.Text(v)))
+		case v.Type != value.TypeDocument || len(v.Data) == 5 || !t.hasBelow(name):
 			dst = t.appendCell(dst, cellText(v))
 		}
 	}
 	return append(dst, '\n')
+}
+
+func (t *Table) mark(text string) string {
+	if t.exact {
+		return text
+	}
+	return csvtext.Mark(text)
+}
+
+// appendString quotes text that looks like another type or like no value. All readers get the
+// same text, and an import says so if it reads a cell in quotes as anything else.
+func (t *Table) appendString(dst []byte, text string) []byte {
+	if text == "" || looksTyped(text) {
+		return appendQuoted(dst, text)
+	}
+	return t.appendCell(dst, text)
 }
 
 func (t *Table) hasBelow(name string) bool {
@@ -110,8 +134,8 @@ func lookup(v value.Value, path string) value.Value {
 
 func cellText(v value.Value) string {
 	switch {
-	case value.IsNullish(v) || v.Type == value.TypeString:
-		return value.Text(v)
+	case value.IsNullish(v):
+		return ""
 	case v.Type == value.TypeObjectID:
 		return `ObjectId("` + hex.EncodeToString(v.Data) + `")`
 	case v.Type == value.TypeDate:
@@ -126,5 +150,9 @@ func (t *Table) appendCell(dst []byte, text string) []byte {
 	if !strings.ContainsAny(text, "\"\r\n") && strings.IndexByte(text, t.delimiter) < 0 && strings.TrimSpace(text) == text {
 		return append(dst, text...)
 	}
+	return appendQuoted(dst, text)
+}
+
+func appendQuoted(dst []byte, text string) []byte {
 	return append(append(append(dst, '"'), strings.ReplaceAll(text, `"`, `""`)...), '"')
 }

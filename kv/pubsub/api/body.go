@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/memory"
 	"github.com/varve-db/varve/kv/pubsub"
 )
@@ -80,13 +81,8 @@ func (h *Handler) decode(r *request, limit int, into any) error {
 	if !utf8.Valid(body) { // JSON would replace those bytes without a word
 		return badRequest("the body is not UTF-8: send other bytes in base64")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil {
+	if err := strict.Decode(body, into); err != nil {
 		return badRequest("the body is not the expected JSON: %.300v", err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return badRequest("more follows the JSON object of the body")
 	}
 	return nil
 }

@@ -31,6 +31,9 @@ type Options struct {
 	Relay func(ctx context.Context, request *fasthttp.RequestCtx) (*http.Response, error)
 	// Watch calls gone when the client of a long poll or a stream has left, if it is set.
 	Watch func(conn net.Conn, gone func()) (stop func())
+	// OldNodes reports whether the cluster may have a node that takes every after for a name.
+	// Lists then have a next that it can read. It may be nil.
+	OldNodes func() bool
 
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -75,6 +78,8 @@ func (h *Handler) Stop() { h.stop() }
 type Route struct {
 	Method, Path string
 	Handle       fasthttp.RequestHandler
+	// Parameters names those of the URL, separated by spaces. The server refuses others.
+	Parameters string
 	// Reads and Writes are the scopes that the caller needs.
 	Reads, Writes bool
 	// Relays says that the handler finds the leader itself. Others have to run there.
@@ -88,17 +93,17 @@ type Route struct {
 func (h *Handler) Routes() []Route {
 	const topic, group = "/kv/topics/{topic}", "/kv/topics/{topic}/groups/{group}"
 	return []Route{
-		{Method: fasthttp.MethodGet, Path: "/kv/topics", Handle: h.serve(h.list), Reads: true},
+		{Method: fasthttp.MethodGet, Path: "/kv/topics", Handle: h.serve(h.list), Parameters: "limit after", Reads: true},
 		{Method: fasthttp.MethodGet, Path: topic, Handle: h.serve(h.describe), Reads: true},
 		{Method: fasthttp.MethodPut, Path: topic, Handle: h.serve(h.configure), Writes: true},
 		{Method: fasthttp.MethodDelete, Path: topic, Handle: h.serve(h.delete), Writes: true},
 		{Method: fasthttp.MethodPost, Path: topic + "/messages", Handle: h.serve(h.publishOne), Writes: true},
 		{Method: fasthttp.MethodPost, Path: topic + "/batch", Handle: h.serve(h.publishMany), Writes: true},
-		{Method: fasthttp.MethodGet, Path: topic + "/messages", Handle: h.serve(h.read), Reads: true, Relays: true},
-		{Method: fasthttp.MethodGet, Path: group, Handle: h.serve(h.describeGroup), Reads: true},
-		{Method: fasthttp.MethodPut, Path: group, Handle: h.serve(h.createGroup), Writes: true},
+		{Method: fasthttp.MethodGet, Path: topic + "/messages", Handle: h.serve(h.read), Parameters: "limit wait after", Reads: true, Relays: true},
+		{Method: fasthttp.MethodGet, Path: group, Handle: h.serve(h.describeGroup), Parameters: "limit", Reads: true},
+		{Method: fasthttp.MethodPut, Path: group, Handle: h.serve(h.createGroup), Parameters: "after", Writes: true},
 		{Method: fasthttp.MethodDelete, Path: group, Handle: h.serve(h.deleteGroup), Writes: true},
-		{Method: fasthttp.MethodGet, Path: group + "/messages", Handle: h.serve(h.read), Reads: true, Writes: true, Relays: true},
+		{Method: fasthttp.MethodGet, Path: group + "/messages", Handle: h.serve(h.read), Parameters: "limit wait consumer", Reads: true, Writes: true, Relays: true},
 		{Method: fasthttp.MethodPost, Path: group + "/ack", Handle: h.serve(h.ack), Writes: true, Settles: true},
 		{Method: fasthttp.MethodPost, Path: group + "/nack", Handle: h.serve(h.nack), Writes: true, Settles: true},
 	}

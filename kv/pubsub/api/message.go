@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/memory"
 )
 
@@ -14,7 +15,7 @@ const dataField = "data"
 
 // content is the fields of a message as JSON. Bytes that are not UTF-8 travel in base64.
 type content struct {
-	Data   *string           `json:"data,omitempty"`
+	Data   *strict.Text      `json:"data,omitempty"`
 	Data64 []byte            `json:"data64,omitempty"`
 	Fields map[string]string `json:"fields,omitempty"`
 	// Fields64 has pairs of name and value, so that a name may repeat.
@@ -34,7 +35,7 @@ func showMessage(m memory.Message) messageAnswer {
 		_, repeated := out.Fields[name]
 		switch isData := name == dataField && !hasData; {
 		case isData && utf8.Valid(value):
-			out.Data, hasData = new(string(value)), true
+			out.Data, hasData = new(strict.Text(value)), true
 		case isData:
 			out.Data64, hasData = value, true
 		case repeated || !utf8.ValidString(name) || !utf8.Valid(value):

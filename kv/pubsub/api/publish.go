@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/memory"
 )
 
@@ -33,7 +34,7 @@ func (b *batch) UnmarshalJSON(text []byte) error {
 		}
 		var message content
 		if err := decoder.Decode(&message); err != nil {
-			return fmt.Errorf("message %d: %w", len(*b), err)
+			return fmt.Errorf("message %d: %w", len(*b), strict.Explain(err, message))
 		}
 		*b = append(*b, message)
 	}

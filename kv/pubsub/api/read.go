@@ -45,8 +45,6 @@ func (r *request) reading() (reading, error) {
 		out.FromStart = after == "start"
 	case r.IsHead():
 		return out, refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed", "HEAD would take messages without showing them: use GET")
-	case r.parameter("after") != "":
-		return out, badRequest("a group keeps its own place: after is for reads without a group")
 	case !out.events:
 		out.Consumer.Name = cmp.Or(out.Consumer.Name, pollConsumer)
 	case out.Consumer.Name == "":

@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/memory"
 )
 
@@ -119,14 +120,17 @@ func (h *Handler) list(r *request) error {
 	if err != nil {
 		return err
 	}
-	topics, next, err := h.broker.List(h.life, r.parameter("after"), limit)
+	topics, next, err := h.broker.List(h.life, string(strict.After(r.QueryArgs().Peek("after"))), limit)
 	if err != nil {
 		return err
 	}
 	page := struct {
 		Topics []topicAnswer `json:"topics"`
 		Next   string        `json:"next,omitempty"`
-	}{[]topicAnswer{}, url.QueryEscape(next)}
+	}{[]topicAnswer{}, strict.Next([]byte(next))}
+	if next != "" && h.options.OldNodes != nil && h.options.OldNodes() {
+		page.Next = url.QueryEscape(next)
+	}
 	for _, t := range topics {
 		page.Topics = append(page.Topics, showTopic(t.Name, t.TopicInfo))
 	}

@@ -1,0 +1,108 @@
+package strict
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+)
+
+// staleParameter is the cluster's, and every route takes it.
+const staleParameter = "stale"
+
+// Rule says what a route understands. The zero value takes no parameter and no condition.
+type Rule struct {
+	names       []string
+	conditional bool
+}
+
+// Parameters returns the rule of a route with up to 64 parameters, separated by spaces. Only
+// a name that ends in [] may be repeated in a request.
+func Parameters(names string) Rule { return Rule{names: strings.Fields(names)} }
+
+// WithConditions returns r for a route that obeys If-Match and If-None-Match.
+func (r Rule) WithConditions() Rule {
+	r.conditional = true
+	return r
+}
+
+// Conditional reports whether the route obeys If-Match and If-None-Match.
+func (r Rule) Conditional() bool { return r.conditional }
+
+// Names returns the parameters. The caller must not change them.
+func (r Rule) Names() []string { return r.names }
+
+// Exempt reports whether every route takes a parameter. Browsers and libraries add names that
+// begin with _ to get past caches.
+func Exempt(name string) bool { return strings.HasPrefix(name, "_") || name == staleParameter }
+
+// CheckQuery refuses unknown and repeated parameters. It allocates only for an error.
+func (r Rule) CheckQuery(args *fasthttp.Args) error {
+	var seen uint64
+	for name, value := range args.All() {
+		if len(name)+len(value) == 0 || bytes.HasPrefix(name, []byte("_")) || string(name) == staleParameter {
+			continue
+		}
+		i := slices.IndexFunc(r.names, func(known string) bool { return known == string(name) })
+		if i < 0 {
+			return r.unknown(string(name))
+		}
+		if seen&(1<<i) != 0 && !strings.HasSuffix(r.names[i], "[]") {
+			return repeated(r.names[i])
+		}
+		seen |= 1 << i
+	}
+	return nil
+}
+
+// CheckForm is CheckQuery for a route that also takes its parameters in a form.
+func (r Rule) CheckForm(form url.Values) error {
+	for _, name := range slices.Sorted(maps.Keys(form)) {
+		switch {
+		case Exempt(name):
+		case !slices.Contains(r.names, name):
+			return r.unknown(name)
+		case len(form[name]) > 1 && !strings.HasSuffix(name, "[]"):
+			return repeated(name)
+		}
+	}
+	return nil
+}
+
+func (r Rule) unknown(name string) error {
+	if len(r.names) == 0 {
+		return fmt.Errorf("unknown parameter %.64q; this request takes none", name)
+	}
+	return fmt.Errorf("unknown parameter %.64q; the parameters are %s", name, strings.Join(r.names, ", "))
+}
+
+func repeated(name string) error { return fmt.Errorf("the parameter %s is given twice", name) }
+
+// CheckHeaders refuses the headers that would do harm if they were ignored. It allocates only
+// for an error. A read may carry a condition that its route ignores, as caches add them.
+func (r Rule) CheckHeaders(h *fasthttp.RequestHeader) error {
+	if len(h.PeekAll(fasthttp.HeaderContentRange)) > 0 {
+		return errors.New("the header Content-Range is not supported: an upload cannot be resumed, so send the whole body")
+	}
+	for _, name := range [...]string{fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch} {
+		for _, value := range h.PeekAll(name) {
+			if len(bytes.TrimSpace(value)) == 0 {
+				return EmptyCondition(name)
+			}
+			if !r.conditional && !h.IsGet() && !h.IsHead() {
+				return fmt.Errorf("this request takes no %s: only a single key, document or rule group has an entity tag", name)
+			}
+		}
+	}
+	return nil
+}
+
+// EmptyCondition returns the error for a condition without a tag, as an unset variable leaves it.
+func EmptyCondition(name string) error {
+	return fmt.Errorf("%s is empty: give * or an entity tag, or leave it out", name)
+}

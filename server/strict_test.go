@@ -1,0 +1,252 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/server/config"
+)
+
+var namedSegment = regexp.MustCompile(`\{\w+\}`)
+
+// samplePaths returns a path for each meaning of a pattern.
+func samplePaths(pattern string) []string {
+	path := namedSegment.ReplaceAllString(pattern, "x")
+	if prefix, open := strings.CutSuffix(path, "*"); open {
+		return []string{prefix + "x", prefix + "x/y"}
+	}
+	return []string{path}
+}
+
+// ruleFor returns the route of a request, and what it accepts.
+func ruleFor(n *testNode, method, path string) (*route, strict.Rule) {
+	r, _, _ := n.front.routes.Load().find(method, path)
+	if r.acceptsBy == nil {
+		return r, r.accepts
+	}
+	var ctx fasthttp.RequestCtx
+	ctx.Request.Header.SetMethod(method)
+	ctx.Request.SetRequestURI(path)
+	return r, r.acceptsBy(&ctx)
+}
+
+func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
+	routes, own := routesOf(n), 0
+	for _, pattern := range slices.Sorted(maps.Keys(routes)) {
+		for _, method := range routes[pattern] {
+			for _, path := range samplePaths(pattern) {
+				r, rule := ruleFor(n, method, path)
+				if r.foreign && strings.HasPrefix(path, "/kv/") {
+					t.Errorf("%s takes any parameter", pattern)
+				}
+				if r.foreign || method == http.MethodOptions {
+					continue
+				}
+				own++
+				name := method + " " + path
+				misspelt := n.do(method, path+"?limt=1", "")
+				misspelt.want(t, name, 400, `unknown parameter \"limt\"`)
+				misspelt.want(t, name, 400, strings.Join(rule.Names(), ", "))
+				n.do(method, path, "", "Content-Range", "bytes 3-4/5").want(t, name, 400, "Content-Range")
+				n.do(method, path, "", "If-Match", "").want(t, name, 400, "If-Match is empty")
+				n.do(method, path, "", "If-None-Match", "").want(t, name, 400, "If-None-Match is empty")
+				if method != http.MethodGet && !rule.Conditional() {
+					n.do(method, path, "", "If-Match", "*").want(t, name, 400, "takes no If-Match")
+				}
+				if a := n.do(method, path+"?_=17&stale=1m", ""); a.code == 400 && strings.Contains(a.body, "unknown parameter") {
+					t.Errorf("%s: %s", name, a.body)
+				}
+			}
+		}
+	}
+	if own < 80 {
+		t.Errorf("only %d requests are of Varve's own", own)
+	}
+}
+
+func TestOtherProductsKeepTheirRules(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnablePprof = true })
+	paths := slices.Collect(maps.Keys(routesOf(n)))
+	for _, foreign := range foreignPaths {
+		if !slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, strings.TrimSuffix(foreign, "*")) }) {
+			t.Errorf("%s names no route", foreign)
+		}
+	}
+	for _, path := range []string{"/api/v1/query?query=1&dedup=true", "/graph?g0.expr=up", "/-/ready?probe=1", "/config/v1/rules?subtype=mimir"} {
+		n.get(path).want(t, path, 200, "")
+	}
+	n.do("POST", "/write?rp=autogen&consistency=one", "cpu value=1").want(t, "line protocol", 204, "")
+	const group = "{name: g, rules: [{record: r, expr: up}]}"
+	n.do("POST", "/config/v1/rules/n?subtype=mimir", group, "If-None-Match", "*").want(t, "a new group", 202, "")
+	n.do("DELETE", "/config/v1/rules/n/g", "", "If-Match", "").want(t, "Varve's condition on Mimir's route", 400, "If-Match is empty")
+}
+
+// TestOpenAPIHasEveryParameter compares openapi.yaml with what routes accept. An operation with
+// a body may describe its parameters there.
+func TestOpenAPIHasEveryParameter(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnablePprof = true })
+	d, all := readDescription(t, openAPI)
+	shared := d.whole["components"].(map[string]any)["parameters"].(map[string]any)
+	for _, o := range all {
+		r, rule := ruleFor(n, o.method, samplePaths(o.path)[0])
+		if r.foreign {
+			continue
+		}
+		var described []string
+		for _, p := range o.Parameters {
+			if named, ok := shared[p.Ref[strings.LastIndexByte(p.Ref, '/')+1:]].(map[string]any); ok {
+				p.Name, p.In = named["name"].(string), named["in"].(string)
+			}
+			described = append(described, p.Name)
+			if p.In == "query" && !slices.Contains(rule.Names(), p.Name) && !strict.Exempt(p.Name) || p.Name == "If-Match" && !rule.Conditional() {
+				t.Errorf("%s %s refuses %s: name it in the route's accepts", o.method, o.path, p.Name)
+			}
+		}
+		for _, name := range rule.Names() {
+			if !slices.Contains(described, name) && o.RequestBody == nil {
+				t.Errorf("%s %s accepts %s: describe it in openapi.yaml", o.method, o.path, name)
+			}
+		}
+	}
+}
+
+func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
+	n.do("PUT", "/kv/spaces/s", `{"value_max":"1GiB"}`).want(t, "declare", 201, "")
+	n.do("PUT", "/kv/v1/s/k", "whole").want(t, "put", 201, "")
+	batch := func(fields string) string {
+		return `{"operations":[{"op":"put","key":"k","value":"x",` + fields + `}]}`
+	}
+	form := []string{"Content-Type", "application/x-www-form-urlencoded"}
+	for _, c := range []struct {
+		method, path, body, says string
+		headers                  []string
+	}{
+		{"PUT", "/kv/v1/s/k", "le", "cannot be resumed", []string{"Content-Range", "bytes 3-4/5"}},
+		{"PUT", "/kv/v1/s/k?TTL=1s", "x", "the parameters are ttl", nil},
+		{"PUT", "/kv/v1/s/k?ttl=1s&ttl=1h", "x", "given twice", nil},
+		{"PUT", "/kv/v1/s/k?ttl=", "x", "no time to live", nil},
+		{"PUT", "/kv/v1/s/k", "x", "no time to live", []string{"Varve-TTL", ""}},
+		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "takes none", nil},
+		{"GET", "/kv/v1/s?reverse=true", "", "prefix, after, limit, values", nil},
+		{"POST", "/kv/v1/s", batch(`"if_match":""`), "operation 0: if_match is empty", nil},
+		{"POST", "/kv/v1/s", batch(`"ttl":""`), "no time to live", nil},
+		{"POST", "/kv/v1/s", batch(`"ttl":30`), "ttl takes a string", nil},
+		{"POST", "/kv/v1/s", batch(`"ifmatch":"*"`), "operations (with op, key, key64, value", nil},
+		{"POST", "/kv/v1/s", batch(`"if_match":"*"`), "give each put a ttl", []string{"Varve-TTL", "1s"}},
+		{"POST", "/kv/v1/s", `{"operations":[{"op":"delete","key":"k","content_type":"a/b"}]}`, "only put has", nil},
+		{"POST", "/kv/txn", batch(`"space":"s","if_match":""`), "if_match is empty", nil},
+		{"POST", "/kv/txn", `{"operations":[{"op":"get","space":"s","key":"k","if_none_match":" "}]}`, "if_none_match is empty", nil},
+		{"POST", "/kv/txn", batch(`"keyspace":"s"`), "space, prefix", nil},
+		{"PUT", "/kv/spaces/s", `{"wach":true}`, "watch", nil},
+		{"POST", "/kv/topics/t/batch", `{"messages":[{"body":"x"}]}`, "the fields are data, data64", nil},
+		{"POST", "/kv/topics/t/groups/g/ack", `{"id":"1-0"}`, "the fields are ids", nil},
+		{"POST", "/kv/docs/c/_delete", `{"filtre":{}}`, "the parameters are filter", nil},
+		{"POST", "/api/v1/query_explain", "query=up&exectue=true", "execute", form},
+		{"POST", "/api/v1/admin/deletions/preview", "match[]=up&strat=1", "start", form},
+		{"POST", "/api/v1/admin/retention/dry_run", `[{match: up, keep: 1d, tenent: a}]`, "tenent", nil},
+		{"DELETE", "/api/v1/admin/cluster/nodes/n3", "keep_voters=true", "into the URL", form},
+	} {
+		n.do(c.method, c.path, c.body, c.headers...).want(t, c.method+" "+c.path+" "+c.body, 400, c.says)
+	}
+	n.get("/kv/v1/s/k").want(t, "the value", 200, "whole")
+	n.do("POST", "/api/v1/admin/tsdb/flush", "{}", form...).want(t, "a body without parameters", 204, "")
+}
+
+func TestCheckingARequestAllocatesNothing(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	r, _ := ruleFor(n, "PUT", "/kv/v1/s/k")
+	n.stop() // AllocsPerRun counts the allocations of all goroutines
+	var ctx fasthttp.RequestCtx
+	ctx.Request.Header.SetMethod("PUT")
+	ctx.Request.Header.Set("If-Match", `"1"`)
+	ctx.Request.SetRequestURI("/kv/v1/s/k?ttl=1s&_=17")
+	if count := testing.AllocsPerRun(1000, func() {
+		if err := r.understand(&ctx); err != nil {
+			t.Error(err)
+		}
+	}); count > 0 {
+		t.Errorf("%v allocations", count)
+	}
+}
+
+func TestNextWorksPastedAndEncoded(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	n.do("PUT", "/kv/spaces/memory", `{"engine":"memory"}`).want(t, "declare", 201, "")
+	names := []string{"%2F", "a b", "a&b", "a+b", "user%2F1", "user/0", "user/1", "z", "~home", "é", "ö"}
+	for _, name := range names {
+		for _, path := range []string{"/kv/v1/disk/", "/kv/v1/memory/", "/kv/topics/"} {
+			n.do("PUT", path+url.PathEscape(name), "").want(t, path+name, 201, "")
+		}
+		n.do("POST", "/kv/docs/c", fmt.Sprintf(`{"_id":%q,"name":%[1]q}`, name)).want(t, name, 201, "")
+	}
+	for _, path := range []string{"/kv/v1/disk?limit=1&after=", "/kv/v1/memory?limit=1&after=", "/kv/topics?limit=1&after=", "/kv/docs/c?limit=1&cursor="} {
+		for _, send := range []func(string) string{url.QueryEscape, func(next string) string { return next }} {
+			var got []string
+			for next, pages := "", 0; pages <= 2*len(names) && (pages == 0 || next != ""); pages++ {
+				var page struct {
+					Rows, Topics, Documents []struct{ Key, Name string }
+					Next, Cursor            string
+				}
+				if a := n.get(path + send(next)); a.code != 200 || json.Unmarshal([]byte(a.body), &page) != nil {
+					t.Fatalf("%s%s: %s", path, next, a.body)
+				}
+				for _, item := range slices.Concat(page.Rows, page.Topics, page.Documents) {
+					got = append(got, item.Key+item.Name)
+				}
+				next = page.Next + page.Cursor
+			}
+			if slices.Sort(got); !slices.Equal(got, names) {
+				t.Errorf("%s lists %q", path, got)
+			}
+		}
+	}
+	n.get("/kv/v1/disk?limit=1&after=user%2F0").want(t, "a key, or the next of an earlier release", 200, `"key":"user/1"`)
+}
+
+func TestValuesMayBeJSON(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	n.do("POST", "/kv/v1/s", `{"operations":[{"op":"put","key":"a","value":{"a": 1}}]}`).want(t, "batch", 200, "etag")
+	n.do("POST", "/kv/txn", `{"operations":[{"op":"put","space":"s","key":"b","value":1.50,"if_match":null}]}`).want(t, "transaction", 200, "etag")
+	n.do("POST", "/kv/v1/s", `{"operations":[{"op":"put","key":"c","value":null}]}`).want(t, "null", 400, "value")
+	n.get("/kv/v1/s/a").want(t, "object", 200, `{"a": 1}`)
+	n.get("/kv/v1/s/b").want(t, "number", 200, "1.50")
+	n.do("POST", "/kv/topics/t/batch", `{"messages":[{"data":{"a":1}}]}`).want(t, "topic", 201, "ids")
+	n.get("/kv/topics/t/messages").want(t, "message", 200, `"data":"{\"a\":1}"`)
+}
+
+func TestADroppedContentTypeIsTold(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	n.do("PUT", "/kv/spaces/declared", "").want(t, "declare", 201, "")
+	n.do("PUT", "/kv/spaces/redis:1", `{"rate":1000}`).want(t, "declare", 201, "")
+	for space, dropped := range map[string]bool{"declared": false, "plain": true, "redis:1": true} {
+		path := "/kv/v1/" + space
+		operations := `{"operations":[{"op":"put","key":"k","value":"v","content_type":"text/csv"%s}]}`
+		for _, a := range []answer{
+			n.do("PUT", path+"/k", "v", "Content-Type", "text/csv"),
+			n.do("POST", path, fmt.Sprintf(operations, "")),
+			n.do("POST", "/kv/txn", fmt.Sprintf(operations, `,"space":"`+space+`"`)),
+		} {
+			if told := strings.Contains(a.header.Get("Varve-Warning")+a.body, "content type is not stored"); a.code/100 != 2 || told != dropped {
+				t.Errorf("%s: %+v", space, a)
+			}
+		}
+		if kept := n.get(path+"/k").header.Get("Content-Type") == "text/csv"; kept == dropped {
+			t.Errorf("%s keeps the type: %t", space, kept)
+		}
+		if a := n.do("PUT", path+"/k", "v", "Content-Type", "application/x-www-form-urlencoded"); a.code != 204 || a.header.Get("Varve-Warning") != "" {
+			t.Errorf("%s, as curl sends it: %+v", space, a)
+		}
+	}
+}
