@@ -78,7 +78,13 @@ func (p *program) kvCommand() *cobra.Command {
 func newKVCommand(use, summary, help string, run func(ctx context.Context, c *keys.Client, args []string) error) *cobra.Command {
 	var server string
 	var reach connect.Options
-	cmd := newCommand(use, summary, help, func(ctx context.Context, args []string) error {
+	var cmd *cobra.Command
+	cmd = newCommand(use, summary, help, func(ctx context.Context, args []string) error {
+		for _, name := range []string{"if-match", "ttl"} { // an unset variable must not lift a condition or a lifetime
+			if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
+				return fmt.Errorf("%w: --%s is empty: give a value, or leave it out", errUsage, name)
+			}
+		}
 		name, wanted, _ := strings.Cut(use, " ")
 		most := len(strings.Fields(wanted))
 		if len(args) < most-strings.Count(wanted, "[") || len(args) > most && !strings.Contains(wanted, "...") {
@@ -144,7 +150,7 @@ func (p *program) kvGetCommand() *cobra.Command {
 }
 
 func (p *program) kvPutCommand() *cobra.Command {
-	var how keys.Put
+	how := keys.Put{Warn: func(text string) { fmt.Fprintln(p.stderr, "varve: warning:", terminal.Text(text)) }}
 	var file string
 	var absent bool
 	cmd := newKVCommand("put KEYSPACE KEY [VALUE]", "write a value", kvPutHelp, func(ctx context.Context, c *keys.Client, args []string) error {

@@ -56,6 +56,9 @@ func kvKeys(k keysAt) {
 	tag := strings.Trim(k.want(exitOK, "put config db/../host?# one --if-absent"), "\"\n")
 	k.want(exitFailed, "put config db/../host?# two --if-absent", "412")
 	k.want(exitOK, "put config db/../host?# two --if-match="+tag)
+	k.want(exitUsage, "put config db/../host?# three --if-match=", "--if-match is empty")
+	k.want(exitUsage, "delete config db/../host?# --if-match=", "--if-match is empty")
+	k.want(exitOK, "put undeclared k x --content-type=text/csv", "warning: the content type is not stored")
 	k.want(exitOK, "put config other x")
 	if value, names := k.want(exitOK, "get config db/../host?#"), k.want(exitOK, "scan config db/"); value != "two" || names != "db/../host?#\n" {
 		k.t.Errorf("got %q and %q", value, names)
@@ -119,5 +122,7 @@ func kvBadLines(k keysAt) {
 		`{"key":"e","valeu":"v"}`, `{"key":"f","value":"v","expires":"2099-01-01T00:00:00Z"}`,
 	}, "\r\n")), "4 keys stored, 1 expired, 4 lines refused", "line 4: ", "line 5: ", "line 6: ", "line 9: ")
 	k.want(exitOK, "scan lines --values", `"value":"second"`, `"value":"{\"n\": 1}"`, `"expires":"209`)
+	k.want(exitFailed, "import array "+k.file("\ufeff[\r\n"+`{"key":"a","value":1},`+"\r\n"+`{"kye":"b"}, {"key":"c","value":"v"}]`),
+		"2 keys stored, 0 expired, 1 lines refused", "line 3: ", "the fields are key, key64")
 	k.want(exitFailed, "import no,name "+k.file("{}"), "no name for a keyspace")
 }

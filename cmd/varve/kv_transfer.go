@@ -14,9 +14,10 @@ import (
 )
 
 const kvImportHelp = `Store the JSON lines of FILE, or of standard input, in a keyspace. A line is
-{"key":"k","value":"v"}, with "ttl" or "expires" if it expires. A bad line is named and
-left out, and the exit code is then 1. A line without a lifetime gets --ttl, or else the
-ttl of the keyspace's policy; the command says how many did.
+{"key":"k","value":"v"}, with "ttl" or "expires" if it expires. The file may also be one
+JSON array of such objects. A bad line is named and left out, and the exit code is then 1.
+A line without a lifetime gets --ttl, or else the ttl of the keyspace's policy; the command
+says how many did.
 
   varve kv import config config.jsonl
   varve kv import config config.jsonl.gz --url=http://n2:7480

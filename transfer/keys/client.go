@@ -53,6 +53,8 @@ func (r Row) Name() string {
 type Put struct {
 	TTL, ContentType     string
 	IfMatch, IfNoneMatch string
+	// Warn gets the server's warning, if there is one. It may be nil.
+	Warn func(string)
 }
 
 // Get returns the answer that holds a value. The caller closes its body.
@@ -72,6 +74,9 @@ func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int6
 		return "", err
 	}
 	defer response.Body.Close()
+	if warning := response.Header.Get("Varve-Warning"); warning != "" && how.Warn != nil {
+		how.Warn(warning)
+	}
 	return response.Header.Get("ETag"), nil
 }
 

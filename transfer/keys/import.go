@@ -27,7 +27,7 @@ const (
 // untyped is the content type of a value that has none.
 const untyped = "application/octet-stream"
 
-// Import stores JSON lines in a keyspace. A bad line costs that line. All fields but TTL
+// Import stores JSON lines, or one JSON array, in a keyspace. A bad line costs that line. All fields but TTL
 // have to be set.
 type Import struct {
 	Client *Client
@@ -71,6 +71,7 @@ func (i *Import) Run(ctx context.Context, from io.Reader) (Counts, error) {
 	}
 	i.counts.DefaultTTL = i.target.ttl
 	lines := &lineReader{text: bufio.NewReaderSize(text, 64<<10)}
+	lines.enterArray()
 	for err == nil {
 		var l *line
 		if l, err = lines.next(); err == nil {

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/strict"
 )
 
 // lineBytesMax holds the largest value of a memory keyspace with every byte escaped.
@@ -30,10 +31,11 @@ type line struct {
 
 // lineReader decodes the lines that are not blank. A bad line has its fault.
 type lineReader struct {
-	text   *bufio.Reader
-	number int
-	buffer []byte
-	ahead  *line
+	text    *bufio.Reader
+	number  int
+	buffer  []byte
+	ahead   *line
+	inArray bool // the next bytes are an item of a JSON array
 }
 
 // next returns io.EOF after the last line.
@@ -43,6 +45,12 @@ func (r *lineReader) next() (*line, error) {
 		return l, nil
 	}
 	for {
+		if r.inArray {
+			if l, err := r.nextItem(); l != nil || err != nil {
+				return l, err
+			}
+			continue
+		}
 		size, err := r.read()
 		if err != nil {
 			return nil, err
@@ -81,13 +89,10 @@ func (l *line) decode(text []byte) error {
 	if !utf8.Valid(text) {
 		return errors.New("it is not UTF-8: save the file as UTF-8, and give other bytes as key64 and value64")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(l); err != nil {
+	if err := strict.Decode(text, l); errors.Is(err, strict.ErrTrailing) {
+		return errors.New("it goes on after its object: write one object a line, or one array of all")
+	} else if err != nil {
 		return fmt.Errorf(`it is no object like {"key":"k","value":"v"}: %w`, err)
-	}
-	if decoder.InputOffset() < int64(len(text)) {
-		return errors.New("it goes on after its object: write one object a line, without commas")
 	}
 	if string(l.Given) == "null" {
 		return errors.New(`its value is null: write "" for an empty one`)
