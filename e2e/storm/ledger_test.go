@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // ledger knows what became of numbered writes. No write replaces another one.
@@ -146,12 +148,12 @@ func numberedDoor(name string, every time.Duration, sh shelf) *door {
 			return readPage(ctx, n, page, time.Now())
 		},
 		verify: func(ctx context.Context, n *node, asOf time.Time) error {
+			var reads errgroup.Group
+			reads.SetLimit(4)
 			for page := range l.size()/pageSize + 1 {
-				if err := readPage(ctx, n, page, asOf); err != nil {
-					return err
-				}
+				reads.Go(func() error { return readPage(ctx, n, page, asOf) })
 			}
-			return nil
+			return reads.Wait()
 		},
 	}
 }

@@ -226,7 +226,13 @@ func (s *storm) supervise() {
 			continue
 		}
 		log := s.logOf(n)
-		s.failf("%s ended by itself with %v: %s", n, n.process.err, log[max(len(log)-600, 0):])
+		log = log[max(len(log)-600, 0):]
+		if n.older.Load() && bytes.Contains(log, []byte("open the database: no majority")) {
+			s.notef("  %s has given up catching up, as earlier releases do", n)
+			s.start(n)
+			continue
+		}
+		s.failf("%s ended by itself with %v: %s", n, n.process.err, log)
 		n.process = nil
 		n.exits++
 		switch {

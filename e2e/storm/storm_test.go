@@ -126,7 +126,7 @@ func TestUpgrade(t *testing.T) {
 
 // letLead disturbs leaders until nodes with this program lead all logs, and lets them work.
 func (s *storm) letLead(wanted string) {
-	const attemptsMax = 30
+	const attemptsMax = 10
 	for attempt := 0; ; attempt++ {
 		leaders := s.leaders()
 		i := slices.IndexFunc(leaders, func(n *node) bool { return n.program != wanted })
@@ -136,9 +136,11 @@ func (s *storm) letLead(wanted string) {
 		if attempt == attemptsMax {
 			s.fatalf("%s does not lead after %d attempts", wanted, attempt)
 		}
-		// A leader that stops may always choose the same heir. An election is left to chance.
-		f := faultNamed([]string{"stop the leader", "kill the leader"}[attempt%2])
+		f := faultNamed("stop the leader")
 		f.victim = func(*storm) *node { return leaders[i] }
+		if attempt > 0 { // a leader that stops may always choose the same heir
+			f = fault{name: "force an election", victim: f.victim, run: func(s *storm, _ *node) { s.elect(wanted) }}
+		}
 		s.suffer(f)
 	}
 	s.notef("%s leads", wanted)
@@ -146,6 +148,19 @@ func (s *storm) letLead(wanted string) {
 	s.seal()
 	s.settle()
 	s.verify(s.nodes...)
+}
+
+// elect lets the nodes with another program lag or be away, so that none of them can win.
+func (s *storm) elect(wanted string) {
+	rivals := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.program == wanted })
+	minority := min(len(rivals), (len(s.nodes)-1)/2)
+	lagging, away := rivals[:minority], rivals[minority:]
+	s.kill(lagging...)
+	s.awaitService(s.others(lagging...)...)
+	s.kill(away...)
+	s.start(lagging...)
+	s.awaitService(s.others(away...)...)
+	s.start(away...)
 }
 
 // TestFirstRelease founds a cluster with a folder that the first release has written.
