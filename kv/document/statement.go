@@ -181,15 +181,15 @@ func (w *Writer) rewrite(st *statement, id []byte, stored, current, after bson.R
 		return 0, err
 	}
 	_, given := value.First(current)
-	switch {
-	case after == nil:
+	if after == nil {
 		w.logEvent(opDelete, Document{withID(nil, given), d.Version})
 		st.result.Deleted++
 		return d.Version, nil
-	case st.update.IsReplacement():
+	}
+	if description := st.update.Describe(current, after); description != nil {
+		w.logEvent(opUpdate, Document{withID(description, given), d.Version})
+	} else {
 		w.logEvent(opReplace, d)
-	default:
-		w.logEvent(opUpdate, Document{withID(update.Describe(current, after), given), d.Version})
 	}
 	if st.result.Modified++; warning != nil {
 		st.result.Warning = warning

@@ -166,11 +166,19 @@ func TestADescriptionRepeatsItsUpdate(t *testing.T) {
 	g := documenttest.NewGenerator(seeds.Of(t))
 	for i := range 2000 {
 		before := g.Document(i)
-		after := upsert(before, nil, value.Document(g.Update()), value.Missing)
+		spec := value.Document(g.Update())
+		after := upsert(before, nil, spec, value.Missing)
 		if after.err != nil {
 			continue
 		}
-		description := update.Describe(before, after.docs[0])
+		u, err := update.Compile(spec, update.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		description := u.Describe(before, after.docs[0])
+		if description == nil {
+			continue
+		}
 		var again, unset value.Builder
 		for _, path := range value.Fields(value.Get(description, "removedFields").Data) {
 			unset.Add(value.Text(path), value.True)

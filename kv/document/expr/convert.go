@@ -28,7 +28,7 @@ func binarySize(args []value.Value) (value.Value, error) {
 }
 
 func conversion(to value.Type) function {
-	return nullable(func(args []value.Value) (value.Value, error) { return Convert(args[0], to) })
+	return nullable(func(args []value.Value) (value.Value, error) { return convert(args[0], to) })
 }
 
 func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
@@ -42,14 +42,25 @@ func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
 	case value.IsNullish(input) || !ok:
 		return value.Null, nil
 	}
-	v, err := Convert(input, to)
-	if err != nil && given(onError) {
+	v, err := convert(input, to)
+	if fallsBack(err, onError) {
 		return onError, nil
 	}
 	return v, err
 }
 
-// Convert converts a value that is not nullish as $convert does.
+func convert(v value.Value, to value.Type) (value.Value, error) {
+	if v.Type == value.TypeString && to == value.TypeDate {
+		return readDate(v, time.UTC)
+	}
+	converted, err := Convert(v, to)
+	if err != nil && v.Type == value.TypeString && to == value.TypeDecimal && value.IsNumber(parseNumber(value.Text(v), value.TypeDouble)) {
+		return value.Missing, failure(value.NotImplemented, "%s does not fit into the 34 digits of a decimal, and Varve does not round it", value.Brief(v))
+	}
+	return converted, err
+}
+
+// Convert converts a value that is not nullish as $convert does, but reads dates only in ISO 8601.
 func Convert(v value.Value, to value.Type) (value.Value, error) {
 	switch to {
 	case v.Type:

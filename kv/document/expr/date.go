@@ -184,8 +184,8 @@ func dateFromString(args []value.Value, m *memo) (value.Value, error) {
 	if err != nil {
 		return value.Missing, err
 	}
-	date, err := parseDate(args[0], zone)
-	if err != nil && given(onError) {
+	date, err := readDate(args[0], zone)
+	if fallsBack(err, onError) {
 		return onError, nil
 	}
 	return date, err

@@ -281,7 +281,7 @@ func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
 	most = min(most, value.DocumentBytesMax/(40+3*pattern.Regexp.NumSubexp())+1)
 	var all, match, captures value.Builder
 	offset, index := 0, 0
-	for _, spans := range pattern.Regexp.FindAllStringSubmatchIndex(text, most) {
+	for _, spans := range pattern.FindAll(text, most) {
 		index += utf8.RuneCountInString(text[offset:spans[0]])
 		offset = spans[0]
 		for i := 2; i < len(spans) && captures.Check() == nil; i += 2 {

@@ -18,6 +18,19 @@ import (
 // field has this name. It holds the type's name, a colon and the value's bytes.
 const typeField = "\x00"
 
+// JSON has neither NaN nor infinities. These numbers stand in for them, and types knows them.
+const (
+	doubleNaN                   = float32(1.1754944e-38)
+	decimalNaN      json.Number = "1.1754944e-38" // decimals are written with E
+	decimalInfinity json.Number = "1e6200"
+)
+
+func isNaN(v any) bool { return v == doubleNaN || v == decimalNaN }
+
+func isInfinite(v any) bool {
+	return v == math.MaxFloat64 || v == -math.MaxFloat64 || v == decimalInfinity || v == "-"+decimalInfinity
+}
+
 // toJSON converts a value for the validator. Each kind of number gets a Go type of its own.
 func toJSON(v value.Value) any {
 	switch v.Type {
@@ -46,13 +59,15 @@ func toJSON(v value.Value) any {
 	case value.TypeInt64:
 		return v.Int64()
 	case value.TypeDouble:
-		if !value.IsNaN(v) {
-			return max(min(v.Double(), math.MaxFloat64), -math.MaxFloat64)
+		if value.IsNaN(v) {
+			return doubleNaN
 		}
+		return max(min(v.Double(), math.MaxFloat64), -math.MaxFloat64)
 	case value.TypeDecimal:
-		if value.Rat(v) != nil {
-			return json.Number(value.ToRaw(v).Decimal128().String())
+		if value.IsNaN(v) {
+			return decimalNaN
 		}
+		return json.Number(strings.Replace(value.ToRaw(v).Decimal128().String(), "Infinity", string(decimalInfinity), 1))
 	}
 	return map[string]any{typeField: value.TypeName(v.Type) + ":" + hex.EncodeToString(v.Data)}
 }
@@ -76,7 +91,7 @@ func typeName(v any) string {
 		return "int"
 	case int64:
 		return "long"
-	case float64:
+	case float64, float32:
 		return "double"
 	case json.Number:
 		return "decimal"
@@ -89,12 +104,22 @@ func typeName(v any) string {
 type types struct {
 	allowed []string // nil: any
 	json    bool     // the schema has the keyword type
+	bound   string   // a keyword of the schema that NaN fails
+	divides bool     // the schema has the keyword multipleOf
 	step    func()
 }
 
 func (v *Validator) compileTypes(_ *jsonschema.CompilerContext, schema map[string]any) (jsonschema.SchemaExt, error) {
 	keyword, found := schema["bsonType"]
-	t := types{json: schema["type"] != nil, step: v.step}
+	t := types{json: schema["type"] != nil, divides: schema["multipleOf"] != nil, step: v.step}
+	for _, name := range []string{"multipleOf", "exclusiveMinimum", "exclusiveMaximum", "maximum", "minimum"} {
+		if isNaN(schema[name]) {
+			return nil, fmt.Errorf("%s must not be NaN", name)
+		}
+		if schema[name] != nil {
+			t.bound = name
+		}
+	}
 	names, listed := keyword.([]any)
 	if found && (!listed || len(names) == 0) {
 		names = []any{keyword}
@@ -118,6 +143,11 @@ func (t types) Validate(ctx *jsonschema.ValidatorContext, v any) {
 		ctx.AddError(wrongType{name, []string{"object"}})
 	} else if t.allowed != nil && !slices.Contains(t.allowed, name) && (!number || !slices.Contains(t.allowed, "number")) {
 		ctx.AddError(wrongType{name, t.allowed})
+	}
+	if t.bound != "" && isNaN(v) {
+		ctx.AddError(wrongType{"NaN", []string{"a number that meets " + t.bound}})
+	} else if t.divides && isInfinite(v) {
+		ctx.AddError(wrongType{"Infinity", []string{"a number that meets multipleOf"}})
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
+	"regexp/syntax"
 	"strings"
 	"sync"
 
@@ -89,6 +91,9 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 		c := jsonschema.NewCompiler()
 		c.DefaultDraft(draft)
 		c.UseLoader(noLoader{})
+		if value.Get(source.Data, "$schema").Type == value.TypeMissing {
+			c.UseRegexpEngine(compilePattern)
+		}
 		c.AssertFormat()
 		c.AssertVocabs()
 		c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "varve:///bson", Compile: v.compileTypes})
@@ -104,6 +109,23 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 		}
 	}
 	return nil, first
+}
+
+// pattern is a regular expression as MongoDB reads it.
+type pattern struct {
+	*regexp.Regexp
+	source string
+}
+
+// String implements jsonschema.Regexp.
+func (p pattern) String() string { return p.source }
+
+func compilePattern(source string) (jsonschema.Regexp, error) {
+	if _, err := syntax.Parse(source, syntax.Perl); err != nil {
+		return nil, err
+	}
+	compiled, err := regexp.Compile(value.TranslatePattern(source))
+	return pattern{compiled, source}, err
 }
 
 type noLoader struct{}

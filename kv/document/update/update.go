@@ -28,6 +28,7 @@ type Update struct {
 	changes []change
 	filters map[string]*match.Filter
 	tree    *node // of the changes, if it is the same for all documents
+	named   *node // of the changes, with their positional operators unresolved
 }
 
 // change is one field of an operator.
@@ -38,6 +39,7 @@ type change struct {
 	onlyInsert bool       // $setOnInsert
 	needsWay   bool       // it creates nothing, yet fails if a scalar blocks its path
 	renameTo   value.Path // $rename
+	appends    appending
 }
 
 // Compile checks and compiles a document of operators, a replacement, or an
@@ -213,6 +215,7 @@ func (u *Update) compileOperators(spec []byte, o Options) error {
 		for dotted, operand := range value.Fields(fields.Data) {
 			c := change{place: value.Member(place, dotted), onlyInsert: operator == "$setOnInsert"}
 			c.needsWay = operator == "$pop" || operator == "$pull" || operator == "$pullAll"
+			c.appends = appendingOf(operator, operand)
 			var err error
 			if c.path, err = u.parsePath(dotted, c.place); err != nil {
 				return err
@@ -238,6 +241,7 @@ func (u *Update) compileOperators(spec []byte, o Options) error {
 			fixed = fixed && !c.onlyInsert && c.renameTo == nil && !isDynamic(c.path)
 		}
 	}
+	u.named = tree
 	if fixed {
 		u.tree = tree
 	}

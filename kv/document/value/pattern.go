@@ -21,6 +21,7 @@ type Pattern struct {
 	Source, Options string
 	// Prefix is what every matching string begins with. It may be empty.
 	Prefix string
+	// Regexp tells whether a text matches. FindAll tells where.
 	Regexp *regexp.Regexp
 	// Bytes is about the memory of Regexp. Instructions bounds its steps for each character.
 	Bytes, Instructions int
@@ -33,7 +34,7 @@ func CompilePattern(source, options, place string) (*Pattern, error) {
 	}
 	text := source
 	if strings.Contains(options, "x") {
-		text = withoutSpacing(text)
+		text = rewrite(text, true, nil)
 	}
 	flags := ""
 	for _, option := range options {
@@ -50,6 +51,10 @@ func CompilePattern(source, options, place string) (*Pattern, error) {
 	}
 	p := &Pattern{Source: source, Options: options}
 	tree, err := syntax.Parse(text, syntax.Perl)
+	if translated := TranslatePattern(text); err == nil && translated != text { // errors quote the user's text
+		text = translated
+		tree, err = syntax.Parse(text, syntax.Perl)
+	}
 	if err == nil {
 		if p.measure(tree, 1); p.Bytes > programBytesMax {
 			return nil, Errorf(51091, place, "the regular expression takes more than %d MiB when compiled; lower its counts in {}", programBytesMax>>20)
@@ -92,6 +97,26 @@ func (p *Pattern) Matches(v Value) bool {
 	return false
 }
 
+// FindAll returns the start and end of up to most matches, each followed by those of its groups.
+func (p *Pattern) FindAll(text string, most int) [][]int {
+	matches := p.Regexp.FindAllStringSubmatchIndex(text, most)
+	for i, spans := range matches {
+		end, kept := len(text), 0
+		for group, name := range p.Regexp.SubexpNames() {
+			if name != finalLineFeed {
+				kept += copy(spans[kept:], spans[2*group:2*group+2])
+			} else if spans[2*group] >= 0 {
+				end = spans[2*group]
+			}
+		}
+		matches[i] = spans[:kept]
+		for j := range kept {
+			spans[j] = min(spans[j], end)
+		}
+	}
+	return matches
+}
+
 func anchoredPrefix(tree *syntax.Regexp) string {
 	if tree.Op != syntax.OpConcat || len(tree.Sub) < 2 || tree.Sub[0].Op != syntax.OpBeginText {
 		return ""
@@ -104,10 +129,35 @@ func anchoredPrefix(tree *syntax.Regexp) string {
 
 var namedClass = regexp.MustCompile(`^\[:\^?[a-z]+:\]`)
 
-// withoutSpacing removes the white space and comments that the option x allows.
-func withoutSpacing(source string) string {
+// finalLineFeed names the group in which $ takes the line feed at the end of a text. RE2 cannot
+// look ahead, so FindAll takes it out of the match again.
+const finalLineFeed = "0_final_line_feed"
+
+// spelling is how RE2 says something outside of a class, and within one.
+type spelling struct{ outside, inside string }
+
+// pcreSpellings are for what PCRE and RE2 both accept, with different meanings.
+var pcreSpellings = map[string]spelling{
+	`$`:  {`(?:$|(?P<` + finalLineFeed + `>\n)\z)`, `$`},
+	`\s`: {`[[:space:]]`, `[:space:]`},
+	`\S`: {`[[:^space:]]`, `[:^space:]`},
+	`\v`: {`[\n-\r\x{85}\x{2028}\x{2029}]`, `\x{85}\x{2028}\x{2029}\n-\r`},
+}
+
+// TranslatePattern gives a valid expression of RE2 the meaning that it has in MongoDB's PCRE.
+func TranslatePattern(source string) string { return rewrite(source, false, pcreSpellings) }
+
+// rewrite replaces spellings. With extended it removes the white space and comments of the option x.
+func rewrite(source string, extended bool, spellings map[string]spelling) string {
 	var out strings.Builder
 	class := -1 // where the items of the open class begin
+	write := func(token string) {
+		if class >= 0 {
+			out.WriteString(cmp.Or(spellings[token].inside, token))
+		} else {
+			out.WriteString(cmp.Or(spellings[token].outside, token))
+		}
+	}
 	for i := 0; i < len(source); i++ {
 		switch c := source[i]; {
 		case strings.HasPrefix(source[i:], `\Q`):
@@ -115,7 +165,7 @@ func withoutSpacing(source string) string {
 			out.WriteString(regexp.QuoteMeta(quoted))
 			i += len(quoted) + 3
 		case c == '\\' && i+1 < len(source):
-			out.WriteString(source[i : i+2])
+			write(source[i : i+2])
 			i++
 		case class >= 0:
 			item := cmp.Or(namedClass.FindString(source[i:]), source[i:i+1])
@@ -129,12 +179,12 @@ func withoutSpacing(source string) string {
 				class++
 			}
 			out.WriteByte(c)
-		case c == '#':
+		case c == '#' && extended:
 			for i < len(source) && source[i] != '\n' {
 				i++
 			}
-		case !strings.ContainsRune(" \t\r\n\f\v", rune(c)):
-			out.WriteByte(c)
+		case !extended || !strings.ContainsRune(" \t\r\n\f\v", rune(c)):
+			write(source[i : i+1])
 		}
 	}
 	return out.String()
