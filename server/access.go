@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -46,6 +48,12 @@ func callerOf(ctx context.Context) *caller {
 	return c
 }
 
+// mayRead reports whether the caller of a write may see stored values in its answer.
+func mayRead(ctx *fasthttp.RequestCtx) bool {
+	c := callerOf(ctx)
+	return c != nil && c.identity.May(auth.Read)
+}
+
 // tenantOf returns the number of the tenant that a request is about; tenant.None
 // when nothing was ever stored for it.
 func tenantOf(ctx *fasthttp.RequestCtx) series.TenantID {
@@ -84,7 +92,7 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
 		a.adopt(ctx)
 		return nil
 	}
-	who, err := a.gate.Identify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), addressOf(ctx.Conn()))
+	who, err := a.identify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), ctx.Conn())
 	if err != nil {
 		return a.challenge(ctx, err)
 	}
@@ -126,6 +134,15 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
 		c.tenant.Usage.Queries.Add(1)
 	}
 	return nil
+}
+
+// identify tells who calls. A client certificate counts only where no credentials are sent.
+func (a *access) identify(authorization []byte, conn net.Conn) (*auth.Identity, error) {
+	who, err := a.gate.Identify(authorization, addressOf(conn))
+	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && errors.Is(err, auth.ErrMissing) {
+		return a.gate.Certified(secure.ConnectionState().VerifiedChains)
+	}
+	return who, err
 }
 
 // tooLarge refuses a write whose body is larger than its tenant may send. One that

@@ -31,7 +31,7 @@ func (v *values) attachDocuments(_ context.Context, p *parts) error {
 	p.jobs = append(p.jobs, job{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }})
 
 	door := documentapi.New(store, documentapi.Options{
-		Now: n.options.Now, Logger: n.log, Memory: v.memory, Streams: v.streams,
+		Now: n.options.Now, Logger: n.log, Memory: v.memory, Streams: v.streams, MayRead: mayRead,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.common.writeWait(), Gather: v.askOtherNodes,
 	})
 	v.agreement.follow(func(c config.Config) error {

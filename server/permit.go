@@ -16,14 +16,14 @@ func (a *access) permitStream(ctx *fasthttp.RequestCtx) func() error {
 	if ctx.UserValue(passedKey{}) != nil {
 		return func() error { return nil }
 	}
-	credentials, from := bytes.Clone(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)), addressOf(ctx.Conn())
+	credentials, conn := bytes.Clone(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)), ctx.Conn()
 	var checked auth.Revision
 	return func() error {
 		present := a.gate.Revision()
 		if present == checked {
 			return nil
 		}
-		switch who, err := port.Admit(a.gate.Identify(credentials, from)); {
+		switch who, err := port.Admit(a.identify(credentials, conn)); {
 		case errors.Is(err, auth.ErrBusy): // the next check tries again
 			return nil
 		case err != nil:

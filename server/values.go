@@ -49,7 +49,7 @@ func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *value
 	v.options = kvapi.Options{
 		WriteWait: o.common.writeWait(), Now: n.options.Now, Log: n.log, Registerer: n.registry,
 		Memory: shared, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
-		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: o.common.hasOldNodes,
+		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: o.common.hasOldNodes, MayRead: mayRead,
 	}
 	return v
 }

@@ -59,6 +59,8 @@ type Options struct {
 	// Admit is asked once for each keyspace of a transaction, if set. It returns how long the
 	// client has to wait, or 0.
 	Admit func(ctx *fasthttp.RequestCtx, space string) (retryAfter time.Duration)
+	// MayRead reports whether the caller of a transaction may see stored values; nil: all may.
+	MayRead func(*fasthttp.RequestCtx) bool
 	// Large keeps large values; nil: there are none.
 	Large LargeValues
 	// OldNodes reports whether the cluster may have a node that takes every after for a key.

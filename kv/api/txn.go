@@ -99,8 +99,16 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	return answerJSON(ctx, fasthttp.StatusOK, txnAnswer{results, warning})
 }
 
-// admit counts a transaction as one request to each of its keyspaces.
+// admit checks that the caller may read what a transaction returns, and counts it as one request
+// to each of its keyspaces.
 func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
+	if h.options.MayRead != nil && !h.options.MayRead(ctx) {
+		for _, o := range batch.Operations() {
+			if o.Action == record.Read || o.Action == record.ReadPrefix {
+				return refuse(fasthttp.StatusForbidden, "forbidden", "get and scan need the scope read beside write")
+			}
+		}
+	}
 	if h.options.Admit == nil {
 		return nil
 	}

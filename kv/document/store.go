@@ -59,6 +59,7 @@ type Store struct {
 	slow        slowLog
 	traffic     traffic
 	spares      spares
+	running     running
 	work        chan struct{} // wakes Run
 	damage      atomic.Int64
 	keepChanges atomic.Pointer[changes.Limits] // nil: those of options

@@ -73,18 +73,22 @@ type Stream struct {
 }
 
 // streamPosition is before an event. Its token is the three numbers, big-endian, in hexadecimal.
-// The origin of a restored store follows them.
+// The origin of a restored store follows them. With notBefore, the origin and that follow.
 type streamPosition struct {
 	collection uint64 // 0: the stream waits for one
 	entry      uint64 // of the change log
 	event      uint32 // within that
+	notBefore  int64  // Unix milliseconds of a start in the future; 0 from the first event on
 }
 
 func (p streamPosition) token(origin txn.Origin) string {
 	data := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, streamTokenLen+originLen), p.collection), p.entry)
 	data = binary.BigEndian.AppendUint32(data, p.event)
-	if origin != 0 {
+	if origin != 0 || p.notBefore != 0 {
 		data = binary.BigEndian.AppendUint64(data, uint64(origin))
+	}
+	if p.notBefore != 0 {
+		data = binary.BigEndian.AppendUint64(data, uint64(p.notBefore))
 	}
 	return hex.EncodeToString(data)
 }
@@ -95,6 +99,11 @@ var errRestored = fmt.Errorf("%w: the store was restored since", changes.ErrTooO
 func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	data, err := hex.DecodeString(token)
 	var of txn.Origin
+	var notBefore int64
+	if end := streamTokenLen + originLen; len(data) == end+8 {
+		notBefore = int64(binary.BigEndian.Uint64(data[end:]))
+		data = data[:end]
+	}
 	if len(data) == streamTokenLen+originLen {
 		data, of = data[:streamTokenLen], txn.Origin(binary.BigEndian.Uint64(data[streamTokenLen:]))
 	}
@@ -104,7 +113,7 @@ func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	if of != origin {
 		return streamPosition{}, historyLost(errRestored)
 	}
-	return streamPosition{binary.BigEndian.Uint64(data), binary.BigEndian.Uint64(data[8:]), binary.BigEndian.Uint32(data[16:])}, nil
+	return streamPosition{binary.BigEndian.Uint64(data), binary.BigEndian.Uint64(data[8:]), binary.BigEndian.Uint32(data[16:]), notBefore}, nil
 }
 
 func (p streamPosition) invalidated() bool { return p.entry == endEntry && p.event >= endEvents }
@@ -119,6 +128,9 @@ func (s *Store) Watch(ctx context.Context, name string, o WatchOptions) (*Stream
 	w := &Stream{store: s, name: name, lookup: o.Lookup}
 	if o.After == "" {
 		w.at, err = c.positionAt(o.Since)
+		if o.Since.After(s.options.Now()) {
+			w.at.notBefore = o.Since.UnixMilli()
+		}
 		return w, historyLost(err)
 	}
 	if w.at, err = parseStreamToken(o.After, s.rows.Origin()); err != nil {
@@ -235,6 +247,10 @@ func (w *Stream) read(ctx context.Context, limit int) ([]Event, error) {
 		return nil, nil
 	}
 	page, ended := eventPage{limit: limit}, c.id != w.at.collection
+	if ended && w.store.options.Now().UnixMilli() < w.at.notBefore { // it has ended before the stream begins
+		w.at = streamPosition{entry: 1, notBefore: w.at.notBefore}
+		return nil, nil
+	}
 	if w.at.entry != endEntry {
 		if err := w.readLog(ctx, c, &page, ended); err != nil || !ended || page.full() {
 			return page.events, err
@@ -265,6 +281,11 @@ func (w *Stream) readLog(ctx context.Context, c *collection, page *eventPage, en
 	var failure error
 	err := log.Read(c.reader, w.at.entry-1, func(change changes.Change) bool {
 		if len(change.Payload) >= entryHeaderBytes && binary.LittleEndian.Uint32(change.Payload) == nameHash(w.name) {
+			if change.Time.UnixMilli() < w.at.notBefore {
+				w.at.entry = change.Position + 1
+				return true
+			}
+			w.at.notBefore = 0
 			failure = w.readEntry(ctx, c, page, change)
 			return failure == nil && !page.full()
 		}

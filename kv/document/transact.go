@@ -18,6 +18,7 @@ func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) 
 	if err := CheckName(name); err != nil {
 		return err
 	}
+	defer s.running.end(s.running.begin(s.options.Now))
 	for {
 		known := s.cached(name)
 		var w *Writer

@@ -21,6 +21,9 @@ func (g *Gate) Digest() string {
 	for sum, who := range s.tokens {
 		add(string(sum[:]), who)
 	}
+	for name, user := range s.certificates {
+		add(fmt.Sprintf("certificate %d %q %q", user.place, name.commonName, name.san), user.Identity)
+	}
 	if len(lines) == 0 {
 		return ""
 	}

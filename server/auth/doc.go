@@ -8,5 +8,5 @@
 // atomically, and a file that cannot be read leaves what was in force.
 // Invariant: without an Identity nothing but Public is allowed, and secrets are
 // only kept as hashes.
-// Read gate.go first, then file.go, password.go and scram.go.
+// Read gate.go first, then file.go, password.go, scram.go and certificate.go.
 package auth

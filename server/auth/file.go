@@ -28,6 +28,8 @@ type webFile struct {
 	Users  map[string]userEntry `yaml:"users"`            // what these may do
 	Tokens []tokenEntry         `yaml:"tokens"`
 
+	Certificates []certificateEntry `yaml:"client_certificates"`
+
 	gone map[string]powers // of callers that former versions of the file had
 }
 
@@ -109,9 +111,9 @@ func (f *webFile) files(dir string) []string {
 }
 
 func (f *webFile) check() error {
-	var errs []error
-	if len(f.Hashes)+len(f.Tokens) > entriesMax {
-		errs = append(errs, fmt.Errorf("%d users and tokens, the limit is %d", len(f.Hashes)+len(f.Tokens), entriesMax))
+	errs := []error{f.checkCertificates()}
+	if f.entries() > entriesMax {
+		errs = append(errs, fmt.Errorf("%d users and tokens, the limit is %d", f.entries(), entriesMax))
 	}
 	for name, hash := range f.Hashes {
 		if _, err := bcrypt.Cost([]byte(hash)); err != nil || name == "" || strings.Contains(name, ":") {

@@ -79,6 +79,9 @@ type state struct {
 	users   map[string]*Identity
 	tokens  map[[sha256.Size]byte]*Identity
 	open    bool // the file is openToAll
+
+	certificates map[certificateName]certificateUser
+	authorities  map[string]bool // of these, in DER
 }
 
 // stamp tells one version of a file from another.
@@ -177,6 +180,9 @@ func (f *webFile) state(path, dir string) (s *state, err error) {
 		tokens: map[[sha256.Size]byte]*Identity{}, rate: f.Rate, limiter: f.Rate.limiter(),
 	}
 	if s.tls, err = f.TLS.build(dir); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if err := s.addCertificates(f, dir); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	for name, value := range f.HTTP.Headers {

@@ -25,7 +25,7 @@ func (g *Gate) Login(name, password string, from netip.Addr) (*Identity, error) 
 	return g.basic(s, base64.StdEncoding.AppendEncode(nil, []byte(name+":"+password)), from)
 }
 
-// NeedsLogin reports whether there are users or tokens.
+// NeedsLogin reports whether there are users, tokens or users of certificates.
 func (g *Gate) NeedsLogin() bool { return g.current.Load().closed() }
 
 // Revision identifies one reading of the configuration. It can be compared.

@@ -54,11 +54,16 @@ func (f *webFile) callers() map[string]powers {
 	for _, t := range f.Tokens {
 		all["tokens: "+t.Name] = t.powers
 	}
+	for _, c := range f.Certificates {
+		all["client_certificates: "+c.Name] = c.powers
+	}
 	return all
 }
 
 // closed reports whether callers need credentials.
-func (f *webFile) closed() bool { return len(f.Hashes)+len(f.Tokens) > 0 }
+func (f *webFile) closed() bool { return f.entries() > 0 }
+
+func (f *webFile) entries() int { return len(f.Hashes) + len(f.Tokens) + len(f.Certificates) }
 
 func (p powers) omission(before powers, whose string) error {
 	var errs []error

@@ -167,14 +167,7 @@ func (t *tlsSection) allowed(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("no client certificate")
 	}
-	certificate := s.PeerCertificates[0]
-	names := slices.Concat(certificate.DNSNames, certificate.EmailAddresses)
-	for _, ip := range certificate.IPAddresses {
-		names = append(names, ip.String())
-	}
-	for _, uri := range certificate.URIs {
-		names = append(names, uri.String())
-	}
+	names := alternativeNames(s.PeerCertificates[0])
 	if !slices.ContainsFunc(names, func(n string) bool { return slices.Contains(t.AllowedSANs, n) }) {
 		return fmt.Errorf("none of the client certificate's names is allowed: %s", strings.Join(names, ", "))
 	}

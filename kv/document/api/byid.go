@@ -199,9 +199,12 @@ func (c *call) patch() error {
 	w.Filter, w.Update = value.Field("_id", value.Field("$eq", id)).Data, value.ToRaw(body)
 	ctx, cancel := c.writing()
 	defer cancel()
-	result, err := c.store.Write(ctx, c.name, w)
+	result, err := c.change(ctx, w)
 	if err != nil {
 		return err
+	}
+	if c.blind() && (result.Matched > 0 || result.UpsertedID.Type != 0) {
+		result.Document = value.Field("_id", id).Data
 	}
 	if result.Document == nil {
 		return document.ErrNotFound

@@ -144,6 +144,9 @@ func (c *call) createIndexes() error {
 		}
 	}
 	created, err := c.store.CreateIndexes(c.ctx, c.name, indexes, wait)
+	if len(created.Names) > 0 && c.blind() { // a build has failed
+		err = document.Conceal(err)
+	}
 	status := fasthttp.StatusOK
 	switch {
 	case err != nil && (len(created.Names) == 0 || c.ctx.Err() == nil):

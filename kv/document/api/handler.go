@@ -39,6 +39,8 @@ type Options struct {
 	Timeout time.Duration
 	// WriteWait replaces Timeout for a write of one document, if it is set.
 	WriteWait time.Duration
+	// MayRead reports whether the caller of a write may see stored values; nil: all may.
+	MayRead func(*fasthttp.RequestCtx) bool
 	// Gather sends a GET to the other nodes of a cluster, unless request came from one of
 	// them. It returns their answers by name, with nil for a node that gave none. It may be nil.
 	Gather func(request *fasthttp.RequestCtx, uri string) map[string][]byte
@@ -224,6 +226,17 @@ func (c *call) release() {
 	if c.place != nil {
 		<-c.place
 	}
+}
+
+// blind reports whether the caller must not see stored values.
+func (c *call) blind() bool { return c.options.MayRead != nil && !c.options.MayRead(c.http) }
+
+// change runs an update or a deletion as the caller may see it.
+func (c *call) change(ctx context.Context, w document.Write) (document.Result, error) {
+	if c.blind() {
+		return c.store.WriteBlind(ctx, c.name, w)
+	}
+	return c.store.Write(ctx, c.name, w)
 }
 
 // writing returns the context for a write of one document.

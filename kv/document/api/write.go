@@ -140,7 +140,10 @@ func (p *parameters) write() document.Write {
 }
 
 func (c *call) write(w document.Write) error {
-	result, err := c.store.Write(c.ctx, c.name, w)
+	if w.Return != document.NoImage && c.blind() {
+		return refuse(fasthttp.StatusForbidden, "forbidden", "return needs the scope read beside write")
+	}
+	result, err := c.change(c.ctx, w)
 	answer := struct {
 		Matched    *int64 `json:"matched,omitempty"`
 		Modified   *int64 `json:"modified,omitempty"`
