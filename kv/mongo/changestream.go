@@ -185,7 +185,11 @@ func (s *changeSource) close() {}
 
 // clusterTime has the second of t, and its millisecond where MongoDB counts operations.
 func clusterTime(t time.Time) value.Value {
-	return value.Value{Type: value.TypeTimestamp, Data: bsoncore.AppendTimestamp(nil, uint32(t.Unix()), uint32(t.Nanosecond()/1e6)+1)}
+	return value.Value{Type: value.TypeTimestamp, Data: appendClusterTime(nil, t)}
+}
+
+func appendClusterTime(to []byte, t time.Time) []byte {
+	return bsoncore.AppendTimestamp(to, uint32(t.Unix()), uint32(t.Nanosecond()/1e6)+1)
 }
 
 func namespaceObject(name string) bson.Raw {

@@ -69,6 +69,7 @@ func connectionCommands() []command {
 		{name: "buildInfo", aliases: "buildinfo", handle: (*request).buildInfo, traits: guest | anyFields},
 		{name: "saslStart", handle: (*request).saslStart, traits: guest, fields: "mechanism payload options autoAuthorize"},
 		{name: "saslContinue", handle: (*request).saslContinue, traits: guest, fields: "conversationId payload mechanism"},
+		{name: "authenticate", handle: (*request).authenticate, traits: guest, fields: "mechanism user"},
 		{name: "logout", handle: (*request).logout, traits: guest},
 		{name: "connectionStatus", handle: (*request).connectionStatus, traits: guest, fields: "showPrivileges"},
 		{name: "whatsmyuri", handle: (*request).whatsMyURI, traits: guest},

@@ -38,6 +38,7 @@ const (
 	missingField         = 40414
 	unknownField         = 40415
 	notRetryable         = 50768
+	legacyFind           = 5739101
 )
 
 var codeNames = map[int32]string{
@@ -126,7 +127,7 @@ func (r *request) replyError(err error) {
 	e := classify(err, r.applied)
 	r.out = append(r.out[:r.bodyStart+4], failedField...)
 	r.out = appendFields(r.out, errorFields(e, err))
-	r.reply("codeName", e.Name)
+	r.reply("codeName", e.Name, "$err", when(r.IsLegacyFind(), e.Error()))
 	if e.Code != notPrimary && e.Code != leaderChanged && e.Code != shutdownInProgress {
 		return
 	}

@@ -28,6 +28,9 @@ func (r *request) createIndexes(ctx context.Context) error {
 	}
 	r.applied = true // the build may go on after an error
 	created, err := r.server.documents.CreateIndexes(ctx, name, indexes, true)
+	if len(created.Names) > 0 && r.user.Rights&Read == 0 { // a build has failed
+		err = document.Conceal(err)
+	}
 	r.reply("numIndexesBefore", created.Before, "numIndexesAfter", created.After, "createdCollectionAutomatically",
 		when(created.Before != created.After || created.NewCollection, created.NewCollection),
 		"note", when(created.Before == created.After, "all indexes already exist"))

@@ -2,6 +2,7 @@ package mongo
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strings"
@@ -36,6 +37,10 @@ func (u *scopedUsers) CheckPassword(name, password string, _ net.Addr) (Login, e
 	}, nil
 }
 
+func (*scopedUsers) CheckCertificate([][]*x509.Certificate) (Login, error) {
+	return nil, errors.New("no certificate")
+}
+
 func plain(name, password string) bson.Raw {
 	return object("saslStart", 1, "mechanism", "PLAIN", "payload", binaryValue(0, []byte("\x00"+name+"\x00"+password)))
 }
@@ -57,7 +62,7 @@ func TestGuestsGetOnlyTheHandshake(t *testing.T) {
 	c = s.dial()
 	c.want(plain("read", "wrong"), "AuthenticationFailed")
 	for name, command := range s.commands {
-		if !listed("hello ping buildInfo saslStart saslContinue logout connectionStatus whatsmyuri", command.name) {
+		if !listed("hello ping buildInfo saslStart saslContinue authenticate logout connectionStatus whatsmyuri", command.name) {
 			c.want(object(name, "c", "$db", "admin"), "requires authentication")
 		}
 	}

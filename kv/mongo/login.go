@@ -2,6 +2,8 @@ package mongo
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"strings"
 
@@ -47,12 +49,17 @@ type Users interface {
 	NeedsLogin() bool
 	CheckPassword(name, password string, remote net.Addr) (Login, error)
 	BeginSCRAM(remote net.Addr) SCRAM
+	// CheckCertificate takes the chains that a handshake has verified.
+	CheckCertificate(chains [][]*x509.Certificate) (Login, error)
 }
 
 const (
 	mechanismSCRAM = "SCRAM-SHA-256"
 	mechanismPlain = "PLAIN"
+	mechanismX509  = "MONGODB-X509"
 )
+
+var errNoUsers = errorf(authenticationFailed, "Authentication failed: the web configuration has no users, so connect without credentials")
 
 // exchange is a SCRAM login that has begun.
 type exchange struct {
@@ -107,7 +114,7 @@ func (c *connection) beginLogin(a *arguments) ([]any, error) {
 	case a.err != nil:
 		return nil, a.err
 	case !c.server.needsLogin():
-		return nil, errorf(authenticationFailed, "Authentication failed: the web configuration has no users, so connect without credentials")
+		return nil, errNoUsers
 	case mechanism == mechanismSCRAM:
 		c.exchange = &exchange{step: users.BeginSCRAM(c.conn.RemoteAddr()), short: options.flag("skipEmptyExchange")}
 		return c.continueLogin(message)
@@ -125,6 +132,30 @@ func (c *connection) beginLogin(a *arguments) ([]any, error) {
 		return loginFields("", true), nil
 	}
 	return nil, errorf(mechanismUnavailable, "mechanism %.40s is not available: use SCRAM-SHA-256, or PLAIN over TLS", mechanism)
+}
+
+// authenticate logs in the user of the client's certificate. Drivers may name its subject, which
+// does not choose the user.
+func (r *request) authenticate(context.Context) error {
+	r.require("mechanism")
+	c, mechanism := r.connection, r.text("mechanism")
+	secure, encrypted := c.conn.(*tls.Conn)
+	switch {
+	case r.err != nil:
+		return r.err
+	case !r.server.needsLogin():
+		return errNoUsers
+	case mechanism != mechanismX509 || !encrypted || c.forwarded:
+		return errorf(mechanismUnavailable, "mechanism %.40s is not available: authenticate takes %s over TLS", mechanism, mechanismX509)
+	}
+	login, err := r.server.options.Users.CheckCertificate(secure.ConnectionState().VerifiedChains)
+	if err != nil {
+		return c.loginFailed(err)
+	}
+	user, err := login()
+	c.login, c.exchange = login, nil
+	r.reply("dbname", r.database, "user", user.Name)
+	return err
 }
 
 func (r *request) saslContinue(context.Context) error {

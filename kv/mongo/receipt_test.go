@@ -3,6 +3,7 @@ package mongo
 import (
 	"encoding/hex"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -60,7 +61,8 @@ func TestOverlappingAttemptsApplyOnce(t *testing.T) {
 		c := s.dial()
 		c.send(command)
 		attempts.Go(func() {
-			expect(t, "reply", format(c.receive()), "{'ok':1.0,'n':2500,'upserted':[{'index':0,'_id':1}],'nModified':2499}")
+			reply, _, _ := strings.Cut(format(c.receive()), ",'operationTime'")
+			expect(t, "reply", reply, "{'ok':1.0,'n':2500,'upserted':[{'index':0,'_id':1}],'nModified':2499")
 		})
 	}
 	attempts.Wait()

@@ -28,6 +28,9 @@ func (r *request) reply(fields ...any) { r.out = appendFields(r.out, fields) }
 
 // endReply returns the whole message.
 func (r *request) endReply(id int32) []byte {
+	if !r.horizon.IsZero() {
+		r.out = appendClusterTime(bsoncore.AppendHeader(r.out, value.TypeTimestamp, "operationTime"), r.horizon)
+	}
 	r.out = endDocument(r.out, r.bodyStart)
 	r.AppendReplyHead(r.out[:0], id, len(r.out)-r.bodyStart)
 	return r.out

@@ -33,6 +33,7 @@ type request struct {
 	user       User
 	session    string        // the id of lsid; empty: none
 	timeLimit  time.Duration // maxTimeMS; 0: none
+	horizon    time.Time     // operationTime; zero: the reply has none
 
 	out       []byte
 	bodyStart int  // in out
@@ -49,6 +50,7 @@ const commonFields = "$db lsid txnNumber $clusterTime $readPreference readConcer
 
 // run checks a command, and has it executed on this node or on the leader.
 func (r *request) run(ctx context.Context) error {
+	r.horizon = r.server.documents.Horizon()
 	if err := r.findCommand(); err != nil {
 		return err
 	}
@@ -115,7 +117,10 @@ func (r *request) findCommand() error {
 	r.command = r.server.commands[r.where]
 	if r.Legacy {
 		r.database, _, _ = strings.Cut(r.Namespace, ".")
-		if r.command == nil || r.command.name != "hello" || !strings.HasSuffix(r.Namespace, ".$cmd") {
+		if r.IsLegacyFind() {
+			return errorf(legacyFind, "OP_QUERY is only for the handshake, not for a find: use a newer driver")
+		}
+		if r.command == nil || r.command.name != "hello" && r.command.name != "buildInfo" {
 			return errorf(unsupportedQuery, "OP_QUERY is only for the handshake, not for %.100s: use a newer driver", r.where)
 		}
 		return nil

@@ -56,6 +56,7 @@ type Server struct {
 	account   *memory.Account // holds what buffers has handed out
 
 	lastConnection, lastOperation atomic.Int32
+	lastTimestamp                 atomic.Uint64
 	clients, loginFailures        atomic.Int64
 
 	mu          sync.Mutex

@@ -102,6 +102,9 @@ func (r *request) validate(ctx context.Context) error {
 		return err
 	}
 	found, err := r.server.documents.Verify(ctx, c.Name)
+	if len(found.Problems) > 0 && r.user.Rights&Read == 0 {
+		found.Problems = []string{"the details may show stored values, so they need the scope read"}
+	}
 	r.reply("ns", c.Name, "valid", len(found.Problems) == 0 && found.Damaged == 0, "repaired", false, "nrecords", value.Int(found.Documents),
 		"nInvalidDocuments", value.Int(found.Damaged), "nIndexes", len(c.Indexes), "warnings", []string{}, "errors", found.Problems)
 	return err

@@ -82,6 +82,9 @@ func (r *request) beginWrite() *writeCommand {
 // apply runs a command, unless its arguments are wrong.
 func (r *request) apply(ctx context.Context, w *writeCommand) (o outcome, err error) {
 	number := r.count("txnNumber")
+	if !r.flag("bypassEmptyTsReplacement") && r.err == nil {
+		r.server.fillTimestamps(w)
+	}
 	switch {
 	case r.err != nil:
 		return o, r.err

@@ -1,6 +1,7 @@
 package mongoport
 
 import (
+	"crypto/x509"
 	"errors"
 	"net"
 
@@ -23,6 +24,11 @@ func (u users) NeedsLogin() bool {
 // CheckPassword implements mongo.Users.
 func (u users) CheckPassword(name, password string, remote net.Addr) (mongo.Login, error) {
 	return u.follow(func() (*auth.Identity, error) { return port.Login(u.gate, name, password, remote) })
+}
+
+// CheckCertificate implements mongo.Users.
+func (u users) CheckCertificate(chains [][]*x509.Certificate) (mongo.Login, error) {
+	return u.follow(func() (*auth.Identity, error) { return port.Admit(u.gate.Certified(chains)) })
 }
 
 // BeginSCRAM implements mongo.Users.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 )
 
 // Messages are little-endian, as in https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/:
@@ -52,6 +53,10 @@ type Request struct {
 	Body      []byte
 	Sequences []Sequence
 }
+
+// IsLegacyFind reports whether r is an OP_QUERY for documents. Its reply is flagged as a failure,
+// or the client would take the error for a document that was found.
+func (r *Request) IsLegacyFind() bool { return r.Legacy && !strings.HasSuffix(r.Namespace, ".$cmd") }
 
 // Sequence is an array of the body that is sent beside it.
 type Sequence struct {
@@ -169,6 +174,9 @@ func (r *Request) AppendReplyHead(to []byte, id int32, bodyBytes int) []byte {
 	operation, prefix := uint32(opMessage), "\x00\x00\x00\x00\x00" // no flags, a body
 	if r.Legacy {
 		operation, prefix = opReply, "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00" // one document
+	}
+	if r.IsLegacyFind() {
+		prefix = "\x02" + prefix[1:] // QueryFailure
 	}
 	for _, field := range [...]uint32{uint32(HeaderBytes + len(prefix) + bodyBytes), uint32(id), uint32(r.ID), operation} {
 		to = binary.LittleEndian.AppendUint32(to, field)
