@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
 	"os"
 	"strings"
 	"sync"
 
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/etcd"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/revision"
@@ -22,6 +24,10 @@ const (
 	etcdFileShare = 6
 	// etcdPeersMax bounds the connections of other nodes, of which each keeps one.
 	etcdPeersMax = 256
+	// etcdBytesMin is the size of a store without keys. Clients divide by it.
+	etcdBytesMin = 4 << 10
+	// etcdCountedBytes bounds the rows that are read to tell the size.
+	etcdCountedBytes = 4 << 20
 )
 
 // etcdDoor is the listener for etcd's clients.
@@ -80,9 +86,19 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 	return nil
 }
 
+// etcdDisk returns the size of the keys. The store's estimate lacks the rows that it has not
+// flushed, so a small size is counted from the rows.
 func (v *values) etcdDisk() (bytes int64, full bool) {
-	used, _ := v.store.Usage([]byte{keyspace.Revisions}, []byte{keyspace.Revisions + 1}) // zero if it is not known
-	return int64(used), v.store.Full()
+	lower, upper := []byte{keyspace.Revisions}, []byte{keyspace.Revisions + 1}
+	used, _ := v.store.Usage(lower, upper) // zero if it is not known
+	counted := etcdBytesMin
+	if used < etcdCountedBytes {
+		_ = kv.Walk(v.store, lower, upper, func([]byte, error) {}, func(key, value []byte) bool { // what is not read does not count
+			counted += len(key) + len(value)
+			return counted < etcdCountedBytes
+		})
+	}
+	return max(int64(used), int64(counted)), v.store.Full()
 }
 
 // address keeps the host as it was configured, since certificates name that one.
@@ -144,6 +160,12 @@ func (d *etcdDoor) Login(name, password string, from net.Addr) (etcd.Account, er
 
 // Find implements etcd.Users.
 func (d *etcdDoor) Find(id string) (etcd.Account, error) { return etcdAccount(d.accounts.Find(id)) }
+
+// Certified implements etcd.Users.
+func (d *etcdDoor) Certified(chains [][]*x509.Certificate) (etcd.Account, error) {
+	who, err := d.gate.Certified(chains)
+	return etcdAccount(auth.Account{Identity: who}, err)
+}
 
 func etcdAccount(account auth.Account, err error) (etcd.Account, error) {
 	who, err := port.Admit(account.Identity, err)

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strings"
@@ -36,6 +37,9 @@ type Users interface {
 	Login(name, password string, from net.Addr) (Account, error)
 	// Find returns an account as it is now. It is called for each call.
 	Find(id string) (Account, error)
+	// Certified returns the account of a verified client certificate. It is called for each call
+	// without a token.
+	Certified(chains [][]*x509.Certificate) (Account, error)
 }
 
 // Account is who has logged in.
@@ -62,6 +66,10 @@ func neededRights(method string, request any) Rights {
 		pb.Lease_LeaseLeases_FullMethodName, pb.Maintenance_Status_FullMethodName, pb.Maintenance_Alarm_FullMethodName:
 		return Read
 	case pb.Lease_LeaseGrant_FullMethodName, pb.Lease_LeaseRevoke_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName:
+		return Write
+	case lockMethod:
+		return Read | Write
+	case unlockMethod:
 		return Write
 	case pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName:
 		return changeRights(request.(interface{ GetPrevKv() bool }))
@@ -125,10 +133,27 @@ func (s *Server) identify(ctx context.Context, method string, begun time.Time) (
 		return Read | Write | Admin, nil
 	}
 	token := presentedToken(ctx)
-	if token == "" {
+	if token != "" {
+		return s.verifyToken(ctx, token, begun)
+	}
+	account, err := s.options.Users.Certified(verifiedChains(ctx))
+	if err != nil {
 		return 0, rpctypes.ErrGRPCUserEmpty
 	}
-	return s.verifyToken(ctx, token, begun)
+	return account.Rights, nil
+}
+
+// chainsKey gives the calls of the gateway the verified chains of their connection.
+type chainsKey struct{}
+
+func verifiedChains(ctx context.Context) [][]*x509.Certificate {
+	if p, ok := peer.FromContext(ctx); ok {
+		if local, ok := p.LocalAddr.(inflowAddress); ok {
+			return local.inflow.chains
+		}
+	}
+	chains, _ := ctx.Value(chainsKey{}).([][]*x509.Certificate)
+	return chains
 }
 
 // checkOrigin refuses callers whose address may make no call.

@@ -2,6 +2,8 @@ package etcd
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"sync"
@@ -22,12 +24,20 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	s.metrics.connections.Inc()
 	defer s.metrics.connections.Dec()
 	if string(start) == http2Start {
-		in := &inflow{Conn: conn, server: s, done: ctx.Done()}
+		in := &inflow{Conn: conn, server: s, done: ctx.Done(), chains: chainsOf(conn)}
 		defer in.release()
 		s.clientConns.serve(ctx, in, start)
 	} else {
 		s.jsonConns.serve(ctx, conn, start)
 	}
+}
+
+// chainsOf returns the chains of the client's certificate that a finished handshake has verified.
+func chainsOf(conn net.Conn) [][]*x509.Certificate {
+	if secure, ok := conn.(*tls.Conn); ok {
+		return secure.ConnectionState().VerifiedChains
+	}
+	return nil
 }
 
 // ServePeer serves a connection that another node's Cluster.Dial has opened. That node has

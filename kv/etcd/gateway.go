@@ -46,6 +46,8 @@ var gatewayMethods = map[string]string{
 	"kv/lease/timetolive":    pb.Lease_LeaseTimeToLive_FullMethodName,
 	"lease/leases":           pb.Lease_LeaseLeases_FullMethodName,
 	"kv/lease/leases":        pb.Lease_LeaseLeases_FullMethodName,
+	"lock/lock":              lockMethod,
+	"lock/unlock":            unlockMethod,
 	"cluster/member/list":    pb.Cluster_MemberList_FullMethodName,
 	"maintenance/status":     pb.Maintenance_Status_FullMethodName,
 	"maintenance/alarm":      pb.Maintenance_Alarm_FullMethodName,

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strconv"
@@ -48,6 +49,10 @@ func (u *users) Login(name, password string, _ net.Addr) (Account, error) {
 		return Account{}, errors.New("wrong password")
 	}
 	return u.Find(name)
+}
+
+func (u *users) Certified([][]*x509.Certificate) (Account, error) {
+	return Account{}, errors.New("no certificate")
 }
 
 func (u *users) Find(name string) (Account, error) {

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"sync"
@@ -31,7 +32,8 @@ type inflow struct {
 	net.Conn
 	server *Server
 	done   <-chan struct{}
-	known  atomic.Bool // a call had a valid token, or needed none for lack of users
+	chains [][]*x509.Certificate // of the client's certificate, if TLS has verified one
+	known  atomic.Bool           // a call had a valid token, or needed none for lack of users
 
 	// announced says that the headers of a guest's call have come, and its handler has not begun.
 	announced atomic.Bool

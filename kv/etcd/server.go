@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -79,7 +80,7 @@ type Server struct {
 	// kept is charged by those who must not wait: writes, watchers and encoded answers.
 	kept *memory.Account
 
-	calls, streams chan struct{} // a place for each one in progress
+	calls, streams, locks chan struct{} // a place for each one in progress
 
 	clientConns, nodeConns, jsonConns *handover
 	stopping                          chan struct{}
@@ -98,7 +99,7 @@ func New(store *revision.Store, o Options) *Server {
 	}
 	s := &Server{
 		store: store, options: o, cluster: o.Cluster, metrics: newMetrics(o.Registerer, store), kept: o.Memory.Lasting(),
-		calls: make(chan struct{}, callsMax), streams: make(chan struct{}, streamsMax),
+		calls: make(chan struct{}, callsMax), streams: make(chan struct{}, streamsMax), locks: make(chan struct{}, lockCallsMax),
 		clientConns: newHandover(), nodeConns: newHandover(), jsonConns: newHandover(), stopping: make(chan struct{}),
 	}
 	if s.cluster == nil {
@@ -116,6 +117,7 @@ func (s *Server) register(r grpc.ServiceRegistrar) {
 	pb.RegisterClusterServer(r, clusterService{Server: s})
 	pb.RegisterMaintenanceServer(r, maintenanceService{Server: s})
 	pb.RegisterAuthServer(r, authService{Server: s})
+	s.registerLocks(r)
 }
 
 func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {
@@ -142,6 +144,9 @@ func (s *Server) Run(ctx context.Context) {
 	web := &http.Server{
 		Handler: http.NewCrossOriginProtection().Handler(gateway), ReadHeaderTimeout: greetingMax, IdleTimeout: idleMax,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(s.options.Log.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return context.WithValue(ctx, chainsKey{}, chainsOf(conn.(*handedConn).Conn))
+		},
 	}
 	var running sync.WaitGroup
 	// Each Serve fails only when its listener is closed.
