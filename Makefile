@@ -141,6 +141,7 @@ soak: build
 	VARVE_FILTERS=50000 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./kv/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...
 	@if command -v qemu-aarch64 >/dev/null; then \
 		echo CGO_ENABLED=0 GOARCH=arm64 go test -exec qemu-aarch64 -run Golden ./chunks/...; \
