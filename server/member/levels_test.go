@@ -32,3 +32,11 @@ func TestLevelOfAMemberThatIsDownCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberThatHasLeftIsJudgedByItsLastLevel(t *testing.T) {
+	members := []log.MemberStatus{{Member: log.Member{ID: 1}}, {Member: log.Member{ID: 2}}, {Member: log.Member{ID: 3}}}
+	doubted := inDoubt(members, map[uint64]uint32{1: rowsLevel, 2: rowsLevel - 1}, rowsLevel)
+	if len(doubted) != 2 || doubted[0].ID != 2 || doubted[1].ID != 3 {
+		t.Errorf("in doubt are %v, want the older member and the unknown one", doubted)
+	}
+}

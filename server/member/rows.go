@@ -52,12 +52,18 @@ func (m *Member) allUnderstand(needed uint32) error {
 		return fmt.Errorf("%w: their versions are not known yet", ErrMixedVersions)
 	}
 	known := running.members.List()
-	for _, peer := range m.samples.Log().Status().Members {
+	for _, peer := range inDoubt(m.samples.Log().Status().Members, m.lastLevels(), needed) {
 		if err := peerUpgraded(known, needed, peer.ID, peer.Address, m.options.Now().Sub(peer.Heard)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// inDoubt returns the members that were not last seen with a level. The gossip forgets a member
+// that stops cleanly, which must not hold up the state of alerts until it counts as down.
+func inDoubt(members []log.MemberStatus, last map[uint64]uint32, needed uint32) []log.MemberStatus {
+	return slices.DeleteFunc(slices.Clone(members), func(one log.MemberStatus) bool { return last[one.ID] >= needed })
 }
 
 // peerUpgraded judges one member of the log by what the gossip knows.
