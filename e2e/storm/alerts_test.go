@@ -37,10 +37,12 @@ type alerts struct {
 	lastMs    int64
 	repeated  int
 	slowSince string
+	ended     time.Time    // when such a sample was acknowledged; zero: not yet
+	open      map[int]bool // earlier alerts whose end is not notified yet
 }
 
 func alertsDoor(s *storm) *door {
-	a := &alerts{s: s}
+	a := &alerts{s: s, open: map[int]bool{}}
 	listener, err := net.Listen("tcp", s.host+":0")
 	s.must(err)
 	hook := &httptest.Server{Listener: listener, Config: &http.Server{Handler: a}}
@@ -78,6 +80,12 @@ func (a *alerts) setRules(text string) {
 // write sends the present value of the alert's series. Its time keeps the order, however late it comes.
 func (a *alerts) write(ctx context.Context, n *node) error {
 	a.mu.Lock()
+	if !a.ended.IsZero() && time.Since(a.ended) > resolvedWait {
+		a.s.notef("  the end of alert %d is not notified yet", a.id)
+		a.open[a.id] = true
+		a.nextLocked()
+	}
+	id := a.id
 	a.lastMs = max(a.lastMs+1, time.Now().UnixMilli())
 	a.cleared = a.firing
 	value := 1.0
@@ -86,7 +94,23 @@ func (a *alerts) write(ctx context.Context, n *node) error {
 	}
 	series := sample("storm_trouble", "id", strconv.Itoa(a.id), a.lastMs, value)
 	a.mu.Unlock()
-	return n.remoteWrite(ctx, series)
+	err := n.remoteWrite(ctx, series)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err == nil && value == 0 && id == a.id && a.ended.IsZero() {
+		a.ended = time.Now()
+	}
+	return err
+}
+
+// resolvedWait is how long the end of an alert holds up the next one.
+const resolvedWait = 15 * time.Second
+
+func (a *alerts) nextLocked() {
+	a.id++
+	a.firing = false
+	a.cleared = false
+	a.ended = time.Time{}
 }
 
 // errNoAlert is a failed read: a new leader may not have evaluated its rules yet.
@@ -137,15 +161,15 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		switch firing := alert.Status == "firing"; {
 		case err != nil || id > a.id || id == a.id && !firing && !a.cleared:
 			a.s.failf("%+v is notified without a reason", alert)
+		case a.open[id] && !firing:
+			delete(a.open, id)
 		case id < a.id || firing && a.firing:
 			a.repeated++
 			a.s.notef("  %+v is notified again", alert)
 		case firing:
 			a.firing = true
 		default:
-			a.id++
-			a.firing = false
-			a.cleared = false
+			a.nextLocked()
 		}
 	}
 }
@@ -153,21 +177,22 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 // judge sees the present alert through, and ends the rules, whose samples would keep the nodes
 // from sealing the same.
 func (a *alerts) judge() string {
-	state := func() (id, repeated int) {
+	state := func() (resolved, repeated, open int) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return a.id, a.repeated
+		return a.id - len(a.open), a.repeated, len(a.open)
 	}
-	last, _ := state()
+	last, _, _ := state()
 	a.s.expect("an alert fires and resolves", patience/3, func() error {
-		if id, _ := state(); id > last {
+		if resolved, _, _ := state(); resolved > last {
 			return nil
 		}
-		return errors.Join(fmt.Errorf("alert %d is open", last), attempt(a.write, a.s.nodes[0]))
+		return errors.Join(fmt.Errorf("%d have so far", last), attempt(a.write, a.s.nodes[0]))
 	})
 	a.setRules("groups: []")
 	// A leader repeats a notification if its predecessor fell between the request and its record.
-	resolved, repeated := state()
+	// If the alert ends before that, nobody knows that its end has to be notified.
+	resolved, repeated, open := state()
 	faults := 0
 	for _, times := range a.s.suffered {
 		faults += times
@@ -175,5 +200,9 @@ func (a *alerts) judge() string {
 	if repeated > 3+faults/2 {
 		a.s.failf("%d notifications were repeated in %d faults", repeated, faults)
 	}
-	return fmt.Sprintf("%d fired and resolved, %d notifications repeated", resolved, repeated)
+	// An earlier release stores no such record for 30 s after a node has stopped.
+	if open > 1+faults/20 && a.s.suffered["upgrade"] == 0 {
+		a.s.failf("the end of %d alerts was not notified in %d faults", open, faults)
+	}
+	return fmt.Sprintf("%d fired and resolved, %d only fired, %d notifications repeated", resolved, open, repeated)
 }
