@@ -105,7 +105,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		Verify: pebblekv.Verify, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
 	})
 	if err != nil {
-		return nil, err
+		return m, err // for the deferred Close
 	}
 	o.Damage.Handle(mend.Store, m.copyAnew)
 	o.Entering(m)
