@@ -100,8 +100,10 @@ func pfmerge(r *request) {
 
 func (r *request) uniteSketches() *hll.Union {
 	united := new(hll.Union)
+	seen := map[*byte]bool{} // a repeated key adds nothing, and would cost 16,384 registers
 	for _, key := range r.args[1:] {
-		if e := r.readString(key); e.exists() && !r.failOn(hll.Check(e.payload())) {
+		if e := r.readString(key); e.exists() && !r.failOn(hll.Check(e.payload())) && !seen[&e.payload()[0]] {
+			seen[&e.payload()[0]] = true
 			r.failOn(united.Add(e.payload()))
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/varve-db/varve/kv/memory/arena"
 	"github.com/varve-db/varve/kv/memory/effect"
-	"github.com/varve-db/varve/kv/memory/glob"
 )
 
 const errSameObject = "ERR source and destination objects are the same"
@@ -70,7 +69,7 @@ func keys(r *request) {
 	}
 	n := 0
 	for ref := range r.db.keys.All {
-		if e := r.db.view(ref); !r.db.expired(&e) && glob.Match(r.args[1], e.key) {
+		if e := r.db.view(ref); !r.db.expired(&e) && r.match(r.args[1], e.key) {
 			r.Bulk(e.key)
 			n++
 		}

@@ -40,7 +40,12 @@ func (r *request) scanOptions(first int, typed bool) scanOptions {
 }
 
 func (r *request) matches(o scanOptions, name []byte) bool {
-	return o.patternAt == 0 || glob.Match(r.args[o.patternAt], name)
+	return o.patternAt == 0 || r.match(r.args[o.patternAt], name)
+}
+
+func (r *request) match(pattern, name []byte) bool {
+	matched := r.globs.Filter(pattern, name)
+	return !r.failIf(r.globs.Exhausted(), glob.Refusal) && matched
 }
 
 // cursor reads a cursor as C's strtoul does, since some clients print it with a sign.

@@ -13,7 +13,8 @@ type sortOptions struct {
 	offset, count               int64
 	by                          []byte
 	get                         [][]byte
-	storeAt                     int // index of the destination, or 0
+	storeAt                     int   // index of the destination, or 0
+	bytes                       int64 // that BY and GET have read
 }
 
 type sortItem struct {
@@ -65,7 +66,7 @@ func sortKey(r *request) {
 	}
 	for i := from; i < to && !r.failed(); i++ {
 		for _, pattern := range o.get {
-			if value := r.substitute(pattern, items[i].element); o.storeAt == 0 {
+			if value := r.substitute(&o, pattern, items[i].element); o.storeAt == 0 {
 				r.value(value)
 			} else if !r.failIf(result.bytes > repeatedBytesMax, errReplySize) {
 				result.insertElement(result.len(), value)
@@ -90,7 +91,10 @@ func (r *request) sortItems(c *collection, o *sortOptions) []sortItem {
 			continue
 		}
 		if o.by != nil {
-			items[i].weight = r.substitute(o.by, element)
+			items[i].weight = r.substitute(o, o.by, element)
+			if !r.checkSortBytes(o, len(items[i].weight)) {
+				return nil
+			}
 		}
 		if !o.alpha {
 			score, inRange, _ := parseLooseFloat(items[i].weight)
@@ -120,9 +124,12 @@ func (o *sortOptions) compare(a, b sortItem) int {
 }
 
 // substitute returns the value that a pattern such as w_* or h_*->f names for an element, or nil.
-func (r *request) substitute(pattern, element []byte) []byte {
+func (r *request) substitute(o *sortOptions, pattern, element []byte) []byte {
 	if string(pattern) == "#" {
 		return element
+	}
+	if !r.checkSortBytes(o, len(pattern)+len(element)) {
+		return nil
 	}
 	prefix, rest, found := bytes.Cut(pattern, []byte("*"))
 	if !found {

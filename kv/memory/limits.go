@@ -1,8 +1,6 @@
 package memory
 
 import (
-	"math"
-
 	"github.com/varve-db/varve/kv/memory/effect"
 )
 
@@ -15,6 +13,10 @@ const (
 	// Nothing interrupts a command. These bound the members that a set operation visits beyond
 	// those of its inputs, and the bytes that BITOP reads. Each takes some seconds.
 	visitsMax, bitBytesMax = 1 << 27, 8 << 30
+	// visitBytes of a long member count as one visit.
+	visitBytes = 256
+	// sortBytesMax bounds the patterns, names and weights that SORT reads for BY and GET.
+	sortBytesMax = 4 << 30
 	// readerNameBytesMax bounds the names of groups and consumers, which every delivery repeats.
 	readerNameBytesMax = 1024
 )
@@ -67,16 +69,19 @@ func (r *request) checkVisits(a *algebra) {
 	if len(a.inputs) == 0 {
 		return
 	}
-	var visits, smallest int64 = 0, math.MaxInt64
+	var visits int64
+	smallest := a.inputs[0]
 	for _, input := range a.inputs {
-		visits += int64(input.len())
-		smallest = min(smallest, int64(input.len()))
+		visits += input.visits()
+		if input.len() < smallest.len() {
+			smallest = input
+		}
 	}
 	switch a.operation {
 	case intersection:
-		visits = smallest * int64(len(a.inputs))
+		visits = smallest.visits() * int64(len(a.inputs))
 	case difference:
-		visits = int64(a.inputs[0].len()) * int64(len(a.inputs))
+		visits = a.inputs[0].visits() * int64(len(a.inputs))
 	}
 	if visits <= visitsMax {
 		return
@@ -85,10 +90,19 @@ func (r *request) checkVisits(a *algebra) {
 	for _, input := range a.inputs {
 		if !seen[input.collection] {
 			seen[input.collection] = true
-			visits -= int64(input.len())
+			visits -= input.visits()
 		}
 	}
 	r.failIf(visits > visitsMax, errVisits)
+}
+
+// visits returns what one pass over the members counts for.
+func (c *collection) visits() int64 { return max(int64(c.len()), c.bytes/visitBytes) }
+
+// checkSortBytes counts bytes that a SORT reads, and reports whether it may go on.
+func (r *request) checkSortBytes(o *sortOptions, bytes int) bool {
+	o.bytes += int64(bytes)
+	return !r.failIf(o.bytes > sortBytesMax, "ERR BY and GET of SORT read more than the limit of 4 GiB")
 }
 
 // checkBitBytes refuses a BITOP whose keys have too many bytes.

@@ -2,8 +2,10 @@ package memory
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/kv/memory/effect"
 	"github.com/varve-db/varve/kv/memory/memorytest"
@@ -74,4 +76,26 @@ func TestTransactionCannotLogWithoutEnd(t *testing.T) {
 	s.script("setrange a 999 x\nrename a b\nrename b a\nrename a b -> -ERR the transaction ...\nstrlen a -> :1000")
 	s.TakeEffects()
 	s.script("rename a b")
+}
+
+func TestWorkThatRepeatsIsBounded(t *testing.T) {
+	s, long := newSession(t, Options{}), strings.Repeat("0", 1<<20)
+	s.script("sadd set " + long + "\nset w " + long + "\nrpush list" + strings.Repeat(" w", 5000))
+	s.script("sunion" + strings.Repeat(" set", 40_000) + " -> -ERR the operation would repeat ...")
+	s.script("sinter" + strings.Repeat(" set", 40_000) + " -> -ERR the operation would repeat ...")
+	s.script("sort list by * alpha -> -ERR BY and GET of SORT ...")
+	s.script("sscan set 0 match *[" + long + "]1 -> -ERR matching the pattern ...\nkeys se* -> *1 ...")
+}
+
+func TestARepeatedSketchIsReadOnce(t *testing.T) {
+	s := newSession(t, Options{})
+	add := []string{"pfadd", "a"}
+	for i := range 20_000 {
+		add = append(add, strconv.Itoa(i))
+	}
+	s.script(strings.Join(add, " ") + "\npfadd b x y z")
+	began := time.Now()
+	if once, often := s.do("pfcount a b"), s.do("pfcount"+strings.Repeat(" a", 1_000_000)+" b"); once != often || time.Since(began) > time.Minute {
+		t.Errorf("%v and %v after %v", once, often, time.Since(began))
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/kv/memory/arena"
 	"github.com/varve-db/varve/kv/memory/effect"
+	"github.com/varve-db/varve/kv/memory/glob"
 	"github.com/varve-db/varve/kv/memory/reply"
 )
 
@@ -66,6 +67,7 @@ type request struct {
 	start   int // of this command's reply in Buf
 	refusal string
 	blocked bool
+	globs   glob.Work
 
 	effectBytesMax int
 
@@ -79,6 +81,7 @@ func (db *DB) Exec(cmd *Command, call *Call) Outcome {
 	db.setStamp(call.Stamp)
 	r := &db.request
 	r.Writer, r.call, r.args, r.start, r.blocked = call.Reply, call, call.Args, len(call.Reply.Buf), false
+	r.globs = glob.Work{}
 	if r.cmd, r.refusal = cmd.Resolve(call.Args); !r.failed() && r.admit() {
 		r.cmd.run(r)
 	}

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/varve-db/varve/kv/memory/effect"
-	"github.com/varve-db/varve/kv/memory/glob"
 	"github.com/varve-db/varve/kv/memory/rows"
 )
 
@@ -86,7 +85,7 @@ func (o *overflow) nextChanged(from string) (first string, found bool) {
 func (r *request) storedKeys() {
 	n := 0
 	r.checkLoad(r.db.walk(nil, func(k *walkedKey) bool {
-		if k.live && glob.Match(r.args[1], k.key) {
+		if k.live && r.match(r.args[1], k.key) {
 			r.value(k.key)
 			n++
 		}

@@ -21,8 +21,13 @@ func is(arg []byte, word string) bool {
 
 func lower(arg []byte) string { return strings.ToLower(string(arg)) }
 
-func matchesAnyCase(pattern []byte, name string) bool {
-	return glob.Match([]byte(lower(pattern)), []byte(strings.ToLower(name)))
+// sendMatches sends what work has found, unless it gave up.
+func (c *session) sendMatches(work *glob.Work, found any) {
+	if work.Exhausted() {
+		c.reply.Error(glob.Refusal)
+	} else {
+		c.send(found)
+	}
 }
 
 func wrongArity(name string) string {

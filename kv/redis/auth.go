@@ -31,7 +31,7 @@ type login struct {
 // Reauthenticate checks all connections again after the users have changed. It
 // closes those that lost a right, and so ends their subscriptions too.
 func (s *Server) Reauthenticate() {
-	s.lock()
+	s.lockSoon()
 	s.clients.reloads++
 	remotes := map[credentials]net.Addr{}
 	for _, c := range s.clients.byID {
@@ -40,7 +40,7 @@ func (s *Server) Reauthenticate() {
 	s.unlock()
 	for who, remote := range remotes {
 		rights, ok := s.options.Authenticate(who.user, who.password, remote)
-		s.lock()
+		s.lockSoon()
 		for _, c := range s.clients.byID {
 			switch {
 			case !c.login.valid || c.login.credentials != who:

@@ -27,6 +27,8 @@ type channels struct {
 	// patterns are indexed by the length and the bytes of their literal beginning,
 	// so that a message is compared only with those that can match.
 	patterns [literalBytesMax + 1]map[string][][]byte
+	// places has the index of each pattern in its list, if that is not 0.
+	places map[string]int
 }
 
 func literalBeginning(pattern string) string {
@@ -87,6 +89,7 @@ func (c *session) joinChannel(k channelKind, name string) {
 			all.patterns[len(literal)] = map[string][][]byte{}
 		}
 		index := all.patterns[len(literal)]
+		all.place(name, len(index[literal]))
 		index[literal] = append(index[literal], []byte(name))
 	}
 }
@@ -100,10 +103,27 @@ func (c *session) leaveChannel(k channelKind, name string) {
 	if all.subscribers[k].remove(name, c); k == patternChannel && len(all.subscribers[k][name]) == 0 {
 		literal := literalBeginning(name)
 		index := all.patterns[len(literal)]
-		index[literal] = slices.DeleteFunc(index[literal], func(pattern []byte) bool { return string(pattern) == name })
-		if len(index[literal]) == 0 {
+		list, at := index[literal], all.places[name]
+		last := len(list) - 1
+		list[at] = list[last]
+		all.place(string(list[at]), at)
+		delete(all.places, name)
+		if last == 0 {
 			delete(index, literal)
+		} else {
+			index[literal] = slices.Delete(list, last, last+1)
 		}
+	}
+}
+
+func (all *channels) place(pattern string, at int) {
+	switch {
+	case at == 0:
+		delete(all.places, pattern)
+	case all.places == nil:
+		all.places = map[string]int{pattern: at}
+	default:
+		all.places[pattern] = at
 	}
 }
 
@@ -111,16 +131,22 @@ func (k channelKind) publish(c *session, args [][]byte) {
 	c.reply.Int(int64(c.server.channels.publish(k, args[1], args[2])))
 }
 
-// publish returns the number of subscriptions that got the message.
+// publish returns the number of subscriptions that got the message. A pattern that is left
+// undecided for the limit of steps costs its subscribers their connections: they may lack a message.
 func (all *channels) publish(k channelKind, channel, message []byte) int {
 	count := deliver(all.subscribers[k][string(channel)], channelPrefixes[k]+"message", channel, message)
 	if k == shardChannel || len(all.subscribers[patternChannel]) == 0 {
 		return count
 	}
+	var work glob.Work
 	for length := range min(len(channel), literalBytesMax) + 1 {
 		for _, pattern := range all.patterns[length][string(channel[:length])] {
-			if glob.Match(pattern, channel) {
+			if work.Match(pattern, channel) {
 				count += deliver(all.subscribers[patternChannel][string(pattern)], "pmessage", pattern, channel, message)
+			} else if work.Exhausted() {
+				for _, c := range all.subscribers[patternChannel][string(pattern)] {
+					c.cutOff(reasonOutput, "the patterns of subscribers take too many steps for one message")
+				}
 			}
 		}
 	}
@@ -145,7 +171,9 @@ func (k channelKind) list(c *session, args [][]byte) {
 		return
 	}
 	names := slices.Sorted(maps.Keys(c.server.channels.subscribers[k]))
-	c.send(slices.DeleteFunc(names, func(name string) bool { return len(args) == 3 && !glob.Match(args[2], []byte(name)) }))
+	var work glob.Work
+	names = slices.DeleteFunc(names, func(name string) bool { return len(args) == 3 && !work.Filter(args[2], []byte(name)) })
+	c.sendMatches(&work, names)
 }
 
 func (k channelKind) countSubscribers(c *session, args [][]byte) {

@@ -112,10 +112,12 @@ func (c *session) clientList(args [][]byte) {
 		sessions, problem = filterClients(sessions, "type", args[3])
 	case len(args) > 3 && is(args[2], "id"):
 		sessions = nil
+		listed := map[*session]bool{}
 		for _, arg := range args[3:] {
 			if id, ok := memory.ParseInt(arg); !ok {
 				problem = "ERR Invalid client ID"
-			} else if found := c.server.clients.byID[id]; found != nil && !slices.Contains(sessions, found) {
+			} else if found := c.server.clients.byID[id]; found != nil && !listed[found] {
+				listed[found] = true
 				sessions = append(sessions, found)
 			}
 		}
@@ -127,10 +129,20 @@ func (c *session) clientList(args [][]byte) {
 		return
 	}
 	var text strings.Builder
+	var held charge
+	m := &c.server.clients.memory
+	defer m.release(&held)
+	c.held.refusable = true
 	for _, other := range sessions {
-		if !other.closing {
-			text.WriteString(other.describe())
+		if other.closing {
+			continue
 		}
+		line := other.describe()
+		if err := m.try(&held, text.Len()+len(line)); err != nil {
+			c.reply.Error(outOfMemory("the reply", err))
+			return
+		}
+		text.WriteString(line)
 	}
 	c.reply.Verbatim("txt", text.String())
 }

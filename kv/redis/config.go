@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/kv/memory"
+	"github.com/varve-db/varve/kv/memory/glob"
 	"github.com/varve-db/varve/kv/space"
 )
 
@@ -104,13 +106,19 @@ func parseBytes(value *int64, text string) (problem string) {
 
 func (c *session) configGet(args [][]byte) {
 	var found pairs
+	var work glob.Work
 	policy := c.server.set.Policy(c.database)
+	patterns := make([][]byte, len(args[2:]))
+	for i, arg := range args[2:] {
+		patterns[i] = bytes.ToLower(arg)
+	}
 	for _, p := range c.server.parameters(&c.server.settings, &policy) {
-		if slices.ContainsFunc(args[2:], func(pattern []byte) bool { return matchesAnyCase(pattern, p.name) }) {
+		name := []byte(p.name)
+		if slices.ContainsFunc(patterns, func(pattern []byte) bool { return work.Match(pattern, name) }) {
 			found = append(found, p.name, fmt.Sprint(p.value))
 		}
 	}
-	c.send(found)
+	c.sendMatches(&work, found)
 }
 
 func (c *session) configSet(args [][]byte) {

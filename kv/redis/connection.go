@@ -240,6 +240,19 @@ func (l *link) readAhead() {
 	l.doneReading <- struct{}{}
 }
 
+// left reports whether the client has closed its side. The running command points into the input,
+// so nothing in it moves. A close behind more than bufferBytesKept of requests is not seen.
+func (l *link) left() bool {
+	if len(l.input) == cap(l.input) && cap(l.input) < bufferBytesKept {
+		l.input = append(make([]byte, 0, bufferBytesKept), l.input...)
+	}
+	defer l.wake()                                                 // the deadline may replace that of a wake
+	_ = l.socket.SetReadDeadline(time.Now().Add(time.Millisecond)) // Read reports a closed socket
+	n, err := l.socket.Read(l.input[len(l.input):cap(l.input)])
+	l.input = l.input[:len(l.input)+n]
+	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+}
+
 func (l *link) linger() {
 	if half, ok := l.socket.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 		// The connection closes next, whatever these return.

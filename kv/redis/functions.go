@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/internal/resp"
+	"github.com/varve-db/varve/kv/memory/glob"
 	"github.com/varve-db/varve/kv/redis/script"
 	"github.com/varve-db/varve/kv/space"
 )
@@ -185,8 +186,10 @@ func (c *session) functionList(args [][]byte) {
 		}
 	}
 	var listed array
+	var work glob.Work
+	pattern = []byte(lower(pattern))
 	for _, library := range c.server.scripts.libraries.sorted() {
-		if !matchesAnyCase(pattern, library.Name) {
+		if !work.Filter(pattern, []byte(strings.ToLower(library.Name))) {
 			continue
 		}
 		var functions array
@@ -199,7 +202,7 @@ func (c *session) functionList(args [][]byte) {
 		}
 		listed = append(listed, entry)
 	}
-	c.send(listed)
+	c.sendMatches(&work, listed)
 }
 
 // functionDump answers

@@ -61,6 +61,7 @@ func (f *fixture) checkNothingRemains() {
 	for n := range f.databases {
 		left += len(f.databases[n].watchers) + len(f.databases[n].blocked)
 	}
+	left += len(f.channels.places)
 	for _, index := range f.channels.patterns {
 		left += len(index)
 	}

@@ -7,7 +7,7 @@ const holdMilliseconds = 3000
 // Commands under way finish and are answered. A node holds its clients while it hands over the
 // lead, so that the end of their connections leaves no command half done.
 func (s *Server) Hold() (resume func()) {
-	s.lock()
+	s.lockSoon()
 	defer s.unlock()
 	all := &s.clients
 	if all.pause != nil { // An operator's pause stays as it is.
@@ -23,7 +23,7 @@ func (s *Server) Hold() (resume func()) {
 	all.pausedAll = true
 	all.pause = s.after(holdMilliseconds, end)
 	return func() {
-		s.lock()
+		s.lockSoon()
 		defer s.unlock()
 		end()
 	}

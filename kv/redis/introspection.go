@@ -1,10 +1,12 @@
 package redis
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
 	"github.com/varve-db/varve/kv/memory"
+	"github.com/varve-db/varve/kv/memory/glob"
 )
 
 // named returns the commands that args[2:] name, nil for an unknown one, or else all.
@@ -76,13 +78,16 @@ func (c *session) commandList(args [][]byte) {
 		return
 	}
 	var names []string
+	var work glob.Work
+	wanted := bytes.ToLower(args[len(args)-1])
+	category := "@" + string(wanted)
 	for _, cmd := range c.server.commands.sorted {
-		if !filtered || is(args[3], "pattern") && matchesAnyCase(args[4], cmd.Name) ||
-			is(args[3], "aclcat") && slices.Contains(cmd.Categories, "@"+lower(args[4])) {
+		if !filtered || is(args[3], "pattern") && work.Match(wanted, []byte(cmd.Name)) ||
+			is(args[3], "aclcat") && slices.Contains(cmd.Categories, category) {
 			names = append(names, cmd.Name)
 		}
 	}
-	c.send(names)
+	c.sendMatches(&work, names)
 }
 
 func (c *session) commandGetKeys(args [][]byte) {

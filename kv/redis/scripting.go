@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/kv/memory"
@@ -17,6 +18,10 @@ const (
 	scriptEffectBytesMax = 512 << 20
 	// scriptExcessBytesMax is how far a script that has begun to write may exceed maxmemory.
 	scriptExcessBytesMax = 64 << 20
+	// urgentAfter is how long a script keeps the lock from Server.lockSoon at most.
+	urgentAfter = 5 * time.Second
+	// probeInterval is how often a slow script looks whether its client has left.
+	probeInterval = 100 * time.Millisecond
 
 	errNoScript = script.Error("NOSCRIPT No matching script. Please use EVAL.")
 )
@@ -35,6 +40,8 @@ type scripting struct {
 	// held is the memory of all scripts and libraries. starting says that stored ones are loading.
 	held     int
 	starting bool
+	// urgent counts the callers of Server.lockSoon that wait.
+	urgent atomic.Int32
 }
 
 type scriptRun struct {
@@ -43,6 +50,8 @@ type scriptRun struct {
 	script              *script.Script
 	request             [][]byte
 	started             time.Duration // at the first poll
+	probed              time.Duration
+	inTransaction       bool
 	allowOOM, overdrawn bool
 	wrote, slow, killed bool
 }
@@ -117,6 +126,7 @@ func (how invocation) handle(c *session, request [][]byte) {
 	}
 	how.readOnly = how.readOnly || found.Flags&script.NoWrites != 0
 	h.run = scriptRun{invocation: how, session: c, script: found, request: request, allowOOM: found.Flags&script.Declared != 0 || c.nested && len(c.transaction.growing) > 0}
+	h.run.inTransaction = c.nested
 	database, nested := c.database, c.nested
 	defer func() { c.database, c.nested, c.reply, h.run = database, nested, &c.out.Writer, scriptRun{} }()
 	c.nested = true
@@ -168,7 +178,8 @@ func (h *scripting) Permits(args [][]byte) (permitted, known bool) {
 	return refusal == "" && h.run.session.permits(cmd, args), cmd != h.server.commands.unknown
 }
 
-// Poll lets other clients in once the script is slow, and ends it when they ask.
+// Poll lets other clients in once the script is slow, and ends it when they ask or when its own
+// client has left.
 func (h *scripting) Poll() error {
 	s, r := h.server, &h.run
 	if r.session == nil {
@@ -179,15 +190,25 @@ func (h *scripting) Poll() error {
 	if r.started == 0 {
 		r.started = s.uptime()
 	}
-	if s.uptime()-r.started < duration(s.settings.scriptMilliseconds) {
+	now, patience := s.uptime(), duration(s.settings.scriptMilliseconds)
+	if r.slow || h.urgent.Load() > 0 { // once it has yielded, it goes on yielding
+		patience = min(patience, urgentAfter)
+	}
+	if now-r.started < patience {
 		return nil
 	} else if !r.slow {
 		r.slow = true
 		s.options.Logger.Warn("redis script is slow; other clients get -BUSY", "script", r.script.Name, "client", r.session.about.address)
 	}
+	// Writes before it, its own or those of its transaction, must not stay half done.
+	probe := !r.wrote && !r.inTransaction && now-r.probed >= probeInterval
+	if probe {
+		r.probed = now
+	}
 	h.busy, s.current = true, nil
 	s.mu.Unlock()
 	runtime.Gosched()
+	left := probe && r.session.link.left()
 	s.mu.Lock()
 	h.busy, s.current = false, r.session
 	switch {
@@ -196,6 +217,9 @@ func (h *scripting) Poll() error {
 		return script.Error("The server is shutting down")
 	case r.killed:
 		return script.Error("Script killed by user with SCRIPT KILL...")
+	case left:
+		r.session.closing = true
+		return script.Error("Script ended because its client has closed the connection")
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ func New(set *space.Set, options Options) *Server {
 
 // Close ends all connections and waits for them.
 func (s *Server) Close() {
-	s.lock()
+	s.lockSoon()
 	first := !s.isClosed()
 	if first {
 		close(s.closed)
@@ -146,6 +146,14 @@ func (s *Server) lock() {
 	if s.mu.Lock(); !s.scripts.busy {
 		s.set.Lock()
 	}
+}
+
+// lockSoon is lock for a stop, a new term or new users. A script yields to it even if clients
+// have set a long busy-reply-threshold.
+func (s *Server) lockSoon() {
+	s.scripts.urgent.Add(1)
+	defer s.scripts.urgent.Add(-1)
+	s.lock()
 }
 
 func (s *Server) unlock() (ticket space.Ticket) {

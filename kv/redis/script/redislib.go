@@ -73,7 +73,7 @@ func require(c lua.Call, ok bool, message string) {
 }
 
 func (in *interpreter) call(c lua.Call, raise bool) int {
-	c.Step(100)
+	c.Step(1000) // a command may take a second, so few run between two polls
 	in.replies.Reset()
 	if problem := in.readCommand(c); problem != "" {
 		in.replies.Error("ERR " + problem)
