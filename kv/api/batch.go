@@ -68,7 +68,7 @@ func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
 		return err
 	}
 	defer held.Close()
-	body, err := readBody(ctx, h.options.BatchBytesMax)
+	body, err := readBody(ctx, h.options.BatchBytesMax, held)
 	if err != nil {
 		return err
 	}

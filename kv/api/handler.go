@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"context"
-	"io"
 	"log/slog"
 	"time"
 
@@ -207,18 +206,18 @@ func (h *Handler) writing() (ctx context.Context, end context.CancelFunc) {
 }
 
 // readText returns a body of JSON, however an editor has saved it.
-func readText(ctx *fasthttp.RequestCtx, limit int) ([]byte, error) {
-	body, err := readBody(ctx, limit)
+func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
+	body, err := readBody(ctx, limit, held)
 	if err != nil || len(body) == 0 || body[0] == '{' && !bytes.HasPrefix(body, []byte("{\x00")) {
 		return body, err
 	}
 	text, err := new(intake.Opener).Open(bytes.NewReader(body))
-	if err == nil {
-		defer text.Close()
-		body, err = io.ReadAll(io.LimitReader(text, int64(limit)+1))
-	}
 	if err != nil {
 		return nil, badRequest("the body cannot be read: %v", err)
+	}
+	defer text.Close()
+	if body, err = readCharged(text, limit, held); err != nil {
+		return nil, err
 	}
 	if len(body) > limit {
 		return nil, refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes", limit)
@@ -228,7 +227,7 @@ func readText(ctx *fasthttp.RequestCtx, limit int) ([]byte, error) {
 
 // readBody returns the request's body, up to limit bytes, whether or not the
 // server streams bodies.
-func readBody(ctx *fasthttp.RequestCtx, limit int) ([]byte, error) {
+func readBody(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
 	if encoding := ctx.Request.Header.ContentEncoding(); len(encoding) > 0 && !bytes.EqualFold(encoding, []byte("identity")) {
 		return nil, refuse(fasthttp.StatusUnsupportedMediaType, "bad_data", "content encoding %q is not supported: send the bytes as they are", encoding)
 	}
@@ -243,9 +242,9 @@ func readBody(ctx *fasthttp.RequestCtx, limit int) ([]byte, error) {
 		}
 		return nil, tooLarge
 	}
-	body, err := io.ReadAll(io.LimitReader(stream, int64(limit)+1))
+	body, err := readCharged(stream, limit, held)
 	if err != nil {
-		return nil, refuse(fasthttp.StatusBadRequest, "bad_data", "the body cannot be read: %v", err)
+		return nil, err
 	}
 	if len(body) > limit {
 		return nil, tooLarge

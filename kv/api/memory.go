@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -17,7 +18,7 @@ const (
 	countedBytesMin = 64 << 10
 	// copies is how often a value is in memory while it is written or listed.
 	copies = 2
-	// unknownBytes is what a body counts for that does not tell its size.
+	// unknownBytes is what a body counts for that does not tell its size, until it is longer.
 	unknownBytes = 1 << 20
 )
 
@@ -37,6 +38,39 @@ func (h *Handler) hold(ctx *fasthttp.RequestCtx, limit int) (*memory.Account, er
 		return nil, noRoom(err)
 	}
 	return held, nil
+}
+
+// readCharged reads up to limit+1 bytes, and charges what held does not cover yet. held may be nil.
+func readCharged(from io.Reader, limit int, held *memory.Account) ([]byte, error) {
+	r := &chargedReader{from: io.LimitReader(from, int64(limit)+1), held: held}
+	body, err := io.ReadAll(r)
+	switch {
+	case r.refused != nil:
+		return nil, noRoom(r.refused)
+	case err != nil:
+		return nil, badRequest("the body cannot be read: %v", err)
+	}
+	return body, nil
+}
+
+type chargedReader struct {
+	from    io.Reader
+	held    *memory.Account
+	bytes   int64
+	refused error
+}
+
+// Read implements io.Reader.
+func (r *chargedReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	r.bytes += int64(n)
+	if missing := copies*r.bytes - r.held.Held(); missing > 0 && r.bytes >= countedBytesMin {
+		r.refused = r.held.Take(missing)
+	}
+	if r.refused != nil {
+		return n, r.refused
+	}
+	return n, err
 }
 
 // lockedWaitMax is how long after its arrival a transaction still waits for memory. It holds the

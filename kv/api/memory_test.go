@@ -66,3 +66,26 @@ func TestLargeValuesCountAsMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestBodiesOfUnknownSizeAreChargedAsTheyGrow(t *testing.T) {
+	shared := memory.New(4<<20, memory.Options{})
+	h := New(memkv.New(memkv.Options{}), Options{Memory: shared})
+	long := "{" + strings.Repeat(" ", 3<<20)
+	var packed bytes.Buffer
+	if _, err := fasthttp.WriteGzip(&packed, []byte(long)); err != nil {
+		t.Fatal(err)
+	}
+	for name, body := range map[string]struct {
+		text string
+		size int
+	}{"chunked": {long, -1}, "packed": {packed.String(), packed.Len()}} {
+		var ctx fasthttp.RequestCtx
+		ctx.Request.Header.SetMethod("POST")
+		ctx.Request.SetRequestURI("/kv/txn")
+		ctx.Request.SetBodyStream(strings.NewReader(body.text), body.size)
+		h.HandleTransaction(&ctx)
+		if answer := ctx.Response.Body(); !bytes.Contains(answer, []byte("storage.memory")) || shared.Held()[0].Bytes != 0 {
+			t.Errorf("%s: %s, %+v", name, answer, shared.Held())
+		}
+	}
+}

@@ -98,7 +98,7 @@ func (h *Handler) listSpaces(ctx *fasthttp.RequestCtx) error {
 }
 
 func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error {
-	body, err := readText(ctx, policyBytesMax)
+	body, err := readText(ctx, policyBytesMax, nil)
 	if err != nil {
 		return err
 	}

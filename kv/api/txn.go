@@ -61,8 +61,11 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	if err != nil {
 		return err
 	}
-	defer func() { held.Close() }()
-	body, err := readText(ctx, h.options.BatchBytesMax)
+	if held == nil { // a short body may unpack to a long one
+		held = h.memory.Open(nil)
+	}
+	defer held.Close()
+	body, err := readText(ctx, h.options.BatchBytesMax, held)
 	if err != nil {
 		return err
 	}
@@ -77,9 +80,6 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	batch.Reading = func(bytes int) error {
 		if bytes <= charged {
 			return nil
-		}
-		if held == nil {
-			held = h.memory.Open(nil)
 		}
 		if err := takeBefore(ctx.Time().Add(lockedWaitMax), held, readCopies*int64(bytes-charged)); err != nil {
 			return noRoom(err)

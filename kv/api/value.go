@@ -187,7 +187,7 @@ func (h *Handler) putWhole(ctx *fasthttp.RequestCtx, t target, o *record.Operati
 		return record.Result{}, err
 	}
 	defer held.Close()
-	if o.Value, err = readBody(ctx, h.valueBytesMax(t)); err != nil {
+	if o.Value, err = readBody(ctx, h.valueBytesMax(t), held); err != nil {
 		return record.Result{}, err
 	}
 	return h.write(t, o)
