@@ -168,6 +168,9 @@ func (s serverStream) SendMsg(response any) error {
 // requestsAhead lets a client send while the server waits for it to read.
 const requestsAhead = 64
 
+// aheadBytesMax is the size of a request behind which a stream reads nothing until it is handled.
+const aheadBytesMax = 4 << 10
+
 // receive reads the requests of a stream, so that its handler can wait for other things too.
 // The goroutine ends with the handler. After the channel is closed, *failure says why: nil, if
 // the client has no more requests.
@@ -188,6 +191,12 @@ func receive[T any](ctx context.Context, next func() (*T, error)) (requests <-ch
 			case <-ctx.Done():
 				*failure = ctx.Err()
 				return
+			}
+			// Only small requests queue up.
+			if message, ok := any(request).(proto.Message); ok && proto.Size(message) > aheadBytesMax {
+				for len(queue) > 0 && ctx.Err() == nil {
+					time.Sleep(catchUpPoll)
+				}
 			}
 		}
 	}()

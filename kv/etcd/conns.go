@@ -26,6 +26,10 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	if string(start) == http2Start {
 		in := &inflow{Conn: conn, server: s, done: ctx.Done(), chains: chainsOf(conn)}
 		defer in.release()
+		if !in.enterAsGuest(ctx) {
+			return
+		}
+		defer in.guest.leave()
 		s.clientConns.serve(ctx, in, start)
 	} else {
 		s.jsonConns.serve(ctx, conn, start)

@@ -67,6 +67,9 @@ func (e *entrance) RegisterService(description *grpc.ServiceDesc, service any) {
 // connection's reader, and waits only while this node does not know the secret of tokens.
 func (e *entrance) checkHeaders(ctx context.Context, info *tap.Info) (context.Context, error) {
 	in := inflowOf(ctx)
+	if !in.known.Load() && e.options.Users.NeedsLogin() {
+		in.countGuestCall(info.Header)
+	}
 	if in.known.Load() || !e.methods[info.FullMethodName] { // gRPC refuses unknown methods unread
 		return ctx, nil
 	}
@@ -80,6 +83,9 @@ func (e *entrance) checkHeaders(ctx context.Context, info *tap.Info) (context.Co
 	guest := openToGuests(info.FullMethodName)
 	in.known.Store(!guest)
 	in.announced.Store(guest)
+	if !guest {
+		in.guest.leave()
+	}
 	return ctx, nil
 }
 

@@ -35,6 +35,8 @@ type inflow struct {
 	chains [][]*x509.Certificate // of the client's certificate, if TLS has verified one
 	known  atomic.Bool           // a call had a valid token, or needed none for lack of users
 
+	guest guest
+
 	// announced says that the headers of a guest's call have come, and its handler has not begun.
 	announced atomic.Bool
 

@@ -80,6 +80,8 @@ type Server struct {
 	// kept is charged by those who must not wait: writes, watchers and encoded answers.
 	kept *memory.Account
 
+	guests guests
+
 	calls, streams, locks chan struct{} // a place for each one in progress
 
 	clientConns, nodeConns, jsonConns *handover
@@ -102,6 +104,7 @@ func New(store *revision.Store, o Options) *Server {
 		calls: make(chan struct{}, callsMax), streams: make(chan struct{}, streamsMax), locks: make(chan struct{}, lockCallsMax),
 		clientConns: newHandover(), nodeConns: newHandover(), jsonConns: newHandover(), stopping: make(chan struct{}),
 	}
+	s.guests.places = make(chan struct{}, min(max(o.RequestMemory.Limit()/guestShareBytes, guestsMin), callsMax))
 	if s.cluster == nil {
 		s.cluster = alone{lead.Alone, cmp.Or(o.Name, "varve")}
 	}

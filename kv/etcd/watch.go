@@ -9,8 +9,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/revision"
 )
 
@@ -231,6 +233,19 @@ func (w *watchStream) send(d *revision.Delivery) error {
 			response.CancelReason = status.Convert(toStatus(d.Err)).Message()
 		}
 		return w.client.Send(response)
+	}
+	// The events stay in memory until the client has room for them.
+	var held int64
+	for i := range d.Events {
+		held += int64(d.Events[i].Bytes())
+	}
+	if held > unchargedBytes {
+		if err := w.kept.Overdraw(held); errors.Is(err, memory.ErrBusy) {
+			return status.Error(codes.Unavailable, err.Error()) // clients resume behind their last event
+		} else if err != nil {
+			return err
+		}
+		defer w.kept.Give(held)
 	}
 	state, size := w.watchers[d.ID], 0
 	state.busy = true
