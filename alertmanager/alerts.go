@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/alertmanager/provider"
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -20,6 +21,10 @@ const (
 	// much plus alertBytesMean for each of Options.AlertsMax.
 	alertBytesMax  = 256 << 10
 	alertBytesMean = 2 << 10
+	// alertOverhead is what an alert takes in memory beside its JSON.
+	alertOverhead = 512
+	// The alerts of one tenant, and of all, may take these parts of the memory that requests share.
+	tenantShare, totalShare = 4, 2
 	// restartGrace is how long senders have after a start to renew a firing alert.
 	restartGrace = 5 * time.Minute
 	// subscriberQueue is how far Put may run ahead of the dispatcher and the inhibitor.
@@ -35,6 +40,8 @@ type alertStore struct {
 	journal *journal
 	metrics *metrics
 	removed func(model.Fingerprints)
+	held    *memory.Account // by all tenants
+	shared  int64           // the memory that requests share
 
 	mu          sync.Mutex
 	alerts      map[model.Fingerprint]*heldAlert
@@ -76,6 +83,7 @@ func (s *alertStore) restore(stored storedAlert, bytes int) {
 	defer s.mu.Unlock()
 	s.alerts[a.Fingerprint()] = &heldAlert{Alert: a, bytes: bytes, ended: stored.Ended, reprieve: extra}
 	s.bytes += bytes
+	s.held.Add(int64(bytes + alertOverhead))
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -139,6 +147,10 @@ func (s *alertStore) putLocked(a *alert.Alert) error {
 		}
 	}
 	held.bytes = len(value)
+	s.held.Add(int64(held.bytes + alertOverhead))
+	if known {
+		s.held.Give(int64(old.bytes + alertOverhead))
+	}
 	if known && old.reprieve != nil {
 		close(old.reprieve.replaced)
 	}
@@ -156,6 +168,17 @@ func (s *alertStore) admitLocked(bytes, otherBytes int, known bool) error {
 		return fmt.Errorf("the tenant has %d alerts, the limit of alertmanager.max-alerts", len(s.alerts))
 	case otherBytes+bytes > room:
 		return fmt.Errorf("the tenant's alerts would take more than %d bytes: raise alertmanager.max-alerts", room)
+	}
+	growth := int64(otherBytes + bytes - s.bytes)
+	if !known {
+		growth += alertOverhead
+	}
+	switch {
+	case growth <= 0:
+	case int64(s.bytes+len(s.alerts)*alertOverhead)+growth > s.shared/tenantShare:
+		return fmt.Errorf("the tenant's alerts would take more than %d KiB of memory: raise storage.memory", s.shared/tenantShare>>10)
+	case s.held.Held()+growth > s.shared/totalShare:
+		return fmt.Errorf("the alerts of all tenants would take more than %d KiB of memory: raise storage.memory", s.shared/totalShare>>10)
 	}
 	return nil
 }
@@ -224,6 +247,7 @@ func (s *alertStore) expire(t time.Time) {
 func (s *alertStore) removeLocked(held *heldAlert) {
 	delete(s.alerts, held.Fingerprint())
 	s.bytes -= held.bytes
+	s.held.Give(int64(held.bytes + alertOverhead))
 	s.journal.record(change{key: s.key(held.Alert)})
 	s.removed(model.Fingerprints{held.Fingerprint()})
 }

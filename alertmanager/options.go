@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -24,6 +25,8 @@ type Options struct {
 	Retention time.Duration
 	// AlertsMax and SilencesMax bound each tenant; defaults 50,000 and 10,000.
 	AlertsMax, SilencesMax int
+	// Memory is charged for the alerts, and bounds them too. It may be nil.
+	Memory *memory.Use
 
 	// TenantLabel is set to TenantName in the alerts of all tenants but the default one.
 	// The defaults are "tenant" and the tenant's number.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 )
@@ -18,6 +19,7 @@ type session struct {
 	options Options
 	metrics *metrics
 	tenants map[series.TenantID]*tenantState
+	held    *memory.Account // by the alerts of all tenants
 
 	journal     *journal
 	stopJournal context.CancelFunc
@@ -27,6 +29,7 @@ type session struct {
 // openSession reads all rows and starts to notify.
 func openSession(store kv.Store, term uint64, r *routing, o Options, m *metrics) (*session, error) {
 	s := &session{term: term, started: time.Now(), options: o, metrics: m, tenants: map[series.TenantID]*tenantState{}}
+	s.held = o.Memory.Lasting()
 	s.journal = newJournal(store, s.leads, o.Log, m)
 	if _, err := s.tenant(series.DefaultTenant); err != nil {
 		return nil, err
@@ -42,6 +45,7 @@ func openSession(store kv.Store, term uint64, r *routing, o Options, m *metrics)
 		return nil
 	})
 	if err != nil {
+		s.held.Close()
 		return nil, fmt.Errorf("read the state of the Alertmanager: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -95,4 +99,5 @@ func (s *session) close() {
 	s.stopPipelines()
 	s.stopJournal()
 	s.writing.Wait()
+	s.held.Close()
 }

@@ -59,7 +59,7 @@ func newTenantState(s *session, id series.TenantID) (t *tenantState, err error) 
 	t.silencer = silence.NewSilencer(t.silences, t.log, eventrecorder.NopRecorder())
 	t.alerts = &alertStore{
 		tenant: id, limit: o.AlertsMax, journal: s.journal, metrics: s.metrics, removed: t.silencer.PostGC,
-		alerts: map[model.Fingerprint]*heldAlert{},
+		alerts: map[model.Fingerprint]*heldAlert{}, held: s.held, shared: o.Memory.Limit(),
 	}
 	if id != series.DefaultTenant {
 		t.alerts.labels = model.LabelSet{o.TenantLabel: model.LabelValue(t.name)}

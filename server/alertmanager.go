@@ -21,6 +21,7 @@ import (
 
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/server/auth"
@@ -39,13 +40,13 @@ const (
 )
 
 // newEmbedded returns nil if no embedded Alertmanager is configured.
-func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store) *alertmanager.Service {
+func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store, shared *memory.Budget) *alertmanager.Service {
 	if c.Loaded == nil {
 		return nil
 	}
 	return alertmanager.New(a.common.rows(store), c.Loaded, alertmanager.Options{
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
-		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax,
+		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax, Memory: shared.Use("alertmanager"),
 		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: a.common.group(join.GroupSamples), Confirm: a.common.confirm,
 		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
 	})

@@ -103,7 +103,7 @@ func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
 	relabeler := newRelabeler(n, c, stored)
 	scraper := newScraper(n, c, relabeler, db, common.group(join.GroupSamples))
 	shared := newMemory(n, c)
-	alerts := newAlerting(n, c, o, scraper)
+	alerts := newAlerting(n, c, o, scraper, shared)
 	alerts.omitted.failures = scraper.Failures
 	ruler := newRuling(n, c, o, shared, alerts)
 	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
@@ -31,13 +32,13 @@ type alerting struct {
 	serving  chan struct{}         // one token for each request to it
 }
 
-func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper) *alerting {
+func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper, shared *memory.Budget) *alerting {
 	a := &alerting{node: n, common: o.common, known: o.known, omitted: newOmissions(n, c)}
 	a.outside = notify.New(c.Scrape.Jobs.Alerting(), notify.Options{
 		ExternalLabels: c.Scrape.Jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
 		Confirm: o.common.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
-	a.embedded, a.serving = a.newEmbedded(c.Alertmanager, o.store), make(chan struct{}, alertmanagerConcurrency)
+	a.embedded, a.serving = a.newEmbedded(c.Alertmanager, o.store, shared), make(chan struct{}, alertmanagerConcurrency)
 	return a
 }
 
