@@ -112,6 +112,8 @@ type parts struct {
 	last func(ctx context.Context) error
 	// close releases the store.
 	close func() error
+	// progress is set by the node.
+	progress *progress
 }
 
 // loaded is how the last reading of the configuration went.
@@ -186,11 +188,16 @@ func (n *Node) Config() config.Config { return *n.config.Load() }
 // Serve opens the store and serves until ctx ends, somebody quits the node, or
 // a part of it fails. It stops accepting, lets requests in flight finish, ends
 // the jobs, and closes the store; an acknowledged write is never lost by it.
+// After ErrStopTimeout the process has to end.
 func (n *Node) Serve(ctx context.Context) error {
 	if !n.serving.CompareAndSwap(false, true) {
 		return ErrServed
 	}
 	defer close(n.ended)
+	return n.serveUntilStopped(ctx)
+}
+
+func (n *Node) serve(ctx context.Context, doing *progress) error {
 	settings := n.Config().HTTP
 	if most := n.resources.connections(settings.ConnectionsMax); most < settings.ConnectionsMax {
 		n.log.Warn("few files may be open, so fewer connections are served", "files", n.resources.Files, "connections", most, "http.max-connections", settings.ConnectionsMax)
@@ -216,6 +223,7 @@ func (n *Node) Serve(ctx context.Context) error {
 		}
 		return fmt.Errorf("open the database: %w", err)
 	}
+	p.progress = doing
 	err = n.runParts(ctx, p, assembled, server, broken)
 	n.log.Info("stopped")
 	return err
@@ -230,7 +238,9 @@ func (n *Node) runParts(ctx context.Context, p *parts, assembled *config.Config,
 	failed := make(chan error, len(p.senders)+len(p.jobs))
 	start := func(list []job) {
 		for _, j := range list {
+			done := p.progress.track(j.name)
 			running.Go(func() {
+				defer done()
 				if err := j.run(jobs); err != nil && jobs.Err() == nil {
 					failed <- fmt.Errorf("run %s: %w", j.name, err)
 				}
@@ -238,7 +248,11 @@ func (n *Node) runParts(ctx context.Context, p *parts, assembled *config.Config,
 		}
 	}
 	recovered := make(chan error, 1)
-	running.Go(func() { recovered <- p.recovered(jobs) })
+	replayed := p.progress.track("replay")
+	running.Go(func() {
+		defer replayed()
+		recovered <- p.recovered(jobs)
+	})
 	start(p.senders)
 	n.follow(p, assembled)
 	n.enter(phaseReplaying, newTable(slices.Concat(n.ownRoutes(), p.writes), n.unassembled))
@@ -251,17 +265,23 @@ func (n *Node) runParts(ctx context.Context, p *parts, assembled *config.Config,
 	}
 	n.health.set(phaseStopping)
 	n.log.Info("stopping")
+	close(p.progress.stopping)
 	if p.leave != nil {
+		p.progress.enter("the handover of its work")
 		p.leave(context.WithoutCancel(ctx))
 	}
+	p.progress.enter("HTTP requests")
 	n.stopHTTP(server, p.cancel)
+	p.progress.enter(stepJobs)
 	endJobs()
 	running.Wait()
+	p.progress.enter("the last writes")
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWritesMax)
 	defer cancel()
 	if lastErr := p.last(last); lastErr != nil {
 		n.log.Warn("last writes failed", "err", lastErr)
 	}
+	p.progress.enter("the close of the store")
 	if closeErr := p.close(); closeErr != nil {
 		err = errors.Join(err, fmt.Errorf("close the database: %w", closeErr))
 	}
