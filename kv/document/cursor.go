@@ -210,5 +210,12 @@ func (c *Cursor) Close() {
 	}
 }
 
-// Damaged returns how many damaged documents the cursor has left out so far.
-func (c *Cursor) Damaged() int { return c.reading.damaged }
+// Damaged returns how many documents a cursor that has ended left out. Only a query for all
+// documents knows how many lay in a damaged block. Others count the block as one.
+func (c *Cursor) Damaged() int {
+	r := &c.reading
+	if r.damaged > 0 && r.query.whole && !r.collection.uncounted {
+		return max(int(r.collection.state.documents-c.returned), 1)
+	}
+	return r.damaged
+}

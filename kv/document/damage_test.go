@@ -46,9 +46,12 @@ func TestDamagedDocumentCostsThatDocument(t *testing.T) {
 	f, ctx := filled(t, memkv.New(memkv.Options{})), t.Context()
 	f.spoil(f.documentKey(3))
 	f.spoil(f.documentKey(13))
-	wantEqual(t, "scanned", len(f.find(Query{})), 98)
-	wantEqual(t, "by index", len(f.find(Query{Filter: parse("{'tags':3}")})), 8)
-	wantEqual(t, "updated", f.write(Write{Update: parseValue("{'$set':{'a':1}}"), Many: true}).Modified, 98)
+	wantEqual(t, "scanned", len(f.find(Query{SkipDamaged: true})), 98)
+	wantEqual(t, "by index", len(f.find(Query{Filter: parse("{'tags':3}"), SkipDamaged: true})), 8)
+	wantEqual(t, "beside the damage", f.count("{'tags':4}"), 10)
+	if n, err := f.Count(ctx, users, Query{Filter: parse("{'other':null}")}); !errors.Is(err, kv.ErrCorrupt) {
+		t.Errorf("a count gives %d, %v", n, err)
+	}
 	f.index("{'a':1}")
 	if _, err := f.Get(ctx, users, parseValue("3")); !errors.Is(err, kv.ErrCorrupt) {
 		t.Errorf("Get gives %v", err)
@@ -161,8 +164,20 @@ func TestQueriesGoAroundUnreadableBlocks(t *testing.T) {
 
 	store.lower, store.upper = f.documentKey(40), f.documentKey(50)
 	for _, q := range []Query{{}, q, {Sort: parse("{'_id':-1}")}} {
+		cursor, err := f.Find(t.Context(), users, q)
+		must(t, err)
+		cursor.ids(t.Context(), 101)
+		if cursor.Close(); !errors.Is(cursor.Err(), kv.ErrCorrupt) {
+			t.Errorf("a query that meets damaged documents ends with %v", cursor.Err())
+		}
+		q.SkipDamaged = true
 		wantEqual(t, "with damaged documents", len(f.find(q)), 90)
 	}
+	cursor, err := f.Find(t.Context(), users, Query{SkipDamaged: true})
+	must(t, err)
+	defer cursor.Close()
+	cursor.ids(t.Context(), 101)
+	wantEqual(t, "left out", cursor.Damaged(), 10)
 }
 
 // full is a store below its disk reserve.

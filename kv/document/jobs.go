@@ -138,6 +138,7 @@ func (s *Store) expire(ctx context.Context, name string, known *cache, x *index)
 	}
 	q := st.query
 	q.operation, q.hint, q.after = "expire", value.String(x.Name), sweep.token
+	q.skipDamaged = true
 	cursor, err := s.find(ctx, name, q)
 	if isRefusal(err) && q.after != "" { // the rule or the index has changed, so a new sweep begins
 		return true, nil

@@ -27,6 +27,9 @@ type Query struct {
 	// After is a Cursor.Token of the same filter and sort. Skip is ignored then, and Limit
 	// counts anew.
 	After string
+	// SkipDamaged leaves out what a single node cannot read; Cursor.Damaged counts it. Otherwise
+	// damage fails the query.
+	SkipDamaged bool
 }
 
 // query is a Query, compiled.
@@ -39,6 +42,8 @@ type query struct {
 	hint        value.Value
 	after       string
 	countOnly   bool
+	skipDamaged bool
+	whole       bool       // it asks for all documents
 	allowance   *allowance // nil within a write or a $lookup
 }
 
@@ -52,6 +57,8 @@ func compileQuery(given Query, scope expr.Scope) (q query, err error) {
 		return q, value.Errorf(value.BadValue, "", "skip and limit must not be negative")
 	}
 	q = query{operation: "find", skip: given.Skip, limit: given.Limit, hint: value.Clone(value.FromRaw(given.Hint)), after: given.After}
+	q.skipDamaged = given.SkipDamaged
+	q.whole = value.Len(given.Filter) == 0 && given.Skip == 0 && given.Limit == 0 && given.After == ""
 	if q.after != "" {
 		q.skip = 0
 	}

@@ -46,7 +46,7 @@ type reading struct {
 	seen    seenIDs
 	keys    indexkey.Generator
 	counts  counts
-	damaged int // documents that were left out
+	damaged int // documents and blocks that were left out
 
 	// The current document, valid until the reading moves.
 	id       []byte
@@ -86,8 +86,11 @@ func (r *reading) start(chosen *plan.Plan, behind []byte) {
 
 func (r *reading) walk() {
 	scan := r.plan.Scans[r.at]
-	if r.walker = scan.Walk(r.collection.reader); scan.Index.Primary() {
-		r.walker.Damaged = r.collection.store.damaged
+	if r.walker = scan.Walk(r.collection.reader); scan.Index.Primary() && r.query.skipDamaged {
+		r.walker.Damaged = func(key []byte, err error) {
+			r.collection.store.damaged(key, err)
+			r.damaged++
+		}
 	}
 }
 
@@ -110,6 +113,9 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 			if err := r.collection.store.skip(r.collection.documentKey(r.id), err); err != nil {
 				return false, err
 			}
+			if !r.query.skipDamaged {
+				return false, r.incomplete(err)
+			}
 			r.damaged++
 			continue
 		}
@@ -131,6 +137,10 @@ func (r *reading) nextScan() error {
 		fallback := r.planner.CollectionScan(false, fmt.Sprintf("the index %s is damaged", scan.Index.Name))
 		fallback.Sorts = fallback.Sorts || r.plan.Sorts // only a sort goes on behind the token of one
 		return r.switchTo(fallback)
+	}
+	if errors.Is(err, kv.ErrCorrupt) {
+		r.collection.store.damaged(r.plan.Scans[r.at].Index.Prefix, err)
+		return r.incomplete(err)
 	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w", r.collection.name, err)

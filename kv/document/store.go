@@ -108,7 +108,7 @@ func (s *Store) wake() {
 func (s *Store) damaged(key []byte, err error) {
 	s.metrics.damaged.Inc()
 	if s.damage.Add(1) <= damageLoggedMax {
-		s.options.Logger.Error("damaged row of a collection is skipped", "key", fmt.Sprintf("%.128q", key), "error", err)
+		s.options.Logger.Error("a row of a collection is damaged", "key", fmt.Sprintf("%.128q", key), "error", err)
 	}
 }
 

@@ -26,6 +26,7 @@ func (c *call) export() error {
 	if p.err != nil {
 		return p.err
 	}
+	q.SkipDamaged = true // headerDamaged says so
 	// An empty file for a mistyped name would pass for a backup.
 	collection, err := c.store.Describe(c.ctx, c.name)
 	if err != nil {
