@@ -82,6 +82,26 @@ func readCatalog(r kv.Reader, damaged func([]byte, error)) ([]uint32, error) {
 	return ids, nil
 }
 
+// warnOfHidden names the databases whose stored keys the options put out of reach.
+func (s *Set) warnOfHidden(ids []uint32) {
+	o := &s.options
+	var hidden []int
+	for n, id := range ids {
+		if n < len(o.Policies) && o.Policies[n].Durability != None {
+			continue
+		}
+		prefix := rowPrefix(id)
+		// Damage among hidden keys must not keep the others from being served.
+		_ = kv.Walk(s.store, prefix, keyspace.PrefixEnd(prefix), func([]byte, error) {}, func(_, _ []byte) bool {
+			hidden = append(hidden, n)
+			return false
+		})
+	}
+	if len(hidden) > 0 {
+		o.Log.Warn("redis.databases or durability none hides stored keys: undo the change to get them back", "databases", hidden)
+	}
+}
+
 func (e catalogEntry) key() []byte {
 	return keyspace.AppendString([]byte{keyspace.Catalog}, Name(e.Database))
 }

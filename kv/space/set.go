@@ -183,6 +183,7 @@ func (s *Set) attach() error {
 	if err != nil {
 		return err
 	}
+	s.warnOfHidden(ids)
 	ids = append([]uint32{internalID}, ids...)
 	for i, policy := range append([]Policy{{Durability: Always}}, o.Policies...) {
 		d, err := s.newDatabase(location{id: ids[i]}, policy)

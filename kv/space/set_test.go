@@ -3,6 +3,7 @@ package space
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -110,6 +111,21 @@ func TestDurabilityNoneLeavesTheStoreAlone(t *testing.T) {
 	s.Unlock()
 	must(t, s.Close())
 	want(t, openSet(t, store, Options{}), 0, "GET a", "stored")
+}
+
+func TestHiddenKeysAreNamed(t *testing.T) {
+	store := memkv.New(memkv.Options{})
+	s := openSet(t, store, Options{})
+	for _, n := range []int{0, 1, 9} {
+		do(t, s, n, "SET a stored")
+	}
+	must(t, s.Close())
+	var log strings.Builder
+	policies := []Policy{{Durability: None}, {}, {Durability: None}}
+	must(t, openSet(t, store, Options{Policies: policies, Log: slog.New(slog.NewTextHandler(&log, nil))}).Close())
+	if !strings.Contains(log.String(), `databases="[0 9]"`) {
+		t.Errorf("the log says %s", &log)
+	}
 }
 
 func TestExpiryAndTheClock(t *testing.T) {
