@@ -36,6 +36,7 @@ type believedClock struct {
 	at       time.Duration // the monotonic clock then
 
 	doubted   bool
+	jumped    bool          // the doubt began with a jump that this process saw
 	doubtFrom time.Time     // the first reading of the wall clock that was not believed
 	doubtAt   time.Duration // the monotonic clock then
 }
@@ -52,6 +53,9 @@ func (c *believedClock) read(wall time.Time, elapsed time.Duration, newest time.
 		expected = c.believed.Add(elapsed - c.at).Add(driftMax)
 	case !newest.IsZero():
 		expected = newest.Add(aheadMax)
+	}
+	if !c.doubted {
+		c.jumped = c.started
 	}
 	if !wall.After(expected) || c.settled(wall, elapsed) {
 		c.doubted = false

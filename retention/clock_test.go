@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"strings"
 	"testing"
 	"time"
 	"unsafe"
@@ -44,5 +45,15 @@ func TestClockOfTheProcessJumps(t *testing.T) {
 	w.step(t, j)
 	if ahead := w.wall.Unix() - j.Believed().Unix(); ahead != 0 || len(w.parts) != 10 {
 		t.Errorf("the clock is right again and %d s ahead, %d partitions are left", ahead, len(w.parts))
+	}
+}
+
+func TestOldDataAtTheStartIsNoJump(t *testing.T) {
+	w := &world{wall: time.Unix(1_900_000_000, 0)}
+	end := w.wall.Add(-2 * day)
+	w.parts = []Partition{{Start: end.Add(-day).UnixMilli(), End: end.UnixMilli(), Bytes: 1}}
+	w.step(t, w.job(Policy{Keep: 30 * day}))
+	if log := w.log.String(); strings.Contains(log, "jumped") || !strings.Contains(log, "ahead of the newest partition") {
+		t.Errorf("the log says %s", log)
 	}
 }

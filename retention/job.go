@@ -332,7 +332,11 @@ func (j *Job) noteClock(wall time.Time, r Reading, parts []Partition, policy Pol
 	j.metrics.clockAhead.Set(ahead.Seconds())
 	switch {
 	case ahead > 0 && !j.warned:
-		j.log.Warn("wall clock jumped ahead, retention does not follow it yet",
+		message := "wall clock was over a day ahead of the newest partition at a start, retention does not follow it yet"
+		if j.clock.jumped {
+			message = "wall clock jumped ahead, retention does not follow it yet"
+		}
+		j.log.Warn(message,
 			"wall", wall.UTC().Format(time.RFC3339), "believed", r.Believed.UTC().Format(time.RFC3339), "settles_after", settleAfter)
 		if going := Expired(parts, policy, r.Settles); !r.Settles.IsZero() && len(going) > 0 {
 			j.log.Warn("partitions expire when the wall clock is believed: set retention.time to more, or to 0, to keep them",
