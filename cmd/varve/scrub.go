@@ -59,7 +59,12 @@ type damageReport struct {
 	}
 }
 
-const scrubLook = 500 * time.Millisecond
+const (
+	scrubLook = 500 * time.Millisecond
+	// scrubMissesMax is how many looks in a row may fail, which is ten minutes: a node that
+	// replaces its store does not answer meanwhile.
+	scrubMissesMax = 1200
+)
 
 func (p *program) scrub(ctx context.Context, s *scrub) error {
 	if _, err := callNode(ctx, &s.reach, http.MethodPost, s.url, "/api/v1/admin/scrub"); err != nil {
@@ -69,6 +74,7 @@ func (p *program) scrub(ctx context.Context, s *scrub) error {
 		_, err := fmt.Fprintln(p.stdout, "the check has begun: the status page shows how far it is")
 		return err
 	}
+	misses := 0
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,8 +83,15 @@ func (p *program) scrub(ctx context.Context, s *scrub) error {
 		}
 		data, err := callNode(ctx, &s.reach, http.MethodGet, s.url, "/api/v1/status/damage")
 		if err != nil {
-			return err
+			if misses++; misses > scrubMissesMax {
+				return err
+			}
+			if misses == 1 {
+				fmt.Fprintf(p.stderr, "waiting up to 10 minutes for the node, which may be replacing its store: %s\n", terminal.Text(err.Error()))
+			}
+			continue
 		}
+		misses = 0
 		var found damageReport
 		if err := json.Unmarshal(data, &found); err != nil {
 			return fmt.Errorf("read the answer: %w", err)
