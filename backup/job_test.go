@@ -228,7 +228,7 @@ func TestStopEndsABackup(t *testing.T) {
 	})
 }
 
-func TestPruningKeepsTheLastGoodBackupAndThoseOfOthers(t *testing.T) {
+func TestPruningKeepsGoodBackupsAndThoseOfOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFleet(t, 2)
 		save(t, folderOf(monday), f.in, time.Now())
@@ -237,7 +237,7 @@ func TestPruningKeepsTheLastGoodBackupAndThoseOfOthers(t *testing.T) {
 		good := job.Status().Last.Name
 		f.damaged.Store(true)
 		time.Sleep(30 * time.Hour)
-		if all, s := f.backups(), job.Status(); len(all) != 4 || all[1].Name != good || s.Last.Name != good || s.OverdueSeconds == 0 {
+		if all, s := f.backups(), job.Status(); len(all) != 5 || all[2].Name != good || s.Last.Name != good || s.OverdueSeconds == 0 {
 			t.Fatalf("%d backups, %+v", len(all), s)
 		}
 		stop()
@@ -245,7 +245,7 @@ func TestPruningKeepsTheLastGoodBackupAndThoseOfOthers(t *testing.T) {
 		f.source = "the same server with an empty disk"
 		f.start(0)
 		time.Sleep(30 * time.Hour)
-		if all := f.backups(); len(all) != 6 || all[1].Name != good {
+		if all := f.backups(); len(all) != 7 || all[2].Name != good {
 			t.Errorf("%d backups", len(all))
 		}
 	})

@@ -23,8 +23,8 @@ type Manifest struct {
 	Taken   time.Time `json:"taken"`
 	Version string    `json:"version"` // of the program that took it
 	Files   []File    `json:"files"`   // by path
-	// Of a server's own backup: the id of its store or cluster, the node's name in a cluster, and
-	// what the snapshot lacks.
+	// Of a server's own backup: the id of its store or cluster, and the node's name in a cluster.
+	// Warnings say what the snapshot lacks.
 	Source   string   `json:"source,omitempty"`
 	Node     string   `json:"node,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

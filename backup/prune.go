@@ -11,7 +11,7 @@ import (
 // Keep says which backups Prune leaves. A backup stays if any rule keeps it; the
 // newest always does, and so does the newest without warnings. Damaged ones stay too, and do not count.
 type Keep struct {
-	Last   int           // so many of the newest
+	Last   int           // so many of the newest, and so many of the newest without warnings
 	Within time.Duration // and those taken within this time
 	// Source, if set, leaves all backups of other sources alone, and those dated in the future. So a
 	// server that has lost its data does not prune the backups of that data.
@@ -32,8 +32,8 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 	}
 	used := map[string]bool{}
 	var damaged error
-	age := 0 // in backups that can be read
-	goodKept := false
+	age := 0     // in backups that can be read
+	goodAge := 0 // in those without warnings
 	for _, name := range slices.Backward(names) {
 		m, err := Load(ctx, in, name)
 		if errors.Is(err, ErrCorrupt) {
@@ -48,8 +48,11 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 		if !stays {
 			age++
 			good := len(m.Warnings) == 0
-			stays = age == 1 || age <= keep.Last || now.Sub(m.Taken) <= keep.Within || good && !goodKept
-			goodKept = goodKept || good
+			if good {
+				goodAge++
+			}
+			last := max(keep.Last, 1)
+			stays = age <= last || good && goodAge <= last || now.Sub(m.Taken) <= keep.Within
 		}
 		if stays {
 			for _, f := range m.Files {

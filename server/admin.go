@@ -27,6 +27,8 @@ type admin struct {
 	blocks   func() ([]tsdb.Block, error)
 	digest   func() (string, error)
 	damage   func() (damageStatus, error)
+	verify   func(ctx context.Context) error // reads all tables, and queues their damage
+	pending  func() error                    // the queued damage; it may be nil
 	now      func() time.Time
 	random   func() uint64
 	log      *slog.Logger

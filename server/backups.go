@@ -33,6 +33,7 @@ var errStopping = errors.New("the node stops")
 
 func attachBackups(p *parts, n *Node, o opened, a *admin) {
 	b := &backups{settings: n.Config().Backup, admin: a, loans: &loans{admin: a}, stopping: make(chan struct{})}
+	o.damage.guardBackups(a, o.store)
 	b.stop = sync.OnceFunc(func() { close(b.stopping) })
 	b.loans.removeAll(ownPrefix) // of a process that was killed
 	if b.settings.To != "" {
@@ -74,7 +75,7 @@ func (b *backups) routes() []route {
 	return []route{
 		{methods: get, path: "/api/v1/status/backup", handle: b.tell, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
 		{methods: post, path: "/api/v1/admin/backup", handle: b.backUpNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
-		{methods: post, path: snapshots, handle: b.loans.lend, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
+		{methods: post, path: snapshots, handle: b.lend, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
 		{methods: []string{fasthttp.MethodPut}, path: snapshots + "/{name}", handle: b.loans.renew, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 		{methods: []string{fasthttp.MethodDelete}, path: snapshots + "/{name}", handle: b.loans.takeBack, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
 	}
@@ -95,6 +96,9 @@ func (b *backups) untilStop(ctx context.Context) (context.Context, func()) {
 
 func (b *backups) taker(allowed tolerance) backup.Take {
 	return func(ctx context.Context) (backup.Snapshot, error) {
+		if err := b.admin.verify(ctx); err != nil {
+			return backup.Snapshot{}, err
+		}
 		taken, err := b.admin.take(ctx, allowed, ownPrefix)
 		if err != nil {
 			return backup.Snapshot{}, err
@@ -102,6 +106,17 @@ func (b *backups) taker(allowed tolerance) backup.Take {
 		dir := filepath.Join(b.admin.folder, taken.Name)
 		return backup.Snapshot{Files: os.DirFS(dir), Warnings: taken.Warnings, Remove: func() error { return os.RemoveAll(dir) }}, nil
 	}
+}
+
+// lend verifies the store first. That takes long, so it must not hold up the renewal of loans.
+func (b *backups) lend(ctx *fasthttp.RequestCtx) {
+	running, end := b.untilStop(context.Background())
+	defer end()
+	if err := b.admin.verify(running); err != nil {
+		comeAgain(ctx, "verify the store: "+err.Error())
+		return
+	}
+	b.loans.lend(ctx)
 }
 
 func (b *backups) tell(ctx *fasthttp.RequestCtx) {

@@ -80,6 +80,18 @@ func (m *mending) scrubbing(o opened) mend.ScrubOptions {
 	}
 }
 
+// guardBackups lets the snapshots of a find and know damage.
+func (m *mending) guardBackups(a *admin, store *pebblekv.Store) {
+	a.pending = m.queue.Err
+	a.verify = func(ctx context.Context) error {
+		flaws, err := store.VerifyTables(ctx)
+		for _, f := range flaws {
+			m.queue.NoteFlaw(f)
+		}
+		return err
+	}
+}
+
 // sound has another replica answer a read of samples that meets damage here.
 func (c *clustered) sound(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {

@@ -156,6 +156,11 @@ func (a *admin) checkDamage(allowed bool, taken *takenSnapshot) error {
 	if a.member != nil {
 		places = append(a.member.Faults(), places...)
 	}
+	if len(places) == 0 && a.pending != nil {
+		if err := a.pending(); err != nil {
+			places = []string{err.Error()}
+		}
+	}
 	if len(places) == 0 {
 		return nil
 	}

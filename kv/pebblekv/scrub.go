@@ -47,6 +47,22 @@ func (s *Store) VerifyTable(ctx context.Context, file string, pace func(bytes in
 	return flaws, listErr
 }
 
+// VerifyTables is VerifyTable for all tables, at full speed.
+func (s *Store) VerifyTables(ctx context.Context) (all []kv.Flaw, err error) {
+	files, err := s.TableFiles()
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		flaws, err := s.VerifyTable(ctx, f.Name, func(int) error { return ctx.Err() })
+		all = append(all, flaws...)
+		if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
 // verifyBlocks relies on checkedTable, which checks each block that is read.
 func (s *Store) verifyBlocks(ctx context.Context, name string, pace func(bytes int) error) error {
 	table, err := s.openTable(ctx, name)

@@ -86,6 +86,7 @@ type Backup struct {
 type snapshot struct {
 	dir      string
 	release  func() error
+	notes    []string // warnings that leave the backup a good one
 	Stale    string   `json:"stale,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -102,7 +103,7 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, done()) }()
 	var taken snapshot
 	if b.URL == "" {
-		taken.dir, err = b.snapshotOffline(&taken)
+		taken.dir, err = b.snapshotOffline(ctx, &taken)
 		taken.release = func() error { return os.RemoveAll(taken.dir) }
 	} else {
 		taken, err = b.borrowSnapshot(ctx)
@@ -113,7 +114,8 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, taken.release()) }()
 	options := b.Options
 	options.Progress = b.progress("backed up")
-	result := backup.Result{Warnings: taken.Warnings}
+	options.Warnings = taken.Warnings
+	result := backup.Result{Warnings: append(taken.notes, taken.Warnings...)}
 	lock := backup.Lock{Holder: fmt.Sprintf("%s%016x", backup.CommandHolder, options.Random()), Work: backup.CommandBackup, Now: options.Now}
 	err = lock.Hold(ctx, to, func(ctx context.Context) (err error) {
 		result.Report, err = backup.Save(ctx, os.DirFS(taken.dir), to, options)
@@ -155,7 +157,7 @@ func describe(r backup.Result, pruned bool) string {
 
 // snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
 // taken how old the data of a cluster's member is.
-func (b Backup) snapshotOffline(taken *snapshot) (dir string, err error) {
+func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir string, err error) {
 	from := filepath.Join(b.Path, config.StoreFolder)
 	if _, err := os.Stat(from); err != nil {
 		return "", fmt.Errorf("open data folder: %w", err)
@@ -173,7 +175,18 @@ func (b Backup) snapshotOffline(taken *snapshot) (dir string, err error) {
 		return "", err
 	}
 	if replicated {
-		taken.Warnings = []string{"the folder is of a cluster's node; " + Age(was, b.Options.Now())}
+		taken.notes = []string{"the folder is of a cluster's node; " + Age(was, b.Options.Now())}
+	}
+	flaws, err := store.VerifyTables(ctx)
+	if err != nil {
+		return "", err
+	}
+	if len(flaws) > 0 {
+		damage := fmt.Sprintf("damaged data: %s: %s (1 of %d findings)", flaws[0].File, flaws[0].Reason, len(flaws))
+		if replicated && !b.Damaged {
+			return "", fmt.Errorf("this node has %s: back up another node, or accept it with --damaged", damage)
+		}
+		taken.Warnings = []string{"the snapshot has " + damage}
 	}
 	dir = filepath.Join(b.Path, config.SnapshotFolder, fmt.Sprintf("backup-%016x", b.Options.Random()))
 	if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -207,7 +220,7 @@ func (b Backups) List(ctx context.Context) (err error) {
 		Taken time.Time `json:"taken"`
 		Files int       `json:"files"`
 		Bytes int64     `json:"bytes"`
-		// Warnings say what a server's own backup lacks.
+		// Warnings say what the backup lacks.
 		Warnings []string `json:"warnings,omitempty"`
 	}
 	lines := []line{}
@@ -247,7 +260,13 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return b.report(report, fmt.Sprintf("backup   %s\nwhole    %s in %d files\n", report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files))
+	verdict, warnings := "whole", ""
+	for _, warning := range m.Warnings {
+		verdict = "as made"
+		warnings += "warning  " + terminal.Text(warning) + "\n"
+	}
+	text := fmt.Sprintf("backup   %s\n%-8s %s in %d files\n", report.Name, verdict, terminal.Bytes(uint64(report.Bytes)), report.Files)
+	return b.report(backup.Result{Report: report, Warnings: m.Warnings}, text+warnings)
 }
 
 // Restore makes a data folder from a backup.
