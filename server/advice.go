@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/server/auth"
@@ -22,6 +23,9 @@ func Advice(err error) string {
 		return "another process has the data folder open: stop it, or give this one a folder of its own with --storage.path"
 	case errors.Is(err, kv.ErrNewerFormat):
 		return "a newer version wrote the data folder: start that version again, or restore a copy made before the upgrade"
+	case errors.Is(err, join.ErrNotSpared):
+		return "start the other nodes, then this one. If most nodes are damaged, stop all, run varve cluster reset on a sound one, " +
+			`and start the others with empty folders. That may lose the last writes: see "Most nodes do not start" in docs/DAMAGE.md`
 	case errors.Is(err, kv.ErrCorrupt):
 		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/DAMAGE.md)"
 	case platform.Is(err, syscall.EADDRINUSE):

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/space"
 	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
@@ -75,14 +76,27 @@ func (a *agreement) attach(p *parts) {
 }
 
 func (a *agreement) reload(c config.Config) error {
-	compared := c.Compared()
 	a.mu.Lock()
+	refused := needsRestart(a.own.Redis, c.Redis)
+	if refused != nil {
+		c.Redis = a.own.Redis
+	}
 	a.own = c
-	a.compared = compared
+	a.compared = c.Compared()
 	a.obeyed = nil
 	a.publishLocked()
 	a.mu.Unlock()
-	return a.obey()
+	return errors.Join(refused, a.obey())
+}
+
+// needsRestart refuses what a single node refuses: a reload must not empty a database.
+func needsRestart(before, after config.Redis) error {
+	old, errBefore := before.Policies()
+	next, errAfter := after.Policies()
+	if err := errors.Join(errBefore, errAfter); err != nil {
+		return err
+	}
+	return space.ValidateChange(old[:min(len(old), len(next))], next)
 }
 
 func (a *agreement) publishLocked() {
@@ -216,7 +230,11 @@ func (a *agreement) tell() {
 	for _, d := range differences {
 		line := d.Setting + " " + d.String()
 		told = append(told, line)
-		if !slices.Contains(a.told, line) {
+		switch {
+		case slices.Contains(a.told, line):
+		case d.Unanimous():
+			a.node.log.Info("the cluster takes a setting once all nodes are up and have it", "setting", d.Setting, "values", d.String())
+		default:
 			a.node.log.Warn("nodes have different settings", "setting", d.Setting, "values", d.String())
 		}
 		if slices.Contains(d.Odd, a.common.Name()) {

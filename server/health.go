@@ -57,7 +57,7 @@ func (h *health) obstacle() error {
 		inCluster = m.Serves()
 	}
 	switch {
-	case p.ready:
+	case p.ready, errors.Is(inCluster, member.ErrDiverged):
 		return inCluster
 	case inCluster != nil:
 		return fmt.Errorf("%s; %w", p.name, inCluster)

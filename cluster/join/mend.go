@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
@@ -16,6 +17,9 @@ const (
 	sparedMax = 15 * time.Second
 )
 
+// ErrNotSpared means that a damaged store stays, as it may have the only copy of some writes.
+var ErrNotSpared = errors.New("the other nodes have no leader, so this node does not replace its store")
+
 // Mend decides what becomes of a store that could not be opened, or whose logs have ended,
 // because of cause. Where bytes are damaged, or entries have gone, and the others go on
 // without this node, it needs a new copy: Mend returns ErrAnew. Otherwise it returns cause,
@@ -27,7 +31,10 @@ func (n *Node) Mend(ctx context.Context, cause error) error {
 	}
 	switch {
 	case errors.Is(cause, log.ErrForgotten):
-	case errors.Is(cause, kv.ErrCorrupt) && n.spared(ctx):
+	case errors.Is(cause, kv.ErrCorrupt):
+		if !n.spared(ctx) {
+			return fmt.Errorf("%w; %w", cause, ErrNotSpared)
+		}
 	default:
 		return cause
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -55,7 +56,7 @@ func TestDamagedStore(t *testing.T) {
 	all[1].damage()
 	lonely := all[1].start()
 	time.Sleep(time.Second)
-	if err := lonely.stop(); !errors.Is(err, kv.ErrCorrupt) || lonely.node.ID() != old {
+	if err := lonely.stop(); !errors.Is(err, kv.ErrCorrupt) || !errors.Is(err, join.ErrNotSpared) || lonely.node.ID() != old {
 		t.Fatalf("a damaged node that no other can replace ends with %v", err)
 	}
 	running = startAll(all)

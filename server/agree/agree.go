@@ -30,6 +30,11 @@ func (d Difference) String() string {
 	return strings.Join(parts, " ")
 }
 
+// Unanimous reports whether the nodes agree, and differ only from their cluster.
+func (d Difference) Unanimous() bool {
+	return len(slices.Compact(slices.Collect(maps.Values(d.Nodes)))) == 1
+}
+
 // Differences compares nodes, and returns the result by name. A node that does not know a setting
 // is of another version, and does not count for it.
 func Differences(nodes Nodes, taken config.Shared, self string) []Difference {

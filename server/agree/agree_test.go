@@ -72,3 +72,13 @@ func TestDifferencesLeaveOutPathsAndSecrets(t *testing.T) {
 		t.Errorf("nodes send %s, %v", sent, err)
 	}
 }
+
+func TestUnanimousNodesDifferOnlyFromTheirCluster(t *testing.T) {
+	d := Difference{Nodes: map[string]string{"a": "8", "b": "8"}}
+	if !d.Unanimous() {
+		t.Errorf("%s differ", d)
+	}
+	if d.Nodes["c"] = "16"; d.Unanimous() {
+		t.Errorf("%s agree", d)
+	}
+}

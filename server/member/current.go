@@ -2,14 +2,31 @@ package member
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
 	"github.com/varve-db/varve/cluster/join"
 )
 
+// ErrDiverged means that this node may have the only copy of some writes.
+var ErrDiverged = errors.New("this node has acknowledged writes that the cluster lacks, so it takes no part. " +
+	`Do not empty its folder: see "Snapshots of disks and machines" in docs/CLUSTER.md`)
+
+const problemDiverged = "diverged"
+
+func (m *Member) diverged() error {
+	if m.board.get().Problems[problemDiverged] != "" {
+		return ErrDiverged
+	}
+	return nil
+}
+
 // CatchUp returns once this node has applied all that was acknowledged in both logs.
 func (m *Member) CatchUp(ctx context.Context) error {
+	if err := m.diverged(); err != nil {
+		return err
+	}
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
 		return err
 	}
@@ -32,7 +49,7 @@ func (m *Member) Faults() (texts []string) {
 		return []string{err.Error()}
 	}
 	published := m.board.get().Problems
-	for _, kind := range []string{"damage", "repair", "diverged", "split"} {
+	for _, kind := range []string{"damage", "repair", problemDiverged, "split"} {
 		if text := published[kind]; text != "" {
 			texts = append(texts, text)
 		}

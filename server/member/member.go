@@ -212,7 +212,10 @@ func (m *Member) Run(ctx context.Context) error {
 	err = <-failed // nil only when ctx has ended
 	end()
 	all.Wait()
-	return errors.Join(err, m.members.Leave(), m.members.Close())
+	if m.diverged() == nil { // the others forget the problems of a node that leaves
+		err = errors.Join(err, m.members.Leave())
+	}
+	return errors.Join(err, m.members.Close())
 }
 
 // Levels say what a version understands of formats between nodes.

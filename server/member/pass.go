@@ -3,6 +3,7 @@ package member
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -104,13 +105,23 @@ func (r *passage) there(v lead.View) (again bool, err error) {
 	case err == nil && (len(r.ctx.Response.Header.Peek(kvapi.HeaderUndone)) == 0 || !r.again()):
 		return false, nil
 	case err == nil:
+		err = refusalIn(r.ctx.Response.Body())
 		r.ctx.Response.Reset()
-		return true, ErrNoLeader
+		return true, err
 	case errors.Is(err, ErrUnreached):
 		return true, err
 	}
 	r.ctx.Response.Reset()
 	return r.repeatable && r.again(), fmt.Errorf("%w: %w", ErrUnanswered, err)
+}
+
+// refusalIn returns why a leader has left a request undone.
+func refusalIn(body []byte) error {
+	var answer struct{ Error string }
+	if json.Unmarshal(body, &answer) != nil || answer.Error == "" {
+		return ErrNoLeader
+	}
+	return fmt.Errorf("the leader refused the request: %s", answer.Error)
 }
 
 // way has the connections to the leader of one view. They are closed when that leader is lost.

@@ -26,8 +26,11 @@ const (
 )
 
 // Serves returns why requests would not work on this node now, or nil. It does not block. The
-// error wraps ErrNoLeader, ErrBehind or ErrUnreached.
+// error wraps ErrNoLeader, ErrBehind, ErrUnreached or ErrDiverged.
 func (m *Member) Serves() error {
+	if err := m.diverged(); err != nil {
+		return err
+	}
 	l := &m.leading
 	starts := slices.ContainsFunc(l.groups[:], func(g *group) bool { return g.lastConfirmed().IsZero() })
 	if err := l.behind(func(lag log.Lag) bool { return lag.Late || starts }); err != nil {

@@ -46,8 +46,9 @@ type repairReport struct {
 
 // What a repair tells about the folder of a cluster's member.
 const (
-	adviceMember = "this folder belongs to a cluster, and the other nodes have the data: start the node, which replaces what is damaged, " +
-		"or move the folder away and start it with an empty one. Only if the others are lost, --accept-loss repairs the folder without the data, " +
+	adviceMember = "this folder belongs to a cluster. If the other nodes have a leader, start the node, which replaces what is damaged, " +
+		"or move the folder away and start it with an empty one. If most nodes are damaged, run varve cluster reset on a sound one " +
+		`(see "Most nodes do not start" in docs/DAMAGE.md). Only if none is sound, --accept-loss repairs the folder without the data, ` +
 		"and varve cluster reset goes on with it"
 	adviceDisowned = "the repaired store differs from those of the other nodes, so it does not vote again: at its next start the node copies " +
 		"their data. If they are lost, run varve cluster reset to go on with this store"

@@ -74,7 +74,7 @@ func TestRepairOfAMember(t *testing.T) {
 		t.Errorf("a repair without a loss leaves the id %d: %s", id, said)
 	}
 	spoilTables(t, dir)
-	if said, id := repair(dir, false); !strings.Contains(said, "the other nodes have the data") || id != 7 {
+	if said, id := repair(dir, false); !strings.Contains(said, "run varve cluster reset on a sound one") || id != 7 {
 		t.Errorf("a refused repair leaves the id %d: %s", id, said)
 	}
 	if said, id := repair(dir, true); !strings.Contains(said, "does not vote again") || id != 0 {
