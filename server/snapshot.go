@@ -167,7 +167,7 @@ func (a *admin) checkDamage(allowed bool, taken *takenSnapshot) error {
 	if more := len(places) - damageNamedMax; more > 0 {
 		places = append(places[:damageNamedMax], fmt.Sprintf("and %d more", more))
 	}
-	list := strings.Join(places, "; ")
+	list := strings.TrimPrefix(strings.Join(places, "; "), "this node has damaged data: ") // the queue says that too
 	if a.member != nil && !allowed {
 		return fmt.Errorf("%w: this node has damaged data: %s: back up another node, wait for the repair, or accept it with damaged=true (varve backup --damaged)", errNoSnapshot, list)
 	}
