@@ -86,7 +86,7 @@ func (u *upkeep) scrubGeneration(ctx context.Context, from []byte, pace func(int
 		return []byte{keyspace.Partitions + 1}, err
 	}
 	defer u.current.Release(held)
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	_, next = g.ID.Span()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

@@ -55,7 +55,7 @@ func (r *Partitions) export(ctx context.Context, p tsdb.PartitionKey, w io.Write
 	if err != nil {
 		return err
 	}
-	defer q.Close()
+	defer func() { _ = q.Close() }()
 	set := q.Select(ctx, true, nil, labels.MustNewMatcher(labels.MatchRegexp, series.MetricName, ".*"))
 	for set.Next() {
 		if err := exportSeries(set.At(), w); err != nil {

@@ -237,7 +237,7 @@ func TestExpiryGoesOnBehindWhatItHasDeleted(t *testing.T) {
 func TestDocumentsInFlightAreCharged(t *testing.T) {
 	budget := memory.New(4<<20, memory.Options{WaitMax: time.Millisecond})
 	f := fixtureOn(t, memkv.New(memkv.Options{}), Options{Memory: budget.Use("documents")})
-	f.insert(parse("{'_id':1,'text':'" + strings.Repeat("x", 200_000) + "'}"))
+	f.insert(parse("{'_id':1,'text':'%s'}", strings.Repeat("x", 200_000)))
 	repeat := func(times int, stages ...string) []string {
 		return append(slices.Repeat(stages, times), "{'$count':'n'}")
 	}
@@ -264,9 +264,9 @@ func TestDocumentsInFlightAreCharged(t *testing.T) {
 			wantCode(t, err, value.QueryExceededMemoryLimit)
 		}
 	}
-	_, err := f.Count(t.Context(), users, Query{Filter: parse("{'$expr':" + nested(20) + "}")})
+	_, err := f.Count(t.Context(), users, Query{Filter: parse("{'$expr':%s}", nested(20))})
 	wantCode(t, err, value.ExceededMemoryLimit)
-	_, err = f.Count(t.Context(), users, Query{Filter: parse("{'n':{'$in':[1" + strings.Repeat(",1", 20_000) + "]}}")})
+	_, err = f.Count(t.Context(), users, Query{Filter: parse("{'n':{'$in':[1%s]}}", strings.Repeat(",1", 20_000))})
 	wantCode(t, err, value.QueryExceededMemoryLimit)
 	wantEqual(t, "held at the end", budget.Held()[0].Bytes, 0)
 }

@@ -77,7 +77,7 @@ func (s *Store) verifyBlocks(ctx context.Context, name string, pace func(bytes i
 	if err != nil {
 		return err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()
 	var buffer []byte
 	for _, b := range blocksOf(layout) {
 		size := int(b.Length) + block.TrailerLen
