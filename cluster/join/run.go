@@ -80,7 +80,7 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 		if err := w.look(ctx); err != nil {
 			return err
 		}
-		if !pause(ctx, lookPause) {
+		if !n.nextLook(ctx) {
 			w.mark(n.o.Now())
 			return nil
 		}
@@ -100,9 +100,15 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// nextLook waits until the clock reaches a multiple of lookPause, so that the loops of an idle
+// member share one wakeup. It returns false once ctx has ended.
+func (n *Node) nextLook(ctx context.Context) bool {
+	return pause(ctx, lookPause-time.Duration(n.o.Now().UnixNano())%lookPause)
+}
+
 // leadGroup changes the members of a group whenever this node leads it.
 func (n *Node) leadGroup(ctx context.Context, id uint16, g *log.Group) {
-	for pause(ctx, lookPause) {
+	for n.nextLook(ctx) {
 		s := g.Status()
 		if s.Leader != s.ID {
 			continue

@@ -104,7 +104,7 @@ func (n *Node) suspect(reason string) {
 
 // verifySuspected verifies the store whenever it is suspected, until ctx ends.
 func (n *Node) verifySuspected(ctx context.Context, p Parts) {
-	for pause(ctx, lookPause) {
+	for n.nextLook(ctx) {
 		if !n.repairing().suspected {
 			continue
 		}
