@@ -29,7 +29,7 @@
 // # Files
 //
 // In the node's folder lie, beside the store: cluster.json, which says what the node is
-// in which cluster; joining, a copy that is not complete; replaced, the store that a copy
+// in which cluster, and its spare copy; joining, a copy that is not complete; replaced, the store that a copy
 // has taken the place of, until that has caught up; copies, checkpoints that others copy;
 // kept-<time>, a store that a damaged copy has taken the place of.
 //

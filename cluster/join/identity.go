@@ -1,10 +1,12 @@
 package join
 
 import (
+	"bytes"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -28,6 +30,9 @@ const (
 const (
 	identityFile    = "cluster.json"
 	identityVersion = 1
+	// spareFile has the same content. It counts only while identityFile is there and damaged.
+	spareFile     = "cluster.spare.json"
+	checksumStart = "{\n  \"crc32\": "
 )
 
 // identity is the file beside the store, in JSON.
@@ -53,46 +58,104 @@ type identity struct {
 	Store string `json:"store,omitempty"`
 }
 
-// readIdentity returns the zero value when there is no file.
+// readIdentity returns the zero value when there is no file. The spare stands in for a damaged one.
 func readIdentity(folder string) (identity, error) {
-	path := filepath.Join(folder, identityFile)
-	text, err := os.ReadFile(path)
+	i, err := readIdentityFile(filepath.Join(folder, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return identity{}, nil
 	}
+	if errors.Is(err, kv.ErrCorrupt) {
+		if spare, failure := readIdentityFile(filepath.Join(folder, spareFile)); failure == nil {
+			return spare, nil
+		}
+	}
+	return i, err
+}
+
+func readIdentityFile(path string) (identity, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return identity{}, fmt.Errorf("read who this node is: %w", err)
 	}
-	var i identity
-	if err := json.Unmarshal(text, &i); err != nil {
-		return identity{}, fmt.Errorf("read who this node is in %s: %w: %w", path, kv.ErrCorrupt, err)
-	}
-	if i.Version > identityVersion {
-		return identity{}, fmt.Errorf("read who this node is in %s: version %d: %w", path, i.Version, kv.ErrNewerFormat)
-	}
-	if i.Cluster == "" || i.Stage == stageNone {
-		return identity{}, fmt.Errorf("read who this node is in %s: it names no cluster: %w", path, kv.ErrCorrupt)
+	i, err := decodeIdentity(text)
+	if err != nil {
+		return identity{}, fmt.Errorf("read who this node is in %s: %w", path, err)
 	}
 	return i, nil
 }
 
-// write replaces the file at once or not at all, and durably.
+// checksumHead returns the start of a file, which has the checksum of the rest. Earlier releases
+// ignore that field, and write none.
+func checksumHead(rest []byte) []byte {
+	return fmt.Appendf(nil, `%s"%08x",`, checksumStart, crc32.ChecksumIEEE(rest))
+}
+
+func decodeIdentity(text []byte) (i identity, err error) {
+	head := min(len(checksumHead(nil)), len(text))
+	summed := bytes.HasPrefix(text, []byte(checksumStart))
+	if summed && !bytes.Equal(text[:head], checksumHead(text[head:])) {
+		return i, fmt.Errorf("%w: wrong checksum", kv.ErrCorrupt)
+	}
+	if err := json.Unmarshal(text, &i); err != nil {
+		return i, fmt.Errorf("%w: %w", kv.ErrCorrupt, err)
+	}
+	if i.Version > identityVersion {
+		return i, fmt.Errorf("version %d: %w", i.Version, kv.ErrNewerFormat)
+	}
+	if !summed { // An unknown field may be the checksum, with a damaged name.
+		strict := json.NewDecoder(bytes.NewReader(text))
+		strict.DisallowUnknownFields()
+		if err := strict.Decode(&i); err != nil {
+			return i, fmt.Errorf("%w: %w", kv.ErrCorrupt, err)
+		}
+	}
+	if i.Cluster == "" || i.Stage == stageNone {
+		return i, fmt.Errorf("it names no cluster: %w", kv.ErrCorrupt)
+	}
+	return i, nil
+}
+
+// write replaces the file at once or not at all, and durably. The spare goes first, so that it
+// is never the older one.
 func (i identity) write(folder string) error {
 	i.Version = identityVersion
 	text, err := json.MarshalIndent(i, "", "  ")
-	if err == nil {
-		err = replaceFile(filepath.Join(folder, identityFile), append(text, '\n'))
-	}
 	if err != nil {
 		return fmt.Errorf("write who this node is: %w", err)
+	}
+	rest := append(text[1:], '\n')
+	text = append(checksumHead(rest), rest...)
+	for _, name := range []string{spareFile, identityFile} {
+		if err := replaceFile(filepath.Join(folder, name), text); err != nil {
+			return fmt.Errorf("write who this node is: %w", err)
+		}
 	}
 	return nil
 }
 
+// mendIdentity writes the file and its spare anew if one is damaged.
+func (n *Node) mendIdentity() {
+	i := n.known()
+	for _, name := range []string{identityFile, spareFile} {
+		_, damage := readIdentityFile(filepath.Join(n.o.Folder, name))
+		if i.Stage == stageNone || !errors.Is(damage, kv.ErrCorrupt) {
+			continue
+		}
+		n.o.Log.Error("damage found", "what", name, "reason", damage)
+		if err := i.write(n.o.Folder); err != nil {
+			n.o.Log.Warn("damage is not repaired yet", "what", name, "error", err)
+			return
+		}
+		n.o.Log.Warn("damage repaired", "what", name)
+	}
+}
+
 // removeIdentity makes the folder that of a node of its own.
 func removeIdentity(folder string) error {
-	if err := os.Remove(filepath.Join(folder, identityFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, name := range []string{spareFile, identityFile} {
+		if err := os.Remove(filepath.Join(folder, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return platform.SyncFolder(folder)
 }

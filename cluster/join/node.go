@@ -182,6 +182,7 @@ func Open(o Options) (*Node, error) {
 	if n.identity, err = readIdentity(o.Folder); err != nil {
 		return nil, err
 	}
+	n.mendIdentity()
 	if err := n.look(); err != nil {
 		return nil, err
 	}

@@ -291,6 +291,7 @@ func (w *watcher) move(ctx context.Context, own log.Member) {
 func (w *watcher) mark(now time.Time) {
 	w.marked = now
 	n, store := w.node, w.parts.Store
+	n.mendIdentity()
 	row, err := readMembership(store)
 	if err == nil {
 		if w.complete(now) {
