@@ -78,7 +78,7 @@ func (g *Group) take(now time.Time, ticks int) (active bool) {
 // receive gives Raft the messages of others.
 func (g *Group) receive(now time.Time) {
 	crowded, spare := g.crowded(), g.spare()
-	for _, m := range g.inbox.take() {
+	for _, m := range lastHeartbeatResponses(g.inbox.take()) {
 		if g.diverges(m) {
 			continue
 		}
@@ -108,6 +108,25 @@ func (g *Group) receive(now time.Time) {
 			g.noteTerm()
 		}
 	}
+}
+
+// lastHeartbeatResponses keeps only the last such response of each member, which confirms the
+// earlier ones too. A member that returns answers hundreds of waiting heartbeats at once. For each
+// response Raft would read and send its backlog's first message again, and meanwhile lose the lead.
+func lastHeartbeatResponses(messages []*pb.Message) []*pb.Message {
+	answered := make([]uint64, 0, 8)
+	first := len(messages)
+	for _, m := range slices.Backward(messages) {
+		if m.GetType() == pb.MsgHeartbeatResp {
+			if slices.Contains(answered, m.GetFrom()) {
+				continue
+			}
+			answered = append(answered, m.GetFrom())
+		}
+		first--
+		messages[first] = m
+	}
+	return messages[first:]
 }
 
 // crowded says that too much waits for the machine.

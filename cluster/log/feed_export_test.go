@@ -13,3 +13,8 @@ func AsksForVotes(frame []byte) bool {
 	m, err := decodeMessage(frame[0], frame[frameHeadBytes:])
 	return err == nil && m.GetType() == pb.MsgPreVote
 }
+
+// HeartbeatResponse returns the frame of one.
+func HeartbeatResponse(group uint16, from, to, term uint64) ([]byte, error) {
+	return encodeMessage(group, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: &from, To: &to, Term: &term})
+}

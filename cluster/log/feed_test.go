@@ -34,6 +34,7 @@ type timedNode struct {
 	cut            atomic.Bool
 	slowBy         atomic.Int64 // nanoseconds of each fsync
 	fsyncs, frames atomic.Int64
+	sent           atomic.Int64 // bytes
 	looks          atomic.Int64 // at the disk, one in each cycle with a tick
 	askedForVotes  atomic.Pointer[time.Time]
 }
@@ -106,6 +107,7 @@ func (c *timedCluster) open(id uint64, members []log.Member, mail []chan letter)
 	var b kv.Batch
 	c.check(errors.Join(log.Found(&b, 1, 0, members...), n.Apply(&b, kv.Sync)))
 	send := func(to uint64, frame []byte) {
+		n.sent.Add(int64(len(frame)))
 		if log.AsksForVotes(frame) {
 			n.askedForVotes.CompareAndSwap(nil, new(time.Now()))
 		}

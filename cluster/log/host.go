@@ -230,6 +230,10 @@ func (h *Host) Step(now time.Time) error {
 		h.finish()
 		ticks = 0
 		now = h.options.Now()
+		if !now.Before(h.nextTick) { // Work that never ends must not hold up the ticks.
+			h.wake()
+			return nil
+		}
 	}
 }
 
