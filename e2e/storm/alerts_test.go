@@ -189,9 +189,17 @@ func (a *alerts) judge() string {
 		}
 		return errors.Join(fmt.Errorf("%d have so far", last), attempt(a.write, a.s.nodes[0]))
 	})
+	// An end may come late: after an outage a firing alert waits for its input. It may get lost only
+	// if a notification did not wait for its record, on a slow disk. An earlier release stores no
+	// record for 30 s after a node has stopped.
+	a.s.expect("the end of each alert is notified", patience, func() error {
+		if _, _, open := state(); open > a.s.suffered["slow the leader's disk"] && a.s.suffered["upgrade"] == 0 {
+			return fmt.Errorf("%d are missing", open)
+		}
+		return nil
+	})
 	a.setRules("groups: []")
 	// A leader repeats a notification if its predecessor fell between the request and its record.
-	// If the alert ends before that, nobody knows that its end has to be notified.
 	resolved, repeated, open := state()
 	faults := 0
 	for _, times := range a.s.suffered {
@@ -199,10 +207,6 @@ func (a *alerts) judge() string {
 	}
 	if repeated > 3+faults/2 {
 		a.s.failf("%d notifications were repeated in %d faults", repeated, faults)
-	}
-	// An earlier release stores no such record for 30 s after a node has stopped.
-	if open > 1+faults/20 && a.s.suffered["upgrade"] == 0 {
-		a.s.failf("the end of %d alerts was not notified in %d faults", open, faults)
 	}
 	return fmt.Sprintf("%d fired and resolved, %d only fired, %d notifications repeated", resolved, open, repeated)
 }
