@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
@@ -41,16 +42,32 @@ func (r *route) understand(ctx *fasthttp.RequestCtx) error {
 	if err := rule.CheckHeaders(&ctx.Request.Header); err != nil || r.foreign {
 		return err
 	}
-	if r.bodyBytesMax == bodyless && hasForm(ctx) {
-		return errors.New("this request reads no form in its body: put parameters into the URL")
+	if (r.bodyBytesMax == bodyless || !rule.ReadsBody(&ctx.Request.Header)) && hasBody(ctx) {
+		return errors.New("this request reads no body: leave it out, and put parameters into the URL")
 	}
 	return rule.CheckQuery(ctx.QueryArgs())
 }
 
-// hasForm tells parameters from the {} that some clients send with every POST.
-func hasForm(ctx *fasthttp.RequestCtx) bool {
-	return bytes.HasPrefix(ctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) &&
-		bytes.IndexByte(ctx.Request.Body(), '=') > 0
+// hasBody reports whether the body says more than the {} that some clients always send.
+func hasBody(ctx *fasthttp.RequestCtx) bool {
+	const chunked, emptyBytesMax = -1, 64
+	if length := ctx.Request.Header.ContentLength(); length <= 0 && length != chunked {
+		return false
+	}
+	if stream := ctx.RequestBodyStream(); stream != nil {
+		start, err := io.ReadAll(io.LimitReader(stream, emptyBytesMax+1))
+		if err != nil || len(start) > emptyBytesMax {
+			ctx.SetConnectionClose() // the rest is not read
+			return true
+		}
+		ctx.Request.SetBodyRaw(start)
+	}
+	body := ctx.Request.Body()
+	if len(body) > emptyBytesMax {
+		return true
+	}
+	body = bytes.Join(bytes.Fields(body), nil)
+	return len(body) > 0 && string(body) != "{}"
 }
 
 // hasOldNodes reports whether a member may be of a release that takes a next for a key.

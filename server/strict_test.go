@@ -19,6 +19,11 @@ import (
 
 var namedSegment = regexp.MustCompile(`\{\w+\}`)
 
+// readsBody matches the own routes whose handlers read a body. All others must refuse one.
+var readsBody = regexp.MustCompile(`^((PUT|POST|PATCH) /kv/.*` +
+	`|GET /kv/docs/\{collection\}(/_(find|count|distinct|aggregate|explain|export))?` +
+	`|(PUT|POST) /api/v1/(query_explain|admin/(deletions/preview|retention/dry_run|cluster/settings)))$`)
+
 // samplePaths returns a path for each meaning of a pattern.
 func samplePaths(pattern string) []string {
 	path := namedSegment.ReplaceAllString(pattern, "x")
@@ -63,6 +68,16 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				n.do(method, path, "", "If-None-Match", "").want(t, name, 400, "If-None-Match is empty")
 				if method != http.MethodGet && !rule.Conditional() {
 					n.do(method, path, "", "If-Match", "*").want(t, name, 400, "takes no If-Match")
+				}
+				n.do(method, path+"?_id=1", "").want(t, name, 400, `unknown parameter \"_id\"`)
+				if method != http.MethodGet {
+					n.do(method, path, "", "If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT").want(t, name, 400, "If-Unmodified-Since")
+				}
+				if method != http.MethodGet && !slices.Contains(rule.Names(), "ttl") {
+					n.do(method, path, "", "Varve-TTL", "1s").want(t, name, 400, "single key takes Varve-TTL")
+				}
+				if !readsBody.MatchString(method + " " + pattern) {
+					n.do(method, path, `{"prefix":"a"}`).want(t, name, 400, "reads no body")
 				}
 				if a := n.do(method, path+"?_=17&stale=1m", ""); a.code == 400 && strings.Contains(a.body, "unknown parameter") {
 					t.Errorf("%s: %s", name, a.body)
@@ -125,6 +140,8 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
 	n.do("PUT", "/kv/spaces/s", `{"value_max":"1GiB"}`).want(t, "declare", 201, "")
 	n.do("PUT", "/kv/v1/s/k", "whole").want(t, "put", 201, "")
+	n.do("POST", "/kv/docs/c", `[{"_id":1},{"_id":2}]`).want(t, "insert", 201, "")
+	n.do("POST", "/kv/topics/t/messages", "kept").want(t, "publish", 201, "")
 	batch := func(fields string) string {
 		return `{"operations":[{"op":"put","key":"k","value":"x",` + fields + `}]}`
 	}
@@ -138,6 +155,15 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"PUT", "/kv/v1/s/k?ttl=1s&ttl=1h", "x", "given twice", nil},
 		{"PUT", "/kv/v1/s/k?ttl=", "x", "no time to live", nil},
 		{"PUT", "/kv/v1/s/k", "x", "no time to live", []string{"Varve-TTL", ""}},
+		{"PUT", "/kv/v1/s/k?ttl=1h", "x", "different times to live", []string{"Varve-TTL", "1s"}},
+		{"POST", "/kv/v1/s", batch(`"if_match":"\"x\"","if_match":null`), "given twice", nil},
+		{"POST", "/kv/txn", batch(`"space":"s","if_match":"\"x\"","If_Match":null`), "given twice", nil},
+		{"POST", "/kv/topics/t/batch", `{"messages":[{"data":"a","data":"b"}]}`, "given twice", nil},
+		{"DELETE", "/kv/spaces/s", `{"prefix":"` + strings.Repeat("a", 100) + `"}`, "reads no body", nil},
+		{"DELETE", "/kv/topics/t", `{"ids":["1-0"]}`, "reads no body", nil},
+		{"DELETE", "/kv/docs/c?_id=2", "", "unknown parameter", nil},
+		{"DELETE", "/kv/docs/c?_type=old", "", "unknown parameter", nil},
+		{"POST", "/kv/docs/c/_delete?_id.x=2", `{"filter":{}}`, "unknown parameter", nil},
 		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "takes none", nil},
 		{"GET", "/kv/v1/s?reverse=true", "", "prefix, after, limit, values", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":""`), "operation 0: if_match is empty", nil},
@@ -161,6 +187,11 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		n.do(c.method, c.path, c.body, c.headers...).want(t, c.method+" "+c.path+" "+c.body, 400, c.says)
 	}
 	n.get("/kv/v1/s/k").want(t, "the value", 200, "whole")
+	n.get("/kv/docs/c/_count?_t=1").want(t, "the documents", 200, "2")
+	n.do("GET", "/kv/docs/c/_count", `{"filter":{"_id":1}}`).want(t, "a filter in the body", 200, "1")
+	n.get("/kv/topics/t/messages").want(t, "the message", 200, "kept")
+	n.do("PUT", "/kv/v1/s/k?ttl=1h", "x", "Varve-TTL", "60m").want(t, "the same time twice", 204, "")
+	n.do("DELETE", "/kv/v1/s/k", "{ }\n").want(t, "an empty object", 204, "")
 	n.do("POST", "/api/v1/admin/tsdb/flush", "{}", form...).want(t, "a body without parameters", 204, "")
 }
 

@@ -28,6 +28,55 @@ func Decode(text []byte, into any) error {
 	return nil
 }
 
+// CheckRepeats refuses a field that is given twice, of which Decode would keep the last. It takes
+// text that Decode has accepted. It looks at the outer object and at the objects in its lists:
+// what lies deeper is the user's data.
+func CheckRepeats(text []byte) error {
+	const outer, listed = 1, 3
+	var seen [listed + 1][][]byte
+	var name []byte
+	for i, depth := 0, 0; i < len(text); i++ {
+		switch text[i] {
+		case '{', '[':
+			if depth++; depth == listed {
+				seen[depth] = seen[depth][:0]
+			}
+		case '}', ']':
+			depth--
+		case '"':
+			start := i
+			for i++; i < len(text) && text[i] != '"'; i++ {
+				if text[i] == '\\' {
+					i++
+				}
+			}
+			name = text[start:min(i+1, len(text))]
+		case ':':
+			if depth != outer && depth != listed {
+				continue
+			}
+			name = unescaped(name)
+			if slices.ContainsFunc(seen[depth], func(other []byte) bool { return bytes.EqualFold(other, name) }) {
+				return fmt.Errorf("the field %.64s is given twice", name)
+			}
+			seen[depth] = append(seen[depth], name)
+		}
+	}
+	return nil
+}
+
+// unescaped returns a JSON string with its quotes and without its escapes.
+func unescaped(quoted []byte) []byte {
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return quoted
+	}
+	var text string
+	if json.Unmarshal(quoted, &text) != nil {
+		return quoted
+	}
+	return []byte(`"` + text + `"`)
+}
+
 // Explain rewords an error of encoding/json for people who do not know the Go type of into.
 func Explain(err error, into any) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {

@@ -15,10 +15,16 @@ import (
 // staleParameter is the cluster's, and every route takes it.
 const staleParameter = "stale"
 
-// Rule says what a route understands. The zero value takes no parameter and no condition.
+// ttlHeader is another way to give the parameter ttl.
+const ttlHeader = "Varve-TTL"
+
+// Rule says what a route understands. The zero value takes no parameter, no condition, and no
+// body with GET or DELETE.
 type Rule struct {
 	names       []string
 	conditional bool
+	body        bool
+	fields      bool
 }
 
 // Parameters returns the rule of a route with up to 64 parameters, separated by spaces. Only
@@ -31,21 +37,46 @@ func (r Rule) WithConditions() Rule {
 	return r
 }
 
+// WithBody returns r for a route that reads a body with every method.
+func (r Rule) WithBody() Rule {
+	r.body = true
+	return r
+}
+
+// ChangingFields returns r for a route that changes documents. Any name may be meant as a field
+// or an action there, so only _ itself is taken for a way past caches.
+func (r Rule) ChangingFields() Rule {
+	r.fields = true
+	return r
+}
+
+// ReadsBody reports whether the route may read the body of a request with that method.
+func (r Rule) ReadsBody(h *fasthttp.RequestHeader) bool {
+	return r.body || !h.IsGet() && !h.IsHead() && !h.IsDelete()
+}
+
 // Conditional reports whether the route obeys If-Match and If-None-Match.
 func (r Rule) Conditional() bool { return r.conditional }
 
 // Names returns the parameters. The caller must not change them.
 func (r Rule) Names() []string { return r.names }
 
-// Exempt reports whether every route takes a parameter. Browsers and libraries add names that
-// begin with _ to get past caches.
-func Exempt(name string) bool { return strings.HasPrefix(name, "_") || name == staleParameter }
+// Exempt reports whether a route takes a parameter without naming it. Browsers and libraries add
+// names that begin with _ to get past caches. One that begins with _id is meant as a filter.
+func Exempt(name string) bool {
+	return strings.HasPrefix(name, "_") && !strings.HasPrefix(name, "_id") || name == staleParameter
+}
+
+func (r Rule) exempt(name string) bool {
+	return name == "_" || name == staleParameter || !r.fields && Exempt(name)
+}
 
 // CheckQuery refuses unknown and repeated parameters. It allocates only for an error.
 func (r Rule) CheckQuery(args *fasthttp.Args) error {
 	var seen uint64
 	for name, value := range args.All() {
-		if len(name)+len(value) == 0 || bytes.HasPrefix(name, []byte("_")) || string(name) == staleParameter {
+		start := string(name[:min(len(name), len(staleParameter)+1)]) // it decides, and stays on the stack
+		if len(name)+len(value) == 0 || r.exempt(start) {
 			continue
 		}
 		i := slices.IndexFunc(r.names, func(known string) bool { return known == string(name) })
@@ -64,7 +95,7 @@ func (r Rule) CheckQuery(args *fasthttp.Args) error {
 func (r Rule) CheckForm(form url.Values) error {
 	for _, name := range slices.Sorted(maps.Keys(form)) {
 		switch {
-		case Exempt(name):
+		case r.exempt(name):
 		case !slices.Contains(r.names, name):
 			return r.unknown(name)
 		case len(form[name]) > 1 && !strings.HasSuffix(name, "[]"):
@@ -98,6 +129,13 @@ func (r Rule) CheckHeaders(h *fasthttp.RequestHeader) error {
 				return fmt.Errorf("this request takes no %s: only a single key, document or rule group has an entity tag", name)
 			}
 		}
+	}
+	switch {
+	case h.IsGet() || h.IsHead():
+	case len(h.PeekAll(fasthttp.HeaderIfUnmodifiedSince)) > 0:
+		return errors.New("the header If-Unmodified-Since is not supported: use If-Match with an entity tag")
+	case len(h.PeekAll(ttlHeader)) > 0 && !slices.Contains(r.names, "ttl"):
+		return errors.New("only the PUT of a single key takes " + ttlHeader + ": in a batch give each put a ttl, and let documents expire by an index")
 	}
 	return nil
 }

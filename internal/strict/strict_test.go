@@ -18,6 +18,8 @@ func TestParameters(t *testing.T) {
 		"":                            "<nil>",
 		"ttl=1s&&_=17&_x&stale=1m":    "<nil>",
 		"match[]=a&match%5B%5D=b&ttl": "<nil>",
+		"_id=2":                       `unknown parameter "_id"; the parameters are ttl, match[]`,
+		"_id.x=2":                     `unknown parameter "_id.x"; the parameters are ttl, match[]`,
 		"TTL=1s":                      `unknown parameter "TTL"; the parameters are ttl, match[]`,
 		"=1s":                         `unknown parameter ""; the parameters are ttl, match[]`,
 		"ttl=1s&ttl=1h":               "the parameter ttl is given twice",
@@ -99,6 +101,32 @@ func FuzzNext(f *testing.F) {
 		}
 		if named := After(key); !bytes.Equal(named, key) && !bytes.HasPrefix(key, []byte(tokenMark)) {
 			t.Errorf("the key is taken for %q", named)
+		}
+	})
+}
+
+var repeats = map[string]bool{
+	`{"list":[{"a":1,"b":"\":"},{"a":{"k":1,"K":2},"b":"a"}],"a":1}`: false,
+	`{"list":[],"list":[]}`:                true,
+	`{"list":[{"a":1},{"a":{},"A":null}]}`: true,
+	`{"list":[{"a":"\\","\u0061":2}]}`:     true,
+}
+
+func TestRepeatedFields(t *testing.T) {
+	for text, want := range repeats {
+		if err := CheckRepeats([]byte(text)); (err != nil) != want {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func FuzzCheckRepeats(f *testing.F) {
+	for text := range repeats {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if err := CheckRepeats([]byte(text)); err != nil && strings.Count(text, ":") < 2 {
+			t.Errorf("%s: %v", text, err)
 		}
 	})
 }

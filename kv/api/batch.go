@@ -60,9 +60,6 @@ const (
 )
 
 func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
-	if err := checkNoTTLHeader(ctx); err != nil {
-		return err
-	}
 	held, err := h.hold(ctx, h.options.BatchBytesMax)
 	if err != nil {
 		return err
@@ -103,7 +100,11 @@ func decodeStrictly(body []byte, request any) error {
 	if !utf8.Valid(body) {
 		return badRequest("the batch is not UTF-8: send other bytes as key64 and value64")
 	}
-	if err := strict.Decode(body, request); err != nil {
+	err := strict.Decode(body, request)
+	if err == nil {
+		err = strict.CheckRepeats(body)
+	}
+	if err != nil {
 		return badRequest("the batch is not understood: %v", err)
 	}
 	return nil
@@ -192,14 +193,6 @@ func (o operation) checkNoValue() error {
 	}
 	if o.ContentType != "" {
 		return badRequest("only put has a content_type")
-	}
-	return nil
-}
-
-// checkNoTTLHeader refuses the lifetime of a single key on a batch, whose keys would never expire.
-func checkNoTTLHeader(ctx *fasthttp.RequestCtx) error {
-	if len(ctx.Request.Header.PeekAll(headerTTL)) > 0 {
-		return badRequest("a batch takes no %s: give each put a ttl", headerTTL)
 	}
 	return nil
 }

@@ -54,9 +54,6 @@ const (
 func (h *Handler) HandleTransaction(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.transaction) }
 
 func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
-	if err := checkNoTTLHeader(ctx); err != nil {
-		return err
-	}
 	held, err := h.hold(ctx, h.options.BatchBytesMax)
 	if err != nil {
 		return err

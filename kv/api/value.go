@@ -208,15 +208,24 @@ func (h *Handler) delete(ctx *fasthttp.RequestCtx, t target) error {
 // ttlMax keeps expiries far from the end of the clock.
 const ttlMax = 100 * 365 * 24 * time.Hour
 
-// requestTTL returns the lifetime that a PUT names, or 0. The parameter wins over the header.
-func requestTTL(ctx *fasthttp.RequestCtx) (time.Duration, error) {
+// requestTTL returns the lifetime that a PUT names, or 0. The parameter and the headers must agree.
+func requestTTL(ctx *fasthttp.RequestCtx) (lifetime time.Duration, err error) {
 	if args := ctx.QueryArgs(); args.Has("ttl") {
-		return parseTTL(string(args.Peek("ttl")))
+		if lifetime, err = parseTTL(string(args.Peek("ttl"))); err != nil {
+			return 0, err
+		}
 	}
-	if given := ctx.Request.Header.PeekAll(headerTTL); len(given) > 0 {
-		return parseTTL(string(given[0]))
+	for _, text := range ctx.Request.Header.PeekAll(headerTTL) {
+		given, err := parseTTL(string(text))
+		if err != nil {
+			return 0, err
+		}
+		if lifetime != 0 && given != lifetime {
+			return 0, badRequest("the request has different times to live: give either ttl or one %s", headerTTL)
+		}
+		lifetime = given
 	}
-	return 0, nil
+	return lifetime, nil
 }
 
 func parseTTL(text string) (time.Duration, error) {

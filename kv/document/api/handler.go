@@ -110,10 +110,14 @@ func (h *Handler) Routes() []Route {
 		if strings.HasSuffix(path, "{id}") {
 			accepts = accepts.WithConditions()
 		}
+		if methods == "GET POST" || methods == "GET" && path == base { // queries
+			accepts = accepts.WithBody()
+		}
 		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve, accepts.Names()), Accepts: accepts}
 	}
 	write := func(methods, path string, serve func(*call) error, parameters string) Route {
 		r := read(methods, path, serve, parameters)
+		r.Accepts = r.Accepts.ChangingFields()
 		r.Writes = true
 		r.AtLeader = true
 		return r

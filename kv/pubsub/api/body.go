@@ -81,7 +81,10 @@ func (h *Handler) decode(r *request, limit int, into any) error {
 	if !utf8.Valid(body) { // JSON would replace those bytes without a word
 		return badRequest("the body is not UTF-8: send other bytes in base64")
 	}
-	if err := strict.Decode(body, into); err != nil {
+	if err = strict.Decode(body, into); err == nil {
+		err = strict.CheckRepeats(body)
+	}
+	if err != nil {
 		return badRequest("the body is not the expected JSON: %.300v", err)
 	}
 	return nil
