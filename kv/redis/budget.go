@@ -84,7 +84,7 @@ type heldMemory struct {
 	wanted int
 	// After that wait, the command has credit bytes for its reply, or the reason why it has none.
 	waited  bool
-	size    int // of the reply, as it was measured
+	size    int // to reserve for the reply
 	credit  *budget.Account
 	failure error
 }
@@ -164,10 +164,13 @@ func (c *session) replaceReply(cmd *command, start int) {
 func (c *session) awaitReplyMemory() {
 	var credit *budget.Account
 	var err error
-	if wanted := int64(c.held.wanted); wanted > bufferBytesKept/2 { // a shorter one fits into the emptied buffer
+	size := int64(c.held.wanted)
+	if size > bufferBytesKept/2 { // a shorter one fits into the emptied buffer
 		credit = c.server.clients.memory.use.Open(c.held.done)
-		// The size is an estimate, and the buffer grows in steps.
-		wanted = min(wanted+wanted/4, c.server.clients.memory.use.Limit())
+		// The size is an estimate, and a small buffer grows in steps. A large reply gets a narrow
+		// margin, or it would wait for memory that it does not need and that nobody gives back.
+		wanted := min(size+max(size/16, min(size/4, measuredBytes)), c.server.clients.memory.use.Limit())
+		size = (size + wanted) / 2
 		if credit.Try(wanted) != nil { // it takes its turn only if memory is short
 			err = credit.Take(wanted)
 		}
@@ -178,7 +181,7 @@ func (c *session) awaitReplyMemory() {
 		credit.Settle()
 	}
 	c.server.lock()
-	c.held.size, c.held.wanted = c.held.wanted, 0
+	c.held.size, c.held.wanted = int(size), 0
 	c.held.waited, c.held.credit, c.held.failure = true, credit, err
 	c.link.ticket = c.link.ticket.Join(c.server.unlock())
 }

@@ -184,3 +184,20 @@ func TestCommandsThatCannotBeInterruptedAreBounded(t *testing.T) {
 	c.Expect("limit of 8 GiB", repeated(20_000, "k", "BITOP", "XOR", "s")...)
 	c.Expect(":10000", "SCARD", "s")
 }
+
+func TestALargeReplyWaitsOnlyForWhatItNeeds(t *testing.T) {
+	o, b := withBudget(40 << 20)
+	c := start(t, o).dial()
+	c.Expect("+OK", "SET", "k", strings.Repeat("v", 1<<20))
+	others := b.Use("others").Lasting()
+	others.Add(20 << 20)
+	c.Send(repeated(28, "k", "MGET")...)
+	eventually(t, "the reply waits", func() bool { return b.Waiting() == 1 })
+	others.Give(14 << 20)
+	if b.Waiting() > 0 {
+		t.Fatalf("28 MiB wait while others hold %+v", b.Held())
+	}
+	if got := c.Receive(); len(got) < 28<<20 {
+		t.Errorf("the reply is %.200s", got)
+	}
+}
