@@ -58,6 +58,23 @@ func TestAlertsOfARoundShareOneBudget(t *testing.T) {
 	}
 }
 
+func TestTheErrorSaysHowLongDeletedRulesHoldMemory(t *testing.T) {
+	withMemory(t, 16<<20, func(t *testing.T, n *node, _ *memory.Budget) {
+		large := manyAlerts(6, "a: "+strings.Repeat("x", 500_000))
+		n.define(large)
+		n.wait(2)
+		n.define(strings.Replace(large, "Many", "Other", 1))
+		n.wait(5)
+		if got := n.groups()[0].Rules[0].LastError; !strings.Contains(got, "deleted rules, count for 15 minutes") {
+			t.Errorf("the new rule ends with %q", got)
+		}
+		n.wait(16)
+		if got := n.groups()[0].Rules[0].LastError; got != "" {
+			t.Errorf("after that time: %q", got)
+		}
+	})
+}
+
 func TestStoredAlertsDoNotOutgrowASmallerNode(t *testing.T) {
 	withMemory(t, 1<<30, func(t *testing.T, n *node, _ *memory.Budget) {
 		n.define(manyAlerts(20, "a: "+strings.Repeat("x", 500_000)))
