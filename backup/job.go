@@ -121,6 +121,8 @@ func (j *Job) Run(ctx context.Context) {
 			at = notBefore
 		}
 		switch left := at.Sub(j.options.Now()); {
+		case err != nil && scheduled && left <= 0 && ctx.Err() == nil:
+			j.failures.Add(1) // the backup that is due cannot begin
 		case err != nil || !scheduled:
 		case left > 0:
 			wait = min(wait, left)

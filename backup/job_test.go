@@ -23,6 +23,7 @@ import (
 type memory struct {
 	upload atomic.Int64 // how long storing a file takes
 	down   atomic.Bool
+	denied atomic.Bool // it cannot be listed
 
 	mu      sync.Mutex
 	objects map[string]Object
@@ -62,6 +63,9 @@ func (m *memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 
 func (m *memory) List(ctx context.Context, prefix string) (list []Object, _ error) {
 	sleep(ctx, 20*time.Millisecond)
+	if m.denied.Load() {
+		return nil, errors.New("the keys are wrong")
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(m.objects)) {
@@ -187,6 +191,23 @@ func TestOneBackupEachHourWhateverTheNodesDo(t *testing.T) {
 			if s := j.Status(); s.Last == nil || s.Last.Name != all[hours-1].Name || s.OverdueSeconds > 0 {
 				t.Errorf("node %d knows %+v", i, s)
 			}
+		}
+	})
+}
+
+func TestARepositoryThatWasNeverReadIsAFailure(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFleet(t, 0)
+		f.in.denied.Store(true)
+		job, _ := f.start(0)
+		time.Sleep(5 * time.Minute)
+		if s := job.Status(); s.Failures < 2 || !s.Unreadable {
+			t.Errorf("%+v", s)
+		}
+		f.in.denied.Store(false)
+		time.Sleep(2 * time.Minute)
+		if s := job.Status(); s.Last == nil || s.Unreadable {
+			t.Errorf("with the right keys: %+v", s)
 		}
 	})
 }

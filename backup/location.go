@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -15,8 +16,25 @@ type Location struct {
 
 const bucketScheme = "s3://"
 
+// likeAddress matches what is meant as an address, or as a bucket's with a slip. C:/ is a folder.
+var likeAddress = regexp.MustCompile(`^(?i:[a-z][a-z0-9+]+:/|s3:|s3//)`)
+
+// Check refuses a place that would become a local folder which nobody meant.
+func (l Location) Check() error {
+	switch {
+	case strings.HasPrefix(l.Where, "~"):
+		return errors.New("the place begins with ~, which only a shell expands: write the folder's whole path")
+	case likeAddress.MatchString(l.Where) && !strings.HasPrefix(l.Where, bucketScheme):
+		return errors.New("the place is neither a folder nor of the form s3://bucket/path; put ./ before a folder of such a name")
+	}
+	return nil
+}
+
 // Open returns the repository, and what closes it. With create it makes a missing folder.
 func (l Location) Open(create bool) (Repository, func() error, error) {
+	if err := l.Check(); err != nil {
+		return nil, nil, fmt.Errorf("open repository: %w", err)
+	}
 	if rest, ok := strings.CutPrefix(l.Where, bucketScheme); ok {
 		name, prefix, _ := strings.Cut(rest, "/")
 		if name == "" {

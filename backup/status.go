@@ -22,6 +22,8 @@ type Status struct {
 	Failures       uint64    `json:"failures"`
 	// Error says why the repository cannot be read, or why this node's last attempt failed.
 	Error string `json:"error,omitempty"`
+	// Unreadable says that the last look at the repository failed.
+	Unreadable bool `json:"-"`
 	// Warnings are those of the newest backup.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -33,9 +35,10 @@ func (j *Job) Status() (s Status) {
 	}
 	j.mu.Lock()
 	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed)
+	unreadable := j.unreadable != nil
 	j.mu.Unlock()
 	now := j.options.Now()
-	s = Status{Next: j.dueAfter(newest), Running: j.running.Load(), Failures: j.failures.Load(), Warnings: newest.Warnings}
+	s = Status{Next: j.dueAfter(newest), Running: j.running.Load(), Failures: j.failures.Load(), Warnings: newest.Warnings, Unreadable: unreadable}
 	if good.Name != "" {
 		s.Last = &good
 		s.AgeSeconds = max(now.Sub(good.Taken), 0).Seconds()
@@ -66,6 +69,12 @@ func (j *Job) Collectors() []prometheus.Collector {
 			return float64(s.Last.Taken.Unix())
 		}),
 		gauge("varve_backup_overdue_seconds", "How long a good backup has been due by backup.schedule.", func(s Status) float64 { return s.OverdueSeconds }),
+		gauge("varve_backup_repository_unreadable", "1 while this node cannot read backup.to.", func(s Status) float64 {
+			if s.Unreadable {
+				return 1
+			}
+			return 0
+		}),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "varve_backup_failures_total", Help: "Backups into backup.to that failed at this node, or whose pruning did.",
 		}, func() float64 { return float64(j.Status().Failures) }),

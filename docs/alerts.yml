@@ -54,6 +54,13 @@ groups:
         annotations:
           summary: A scheduled backup is due, and no good one has been made since
           action: The Storage page and the log say why. If a backup takes longer than this alert waits, raise `for`.
+      - alert: VarveBackupsUnreadable
+        expr: varve_backup_repository_unreadable > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A node cannot read the repository of backups, so it makes none and does not know the last one
+          action: The Storage page and the log of that node say why. Check `backup.to` and the keys for S3.
       - alert: VarveBackupsFail
         expr: increase(varve_backup_failures_total[1h]) > 0
         labels: {severity: info}

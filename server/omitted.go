@@ -29,6 +29,9 @@ func newOmissions(n *Node, c config.Config) omissions {
 
 // report is called at the start and after each reload.
 func (o omissions) report(c config.Config) {
+	for _, warning := range c.Backup.Warnings() {
+		o.node.log.Warn("setting without effect", "reason", warning)
+	}
 	jobs, sections := splitOmitted(c)
 	for what, list := range map[string][]config.Omission{"job": jobs, "section": sections} {
 		o.count.WithLabelValues(what).Set(float64(len(list)))

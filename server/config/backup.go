@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -44,6 +45,9 @@ func (b *Backup) settings() []Setting {
 }
 
 func (b *Backup) validate(c *Config) error {
+	if err := b.Location().Check(); err != nil {
+		return check(false, "backup.to: %v", err)
+	}
 	scheme, rest, remote := strings.Cut(b.To, "://")
 	bucket, _, _ := strings.Cut(rest, "/")
 	return errors.Join(
@@ -52,6 +56,16 @@ func (b *Backup) validate(c *Config) error {
 		check(b.Keep >= 0, "backup.keep is %d: use 1 or more, or 0 to keep all", b.Keep),
 		check(!strings.ContainsAny(b.Endpoint, "/@ "), "backup.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set backup.s3.insecure for plain HTTP"),
 	)
+}
+
+// Warnings names the settings that have no effect without backup.to.
+func (b Backup) Warnings() (all []string) {
+	for _, s := range b.settings() {
+		if b.To == "" && s.value.String() != s.Default {
+			all = append(all, fmt.Sprintf("%s has no effect without backup.to: the server makes no backups", s.Name))
+		}
+	}
+	return all
 }
 
 // inside reports whether path is folder, or lies below it.

@@ -8,6 +8,8 @@ import (
 func TestWrongBackupSettingsAreRefused(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--backup.to=gs://bucket":                    "s3://bucket/path",
+		"--backup.to=s3:/bucket/v":                   "s3://bucket/path",
+		"--backup.to=~/backups":                      "only a shell expands",
 		"--backup.to=s3://":                          "s3://bucket/path",
 		"--backup.to=data/backups":                   "lies in storage.path",
 		"--backup.schedule=daily":                    "is no schedule",
@@ -20,6 +22,15 @@ func TestWrongBackupSettingsAreRefused(t *testing.T) {
 	}
 	if _, err := Load(Sources{Args: []string{"--backup.to=data-backups", "--backup.schedule=30 2 * * *"}}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestBackupSettingsWithoutAPlaceGetAWarning(t *testing.T) {
+	for flags, want := range map[string]int{"": 0, "--backup.schedule=6h --backup.keep=3": 2, "--backup.keep=3 --backup.to=s3://b": 0} {
+		c, err := Load(Sources{Args: strings.Fields(flags)})
+		if got := c.Backup.Warnings(); err != nil || len(got) != want {
+			t.Errorf("%s: %q, %v", flags, got, err)
+		}
 	}
 }
 
