@@ -43,13 +43,20 @@ var (
 	periodName = regexp.MustCompile(`^(19|20)\d\d(-\d\d-\d\d)?$`)
 	fieldName  = regexp.MustCompile(`^[a-z_][a-z0-9_.]*$`)
 	isoDate    = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ]\d\d:\d\d.*)?$`)
+	// A date keeps milliseconds. A number does not tell 1E5 from 100000, or 1.10 from 1.1.
+	belowMillis = regexp.MustCompile(`:\d\d[.,]\d{3}0*[1-9]`)
+	codeWithE   = regexp.MustCompile(`^\d+[eE]\d+$`)
+	version     = regexp.MustCompile(`^\d+\.\d+0$`)
 )
 
 // declareColumns gives each named column the first type that fits most of its cells in the sample.
 func (r *tableReader) declareColumns() error {
 	r.shape = &shape{column: -1}
 	for i, name := range r.header {
-		if name = strings.TrimSpace(name); name == "" {
+		if name = strings.TrimSpace(name); name == "" && i == 0 {
+			name = r.nameRowLabels()
+		}
+		if name == "" {
 			r.columns = append(r.columns, nil)
 			continue
 		}
@@ -86,6 +93,20 @@ func (r *tableReader) declareColumns() error {
 		return malformed("the first row looks like data, not like names; name the columns with fields=a,b,c")
 	}
 	return nil
+}
+
+// nameRowLabels names a first column that has values and no name, as pandas and R write it.
+// It returns "" for an empty column.
+func (r *tableReader) nameRowLabels() string {
+	if !slices.ContainsFunc(r.sample, func(row row) bool { return len(row.cells) > 0 && row.cells[0] != "" }) {
+		return ""
+	}
+	name := "index"
+	for slices.ContainsFunc(r.header, func(other string) bool { return strings.HasPrefix(strings.TrimSpace(other)+".", name+".") }) {
+		name += "_"
+	}
+	r.notes.add("the first column has no name and is stored as %.80s", name)
+	return name
 }
 
 // explainText tells of a column that stays text though it looks like something else.
@@ -229,8 +250,12 @@ func (c *Column) parse(cell string, line int64, quoted bool) (value.Value, error
 		return value.String(cell), nil
 	case c.Type == "number" && v.Type == value.TypeDouble && significantDigits(trimmed) > doubleDigitsMax:
 		c.changes[rounded].count(line, cell)
+	case c.Type == "date" && belowMillis.MatchString(trimmed):
+		c.changes[cutToMillis].count(line, cell)
 	case quoted && !c.declared:
 		c.changes[retyped].count(line, cell)
+	case c.Type == "number" && !c.declared && v.Type == value.TypeDouble && (codeWithE.MatchString(trimmed) || !c.comma && version.MatchString(trimmed)):
+		c.changes[likeCode].count(line, cell)
 	}
 	return v, nil
 }

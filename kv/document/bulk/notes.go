@@ -15,6 +15,8 @@ const (
 	keptAsText
 	retyped
 	rounded
+	cutToMillis
+	likeCode
 	unmarked
 	changeKinds
 )
@@ -89,6 +91,10 @@ func (c *Column) explain(kind int) string {
 		return fmt.Sprintf("read as %s in spite of quotes; types=%.80s:string keeps text", c.Type, c.Name)
 	case rounded:
 		return fmt.Sprintf("rounded to a double; types=%.80s:decimal keeps 34 digits", c.Name)
+	case cutToMillis:
+		return fmt.Sprintf("cut to milliseconds; types=%.80s:string keeps text", c.Name)
+	case likeCode:
+		return fmt.Sprintf("read as a number, which does not keep an E or a last 0; types=%.80s:string keeps codes and versions", c.Name)
 	}
 	return "stored without the ' that marks text for spreadsheets; exact=true keeps it"
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
@@ -206,8 +207,25 @@ func appendFaults(faults []string, e *jsonschema.ValidationError, printer *messa
 		}
 		return append(faults, strings.ToValidUTF8(fault[:min(len(fault), faultBytesMax)], ""))
 	}
+	standIns := map[string]bool{}
 	for _, cause := range e.Causes {
-		faults = appendFaults(faults, cause, printer)
+		if wrong, ok := cause.ErrorKind.(wrongType); ok && (wrong.got == "NaN" || wrong.got == "Infinity") {
+			standIns[strings.Join(cause.InstanceLocation, ".")] = true
+		}
+	}
+	for _, cause := range e.Causes {
+		if !showsNumber(cause.ErrorKind) || !standIns[strings.Join(cause.InstanceLocation, ".")] {
+			faults = appendFaults(faults, cause, printer)
+		}
 	}
 	return faults
+}
+
+// showsNumber reports whether a fault prints the number that it has checked, which may be a stand-in.
+func showsNumber(fault jsonschema.ErrorKind) bool {
+	switch fault.(type) {
+	case *kind.Minimum, *kind.Maximum, *kind.ExclusiveMinimum, *kind.ExclusiveMaximum, *kind.MultipleOf:
+		return true
+	}
+	return false
 }
