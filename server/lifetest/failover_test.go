@@ -303,6 +303,25 @@ func TestLeaderThatSomeCannotReachHandsOver(t *testing.T) {
 	})
 }
 
+func TestFollowerThatReturnsLeavesTheLeadWhereItIs(t *testing.T) {
+	withTrio(t, func(c *trio) {
+		a, b, other := c.roles()
+		for _, length := range []time.Duration{4 * time.Second, 6 * time.Second, 8 * time.Second} {
+			c.cut(a, b, true)
+			c.cut(other, b, true)
+			time.Sleep(length)
+			c.cut(a, b, false)
+			c.cut(other, b, false)
+			time.Sleep(10 * time.Second)
+		}
+		c.log.mu.Lock()
+		defer c.log.mu.Unlock()
+		if strings.Contains(strings.Join(c.log.lines, ""), "a member cannot reach this node") {
+			t.Error("the leader has handed over")
+		}
+	})
+}
+
 func TestNodeThatIsBehindWaitsAndSaysSo(t *testing.T) {
 	withTrio(t, func(c *trio) {
 		a, b, _ := c.roles()

@@ -57,6 +57,7 @@ func (m *Member) probe(ctx context.Context) error {
 	var failed map[string]error
 	for {
 		first, second := samples.View(), keyspaces.View()
+		heard := m.heardMembers()
 		failed = m.dialAll(ctx, failed, first.Address, second.Address)
 		if ctx.Err() != nil {
 			return nil
@@ -64,7 +65,7 @@ func (m *Member) probe(ctx context.Context) error {
 		r.mu.Lock()
 		r.failed = failed
 		r.mu.Unlock()
-		m.tellUnreached(failed)
+		m.tellUnreached(failed, heard)
 		if !pause(ctx, probeSoon) {
 			return nil
 		}
@@ -111,20 +112,29 @@ func (m *Member) dialAll(ctx context.Context, before map[string]error, leaders .
 	return failed
 }
 
-// tellUnreached tells the logs of failed probes, and the status of those of members that work.
-func (m *Member) tellUnreached(failed map[string]error) {
+// heardMembers returns the addresses of the members whose frames arrive.
+func (m *Member) heardMembers() map[string]bool {
+	g := m.values.Group()
+	heard := map[string]bool{}
+	for _, other := range g.Status().Members {
+		heard[other.Address] = g.Silence(other.Address) < lostAfter
+	}
+	return heard
+}
+
+// tellUnreached tells the logs and the status of failed probes. A probe counts only if its member
+// was heard before and after it. Else a node that was cut off would blame the leader on its return.
+func (m *Member) tellUnreached(failed map[string]error, heardBefore map[string]bool) {
 	g := m.values.Group()
 	var ids []uint64
 	problem := ""
 	for _, other := range g.Status().Members {
 		err := failed[other.Address]
-		if err == nil {
+		if err == nil || !heardBefore[other.Address] || g.Silence(other.Address) >= lostAfter {
 			continue
 		}
 		ids = append(ids, other.ID)
-		if g.Silence(other.Address) < lostAfter {
-			problem = fmt.Sprintf("It cannot open a connection to %s at %s, although the logs go on: %v", other.Name, other.Address, err)
-		}
+		problem = fmt.Sprintf("It cannot open a connection to %s at %s, although the logs go on: %v", other.Name, other.Address, err)
 	}
 	m.host.SetUnreached(ids)
 	m.SetProblem(problemUnreached, problem)
