@@ -86,6 +86,18 @@ func (r *replacements) since(number uint64, first, last int) bool {
 	return false
 }
 
+// await is since for a read of the present rows, and waits for a replacement that runs. The
+// engine removes the old rows a moment before it shows the new ones, so after true the caller
+// has to read again.
+func (r *replacements) await(number uint64, first, last int) bool {
+	if !r.since(number, first, last) {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return true
+}
+
 // firstBytes returns the range of the first bytes of the keys in [lower, upper).
 func firstBytes(lower, upper []byte) (first, last int) {
 	if len(lower) > 0 {

@@ -1,11 +1,14 @@
 package pebblekv
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/varve-db/varve/kv"
@@ -76,5 +79,52 @@ func TestReplaceTakesADamagedTableOut(t *testing.T) {
 	_, otherErr := older.Get([]byte("J"))
 	if !errors.Is(getErr, kv.ErrReplaced) || !errors.Is(scanErr, kv.ErrReplaced) || !errors.Is(otherErr, kv.ErrNotFound) {
 		t.Errorf("an older snapshot answers %v, %v and %v", getErr, scanErr, otherErr)
+	}
+}
+
+// The engine removes the old rows a moment before it shows the new ones.
+func TestNoReadFallsBetweenOldAndNewRows(t *testing.T) {
+	s, err := Open(t.TempDir(), Options{Reserve: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if err := s.Ingest(t.Context(), tableWith(t, s, "K", 3, "value")); err != nil {
+		t.Fatal(err)
+	}
+	get := func() error {
+		_, err := s.Get([]byte("K00001"))
+		return err
+	}
+	scan := func() error {
+		rows, err := s.Scan([]byte("K"), []byte("L"))
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		if !rows.SeekGE([]byte("K")) {
+			return errors.Join(kv.ErrNotFound, rows.Err())
+		}
+		return nil
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer stop()
+	for name, read := range map[string]func() error{"get": get, "scan": scan} {
+		readers.Go(func() {
+			for ctx.Err() == nil {
+				if err := read(); err != nil {
+					t.Errorf("%s: %v", name, err)
+					return
+				}
+				runtime.Gosched()
+			}
+		})
+	}
+	for range 60 {
+		if err := s.Replace(ctx, []byte("K"), []byte("L"), tableWith(t, s, "K", 3, "value")); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

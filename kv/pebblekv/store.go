@@ -75,7 +75,13 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer s.leave()
-	return s.get(s.db, key)
+	for {
+		replacements := s.damage.replaced.number.Load()
+		value, err := s.get(s.db, key)
+		if len(key) == 0 || !s.damage.replaced.await(replacements, int(key[0]), int(key[0])) {
+			return value, err
+		}
+	}
 }
 
 // Scan returns an iterator over [lower, upper).
@@ -84,7 +90,15 @@ func (s *Store) Scan(lower, upper []byte) (kv.Iterator, error) {
 		return nil, err
 	}
 	defer s.leave()
-	return s.scan(s.db, lower, upper)
+	first, last := firstBytes(lower, upper)
+	for {
+		replacements := s.damage.replaced.number.Load()
+		it, err := s.scan(s.db, lower, upper)
+		if err != nil || !s.damage.replaced.await(replacements, first, last) {
+			return it, err
+		}
+		_ = it.Close() // nothing was read
+	}
 }
 
 // Snapshot pins the present state. What Excise removes disappears from it too.
