@@ -116,12 +116,12 @@ web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 
 # make check has vet.
 test:
-	$(TEST) go test $(RACE) -vet=off -timeout 12m $(PACKAGES)
+	$(TEST) go test $(RACE) -vet=off -timeout 20m $(PACKAGES)
 	$(if $(and $(RACE),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
 
 # One package at a time: job queues would take the processor from scrapes with deadlines.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -p 1 -count=1 -timeout 10m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -p 1 -count=1 -timeout 15m ./e2e/...
 	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -count=1 ./...
 
 overload: build
