@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 )
@@ -52,45 +53,47 @@ func TestInterruptedCopies(t *testing.T) {
 }
 
 func TestAwayForTooLong(t *testing.T) {
-	t.Parallel()
-	all := places(t, "a", "b", "c")
-	for _, p := range all {
-		p.log.KeepFor, p.log.KeepBytes = time.Millisecond, 1
-	}
-	running := startAll(all)
-	running[0].voting(t, 3, 0)
-	write(t, running, "one")
-	old, has := running[1].member().ID(), uint64(0)
-	for _, g := range running[1].logs() {
-		has = max(has, g.Status().Last)
-	}
-	if err := running[1].stop(); err != nil {
-		t.Fatal(err)
-	}
-	others := []*process{running[0], running[2]}
-	for i := range 10 {
-		write(t, others, fmt.Sprint("more ", i))
-	}
-	write(t, others, "two")
-	eventually(t, "the log is cut", func() error {
-		for _, x := range others {
-			for _, g := range x.logs() {
-				if s := g.Status(); s.First <= has+1 {
-					return fmt.Errorf("%s has entries %d to %d", x.name, s.First, s.Last)
+	bubble.Test(t, func(t *testing.T) {
+		all := virtual(t, "a", "b", "c")
+		for _, p := range all {
+			p.log.KeepFor = 5 * time.Second // A copy has to take less, so the clock is virtual.
+		}
+		running := startAll(all)
+		running[0].voting(t, 3, 0)
+		write(t, running, "one")
+		old, has := running[1].member().ID(), uint64(0)
+		for _, g := range running[1].logs() {
+			has = max(has, g.Status().Last)
+		}
+		if err := running[1].stop(); err != nil {
+			t.Fatal(err)
+		}
+		others := []*process{running[0], running[2]}
+		for i := range 10 {
+			write(t, others, fmt.Sprint("more ", i))
+			time.Sleep(time.Second)
+		}
+		write(t, others, "two")
+		eventually(t, "the log is cut", func() error {
+			for _, x := range others {
+				for _, g := range x.logs() {
+					if s := g.Status(); s.First <= has+1 {
+						return fmt.Errorf("%s has entries %d to %d", x.name, s.First, s.Last)
+					}
 				}
 			}
-		}
-		return nil
+			return nil
+		})
+		running[1] = all[1].start()
+		eventually(t, "it has another life", func() error {
+			if id := running[1].member().ID(); id == old || id == 0 {
+				return fmt.Errorf("its id is %d", id)
+			}
+			return nil
+		})
+		running[1].holds(t, "one", "more 0", "two")
+		running[1].voting(t, 3, 0)
 	})
-	running[1] = all[1].start()
-	eventually(t, "it has another life", func() error {
-		if id := running[1].member().ID(); id == old || id == 0 {
-			return fmt.Errorf("its id is %d", id)
-		}
-		return nil
-	})
-	running[1].holds(t, "one", "more 0", "two")
-	running[1].voting(t, 3, 0)
 }
 
 // TestStoreFromBackup puts an older store back into a member's folder, and then into one
