@@ -52,6 +52,13 @@ func startCluster(t *testing.T, change func(name string, c *config.Config, o *Op
 			change(name, c, o)
 		}, nil).serve())
 	}
+	t.Cleanup(func() {
+		for i, n := range cluster.nodes {
+			if t.Failed() {
+				t.Logf("the log of %c:\n%s", 'a'+i, n.log)
+			}
+		}
+	})
 	for _, n := range cluster.nodes {
 		select {
 		case <-n.Ready():

@@ -164,6 +164,33 @@ func TestRedisOnAFullDisk(t *testing.T) {
 	startFull(t, folder, withRedis).redis().want("KEYS *", `["a"]`)
 }
 
+// keyspaceRoles waits until all nodes take a Redis write under one leader. It returns that leader
+// and a follower.
+func (c *clusterNodes) keyspaceRoles() (leader, follower *testNode) {
+	c.t.Helper()
+	name := ""
+	eventually(c.t, "one leader of the keyspaces", func() string {
+		for i, n := range c.nodes {
+			if problem := n.redis().lacks("SET probe 1", "OK"); problem != "" {
+				return problem
+			}
+			a := n.get("/api/v1/status/keyspaces")
+			if a.code != 200 {
+				return a.body
+			}
+			var status keyspaces.Status
+			a.data(c.t, &status)
+			if status.Node == "" || i > 0 && status.Node != name {
+				return fmt.Sprintf("%q, then %q", name, status.Node)
+			}
+			name = status.Node
+		}
+		return ""
+	})
+	i := int(name[0] - 'a')
+	return c.nodes[i], c.nodes[(i+1)%len(c.nodes)]
+}
+
 // A single node founds a cluster, which loses its leader. A follower's backup becomes a single node.
 func TestRedisKeysEnterAndLeaveACluster(t *testing.T) {
 	folder := t.TempDir()
@@ -183,14 +210,23 @@ func TestRedisKeysEnterAndLeaveACluster(t *testing.T) {
 	for _, n := range cluster.nodes {
 		retry(n, "GET origin", "single")
 	}
-	var status keyspaces.Status
-	cluster.nodes[0].get("/api/v1/status/keyspaces").data(t, &status)
-	leader := int(status.Node[0] - 'a')
-	follower := cluster.nodes[(leader+1)%3]
-	retry(follower, "SET large "+strings.Repeat("x", 5<<20), "OK") // more than a Raft entry
+	// On busy cores a large write can cost the leader its lead. So each try begins in a cluster
+	// that takes writes, and the roles are looked up again afterwards.
+	_, follower := cluster.keyspaceRoles()
+	for try := 1; ; try++ {
+		problem := follower.redis().lacks("SET large "+strings.Repeat("x", 5<<20), "OK") // more than a Raft entry
+		if problem == "" {
+			break
+		}
+		if try == 5 {
+			t.Fatal(problem)
+		}
+		_, follower = cluster.keyspaceRoles()
+	}
+	leader, follower := cluster.keyspaceRoles()
 	subscriber := follower.redis()
 	subscriber.want("CLIENT INFO", "addr="+subscriber.conn.LocalAddr().String()).want("SUBSCRIBE news", "news")
-	cluster.nodes[leader].stop()
+	leader.stop()
 	if _, err := subscriber.Receive(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a subscriber of the former leader: %v", err)
 	}
