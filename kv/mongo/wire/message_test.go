@@ -87,7 +87,8 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 func TestReplyHeads(t *testing.T) {
 	for want, r := range map[string]Request{
 		"1a0000000900000007000000dd0700000000000000":                               {ID: 7},
-		"290000000900000007000000010000000000000000000000000000000000000001000000": {ID: 7, Legacy: true},
+		"290000000900000007000000010000000000000000000000000000000000000001000000": {ID: 7, Legacy: true, Namespace: "admin.$cmd"},
+		"290000000900000007000000010000000200000000000000000000000000000001000000": {ID: 7, Legacy: true, Namespace: "shop.orders"},
 	} {
 		if got := hex.EncodeToString(r.AppendReplyHead(nil, 9, len(empty))); got != want {
 			t.Errorf("head %s, want %s", got, want)
