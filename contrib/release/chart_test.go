@@ -247,8 +247,9 @@ func TestChartBacksUpAndRestores(t *testing.T) {
 	varve, repository := artifact(t, hostName+"/varve"), t.TempDir()
 	o := render(t, "backup: {to: /backups, schedule: none, keep: 2, existingClaim: mine, existingSecret: keys, restore: latest}")
 	pod := o.statefulSet().Template.Spec
+	backups := func(m core.VolumeMount) bool { return m.Name == "backups" && m.MountPath == "/backups" && !m.ReadOnly }
 	for _, c := range []core.Container{pod.InitContainers[0], pod.Containers[0]} {
-		if c.EnvFrom[0].SecretRef.Name != "keys" || !slices.Contains(c.VolumeMounts, core.VolumeMount{Name: "backups", MountPath: "/backups"}) {
+		if c.EnvFrom[0].SecretRef.Name != "keys" || !slices.ContainsFunc(c.VolumeMounts, backups) {
 			t.Errorf("%s lacks the keys or the volume", c.Name)
 		}
 	}
