@@ -62,7 +62,7 @@ func (h handicap) String() string {
 // report is what a member tells of itself.
 type report struct {
 	handicap  handicap
-	sync      time.Duration // the mean of its last syncs; 0: unknown
+	sync      time.Duration // the mean of its last syncs, or the very last if that is longer; 0: unknown
 	committed uint64
 	heard     []uint64 // members whose reports it gets
 	unreached []uint64 // members to which it cannot open a connection
@@ -178,7 +178,8 @@ func (s *standing) own() (r report, shortest time.Duration) {
 		}
 	}
 	if count > 0 {
-		r.sync = sum / time.Duration(count)
+		// When all disks slow down together, the mean still tells of the time before.
+		r.sync = max(sum/time.Duration(count), s.syncs[(s.synced-1)%len(s.syncs)])
 	}
 	return r, shortest
 }
