@@ -255,7 +255,9 @@ func (g *Group) candidateLocked(id uint64, now time.Time) (h handicap, ok bool) 
 	if p.match < s.committed[2] {
 		h |= lagging
 	}
-	return h, id != g.host.options.ID && p.match > 0 && !p.behind && now.Sub(g.inbox.heard[id]) < heirSilenceMax
+	// A member only answers its leader, so behind a slow disk its reports are the fresher sign.
+	silence := min(now.Sub(g.inbox.heard[id]), now.Sub(s.reports[id].at))
+	return h, id != g.host.options.ID && p.match > 0 && !p.behind && silence < heirSilenceMax
 }
 
 // HandsOver reports whether this node leads the group and has an heir to give it to, after
