@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -40,31 +40,10 @@ type answer struct {
 
 // Serve answers other nodes until ctx ends.
 func (c *Comparer) Serve(ctx context.Context, l net.Listener) error {
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer context.AfterFunc(ctx, func() { l.Close() })()
-	places := make(chan struct{}, answersMax)
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-				return nil
-			}
-			return fmt.Errorf("answer what this node has: %w", err)
-		}
-		select {
-		case places <- struct{}{}:
-		default:
-			conn.Close()
-			continue
-		}
-		running.Go(func() {
-			defer func() { <-places }()
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { conn.Close() })()
-			c.answer(conn)
-		})
+	if err := wire.Serve(ctx, l, answersMax, func(conn net.Conn, _ func()) { c.answer(conn) }); err != nil {
+		return fmt.Errorf("answer what this node has: %w", err)
 	}
+	return nil
 }
 
 func (c *Comparer) answer(conn net.Conn) {

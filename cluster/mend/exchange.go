@@ -10,9 +10,9 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -177,39 +177,23 @@ func (r *Partitions) ask(ctx context.Context, address string, q question, begin 
 
 // Serve gives partitions to other nodes until ctx ends.
 func (r *Partitions) Serve(ctx context.Context, l net.Listener) error {
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer context.AfterFunc(ctx, func() { l.Close() })()
-	places := make(chan struct{}, offersMax)
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-				return nil
-			}
-			return fmt.Errorf("give partitions to other nodes: %w", err)
+	err := wire.Serve(ctx, l, offersMax, func(conn net.Conn, release func()) {
+		f := newFramer(conn)
+		kind, text := byte(frameEnd), ""
+		switch err := r.give(ctx, f); {
+		case errors.Is(err, tsdb.ErrIncomplete):
+			kind = frameIncomplete
+		case err != nil:
+			kind, text = frameRefusal, err.Error()
 		}
-		select {
-		case places <- struct{}{}:
-		default:
-			conn.Close()
-			continue
-		}
-		running.Go(func() {
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { conn.Close() })()
-			f := newFramer(conn)
-			kind, text := byte(frameEnd), ""
-			switch err := r.give(ctx, f); {
-			case errors.Is(err, tsdb.ErrIncomplete):
-				kind = frameIncomplete
-			case err != nil:
-				kind, text = frameRefusal, err.Error()
-			}
-			<-places                                                         // before the other side can ask again
-			_ = errors.Join(f.write(kind, []byte(text), nil), f.out.Flush()) // whoever asked has gone
-		})
+		// The place is free before the other side can ask again.
+		release()
+		_ = errors.Join(f.write(kind, []byte(text), nil), f.out.Flush()) // whoever asked has gone
+	})
+	if err != nil {
+		return fmt.Errorf("give partitions to other nodes: %w", err)
 	}
+	return nil
 }
 
 func (r *Partitions) give(ctx context.Context, f *framer) error {
