@@ -135,10 +135,10 @@ soak: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/...
 	VARVE_SEED=random VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
 		$(TEST) go test -timeout 24h -count=1 ./tsdb/...
-	VARVE_COMMANDS=1000000 $(STATIC) go test -tags e2e -count=1 -timeout 1h -run 'SameAnswers|Reproduce' ./e2e/answers ./kv/memory
-	VARVE_SEED=random $(TEST) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/...
-	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(TEST) go test -timeout 24h -count=1 ./kv/space
-	VARVE_FILTERS=50000 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./kv/document
+	VARVE_COMMANDS=1000000 $(STATIC) go test -tags e2e -count=1 -timeout 1h -run 'SameAnswers|Reproduce' ./e2e/answers ./model/memory
+	VARVE_SEED=random $(TEST) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./model/... ./door/...
+	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(TEST) go test -timeout 24h -count=1 ./model/space
+	VARVE_FILTERS=50000 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget

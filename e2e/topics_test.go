@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/resp"
-	"github.com/varve-db/varve/kv/pubsub/pubsubtest"
+	"github.com/varve-db/varve/model/pubsub/pubsubtest"
 )
 
 const (

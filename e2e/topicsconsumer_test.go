@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/kv/pubsub/pubsubtest"
+	"github.com/varve-db/varve/model/pubsub/pubsubtest"
 )
 
 // consumerVariable has a consumerOrder. It makes the tests' program a consumer of topics.

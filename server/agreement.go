@@ -12,7 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
+	kvapi "github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/s3client"
-	kvapi "github.com/varve-db/varve/kv/api"
-	"github.com/varve-db/varve/kv/blob"
-	"github.com/varve-db/varve/kv/blob/s3"
-	"github.com/varve-db/varve/kv/record"
+	"github.com/varve-db/varve/model/blob"
+	"github.com/varve-db/varve/model/blob/s3"
+	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/server/config"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/kv/document"
-	documentapi "github.com/varve-db/varve/kv/document/api"
+	documentapi "github.com/varve-db/varve/door/documents"
+	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/varve-db/varve/door/etcd"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/etcd"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/revision"
+	"github.com/varve-db/varve/model/revision"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/port"

@@ -13,10 +13,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/kv/hot"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/policy"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/hot"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/kv/hot"
+	"github.com/varve-db/varve/model/hot"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/varve-db/varve/kv/mongo"
+	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/server/mongoport"
 	"github.com/varve-db/varve/server/port"
 )

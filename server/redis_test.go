@@ -20,7 +20,7 @@ import (
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/kv/space/journal"
+	"github.com/varve-db/varve/model/space/journal"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/offline"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	kvapi "github.com/varve-db/varve/kv/api"
+	kvapi "github.com/varve-db/varve/door/keys"
 )
 
 // sweep removes expired rows of the keyspaces: they are not returned any more, but take

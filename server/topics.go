@@ -7,10 +7,10 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	topicsapi "github.com/varve-db/varve/door/topics"
 	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/kv/pubsub"
-	topicsapi "github.com/varve-db/varve/kv/pubsub/api"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/pubsub"
+	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/member"

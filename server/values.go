@@ -8,12 +8,12 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	kvapi "github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/internal/strict"
-	kvapi "github.com/varve-db/varve/kv/api"
-	"github.com/varve-db/varve/kv/policy"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )

@@ -23,9 +23,9 @@ import (
 	"github.com/varve-db/varve/internal/sim"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/policy"
-	"github.com/varve-db/varve/kv/record"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 )

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/seeds"
-	"github.com/varve-db/varve/kv/memory"
-	"github.com/varve-db/varve/kv/memory/memorytest"
-	"github.com/varve-db/varve/kv/memory/reply"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/memorytest"
+	"github.com/varve-db/varve/model/memory/reply"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varve-db/varve/kv/memory"
-	"github.com/varve-db/varve/kv/memory/memorytest"
-	"github.com/varve-db/varve/kv/memory/reply"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/memorytest"
+	"github.com/varve-db/varve/model/memory/reply"
 )
 
 // BenchmarkFootprint compares the growth of resident memory for VARVE_KEYS keys or

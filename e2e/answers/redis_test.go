@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/kv/memory/memorytest"
-	"github.com/varve-db/varve/kv/memory/reply"
+	"github.com/varve-db/varve/model/memory/memorytest"
+	"github.com/varve-db/varve/model/memory/reply"
 )
 
 // startRedis returns the socket of a new redis-server.

@@ -24,9 +24,9 @@ func startReference(t *testing.T) *server {
 	return s
 }
 
-// The tests of kv/redis hold Varve to the same files.
+// The tests of door/redis hold Varve to the same files.
 func TestTranscriptsAreThoseOfRedis(t *testing.T) {
-	paths, _ := filepath.Glob("../../kv/redis/testdata/*.txt")
+	paths, _ := filepath.Glob("../../door/redis/testdata/*.txt")
 	if len(paths) == 0 {
 		t.Fatal("no transcripts")
 	}

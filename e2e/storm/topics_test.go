@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varve-db/varve/kv/pubsub/pubsubtest"
+	"github.com/varve-db/varve/model/pubsub/pubsubtest"
 )
 
 const topicPath = "/kv/topics/jobs"

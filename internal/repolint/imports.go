@@ -22,7 +22,7 @@ func checkImports(mod module, p *pkg, table []layer, guards []guard) []finding {
 			target, own := strings.CutPrefix(imported, mod.path+"/")
 			if own && target != p.dir {
 				to, ok := find(table, target)
-				if ok && to.tests && f.test {
+				if f.test && (ok && to.tests || withinAny(target, from.testsMay)) {
 					continue
 				}
 				if detail := climbs(from, p.dir, target, table); detail != "" {
@@ -43,6 +43,8 @@ func climbs(from layer, dir, target string, table []layer) string {
 	switch {
 	case !ok:
 		return fmt.Sprintf("imports %s, which is not in the layer table", target)
+	case from.apart && from.row == to.row && !within(target, from.path):
+		return fmt.Sprintf("imports %s, but the packages of row %d stay apart", target, to.row)
 	case top(dir) == top(target) && from.row == to.row && to.step <= from.step:
 		return ""
 	case from.may != nil && !withinAny(target, from.may):

@@ -10,6 +10,10 @@ type layer struct {
 	may  []string // when set, nothing else of the module may be imported
 	// tests of every package may import it, as a source of test data.
 	tests bool
+	// apart keeps it from the other packages of its row, also inside its top folder.
+	apart bool
+	// testsMay lists what its tests may import beyond the table.
+	testsMay []string
 }
 
 // layers is the table of the house style.
@@ -31,7 +35,6 @@ var layers = []layer{
 	{path: "ingest/influx", row: 4, step: 1},
 	{path: "ingest/text", row: 4, step: 1},
 	{path: "ingest/csv", row: 4, step: 1},
-	{path: "query/promql", row: 4, step: 1},
 	{path: "query/plan", row: 4, step: 2},
 	{path: "query/exec", row: 4, step: 3},
 	{path: "query/cache", row: 4, step: 4},
@@ -42,11 +45,13 @@ var layers = []layer{
 	{path: "rules/rows", row: 4, step: 1},
 	{path: "rules", row: 4, step: 2},
 	{path: "rules/unittest", row: 4, step: 3},
-	{path: "kv/redis", row: 4},
-	{path: "kv/pubsub", row: 4},
-	{path: "kv/etcd", row: 4},
-	{path: "kv/mongo", row: 4},
-	{path: "kv/document/api", row: 4},
+	{path: "door/keys", row: 4, apart: true},
+	{path: "door/keys/txntest", row: 4, tests: true},
+	{path: "door/documents", row: 4, apart: true},
+	{path: "door/topics", row: 4, apart: true, testsMay: []string{"door/redis"}},
+	{path: "door/redis", row: 4, apart: true},
+	{path: "door/mongo", row: 4, apart: true},
+	{path: "door/etcd", row: 4, apart: true},
 	{path: "retention", row: 4},
 	{path: "notify", row: 4},
 	{path: "alertmanager", row: 4},
@@ -58,6 +63,16 @@ var layers = []layer{
 	{path: "cluster/join", row: 4, step: 2},
 	{path: "cluster/compare", row: 4, step: 1},
 
+	{path: "model/policy", row: 3, step: 1},
+	{path: "model/hot", row: 3, step: 1},
+	{path: "model/memory", row: 3, step: 1},
+	{path: "model/record", row: 3, step: 2},
+	{path: "model/document", row: 3, step: 2},
+	{path: "model/document/documenttest", row: 3, step: 2, tests: true},
+	{path: "model/revision", row: 3, step: 2},
+	{path: "model/space", row: 3, step: 2},
+	{path: "model/blob", row: 3, step: 3},
+	{path: "model/pubsub", row: 3, step: 3, testsMay: []string{"door/redis"}},
 	{path: "tsdb/head", row: 3, step: 1},
 	{path: "tsdb/block", row: 3, step: 1},
 	{path: "tsdb/lifetime", row: 3, step: 1},
@@ -71,12 +86,11 @@ var layers = []layer{
 	{path: "tsdb/tsdbtest", row: 3, step: 6, tests: true},
 
 	{path: "rules/status", row: 2}, // plain types that rules and query/api share
-	{path: "kv/memory", row: 2, step: 1},
-	{path: "kv/space", row: 3},
+	{path: "door", row: 2},
 	{path: "index", row: 2},
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},
-	{path: "cluster/strong", row: 2},
+	{path: "cluster/strong", row: 2, testsMay: []string{"model/record", "model/policy"}},
 	{path: "internal/sim", row: 2, tests: true},
 
 	{path: "kv", row: 1, step: 1}, // the contract
@@ -86,15 +100,6 @@ var layers = []layer{
 	{path: "kv/kvtest", row: 1, step: 3},
 	{path: "kv/txn", row: 1, step: 4},
 	{path: "kv/changes", row: 1, step: 5},
-	{path: "kv/policy", row: 1, step: 5},
-	{path: "kv/hot", row: 1, step: 5},
-	{path: "kv/record", row: 1, step: 6},
-	{path: "kv/document", row: 1, step: 6},
-	{path: "kv/document/documenttest", row: 1, step: 6, tests: true},
-	{path: "kv/revision", row: 1, step: 6},
-	{path: "kv/blob", row: 1, step: 7},
-	{path: "kv/api", row: 1, step: 8},
-	{path: "kv/api/txntest", row: 1, step: 1, tests: true},
 	{path: "chunks/column", row: 1, step: 1},
 	{path: "chunks", row: 1, step: 1},
 	{path: "chunks/window", row: 1, step: 2},
@@ -124,6 +129,7 @@ var reserved = []guard{
 		why: "only server knows which engine is behind kv.Store"},
 	{path: "tsdb", from: []string{"query"}, tests: true,
 		why: "query reads any storage through its own interfaces; server/local adapts the database to them"},
+	{path: "door", from: []string{"model"}, why: "a data model knows no protocol"},
 	{path: "tsdb/tsdbtest", tests: true, why: "it is storage for test scripts"},
 	{path: "kv/kvtest", tests: true, why: "the conformance suite is for tests"},
 	{path: "github.com/cockroachdb/pebble/v2", users: []string{"kv/pebblekv", "internal/fault", "internal/sim"}, tests: true,

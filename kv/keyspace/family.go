@@ -68,25 +68,25 @@ type Family struct {
 func Families() []Family {
 	return []Family{
 		{Rules, "rules", "rule groups and the state of alerts"},
-		{Blobs, "kv/blob", "chunks of large values"},
-		{Catalog, "kv/space", "catalog of the memory keyspaces"},
+		{Blobs, "model/blob", "chunks of large values"},
+		{Catalog, "model/space", "catalog of the memory keyspaces"},
 		{Generations, "tsdb", "directory of the readable generations"},
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},
 		{Spans, Reserved, "kept for stores inside the store"},
-		{Documents, "kv/document", "collections, documents and indexes"},
-		{Generic, "kv/record", "rows of the generic keyspaces"},
+		{Documents, "model/document", "collections, documents and indexes"},
+		{Generic, "model/record", "rows of the generic keyspaces"},
 		{Alertmanager, "alertmanager", "alerts, silences and the notification log"},
 		{MetricMetadata, "tsdb", "type, unit and help of metrics"},
 		{Node, "tsdb", "node identity and store-wide settings"},
 		{Partitions, "tsdb", "series, postings, chunks and exemplars of partitions"},
 		{Replicated, "cluster/log", "logs that replicas keep in common"},
-		{Structures, "kv/space", "log and rows of the memory keyspaces"},
+		{Structures, "model/space", "log and rows of the memory keyspaces"},
 		{Tenants, "tenant", "names of tenants"},
-		{Changes, "kv/record", "recent changes of watched keyspaces"},
-		{Revisions, "kv/revision", "keys and leases of etcd's clients"},
+		{Changes, "model/record", "recent changes of watched keyspaces"},
+		{Revisions, "model/revision", "keys and leases of etcd's clients"},
 		{WriteAhead, "tsdb", "write batches of epochs that are not yet flushed"},
 		{Deletions, "tsdb", "records of deletions"},
-		{Policies, "kv/policy", "policies of declared keyspaces"},
+		{Policies, "model/policy", "policies of declared keyspaces"},
 	}
 }
 

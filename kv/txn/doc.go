@@ -10,7 +10,7 @@
 //     another node has led since the group began.
 //  5. All members return, and the turn goes on.
 //
-// Above: kv/record, kv/changes and the other data models. Below: kv.
+// Above: model/record, kv/changes and the other data models. Below: kv.
 // Concurrency: a Store may be used together; a Tx belongs to its function.
 // Invariant: no result leaves a group before the group is durable, not even an error.
 // Read store.go first, then lane.go, tx.go and observe.go.

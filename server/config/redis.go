@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 )
 
 // Redis configures the keyspaces that Redis clients use. Without Listen only HTTP reaches them.

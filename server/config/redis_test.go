@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 )
 
 func TestRedisPolicies(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/kv/redis"
+	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )

@@ -5,7 +5,7 @@
 // has one, and the other nodes relay their clients' bytes to it. The end of a term drops the
 // keys from memory and closes all connections, so that clients see a server that restarted.
 //
-// Above: server. Below: kv/api, kv/redis, kv/space, server/member and server/port.
+// Above: server. Below: door/keys, door/redis, model/space, server/member and server/port.
 // Concurrency: Run is called once; all other methods may be called beside it.
 // Read service.go first, then term.go, demand.go and clients.go; engine.go for HTTP.
 package keyspaces

@@ -5,7 +5,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 )
 
 // shownBytesMax bounds a key or an argument in a Status.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 )
 
 // tailNames are the files of journal.Tail. They lie in the store's folder, so that they are

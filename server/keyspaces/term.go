@@ -8,9 +8,9 @@ import (
 
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/redis"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )

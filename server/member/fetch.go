@@ -15,7 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
-	kvapi "github.com/varve-db/varve/kv/api"
+	"github.com/varve-db/varve/door"
 )
 
 // gatheredBytesMax bounds a node's answer to Gather.
@@ -33,7 +33,7 @@ func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed
 		case v.Err != nil:
 			return !errors.Is(v.Err, ErrIncomplete), v.Err
 		case passed:
-			request.Response.Header.Set(kvapi.HeaderUndone, "1")
+			request.Response.Header.Set(door.HeaderUndone, "1")
 			return false, errMoved
 		}
 		got, err := g.to(v).fetch(ctx, request, c)
@@ -42,7 +42,7 @@ func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed
 			return true, err
 		case err != nil: // Also a read may have leased messages.
 			return false, fmt.Errorf("%w: %w", ErrUnanswered, err)
-		case got.Header.Get(kvapi.HeaderUndone) != "":
+		case got.Header.Get(door.HeaderUndone) != "":
 			_ = got.Body.Close() // another node is asked
 			return true, ErrNoLeader
 		}

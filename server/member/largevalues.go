@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/blob"
+	"github.com/varve-db/varve/model/blob"
 )
 
 // A node on a full disk asks the leader which of its large values are gone: see blob.Gone. A

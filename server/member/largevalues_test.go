@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/blob"
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/model/blob"
 )
 
 // mirrored writes to the store of a second node too.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
-	kvapi "github.com/varve-db/varve/kv/api"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -49,7 +49,7 @@ func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c Cal
 		case v.Here:
 			r.here(handle)
 			if passed && r.repeatable && ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable && !g.View().Here {
-				ctx.Response.Header.Set(kvapi.HeaderUndone, "1")
+				ctx.Response.Header.Set(door.HeaderUndone, "1")
 			}
 			return false, nil
 		case v.Err != nil:
@@ -57,7 +57,7 @@ func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c Cal
 			return !errors.Is(v.Err, ErrIncomplete), v.Err
 		case passed && (!waited || r.small()):
 			// The first node sends it again. It has not kept a large body, so that goes on from here.
-			ctx.Response.Header.Set(kvapi.HeaderUndone, "1")
+			ctx.Response.Header.Set(door.HeaderUndone, "1")
 			return false, errMoved
 		}
 		return r.there(v)

@@ -18,8 +18,8 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/remotewrite"
-	kvapi "github.com/varve-db/varve/kv/api"
 	"github.com/varve-db/varve/series"
 )
 
@@ -102,7 +102,7 @@ func (r *passage) there(v lead.View) (again bool, err error) {
 	}
 	err = r.group.to(v).pass(r.ctx, r.caller, r.body)
 	switch {
-	case err == nil && (len(r.ctx.Response.Header.Peek(kvapi.HeaderUndone)) == 0 || !r.again()):
+	case err == nil && (len(r.ctx.Response.Header.Peek(door.HeaderUndone)) == 0 || !r.again()):
 		return false, nil
 	case err == nil:
 		err = refusalIn(r.ctx.Response.Body())

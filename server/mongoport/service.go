@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/kv/document"
-	"github.com/varve-db/varve/kv/document/value"
-	"github.com/varve-db/varve/kv/mongo"
+	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/document"
+	"github.com/varve-db/varve/model/document/value"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/port"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net"
 
-	"github.com/varve-db/varve/kv/mongo"
+	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )

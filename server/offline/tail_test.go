@@ -10,7 +10,7 @@ import (
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/kv/space/journal"
+	"github.com/varve-db/varve/model/space/journal"
 	"github.com/varve-db/varve/server/config"
 )
 

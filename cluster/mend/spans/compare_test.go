@@ -18,9 +18,9 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/memkv"
-	"github.com/varve-db/varve/kv/memory"
-	"github.com/varve-db/varve/kv/memory/reply"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/reply"
+	"github.com/varve-db/varve/model/space"
 )
 
 func TestOutvotedReplicaRepairsItselfAndKeepsItsRowsForAWeek(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/space"
 )
 
 const (

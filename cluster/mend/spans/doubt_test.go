@@ -8,9 +8,9 @@ import (
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/memory"
-	"github.com/varve-db/varve/kv/memory/reply"
-	"github.com/varve-db/varve/kv/space"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/reply"
+	"github.com/varve-db/varve/model/space"
 )
 
 // command begins a term, and returns the reply that a client would get.

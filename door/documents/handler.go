@@ -1,0 +1,249 @@
+package documents
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document"
+)
+
+// Only some sorts, distincts and aggregations run at one time; the store bounds their memory.
+// Those that stream their answers have places of their own: a slow client keeps one for long.
+const (
+	queriesMax = 16
+	streamsMax = 8
+)
+
+// Options tunes a Handler; the zero value works, except that watches need Streams.
+type Options struct {
+	Now    func() time.Time
+	Logger *slog.Logger
+	// Memory is what all requests of the node share; nil bounds nothing.
+	Memory  *memory.Budget
+	Streams *sse.Streams
+	// Database holds the collections whose names have no dot; the default is "default".
+	Database string
+	// Timeout bounds a request, or one step of an import or export; the default is 2 minutes.
+	Timeout time.Duration
+	// WriteWait replaces Timeout for a write of one document, if it is set.
+	WriteWait time.Duration
+	// MayRead reports whether the caller of a write may see stored values; nil: all may.
+	MayRead func(*fasthttp.RequestCtx) bool
+	// Gather sends a GET to the other nodes of a cluster, unless request came from one of
+	// them. It returns their answers by name, with nil for a node that gave none. It may be nil.
+	Gather func(request *fasthttp.RequestCtx, uri string) map[string][]byte
+}
+
+// Handler serves the documents of one store.
+type Handler struct {
+	store                     *document.Store
+	options                   Options
+	memory                    *memory.Use
+	opener                    intake.Opener
+	queryPlaces, streamPlaces chan struct{}
+	transfers                 transfers
+	database                  atomic.Pointer[string] // nil: that of options
+
+	life context.Context // ends with Cancel
+	end  context.CancelFunc
+
+	mu      sync.Mutex // orders additions to streams with the end of life
+	streams sync.WaitGroup
+}
+
+// SetDatabase replaces Options.Database.
+func (h *Handler) SetDatabase(name string) { h.database.Store(&name) }
+
+func (h *Handler) defaultDatabase() string {
+	if name := h.database.Load(); name != nil {
+		return *name
+	}
+	return h.options.Database
+}
+
+// Route is one path of the door. The server passes its named segments as user values.
+type Route struct {
+	Methods []string
+	Path    string
+	Handle  fasthttp.RequestHandler
+	// Accepts names the parameters. The server refuses others in the URL, the handler in the body.
+	Accepts strict.Rule
+	// Writes says that the caller must be allowed to write.
+	Writes bool
+	// AtLeader says that the leader of a cluster has to serve it.
+	AtLeader bool
+}
+
+// New returns a Handler on store, which outlives it.
+func New(store *document.Store, o Options) *Handler {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	o.Database, o.Timeout = cmp.Or(o.Database, "default"), cmp.Or(o.Timeout, 2*time.Minute)
+	o.WriteWait = cmp.Or(o.WriteWait, o.Timeout)
+	h := &Handler{store: store, options: o, memory: o.Memory.Use("documents")}
+	h.queryPlaces, h.streamPlaces = make(chan struct{}, queriesMax), make(chan struct{}, streamsMax)
+	h.life, h.end = context.WithCancel(context.Background())
+	return h
+}
+
+// Routes lists the paths. The first that fits a request serves it.
+func (h *Handler) Routes() []Route {
+	const base = "/kv/docs/{collection}"
+	read := func(methods, path string, serve func(*call) error, parameters string) Route {
+		accepts := strict.Parameters(parameters)
+		if strings.HasSuffix(path, "{id}") {
+			accepts = accepts.WithConditions()
+		}
+		if methods == "GET POST" || methods == "GET" && path == base { // queries
+			accepts = accepts.WithBody()
+		}
+		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve, accepts.Names()), Accepts: accepts}
+	}
+	write := func(methods, path string, serve func(*call) error, parameters string) Route {
+		r := read(methods, path, serve, parameters)
+		r.Accepts = r.Accepts.ChangingFields()
+		r.Writes = true
+		r.AtLeader = true
+		return r
+	}
+	progress := read("GET", base+"/_import", (*call).importProgress, "")
+	progress.AtLeader = true
+	return []Route{
+		read("GET", "/kv/docs", (*call).overview, "database"),
+		read("GET", base, (*call).find, queryParameters+" cursor"),
+		write("POST", base, (*call).insert, ""),
+		write("PUT", base, (*call).create, ""),
+		write("DELETE", base, (*call).drop, ""),
+		read("GET", base+"/_info", (*call).info, ""),
+		write("POST", base+"/_rename", (*call).rename, "to replace"),
+		read("GET POST", base+"/_find", (*call).find, queryParameters+" cursor"),
+		read("GET POST", base+"/_count", (*call).count, "filter skip limit hint"),
+		read("GET POST", base+"/_distinct", (*call).distinct, "field filter"),
+		read("GET POST", base+"/_aggregate", (*call).aggregate, "pipeline hint"),
+		read("GET POST", base+"/_explain", (*call).explain, queryParameters+" pipeline"),
+		write("POST", base+"/_update", (*call).update, "filter update replacement arrayFilters many upsert sort hint return projection"),
+		write("POST", base+"/_delete", (*call).delete, "filter many sort hint return projection"),
+		read("GET", base+"/_indexes", (*call).indexes, ""),
+		write("POST", base+"/_indexes", (*call).createIndexes, "wait"),
+		write("DELETE", base+"/_indexes/{index}", (*call).dropIndex, ""),
+		read("GET", base+"/_verify", (*call).verify, ""),
+		read("GET", base+"/_schema", (*call).schemas, ""),
+		write("PUT", base+"/_schema", (*call).setSchema, "schema validator action level migration version"),
+		read("GET", base+"/_watch", (*call).watch, "after filter lookup"),
+		write("POST", base+"/_import", (*call).importDocuments, "format mode delimiter decimal types fields charset exact"),
+		progress,
+		read("GET POST", base+"/_export", (*call).export, queryParameters+" format fields delimiter canonical exact"),
+		read("GET", base+"/{id}", (*call).get, "projection"),
+		write("PUT", base+"/{id}", (*call).put, ""),
+		write("PATCH", base+"/{id}", (*call).patch, "arrayFilters upsert projection"),
+		write("DELETE", base+"/{id}", (*call).remove, ""),
+	}
+}
+
+// Cancel ends the requests that are running, and refuses new ones.
+func (h *Handler) Cancel() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.end()
+}
+
+// Close cancels, and waits until no streamed answer reads the store.
+func (h *Handler) Close() {
+	h.Cancel()
+	h.streams.Wait()
+}
+
+// call is one request.
+type call struct {
+	*Handler
+	http    *fasthttp.RequestCtx
+	ctx     context.Context // ends after Options.Timeout
+	name    string          // database.collection
+	known   []string        // parameters
+	account *memory.Account
+	place   chan struct{} // where it holds one, or nil
+	wrote   bool          // something may have been written
+}
+
+func (h *Handler) handler(serve func(*call) error, known []string) fasthttp.RequestHandler {
+	return func(request *fasthttp.RequestCtx) {
+		ctx, cancel := context.WithTimeout(h.life, h.options.Timeout)
+		defer cancel()
+		c := &call{Handler: h, http: request, ctx: ctx, known: known, account: h.memory.Open(h.life.Done())}
+		defer c.release()
+		var err error
+		if name, ok := request.UserValue("collection").(string); ok {
+			c.name, err = h.fullName(name)
+		}
+		if h.life.Err() != nil {
+			err = kv.ErrClosed
+		}
+		if err == nil {
+			err = serve(c)
+		}
+		if err != nil {
+			c.fail(err, nil)
+		}
+	}
+}
+
+func (h *Handler) fullName(name string) (string, error) {
+	if name = strings.Clone(name); !strings.Contains(name, ".") {
+		name = h.defaultDatabase() + "." + name
+	}
+	return name, document.CheckName(name)
+}
+
+// hold waits for a place, unless the request has one.
+func (c *call) hold(places chan struct{}) error {
+	if c.place != nil {
+		return nil
+	}
+	c.account.Settle() // the query has an account of its own, which must not wait for this one
+	select {
+	case places <- struct{}{}:
+		c.place = places
+		return nil
+	case <-c.ctx.Done():
+		return refuse(fasthttp.StatusServiceUnavailable, "unavailable", "%d other sorts and aggregations are running, which is the limit", cap(places))
+	}
+}
+
+func (c *call) release() {
+	c.account.Close()
+	if c.place != nil {
+		<-c.place
+	}
+}
+
+// blind reports whether the caller must not see stored values.
+func (c *call) blind() bool { return c.options.MayRead != nil && !c.options.MayRead(c.http) }
+
+// change runs an update or a deletion as the caller may see it.
+func (c *call) change(ctx context.Context, w document.Write) (document.Result, error) {
+	if c.blind() {
+		return c.store.WriteBlind(ctx, c.name, w)
+	}
+	return c.store.Write(ctx, c.name, w)
+}
+
+// writing returns the context for a write of one document.
+func (c *call) writing() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.ctx, c.options.WriteWait)
+}

@@ -1,0 +1,66 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/revision"
+)
+
+// ErrLoginBusy means that Users did not look at a password, because too many were tried.
+var ErrLoginBusy = errors.New("too many passwords were tried")
+
+// etcdErrors are the errors that clients recognize by their text. The first match counts.
+var etcdErrors = []struct{ ours, etcds error }{
+	{revision.ErrCompacted, rpctypes.ErrGRPCCompacted},
+	{revision.ErrFuture, rpctypes.ErrGRPCFutureRev},
+	{revision.ErrNoLease, rpctypes.ErrGRPCLeaseNotFound},
+	{revision.ErrLeaseExists, rpctypes.ErrGRPCLeaseExist},
+	{revision.ErrLeaseTooLong, rpctypes.ErrGRPCLeaseTTLTooLarge},
+	{context.Canceled, rpctypes.ErrGRPCCanceled},
+	{context.DeadlineExceeded, rpctypes.ErrGRPCTimeout},
+	{kv.ErrUnconfirmed, rpctypes.ErrGRPCTimeoutDueToLeaderFail},
+	{kv.ErrNotLeader, rpctypes.ErrGRPCNotLeader},
+	{kv.ErrFull, rpctypes.ErrGRPCNoSpace},
+	{kv.ErrClosed, rpctypes.ErrGRPCStopped},
+	{txn.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
+	{memory.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
+	{memory.ErrEnded, rpctypes.ErrGRPCCanceled},
+	{ErrLoginBusy, rpctypes.ErrGRPCRequestTooManyRequests},
+}
+
+// toStatus returns the error that the client gets.
+func toStatus(err error) error {
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	if _, damaged := errors.AsType[interface {
+		error
+		NeedsRepair()
+	}](err); damaged {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	for _, known := range etcdErrors {
+		if errors.Is(err, known.ours) {
+			return known.etcds
+		}
+	}
+	switch tooLarge, overBudget := errors.AsType[*memory.TooLargeError](err); {
+	case overBudget:
+		return status.Errorf(codes.ResourceExhausted, "%v: use a limit or a smaller range", tooLarge)
+	case errors.Is(err, revision.ErrTooLarge):
+		return status.Errorf(codes.ResourceExhausted, "%v: the limit is %d MiB, use a limit or a smaller range", err, revision.AnswerBytesMax>>20)
+	case errors.Is(err, revision.ErrTooMany), errors.Is(err, txn.ErrTooLarge):
+		return status.Error(codes.ResourceExhausted, err.Error())
+	case errors.Is(err, kv.ErrCorrupt):
+		return status.Errorf(codes.DataLoss, "%v (see varve check)", err)
+	}
+	return status.Error(codes.Internal, err.Error())
+}

@@ -1,0 +1,218 @@
+package etcd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/revision"
+)
+
+// A lock is a queue of keys, as in the recipes of etcd's clients, so both can share one:
+//
+//  1. The call puts the key name/lease, bound to its lease.
+//  2. The key with the oldest create revision holds the lock. The others watch the one before them.
+//  3. A call that ends without the lock deletes its key, unless a later call has put it again.
+//
+// The node that the client has asked does all that, with the ordinary calls to the leader.
+const (
+	// lockLeaseSeconds is the lifetime of a lock that was asked for without a lease, as in etcd.
+	lockLeaseSeconds = 60
+	// lockCallsMax leaves room for the calls that unlock.
+	lockCallsMax = callsMax / 2
+	// lockNameBytesMax bounds what a waiting call holds: it has several copies of the name.
+	lockNameBytesMax = 4 << 10
+	// enqueueTries bounds the puts of a key while leaders fail.
+	enqueueTries = 3
+)
+
+var errLockLost = status.Error(codes.Unknown, "mutex: session is expired") // etcd's words
+
+// lockWaiter is one call of Lock.
+type lockWaiter struct {
+	*Server
+	queue revision.Span
+	key   []byte
+	put   int64 // the revision in which it has put the key
+	// mayHold says that an earlier call has put the key, and may have got the lock.
+	mayHold bool
+}
+
+// lock waits for a lock, and returns its key and the revision at which the caller had it.
+func (s *Server) lock(ctx context.Context, name []byte, lease int64) (key []byte, newest int64, err error) {
+	if len(name) > lockNameBytesMax {
+		return nil, 0, status.Errorf(codes.InvalidArgument, "the name of a lock has %d bytes, the limit is %d", len(name), lockNameBytesMax)
+	}
+	select {
+	case s.locks <- struct{}{}:
+		defer func() { <-s.locks }()
+	default:
+		return nil, 0, rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	if lease == 0 {
+		granted, err := leaseService{Server: s}.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: lockLeaseSeconds})
+		if err != nil {
+			return nil, 0, err
+		}
+		lease = granted.GetID()
+	}
+	prefix := fmt.Appendf(nil, "%s/", name)
+	w := &lockWaiter{Server: s, queue: revision.Span{Start: prefix, End: keyspace.PrefixEnd(prefix)}, key: fmt.Appendf(nil, "%s%x", prefix, lease)}
+	if err := s.uninterrupted(ctx, func(ctx context.Context) error { return w.enqueue(ctx, lease) }); err != nil {
+		return nil, 0, err
+	}
+	if newest, err = w.await(ctx); err != nil && !w.mayHold && !errors.Is(err, errLockLost) {
+		if err := s.uninterrupted(ctx, w.leave); err != nil {
+			s.options.Log.Warn("key of an abandoned etcd lock stays until its lease ends", "lease", lease, "err", err)
+		}
+	}
+	return w.key, newest, err
+}
+
+// uninterrupted runs a write whose outcome must be known, also if the client leaves. A stop of
+// the server ends it after a moment.
+func (s *Server) uninterrupted(ctx context.Context, write func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	go func() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.stopping:
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(drainMax / 2):
+			cancel()
+		}
+	}()
+	return write(ctx)
+}
+
+func (w *lockWaiter) enqueue(ctx context.Context, lease int64) error {
+	for try := 1; ; try++ {
+		response, err := kvService{Server: w.Server}.Put(ctx, &pb.PutRequest{Key: w.key, Lease: lease, PrevKv: true})
+		if try == enqueueTries || !errors.Is(toStatus(err), rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
+			w.put = response.GetHeader().GetRevision()
+			w.mayHold = response.GetPrevKv() != nil
+			return err
+		}
+	}
+}
+
+func (w *lockWaiter) leave(ctx context.Context) error {
+	_, err := kvService{Server: w.Server}.Txn(ctx, &pb.TxnRequest{
+		Compare: []*pb.Compare{{Key: w.key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: w.put}}},
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: w.key}}}},
+	})
+	return err
+}
+
+// await returns once the key is the first of the queue.
+func (w *lockWaiter) await(ctx context.Context) (newest int64, err error) {
+	ctx, end := context.WithCancelCause(ctx)
+	guarded := make(chan struct{})
+	go func() {
+		defer close(guarded)
+		end(w.guardWait(ctx))
+	}()
+	defer func() { end(nil); <-guarded }()
+	for err == nil {
+		var before []byte
+		if before, newest, err = w.predecessor(ctx); err != nil || before == nil {
+			break
+		}
+		w.mayHold = false
+		err = w.awaitDeletion(ctx, newest+1, before, w.key)
+	}
+	if ctx.Err() != nil {
+		return 0, context.Cause(ctx)
+	}
+	return newest, err
+}
+
+// guardWait returns once the wait has to end, with the reason.
+func (w *lockWaiter) guardWait(ctx context.Context) error {
+	begun, term := w.options.Now(), w.cluster.State().Term
+	tick := time.NewTicker(guardInterval)
+	defer tick.Stop()
+	for leaderless := 0; leaderless < leaderlessChecks; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-w.stopping:
+			return rpctypes.ErrGRPCStopped
+		case <-tick.C:
+		}
+		if err := w.admit(ctx, lockMethod, nil, begun); err != nil {
+			return err
+		}
+		switch state := w.cluster.State(); {
+		case state.Leader == 0:
+			leaderless++
+		case state.Term != term:
+			return rpctypes.ErrGRPCLeaderChanged
+		default:
+			leaderless = 0
+		}
+	}
+	return rpctypes.ErrGRPCNoLeader
+}
+
+// predecessor returns the key that is before the own one in the queue, or nil.
+func (w *lockWaiter) predecessor(ctx context.Context) (key []byte, newest int64, err error) {
+	err = w.read(ctx, false, func(v *revision.View) error {
+		newest = v.Revision()
+		own, found, err := v.Find(w.key)
+		if err != nil {
+			return err
+		}
+		if !found {
+			return errLockLost
+		}
+		var created int64
+		x := execution{view: v, canceled: ctx.Err}
+		return x.walk(w.queue, 0, func(e revision.Entry) error {
+			if e.Created < own.Created && e.Created > created {
+				key = bytes.Clone(e.Key)
+				created = e.Created
+			}
+			return nil
+		})
+	})
+	return key, newest, err
+}
+
+// awaitDeletion returns when one of the keys was deleted from a revision on, or may have been.
+func (w *lockWaiter) awaitDeletion(ctx context.Context, from int64, keys ...[]byte) error {
+	stream := w.store.NewStream()
+	defer stream.Close()
+	for id, key := range keys {
+		_, _, err := stream.Start(ctx, revision.Watch{ID: int64(id), Span: revision.Only(key), From: from, NoPuts: true})
+		if errors.Is(err, revision.ErrCompacted) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for deleted := false; !deleted; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-stream.Ready():
+		}
+		if _, err := stream.Deliver(ctx, func(*revision.Delivery) error { deleted = true; return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

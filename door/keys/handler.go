@@ -1,0 +1,264 @@
+package keys
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/record"
+)
+
+// Options tunes a Handler; the zero value works.
+type Options struct {
+	// Now is the clock; the default is time.Now.
+	Now func() time.Time
+	// Log takes failures that are not the client's; the default drops them.
+	Log *slog.Logger
+	// Registerer takes the metrics, if set.
+	Registerer prometheus.Registerer
+
+	// Memory is what all requests of the node share; nil bounds nothing.
+	Memory *memory.Budget
+
+	// WriteWait is how long the client of a write waits for the store. Then it is answered
+	// 503, and the write goes on. The default is as long as it takes.
+	WriteWait time.Duration
+	// ValueBytesMax bounds a value; the default is 16 MiB.
+	ValueBytesMax int
+	// BatchBytesMax bounds the body of a batch; the default is 64 MiB.
+	BatchBytesMax int
+	// BatchOperationsMax bounds the operations of a batch; the default is 10,000.
+	BatchOperationsMax int
+	// PageRowsMax bounds the rows of a page; the default is 1,000.
+	PageRowsMax int
+	// PageBytesMax ends a page after the row that reaches it; the default is 16 MiB.
+	PageBytesMax int
+
+	// Transactions and Policies are those of the store. Without them no keyspace is declared.
+	Transactions *txn.Store
+	Policies     *policy.Catalog
+	// Streams carries watches; it has to be set for them.
+	Streams *sse.Streams
+	// Engine has the keyspaces in memory; nil: there are none.
+	Engine Engine
+	// Get and Retire are as in record.Options.
+	Get    func(row []byte) ([]byte, error)
+	Retire func(b *kv.Batch, head []byte)
+	// Admit is asked once for each keyspace of a transaction, if set. It returns how long the
+	// client has to wait, or 0.
+	Admit func(ctx *fasthttp.RequestCtx, space string) (retryAfter time.Duration)
+	// MayRead reports whether the caller of a transaction may see stored values; nil: all may.
+	MayRead func(*fasthttp.RequestCtx) bool
+	// Large keeps large values; nil: there are none.
+	Large LargeValues
+	// OldNodes reports whether the cluster may have a node that takes every after for a key.
+	// Pages then have a next that it can read. It may be nil.
+	OldNodes func() bool
+}
+
+func (o Options) withDefaults() Options {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	for _, limit := range []struct {
+		value  *int
+		preset int
+	}{
+		{&o.ValueBytesMax, 16 << 20},
+		{&o.BatchBytesMax, 64 << 20},
+		{&o.BatchOperationsMax, 10_000},
+		{&o.PageRowsMax, 1000},
+		{&o.PageBytesMax, 16 << 20},
+	} {
+		if *limit.value <= 0 {
+			*limit.value = limit.preset
+		}
+	}
+	return o
+}
+
+// Handler serves the generic keyspaces of one store.
+type Handler struct {
+	records *record.Store
+	options Options
+	metrics *metrics
+	memory  *memory.Use
+}
+
+// New returns a Handler on store, which outlives it.
+func New(store kv.Store, options Options) *Handler {
+	options = options.withDefaults()
+	held := options.Memory.Use("keyspaces")
+	return &Handler{
+		records: record.New(store, record.Options{
+			Now: options.Now, Log: options.Log, Memory: held,
+			Transactions: options.Transactions, Policies: options.Policies, Get: options.Get, Retire: options.Retire,
+		}),
+		options: options,
+		metrics: newMetrics(options.Registerer),
+		memory:  held,
+	}
+}
+
+// Records returns what h serves, for other doors to the same keyspaces.
+func (h *Handler) Records() *record.Store { return h.records }
+
+// Close waits for writes that go on without their clients, as record.Store does. Without
+// WriteWait there are none of requests.
+func (h *Handler) Close() { h.records.Close() }
+
+// SweepDue removes expired records as record.Store does, and counts them.
+func (h *Handler) SweepDue(ctx context.Context, now time.Time, max int) (record.Swept, error) {
+	did, err := h.records.SweepDue(ctx, now, max)
+	h.metrics.swept.Add(float64(did.Removed))
+	return did, err
+}
+
+// Sweep removes expired records as record.Store does, and counts them.
+func (h *Handler) Sweep(ctx context.Context, now time.Time, max int) (record.Swept, error) {
+	did, err := h.records.Sweep(ctx, now, max)
+	h.metrics.swept.Add(float64(did.Removed))
+	return did, err
+}
+
+// Handle answers a request below /kv/v1/.
+func (h *Handler) Handle(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.route) }
+
+var (
+	listRule = strict.Parameters("prefix after limit values")
+	putRule  = strict.Parameters("ttl").WithConditions()
+)
+
+// Accepts returns what Handle understands of a request. The server refuses the rest.
+func Accepts(ctx *fasthttp.RequestCtx) strict.Rule {
+	hasKey := bytes.IndexByte(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte(pathPrefix)), '/') >= 0
+	switch {
+	case hasKey && ctx.IsPut():
+		return putRule
+	case hasKey:
+		return strict.Rule{}.WithConditions()
+	case ctx.IsGet() || ctx.IsHead():
+		return listRule
+	}
+	return strict.Rule{}
+}
+
+func (h *Handler) serve(ctx *fasthttp.RequestCtx, route func(*fasthttp.RequestCtx) error) {
+	start := h.options.Now()
+	if err := route(ctx); err != nil {
+		h.fail(ctx, err)
+	}
+	h.metrics.observe(ctx, h.options.Now().Sub(start))
+}
+
+func (h *Handler) route(ctx *fasthttp.RequestCtx) error {
+	t, err := parseTarget(ctx.URI().PathOriginal())
+	if err == nil {
+		err = h.findPolicy(&t)
+	}
+	if err != nil {
+		return err
+	}
+	method := string(ctx.Method())
+	if !t.hasKey {
+		switch method {
+		case fasthttp.MethodGet, fasthttp.MethodHead:
+			if err := h.tellPosition(ctx, t); err != nil {
+				return err
+			}
+			return h.list(ctx, t)
+		case fasthttp.MethodPost:
+			return h.batch(ctx, t)
+		}
+		return methodNotAllowed(ctx, "GET, HEAD, POST")
+	}
+	switch method {
+	case fasthttp.MethodGet, fasthttp.MethodHead:
+		return h.get(ctx, t)
+	case fasthttp.MethodPut:
+		return h.put(ctx, t)
+	case fasthttp.MethodDelete:
+		return h.delete(ctx, t)
+	}
+	return methodNotAllowed(ctx, "GET, HEAD, PUT, DELETE")
+}
+
+// writing returns the context of a write, which is to be ended.
+func (h *Handler) writing() (ctx context.Context, end context.CancelFunc) {
+	if h.options.WriteWait <= 0 {
+		return context.Background(), func() {}
+	}
+	return context.WithTimeout(context.Background(), h.options.WriteWait)
+}
+
+// readText returns a body of JSON, however an editor has saved it.
+func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
+	body, err := readBody(ctx, limit, held)
+	if err != nil || len(body) == 0 || body[0] == '{' && !bytes.HasPrefix(body, []byte("{\x00")) {
+		return body, err
+	}
+	text, err := new(intake.Opener).Open(bytes.NewReader(body))
+	if err != nil {
+		return nil, badRequest("the body cannot be read: %v", err)
+	}
+	defer text.Close()
+	if body, err = readCharged(text, limit, held); err != nil {
+		return nil, err
+	}
+	if len(body) > limit {
+		return nil, refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes", limit)
+	}
+	return body, nil
+}
+
+// readBody returns the request's body, up to limit bytes, whether or not the
+// server streams bodies.
+func readBody(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
+	if encoding := ctx.Request.Header.ContentEncoding(); len(encoding) > 0 && !bytes.EqualFold(encoding, []byte("identity")) {
+		return nil, refuse(fasthttp.StatusUnsupportedMediaType, "bad_data", "content encoding %q is not supported: send the bytes as they are", encoding)
+	}
+	tooLarge := refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes", limit)
+	if ctx.Request.Header.ContentLength() > limit {
+		return nil, tooLarge
+	}
+	stream := ctx.RequestBodyStream()
+	if stream == nil {
+		if body := ctx.Request.Body(); len(body) <= limit {
+			return body, nil
+		}
+		return nil, tooLarge
+	}
+	body, err := readCharged(stream, limit, held)
+	if err != nil {
+		return nil, err
+	}
+	if len(body) > limit {
+		return nil, tooLarge
+	}
+	// The stream just ends when the client leaves: half a value must not replace a whole one.
+	if announced := ctx.Request.Header.ContentLength(); len(body) < announced {
+		return nil, badRequest("the body ends after %d of %d bytes", len(body), announced)
+	}
+	return body, nil
+}
+
+// answer sends a JSON body.
+func answer(ctx *fasthttp.RequestCtx, status int, body []byte) {
+	ctx.SetStatusCode(status)
+	ctx.SetContentType("application/json")
+	ctx.Response.SetBodyRaw(body)
+}

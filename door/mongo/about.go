@@ -1,0 +1,135 @@
+package mongo
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+	"strconv"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// The server speaks the commands of MongoDB 7.0.
+const (
+	versionMajor   = 7
+	featureVersion = "7.0"
+	version        = featureVersion + ".0"
+	wireVersion    = 21
+	sessionMinutes = 30
+)
+
+func (r *request) acknowledge(context.Context) error { return nil }
+
+// hello has no topologyVersion, so drivers poll. It offers no compression.
+func (r *request) hello(ctx context.Context) error {
+	if r.server.clustered() {
+		if err := r.awaitLeader(ctx); err != nil {
+			return err
+		}
+	}
+	role := "ismaster"
+	if r.where == "hello" {
+		role = "isWritablePrimary"
+	}
+	r.reply(role, true, "helloOk", when(r.flag("helloOk"), true), "msg", when(r.server.clustered(), "isdbgrid"),
+		"maxBsonObjectSize", value.DocumentBytesMax, "maxMessageSizeBytes", messageBytesMax, "maxWriteBatchSize", statementsMax,
+		"localTime", r.server.options.Now(), "logicalSessionTimeoutMinutes", sessionMinutes, "connectionId", r.connection.id,
+		"minWireVersion", 0, "maxWireVersion", wireVersion, "readOnly", false,
+		"saslSupportedMechs", when(r.has("saslSupportedMechs"), r.connection.mechanisms()))
+	// After a failure the driver begins again with saslStart, and gets the error there.
+	if login := r.nested("speculativeAuthenticate"); login.has("saslStart") {
+		if fields, err := r.connection.beginLogin(&login); err == nil {
+			r.reply("speculativeAuthenticate", object(fields...))
+		}
+	}
+	return r.err
+}
+
+func (r *request) buildInfo(context.Context) error {
+	r.reply("version", version, "versionArray", array(versionMajor, 0, 0, 0), "gitVersion", "", "modules", []string{},
+		"bits", strconv.IntSize, "debug", false, "maxBsonObjectSize", value.DocumentBytesMax,
+		"varve", when(r.user.Rights != 0, object("version", r.server.options.Version)))
+	return nil
+}
+
+func (r *request) whatsMyURI(context.Context) error {
+	r.reply("you", r.connection.client)
+	return nil
+}
+
+func (s *Server) sortedCommands() (list []*command) {
+	for name, c := range s.commands {
+		if name == c.name {
+			list = append(list, c)
+		}
+	}
+	slices.SortFunc(list, func(a, b *command) int { return cmp.Compare(a.name, b.name) })
+	return list
+}
+
+func (r *request) listCommands(context.Context) error {
+	var fields []any
+	for _, c := range r.server.sortedCommands() {
+		fields = append(fields, c.name, object("help", "", "requiresAuth", c.traits&guest == 0, "adminOnly", c.traits&adminOnly != 0))
+	}
+	r.reply("commands", object(fields...))
+	return nil
+}
+
+func (r *request) getParameter(context.Context) error {
+	parameters := object("featureCompatibilityVersion", object("version", featureVersion),
+		"authenticationMechanisms", r.connection.mechanisms(), "cursorTimeoutMillis", r.server.options.CursorTimeout.Milliseconds())
+	selector, found := r.get(r.where), false
+	all := value.Text(selector) == "*" || selector.Type == value.TypeDocument && value.Truthy(value.Get(selector.Data, "allParameters"))
+	for name, v := range value.Fields(parameters) {
+		if all || r.has(name) {
+			r.reply(name, v)
+			found = true
+		}
+	}
+	if !found {
+		return errorf(value.InvalidOptions, "no option found to get")
+	}
+	return nil
+}
+
+// getLog has only the warnings that shells show at their start. The log goes to the standard error.
+func (r *request) getLog(context.Context) error {
+	switch name := r.text(r.where); name {
+	case "*":
+		r.reply("names", []string{"startupWarnings"})
+	case "startupWarnings":
+		r.reply("totalLinesWritten", 0, "log", []string{})
+	default:
+		r.fail(unsupported("the log " + strconv.Quote(name)))
+	}
+	return r.err
+}
+
+func (r *request) hostInfo(context.Context) error {
+	r.reply("system", object("currentTime", r.server.options.Now(), "hostname", r.server.options.Host,
+		"cpuAddrSize", strconv.IntSize, "numCores", runtime.NumCPU(), "cpuArch", runtime.GOARCH),
+		"os", object("type", runtime.GOOS), "extra", object())
+	return nil
+}
+
+func (r *request) serverStatus(context.Context) error {
+	s, now := r.server, r.server.options.Now()
+	var others int64
+	for _, c := range s.sortedCommands() {
+		if !listed("insert find update delete getMore", c.name) {
+			others += c.counts.calls.Load()
+		}
+	}
+	calls := func(name string) int64 { return s.commands[name].counts.calls.Load() }
+	up, connected := now.Sub(s.started), int(s.clients.Load())
+	r.reply("host", s.options.Host, "version", version, "process", "varve", "localTime", now,
+		"uptime", up.Seconds(), "uptimeMillis", up.Milliseconds(), "uptimeEstimate", int64(up.Seconds()),
+		"connections", object("current", connected, "available", s.options.ClientsMax-connected, "totalCreated", s.lastConnection.Load()),
+		"opcounters", object("insert", calls("insert"), "query", calls("find"), "update", calls("update"),
+			"delete", calls("delete"), "getmore", calls("getMore"), "command", others),
+		"storageEngine", object("name", "varve", "persistent", true),
+		"metrics", object("cursor", object("open", object("total", s.cursors.count()))))
+	return nil
+}

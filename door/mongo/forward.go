@@ -1,0 +1,186 @@
+package mongo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door/mongo/wire"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// A node checks the logins of its own clients, and has the leader run their commands. So a
+// client's connection outlives a change of the leader. For each client there is a connection to
+// the leader. It begins with the BSON document {user, rights, client}; then messages and replies
+// follow unchanged.
+
+// Protocol names the connections on which nodes forward commands. The leader gives them to
+// ServeForwarded.
+const Protocol = "varve-mongo"
+
+// upstream is a client's connection to the leader.
+type upstream struct {
+	net.Conn
+	user User
+	view <-chan struct{} // Changed of the view by which it was opened
+}
+
+// ServeForwarded answers what another node forwards for one client. It trusts that node.
+func (s *Server) ServeForwarded(ctx context.Context, conn net.Conn) {
+	timeout := time.AfterFunc(pieceTimeMax, func() { _ = conn.Close() })
+	greeting, err := readSmall(conn)
+	if !timeout.Stop() || err != nil || value.Validate(greeting) != nil {
+		_ = conn.Close()
+		return
+	}
+	a := arguments{doc: greeting}
+	user := User{Name: a.text("user"), Rights: Rights(a.count("rights"))}
+	c := newConnection(s, conn)
+	c.forwarded, c.client, c.login = true, a.text("client"), func() (User, error) { return user, a.err }
+	s.serve(ctx, c)
+}
+
+// runAtLeader runs a command here or at another node. While the leader changes, it repeats a
+// command that has written nothing, or that cannot be applied twice.
+func (r *request) runAtLeader(ctx context.Context) error {
+	repeatable := r.command.traits&writes == 0 && r.command.name != "getMore" || r.has("txnNumber")
+	var open error // of an attempt that may be applied
+	err := r.untilLeader(ctx, func(v lead.View) (again bool, err error) {
+		r.beginReply(r.out[:0])
+		if err = r.attempt(ctx, v); err == nil {
+			return false, nil
+		}
+		switch classify(err, r.applied).Code {
+		case notPrimary, shutdownInProgress:
+			return !r.connection.forwarded, err
+		case leaderChanged:
+			open = err
+			return repeatable && !r.connection.forwarded, err
+		}
+		return false, err
+	})
+	if err != nil && open != nil && r.command.traits&writes != 0 {
+		return open // a later failure does not undo that attempt
+	}
+	return err
+}
+
+// untilLeader repeats try while it asks for it, for as long as a client waits for a leader.
+func (r *request) untilLeader(ctx context.Context, try func(lead.View) (again bool, err error)) error {
+	wait := r.server.options.LeaderWait
+	limited := r.timeLimit > 0 && r.timeLimit < wait && r.command.name != "getMore"
+	if limited {
+		wait = r.timeLimit
+	}
+	unfinished := false
+	err := lead.Do(ctx, r.server.options.Cluster, wait, func(v lead.View) (again bool, err error) {
+		unfinished, err = try(v)
+		return unfinished, err
+	})
+	if unfinished && limited && ctx.Err() == nil {
+		return errTimeLimit
+	}
+	return err
+}
+
+// awaitLeader lets the handshake fail on a node that is cut off, so that drivers choose another.
+func (r *request) awaitLeader(ctx context.Context) error {
+	return r.untilLeader(ctx, func(v lead.View) (again bool, err error) { return v.Err != nil, noLeader(v.Err) })
+}
+
+// noLeader marks the cause for which a command did not run.
+func noLeader(cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return leaderError{cause}
+}
+
+// leaderError is a kv.ErrNotLeader with the text of its cause.
+type leaderError struct{ cause error }
+
+func (e leaderError) Error() string { return e.cause.Error() }
+func (e leaderError) Unwrap() error { return kv.ErrNotLeader }
+
+func (r *request) attempt(ctx context.Context, v lead.View) error {
+	if v.Err != nil {
+		return noLeader(v.Err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer v.OnLoss(cancel)()
+	if v.Here {
+		return r.execute(ctx)
+	}
+	if r.connection.forwarded {
+		return kv.ErrNotLeader
+	}
+	err := r.connection.reachLeader(ctx, v, r.user)
+	if errors.Is(err, lead.ErrNoDoor) {
+		err = fmt.Errorf("%w (mongo.listen has to be set on all nodes)", err)
+	}
+	if err != nil {
+		return noLeader(err)
+	}
+	return r.forward(ctx)
+}
+
+// reachLeader keeps the connection to the leader while the view and the user's rights last.
+func (c *connection) reachLeader(ctx context.Context, v lead.View, user User) error {
+	if u := c.upstream; u != nil && u.view == v.Changed && u.user == user {
+		return nil
+	}
+	c.leaveLeader()
+	conn, err := lead.Dial(ctx, c.server.options.Cluster, v, Protocol)
+	if err != nil {
+		return err
+	}
+	c.upstream = &upstream{conn, user, v.Changed}
+	if _, err = conn.Write(object("user", user.Name, "rights", int(user.Rights), "client", c.client)); err != nil {
+		c.leaveLeader()
+	}
+	return err
+}
+
+func (c *connection) leaveLeader() {
+	if u := c.upstream; u != nil {
+		_, c.upstream = u.Close(), nil
+	}
+}
+
+// forward sends the message to the leader, and reads the reply or its start.
+func (r *request) forward(ctx context.Context) error {
+	c, leader := r.connection, r.connection.upstream.Conn
+	stop := context.AfterFunc(ctx, func() { _ = leader.Close() })
+	_, err := leader.Write(r.message)
+	var reply []byte
+	length := 0
+	if err == nil && !r.NoReply {
+		reply, length, err = readStart(leader, r.out[:0], messageBytesMax)
+	}
+	if !stop() || err != nil {
+		c.leaveLeader()
+		if len(reply) < length {
+			err = cmp.Or(err, ctx.Err())
+		}
+	}
+	if err != nil && r.command.traits&writes == 0 {
+		return errorf(leaderChanged, "the leader is lost: %v", err)
+	} else if err != nil {
+		return fmt.Errorf("the leader is lost: %w: %w", err, kv.ErrUnconfirmed)
+	}
+	if body := wire.ReplyBody(reply); len(reply) == length {
+		switch code, _ := value.Get(body, "code").Int32OK(); code {
+		case notPrimary, shutdownInProgress, leaderChanged:
+			c.leaveLeader()
+			return errorf(code, "%s", value.Text(value.Get(body, "errmsg")))
+		}
+	}
+	r.out, r.unread, r.relayed = reply, length-len(reply), true
+	return nil
+}

@@ -1,0 +1,158 @@
+package redis
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/internal/resp"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/glob"
+	"github.com/varve-db/varve/model/space"
+)
+
+// eventsParameter is also the name under which its value is stored.
+const eventsParameter = "notify-keyspace-events"
+
+// settings are what CONFIG SET changes for the whole server.
+type settings struct {
+	slowMicroseconds   int64
+	slowEntriesMax     int64
+	scriptMilliseconds int64
+	events             string
+}
+
+func (s *Server) loadSettings() {
+	s.settings = settings{
+		slowMicroseconds:   cmp.Or(s.options.SlowerThan, 10*time.Millisecond).Microseconds(),
+		slowEntriesMax:     128,
+		scriptMilliseconds: cmp.Or(s.options.ScriptTime, 5*time.Second).Milliseconds(),
+		events:             string(s.set.DB(space.Internal).Meta()[eventsParameter]),
+	}
+}
+
+// parameter is one name of CONFIG. Without set it accepts only the value that it has.
+type parameter struct {
+	name  string
+	value any
+	set   func(text string) (problem string)
+}
+
+// parameters describes draft and policy; the set functions change those.
+func (s *Server) parameters(draft *settings, policy *space.Policy) []parameter {
+	logged := policy.Durability != space.None
+	return []parameter{
+		{"appendonly", []string{"no", "yes"}[oneIf(logged)], nil},
+		{"appendfsync", strings.Replace(policy.Durability.String(), "none", "no", 1), func(text string) string {
+			durability, err := space.ParseDurability(strings.ToLower(text))
+			if policy.Durability = durability; err != nil {
+				return "argument(s) must be one of the following: everysec, always"
+			}
+			return ""
+		}},
+		{"maxmemory", policy.MaxMemory, func(text string) string { return parseBytes(&policy.MaxMemory, text) }},
+		{"maxmemory-policy", policy.Eviction, func(text string) string { policy.Eviction = strings.ToLower(text); return "" }},
+		{eventsParameter, strings.Replace(draft.events, eventsOfA, "A", 1), func(text string) string {
+			events, ok := parseEvents(text)
+			if draft.events = events; !ok {
+				return "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+			}
+			return ""
+		}},
+		integerParameter("slowlog-log-slower-than", &draft.slowMicroseconds, -1, math.MaxInt64),
+		integerParameter("slowlog-max-len", &draft.slowEntriesMax, 0, 10_000),
+		integerParameter("busy-reply-threshold", &draft.scriptMilliseconds, 0, time.Hour.Milliseconds()),
+		integerParameter("lua-time-limit", &draft.scriptMilliseconds, 0, time.Hour.Milliseconds()),
+		{"client-query-buffer-limit", inputBytesMax, nil},
+		{"cluster-enabled", "no", nil},
+		{"databases", len(s.databases), nil},
+		{"maxclients", s.options.ClientsMax, nil},
+		{"port", s.options.Port, nil},
+		{"proto-max-bulk-len", resp.ArgumentBytesMax, nil},
+		{"save", "", nil},
+		{"timeout", 0, nil},
+	}
+}
+
+func integerParameter(name string, value *int64, low, high int64) parameter {
+	return parameter{name, *value, func(text string) string {
+		n, ok := memory.ParseInt([]byte(text))
+		if *value = n; !ok {
+			return "argument couldn't be parsed into an integer"
+		} else if n < low || n > high {
+			return fmt.Sprintf("argument must be between %d and %d inclusive", low, high)
+		}
+		return ""
+	}}
+}
+
+var byteUnits = map[string]int64{"": 1, "b": 1, "k": 1e3, "kb": 1 << 10, "m": 1e6, "mb": 1 << 20, "g": 1e9, "gb": 1 << 30}
+
+func parseBytes(value *int64, text string) (problem string) {
+	suffix := strings.TrimLeft(text, "0123456789")
+	unit := byteUnits[strings.ToLower(suffix)]
+	n, err := strconv.ParseInt(strings.TrimSuffix(text, suffix), 10, 64)
+	if err != nil || unit == 0 || n > math.MaxInt64/unit {
+		return "argument must be a memory value"
+	}
+	*value = n * unit
+	return ""
+}
+
+func (c *session) configGet(args [][]byte) {
+	var found pairs
+	var work glob.Work
+	policy := c.server.set.Policy(c.database)
+	patterns := make([][]byte, len(args[2:]))
+	for i, arg := range args[2:] {
+		patterns[i] = bytes.ToLower(arg)
+	}
+	for _, p := range c.server.parameters(&c.server.settings, &policy) {
+		name := []byte(p.name)
+		if slices.ContainsFunc(patterns, func(pattern []byte) bool { return work.Match(pattern, name) }) {
+			found = append(found, p.name, fmt.Sprint(p.value))
+		}
+	}
+	c.sendMatches(&work, found)
+}
+
+func (c *session) configSet(args [][]byte) {
+	c.okUnless(c.server.configure(c.database, texts(args[2:])))
+}
+
+// configure applies all changes or none.
+func (s *Server) configure(database int, changes []string) (problem string) {
+	if len(changes)%2 != 0 {
+		return syntaxError
+	}
+	draft, policy := s.settings, s.set.Policy(database)
+	parameters := s.parameters(&draft, &policy)
+	for change := range slices.Chunk(changes, 2) {
+		switch i := slices.IndexFunc(parameters, func(p parameter) bool { return strings.EqualFold(p.name, change[0]) }); {
+		case i < 0:
+			return fmt.Sprintf("ERR Unknown option or number of arguments for CONFIG SET - '%.128s'", change[0])
+		case parameters[i].set != nil:
+			problem = parameters[i].set(change[1])
+		case change[1] != fmt.Sprint(parameters[i].value):
+			problem = "can't set immutable config"
+		}
+		if problem != "" {
+			return fmt.Sprintf("ERR CONFIG SET failed (possibly related to argument '%s') - %s", change[0], problem)
+		}
+	}
+	if err := s.set.SetPolicy(database, policy); err != nil {
+		return "ERR CONFIG SET failed - " + err.Error()
+	}
+	// Applications set the events once, when they start; they must outlast a failover.
+	if draft.events != s.settings.events {
+		s.set.DB(space.Internal).SetMeta(eventsParameter, append([]byte(nil), draft.events...))
+	}
+	s.settings = draft
+	s.installHooks()
+	return ""
+}

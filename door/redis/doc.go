@@ -1,0 +1,21 @@
+// Package redis serves keyspaces to Redis clients: connections, transactions,
+// blocking, channels, client tracking, scripts and the server's own commands.
+//
+// Above: server/keyspaces, which accepts connections. Below: model/space for the lock
+// and the log, model/memory for data commands, door/redis/script.
+//
+// A request takes these steps:
+//
+//  1. The connection's goroutine (connection.go) reads what has arrived. For a
+//     busy connection an event loop does (loop_linux.go).
+//  2. Under the lock, session.process parses and runs the requests (dispatch.go).
+//     Replies collect in the session, as do messages from other sessions.
+//  3. Unlocking yields a ticket. No byte is sent before the log calls it safe.
+//  4. All replies leave in one write.
+//
+// Concurrency: all methods of Server may run together. Locks are taken in the
+// order Server.mu, the Set's lock, link.mu, eventLoop.mu. Server.lock takes the
+// first two, which guard the server and every session except its link. Command
+// handlers and hooks always run under it.
+// Read server.go first, then dispatch.go and commands.go.
+package redis

@@ -1,0 +1,82 @@
+package redis
+
+import (
+	flags "flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/model/memory"
+)
+
+var rewrite = flags.Bool("rewrite", false, "write the generated part of docs/REDIS.md")
+
+func TestCommandsAreDocumented(t *testing.T) {
+	const path, mark = "../../docs/REDIS.md", "<!-- The rest is generated: go test ./door/redis -run Documented -rewrite -->\n"
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	written, generated, _ := strings.Cut(string(page), mark)
+	if want := commandReference(newCommandTable()); *rewrite {
+		if err := os.WriteFile(path, []byte(written+mark+want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if generated != want {
+		t.Error("docs/REDIS.md is out of date: go test ./door/redis -run Documented -rewrite")
+	}
+	for i, name := range strings.Split(start(t, Options{}).dial().Do("CONFIG", "GET", "*"), `"`) {
+		if i%4 == 1 && !strings.Contains(written, "`"+name+"`") {
+			t.Errorf("docs/REDIS.md does not name the parameter %s", name)
+		}
+	}
+}
+
+func TestListsAgreeWithTheTable(t *testing.T) {
+	f := start(t, Options{})
+	for _, name := range slices.AppendSeq(slices.Clone(blindWrites), maps.Keys(deviations)) {
+		if f.commands.byName[name] == nil {
+			t.Errorf("%s is no command", name)
+		}
+	}
+	c := f.dial()
+	for _, r := range refused {
+		for _, name := range r.names {
+			c.Expect(r.reason, strings.Split(name, "|")...)
+		}
+	}
+}
+
+func commandReference(table *commandTable) string {
+	list := func(names ...string) string { return "`" + spelled(strings.Join(names, "`, `")) + "`" }
+	groups, differing := map[string][]string{}, map[string][]string{}
+	var admin []string
+	for _, cmd := range table.sorted {
+		if (cmd.children == nil || cmd.handle != nil) && !strings.HasSuffix(cmd.Name, "|help") {
+			groups[cmd.Group] = append(groups[cmd.Group], cmd.Name)
+		}
+		if differing[cmd.Deviation] = append(differing[cmd.Deviation], cmd.Name); cmd.has(needsAdmin) {
+			admin = append(admin, cmd.Name)
+		}
+	}
+	text := "\n## Commands\n\n| Group | Commands |\n|---|---|\n"
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		text += fmt.Sprintf("| %s | %s |\n", group, list(groups[group]...))
+	}
+	text += "\nThese need the scope `admin`: " + list(admin...) + ".\n"
+	text += "\nThese data commands need `write` without `read`, except for `SET … GET` and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
+	text += "\n## Deviations from Redis 7.0\n\n- " + strings.Join(memory.Deviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
+	for _, cmd := range table.sorted {
+		if names := differing[cmd.Deviation]; cmd.Deviation != "" && names[0] == cmd.Name {
+			text += fmt.Sprintf("| %s | %s |\n", list(names...), cmd.Deviation)
+		}
+	}
+	text += "\n## Refused commands\n\nCommands of later Redis versions and of modules get `ERR unknown command` with their name.\n\n| Commands | The error says |\n|---|---|\n"
+	for _, r := range refused {
+		text += fmt.Sprintf("| %s | %s |\n", list(r.names...), r.reason)
+	}
+	return text
+}

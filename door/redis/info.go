@@ -1,0 +1,151 @@
+package redis
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/door/redis/script"
+	"github.com/varve-db/varve/model/space"
+)
+
+func (c *session) info(args [][]byte) {
+	asked := func(name string) bool {
+		return slices.ContainsFunc(args[1:], func(arg []byte) bool { return is(arg, name) })
+	}
+	var sections []string
+	for _, section := range []struct {
+		name   string
+		fields func() pairs
+	}{
+		{"Server", c.server.infoServer}, {"Clients", c.server.infoClients}, {"Memory", c.infoMemory},
+		{"Persistence", c.infoPersistence}, {"Stats", c.server.infoStats},
+		{"Replication", func() pairs { return pairs{"role", "master", "connected_slaves", 0} }},
+		{"Commandstats", c.server.infoCommands},
+		{"Cluster", func() pairs { return pairs{"cluster_enabled", 0} }},
+		{"Keyspace", c.server.infoKeyspace},
+	} {
+		byDefault := section.name != "Commandstats" && (len(args) == 1 || asked("default"))
+		if byDefault || asked(section.name) || asked("all") || asked("everything") {
+			text := []byte("# " + section.name + "\r\n")
+			for field := range slices.Chunk(section.fields(), 2) {
+				text = fmt.Appendf(text, "%v:%v\r\n", field[0], field[1])
+			}
+			sections = append(sections, string(text))
+		}
+	}
+	c.reply.Verbatim("txt", strings.Join(sections, "\r\n"))
+}
+
+func (s *Server) infoServer() pairs {
+	return pairs{
+		"redis_version", script.RedisVersion, "varve_version", s.options.Version, "redis_mode", "standalone",
+		"os", runtime.GOOS, "arch_bits", strconv.IntSize, "process_id", os.Getpid(),
+		"run_id", fmt.Sprintf("%x", sha1.Sum([]byte(s.started.String()))), "tcp_port", s.options.Port,
+		"server_time_usec", s.options.Now().UnixMicro(),
+		"uptime_in_seconds", int64(s.uptime() / time.Second), "uptime_in_days", int64(s.uptime() / (24 * time.Hour)),
+	}
+}
+
+func (s *Server) infoClients() pairs {
+	return pairs{
+		"connected_clients", len(s.clients.byID), "maxclients", s.options.ClientsMax,
+		"blocked_clients", s.clients.blocked, "tracking_clients", len(s.tracking.sessions),
+	}
+}
+
+func (c *session) infoMemory() pairs {
+	s := c.server
+	used, policy := s.totals().UsedBytes, s.set.Policy(c.database)
+	return pairs{
+		"used_memory", used, "used_memory_human", humanBytes(used),
+		"used_memory_peak", s.counters.peakBytes, "used_memory_peak_human", humanBytes(s.counters.peakBytes),
+		"number_of_cached_scripts", s.scripts.cache.Len(),
+		"number_of_functions", len(s.scripts.functions), "number_of_libraries", len(s.scripts.libraries),
+		"maxmemory", policy.MaxMemory, "maxmemory_human", humanBytes(policy.MaxMemory), "maxmemory_policy", policy.Eviction,
+	}
+}
+
+func humanBytes(n int64) string {
+	if n < 1024 {
+		return fmt.Sprintf("%dB", n)
+	}
+	size, units := float64(n)/1024, "KMGTPE"
+	for size >= 1024 {
+		size, units = size/1024, units[1:]
+	}
+	return fmt.Sprintf("%.2f%c", size, units[0])
+}
+
+// infoPersistence never says "loading": clients would wait, although keys are served meanwhile.
+func (c *session) infoPersistence() pairs {
+	set, status := c.server.set, "ok"
+	if set.Writable(c.database) != nil {
+		status = "err"
+	}
+	p := set.Persistence()
+	return pairs{
+		"loading", 0, "async_loading", oneIf(p.Loading), "rdb_bgsave_in_progress", 0, "rdb_last_save_time", p.LastSave.Unix(),
+		"rdb_last_bgsave_status", status, "aof_enabled", oneIf(set.Policy(c.database).Durability != space.None),
+		"aof_rewrite_in_progress", 0, "aof_last_write_status", status, "aof_current_size", p.LogBytes,
+	}
+}
+
+func (s *Server) infoStats() pairs {
+	total := s.totals()
+	var calls, failures int64
+	for _, cmd := range s.commands.withUnknown() {
+		counts := cmd.sinceReset()
+		calls, failures = calls+counts.calls, failures+counts.failed+counts.rejected
+	}
+	return pairs{
+		"total_connections_received", s.counters.connections, "total_commands_processed", calls,
+		"rejected_connections", s.counters.disconnects[reasonClients],
+		"expired_keys", total.Expired, "evicted_keys", total.Evicted, "keyspace_hits", total.Hits, "keyspace_misses", total.Misses,
+		"pubsub_channels", len(s.channels.subscribers[plainChannel]), "pubsub_patterns", len(s.channels.subscribers[patternChannel]),
+		"pubsubshard_channels", len(s.channels.subscribers[shardChannel]),
+		"tracking_total_keys", len(s.tracking.readers), "total_error_replies", failures,
+	}
+}
+
+func (s *Server) infoCommands() (fields pairs) {
+	for _, cmd := range s.commands.sorted {
+		if n := cmd.sinceReset(); n != (commandCounts{}) {
+			fields = append(fields, "cmdstat_"+cmd.Name, fmt.Sprintf("calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d",
+				n.calls, n.duration.Microseconds(), n.duration.Seconds()*1e6/float64(max(n.calls, 1)), n.rejected, n.failed))
+		}
+	}
+	return fields
+}
+
+func (s *Server) infoKeyspace() (fields pairs) {
+	for n := range s.databases {
+		if stats := s.set.DB(n).Stats(); stats.Keys > 0 {
+			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring))
+		}
+	}
+	return fields
+}
+
+func (t *commandTable) withUnknown() []*command { return append(slices.Clip(t.sorted), t.unknown) }
+
+func (cmd *command) sinceReset() commandCounts {
+	now, then := cmd.counts, cmd.atReset
+	return commandCounts{now.calls - then.calls, now.failed - then.failed, now.rejected - then.rejected, now.duration - then.duration}
+}
+
+func (c *session) configResetStatistics([][]byte) {
+	for _, cmd := range c.server.commands.withUnknown() {
+		cmd.atReset = cmd.counts
+	}
+	for n := range c.server.databases {
+		c.server.set.DB(n).ResetStats()
+	}
+	c.server.counters.peakBytes = 0
+	c.reply.OK()
+}

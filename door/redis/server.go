@@ -1,0 +1,220 @@
+package redis
+
+import (
+	"cmp"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/model/hot"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/space"
+)
+
+// Options tune a Server. The zero value works.
+type Options struct {
+	// Authenticate checks credentials. It gets an empty user and password for each
+	// new connection: if it accepts those, no AUTH is needed. Nil allows everything.
+	Authenticate func(user, password string, remote net.Addr) (Rights, bool)
+	// ClientsMax bounds the connections; the default is 10,000.
+	ClientsMax int
+	// SlowerThan is the duration from which a command is slow; the default is 10 ms.
+	SlowerThan time.Duration
+	// ScriptTime is how long a script runs before others get -BUSY; the default is 5 s.
+	ScriptTime time.Duration
+	// Rates returns the limits of a database. It is called under the lock, at most ten times a
+	// second for each. Nil limits nothing.
+	Rates func(database int) hot.Rates
+	// Memory is charged for large requests and replies, and for scripts. Nil bounds only each one.
+	Memory *budget.Use
+	// Version and Port appear in INFO.
+	Version string
+	Port    int
+	// Now is the wall clock. Durations and timeouts use the monotonic one.
+	Now        func() time.Time
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Server answers the clients of one space.Set.
+type Server struct {
+	set      *space.Set
+	options  Options
+	started  time.Time
+	commands *commandTable
+	loops    eventLoops
+	closed   chan struct{}
+	serving  sync.WaitGroup
+
+	// mu stands before the Set's lock. A slow script keeps that one and yields
+	// this one, so that other clients can be told -BUSY.
+	mu        sync.Mutex
+	clients   clients
+	current   *session   // whose command runs
+	receivers []*session // were given output in this hold of the lock
+	databases []database
+	ready     []databaseKey // may unblock a client
+	channels  channels
+	tracking  trackingTable
+	scripts   scripting
+	settings  settings
+	slow      slowLog
+	counters  counters
+	prefetch  prefetcher
+}
+
+// database lists who waits for changes to a database's keys, and has its limits.
+type database struct {
+	watchers, blocked sessionsByName
+	ready             map[string]chan struct{} // for callers of Ready
+
+	limiter   hot.Limiter
+	rates     hot.Rates
+	ratesRead int64 // Unix milliseconds
+}
+
+type databaseKey struct {
+	database int
+	key      string
+}
+
+// New returns a Server and installs its hooks in the databases of set.
+func New(set *space.Set, options Options) *Server {
+	options.Logger = cmp.Or(options.Logger, slog.New(slog.DiscardHandler))
+	options.ClientsMax = cmp.Or(options.ClientsMax, 10_000)
+	if options.Now == nil {
+		options.Now = time.Now
+	}
+	if options.Authenticate == nil {
+		options.Authenticate = func(string, string, net.Addr) (Rights, bool) { return Rights{true, true, true}, true }
+	}
+	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
+	s.clients.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
+	s.clients.byID = map[int64]*session{}
+	s.databases = make([]database, set.Databases())
+	s.lock()
+	s.loadSettings()
+	s.scripts.open(s)
+	s.installHooks()
+	set.AfterExpiry(func() {
+		s.serveBlocked()
+		s.wakeReceivers()
+	})
+	s.unlock()
+	if options.Registerer != nil {
+		options.Registerer.MustRegister(collector{s})
+	}
+	return s
+}
+
+// Close ends all connections and waits for them.
+func (s *Server) Close() {
+	s.lockSoon()
+	first := !s.isClosed()
+	if first {
+		close(s.closed)
+	}
+	for _, c := range s.clients.byID {
+		c.disconnect()
+	}
+	s.clients.unpause()
+	s.unlock()
+	s.serving.Wait()
+	s.loops.stop()
+	s.clients.memory.account.Close()
+	if first && s.options.Registerer != nil {
+		s.options.Registerer.Unregister(collector{s})
+	}
+}
+
+func (s *Server) isClosed() bool {
+	select {
+	case <-s.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+// lock gives the caller the server and its sessions, and the Set too unless
+// scripts.busy is true: the paused script then holds the Set.
+func (s *Server) lock() {
+	if s.mu.Lock(); !s.scripts.busy {
+		s.set.Lock()
+	}
+}
+
+// lockSoon is lock for a stop, a new term or new users. A script yields to it even if clients
+// have set a long busy-reply-threshold.
+func (s *Server) lockSoon() {
+	s.scripts.urgent.Add(1)
+	defer s.scripts.urgent.Add(-1)
+	s.lock()
+}
+
+func (s *Server) unlock() (ticket space.Ticket) {
+	if !s.scripts.busy {
+		s.wakeReceivers()
+		ticket = s.set.Unlock()
+	}
+	s.mu.Unlock()
+	return ticket
+}
+
+// wakeReceivers lets sessions send what this hold gave them, once its writes are safe.
+func (s *Server) wakeReceivers() {
+	if len(s.receivers) == 0 {
+		return
+	}
+	ticket := s.set.Ticket()
+	for _, c := range s.receivers {
+		c.out.ticket, c.out.received = c.out.ticket.Join(ticket), false
+		c.link.wake()
+	}
+	clear(s.receivers)
+	s.receivers = s.receivers[:0]
+}
+
+func (s *Server) uptime() time.Duration { return time.Since(s.started) }
+
+func (s *Server) installHooks() {
+	for n := range s.databases {
+		db := s.set.DB(n)
+		hooks := memory.Hooks{
+			Changed: func(key []byte) {
+				for _, c := range s.databases[n].watchers[string(key)] {
+					c.transaction.conflict = true
+				}
+				s.invalidate(key)
+			},
+			Flushed: func() { s.keysReplaced(n, db) },
+			Ready:   func(key []byte) { s.keyReady(n, key) },
+		}
+		if s.settings.events != "" {
+			hooks.Notify = func(class byte, event string, key []byte) { s.notify(n, class, event, key) }
+		}
+		db.SetHooks(hooks)
+	}
+}
+
+// keysReplaced reports that all keys of db leave or enter database n.
+func (s *Server) keysReplaced(n int, db *memory.DB) {
+	for key, watchers := range s.databases[n].watchers {
+		if db.Exists([]byte(key), s.set.Stamp()) {
+			for _, c := range watchers {
+				c.transaction.conflict = true
+			}
+		}
+	}
+	for key := range s.databases[n].blocked {
+		s.keyReady(n, []byte(key))
+	}
+	for key := range s.databases[n].ready {
+		s.keyReady(n, []byte(key))
+	}
+	s.invalidateAll()
+}

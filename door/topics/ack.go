@@ -1,0 +1,73 @@
+package topics
+
+import (
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/model/memory"
+)
+
+type ackRequest struct {
+	IDs []string `json:"ids"`
+}
+
+func (a ackRequest) parse() ([]memory.MessageID, error) {
+	if len(a.IDs) == 0 || len(a.IDs) > batchMax {
+		return nil, badRequest(`the request has %d ids: send 1 to %d, as {"ids":["..."]}`, len(a.IDs), batchMax)
+	}
+	ids := make([]memory.MessageID, len(a.IDs))
+	for i, text := range a.IDs {
+		var ok bool
+		if ids[i], ok = memory.ParseMessageID(text); !ok || !strings.Contains(text, "-") {
+			return nil, badRequest("%.64q is not the id of a message", text)
+		}
+	}
+	return ids, nil
+}
+
+func (h *Handler) ack(r *request) error {
+	var given ackRequest
+	if err := h.decode(r, jsonBytesMax, &given); err != nil {
+		return err
+	}
+	ids, err := given.parse()
+	if err != nil {
+		return err
+	}
+	var n int
+	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
+		n, err = t.Ack(r.group, ids)
+		return err
+	}); err != nil {
+		return err
+	}
+	h.acked.Add(float64(n))
+	return r.answer(fasthttp.StatusOK, map[string]int{"acked": n})
+}
+
+func (h *Handler) nack(r *request) error {
+	var given struct {
+		ackRequest
+		Delay string `json:"delay"`
+	}
+	if err := h.decode(r, jsonBytesMax, &given); err != nil {
+		return err
+	}
+	ids, err := given.parse()
+	if err != nil {
+		return err
+	}
+	delay, err := parseMillis("delay", given.Delay, memory.TopicSettingMax)
+	if err != nil {
+		return err
+	}
+	var n int
+	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
+		n, err = t.Nack(r.group, ids, delay)
+		return err
+	}); err != nil {
+		return err
+	}
+	return r.answer(fasthttp.StatusOK, map[string]int{"nacked": n})
+}

@@ -1,0 +1,163 @@
+package topics
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/common/model"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/pubsub"
+)
+
+const (
+	// jsonBytesMax bounds the bodies that carry no messages.
+	jsonBytesMax = 1 << 20
+	// bodyCopies is how often a body is in memory until it is logged.
+	bodyCopies = 4
+)
+
+// body returns the request's bytes as they were sent.
+func (r *request) body(limit int) ([]byte, error) {
+	announced := r.Request.Header.ContentLength()
+	if announced > limit {
+		return nil, tooLarge("the body has %d bytes, and the limit is %d", announced, limit)
+	}
+	stream := r.RequestBodyStream()
+	if stream == nil {
+		stream = bytes.NewReader(r.Request.Body())
+	}
+	body, err := r.readAll(stream, limit)
+	// The stream just ends when the client leaves: half a message must not be published.
+	if err == nil && len(body) < announced {
+		return nil, badRequest("the body ends after %d of %d bytes", len(body), announced)
+	}
+	return body, err
+}
+
+// readAll takes memory from the node's budget as the bytes arrive.
+func (r *request) readAll(from io.Reader, limit int) ([]byte, error) {
+	const step = 256 << 10
+	var all bytes.Buffer
+	for {
+		_, err := io.CopyN(&all, from, step)
+		switch {
+		case all.Len() > limit:
+			return nil, tooLarge("the body has more than the limit of %d bytes", limit)
+		case errors.Is(err, io.EOF):
+			return all.Bytes(), nil
+		case err != nil:
+			return nil, badRequest("the body cannot be read: %v", err)
+		}
+		if err := r.held.Take(bodyCopies * step); err != nil {
+			return nil, fmt.Errorf("%w: %w", pubsub.ErrUnavailable, err)
+		}
+	}
+}
+
+// decode reads a JSON body, which may be compressed or saved by any editor. An empty one
+// changes nothing.
+func (h *Handler) decode(r *request, limit int, into any) error {
+	body, err := r.body(limit)
+	if err != nil {
+		return err
+	}
+	text, err := h.texts.Open(bytes.NewReader(body))
+	if err != nil {
+		return badRequest("the body cannot be read: %v", err)
+	}
+	defer text.Close()
+	if body, err = r.readAll(text, limit); err != nil || len(bytes.TrimSpace(body)) == 0 {
+		return err
+	}
+	if !utf8.Valid(body) { // JSON would replace those bytes without a word
+		return badRequest("the body is not UTF-8: send other bytes in base64")
+	}
+	if err = strict.Decode(body, into); err == nil {
+		err = strict.CheckRepeats(body)
+	}
+	if err != nil {
+		return badRequest("the body is not the expected JSON: %.300v", err)
+	}
+	return nil
+}
+
+func encode(value any) ([]byte, error) {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(value)
+	return text.Bytes(), err
+}
+
+func (r *request) answer(status int, value any) error {
+	body, err := encode(value)
+	r.SetStatusCode(status)
+	r.SetContentType("application/json")
+	r.Response.SetBodyRaw(body)
+	return err
+}
+
+func createdOrOK(created bool) int {
+	if created {
+		return fasthttp.StatusCreated
+	}
+	return fasthttp.StatusOK
+}
+
+func (r *request) parameter(name string) string { return string(r.QueryArgs().Peek(name)) }
+
+// count reads a parameter from 1 to most.
+func (r *request) count(name string, preset, most int) (int, error) {
+	text := r.parameter(name)
+	if text == "" {
+		return preset, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, badRequest("%s is %.64q: use 1 to %d", name, text, most)
+	}
+	return n, nil
+}
+
+// parseMillis reads a duration as in PromQL. Empty text is 0.
+func parseMillis(name, text string, most int64) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	d, err := model.ParseDuration(text)
+	if millis := time.Duration(d).Milliseconds(); err == nil && millis >= 0 && millis <= most {
+		return millis, nil
+	}
+	return 0, badRequest("%s is %.64q: use a duration such as 500ms or 30s, up to %s", name, text, formatMillis(most))
+}
+
+func formatMillis(millis int64) string {
+	if millis == 0 {
+		return ""
+	}
+	return model.Duration(time.Duration(millis) * time.Millisecond).String()
+}
+
+// parsePlace reads where a reader or a group begins.
+func parsePlace(name, text string) (memory.MessageID, error) {
+	switch text {
+	case "", "start":
+		return memory.MessageID{}, nil
+	case "end":
+		return memory.EndOfTopic(), nil
+	}
+	id, ok := memory.ParseMessageID(text)
+	if !ok {
+		return id, badRequest("%s is %.64q: use start, end or the id of a message", name, text)
+	}
+	return id, nil
+}

@@ -1,0 +1,178 @@
+package topics
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/pubsub"
+)
+
+const (
+	waitMillisMax = 60_000
+	// pollConsumer stands for the long polls that name no consumer.
+	pollConsumer = "http"
+	eventStream  = "text/event-stream"
+)
+
+// reading is a request for messages.
+type reading struct {
+	pubsub.Subscription
+	events bool
+	wait   time.Duration
+}
+
+func (r *request) reading() (reading, error) {
+	out := reading{events: bytes.Contains(r.Request.Header.Peek(fasthttp.HeaderAccept), []byte(eventStream))}
+	out.Topic, out.Consumer = r.topic, memory.Consumer{Group: r.group, Name: r.parameter("consumer")}
+	var limitErr, afterErr error
+	out.Limit, limitErr = r.count("limit", pageDefault, pageMax)
+	wait, waitErr := parseMillis("wait", r.parameter("wait"), waitMillisMax)
+	out.wait = time.Duration(wait) * time.Millisecond
+	switch last := string(r.Request.Header.Peek(fasthttp.HeaderLastEventID)); {
+	case r.group == "" && last != "":
+		out.After, afterErr = parsePlace(fasthttp.HeaderLastEventID, last)
+	case r.group == "":
+		after := cmp.Or(r.parameter("after"), "start")
+		out.After, afterErr = parsePlace("after", after)
+		out.FromStart = after == "start"
+	case r.IsHead():
+		return out, refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed", "HEAD would take messages without showing them: use GET")
+	case !out.events:
+		out.Consumer.Name = cmp.Or(out.Consumer.Name, pollConsumer)
+	case out.Consumer.Name == "":
+		return out, badRequest("a stream of a group needs ?consumer= with a name that no other stream has")
+	default:
+		out.Consumer.Window = out.Limit
+	}
+	return out, cmp.Or(limitErr, waitErr, afterErr, checkName("consumer", out.Consumer.Name))
+}
+
+func (h *Handler) read(r *request) error {
+	wanted, err := r.reading()
+	if err != nil {
+		return err
+	}
+	r.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+	defer h.polls.Add(-1)
+	if open := h.polls.Add(1); open > int64(h.options.PollsMax) && wanted.wait > 0 {
+		return fmt.Errorf("%w: %d long polls wait, which is the limit", pubsub.ErrUnavailable, h.options.PollsMax)
+	}
+	if h.options.Relay != nil {
+		if relayed, err := h.relay(r); relayed {
+			return err
+		}
+	}
+	if wanted.events {
+		return h.stream(r, &wanted.Subscription)
+	}
+	return h.poll(r, wanted)
+}
+
+// serveEvents answers with the events of send, whose context ends at the stop. For a group it
+// also ends as soon as the client leaves: a heartbeat would notice that seconds later, and
+// meanwhile the stream would take messages from the other consumers.
+func (h *Handler) serveEvents(r *request, send func(context.Context, *sse.Stream) error) error {
+	conn, inGroup := r.Conn(), r.group != ""
+	return h.streams.Serve(r.RequestCtx, func(ctx context.Context, out *sse.Stream) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(h.life, cancel)()
+		if inGroup {
+			defer h.options.Watch(conn, cancel)()
+		}
+		if err := send(ctx, out); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+}
+
+type pollAnswer struct {
+	Messages []messageAnswer `json:"messages"`
+	Next     string          `json:"next,omitempty"`
+	Missed   bool            `json:"missed,omitempty"`
+}
+
+func (h *Handler) poll(r *request, wanted reading) error {
+	ctx, cancel := context.WithTimeout(h.life, wanted.wait)
+	defer cancel()
+	defer h.options.Watch(r.Conn(), cancel)()
+	batch, err := h.broker.Next(ctx, &wanted.Subscription)
+	if err != nil {
+		return err
+	}
+	answer := pollAnswer{Messages: h.deliver(batch), Missed: batch.Missed}
+	if r.group == "" {
+		answer.Next = wanted.After.String()
+	}
+	body, err := encode(answer)
+	r.SetContentType("application/json")
+	r.Response.SetBodyStream(struct { // fasthttp closes it once it is sent
+		io.Reader
+		io.Closer
+	}{bytes.NewReader(body), batch}, len(body))
+	return err
+}
+
+func (h *Handler) deliver(batch *pubsub.Batch) []messageAnswer {
+	messages := make([]messageAnswer, len(batch.Messages))
+	for i, m := range batch.Messages {
+		if messages[i] = showMessage(m); m.Deliveries > 1 {
+			h.redelivered.Inc()
+		}
+	}
+	h.delivered.Add(float64(len(messages)))
+	return messages
+}
+
+func (h *Handler) stream(r *request, s *pubsub.Subscription) (err error) {
+	defer func() {
+		if err != nil {
+			h.broker.End(s)
+		}
+	}()
+	if err := h.broker.Open(h.life, s); err != nil {
+		return err
+	}
+	return h.serveEvents(r, func(ctx context.Context, out *sse.Stream) error {
+		defer h.broker.End(s)
+		// A client that reconnects before the first message has to go on from here.
+		if s.Consumer.Group == "" {
+			if err := cmp.Or(out.Send(sse.Event{ID: s.After.String()}), out.Flush()); err != nil {
+				return err
+			}
+		}
+		for ctx.Err() == nil {
+			if err := h.sendNext(ctx, out, s); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (h *Handler) sendNext(ctx context.Context, out *sse.Stream, s *pubsub.Subscription) error {
+	batch, err := h.broker.Next(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = batch.Close() }() // it never fails
+	if batch.Missed {
+		err = out.Send(sse.Event{Name: "missed", Data: []byte(`{"missed":true}`)})
+	}
+	for _, m := range h.deliver(batch) {
+		data, encodeErr := encode(m)
+		if err = cmp.Or(err, encodeErr); err == nil {
+			err = out.Send(sse.Event{ID: m.ID, Data: data})
+		}
+	}
+	return cmp.Or(err, out.Flush())
+}

@@ -1,0 +1,22 @@
+// Package document keeps collections of BSON documents with indexes, schemas and change streams,
+// with MongoDB's semantics. It knows no protocol.
+//
+// The path of a write:
+//
+//  1. The name gives the collection's id, and the id gives its lane. A collection that does not
+//     exist yet is written in the lane of the catalog, together with its name.
+//  2. The transaction reads the name again, and the state row. That row names the definition
+//     (indexes, schema), so a cached one is never stale.
+//  3. For each document, all checks come before its first write. Its row and its index entries
+//     change together.
+//  4. The counters and the events of all documents are written last.
+//
+// A query reads one snapshot. Package plan chooses its scans, and reading.go fetches, migrates
+// and filters what they meet. Until the next write, spare.go passes the snapshot on to other queries.
+//
+// Above: the HTTP door and door/mongo. Below: kv/txn, kv/changes, and this package's children.
+// Concurrency: a Store may be used together; a Cursor, a Stream and a Writer by one goroutine.
+// Invariant: an index has exactly the entries of the stored documents that it covers, which are
+// all of them once it is ready. Verify checks it.
+// Read store.go first, then rows.go, collection.go, writer.go, reading.go and cursor.go.
+package document

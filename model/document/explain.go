@@ -1,0 +1,161 @@
+package document
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/varve-db/varve/model/document/plan"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+const (
+	slowQueriesMax = 100
+	// slowTextBytesMax bounds a filter or a sort in the list of slow queries.
+	slowTextBytesMax = 1 << 10
+	// slowRejectedMax bounds the rejected plans there.
+	slowRejectedMax = 8
+)
+
+// The parts of an Explanation.
+type (
+	// Plan describes how a query reads a collection.
+	Plan = plan.Report
+	// Scan describes how a plan reads one index.
+	Scan = plan.ScanReport
+	// ScanField has the bounds of one field of a Scan.
+	ScanField = plan.FieldReport
+)
+
+// Explanation says how a query was answered, and why.
+type Explanation struct {
+	Plan     Plan   `json:"plan" bson:"plan"`
+	Reason   string `json:"reason" bson:"reason"`
+	Rejected []Plan `json:"rejected" bson:"rejected"`
+	// Abandoned is the first plan, if another one turned out cheaper or it met damage.
+	Abandoned         *Plan   `json:"abandoned,omitempty" bson:"abandoned,omitempty"`
+	KeysExamined      int64   `json:"keys_examined" bson:"keys_examined"`
+	DocumentsExamined int64   `json:"documents_examined" bson:"documents_examined"`
+	Returned          int64   `json:"returned" bson:"returned"`
+	Seconds           float64 `json:"seconds" bson:"seconds"`
+}
+
+// SlowQuery is a query that took longer than Options.SlowQuery.
+type SlowQuery struct {
+	Time       time.Time `json:"time" bson:"time"`
+	Collection string    `json:"collection" bson:"collection"`
+	Operation  string    `json:"operation" bson:"operation"`
+	// Filter and Sort are JSON, cut after 1 KiB.
+	Filter      string      `json:"filter" bson:"filter"`
+	Sort        string      `json:"sort,omitempty" bson:"sort,omitempty"`
+	Explanation Explanation `json:"explanation" bson:"explanation"`
+}
+
+// Explain runs a query, drops its results, and says how it found them.
+func (s *Store) Explain(ctx context.Context, name string, q Query) (Explanation, error) {
+	cursor, err := s.Find(ctx, name, q)
+	if err != nil {
+		return Explanation{}, err
+	}
+	return cursor.explainAll(ctx)
+}
+
+// ExplainAggregate is Explain for a pipeline.
+func (s *Store) ExplainAggregate(ctx context.Context, name string, stages []bson.Raw, hint bson.RawValue) (Explanation, error) {
+	cursor, err := s.Aggregate(ctx, name, stages, hint)
+	if err != nil {
+		return Explanation{}, err
+	}
+	return cursor.explainAll(ctx)
+}
+
+func (c *Cursor) explainAll(ctx context.Context) (Explanation, error) {
+	for more := true; more; {
+		more = c.Next(ctx)
+	}
+	c.Close()
+	return c.explanation(), c.Err()
+}
+
+// explanation describes a closed cursor.
+func (c *Cursor) explanation() Explanation {
+	r := &c.reading
+	e := Explanation{
+		Plan: r.plan.Report(), Abandoned: r.abandoned, Returned: c.returned,
+		KeysExamined: r.counts.keys, DocumentsExamined: r.counts.documents, Seconds: c.elapsed.Seconds(),
+	}
+	if c.stages != nil {
+		e.Returned = c.stages.returned
+	}
+	e.Reason, e.Rejected = r.planner.Explain(r.plan)
+	return e
+}
+
+// account counts a closed cursor, and lists it if it was slow.
+func (s *Store) account(c *Cursor) {
+	r := &c.reading
+	if first := r.plan.Scans[0]; first.Index.Primary() && !first.Bounded() {
+		s.metrics.scans.Inc()
+	} else {
+		s.metrics.indexed.Inc()
+	}
+	s.metrics.keys.Add(float64(r.counts.keys))
+	s.metrics.examined.Add(float64(r.counts.documents))
+	if c.elapsed < s.options.SlowQuery {
+		return
+	}
+	s.metrics.slow.Inc()
+	slow := SlowQuery{Time: s.options.Now(), Collection: r.collection.name, Operation: r.query.operation, Filter: "{}", Explanation: c.explanation()}
+	slow.Explanation.Rejected = slices.Clone(slow.Explanation.Rejected[:min(len(slow.Explanation.Rejected), slowRejectedMax)])
+	if r.query.filter != nil {
+		slow.Filter = cutJSON(r.query.filter.Raw)
+	}
+	if r.query.order != nil {
+		var b value.Builder
+		for _, f := range r.query.order.Fields {
+			b.Add(f.Path.String(), direction(f.Descending))
+		}
+		slow.Sort = cutJSON(b.Raw())
+	}
+	s.slow.add(slow)
+}
+
+func direction(descending bool) value.Value {
+	if descending {
+		return value.Int32(-1)
+	}
+	return value.Int32(1)
+}
+
+func cutJSON(doc bson.Raw) string {
+	text, err := bson.MarshalExtJSON(doc, false, false)
+	if err != nil {
+		return "{}"
+	}
+	if len(text) > slowTextBytesMax {
+		return strings.ToValidUTF8(string(text[:slowTextBytesMax]), "") + "..."
+	}
+	return string(text)
+}
+
+type slowLog struct {
+	mu      sync.Mutex
+	queries []SlowQuery // newest first
+}
+
+func (l *slowLog) add(q SlowQuery) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queries = slices.Insert(l.queries[:min(len(l.queries), slowQueriesMax-1)], 0, q)
+}
+
+// SlowQueries returns the last 100 slow queries of this node, newest first.
+func (s *Store) SlowQueries() []SlowQuery {
+	s.slow.mu.Lock()
+	defer s.slow.mu.Unlock()
+	return append([]SlowQuery{}, s.slow.queries...)
+}

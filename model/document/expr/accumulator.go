@@ -1,0 +1,242 @@
+package expr
+
+import (
+	"cmp"
+	"math"
+	"strconv"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// Accumulator folds the values of a group into one.
+type Accumulator interface {
+	// Add takes a value, copies what it keeps, and returns by how many bytes it has grown.
+	Add(v value.Value) (grownBytes int, err error)
+	// Result returns the value of the group. It is called once.
+	Result() value.Value
+}
+
+// NewAccumulator returns the accumulator of that name, such as "$sum", or nil.
+func NewAccumulator(name string) Accumulator {
+	switch name {
+	case "$sum", "$avg":
+		return &summer{average: name == "$avg"}
+	case "$min":
+		return &picker{prefers: func(v, held value.Value) bool { return value.Compare(v, held) < 0 }, skipsNullish: true}
+	case "$max":
+		return &picker{prefers: func(v, held value.Value) bool { return value.Compare(v, held) > 0 }, skipsNullish: true}
+	case "$first":
+		return &picker{prefers: func(_, _ value.Value) bool { return false }}
+	case "$last":
+		return &picker{prefers: func(_, _ value.Value) bool { return true }}
+	case "$push":
+		return &collector{}
+	case "$addToSet":
+		return &collector{seen: set{}}
+	case "$stdDevPop":
+		return &deviation{}
+	case "$stdDevSamp":
+		return &deviation{correction: 1}
+	case "$mergeObjects":
+		return &merger{}
+	}
+	return nil
+}
+
+// accumulate uses an accumulator as an operator: on its arguments, or on the items of a single array.
+func accumulate(name string) function {
+	return func(args []value.Value) (value.Value, error) {
+		if len(args) == 1 && args[0].Type == value.TypeArray {
+			args = value.Items(args[0])
+		}
+		a := NewAccumulator(name)
+		for _, v := range args {
+			if _, err := a.Add(v); err != nil {
+				return value.Missing, err
+			}
+		}
+		return a.Result(), nil
+	}
+}
+
+// summer adds integers exactly, doubles with Neumaier's compensation, and decimals apart from both.
+type summer struct {
+	average      bool
+	count        int64
+	integers     int64
+	wraps        int // the sum of the integers is integers + wraps * 2^64
+	long, double bool
+	sum, lost    float64
+	decimals     value.Value
+}
+
+func (s *summer) Add(v value.Value) (int, error) {
+	switch v.Type {
+	case value.TypeInt32, value.TypeInt64:
+		n, _ := value.Integer(v)
+		total := s.integers + n
+		if (total > s.integers) != (n > 0) {
+			s.wraps += cmp.Compare(n, 0)
+		}
+		s.integers = total
+		s.long = s.long || v.Type == value.TypeInt64
+	case value.TypeDouble:
+		s.addFloat(value.Float(v))
+		s.double = true
+	case value.TypeDecimal:
+		if s.decimals.Type == value.TypeMissing {
+			s.decimals = zero
+		}
+		s.decimals = value.Add(s.decimals, v)
+	default:
+		return 0, nil
+	}
+	s.count++
+	return 0, nil
+}
+
+// addInteger adds n in two halves, each of which a double holds exactly.
+func (s *summer) addInteger(n int64) {
+	s.addFloat(float64(n &^ math.MaxUint32))
+	s.addFloat(float64(n & math.MaxUint32))
+}
+
+func (s *summer) addFloat(f float64) {
+	total := s.sum + f
+	switch {
+	case math.IsInf(total, 0) || math.IsNaN(total):
+	case math.Abs(s.sum) >= math.Abs(f):
+		s.lost += s.sum - total + f
+	default:
+		s.lost += f - total + s.sum
+	}
+	s.sum = total
+}
+
+func (s *summer) Result() value.Value {
+	total := value.Int(s.integers)
+	if s.double || s.wraps != 0 {
+		s.addFloat(float64(s.wraps) * 0x1p64)
+		s.addInteger(s.integers)
+		total = value.Double(s.sum + s.lost)
+	} else if s.long {
+		total = value.Int64(s.integers)
+	}
+	if s.decimals.Type != value.TypeMissing {
+		if s.double {
+			total = parseNumber(strconv.FormatFloat(value.Float(total), 'g', 34, 64), value.TypeDecimal)
+		}
+		total = value.Add(s.decimals, total)
+	}
+	switch {
+	case !s.average:
+		return total
+	case s.count == 0:
+		return value.Null
+	}
+	return value.Divide(total, value.Int64(s.count))
+}
+
+// picker keeps one of the values.
+type picker struct {
+	prefers      func(v, held value.Value) bool
+	skipsNullish bool
+	held         value.Value
+}
+
+func (p *picker) Add(v value.Value) (int, error) {
+	if p.skipsNullish && value.IsNullish(v) || p.held.Type != value.TypeMissing && !p.prefers(v, p.held) {
+		return 0, nil
+	}
+	if v.Type == value.TypeMissing {
+		v = value.Null
+	}
+	before := cap(p.held.Data)
+	p.held = value.Value{Type: v.Type, Data: append(p.held.Data[:0], v.Data...)}
+	return cap(p.held.Data) - before, nil
+}
+
+func (p *picker) Result() value.Value {
+	if p.held.Type == value.TypeMissing {
+		return value.Null
+	}
+	return p.held
+}
+
+// collector keeps all values, or the distinct ones if it has a set.
+type collector struct {
+	items value.Builder
+	seen  set
+}
+
+func (c *collector) Add(v value.Value) (int, error) {
+	if v.Type == value.TypeMissing || c.seen != nil && !c.seen.insert(v) {
+		return 0, nil
+	}
+	c.items.Push(v)
+	grown := len(v.Data) + 8
+	if c.seen != nil {
+		grown += len(v.Data) + 48
+	}
+	return grown, c.items.Check()
+}
+
+func (c *collector) Result() value.Value { return c.items.Array() }
+
+// deviation is Welford's running standard deviation.
+type deviation struct{ correction, count, mean, squares float64 }
+
+func (d *deviation) Add(v value.Value) (int, error) {
+	if value.IsNumber(v) {
+		f := value.Float(v)
+		d.count++
+		delta := f - d.mean
+		d.mean += delta / d.count
+		d.squares += delta * (f - d.mean)
+	}
+	return 0, nil
+}
+
+func (d *deviation) Result() value.Value {
+	if d.count <= d.correction {
+		return value.Null
+	}
+	return value.Double(math.Sqrt(d.squares / (d.count - d.correction)))
+}
+
+// merger keeps each field at its first position with its last value.
+type merger struct {
+	names  []string
+	fields map[string]value.Value
+}
+
+func (m *merger) Add(v value.Value) (grown int, err error) {
+	if v.Type != value.TypeDocument && !value.IsNullish(v) {
+		_, err = refuse(40400, "documents", v)
+	}
+	for name, field := range value.Fields(documentBytes(v)) {
+		grown += m.put(name, field)
+	}
+	return grown, err
+}
+
+func (m *merger) put(name string, v value.Value) (grown int) {
+	if m.fields == nil {
+		m.fields = map[string]value.Value{}
+	}
+	name = string([]byte(name)) // a map keeps the key of the last assignment
+	old, ok := m.fields[name]
+	if !ok {
+		m.names, grown = append(m.names, name), 2*len(name)+96
+	}
+	m.fields[name] = value.Clone(v)
+	return grown + len(v.Data) - len(old.Data)
+}
+
+func (m *merger) Result() value.Value {
+	var b value.Builder
+	for _, name := range m.names {
+		b.Add(name, m.fields[name])
+	}
+	return b.Document()
+}

@@ -1,0 +1,183 @@
+package expr
+
+import (
+	"math"
+	"math/big"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+var zero, one = value.Int32(0), value.Int32(1)
+
+func add(args []value.Value) (value.Value, error) {
+	sum, dated := zero, false
+	for _, v := range args {
+		switch {
+		case value.IsNullish(v):
+			return value.Null, nil
+		case v.Type == value.TypeDate && dated:
+			return value.Missing, failure(16612, "takes only one date")
+		case v.Type == value.TypeDate:
+			v, dated = value.Int64(value.Millis(v)), true
+		case !value.IsNumber(v):
+			return refuse(value.TypeMismatch, "numbers and dates", v)
+		}
+		sum = value.Add(sum, v)
+	}
+	if dated {
+		return roundToDate(sum)
+	}
+	return sum, nil
+}
+
+func roundToDate(millis value.Value) (value.Value, error) {
+	if !value.IsInt(millis) {
+		millis = value.Double(math.Round(value.Float(millis)))
+	}
+	n, ok := value.Integer(millis)
+	if !ok {
+		return value.Missing, failure(value.Overflow, "the date is out of range")
+	}
+	return value.Date(n), nil
+}
+
+func subtract(args []value.Value) (value.Value, error) {
+	a, b := args[0], args[1]
+	switch {
+	case value.IsNumber(a) && value.IsNumber(b):
+		return value.Subtract(a, b), nil
+	case a.Type == value.TypeDate && b.Type == value.TypeDate:
+		return value.Int64(value.Millis(a) - value.Millis(b)), nil
+	case a.Type == value.TypeDate && value.IsNumber(b):
+		if !value.IsInt(b) {
+			b = value.Double(math.Round(value.Float(b)))
+		}
+		return roundToDate(value.Subtract(value.Int64(value.Millis(a)), b))
+	}
+	return value.Missing, failure(value.TypeMismatch, "cannot subtract %s from %s", value.TypeName(b.Type), value.TypeName(a.Type))
+}
+
+func multiply(args []value.Value) (value.Value, error) {
+	product := one
+	for _, v := range args {
+		if value.IsNullish(v) {
+			return value.Null, nil
+		}
+		if !value.IsNumber(v) {
+			return refuse(value.TypeMismatch, "numbers", v)
+		}
+		product = value.Multiply(product, v)
+	}
+	return product, nil
+}
+
+func divide(args []value.Value) (value.Value, error) {
+	if err := checkDivision(args, value.TypeMismatch, value.BadValue); err != nil {
+		return value.Missing, err
+	}
+	return value.Divide(args[0], args[1]), nil
+}
+
+func remainder(args []value.Value) (value.Value, error) {
+	if err := checkDivision(args, 16611, 16610); err != nil {
+		return value.Missing, err
+	}
+	return value.Remainder(args[0], args[1]), nil
+}
+
+func checkDivision(args []value.Value, typeCode, zeroCode int32) error {
+	if !value.IsNumber(args[0]) || !value.IsNumber(args[1]) {
+		return failure(typeCode, "takes numbers, not %s and %s", value.TypeName(args[0].Type), value.TypeName(args[1].Type))
+	}
+	if !value.Truthy(args[1]) {
+		return failure(zeroCode, "cannot divide by zero")
+	}
+	return nil
+}
+
+// numeric gives null for nullish arguments and refuses others that are no numbers.
+func numeric(call function) function {
+	return nullable(func(args []value.Value) (value.Value, error) {
+		for _, v := range args {
+			if !value.IsNumber(v) {
+				return refuse(28765, "numbers", v)
+			}
+		}
+		return call(args)
+	})
+}
+
+func absolute(args []value.Value) (value.Value, error) {
+	switch v := args[0]; {
+	case v.Type == value.TypeDouble:
+		return value.Double(math.Abs(value.Float(v))), nil
+	case value.Identical(v, value.Int64(math.MinInt64)):
+		return value.Missing, failure(28680, "the smallest long has no absolute value")
+	case value.Compare(v, zero) < 0:
+		return value.Multiply(v, value.Int32(-1)), nil
+	default:
+		return v, nil
+	}
+}
+
+func rounding(mode value.Rounding) function {
+	return numeric(func(args []value.Value) (value.Value, error) {
+		places, ok := 0, true
+		if len(args) > 1 {
+			places, ok = smallInteger(args[1])
+		}
+		if !ok || places < -20 || places > 100 {
+			return refuse(51083, "-20 to 100 places", args[1])
+		}
+		return value.Round(args[0], places, mode), nil
+	})
+}
+
+// floating computes in doubles; an argument below least fails with code.
+func floating(compute func(float64) float64, least float64, code int32) function {
+	return numeric(func(args []value.Value) (value.Value, error) {
+		if value.Float(args[0]) < least {
+			return refuse(code, "a positive number", args[0])
+		}
+		return floatResult(compute(value.Float(args[0])), args), nil
+	})
+}
+
+// floatResult is a decimal if an argument is one, though with the precision of a double.
+func floatResult(f float64, args []value.Value) value.Value {
+	for _, v := range args {
+		if v.Type == value.TypeDecimal {
+			return value.ToDecimal(value.Double(f))
+		}
+	}
+	return value.Double(f)
+}
+
+func logarithm(args []value.Value) (value.Value, error) {
+	x, base := value.Float(args[0]), value.Float(args[1])
+	if x <= 0 || base <= 0 || base == 1 {
+		return value.Missing, failure(28758, "takes a positive number and a positive base other than 1")
+	}
+	return floatResult(math.Log(x)/math.Log(base), args), nil
+}
+
+func power(args []value.Value) (value.Value, error) {
+	base, exponent := value.Float(args[0]), value.Float(args[1])
+	if base == 0 && exponent < 0 {
+		return value.Missing, failure(28764, "cannot raise 0 to a negative power")
+	}
+	result := math.Pow(base, exponent)
+	if !value.IsInt(args[0]) || !value.IsInt(args[1]) || math.Abs(result) > 0x1p63 || exponent < 0 && math.Abs(base) != 1 {
+		return floatResult(result, args), nil
+	}
+	x, _ := value.Integer(args[0])
+	y, _ := value.Integer(args[1])
+	exact := new(big.Int).Exp(big.NewInt(x), new(big.Int).Abs(big.NewInt(y)), nil)
+	switch {
+	case !exact.IsInt64():
+		return value.Double(result), nil
+	case args[0].Type == value.TypeInt64 || args[1].Type == value.TypeInt64:
+		return value.Int64(exact.Int64()), nil
+	}
+	return value.Int(exact.Int64()), nil
+}

@@ -1,0 +1,312 @@
+package expr
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+const isoFormat = "%Y-%m-%dT%H:%M:%S.%L"
+
+var dateParts = map[string]func(time.Time) int{
+	"$year": time.Time.Year, "$month": func(t time.Time) int { return int(t.Month()) },
+	"$dayOfMonth": time.Time.Day, "$dayOfYear": time.Time.YearDay,
+	"$hour": time.Time.Hour, "$minute": time.Time.Minute, "$second": time.Time.Second,
+	"$millisecond":  func(t time.Time) int { return t.Nanosecond() / 1e6 },
+	"$dayOfWeek":    func(t time.Time) int { return int(t.Weekday()) + 1 },
+	"$isoDayOfWeek": func(t time.Time) int { return (int(t.Weekday())+6)%7 + 1 },
+	"$week":         func(t time.Time) int { return (t.YearDay() + 6 - int(t.Weekday())) / 7 },
+	"$isoWeek":      func(t time.Time) int { _, week := t.ISOWeek(); return week },
+	"$isoWeekYear":  func(t time.Time) int { year, _ := t.ISOWeek(); return year },
+}
+
+// formatParts maps a letter of a format to a part of the date and its digits.
+var formatParts = map[byte]struct {
+	part   string
+	digits int
+}{
+	'Y': {"$year", 4}, 'm': {"$month", 2}, 'd': {"$dayOfMonth", 2}, 'j': {"$dayOfYear", 3}, 'H': {"$hour", 2},
+	'M': {"$minute", 2}, 'S': {"$second", 2}, 'L': {"$millisecond", 3}, 'w': {"$dayOfWeek", 1},
+	'u': {"$isoDayOfWeek", 1}, 'U': {"$week", 2}, 'V': {"$isoWeek", 2}, 'G': {"$isoWeekYear", 4},
+}
+
+// unit is a length of time in exactly one of months, days and milliseconds.
+type unit struct{ months, days, millis int64 }
+
+var units = map[string]unit{
+	"year": {months: 12}, "quarter": {months: 3}, "month": {months: 1}, "week": {days: 7}, "day": {days: 1},
+	"hour": {millis: 3_600_000}, "minute": {millis: 60_000}, "second": {millis: 1000}, "millisecond": {millis: 1},
+}
+
+// datePart compiles $year and its like, which take a date or {date, timezone}.
+func (c *compiler) datePart(part func(time.Time) int, operand value.Value, place string) (evaluator, error) {
+	if operand.Type == value.TypeArray && value.Len(operand.Data) == 1 {
+		_, operand = value.First(operand.Data)
+		operand = value.Field("date", operand)
+	} else if name, _ := value.First(documentBytes(operand)); name == "" || name[0] == '$' {
+		operand = value.Field("date", operand)
+	}
+	return c.named(named{"date timezone?", dated(func(t time.Time, _ []value.Value) (value.Value, error) {
+		return value.Int(int64(part(t))), nil
+	})}, operand, place)
+}
+
+// dated reads a date and a time zone from the first two arguments and passes the others on.
+// It gives null if any argument is nullish.
+func dated(call func(time.Time, []value.Value) (value.Value, error)) func([]value.Value, *memo) (value.Value, error) {
+	return func(args []value.Value, m *memo) (value.Value, error) {
+		if slices.ContainsFunc(args, value.IsNullish) {
+			return value.Null, nil
+		}
+		zone, err := m.location(args[1])
+		if err != nil {
+			return value.Missing, err
+		}
+		t, err := instant(args[0])
+		if err != nil {
+			return value.Missing, err
+		}
+		return call(t.In(zone), args[2:])
+	}
+}
+
+func instant(v value.Value) (time.Time, error) {
+	if v.Type != value.TypeDate && v.Type != value.TypeTimestamp && v.Type != value.TypeObjectID {
+		_, err := refuse(16006, "a date", v)
+		return time.Time{}, err
+	}
+	date, err := toDate(v)
+	return time.UnixMilli(value.Millis(date)), err
+}
+
+// location reads a name of the time zone database, or an offset such as +02:00.
+func (m *memo) location(v value.Value) (*time.Location, error) {
+	name := value.Text(v)
+	if !given(v) || name == "UTC" || name == "Z" {
+		return time.UTC, nil
+	}
+	if zone := m.zone.Load(); zone != nil && zone.String() == name {
+		return zone, nil
+	}
+	name = strings.Clone(name)
+	for _, layout := range []string{"-07:00", "-0700", "-07"} {
+		if t, err := time.Parse(layout, name); err == nil {
+			_, offset := t.Zone()
+			zone := time.FixedZone(name, offset)
+			m.zone.Store(zone)
+			return zone, nil
+		}
+	}
+	if name != "" && name != "Local" {
+		if zone, err := time.LoadLocation(name); err == nil {
+			m.zone.Store(zone)
+			return zone, nil
+		}
+	}
+	_, err := refuse(40485, "a time zone such as Europe/Paris or +02:00", v)
+	return nil, err
+}
+
+func dateToString(args []value.Value, m *memo) (value.Value, error) {
+	if value.IsNullish(args[0]) && given(args[3]) {
+		return args[3], nil
+	}
+	return dated(func(t time.Time, rest []value.Value) (value.Value, error) {
+		switch format := rest[0]; {
+		case format.Type == value.TypeString:
+			return formatDate(t, value.Text(format))
+		case given(format):
+			return refuse(18533, "a string as format", format)
+		case t.Location() == time.UTC:
+			return formatDate(t, isoFormat+"Z")
+		}
+		return formatDate(t, isoFormat)
+	})(args[:3], m)
+}
+
+func formatDate(t time.Time, format string) (value.Value, error) {
+	if t.Year() < 0 || t.Year() > 9999 {
+		return value.Missing, failure(18537, "the year %d is not between 0 and 9999", t.Year())
+	}
+	var out []byte
+	for {
+		text, rest, found := strings.Cut(format, "%")
+		if out = append(out, text...); !found {
+			return value.String(string(out)), nil
+		}
+		if rest == "" {
+			return value.Missing, failure(18535, "the format ends with %%")
+		}
+		_, offset := t.Zone()
+		switch number, ok := formatParts[rest[0]]; {
+		case ok:
+			out = fmt.Appendf(out, "%0*d", number.digits, dateParts[number.part](t))
+		case rest[0] == 'Z':
+			out = fmt.Appendf(out, "%d", offset/60)
+		case rest[0] == '%':
+			out = append(out, '%')
+		default:
+			layout, ok := map[byte]string{'z': "-0700", 'b': "Jan", 'B': "January"}[rest[0]]
+			if !ok {
+				return value.Missing, failure(18536, "the format has an unknown part %%%.1s", rest)
+			}
+			out = t.AppendFormat(out, layout)
+		}
+		format = rest[1:]
+	}
+}
+
+// parseDate reads ISO 8601, with or without time and zone.
+func parseDate(v value.Value, zone *time.Location) (value.Value, error) {
+	text := strings.Replace(value.Text(v), " ", "T", 1)
+	for _, clock := range []string{"T15:04:05", "T15:04", ""} {
+		for _, offset := range []string{"Z07:00", "", "Z0700", "Z07", " Z07:00", " Z0700"} {
+			if t, err := time.ParseInLocation("2006-01-02"+clock+offset, text, zone); err == nil {
+				return value.Date(t.UnixMilli()), nil
+			}
+		}
+	}
+	return refuse(value.ConversionFailure, "a date such as 2026-03-01 or 2026-03-01T12:00:00Z", v)
+}
+
+func dateFromString(args []value.Value, m *memo) (value.Value, error) {
+	onError, onNull := args[2], args[3]
+	if value.IsNullish(args[0]) && given(onNull) {
+		return onNull, nil
+	}
+	if slices.ContainsFunc(args[:2], value.IsNullish) {
+		return value.Null, nil
+	}
+	zone, err := m.location(args[1])
+	if err != nil {
+		return value.Missing, err
+	}
+	date, err := readDate(args[0], zone)
+	if fallsBack(err, onError) {
+		return onError, nil
+	}
+	return date, err
+}
+
+var dateToParts = dated(func(t time.Time, _ []value.Value) (value.Value, error) {
+	var b value.Builder
+	for _, part := range []string{"year", "month", "dayOfMonth", "hour", "minute", "second", "millisecond"} {
+		b.Add(strings.TrimSuffix(part, "OfMonth"), value.Int(int64(dateParts["$"+part](t))))
+	}
+	return b.Document(), nil
+})
+
+func dateFromParts(args []value.Value, m *memo) (value.Value, error) {
+	if slices.ContainsFunc(args, value.IsNullish) {
+		return value.Null, nil
+	}
+	parts := [7]int{1970, 1, 1}
+	for i, v := range args[:7] {
+		if !given(v) {
+			continue
+		}
+		n, ok := smallInteger(v)
+		if !ok || i == 0 && (n < 1 || n > 9999) {
+			return refuse(40515, "integers, and a year from 1 to 9999", v)
+		}
+		parts[i] = n
+	}
+	zone, err := m.location(args[7])
+	if err != nil {
+		return value.Missing, err
+	}
+	t := time.Date(parts[0], time.Month(parts[1]), parts[2], parts[3], parts[4], parts[5], 0, zone)
+	return value.Date(t.UnixMilli() + int64(parts[6])), nil
+}
+
+func parseUnit(name, startOfWeek value.Value) (u unit, weekStart time.Weekday, err error) {
+	u, ok := units[value.Text(name)]
+	if !ok {
+		_, err = refuse(value.FailedToParse, "a unit from millisecond to year", name)
+		return u, 0, err
+	}
+	if u.days != 7 || !given(startOfWeek) {
+		return u, time.Sunday, nil
+	}
+	for day := time.Sunday; day <= time.Saturday; day++ {
+		if text := value.Text(startOfWeek); strings.EqualFold(text, day.String()) || strings.EqualFold(text, day.String()[:3]) {
+			return u, day, nil
+		}
+	}
+	_, err = refuse(value.FailedToParse, "a day of the week", startOfWeek)
+	return u, 0, err
+}
+
+// firstDay is the day of January 2000 on which the first day or week of the unit begins.
+func (u unit) firstDay(weekStart time.Weekday) int {
+	if u.days != 7 {
+		return 1
+	}
+	return 1 + (int(weekStart)+1)%7 // 1 January 2000 was a Saturday
+}
+
+// ordinal counts the units between the start of the year 2000 in t's zone and t.
+func (u unit) ordinal(t time.Time, weekStart time.Weekday) int64 {
+	year, month, day := t.Date()
+	switch {
+	case u.months > 0:
+		return floorDivide(int64(year-2000)*12+int64(month)-1, u.months)
+	case u.days > 0:
+		start := time.Date(2000, 1, u.firstDay(weekStart), 0, 0, 0, 0, time.UTC)
+		return floorDivide(time.Date(year, month, day, 0, 0, 0, 0, time.UTC).Unix()-start.Unix(), 86400*u.days)
+	}
+	return floorDivide(t.UnixMilli()-time.Date(2000, 1, 1, 0, 0, 0, 0, t.Location()).UnixMilli(), u.millis)
+}
+
+func floorDivide(a, b int64) int64 { return (a - (a%b+b)%b) / b }
+
+var dateTrunc = dated(func(t time.Time, args []value.Value) (value.Value, error) {
+	u, weekStart, err := parseUnit(args[0], args[2])
+	if err != nil {
+		return value.Missing, err
+	}
+	bin, ok := smallInteger(args[1])
+	if !given(args[1]) {
+		bin = 1
+	} else if !ok || bin < 1 {
+		return refuse(5439018, "a positive integer as binSize", args[1])
+	}
+	n := floorDivide(u.ordinal(t, weekStart), int64(bin)) * int64(bin)
+	start := time.Date(2000, time.Month(1+n*u.months), u.firstDay(weekStart)+int(n*u.days), 0, 0, 0, 0, t.Location())
+	return value.Date(start.UnixMilli() + n*u.millis), nil
+})
+
+var dateDiff = dated(func(start time.Time, args []value.Value) (value.Value, error) {
+	u, weekStart, err := parseUnit(args[0], args[2])
+	if err != nil {
+		return value.Missing, err
+	}
+	end, err := instant(args[1])
+	return value.Int64(u.ordinal(end.In(start.Location()), weekStart) - u.ordinal(start, weekStart)), err
+})
+
+func dateAdd(sign int64) func([]value.Value, *memo) (value.Value, error) {
+	return dated(func(t time.Time, args []value.Value) (value.Value, error) {
+		u, _, err := parseUnit(args[0], absent)
+		if err != nil {
+			return value.Missing, err
+		}
+		const millisMax = 1 << 60
+		amount, ok := value.Integer(args[1])
+		if most := millisMax / ((u.months*31+u.days)*86_400_000 + u.millis); !ok || amount > most || amount < -most {
+			return refuse(5166405, "an integer as amount that keeps the date in range", args[1])
+		}
+		amount *= sign
+		if u.millis > 0 {
+			return value.Date(t.UnixMilli() + amount*u.millis), nil
+		}
+		year, month, day := t.Date()
+		month += time.Month(amount * u.months)
+		// The 31st plus a month is the last day of the next month.
+		day = min(day, time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()) + int(amount*u.days)
+		return value.Date(time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), t.Location()).UnixMilli()), nil
+	})
+}

@@ -1,0 +1,267 @@
+package expr
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// function computes an operator's value from the values of its arguments.
+type function func(args []value.Value) (value.Value, error)
+
+// positional is an operator with a list of arguments.
+type positional struct {
+	least, most int
+	call        function
+}
+
+// named is an operator with a document of arguments. Optional names end with a question mark.
+type named struct {
+	parameters string
+	call       func(args []value.Value, m *memo) (value.Value, error)
+}
+
+// memo keeps what one use of an operator has parsed last; it is nearly always a constant.
+type memo struct {
+	pattern atomic.Pointer[weak.Pointer[value.Pattern]] // weak: a pattern is far larger than its text
+	zone    atomic.Pointer[time.Location]
+}
+
+const many = math.MaxInt
+
+// absent stands for an optional argument that is not given, which differs from a missing field.
+var absent = value.Value{Type: 0x20}
+
+func given(v value.Value) bool { return v.Type != absent.Type }
+
+var positionals = map[string]positional{
+	"$eq":  {2, 2, comparison(func(c int) bool { return c == 0 })},
+	"$ne":  {2, 2, comparison(func(c int) bool { return c != 0 })},
+	"$gt":  {2, 2, comparison(func(c int) bool { return c > 0 })},
+	"$gte": {2, 2, comparison(func(c int) bool { return c >= 0 })},
+	"$lt":  {2, 2, comparison(func(c int) bool { return c < 0 })},
+	"$lte": {2, 2, comparison(func(c int) bool { return c <= 0 })},
+	"$cmp": {2, 2, func(a []value.Value) (value.Value, error) { return value.Int(int64(value.Compare(a[0], a[1]))), nil }},
+	"$not": {1, 1, predicate(func(v value.Value) bool { return !value.Truthy(v) })},
+
+	"$add": {0, many, add}, "$subtract": {2, 2, nullable(subtract)}, "$multiply": {0, many, multiply},
+	"$divide": {2, 2, nullable(divide)}, "$mod": {2, 2, nullable(remainder)}, "$pow": {2, 2, numeric(power)},
+	"$abs": {1, 1, numeric(absolute)}, "$ceil": {1, 1, rounding(value.Ceiling)}, "$floor": {1, 1, rounding(value.Floor)},
+	"$round": {1, 2, rounding(value.HalfEven)}, "$trunc": {1, 2, rounding(value.TowardZero)},
+	"$sqrt": {1, 1, floating(math.Sqrt, 0, 28714)}, "$exp": {1, 1, floating(math.Exp, math.Inf(-1), 0)},
+	"$ln":    {1, 1, floating(math.Log, math.SmallestNonzeroFloat64, 28766)},
+	"$log10": {1, 1, floating(math.Log10, math.SmallestNonzeroFloat64, 28761)}, "$log": {2, 2, numeric(logarithm)},
+
+	"$sum": {0, many, accumulate("$sum")}, "$avg": {0, many, accumulate("$avg")},
+	"$min": {0, many, accumulate("$min")}, "$max": {0, many, accumulate("$max")},
+	"$stdDevPop": {0, many, accumulate("$stdDevPop")}, "$stdDevSamp": {0, many, accumulate("$stdDevSamp")},
+	"$mergeObjects": {0, many, accumulate("$mergeObjects")},
+
+	"$concat": {0, many, concat}, "$toLower": {1, 1, changeCase('A', 'a')}, "$toUpper": {1, 1, changeCase('a', 'A')},
+	"$substr": {3, 3, substringBytes}, "$substrBytes": {3, 3, substringBytes}, "$substrCP": {3, 3, substringRunes},
+	"$strLenBytes": {1, 1, lengthBytes}, "$strLenCP": {1, 1, lengthRunes}, "$split": {2, 2, nullable(split)},
+	"$indexOfBytes": {2, 4, indexInString(false)}, "$indexOfCP": {2, 4, indexInString(true)},
+	"$strcasecmp": {2, 2, compareFolded},
+
+	"$size": {1, 1, size}, "$arrayElemAt": {2, 2, nullable(itemAt)},
+	"$first": {1, 1, nullable(endItem(0))}, "$last": {1, 1, nullable(endItem(-1))},
+	"$concatArrays": {0, many, concatArrays}, "$in": {2, 2, contains}, "$indexOfArray": {2, 4, indexInArray},
+	"$slice": {2, 3, nullable(slice)}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
+	"$arrayToObject": {1, 1, nullable(arrayToObject)}, "$objectToArray": {1, 1, nullable(objectToArray)},
+	"$setUnion": {0, many, nullable(setUnion)}, "$setIntersection": {0, many, nullable(setIntersection)},
+	"$setDifference": {2, 2, nullable(setDifference)}, "$setEquals": {2, many, setEquals}, "$setIsSubset": {2, 2, setIsSubset},
+	"$allElementsTrue": {1, 1, quantifier(false, 17040)}, "$anyElementTrue": {1, 1, quantifier(true, 17041)},
+
+	"$isArray":  {1, 1, predicate(func(v value.Value) bool { return v.Type == value.TypeArray })},
+	"$isNumber": {1, 1, predicate(value.IsNumber)},
+	"$type":     {1, 1, func(a []value.Value) (value.Value, error) { return value.String(value.TypeName(a[0].Type)), nil }},
+	"$bsonSize": {1, 1, nullable(bsonSize)}, "$binarySize": {1, 1, nullable(binarySize)},
+	"$toInt": {1, 1, conversion(value.TypeInt32)}, "$toLong": {1, 1, conversion(value.TypeInt64)},
+	"$toDouble": {1, 1, conversion(value.TypeDouble)}, "$toDecimal": {1, 1, conversion(value.TypeDecimal)},
+	"$toString": {1, 1, conversion(value.TypeString)}, "$toBool": {1, 1, conversion(value.TypeBool)},
+	"$toDate": {1, 1, conversion(value.TypeDate)}, "$toObjectId": {1, 1, conversion(value.TypeObjectID)},
+}
+
+var nameds = map[string]named{
+	"$convert": {"input to onError? onNull?", convertWithFallbacks},
+	"$trim":    {"input chars?", trim(strings.Trim)},
+	"$ltrim":   {"input chars?", trim(strings.TrimLeft)},
+	"$rtrim":   {"input chars?", trim(strings.TrimRight)},
+
+	"$replaceOne":   {"input find replacement", replace(1)},
+	"$replaceAll":   {"input find replacement", replace(-1)},
+	"$regexMatch":   {"input regex options?", regexMatch},
+	"$regexFind":    {"input regex options?", regexFind},
+	"$regexFindAll": {"input regex options?", regexFindAll},
+	"$getField":     {"field input", getField},
+
+	"$dateToString":   {"date timezone? format? onNull?", dateToString},
+	"$dateFromString": {"dateString timezone? onError? onNull?", dateFromString},
+	"$dateToParts":    {"date timezone?", dateToParts},
+	"$dateFromParts":  {"year month? day? hour? minute? second? millisecond? timezone?", dateFromParts},
+	"$dateTrunc":      {"date timezone? unit binSize? startOfWeek?", dateTrunc},
+	"$dateAdd":        {"startDate timezone? unit amount", dateAdd(1)},
+	"$dateSubtract":   {"startDate timezone? unit amount", dateAdd(-1)},
+	"$dateDiff":       {"startDate timezone? unit endDate startOfWeek?", dateDiff},
+}
+
+func (c *compiler) operator(name string, operand value.Value, place string) (evaluator, error) {
+	if op, ok := positionals[name]; ok {
+		args, err := c.counted(operand, op.least, op.most, place)
+		if slices.Contains([]string{"$add", "$multiply", "$concat", "$concatArrays"}, name) {
+			return applyUntil(value.IsNullish, op.call, args, place), err
+		}
+		return apply(op.call, args, place), err
+	}
+	if part, ok := dateParts[name]; ok {
+		return c.datePart(part, operand, place)
+	}
+	if name == "$getField" && value.Get(documentBytes(operand), "input").Type == value.TypeMissing {
+		operand = withCurrentInput(operand)
+	}
+	if op, ok := nameds[name]; ok {
+		return c.named(op, operand, place)
+	}
+	return c.control(name, operand, place)
+}
+
+// counted compiles between least and most arguments.
+func (c *compiler) counted(operand value.Value, least, most int, place string) ([]evaluator, error) {
+	args, err := c.arguments(operand, place)
+	switch {
+	case err != nil || len(args) >= least && len(args) <= most:
+		return args, err
+	case least == most:
+		return nil, value.Errorf(16020, place, "takes exactly %d arguments, not %d", least, len(args))
+	case most == many:
+		return nil, value.Errorf(28667, place, "takes at least %d arguments, not %d", least, len(args))
+	}
+	return nil, value.Errorf(28667, place, "takes %d to %d arguments, not %d", least, most, len(args))
+}
+
+func (c *compiler) named(op named, operand value.Value, place string) (evaluator, error) {
+	args, err := c.namedArguments(operand, op.parameters, place)
+	m := new(memo)
+	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, args, place), err
+}
+
+func (c *compiler) namedArguments(operand value.Value, parameters, place string) ([]evaluator, error) {
+	specs, err := Parameters(operand, parameters, place)
+	if err != nil {
+		return nil, err
+	}
+	args := make([]evaluator, len(specs))
+	for i, name := range strings.Fields(parameters) {
+		if specs[i].Type == value.TypeMissing {
+			args[i] = constant(absent)
+		} else if args[i], err = c.compile(specs[i], place+"."+strings.TrimSuffix(name, "?")); err != nil {
+			return nil, err
+		}
+	}
+	return args, nil
+}
+
+// Parameters returns the fields of an operand in the order of parameters, a
+// list of names with spaces between them. A name that ends with a question
+// mark is optional and may come back Missing. Other fields are refused.
+func Parameters(operand value.Value, parameters, place string) ([]value.Value, error) {
+	list := strings.ReplaceAll(parameters, "?", "")
+	names := strings.Fields(list)
+	if operand.Type != value.TypeDocument {
+		return nil, value.Errorf(value.FailedToParse, place, "takes a document with the fields %s", strings.Join(names, ", "))
+	}
+	specs := make([]value.Value, len(names))
+	for name, spec := range value.Fields(operand.Data) {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return nil, value.Errorf(value.FailedToParse, value.Member(place, name), "unknown field; the fields are %s", strings.Join(names, ", "))
+		}
+		specs[i] = spec
+	}
+	for i, name := range strings.Fields(parameters) {
+		if specs[i].Type == value.TypeMissing && !strings.HasSuffix(name, "?") {
+			return nil, value.Errorf(value.FailedToParse, place, "the field %s is missing", name)
+		}
+	}
+	return specs, nil
+}
+
+// apply evaluates all arguments, then the function.
+func apply(call function, args []evaluator, place string) evaluator {
+	return applyUntil(nil, call, args, place)
+}
+
+// applyUntil is apply without the arguments behind one that decides the result.
+func applyUntil(decides func(value.Value) bool, call function, args []evaluator, place string) evaluator {
+	return func(f *frame) value.Value {
+		values, total := make([]value.Value, len(args)), 0
+		for i, arg := range args {
+			if values[i] = arg(f); !f.charge(values[i], place) {
+				return value.Missing
+			}
+			if total += len(values[i].Data); total > 4*value.DocumentBytesMax {
+				return f.fail(failure(value.ExceededMemoryLimit, "the arguments take more than 64 MiB"), place)
+			}
+			if decides != nil && decides(values[i]) {
+				values = values[:i+1]
+				break
+			}
+		}
+		v, err := call(values)
+		if err != nil {
+			return f.fail(err, place)
+		}
+		if !f.charge(v, place) {
+			return value.Missing
+		}
+		return v
+	}
+}
+
+// nullable gives null if any argument is nullish.
+func nullable(call function) function {
+	return func(args []value.Value) (value.Value, error) {
+		if slices.ContainsFunc(args, value.IsNullish) {
+			return value.Null, nil
+		}
+		return call(args)
+	}
+}
+
+func comparison(holds func(int) bool) function {
+	return func(args []value.Value) (value.Value, error) {
+		return value.Bool(holds(value.Compare(args[0], args[1]))), nil
+	}
+}
+
+func predicate(holds func(value.Value) bool) function {
+	return func(args []value.Value) (value.Value, error) { return value.Bool(holds(args[0])), nil }
+}
+
+// failure is an error whose place the caller adds.
+func failure(code int32, format string, args ...any) error {
+	return value.Errorf(code, "", format, args...)
+}
+
+// refuse says that an argument is not what the operator takes.
+func refuse(code int32, wanted string, v value.Value) (value.Value, error) {
+	return value.Missing, failure(code, "takes %s, not %s (%s)", wanted, value.Brief(v), value.TypeName(v.Type))
+}
+
+// smallInteger returns v if it is a whole number that fits an int32.
+func smallInteger(v value.Value) (int, bool) {
+	n, ok := value.Integer(v)
+	return int(n), ok && n >= math.MinInt32 && n <= math.MaxInt32
+}
+
+func documentBytes(v value.Value) []byte {
+	if v.Type != value.TypeDocument {
+		return nil
+	}
+	return v.Data
+}

@@ -1,0 +1,89 @@
+package expr
+
+import (
+	"maps"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+func extremes() []value.Value {
+	values := []value.Value{
+		value.Missing, value.Null, value.Undefined, value.True, {Type: value.TypeMaxKey}, {Type: value.TypeRegex, Data: []byte("(a)|\x00i\x00")},
+		{Type: value.TypeObjectID, Data: make([]byte, 12)}, value.Array(), value.Array(one, value.Null), value.Array(value.Array(value.String("k"), one)),
+		value.Field("k", one), value.Date(0), value.Date(math.MaxInt64), value.Date(math.MinInt64),
+	}
+	for _, n := range []int64{0, 1, -1, 3, math.MaxInt32, math.MinInt32, math.MaxInt64, math.MinInt64} {
+		values = append(values, value.Int(n))
+	}
+	for _, f := range []float64{0.5, math.NaN(), math.Inf(-1), math.MaxFloat64, math.SmallestNonzeroFloat64} {
+		values = append(values, value.Double(f))
+	}
+	for _, text := range []string{"0E+6000", "9E+6144", "1E-6176", "-2.5", "NaN", "Infinity"} {
+		d, _ := bson.ParseDecimal128(text)
+		values = append(values, value.Decimal(d))
+	}
+	for _, text := range []string{"", "é", "aéb", "%", "%é", "week", "year", "+14", "2026-03-01", "1e9999999999", "int", "decimal"} {
+		values = append(values, value.String(text))
+	}
+	return values
+}
+
+func TestOperatorsTakeAnyArguments(t *testing.T) {
+	random, values := rand.New(rand.NewPCG(seeds.Of(t), 0)), extremes()
+	argument := func() value.Value {
+		if v := values[random.IntN(len(values))]; v.Type != value.TypeMissing {
+			return value.Field("$literal", v)
+		}
+		return value.String("$none")
+	}
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(positionals)), slices.Sorted(maps.Keys(nameds)), slices.Sorted(maps.Keys(dateParts))) {
+		for range 300 {
+			var operand value.Builder
+			for _, parameter := range strings.Fields(nameds[name].parameters) {
+				if key, optional := strings.CutSuffix(parameter, "?"); !optional || random.IntN(3) == 0 {
+					operand.Add(key, argument())
+				}
+			}
+			spec := operand.Document()
+			if op := positionals[name]; len(spec.Data) == 5 {
+				for range max(op.least+random.IntN(min(op.most-op.least, 2)+1), 1) {
+					operand.Push(argument())
+				}
+				spec = operand.Array()
+			}
+			if name == "$range" && strings.Contains(spec.String(), "214748364") {
+				continue // it takes long to fill 16 MiB; a script does it once
+			}
+			e, err := Compile(value.Field(name, spec), Scope{}, "e")
+			if err != nil {
+				t.Fatal(err)
+			}
+			v, err := e.Eval(nil)
+			if invalid := value.Validate(value.Field("v", v).Data); invalid != nil || err != nil && !strings.HasPrefix(value.AsError(err).Path, "e.") {
+				t.Fatalf("%s of %s: %v, %v", name, spec, invalid, err)
+			}
+		}
+	}
+}
+
+func TestOperatorsAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/DOCUMENTS.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	words := strings.Fields(strings.ReplaceAll(string(page), "`", " "))
+	for _, name := range slices.Concat(slices.Collect(maps.Keys(positionals)), slices.Collect(maps.Keys(nameds)), slices.Collect(maps.Keys(dateParts))) {
+		if !slices.Contains(words, name) {
+			t.Errorf("DOCUMENTS.md lacks %s", name)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package indexkey
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// An encoded value is a tag and a body. Types that compare with each other share a tag.
+//
+//	number     see number.go
+//	string     as keyspace.AppendString writes it
+//	document   for each field: tag, name, 00, body; then 00
+//	array      for each element: tag, body; then 00
+//	binary     length u32, subtype, bytes
+//	date       i64 with the sign flipped
+//	regex      pattern, 00, options, 00
+//
+// Numbers are big-endian. A descending field has all its bytes inverted.
+const (
+	TagMinKey byte = 0x10 + iota
+	TagUndefined
+	TagNull
+	TagNumber
+	TagString
+	TagDocument
+	TagArray
+	TagBinary
+	TagObjectID
+	TagBoolean
+	TagDate
+	TagTimestamp
+	TagRegex
+	TagPointer
+	TagCode
+	TagScopedCode
+	TagMaxKey
+)
+
+// Tag returns the first byte of the encodings of a type. A missing value counts as null.
+func Tag(t value.Type) byte {
+	if t == value.TypeMissing {
+		return TagNull
+	}
+	return TagMinKey + byte(value.Rank(t))
+}
+
+// Append appends the encoding of v to dst.
+func Append(dst []byte, v value.Value) []byte {
+	return appendBody(append(dst, Tag(v.Type)), v.Type, v.Data)
+}
+
+// AppendDirected appends the encoding of v for an ascending or a descending field.
+func AppendDirected(dst []byte, v value.Value, descending bool) []byte {
+	start := len(dst)
+	dst = Append(dst, v)
+	if descending {
+		Invert(dst[start:])
+	}
+	return dst
+}
+
+// AppendStringPrefix appends the bytes that begin the encodings of all strings with a prefix.
+func AppendStringPrefix(dst []byte, prefix string) []byte {
+	dst = keyspace.AppendString(append(dst, TagString), prefix)
+	return dst[:len(dst)-2]
+}
+
+// Invert turns an ascending encoding into a descending one, in place.
+func Invert(encoded []byte) {
+	for i := range encoded {
+		encoded[i] = ^encoded[i]
+	}
+}
+
+func appendBody(dst []byte, t value.Type, data []byte) []byte {
+	switch Tag(t) {
+	case TagNumber:
+		return appendNumber(dst, t, data)
+	case TagString, TagCode:
+		return appendText(dst, data[4:len(data)-1])
+	case TagDocument, TagArray:
+		return appendElements(dst, data, t == value.TypeDocument)
+	case TagBinary, TagPointer:
+		return append(binary.BigEndian.AppendUint32(dst, binary.LittleEndian.Uint32(data)), data[4:]...)
+	case TagObjectID, TagRegex:
+		return append(dst, data...)
+	case TagBoolean:
+		return append(dst, min(data[0], 1))
+	case TagDate:
+		return keyspace.AppendInt64(dst, int64(binary.LittleEndian.Uint64(data)))
+	case TagTimestamp:
+		return keyspace.AppendUint64(dst, binary.LittleEndian.Uint64(data))
+	case TagScopedCode:
+		end := 8 + binary.LittleEndian.Uint32(data[4:])
+		return appendElements(appendText(dst, data[8:end-1]), data[end:], true)
+	}
+	return dst
+}
+
+func appendText(dst, text []byte) []byte {
+	if bytes.IndexByte(text, 0) >= 0 {
+		return keyspace.AppendString(dst, text)
+	}
+	return keyspace.AppendString(append(dst, text...), "")
+}
+
+func appendElements(dst, document []byte, named bool) []byte {
+	for c := value.NewCursor(document); c.Next(); {
+		dst = append(dst, Tag(c.Value.Type))
+		if named {
+			dst = append(append(dst, c.Name...), 0)
+		}
+		dst = appendBody(dst, c.Value.Type, c.Value.Data)
+	}
+	return append(dst, 0)
+}

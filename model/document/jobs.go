@@ -1,0 +1,188 @@
+package document
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// droppedLogAge is how long the change log of a dropped collection stays.
+const droppedLogAge = time.Minute
+
+// Run does the background work until ctx ends. Every node refreshes its statistics. The leader
+// builds indexes, rewrites migrated documents, deletes expired ones and trims change logs. All
+// progress is in rows, so the work goes on after a restart and on another leader.
+func (s *Store) Run(ctx context.Context) {
+	var expiring sync.WaitGroup
+	defer expiring.Wait()
+	expiring.Go(func() { s.spares.expire(ctx) })
+	ticker := time.NewTicker(s.options.Interval)
+	defer ticker.Stop()
+	view := s.options.Group.View()
+	always := make(chan struct{})
+	close(always)
+	var busy []string // collections with more work
+	for due := true; ctx.Err() == nil; {
+		if due {
+			busy = s.round(ctx)
+		}
+		// Collections take turns, one transaction each.
+		busy = slices.DeleteFunc(busy, func(name string) bool { return !s.step(ctx, name) })
+		var again <-chan struct{}
+		if len(busy) > 0 {
+			again = always
+		}
+		due = true
+		select {
+		case <-again:
+			due = false
+		case <-view.Changed:
+			view = s.options.Group.View()
+			due = view.Here
+		case <-ticker.C:
+		case <-s.work:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// round does the work that concerns no single collection, and returns those to look at.
+func (s *Store) round(ctx context.Context) (names []string) {
+	for _, name := range s.outdatedNames() {
+		s.report("analyze", name, s.Analyze(ctx, name))
+	}
+	if !s.rows.Leads() {
+		return nil
+	}
+	s.report("remove dropped collections", "", s.removeDropped(ctx))
+	all, err := s.listRows(ctx, nameKey(""))
+	s.report("list collections", "", err)
+	for _, one := range all {
+		names = append(names, one.key)
+	}
+	return names
+}
+
+func (s *Store) removeDropped(ctx context.Context) error {
+	all, err := s.listRows(ctx, []byte{keyspace.Documents, kindDropped})
+	for _, one := range all {
+		if len(one.key) == 8 && s.options.Now().Sub(time.UnixMilli(int64(one.number))) >= droppedLogAge {
+			err = errors.Join(err, s.removeRows(ctx, binary.BigEndian.Uint64([]byte(one.key)), true))
+		}
+	}
+	return err
+}
+
+// step does a bounded part of a collection's work, and reports whether more is left. It writes
+// only if a snapshot shows that there is work.
+func (s *Store) step(ctx context.Context, name string) (more bool) {
+	c, err := s.view(ctx, name)
+	if err != nil {
+		return s.report("read", name, err)
+	}
+	d := c.definition
+	trim, err := changeLog(c.id).Due(c.reader, s.options.Now(), s.changeLimits())
+	c.release()
+	if c.id == 0 || c.undefined != nil || !s.report("read changes", name, err) && !isLost(err) {
+		return false
+	}
+	if trim {
+		s.report("trim changes", name, s.transactExisting(ctx, name, func(w *Writer) error {
+			return changeLog(w.id).Trim(w.tx, w.now, s.changeLimits())
+		}))
+	}
+	if c.uncounted || len(d.Pending) > 0 || slices.ContainsFunc(d.indexes, isBuilding) {
+		more = s.report("build or migrate", name, s.transactExisting(ctx, name, func(w *Writer) error { return w.continueWork(ctx) }))
+	}
+	for _, x := range d.indexes {
+		if x.ExpireAfterSeconds != nil && x.ready() {
+			left, err := s.expire(ctx, name, c.cache, x)
+			more = s.report("expire", name, err) && left || more
+		}
+	}
+	return more
+}
+
+func isBuilding(x *index) bool { return x.Build != nil }
+
+// continueWork takes the next step of a build, or else of a migration.
+func (w *Writer) continueWork(ctx context.Context) error {
+	if at := slices.IndexFunc(w.definition.indexes, isBuilding); at >= 0 {
+		return w.build(ctx, at)
+	}
+	if len(w.definition.Pending) > 0 {
+		return w.migrateSome(ctx)
+	}
+	return nil
+}
+
+// expire deletes some of the documents whose time is over, and reports whether more may be left.
+func (s *Store) expire(ctx context.Context, name string, known *cache, x *index) (bool, error) {
+	sweep := known.takeSweep(x.ID, s.options.Now())
+	deadline := value.Date(sweep.began.UnixMilli() - *x.ExpireAfterSeconds*1000)
+	filter := value.Field(x.fields[0].Path.String(), value.Field("$lte", deadline))
+	if x.Partial != nil {
+		filter = value.Field("$and", value.Array(filter, value.Document(x.Partial)))
+	}
+	writes := []Write{{Filter: filter.Data, Delete: true, Many: true}}
+	st, err := compileWrite(writes[0], WriteOptions{}, s.scope(nil))
+	if err != nil {
+		return false, err
+	}
+	q := st.query
+	q.operation, q.hint, q.after = "expire", value.String(x.Name), sweep.token
+	q.skipDamaged = true
+	cursor, err := s.find(ctx, name, q)
+	if isRefusal(err) && q.after != "" { // the rule or the index has changed, so a new sweep begins
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	ids, more := cursor.ids(ctx, stepDocumentsMax)
+	if more {
+		sweep.token = cursor.Token()
+	}
+	cursor.Close()
+	if cursor.Err() != nil {
+		return false, cursor.Err()
+	}
+	st.ids = ids
+	b := bulk{store: s, name: name, writes: writes, step: stepDocumentsMax, guard: sameExpiry(known.id, x)}
+	if err = b.drain(ctx, st); err == nil && more {
+		known.keepSweep(x.ID, sweep)
+	}
+	s.metrics.expired.Add(float64(st.result.Deleted))
+	return more, err
+}
+
+// sameExpiry ends the deletions once the collection, the index or its time to live has changed.
+func sameExpiry(id uint64, x *index) func(*collection) error {
+	same := func(other *index) bool {
+		return other.ID == x.ID && other.ExpireAfterSeconds != nil && *other.ExpireAfterSeconds == *x.ExpireAfterSeconds
+	}
+	return func(c *collection) error {
+		if c.id != id || !slices.ContainsFunc(c.definition.indexes, same) {
+			return value.Errorf(value.QueryPlanKilled, "", "the time to live of %s has changed", c.name)
+		}
+		return nil
+	}
+}
+
+// report logs a failure of background work, which the next round tries again. It returns
+// whether there was none.
+func (s *Store) report(work, name string, err error) bool {
+	expected := isRefusal(err) || errors.Is(err, kv.ErrNotLeader) || errors.Is(err, kv.ErrClosed) || errors.Is(err, context.Canceled)
+	if err != nil && !expected {
+		s.metrics.backgroundFails.Inc()
+		s.options.Logger.Warn("background work on documents failed", "work", work, "collection", name, "error", err)
+	}
+	return err == nil
+}

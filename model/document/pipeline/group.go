@@ -1,0 +1,219 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/order"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// grouping is a compiled $group.
+type grouping struct {
+	options Options
+	place   string
+	key     func(doc []byte) (value.Value, error)
+	outputs []output
+}
+
+// output is one accumulated field of a group.
+type output struct {
+	name, accumulator, place string
+	input                    *expr.Expression
+}
+
+// groups is the state of one run. Groups leave in the order in which they began.
+type groups struct {
+	*grouping
+	byKey   map[string]*group
+	list    []*group
+	bytes   int
+	memory  holding
+	scratch []byte
+}
+
+type group struct {
+	id           value.Value
+	accumulators []expr.Accumulator
+}
+
+var countOutput = value.Field("count", value.Field("$sum", value.Int32(1)))
+
+func (o Options) group(operand value.Value, place string) (stage, error) {
+	id := value.Get(operand.Data, "_id")
+	if id.Type == value.TypeMissing {
+		return stage{}, value.Errorf(15955, place, "needs an _id: what to group by, or null for one group")
+	}
+	key, err := expr.Compile(id, o.Scope, place+"._id")
+	if err != nil {
+		return stage{}, err
+	}
+	g, err := o.grouping(key.Eval, withField(operand.Data, value.Path{"_id"}, value.Missing), place)
+	return stage{open: g.open}, err
+}
+
+func (o Options) sortByCount(operand value.Value, place string) (stage, error) {
+	name, _ := value.First(operand.Data)
+	if !strings.HasPrefix(value.Text(operand), "$") && (operand.Type != value.TypeDocument || !strings.HasPrefix(name, "$")) {
+		return stage{}, value.Errorf(40148, place, "takes a path that begins with $, or an expression")
+	}
+	key, err := expr.Compile(operand, o.Scope, place)
+	if err != nil {
+		return stage{}, err
+	}
+	g, err := o.grouping(key.Eval, countOutput.Data, place)
+	return g.sortedBy(order.Field{Path: value.Path{"count"}, Descending: true}), err
+}
+
+func (o Options) bucket(operand value.Value, place string) (stage, error) {
+	specs, err := expr.Parameters(operand, "groupBy boundaries default? output?", place)
+	if err != nil {
+		return stage{}, err
+	}
+	var bounds []value.Value
+	if specs[1].Type == value.TypeArray {
+		bounds = value.Items(specs[1])
+	}
+	valid := len(bounds) >= 2
+	for i := 1; i < len(bounds); i++ {
+		valid = valid && value.Rank(bounds[i].Type) == value.Rank(bounds[0].Type) && value.Compare(bounds[i-1], bounds[i]) < 0
+	}
+	if !valid {
+		return stage{}, value.Errorf(40194, place+".boundaries", "takes at least two ascending values of one type")
+	}
+	fallback, outputs := specs[2], specs[3]
+	if value.Compare(fallback, bounds[0]) >= 0 && value.Compare(fallback, bounds[len(bounds)-1]) < 0 {
+		return stage{}, value.Errorf(40199, place+".default", "must lie outside the boundaries")
+	}
+	if outputs.Type == value.TypeMissing {
+		outputs = countOutput
+	} else if outputs.Type != value.TypeDocument {
+		return stage{}, value.Errorf(40196, place+".output", "takes a document")
+	}
+	by, err := expr.Compile(specs[0], o.Scope, place+".groupBy")
+	if err != nil {
+		return stage{}, err
+	}
+	g, err := o.grouping(func(doc []byte) (value.Value, error) {
+		v, err := by.Eval(doc)
+		at, found := slices.BinarySearchFunc(bounds, v, value.Compare)
+		if !found {
+			at--
+		}
+		switch {
+		case at >= 0 && at < len(bounds)-1:
+			return bounds[at], err
+		case err == nil && fallback.Type == value.TypeMissing:
+			err = value.Errorf(40066, place, "%s is in no bucket, and there is no default", value.Brief(v))
+		}
+		return fallback, err
+	}, outputs.Data, place+".output")
+	return g.sortedBy(order.Field{Path: value.Path{"_id"}}), err
+}
+
+func (o Options) grouping(key func([]byte) (value.Value, error), outputs []byte, place string) (*grouping, error) {
+	g := &grouping{options: o, place: place, key: key}
+	seen := map[string]bool{"_id": true}
+	for name, spec := range value.Fields(outputs) {
+		at := value.Member(place, name)
+		if path, err := value.ParseFieldPath(name, at); err != nil || len(path) > 1 || seen[name] {
+			return nil, value.Errorf(40235, at, "a field of a group is given once, without dots and without a leading $")
+		}
+		accumulator, operand := value.First(spec.Data)
+		if spec.Type != value.TypeDocument || value.Len(spec.Data) != 1 || !strings.HasPrefix(accumulator, "$") {
+			return nil, value.Errorf(40234, at, "takes one accumulator, such as {\"$sum\": 1}")
+		}
+		at += "." + accumulator
+		if accumulator == "$count" && operand.Type == value.TypeDocument && len(operand.Data) == 5 {
+			accumulator, operand = "$sum", value.Int32(1)
+		}
+		if expr.NewAccumulator(accumulator) == nil {
+			return nil, value.Errorf(15952, at, "unknown or unsupported accumulator %s", accumulator)
+		}
+		if operand.Type == value.TypeArray {
+			return nil, value.Errorf(40237, at, "an accumulator takes one argument, not an array")
+		}
+		input, err := expr.Compile(operand, o.Scope, at)
+		if err != nil {
+			return nil, err
+		}
+		g.outputs, seen[name] = append(g.outputs, output{name, accumulator, at, input}), true
+	}
+	return g, nil
+}
+
+func (g *grouping) sortedBy(field order.Field) stage {
+	by := &order.Order{Fields: []order.Field{field}}
+	return stage{open: func(ctx context.Context, next sink) sink {
+		return g.open(ctx, g.options.sorting(by, 0)(ctx, next))
+	}}
+}
+
+func (g *grouping) open(ctx context.Context, next sink) sink {
+	state := &groups{grouping: g, byKey: map[string]*group{}, memory: holding{hold: g.options.Hold}}
+	return sink{push: state.push, finish: func() error { return state.memory.drain(ctx, state.drain, next) }}
+}
+
+func (g *groups) push(doc bson.Raw) error {
+	id, err := g.key(doc)
+	if err != nil {
+		return err
+	}
+	if id.Type == value.TypeMissing {
+		id = value.Null
+	}
+	g.scratch = value.AppendCanonical(g.scratch[:0], id)
+	found := g.byKey[string(g.scratch)]
+	if found == nil {
+		found = &group{id: value.Clone(id), accumulators: make([]expr.Accumulator, len(g.outputs))}
+		for i, out := range g.outputs {
+			found.accumulators[i] = expr.NewAccumulator(out.accumulator)
+		}
+		g.byKey[string(g.scratch)], g.list = found, append(g.list, found)
+		g.bytes += len(g.scratch) + len(id.Data) + 112 + 96*len(g.outputs)
+	}
+	for i := 0; i < len(g.outputs) && g.bytes <= g.options.BytesMax; i++ {
+		v, err := g.outputs[i].input.Eval(doc)
+		if err != nil {
+			return err
+		}
+		grown, err := found.accumulators[i].Add(v)
+		if err != nil {
+			return value.At(err, g.outputs[i].place)
+		}
+		g.bytes += grown
+	}
+	if g.bytes > g.options.BytesMax {
+		return g.options.overLimit(g.place)
+	}
+	return g.memory.resize(g.bytes)
+}
+
+func (g *groups) drain(yield func(bson.Raw, error) bool) {
+	list := g.list
+	g.list, g.byKey = nil, nil
+	for i, one := range list {
+		list[i] = nil
+		var b value.Builder
+		b.Add("_id", one.id)
+		for j, out := range g.outputs {
+			b.Add(out.name, one.accumulators[j].Result())
+		}
+		doc := b.Raw()
+		if !yield(doc, checkResult(doc, g.place)) {
+			return
+		}
+	}
+}
+
+// checkResult refuses a document that a stage made too large or too deep.
+func checkResult(doc bson.Raw, place string) error {
+	if err := value.CheckSize(len(doc)); err != nil {
+		return value.At(err, place)
+	}
+	return value.At(value.CheckDepth(value.Document(doc)), place)
+}

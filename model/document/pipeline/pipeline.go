@@ -1,0 +1,293 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/order"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// MongoDB's limits.
+const (
+	stagesMax  = 1000
+	nestingMax = 20
+)
+
+// errEnough is what a sink returns when it wants no more documents.
+var errEnough = errors.New("no more documents are wanted")
+
+// Documents is a stream that ends at its first error. A document is valid until the next one is yielded.
+type Documents = iter.Seq2[bson.Raw, error]
+
+// Options are what a pipeline needs from its caller. The zero value works.
+type Options struct {
+	Scope expr.Scope
+	// Lookup yields the documents of another collection of the same database
+	// that match filter, which may be nil. Without it $lookup and $unionWith are refused.
+	Lookup func(ctx context.Context, collection string, filter *match.Filter) iter.Seq2[bson.Raw, error]
+	// BytesMax bounds the memory of each stage that holds documents: 64 MiB.
+	BytesMax int
+	// Hold is told of the bytes that stages take, and of those that they give back as a negative
+	// number. Its error ends the run. A run that fails gives nothing back. It may be nil.
+	Hold func(bytes int) error
+	// Place names the pipeline in errors: "pipeline".
+	Place string
+
+	nesting int
+	inFacet bool
+}
+
+// Pipeline is a compiled pipeline.
+type Pipeline struct {
+	stages      []stage
+	head        Head
+	headSize    int
+	interrupted func() error // may be nil
+}
+
+// Head is the start of a pipeline that a find can do: filter, sort, skip, limit, in this order.
+type Head struct {
+	Filter *match.Filter // nil: all
+	Order  *order.Order  // nil: any
+	Skip   int64
+	Limit  int64 // 0: none
+}
+
+// stage is one compiled stage. open connects it to the next for one run.
+type stage struct {
+	name    string
+	open    func(ctx context.Context, next sink) sink
+	reshape func(bson.Raw) (bson.Raw, error) // of a stage that gives one document for each
+	filter  *match.Filter
+	order   *order.Order
+	number  int64 // of $skip and $limit
+}
+
+// sink takes the documents of one run. finish is called once after the last push, unless a push failed.
+type sink struct {
+	push   func(bson.Raw) error
+	finish func() error
+}
+
+// Compile checks and compiles an array of stages. It copies them.
+func Compile(stages value.Value, o Options) (*Pipeline, error) {
+	o.Place, o.BytesMax = cmp.Or(o.Place, "pipeline"), cmp.Or(o.BytesMax, order.BytesMax)
+	if stages.Type != value.TypeArray {
+		return nil, value.Errorf(value.TypeMismatch, o.Place, "a pipeline is an array of stages")
+	}
+	if err := value.Validate(stages.Data); err != nil {
+		return nil, value.At(err, o.Place)
+	}
+	if value.Len(stages.Data) > stagesMax || o.nesting > nestingMax {
+		return nil, value.Errorf(value.FailedToParse, o.Place, "a pipeline has at most %d stages and %d levels", stagesMax, nestingMax)
+	}
+	p := &Pipeline{interrupted: o.Scope.Interrupted}
+	for i, spec := range value.Items(value.Clone(stages)) {
+		at := value.Item(o.Place, i)
+		if spec.Type != value.TypeDocument {
+			return nil, value.Errorf(value.TypeMismatch, at, "a stage is a document, not %s", value.Brief(spec))
+		}
+		if value.Len(spec.Data) != 1 {
+			return nil, value.Errorf(40323, at, "a stage has exactly one field, such as $match")
+		}
+		name, operand := value.First(spec.Data)
+		s, err := o.stage(name, operand, value.Member(at, name))
+		if err != nil {
+			return nil, err
+		}
+		if s.name = name; s.reshape != nil {
+			s.open = o.reshaping(s.reshape)
+		}
+		p.stages = append(p.stages, s)
+	}
+	for i, s := range p.stages {
+		if s.order != nil {
+			skip, limit, _ := window(p.stages[i+1:])
+			if limit > 0 {
+				limit = saturatedSum(skip, limit)
+			}
+			p.stages[i].open = o.sorting(s.order, limit)
+		}
+	}
+	p.findHead()
+	return p, nil
+}
+
+// Head returns what the leading $match, $sort, $skip and $limit stages ask for.
+func (p *Pipeline) Head() Head { return p.head }
+
+// Run passes the documents of a collection through all stages.
+func (p *Pipeline) Run(ctx context.Context, in Documents) Documents { return run(ctx, p.stages, in) }
+
+// Rest passes documents that are what Head asks for through the other stages.
+func (p *Pipeline) Rest(ctx context.Context, in Documents) Documents {
+	return run(ctx, p.stages[p.headSize:], in)
+}
+
+// Reshaper returns the pipeline as a function from document to document, if
+// each stage is one of $addFields, $set, $project, $unset, $replaceRoot and $replaceWith.
+func (p *Pipeline) Reshaper() (func(bson.Raw) (bson.Raw, error), bool) {
+	return func(doc bson.Raw) (_ bson.Raw, err error) {
+		for i := 0; i < len(p.stages) && err == nil; i++ {
+			if doc, err = p.stages[i].reshape(doc); err == nil && p.interrupted != nil {
+				err = p.interrupted()
+			}
+		}
+		return doc, err
+	}, !slices.ContainsFunc(p.stages, func(s stage) bool { return s.reshape == nil })
+}
+
+func (p *Pipeline) findHead() {
+	var filters []*match.Filter
+	for _, s := range p.stages {
+		if s.filter != nil {
+			filters = append(filters, s.filter)
+		} else if s.order != nil && p.head.Order == nil {
+			p.head.Order = s.order
+		} else {
+			break
+		}
+		p.headSize++
+	}
+	if len(filters) == 1 {
+		p.head.Filter = filters[0]
+	} else {
+		p.head.Filter = match.Conjunction(filters...)
+	}
+	var taken int
+	p.head.Skip, p.head.Limit, taken = window(p.stages[p.headSize:])
+	p.headSize += taken
+}
+
+// window joins the leading $skip and $limit stages into one skip and one limit, and counts them.
+func window(stages []stage) (skip, limit int64, taken int) {
+	for _, s := range stages {
+		switch {
+		case s.name == "$limit":
+			limit = min(cmp.Or(limit, s.number), s.number)
+		case s.name == "$skip" && limit == 0:
+			skip = saturatedSum(skip, s.number)
+		case s.name == "$skip" && s.number < limit:
+			skip, limit = saturatedSum(skip, s.number), limit-s.number
+		default:
+			return skip, limit, taken
+		}
+		taken++
+	}
+	return skip, limit, taken
+}
+
+func saturatedSum(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+
+func run(ctx context.Context, stages []stage, in Documents) Documents {
+	return func(yield func(bson.Raw, error) bool) {
+		wanted := true
+		first := connect(ctx, stages, sink{
+			push: func(doc bson.Raw) error {
+				if wanted = wanted && yield(doc, nil); !wanted {
+					return errEnough
+				}
+				return nil
+			},
+			finish: func() error { return nil },
+		})
+		if err := feed(ctx, in, first); err != nil && wanted {
+			yield(nil, err)
+		}
+	}
+}
+
+func connect(ctx context.Context, stages []stage, last sink) sink {
+	for _, s := range slices.Backward(stages) {
+		last = s.open(ctx, last)
+	}
+	return last
+}
+
+// feed pushes documents until the sink has enough, and finishes it.
+func feed(ctx context.Context, in Documents, next sink) error {
+	for doc, err := range in {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err == nil {
+			err = next.push(doc)
+		}
+		if errors.Is(err, errEnough) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return next.finish()
+}
+
+// held streams documents that a stage has kept.
+func held(docs iter.Seq[bson.Raw]) Documents {
+	return func(yield func(bson.Raw, error) bool) {
+		for doc := range docs {
+			if !yield(doc, nil) {
+				return
+			}
+		}
+	}
+}
+
+// feedOne pushes the only result of a stage, and finishes the sink.
+func feedOne(ctx context.Context, doc bson.Raw, next sink) error {
+	return feed(ctx, held(slices.Values([]bson.Raw{doc})), next)
+}
+
+// holding is the memory of one stage in one run.
+type holding struct {
+	hold  func(bytes int) error
+	bytes int
+}
+
+// resize reports that the stage now holds bytes.
+func (h *holding) resize(bytes int) error {
+	change := bytes - h.bytes
+	if h.bytes = bytes; h.hold == nil || change == 0 {
+		return nil
+	}
+	return h.hold(change)
+}
+
+// drain feeds what the stage has kept to the next one, and gives its memory back.
+func (h *holding) drain(ctx context.Context, kept Documents, next sink) error {
+	return feed(ctx, kept, sink{push: next.push, finish: func() error {
+		if err := h.resize(0); err != nil {
+			return err
+		}
+		return next.finish()
+	}})
+}
+
+// passingBytesMin is the size from which documents on their way through a stage are charged.
+const passingBytesMin = 2 << 10
+
+// while runs work with bytes charged for it.
+func (o *Options) while(bytes int, work func() error) error {
+	if bytes < passingBytesMin || o.Hold == nil {
+		return work()
+	}
+	if err := o.Hold(bytes); err != nil {
+		return err
+	}
+	err := work()
+	return cmp.Or(o.Hold(-bytes), err)
+}
+
+func (o Options) overLimit(place string) error {
+	return value.Errorf(value.QueryExceededMemoryLimit, place, "the stage needs more than %d bytes of memory; filter its input first", o.BytesMax)
+}

@@ -1,0 +1,119 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/varve-db/varve/model/document/match"
+)
+
+// Costs are about microseconds of processor time.
+const (
+	openCost = 6.0
+	// probeCost is for opening a probe, and for choosing again after it.
+	probeCost = 30.0
+	keyCost   = 0.12
+	seekCost  = 1.2
+	// A fetch costs from nearFetchCost to farFetchCost, by how an index scatters the documents.
+	nearFetchCost = 0.9
+	farFetchCost  = 4.5
+	// rowCost is for one document of a collection scan.
+	rowCost = 0.2
+	// byteCost is for each byte of a document, and partCost for each of the first parts of the filter.
+	byteCost = 0.0003
+	partCost = 0.06
+	sortCost = 0.3
+	// blockCost is for reading and decompressing blockBytes that the cache lacks.
+	blockCost  = 80.0
+	blockBytes = 32 << 10
+	// overflowFactor keeps the planner from a sort that would exceed its memory.
+	overflowFactor = 1000
+	// unknownShare is the guess for the documents that satisfy a part which no index knows.
+	unknownShare = 0.5
+)
+
+// outlook says which of the known sizes a cost assumes.
+type outlook uint8
+
+const (
+	least outlook = iota
+	likely
+	most
+)
+
+// cost returns what a plan still costs, and the share of its keys that it reads before the limit.
+func (p *Planner) cost(plan *Plan, o outlook, matches float64) (cost, share float64) {
+	for _, s := range plan.Scans {
+		cost += p.scanCost(s, o)
+	}
+	keys, opening, needed := plan.keys(o), openCost*float64(len(plan.Scans)), p.needed
+	matches, share = p.corrected(plan, o, matches), 1
+	if plan == p.running {
+		if opening, share = 0, 1-p.read/keys; share < 0 {
+			share = p.read / keys // it is beyond its estimate, and may be half way
+		}
+		needed = max(needed-p.found, 1)
+	} else if p.running != nil && !p.running.Sorts {
+		needed = max(needed-p.found, 1)
+	}
+	switch {
+	case plan.Sorts:
+		cost += matches * sortCost
+		if p.query.Limit > 0 {
+			matches = min(matches, float64(p.query.Limit))
+		}
+		if matches > p.query.SortDocumentsMax {
+			return overflowFactor * cost, share
+		}
+	case p.query.Limit > 0 && needed < share*matches:
+		share = needed / matches
+	}
+	return cost*share + opening, share
+}
+
+func (p *Planner) scanCost(s *Scan, o outlook) float64 {
+	each := keyCost
+	switch {
+	case s.Index.Primary():
+		each = rowCost + p.readCost(1)
+	case s.Exact && p.query.CountOnly:
+	case s.Index.Statistics == nil:
+		each += (nearFetchCost+farFetchCost)/2 + p.readCost(blockBytes/2/max(p.query.DocumentBytes, 1))
+	default:
+		statistics := s.Index.Statistics
+		gap := statistics.distance * float64(p.indexes[0].Entries) / float64(statistics.step)
+		each += nearFetchCost + statistics.scatter()*(farFetchCost-nearFetchCost) + p.readCost(max(gap, 1))
+	}
+	return s.size.entries[o]*each + s.size.seeks[o]*seekCost
+}
+
+// readCost is for the bytes of a document that lies gap documents from the last one read.
+func (p *Planner) readCost(gap float64) float64 {
+	size := p.query.DocumentBytes
+	blocks := max(min(gap*size, blockBytes), size) / blockBytes
+	return size*byteCost + float64(min(len(p.filter.parts), 4))*partCost + p.query.UncachedShare*blocks*blockCost
+}
+
+// matches estimates the matching documents. It takes the parts of the filter for independent.
+func (p *Planner) matches(o outlook) float64 {
+	total := float64(p.indexes[0].Entries)
+	if p.query.Limit == 0 && p.query.Order == nil || total == 0 {
+		return 0 // no cost depends on it
+	}
+	plans := append(make([]*Plan, 0, 8), p.plans...)
+	slices.SortFunc(plans, func(a, b *Plan) int { return cmp.Compare(a.entries(o), b.entries(o)) })
+	matches, known := total, make([]*match.Node, 0, 8)
+	for _, plan := range plans {
+		parts := plan.parts()
+		if len(parts) > 0 && !slices.ContainsFunc(parts, func(n *match.Node) bool { return slices.Contains(known, n) }) {
+			matches *= min(plan.entries(o)/total, 1)
+			known = append(known, parts...)
+		}
+	}
+	for i, unknown := 0, 0; i < len(p.filter.parts) && unknown < 4; i++ {
+		if !slices.Contains(known, p.filter.parts[i]) {
+			matches, unknown = matches*unknownShare, unknown+1
+		}
+	}
+	return matches
+}

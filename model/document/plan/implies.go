@@ -1,0 +1,61 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// conjunction is parts of a filter that all hold.
+type conjunction struct {
+	parts      []*match.Node
+	conditions []*condition
+}
+
+func newConjunction(parts []*match.Node) conjunction { return conjunction{parts, conditions(parts)} }
+
+// implies reports whether each document that satisfies c satisfies n. It may miss a proof.
+func (c conjunction) implies(n *match.Node) bool {
+	switch {
+	case n.Op == match.And:
+		return !slices.ContainsFunc(n.Children, func(child *match.Node) bool { return !c.implies(child) })
+	case n.Op == match.Or && slices.ContainsFunc(n.Children, c.implies):
+		return true
+	case slices.ContainsFunc(c.parts, func(part *match.Node) bool { return sameNode(part, n) }):
+		return true
+	}
+	var wanted condition
+	if !wanted.bound(n) {
+		return false
+	}
+	return slices.ContainsFunc(c.conditions, func(known *condition) bool {
+		if len(known.scopes) > 0 || !slices.Equal(known.path, n.Path) {
+			return false
+		}
+		if n.Op == match.Exists {
+			return known.present
+		}
+		return wanted.exact && known.exact && known.values.within(wanted.values)
+	})
+}
+
+// sameNode compares the operators that the filter of a partial index may have.
+func sameNode(a, b *match.Node) bool {
+	return a.Op == b.Op && slices.Contains(partialOps, a.Op) && slices.Equal(a.Path, b.Path) &&
+		value.Identical(a.Operand, b.Operand) && slices.EqualFunc(a.Values, b.Values, value.Identical) &&
+		len(a.Patterns)+len(b.Patterns) == 0 && slices.EqualFunc(a.Children, b.Children, sameNode)
+}
+
+var partialOps = []match.Op{
+	match.And, match.Or, match.Eq, match.Gt, match.Gte, match.Lt, match.Lte, match.In, match.Exists, match.Type,
+}
+
+// CheckPartial returns an error unless the planner can reason about the filter of a partial index.
+func CheckPartial(filter *match.Filter) error {
+	if !sameNode(filter.Root, filter.Root) {
+		return value.Errorf(value.CannotCreateIndex, "partialFilterExpression",
+			"it may only have equality, $gt, $gte, $lt, $lte, $in, $exists: true, $type, $and and $or")
+	}
+	return nil
+}

@@ -1,0 +1,264 @@
+package document
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/order"
+	"github.com/varve-db/varve/model/document/plan"
+	"github.com/varve-db/varve/model/document/project"
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// Query asks for documents. Without a sort they come in the order of the plan.
+type Query struct {
+	Filter, Projection, Sort bson.Raw
+	// Limit 0 is no limit.
+	Skip, Limit int64
+	// Hint is the name of an index, its keys, or {$natural: 1 or -1} for a collection scan.
+	Hint bson.RawValue
+	// After is a Cursor.Token of the same filter and sort. Skip is ignored then, and Limit
+	// counts anew.
+	After string
+	// SkipDamaged leaves out what a single node cannot read; Cursor.Damaged counts it. Otherwise
+	// damage fails the query.
+	SkipDamaged bool
+}
+
+// query is a Query, compiled.
+type query struct {
+	operation   string // for the list of slow queries
+	filter      *match.Filter
+	order       *order.Order
+	projection  *project.Projection
+	skip, limit int64
+	hint        value.Value
+	after       string
+	countOnly   bool
+	skipDamaged bool
+	whole       bool       // it asks for all documents
+	allowance   *allowance // nil within a write or a $lookup
+}
+
+func compileQuery(given Query, scope expr.Scope) (q query, err error) {
+	err = errors.Join(checkDocument(given.Filter, "filter"), checkDocument(given.Projection, "projection"),
+		checkDocument(given.Sort, "sort"), checkValue(given.Hint, "hint"))
+	if err != nil {
+		return q, value.AsError(err)
+	}
+	if given.Skip < 0 || given.Limit < 0 {
+		return q, value.Errorf(value.BadValue, "", "skip and limit must not be negative")
+	}
+	q = query{operation: "find", skip: given.Skip, limit: given.Limit, hint: value.Clone(value.FromRaw(given.Hint)), after: given.After}
+	q.skipDamaged = given.SkipDamaged
+	q.whole = value.Len(given.Filter) == 0 && given.Skip == 0 && given.Limit == 0 && given.After == ""
+	if q.after != "" {
+		q.skip = 0
+	}
+	if given.Filter != nil {
+		if q.filter, err = match.CompileIn(given.Filter, scope); err != nil {
+			return q, err
+		}
+	}
+	if given.Projection != nil {
+		if q.projection, err = project.Compile(slices.Clone(given.Projection), scope); err != nil {
+			return q, err
+		}
+	}
+	if name, _ := value.First(given.Sort); name == naturalName {
+		q.hint = value.Document(slices.Clone(given.Sort))
+	} else if given.Sort != nil {
+		q.order, err = order.Compile(given.Sort)
+	}
+	return q, err
+}
+
+// naturalName asks for a collection scan, as a hint or as a sort.
+const naturalName = "$natural"
+
+// Find returns a cursor over the matching documents.
+func (s *Store) Find(ctx context.Context, name string, given Query) (*Cursor, error) {
+	return s.findCharged(ctx, name, given, "find")
+}
+
+// findCharged opens a cursor whose memory counts against the node's budget.
+func (s *Store) findCharged(ctx context.Context, name string, given Query, operation string) (_ *Cursor, err error) {
+	allowance := s.newAllowance()
+	defer func() {
+		if err != nil {
+			allowance.close()
+		}
+	}()
+	if err := allowance.holdCompiled(ctx, given.Filter, given.Projection); err != nil {
+		return nil, err
+	}
+	q, err := compileQuery(given, s.scope(allowance.interrupted))
+	if err != nil {
+		return nil, err
+	}
+	q.allowance, q.operation, q.countOnly = allowance, operation, operation == "count"
+	return s.find(ctx, name, q)
+}
+
+func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error) {
+	c, err := s.viewForQuery(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	cursor, err := c.open(ctx, q)
+	if err != nil {
+		c.release()
+	}
+	return cursor, err
+}
+
+// Count returns how many documents Find would give. Without a filter it reads none.
+func (s *Store) Count(ctx context.Context, name string, given Query) (int64, error) {
+	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint}, "count")
+	if err != nil {
+		return 0, err
+	}
+	defer cursor.Close()
+	if c := cursor.reading.collection; value.Len(given.Filter) == 0 && !c.uncounted {
+		n := max(c.state.documents-given.Skip, 0)
+		if given.Limit > 0 {
+			n = min(n, given.Limit)
+		}
+		cursor.unread = true
+		return n, nil
+	}
+	var n int64
+	for cursor.Next(ctx) {
+		n++
+	}
+	return n, cursor.Err()
+}
+
+// Distinct returns the values at a path in the matching documents, sorted. An array gives its items.
+func (s *Store) Distinct(ctx context.Context, name, path string, filter bson.Raw) ([]bson.RawValue, error) {
+	parsed, err := value.ParseFieldPath(path, "key")
+	if err != nil {
+		return nil, err
+	}
+	cursor, err := s.findCharged(ctx, name, Query{Filter: filter}, "distinct")
+	if err != nil {
+		return nil, err
+	}
+	defer cursor.Close()
+	set := valueSet{seen: map[string]struct{}{}, values: []bson.RawValue{}}
+	allowance, held := cursor.reading.query.allowance, 0
+	allowance.settled = true // no client sets the pace, so it keeps its turn
+	for cursor.Next(ctx) {
+		if !parsed.Walk(cursor.Document(), set.addFound) {
+			return nil, value.CheckSize(set.bytes)
+		}
+		before := held
+		held = 2*set.bytes + distinctValueBytes*len(set.values)
+		if err := allowance.hold(held - before); err != nil {
+			return nil, cmp.Or(ctx.Err(), err)
+		}
+	}
+	slices.SortFunc(set.values, func(a, b bson.RawValue) int { return value.Compare(value.FromRaw(a), value.FromRaw(b)) })
+	return set.values, cursor.Err()
+}
+
+// distinctValueBytes is what a valueSet takes for each value, besides two copies of it.
+const distinctValueBytes = 80
+
+// valueSet collects distinct values, as many as fit into a document.
+type valueSet struct {
+	seen   map[string]struct{}
+	values []bson.RawValue
+	key    []byte
+	bytes  int
+}
+
+func (s *valueSet) addFound(f value.Found) bool {
+	if f.Value.Type == value.TypeArray {
+		for _, item := range value.Fields(f.Value.Data) {
+			s.add(item)
+		}
+	} else if f.Value.Type != value.TypeMissing {
+		s.add(f.Value)
+	}
+	return s.bytes <= value.DocumentBytesMax
+}
+
+func (s *valueSet) add(v value.Value) {
+	const elementBytes = 9
+	s.key = value.AppendCanonical(s.key[:0], v)
+	if _, known := s.seen[string(s.key)]; !known {
+		s.seen[string(s.key)] = struct{}{}
+		s.values = append(s.values, value.ToRaw(value.Clone(v)))
+		s.bytes += len(v.Data) + elementBytes
+	}
+}
+
+// planner lists the plans of a query on the collection.
+func (c *collection) planner(q query) (*plan.Planner, error) {
+	if q.hint.Type == value.TypeMissing {
+		c.refreshStatistics(staleDivisor)
+	}
+	indexes := c.planIndexes()
+	request := plan.Query{Filter: q.filter, Order: q.order, CountOnly: q.countOnly}
+	request.SortDocumentsMax = float64(c.store.options.SortBytesMax / (2 * sortItemBytes))
+	request.DocumentBytes = float64(c.state.bytes) / float64(max(c.state.documents, 1))
+	if cache := c.store.options.CacheBytes; cache > 0 && c.state.bytes > cache {
+		request.UncachedShare = 1 - float64(cache)/float64(c.state.bytes)
+	}
+	if q.limit > 0 && q.skip < math.MaxInt64-q.limit {
+		request.Limit = q.skip + q.limit
+	}
+	name, direction := "", value.Missing
+	if q.hint.Type == value.TypeDocument {
+		name, direction = value.First(q.hint.Data)
+	}
+	switch {
+	case q.hint.Type == value.TypeMissing || q.hint.Type == value.TypeDocument && direction.Type == value.TypeMissing || c.id == 0:
+	case name == naturalName:
+		n, _ := value.Integer(direction)
+		if request.Natural = int(n); n != 1 && n != -1 {
+			return nil, value.Errorf(value.BadValue, naturalName, "it must be 1 or -1")
+		}
+	case idIndex.isNamedBy(q.hint):
+		request.Hint = &indexes[0]
+	default:
+		at := slices.IndexFunc(c.definition.indexes, func(x *index) bool { return x.isNamedBy(q.hint) && x.ready() })
+		if at < 0 {
+			return nil, value.Errorf(value.BadValue, "hint", "hint provided does not correspond to an existing index: %s", value.Brief(q.hint))
+		}
+		request.Hint = &indexes[at+1]
+	}
+	return plan.New(c.reader, indexes, request), nil
+}
+
+// planIndexes returns the documents, and then the indexes in the order of the definition.
+func (c *collection) planIndexes() []plan.Index {
+	indexes := make([]plan.Index, 1, 1+len(c.definition.indexes))
+	indexes[0] = plan.Documents(rowKey(c.id, kindDocument), c.state.documents)
+	statistics := c.statistics()
+	for i, x := range c.definition.indexes {
+		one := plan.Index{
+			ID: x.ID, Name: x.Name, Prefix: indexPrefix(c.id, x.ID), Fields: x.fields,
+			Unique: x.Unique, Sparse: x.Sparse, Partial: x.partial,
+			Arrays: c.state.indexes[i].arrays, Entries: c.state.indexes[i].entries, Statistics: statistics[x.ID],
+		}
+		switch {
+		case x.Failure != nil:
+			one.Unusable = "its build has failed"
+		case x.Build != nil:
+			one.Unusable = "it is being built"
+		case x.migrating:
+			one.Unusable = "a running migration changes its fields"
+		}
+		indexes = append(indexes, one)
+	}
+	return indexes
+}

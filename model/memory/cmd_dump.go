@@ -1,0 +1,125 @@
+package memory
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/model/memory/effect"
+)
+
+// The payload of DUMP:
+//
+//	"VRV" | version 1 | type u8 | the string, or field(cell) field(value) ... | XXH3 u64 of all before
+const (
+	dumpMagic     = "VRV\x01"
+	checksumBytes = 8
+)
+
+func dump(r *request) {
+	e := r.read(r.args[1])
+	if !e.exists() {
+		r.Null()
+		return
+	}
+	// The payload is built beside the reply, so the reply gets its memory first.
+	size := len(e.payload())
+	if c := r.db.collection(&e); c != nil {
+		size = int(c.bytes)
+	}
+	if !r.Reserve(size) {
+		return
+	}
+	r.text = append(append(r.text[:0], dumpMagic...), byte(e.kind()))
+	if c := r.db.collection(&e); c != nil {
+		c.cells(func(cell, value []byte) { r.text = effect.AppendField(effect.AppendField(r.text, cell), value) })
+	} else {
+		r.text = append(r.text, e.payload()...)
+	}
+	r.Bulk(binary.LittleEndian.AppendUint64(r.text, xxh3.Hash(r.text)))
+}
+
+type restoreOptions struct {
+	replace                bool
+	unit                   timeUnit
+	idleSeconds, frequency int64 // negative if not given
+}
+
+func (r *request) restoreOptions() restoreOptions {
+	o := restoreOptions{unit: inMillis, idleSeconds: -1, frequency: -1}
+	for i := 4; i < len(r.args); i++ {
+		switch {
+		case r.is(i, "replace"):
+			o.replace = true
+		case r.is(i, "absttl"):
+			o.unit = atMilli
+		case o.frequency < 0 && r.option(&i, "idletime", 1):
+			o.idleSeconds = r.integer(i)
+			r.failIf(o.idleSeconds < 0, "ERR Invalid IDLETIME value, must be >= 0")
+		case o.idleSeconds < 0 && r.option(&i, "freq", 1):
+			o.frequency = r.integer(i)
+			r.failIf(o.frequency < 0 || o.frequency > math.MaxUint8, "ERR Invalid FREQ value, must be >= 0 and <= 255")
+		default:
+			r.fail(errSyntax)
+		}
+	}
+	return o
+}
+
+func restore(r *request) {
+	o, e := r.restoreOptions(), r.lookup(r.args[1])
+	r.failIf(e.exists() && !o.replace, "BUSYKEY Target key name already exists.")
+	expires := r.integer(2)
+	r.failIf(expires < 0, "ERR Invalid TTL value, must be >= 0")
+	value, c := r.decodeDump(r.args[3])
+	if expires != 0 {
+		expires = r.positiveExpiry(2, o.unit)
+	}
+	if r.OK(); r.failed() || expires != 0 && expires <= r.now() {
+		if c != nil {
+			c.release()
+		}
+		if e.exists() && !r.failed() {
+			r.db.discard(e.ref, 'g', "del")
+		}
+		return
+	}
+	if e, _ = r.db.vacate(e.key, true); c != nil {
+		r.db.attach(&e, c, expires)
+	} else {
+		r.db.setString(&e, value, expires)
+	}
+	if lfu := r.db.options.Eviction.byFrequency(); lfu && o.frequency >= 0 {
+		e.setAccess(r.db.minutes()<<8 | uint32(o.frequency))
+	} else if !lfu && o.idleSeconds >= 0 {
+		const ticksPerSecond = 1000 / tickMillis
+		e.setAccess(r.db.ticks() - uint32(min(o.idleSeconds, math.MaxInt32/ticksPerSecond)*ticksPerSecond))
+	}
+	r.db.announce('g', "restore", e.key)
+}
+
+// decodeDump returns a string, or a collection that the caller attaches or releases.
+func (r *request) decodeDump(payload []byte) ([]byte, *collection) {
+	const errMalformed = "ERR Bad data format"
+	size := len(payload) - checksumBytes
+	intact := size > len(dumpMagic) && bytes.HasPrefix(payload, []byte(dumpMagic)) &&
+		xxh3.Hash(payload[:size]) == binary.LittleEndian.Uint64(payload[size:])
+	if r.failIf(!intact, "ERR DUMP payload version or checksum are wrong") {
+		return nil, nil
+	}
+	kind, body := effect.Type(payload[len(dumpMagic)]), payload[len(dumpMagic)+1:size]
+	if r.failIf(kind >= effect.Types, errMalformed) || kind == effect.String {
+		return body, nil
+	}
+	c := r.db.newCollection(kind)
+	for len(body) > 0 && !r.failed() {
+		cell, rest, _ := effect.CutField(body)
+		value, rest, ok := effect.CutField(rest)
+		r.failIf(!ok || !c.setCell(cell, value), errMalformed)
+		body = rest
+	}
+	r.failIf(c.empty(), errMalformed)
+	return nil, c
+}

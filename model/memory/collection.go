@@ -1,0 +1,255 @@
+package memory
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/varve-db/varve/model/memory/arena"
+	"github.com/varve-db/varve/model/memory/effect"
+)
+
+// Bytes on the Go heap of a collection with its handle, and of a tree's root.
+const (
+	collectionBytes = 104
+	treeBytes       = 64
+)
+
+// collection is the value of every type but strings. Its elements are records
+// in the arena; effects and rows know them as cells.
+//
+//	type        record            index  order by      cell
+//	hash        field, value      yes    -             the record
+//	set         member, -         yes    -             the record
+//	sorted set  member, score     yes    score, name   the record
+//	list        -, element        -      position      position, element
+//	stream      see stream.go     -      ID            the record
+//
+// A collection without an owner is a command's scratch value: it logs nothing.
+type collection struct {
+	db        *DB
+	index     arena.Index
+	order     *arena.Tree
+	stream    *stream
+	owner     arena.Ref // the key's record
+	bytes     int64     // of the records, and of a stream's groups
+	accounted int64     // what the statistics hold for this collection
+	kind      effect.Type
+}
+
+func (db *DB) newCollection(kind effect.Type) *collection {
+	if c := db.recycler.spare[kind]; c != nil {
+		db.recycler.spare[kind] = nil
+		return c
+	}
+	c := &collection{db: db, kind: kind}
+	if kind != effect.Hash && kind != effect.Set {
+		c.order = &arena.Tree{}
+	}
+	if kind == effect.Stream {
+		c.stream = &stream{}
+	}
+	return c
+}
+
+func (c *collection) exists() bool { return c.owner != 0 }
+
+// empty reports whether the collection has no cells. A stream always has one.
+func (c *collection) empty() bool { return c.len() == 0 && c.kind != effect.Stream }
+
+func (c *collection) len() int {
+	if c.order != nil {
+		return c.order.Len()
+	}
+	return c.index.Len()
+}
+
+// get returns the value of a field or member, or nil if it is absent.
+func (c *collection) get(name []byte) []byte {
+	a := c.db.arena
+	if ref := c.index.Find(a, a.Hash(name), name); ref != 0 {
+		return a.Value(ref)
+	}
+	return nil
+}
+
+// put sets a field of a hash or adds a member to a set. It reports whether the name is new.
+func (c *collection) put(name, value []byte) bool {
+	a := c.db.arena
+	hash := a.Hash(name)
+	ref := c.index.Find(a, hash, name)
+	if ref == 0 {
+		c.index.Insert(a, hash, c.addRecord(name, value))
+		c.log(effect.AddCell, name, value)
+	} else if c.kind == effect.Hash {
+		if moved := c.updateRecord(ref, value); moved != ref {
+			c.index.Move(hash, ref, moved)
+		}
+		c.log(effect.UpdateCell, name, value)
+	}
+	return ref == 0
+}
+
+// delete removes a field or member and reports whether it was there.
+func (c *collection) delete(name []byte) bool {
+	a := c.db.arena
+	hash := a.Hash(name)
+	ref := c.index.Find(a, hash, name)
+	if ref == 0 {
+		return false
+	}
+	if c.kind == effect.SortedSet {
+		c.order.Remove(a, arena.Item{Key: scoreKey(c.scoreAt(ref)), Ref: ref})
+	}
+	c.index.Remove(a, hash, ref)
+	c.log(effect.RemoveCell, name, nil)
+	c.freeRecord(ref)
+	return true
+}
+
+// deleteRange removes the ranks [from, to) of a list, sorted set or stream.
+func (c *collection) deleteRange(from, to int) {
+	a := c.db.arena
+	for ; to > from; to-- {
+		item := c.order.RemoveAt(to - 1)
+		if name := a.Name(item.Ref); c.kind == effect.List {
+			c.logPosition(effect.RemoveCell, item.Key, nil)
+		} else {
+			if c.kind == effect.SortedSet {
+				c.index.Remove(a, a.Hash(name), item.Ref)
+			}
+			c.log(effect.RemoveCell, name, nil)
+		}
+		c.freeRecord(item.Ref)
+	}
+}
+
+// records yields the elements, in order if the type has one.
+func (c *collection) records(yield func(arena.Ref) bool) {
+	if c.order == nil {
+		c.index.All(yield)
+		return
+	}
+	for _, item := range c.order.Range(0, c.len(), false) {
+		if !yield(item.Ref) {
+			return
+		}
+	}
+}
+
+// cells visits all that setCell needs to rebuild the collection.
+func (c *collection) cells(visit func(cell, value []byte)) {
+	if c.kind == effect.List {
+		var cell [8]byte
+		for _, item := range c.order.Range(0, c.len(), false) {
+			visit(binary.BigEndian.AppendUint64(cell[:0], item.Key), c.db.arena.Value(item.Ref))
+		}
+		return
+	}
+	for ref := range c.records {
+		visit(c.db.arena.Record(ref))
+	}
+	if c.kind == effect.Stream {
+		c.streamCells(visit)
+	}
+}
+
+// setCell adds or updates a cell, in any order. It returns false for a malformed one.
+func (c *collection) setCell(cell, value []byte) bool {
+	switch {
+	case c.kind == effect.Hash, c.kind == effect.Set && len(value) == 0:
+		c.put(cell, value)
+	case c.kind == effect.SortedSet && len(value) == 8 && !math.IsNaN(decodeScore(value)):
+		c.setScore(c.findMember(cell), decodeScore(value))
+	case c.kind == effect.List && len(cell) == 8:
+		position := binary.BigEndian.Uint64(cell)
+		if rank, found := c.findPosition(position); found {
+			c.setElement(rank, value)
+		} else {
+			c.addElement(position, value)
+		}
+	default:
+		return c.kind == effect.Stream && c.setStreamCell(cell, value)
+	}
+	return true
+}
+
+// removeCell removes a cell if it is there.
+func (c *collection) removeCell(cell []byte) {
+	switch {
+	case c.kind == effect.Stream:
+		c.removeStreamCell(cell)
+	case c.kind != effect.List:
+		c.delete(cell)
+	case len(cell) == 8:
+		if rank, found := c.findPosition(binary.BigEndian.Uint64(cell)); found {
+			c.deleteRange(rank, rank+1)
+		}
+	}
+}
+
+// release frees a collection without an owner. The next newCollection may reuse it.
+func (c *collection) release() {
+	a := c.db.arena
+	for ref := range c.records {
+		a.Free(ref)
+	}
+	c.index.Release(a)
+	if c.stream != nil {
+		for _, g := range c.stream.groups {
+			for _, item := range g.pending.Range(0, g.pending.Len(), false) {
+				a.Free(item.Ref)
+			}
+		}
+		*c.stream = stream{}
+	}
+	if c.order != nil {
+		c.order.Clear()
+	}
+	c.bytes, c.db.recycler.spare[c.kind] = 0, c
+}
+
+// announce ends a command's changes: it tells the hooks and removes an emptied key.
+func (c *collection) announce(event string) {
+	const classes = "$lszht" // by type
+	c.account()
+	c.db.announce(classes[c.kind], event, c.db.arena.Name(c.owner))
+	if c.empty() {
+		c.db.discard(c.owner, 'g', "del")
+	}
+}
+
+// account brings the statistics up to date with the collection's size.
+func (c *collection) account() {
+	size := collectionBytes + c.bytes + c.index.Bytes()
+	if c.order != nil {
+		size += treeBytes + c.order.Bytes()
+	}
+	c.db.resized(c.kind, c.owner, c.accounted, size)
+	c.accounted = size
+}
+
+func (c *collection) log(op effect.Op, cell, value []byte) {
+	if c.owner != 0 && !c.db.effects.Muted {
+		c.db.effects.Append(op, c.db.arena.Name(c.owner), 0, cell, value)
+	}
+}
+
+func (c *collection) addRecord(name, value []byte) arena.Ref {
+	ref, room := c.db.arena.Add(name, len(value))
+	copy(room, value)
+	c.bytes += c.db.arena.Size(ref)
+	return ref
+}
+
+func (c *collection) updateRecord(ref arena.Ref, value []byte) arena.Ref {
+	c.bytes -= c.db.arena.Size(ref)
+	ref, room := c.db.arena.Resize(ref, len(value), 0)
+	copy(room, value)
+	c.bytes += c.db.arena.Size(ref)
+	return ref
+}
+
+func (c *collection) freeRecord(ref arena.Ref) {
+	c.bytes -= c.db.arena.Size(ref)
+	c.db.arena.Free(ref)
+}

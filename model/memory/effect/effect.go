@@ -1,0 +1,251 @@
+// Package effect encodes what commands changed. An effect sets one key or one
+// cell of a collection to an absolute value, so applying it needs no clock, no
+// randomness and no knowledge of the command.
+//
+// Above: model/memory writes and applies effects; model/memory/rows turns them into rows.
+// Below: nothing. Concurrency: a Writer or Reader belongs to one goroutine.
+//
+// An effect is its Op in one byte, then the fields that the Op has, in the order
+// key, number, cell, value. A number is a uvarint; the others are a uvarint length
+// and bytes. Bit 7 of the first byte replaces the key: it is that of the last
+// effect with a key. A concatenation of encoded runs is a valid run.
+package effect
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// ErrCorrupt means that bytes are no valid effects, or do not fit the state.
+var ErrCorrupt = errors.New("effects are corrupt")
+
+// StringBytesMax is the greatest length of a string value.
+const StringBytesMax = 64 << 20
+
+// Type is the type of a value. The numbers are stored.
+type Type uint8
+
+// The types of values, and their number.
+const (
+	String Type = iota
+	List
+	Set
+	SortedSet
+	Hash
+	Stream
+	Types = 6
+)
+
+// String returns the name that the command TYPE answers.
+func (t Type) String() string {
+	return [Types]string{"string", "list", "set", "zset", "hash", "stream"}[t]
+}
+
+// Op says what an effect does. The numbers are stored.
+type Op uint8
+
+// The kinds of effects. An expiry time is in Unix milliseconds, and 0 is none.
+const (
+	SetString        Op = iota + 1 // Key, absent or a string, holds Value and expires at Number
+	PatchString                    // the string has Value at offset Number, after zeros if it was shorter
+	RemoveString                   // Key, a string, is absent
+	CreateCollection               // Key, absent before, is an empty collection of the Type in Number
+	RemoveCollection               // Key, a collection, is absent
+	SetExpiry                      // Key expires at Number
+	AddCell                        // Cell, absent before, holds Value
+	UpdateCell                     // Cell, present before, holds Value
+	RemoveCell                     // Cell is absent
+	Flush                          // all keys are absent
+	SetMeta                        // the metadata named Cell is Value
+	RemoveMeta                     // the metadata named Cell is absent
+	SetKeyCount                    // the keyspace has Number keys
+)
+
+const (
+	hasKey = 1 << iota
+	hasNumber
+	hasCell
+	hasValue
+
+	sameKey = 0x80
+)
+
+var fields = [...]uint8{
+	SetString:        hasKey | hasNumber | hasValue,
+	PatchString:      hasKey | hasNumber | hasValue,
+	RemoveString:     hasKey,
+	CreateCollection: hasKey | hasNumber,
+	RemoveCollection: hasKey,
+	SetExpiry:        hasKey | hasNumber,
+	AddCell:          hasKey | hasCell | hasValue,
+	UpdateCell:       hasKey | hasCell | hasValue,
+	RemoveCell:       hasKey | hasCell,
+	Flush:            0,
+	SetMeta:          hasCell | hasValue,
+	RemoveMeta:       hasCell,
+	SetKeyCount:      hasNumber,
+}
+
+// HasKey reports whether effects of this kind name a key.
+func (op Op) HasKey() bool { return fields[op]&hasKey != 0 }
+
+// Effect is one change. Only the fields that its Op names have a meaning.
+type Effect struct {
+	Op               Op
+	Number           int64
+	Key, Cell, Value []byte
+}
+
+// Writer encodes effects. The zero value works.
+type Writer struct {
+	// Muted makes Append do nothing.
+	Muted bool
+
+	buf              []byte
+	keyStart, keyEnd int // of the last key in buf; keyEnd is 0 without one
+}
+
+// Append encodes one effect. It ignores the fields that op does not have.
+func (w *Writer) Append(op Op, key []byte, number int64, cell, value []byte) {
+	if w.Muted {
+		return
+	}
+	has, buf := fields[op], append(w.buf, byte(op))
+	if has&hasKey != 0 {
+		if w.keyEnd != 0 && bytes.Equal(buf[w.keyStart:w.keyEnd], key) {
+			buf[len(buf)-1] |= sameKey
+		} else {
+			buf = AppendField(buf, key)
+			w.keyStart, w.keyEnd = len(buf)-len(key), len(buf)
+		}
+	}
+	if has&hasNumber != 0 {
+		buf = binary.AppendUvarint(buf, uint64(number))
+	}
+	if has&hasCell != 0 {
+		buf = AppendField(buf, cell)
+	}
+	if has&hasValue != 0 {
+		buf = AppendField(buf, value)
+	}
+	w.buf = buf
+}
+
+// Len returns the number of bytes that Take would return.
+func (w *Writer) Len() int { return len(w.buf) }
+
+// Since returns the effects behind an offset, which is 0 or the Len at an earlier call.
+func (w *Writer) Since(offset int) []byte {
+	w.keyEnd = 0 // the next call's effects name their first key
+	return w.buf[offset:]
+}
+
+// Take returns the effects since the last call. They are valid until the next Append.
+func (w *Writer) Take() []byte {
+	const keptBytesMax = 1 << 20
+	taken := w.buf
+	w.buf, w.keyEnd = w.buf[:0], 0
+	if cap(taken) > keptBytesMax {
+		w.buf = nil
+	}
+	return taken
+}
+
+// Reader decodes effects without copying them.
+type Reader struct {
+	// Effect is what the last call of Next decoded.
+	Effect
+
+	rest []byte
+	size int
+	err  error
+}
+
+// NewReader returns a Reader that stands before the first effect.
+func NewReader(effects []byte) Reader { return Reader{rest: effects, size: len(effects)} }
+
+// Next decodes an effect. It returns false at the end and at damage, which Err reports.
+func (r *Reader) Next() bool {
+	if len(r.rest) == 0 {
+		return false
+	}
+	rest, ok := r.decode(r.rest[0], r.rest[1:])
+	if !ok || !r.withinLimits() {
+		r.err, r.rest = fmt.Errorf("%w at offset %d", ErrCorrupt, r.size-len(r.rest)), nil
+		return false
+	}
+	r.rest = rest
+	return true
+}
+
+// Err returns the damage that stopped Next.
+func (r *Reader) Err() error { return r.err }
+
+func (r *Reader) decode(first byte, rest []byte) ([]byte, bool) {
+	r.Op = Op(first &^ sameKey)
+	if r.Op == 0 || int(r.Op) >= len(fields) {
+		return nil, false
+	}
+	has, ok := fields[r.Op], true
+	r.Number, r.Cell, r.Value = 0, nil, nil
+	if first&sameKey != 0 {
+		ok = has&hasKey != 0 && r.Key != nil
+	} else if has&hasKey != 0 {
+		r.Key, rest, ok = CutField(rest)
+	}
+	if ok && has&hasNumber != 0 {
+		number, width := binary.Uvarint(rest)
+		if width <= 0 || number > math.MaxInt64 {
+			return nil, false
+		}
+		r.Number, rest = int64(number), rest[width:]
+	}
+	if ok && has&hasCell != 0 {
+		r.Cell, rest, ok = CutField(rest)
+	}
+	if ok && has&hasValue != 0 {
+		r.Value, rest, ok = CutField(rest)
+	}
+	return rest, ok
+}
+
+func (r *Reader) withinLimits() bool {
+	switch r.Op {
+	case CreateCollection:
+		return r.Number > int64(String) && r.Number < Types
+	case PatchString:
+		return r.Number <= int64(StringBytesMax-len(r.Value))
+	}
+	return true
+}
+
+// Keys calls touched with the key of every effect, and with nil for a Flush.
+func Keys(effects []byte, touched func(key []byte)) error {
+	r := NewReader(effects)
+	for r.Next() {
+		if r.Op.HasKey() {
+			touched(r.Key)
+		} else if r.Op == Flush {
+			touched(nil)
+		}
+	}
+	return r.Err()
+}
+
+// AppendField appends the length of field as a uvarint, then its bytes.
+func AppendField(dst, field []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
+}
+
+// CutField splits off the front of b what AppendField wrote.
+func CutField(b []byte) (field, rest []byte, ok bool) {
+	n, width := binary.Uvarint(b)
+	if width <= 0 || n > uint64(len(b)-width) {
+		return nil, nil, false
+	}
+	end := width + int(n)
+	return b[width:end:end], b[end:], true
+}

@@ -1,0 +1,113 @@
+package memory
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/varve-db/varve/model/memory/rows"
+)
+
+// A Fetch ends at so many keys or bytes. Commands read the rest under the lock.
+const (
+	fetchKeysMax  = 4096
+	fetchBytesMax = 16 << 20
+)
+
+// Fetch reads keys that are on disk only, while the lock is free:
+//
+//  1. Under the lock, DB.Request adds each key that a command would have to read.
+//  2. Without the lock, Read reads them. A key that several Fetches name is read once.
+//  3. Under the lock again, commands load the keys from what was read, if that is still valid.
+//  4. Release forgets it.
+//
+// The zero value is empty. A Fetch belongs to one goroutine.
+type Fetch struct {
+	keys []*fetchedKey
+	read int // of keys
+}
+
+type fetchedKey struct {
+	table   *fetchTable
+	source  *rows.Source
+	key     string
+	version uint64
+	holders int // guarded by table.mu
+
+	once  sync.Once
+	sound atomic.Bool // head and found are set
+	head  rows.Head
+	found bool
+}
+
+// fetchTable has the keys of all Fetches. It has its own lock, so that Release needs no other.
+type fetchTable struct {
+	mu   sync.Mutex
+	keys map[string]*fetchedKey
+}
+
+// Request adds key to f if a command would read it from disk, and reports whether it did.
+func (db *DB) Request(f *Fetch, key []byte) bool {
+	o := db.loader.overflow
+	if o == nil || o.complete || len(f.keys) == fetchKeysMax || len(key) > keyBytesMax || !db.needs(key) || db.fetched(key) != nil {
+		return false
+	}
+	t := &o.fetches
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.keys[string(key)]
+	if k == nil || k.version != o.version {
+		if t.keys == nil {
+			t.keys = map[string]*fetchedKey{}
+		}
+		k = &fetchedKey{table: t, source: db.loader.source, key: string(key), version: o.version}
+		t.keys[k.key] = k
+	}
+	k.holders++
+	f.keys = append(f.keys, k)
+	return true
+}
+
+// fetched returns what a Fetch has read of a key that needs loading, or nil.
+func (db *DB) fetched(key []byte) *fetchedKey {
+	o := db.loader.overflow
+	if o == nil {
+		return nil
+	}
+	o.fetches.mu.Lock()
+	defer o.fetches.mu.Unlock()
+	if k := o.fetches.keys[string(key)]; k != nil && k.version == o.version && k.sound.Load() {
+		return k
+	}
+	return nil
+}
+
+// Pending reports whether Read has work.
+func (f *Fetch) Pending() bool { return f.read < len(f.keys) }
+
+// Read reads the keys that were requested since the last call. The caller must not hold the
+// lock. A failure is left to the command, which reads the key again and reports it.
+func (f *Fetch) Read() {
+	for bytes := 0; f.Pending() && bytes < fetchBytesMax; f.read++ {
+		k := f.keys[f.read]
+		k.once.Do(func() {
+			var err error
+			k.head, k.found, err = k.source.Whole([]byte(k.key))
+			k.sound.Store(err == nil)
+		})
+		bytes += len(k.head.Body)
+	}
+	f.read = len(f.keys)
+}
+
+// Release empties f. It needs no lock.
+func (f *Fetch) Release() {
+	for _, k := range f.keys {
+		k.table.mu.Lock()
+		if k.holders--; k.holders == 0 && k.table.keys[k.key] == k {
+			delete(k.table.keys, k.key)
+		}
+		k.table.mu.Unlock()
+	}
+	clear(f.keys)
+	f.keys, f.read = f.keys[:0], 0
+}

@@ -1,0 +1,277 @@
+package memory
+
+import (
+	"encoding/binary"
+
+	"github.com/varve-db/varve/model/memory/arena"
+	"github.com/varve-db/varve/model/memory/effect"
+)
+
+// A key is a record in the arena whose value is
+//
+//	flags u8 | access u32 | payload | expiry i64, with flagExpires
+//
+// The flags hold the type. The payload is a string, or the u32 handle of a collection.
+const (
+	flagExpires = 0x80
+	entryHeader = 5
+	expiryBytes = 8
+	handleBytes = 4
+)
+
+// entry is the result of looking up a key, present or not. It is valid until the
+// key is changed through another entry.
+type entry struct {
+	key  []byte
+	raw  []byte // the record's value
+	hash uint64
+	ref  arena.Ref
+}
+
+func (e *entry) exists() bool      { return e.ref != 0 }
+func (e *entry) kind() effect.Type { return effect.Type(e.raw[0] &^ flagExpires) }
+
+// expires returns the expiry time, or 0.
+func (e *entry) expires() int64 {
+	if e.ref == 0 || e.raw[0]&flagExpires == 0 {
+		return 0
+	}
+	return int64(binary.LittleEndian.Uint64(e.raw[len(e.raw)-expiryBytes:]))
+}
+
+// payload returns nil for an absent key.
+func (e *entry) payload() []byte {
+	end := len(e.raw)
+	if end == 0 {
+		return nil
+	}
+	if e.raw[0]&flagExpires != 0 {
+		end -= expiryBytes
+	}
+	return e.raw[entryHeader:end:end]
+}
+
+// find looks a key up, expired or not.
+func (db *DB) find(key []byte) entry {
+	e := entry{key: key, hash: db.arena.Hash(key)}
+	if e.ref = db.keys.Find(db.arena, e.hash, key); e.ref != 0 {
+		e.raw = db.arena.Value(e.ref)
+	}
+	return e
+}
+
+// view returns the entry at ref for reading: it has no hash, and its key lies in the arena.
+func (db *DB) view(ref arena.Ref) entry {
+	key, raw := db.arena.Record(ref)
+	return entry{key: key, raw: raw, ref: ref}
+}
+
+// peek looks a key up and expires it if it is due.
+func (db *DB) peek(key []byte) entry {
+	e := db.find(key)
+	if db.expired(&e) {
+		db.expire(e.ref)
+		e.ref, e.raw = 0, nil
+	}
+	return e
+}
+
+// lookup is peek that counts as a use of the key.
+func (db *DB) lookup(key []byte) entry {
+	e := db.peek(key)
+	if e.exists() {
+		db.touch(&e)
+	}
+	if db.stats.hot.Due() {
+		db.stats.hot.Queue(key, e.hash, db.stamp.Now)
+	}
+	return e
+}
+
+func (db *DB) expired(e *entry) bool {
+	at := e.expires()
+	return at != 0 && at < db.stamp.Now
+}
+
+func (db *DB) expire(ref arena.Ref) {
+	db.stats.expired++
+	db.discard(ref, 'x', "expired")
+}
+
+func (db *DB) expireOldest() bool {
+	if db.expiries.Len() == 0 || int64(db.expiries.At(0).Key) >= db.stamp.Now {
+		return false
+	}
+	db.expire(db.expiries.At(0).Ref)
+	return true
+}
+
+// discard removes the key at ref. The hooks come first, while its name is still there.
+func (db *DB) discard(ref arena.Ref, class byte, event string) {
+	e := db.view(ref)
+	e.hash = db.arena.Hash(e.key)
+	db.announce(class, event, e.key)
+	db.remove(&e)
+}
+
+// collection returns the collection of a key, or nil for a string or an absent key.
+func (db *DB) collection(e *entry) *collection {
+	if !e.exists() || e.kind() == effect.String {
+		return nil
+	}
+	return db.collections[binary.LittleEndian.Uint32(e.payload())]
+}
+
+func (db *DB) size(e *entry) int64 {
+	size := db.arena.Size(e.ref)
+	if c := db.collection(e); c != nil {
+		size += c.accounted
+	}
+	return size
+}
+
+// setString replaces whatever the key holds. The value must not be part of that.
+func (db *DB) setString(e *entry, value []byte, expires int64) {
+	if !e.exists() {
+		db.notify('n', "new", e.key)
+	} else if e.kind() != effect.String {
+		db.remove(e)
+	}
+	copy(db.reshape(e, effect.String, expires, len(value), 0), value)
+	db.effects.Append(effect.SetString, e.key, expires, nil, value)
+}
+
+// patchString writes data at an offset of a string, which it creates or pads with zeros.
+func (db *DB) patchString(e *entry, offset int, data []byte) {
+	if !e.exists() {
+		db.setString(e, nil, 0)
+	}
+	value := e.payload()
+	if old := len(value); offset+len(data) > old {
+		value = db.reshape(e, effect.String, e.expires(), offset+len(data), old)
+		clear(value[old:])
+	}
+	copy(value[offset:], data)
+	db.effects.Append(effect.PatchString, e.key, int64(offset), nil, data)
+}
+
+// setExpiry changes the expiry time of an existing key; 0 is never.
+func (db *DB) setExpiry(e *entry, expires int64) {
+	size := len(e.payload())
+	db.reshape(e, e.kind(), expires, size, size)
+	if c := db.collection(e); c != nil {
+		c.owner = e.ref
+	}
+	db.effects.Append(effect.SetExpiry, e.key, expires, nil, nil)
+}
+
+// attach makes a collection without an owner the value of a key, and logs all its cells.
+func (db *DB) attach(e *entry, c *collection, expires int64) {
+	if e.exists() {
+		db.remove(e)
+	} else {
+		db.notify('n', "new", e.key)
+	}
+	handle := uint32(len(db.collections))
+	if last := len(db.vacant) - 1; last >= 0 {
+		handle, db.vacant = db.vacant[last], db.vacant[:last]
+		db.collections[handle] = c
+	} else {
+		db.collections = append(db.collections, c)
+	}
+	binary.LittleEndian.PutUint32(db.reshape(e, c.kind, expires, handleBytes, 0), handle)
+	c.owner = e.ref
+	c.account()
+	c.logWhole(e.key, expires)
+	if c.order != nil {
+		db.wake(e.key)
+	}
+}
+
+// logWhole logs the creation of the collection with all its cells.
+func (c *collection) logWhole(key []byte, expires int64) {
+	c.db.effects.Append(effect.CreateCollection, key, int64(c.kind), nil, nil)
+	if expires != 0 {
+		c.db.effects.Append(effect.SetExpiry, key, expires, nil, nil)
+	}
+	if !c.db.effects.Muted && !c.empty() {
+		c.cells(func(cell, value []byte) { c.log(effect.AddCell, cell, value) })
+	}
+}
+
+// remove deletes an existing key.
+func (db *DB) remove(e *entry) {
+	if c := db.detach(e); c != nil {
+		c.release()
+	}
+}
+
+// detach deletes an existing key, and returns its collection intact if it has one.
+func (db *DB) detach(e *entry) *collection {
+	total := &db.stats.types[e.kind()]
+	total.keys--
+	total.bytes -= db.size(e)
+	c, op := db.collection(e), effect.RemoveString
+	if c != nil {
+		handle := binary.LittleEndian.Uint32(e.payload())
+		db.collections[handle], db.vacant = nil, append(db.vacant, handle)
+		c.owner, c.accounted, op = 0, 0, effect.RemoveCollection
+		if c.kind == effect.Stream {
+			db.wake(e.key)
+		}
+	}
+	db.effects.Append(op, e.key, 0, nil, nil)
+	db.loader.exclude(e.key)
+	db.moveExpiry(e.expires(), e.ref, 0, 0)
+	db.keys.Remove(db.arena, e.hash, e.ref)
+	if db.order != nil {
+		db.removeFromOrder(e.ref)
+	}
+	db.arena.Free(e.ref)
+	e.ref, e.raw = 0, nil
+	return c
+}
+
+// reshape creates or resizes the record of a key, and returns its payload, of which
+// the first keep bytes are the old ones. An existing key must be of that kind.
+func (db *DB) reshape(e *entry, kind effect.Type, expires int64, size, keep int) []byte {
+	flags, length := byte(kind), entryHeader+size
+	if expires != 0 {
+		flags, length = flags|flagExpires, length+expiryBytes
+	}
+	oldRef, oldExpires := e.ref, e.expires()
+	if oldRef == 0 {
+		e.ref, e.raw = db.arena.Add(e.key, length)
+		e.setAccess(db.firstAccess())
+		db.keys.Insert(db.arena, e.hash, e.ref)
+		if db.order != nil {
+			db.insertIntoOrder(e.ref)
+		}
+		db.stats.types[kind].keys++
+		db.resized(kind, e.ref, 0, db.arena.Size(e.ref))
+	} else if length != len(e.raw) {
+		oldSize, rank := db.arena.Size(oldRef), db.rank(oldRef)
+		if e.ref, e.raw = db.arena.Resize(oldRef, length, entryHeader+keep); e.ref != oldRef {
+			db.keys.Move(e.hash, oldRef, e.ref)
+			db.moveInOrder(rank, e.ref)
+			db.resized(kind, e.ref, oldSize, db.arena.Size(e.ref))
+		}
+	}
+	e.raw[0] = flags
+	if expires != 0 {
+		binary.LittleEndian.PutUint64(e.raw[length-expiryBytes:], uint64(expires))
+	}
+	if expires != oldExpires || e.ref != oldRef {
+		db.moveExpiry(oldExpires, oldRef, expires, e.ref)
+	}
+	return e.raw[entryHeader : entryHeader+size]
+}
+
+func (db *DB) moveExpiry(oldTime int64, oldRef arena.Ref, newTime int64, newRef arena.Ref) {
+	if oldTime != 0 {
+		db.expiries.Remove(nil, arena.Item{Key: uint64(oldTime), Ref: oldRef})
+	}
+	if newTime != 0 {
+		db.expiries.Insert(nil, arena.Item{Key: uint64(newTime), Ref: newRef})
+	}
+}

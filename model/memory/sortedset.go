@@ -1,0 +1,69 @@
+package memory
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/varve-db/varve/model/memory/arena"
+	"github.com/varve-db/varve/model/memory/effect"
+)
+
+// member is the result of looking up a name in a sorted set; ref is 0 if it is absent.
+type member struct {
+	name []byte
+	hash uint64
+	ref  arena.Ref
+}
+
+func (c *collection) findMember(name []byte) member {
+	hash := c.db.arena.Hash(name)
+	return member{name, hash, c.index.Find(c.db.arena, hash, name)}
+}
+
+// scoreAt returns the score of a member. The members of a plain set score 1.
+func (c *collection) scoreAt(ref arena.Ref) float64 {
+	if c.kind == effect.Set {
+		return 1
+	}
+	return decodeScore(c.db.arena.Value(ref))
+}
+
+// setScore adds or moves a member.
+func (c *collection) setScore(m member, score float64) {
+	if score == 0 {
+		score = 0 // drops the sign of a negative zero
+	}
+	var value [8]byte
+	binary.LittleEndian.PutUint64(value[:], math.Float64bits(score))
+	a, op := c.db.arena, effect.UpdateCell
+	if m.ref == 0 {
+		m.ref, op = c.addRecord(m.name, value[:]), effect.AddCell
+		c.index.Insert(a, m.hash, m.ref)
+	} else {
+		c.order.Remove(a, arena.Item{Key: scoreKey(c.scoreAt(m.ref)), Ref: m.ref})
+		copy(a.Value(m.ref), value[:])
+	}
+	c.order.Insert(a, arena.Item{Key: scoreKey(score), Ref: m.ref})
+	c.log(op, m.name, value[:])
+}
+
+// below returns how many members score less than score, or no more if inclusive.
+func (c *collection) below(score float64, inclusive bool) int {
+	key := scoreKey(score)
+	if inclusive {
+		key++
+	}
+	return c.order.Rank(nil, key, nil)
+}
+
+func decodeScore(value []byte) float64 {
+	return math.Float64frombits(binary.LittleEndian.Uint64(value))
+}
+
+// scoreKey maps scores to integers of the same order.
+func scoreKey(score float64) uint64 {
+	if score < 0 {
+		return ^math.Float64bits(score)
+	}
+	return math.Float64bits(score) | 1<<63
+}

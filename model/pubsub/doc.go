@@ -1,0 +1,10 @@
+// Package pubsub serves topics to doors other than the Redis protocol. A topic is a stream in
+// one database of the memory engine, where its groups, timeouts and dead letters are decided.
+// This package adds the waiting: for the log, for messages and for memory.
+//
+// Above: door/topics. Below: model/memory, model/space, and an Engine that door/redis provides.
+// Concurrency: a Broker may be shared; a Subscription and a Batch belong to one goroutine.
+// Invariant: no result is returned before all that it rests on is synced, in a cluster on a
+// majority.
+// Read broker.go first, then subscription.go, lines.go and list.go.
+package pubsub

@@ -1,0 +1,55 @@
+package space
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/memory/rows"
+	"github.com/varve-db/varve/model/space/journal"
+)
+
+// damageLoggedMax bounds the damaged rows that are logged. All are counted.
+const damageLoggedMax = 100
+
+// CheckRow verifies a row of the families Catalog and Structures. Names and ids that this
+// version does not use count as sound.
+func CheckRow(key, value []byte) error {
+	switch {
+	case bytes.HasPrefix(key, []byte(string(keyspace.Catalog)+namePrefix)):
+		_, err := decodeCatalogEntry(value)
+		return err
+	case bytes.HasPrefix(key, []byte{keyspace.Catalog}):
+		return nil
+	case len(key) <= prefixBytes:
+		return fmt.Errorf("%w: the key is too short", kv.ErrCorrupt)
+	case bytes.HasPrefix(key, []byte(journal.Prefix)):
+		return journal.Check(key, value)
+	case binary.BigEndian.Uint32(key[1:]) == namedID:
+		_, suffix, err := keyspace.CutString(key[prefixBytes:])
+		if err != nil {
+			return err
+		}
+		return rows.Check(suffix, value)
+	case binary.BigEndian.Uint32(key[1:]) >= endDatabaseID:
+		return nil
+	}
+	return rows.Check(key[prefixBytes:], value)
+}
+
+// doubter is the store of a cluster's member. After an error from Doubt it refuses checkpoints,
+// and Replicas refuses commits, so nothing that follows from the damage is stored or answered.
+type doubter interface {
+	Doubt(key []byte, cause error) error
+}
+
+func (o *Options) damaged(key []byte, err error) {
+	if o.doubter != nil && o.doubter.Doubt(append([]byte{keyspace.Structures}, key...), err) != nil {
+		return
+	}
+	if o.Counters.DamagedRows.Add(1) <= damageLoggedMax {
+		o.Log.Error("damaged row of a memory keyspace is skipped", "key", fmt.Sprintf("%.128q", key), "error", err)
+	}
+}

@@ -1,0 +1,160 @@
+package space
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/memory/effect"
+	"github.com/varve-db/varve/model/memory/rows"
+	"github.com/varve-db/varve/model/space/journal"
+)
+
+// Checkpoint folds the log of a store without a Set into its rows. Followers call it while
+// their log grows.
+func Checkpoint(ctx context.Context, store kv.Store, o Options) error {
+	o.doubter, _ = store.(doubter)
+	_, err := checkpointAll(ctx, store, o.withDefaults())
+	return err
+}
+
+// checkpointAll returns the last segment.
+func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
+	for {
+		segment, err := checkpoint(ctx, store, o)
+		if err != nil || !segment.More {
+			return segment, err
+		}
+	}
+}
+
+// checkpoint replaces the oldest segment of the log by rows. Its batches need no sync: a crash
+// that loses the last one brings the segment back.
+func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
+	began := o.Now()
+	f := folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}}
+	enough := func() bool { return f.bytes >= o.SegmentBytes || ctx.Err() != nil }
+	segment, err := journal.Read(store, enough, f.addRecord, o.damaged)
+	if ctx.Err() != nil || err == nil && segment.Bytes == 0 {
+		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
+	}
+	if err == nil {
+		err = f.commit(store, segment, o)
+	}
+	if err != nil {
+		o.Counters.CheckpointFailures.Add(1)
+		return journal.Segment{}, fmt.Errorf("checkpoint: %w", err)
+	}
+	o.Counters.Checkpoints.Add(1)
+	took := max(o.Now().Sub(began), 0)
+	o.Counters.CheckpointNanoseconds.Add(int64(took))
+	o.Log.Debug("keyspaces checkpointed", "took", took, "log_bytes", segment.Bytes)
+	return segment, nil
+}
+
+// A record of the log is a run of sections:
+//
+//	uvarint id of a keyspace | for namedID: uvarint length, name | uvarint length | its effects; for catalogID, a catalog entry
+func appendSection(record []byte, at location, body []byte) []byte {
+	if record = binary.AppendUvarint(record, uint64(at.id)); at.id == namedID {
+		record = effect.AppendField(record, []byte(at.name))
+	}
+	return effect.AppendField(record, body)
+}
+
+// folder reduces records to the last state of what they changed.
+type folder struct {
+	folds   map[location]*rows.Fold
+	catalog map[int]catalogEntry
+	bytes   int64 // that the folds hold
+}
+
+func (f *folder) addRecord(record []byte) (damage error) {
+	for len(record) > 0 {
+		id, n := binary.Uvarint(record)
+		var name []byte
+		if record = record[max(n, 0):]; id == namedID {
+			name, record, _ = effect.CutField(record)
+		}
+		body, rest, ok := effect.CutField(record)
+		if n <= 0 || !ok || id >= endDatabaseID && id != namedID {
+			return fmt.Errorf("%w: a section of a record has a wrong id or length", kv.ErrCorrupt)
+		}
+		if err := f.addSection(location{uint32(id), string(name)}, body); err != nil {
+			damage = err
+		}
+		record = rest
+	}
+	return damage
+}
+
+func (f *folder) addSection(at location, body []byte) error {
+	if at.id == catalogID {
+		entry, err := decodeCatalogEntry(body)
+		if err == nil {
+			f.catalog[entry.Database] = entry
+		}
+		return err
+	}
+	fold := f.folds[at]
+	if fold == nil {
+		fold = at.newFold()
+		f.folds[at] = fold
+	}
+	before := fold.Size()
+	err := fold.Add(body)
+	f.bytes += int64(fold.Size() - before)
+	return err
+}
+
+var errUnfolded = errors.New("changes to a key cannot be stored, because its row is damaged or missing")
+
+func (f *folder) commit(store kv.Store, segment journal.Segment, o Options) error {
+	p := parts{store: store, segment: segment, bytesMax: partSegments * o.SegmentBytes}
+	order := func(a, b location) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.name, b.name)) }
+	for _, at := range slices.SortedFunc(maps.Keys(f.folds), order) {
+		if err := f.folds[at].WriteInParts(store, &p.batch, p.drain); err != nil {
+			return err
+		}
+		for _, key := range f.folds[at].Skipped() {
+			o.damaged([]byte(key), errUnfolded)
+			o.repairs.add(at, key)
+		}
+		delete(f.folds, at)
+	}
+	for _, entry := range f.catalog {
+		p.batch.Set(entry.key(), entry.encode())
+	}
+	return p.finish()
+}
+
+// collector is a store that frees space sooner if it is told where garbage is.
+type collector interface {
+	kv.SpaceUser
+	Garbage(key []byte, size int)
+	Full() bool
+}
+
+// deletedBytesGuess stands for the size of a deleted row, which a checkpoint does not read.
+const deletedBytesGuess = 256 << 10
+
+// reportGarbage names deleted spans, and on a full disk single rows too. An idle store would
+// keep their space.
+func reportGarbage(c collector, ops []kv.Op) {
+	full := c.Full()
+	for _, op := range ops {
+		if op.Kind == kv.OpDelete && full {
+			c.Garbage(op.Key, deletedBytesGuess)
+		} else if op.Kind == kv.OpDeleteRange {
+			if size, err := c.Usage(op.Key, op.Value); err == nil && size > 0 {
+				c.Garbage(op.Key, int(min(size, math.MaxInt32)))
+			}
+		}
+	}
+}

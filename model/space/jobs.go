@@ -1,0 +1,202 @@
+package space
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/varve-db/varve/model/space/journal"
+)
+
+const (
+	expiryInterval = 100 * time.Millisecond
+	// expiryPause leaves the lock to clients while many keys are due.
+	expiryPause = time.Millisecond
+	// syncInterval leaves the other half of a second to the sync itself.
+	syncInterval       = 500 * time.Millisecond
+	statusInterval     = time.Second
+	checkpointInterval = time.Minute
+	// checkpointPause follows a checkpoint that folded nothing.
+	checkpointPause = time.Second
+	// writtenPoll is how often a wanted checkpoint looks whether the log has written its position.
+	writtenPoll = time.Millisecond
+	// loadKeys is how many keys are loaded in one hold of the lock.
+	loadKeys = 256
+)
+
+// AfterExpiry has f called under the lock after each round of active expiry. It needs the lock.
+func (s *Set) AfterExpiry(f func()) { s.afterExpiry = f }
+
+// runLoading brings the stored keys into memory that no command has asked for yet.
+func (s *Set) runLoading(ctx context.Context) {
+	defer close(s.loaded)
+	for ctx.Err() == nil {
+		s.Lock()
+		done, err := s.loadLocked()
+		s.Unlock()
+		if err != nil {
+			s.stop(fmt.Errorf("load keys: %w", err))
+		}
+		if done {
+			return
+		}
+		runtime.Gosched()
+	}
+}
+
+func (s *Set) loadLocked() (done bool, err error) {
+	for _, d := range s.databases {
+		if !d.db.Loaded() {
+			_, err := d.db.Warm(loadKeys)
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// runExpiry removes expired keys, and keeps the limits and the status up to date.
+func (s *Set) runExpiry(ctx context.Context) {
+	status := time.NewTicker(statusInterval)
+	defer status.Stop()
+	var sweeps []sweep
+	for wait := expiryInterval; pause(ctx, wait); {
+		s.checkRoom()
+		s.Lock()
+		more := s.tendLocked()
+		var sweeping bool
+		if sweeps, sweeping = s.sweepLocked(sweeps); more || sweeping {
+			wait = expiryPause
+		} else {
+			wait = expiryInterval
+		}
+		if s.afterExpiry != nil {
+			s.afterExpiry()
+		}
+		select {
+		case <-status.C:
+			s.publishLocked()
+		default:
+		}
+		if s.log.Write(s.Unlock().written) != nil { // the disk is full, or the Set has stopped
+			wait = expiryInterval
+		}
+		for _, w := range sweeps {
+			w.step.Read()
+		}
+	}
+}
+
+// tendLocked does a round of upkeep, and reports whether more is due.
+func (s *Set) tendLocked() (more bool) {
+	s.followCheckpointsLocked()
+	s.forgetRemovedLocked(s.hold.followed)
+	s.divideMemoryLocked()
+	for _, d := range s.named() {
+		if !d.db.Loaded() { // it was declared on stored keys after the start
+			_, err := d.db.Warm(loadKeys)
+			more = more || err == nil
+		}
+	}
+	for _, d := range s.databases {
+		more = d.db.Tick(s.Stamp()) || more
+	}
+	return more
+}
+
+// runSyncs never takes the lock, which a script may hold for long.
+func (s *Set) runSyncs(ctx context.Context) {
+	tick := time.NewTicker(syncInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-s.target.syncDue:
+		}
+		_ = s.Save() // a full disk is tried again; other errors stop the Set
+	}
+}
+
+func (s *Set) runCheckpoints(ctx context.Context) {
+	defer s.backlog.end()
+	aged := time.NewTicker(checkpointInterval)
+	defer aged.Stop()
+	positions := &s.backlog.positions
+	for more, failing := false, false; ctx.Err() == nil; {
+		if !more && !failing && !s.checkpointDue() {
+			poll := checkpointPause
+			if positions.behind() && s.full.Load() == nil { // the log is about to write what is wanted
+				poll = writtenPoll
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-s.backlog.due:
+				continue
+			case <-time.After(poll):
+				continue
+			case <-aged.C:
+			}
+		}
+		reached := positions.reached.Load()
+		segment, err := s.checkpointOnce(ctx)
+		s.backlog.report(segment.Bytes, err)
+		if err != nil && !failing && ctx.Err() == nil {
+			s.options.Log.Error("checkpoint of the memory keyspaces failed and is retried", "error", err)
+		}
+		if more, failing = segment.More, err != nil; segment.Bytes == 0 && positions.reached.Load() == reached {
+			s.pauseCheckpoints(ctx, failing)
+		}
+	}
+}
+
+// pauseCheckpoints follows a checkpoint that did nothing. Writers that need another one end it.
+func (s *Set) pauseCheckpoints(ctx context.Context, failing bool) {
+	due := s.backlog.due
+	if failing || s.full.Load() != nil {
+		due = nil
+	}
+	select {
+	case <-ctx.Done():
+	case <-due:
+	case <-time.After(checkpointPause):
+	}
+}
+
+func (s *Set) checkpointDue() bool {
+	positions := &s.backlog.positions
+	if positions.behind() && uint64(s.log.Written()) >= positions.wanted.Load() {
+		return true
+	}
+	// On a full disk, only a checkpoint frees the rows of deleted keys.
+	return s.logBytes() >= s.options.SegmentBytes || s.full.Load() != nil && s.logBytes() > 0
+}
+
+func (s *Set) checkpointOnce(ctx context.Context) (journal.Segment, error) {
+	positions := &s.backlog.positions
+	positions.aim(s.log)
+	var unsynced error
+	if s.target.syncDue != nil {
+		unsynced = s.target.Sync() // brings the tail into the store; runSyncs tries again
+	}
+	segment, err := checkpoint(ctx, s.store, s.options)
+	if err != nil {
+		return segment, err
+	}
+	if positions.advance(segment, !segment.More && unsynced == nil); positions.behind() {
+		return segment, unsynced
+	}
+	return segment, nil
+}
+
+// pause waits for d, and reports whether ctx goes on.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

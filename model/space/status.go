@@ -1,0 +1,73 @@
+package space
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/model/memory"
+)
+
+// Counters count the work of the log and its checkpoints.
+type Counters struct {
+	LoggedBytes           atomic.Int64
+	Checkpoints           atomic.Int64
+	CheckpointFailures    atomic.Int64
+	CheckpointNanoseconds atomic.Int64
+	DamagedRows           atomic.Int64
+	RoomWaits             atomic.Int64 // of writers, for a checkpoint that lets keys be dropped
+}
+
+// Persistence is the state of the log.
+type Persistence struct {
+	Loading    bool      // some stored keys are not in memory yet
+	LastSave   time.Time // all writes before it are durable
+	LogBytes   int64     // that wait for a checkpoint
+	Replicated bool
+}
+
+// Keyspace is the state of a database.
+type Keyspace struct {
+	Name             string
+	Database         int // named keyspaces count down from -1
+	Policy           Policy
+	Stats            memory.Stats
+	Largest, Hottest []memory.KeyStats
+}
+
+// Persistence returns the state of the log.
+func (s *Set) Persistence() Persistence {
+	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes(), Replicated: s.options.Replicas != nil}
+	select {
+	case <-s.loaded:
+	default:
+		p.Loading = true
+	}
+	return p
+}
+
+// Keyspaces returns database 0, those in use, and the named keyspaces. It never waits for the lock: while that is
+// taken it returns the last state. Callers must not change the result.
+func (s *Set) Keyspaces() []Keyspace {
+	if s.TryLock() {
+		if s.Err() == nil {
+			s.publishLocked()
+		}
+		s.Unlock()
+	}
+	return *s.status.Load()
+}
+
+func (s *Set) publishLocked() {
+	var list []Keyspace
+	for n, d := range s.selectable() {
+		if stats := d.db.Stats(); n == 0 || stats.Keys+stats.Changes+stats.Misses > 0 {
+			list = append(list, Keyspace{Name(n), n, s.Policy(n), stats, d.db.Largest(), d.db.Hottest(s.Now())})
+		}
+	}
+	for i, d := range s.named() {
+		if d.removedAt == 0 {
+			list = append(list, Keyspace{d.name, -1 - i, s.reachablePolicyLocked(d), d.db.Stats(), d.db.Largest(), d.db.Hottest(s.Now())})
+		}
+	}
+	s.status.Store(&list)
+}
