@@ -58,7 +58,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 1, "times that everything is measured; the table shows medians")
 	flag.IntVar(&o.perBody, "samples-per-request", 2000, "samples in a request")
 	flag.IntVar(&o.clients, "connections", 2, "connections of the load")
-	flag.StringVar(&o.loads, "loads", "fleet", "made-up loads to send, separated by commas: fleet, cpu, devops, lines, late")
+	flag.StringVar(&o.loads, "loads", "fleet", "made-up loads to send, separated by commas: fleet, cpu, devops, lines, late, or a scenario of sets.go")
 	flag.StringVar(&o.captures, "captures", "", "captures to send besides, separated by commas")
 	flag.IntVar(&o.copies, "copies", 4, "targets that send each capture")
 	flag.StringVar(&o.start, "start", "-4h", "when captures begin, before now: so early that they have ended")
@@ -105,6 +105,13 @@ func measureLoads(ctx context.Context, o options, servers []server, scratch stri
 		return err
 	}
 	for _, l := range loads {
+		if scenarioNamed(l.name) != nil {
+			o.queries.sets = l.name
+			if err := measureQueries(ctx, o, servers, scratch); err != nil {
+				return err
+			}
+			continue
+		}
 		servers := slices.DeleteFunc(slices.Clone(servers), func(s server) bool { return l.notPrometheus && s.name == "prometheus" })
 		results := make([][]result, len(servers)) // by server and round
 		for round := range o.rounds {
@@ -169,6 +176,10 @@ func (o options) chosenLoads() ([]load, error) {
 	common := []string{fmt.Sprintf("--samples-per-request=%d", o.perBody), fmt.Sprintf("--connections=%d", o.clients), "--retries=1000"}
 	var all []load
 	for name := range strings.SplitSeq(o.loads, ",") {
+		if scenarioNamed(name) != nil {
+			all = append(all, load{name: name})
+			continue
+		}
 		l, known := madeUp[name]
 		if !known {
 			return nil, fmt.Errorf("no load is called %q", name)

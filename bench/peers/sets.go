@@ -25,6 +25,16 @@ func scenarioNamed(name string) scenario {
 		"live":     measureLive,
 		queriedSet: measureQueried,
 
+		// A label with a million values.
+
+		// Native histograms.
+
+		// Export, regressions and real dashboards.
+
+		// Scraping.
+
+		// Senders other than ordered remote write.
+
 		// Restarts, and many tenants.
 		"restart": measureRestart,
 		"tenants": measureTenants,
