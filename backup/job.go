@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // Snapshot is a copy of a store that does not change.
@@ -136,7 +138,7 @@ func (j *Job) Run(ctx context.Context) {
 			}
 			wait = wait/2 + time.Duration(j.options.Random()%uint64(wait/2)) // two that gave way must not meet again
 		}
-		if !sleep(ctx, wait) {
+		if !sleep.For(ctx, wait) {
 			return
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // memory is a repository on virtual time.
@@ -37,7 +38,7 @@ func newMemory() *memory {
 func (m *memory) Put(ctx context.Context, name string, content io.Reader, size int64) error {
 	text, err := io.ReadAll(content)
 	if strings.HasPrefix(name, objectsPrefix) {
-		sleep(ctx, time.Duration(m.upload.Load()))
+		sleep.For(ctx, time.Duration(m.upload.Load()))
 	}
 	if m.down.Load() {
 		err = errors.New("the repository is down")
@@ -62,7 +63,7 @@ func (m *memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 }
 
 func (m *memory) List(ctx context.Context, prefix string) (list []Object, _ error) {
-	sleep(ctx, 20*time.Millisecond)
+	sleep.For(ctx, 20*time.Millisecond)
 	if m.denied.Load() {
 		return nil, errors.New("the keys are wrong")
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // Work is what a lock is held for.
@@ -100,7 +102,7 @@ func (l Lock) write(ctx context.Context, in Repository) (until time.Time, err er
 // renew returns when ctx ends, or with an error when the lock has expired.
 func (l Lock) renew(ctx context.Context, in Repository, until time.Time) error {
 	var failed error
-	for sleep(ctx, l.Life/lockRenewals) {
+	for sleep.For(ctx, l.Life/lockRenewals) {
 		left := until.Sub(l.Now())
 		if left <= l.Life/lockRenewals {
 			return errors.Join(fmt.Errorf("the lock in the repository was not renewed within %s", l.Life), failed)
@@ -122,7 +124,7 @@ func (l Lock) await(ctx context.Context, in Repository) error {
 		if err != nil || !wait {
 			return err
 		}
-		if !sleep(ctx, lockLook) {
+		if !sleep.For(ctx, lockLook) {
 			return ctx.Err()
 		}
 	}
@@ -175,15 +177,4 @@ func readLock(ctx context.Context, in Repository, name string) (lock lockObject,
 		return lockObject{}, nil
 	}
 	return lock, nil
-}
-
-// sleep reports whether ctx has lasted for d.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // IngestOptions says where and how fast bodies are sent. Without Samples and
@@ -186,14 +187,7 @@ func sleepUntil(ctx context.Context, due time.Time) bool {
 	if wait <= 0 {
 		return ctx.Err() == nil
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, wait)
 }
 
 // settle watches what the server does once it is left alone.

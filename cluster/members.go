@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -277,10 +278,8 @@ func (m *Members) seek(ctx context.Context) {
 			}
 		}
 		m.misses = misses
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, seekPause) {
 			return
-		case <-time.After(seekPause):
 		}
 	}
 }

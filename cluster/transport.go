@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -86,12 +87,10 @@ func (t *transport) receive() {
 			return
 		}
 		if err != nil { // such as the news that nobody listens where a packet went
-			select {
-			case <-t.life.Done():
+			if !sleep.For(t.life, readPause) {
 				return
-			case <-time.After(readPause):
-				continue
 			}
+			continue
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buffer[:n]), From: from, Timestamp: time.Now()}:

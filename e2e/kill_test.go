@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // TestKillUnderWriters kills the server time and again while writers write and
@@ -62,7 +64,7 @@ func flushOften(url string, random *rand.Rand) (stop func()) {
 	var ended sync.WaitGroup
 	ended.Go(func() {
 		for ctx.Err() == nil {
-			pause(ctx, time.Duration(random.Int64N(int64(500*time.Millisecond))))
+			sleep.For(ctx, time.Duration(random.Int64N(int64(500*time.Millisecond))))
 			// The server may be down, or be killed in the middle: so be it.
 			_, _ = send(http.MethodPost, url+"/api/v1/admin/tsdb/flush", "", nil)
 		}

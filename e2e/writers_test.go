@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/prompb"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // fleet is a number of writers that send numbered requests at the same time, and
@@ -91,7 +93,7 @@ func (w *writer) run(ctx context.Context) {
 				w.acknowledge(k)
 				break
 			}
-			pause(ctx, 5*time.Millisecond)
+			sleep.For(ctx, 5*time.Millisecond)
 			if !w.retries {
 				break
 			}
@@ -111,13 +113,6 @@ func (w *writer) deliver(body []byte) bool {
 		w.fail(fmt.Errorf("status %d: %.300s", r.status, r.body))
 	}
 	return false
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func (w *writer) begin(k int) {

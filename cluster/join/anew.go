@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // A running member replaces its store in these steps:
@@ -112,7 +113,7 @@ func (n *Node) awaitTurn(ctx context.Context) error {
 			return nil
 		}
 		n.changeRepair(func(r *repair) { r.claims = false })
-		if !n.o.Now().Before(until) || !pause(ctx, turnPause+time.Duration(n.o.Random()%uint64(2*turnPause))) {
+		if !n.o.Now().Before(until) || !sleep.For(ctx, turnPause+time.Duration(n.o.Random()%uint64(2*turnPause))) {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -73,10 +74,7 @@ func (n *Node) Enter(ctx context.Context) error {
 			}
 			n.progressed(Progress{Waiting: err.Error()})
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(askPause):
-		}
+		sleep.For(ctx, askPause)
 	}
 }
 
@@ -250,7 +248,7 @@ func (n *Node) Address() string { return n.self(0).Address }
 // locate finds out by which address others reach a member that went on without asking.
 func (n *Node) locate(ctx context.Context) {
 	for !n.located() {
-		if n.find(n.askAll(ctx)); !pause(ctx, locatePause) {
+		if n.find(n.askAll(ctx)); !sleep.For(ctx, locatePause) {
 			return
 		}
 	}

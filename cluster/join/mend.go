@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -60,7 +61,7 @@ func (n *Node) holds(ctx context.Context, leads func() bool) bool {
 		case now.Sub(led) >= sparedFor:
 			return true
 		}
-		if !pause(ctx, askPause) {
+		if !sleep.For(ctx, askPause) {
 			return false
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -90,20 +91,10 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 // roles are the words for log.Role.
 var roles = map[log.Role]string{log.Voter: "voter", log.Learner: "learner", log.Gone: "gone"}
 
-// pause returns false once ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // nextLook waits until the clock reaches a multiple of lookPause, so that the loops of an idle
 // member share one wakeup. It returns false once ctx has ended.
 func (n *Node) nextLook(ctx context.Context) bool {
-	return pause(ctx, lookPause-time.Duration(n.o.Now().UnixNano())%lookPause)
+	return sleep.For(ctx, lookPause-time.Duration(n.o.Now().UnixNano())%lookPause)
 }
 
 // leadGroup changes the members of a group whenever this node leads it.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // Kinds of problems that Options.Problem gets.
@@ -66,7 +68,7 @@ func (n *Node) refuseSplit(ctx context.Context) error {
 // have writes, and only a person can choose.
 func (n *Node) watchSplit(ctx context.Context) {
 	said := false
-	for n.known().Reset && pause(ctx, rivalPause) {
+	for n.known().Reset && sleep.For(ctx, rivalPause) {
 		leader, _ := n.rival(n.askMembers(ctx))
 		switch {
 		case leader == "":

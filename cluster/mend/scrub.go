@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -227,10 +228,7 @@ func (s *scrubber) pace(ctx context.Context, bytes int) error {
 	}
 	s.free = s.free.Add(time.Duration(float64(bytes) / float64(s.Rate) * float64(time.Second)))
 	if wait := s.free.Sub(now); wait >= sleepMin {
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		sleep.For(ctx, wait)
 	}
 	return ctx.Err()
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -21,19 +21,9 @@ const fullPause = time.Second
 func (r *Replica) Apply(e *log.Entry) (result any, err error) {
 	for {
 		result, err = r.apply(e)
-		if !errors.Is(err, kv.ErrFull) || !pause(r.ctx, fullPause) {
+		if !errors.Is(err, kv.ErrFull) || !sleep.For(r.ctx, fullPause) {
 			return result, err
 		}
-	}
-}
-
-// pause returns false once ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -110,7 +111,7 @@ func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, don
 	var report tsdb.DeletionReport
 	var err error
 	for try := 0; try < deletionTries; try++ {
-		if err != nil && !pause(ctx, deletionPause<<try) || ctx.Err() != nil {
+		if err != nil && !sleep.For(ctx, deletionPause<<try) || ctx.Err() != nil {
 			return // the next start goes on with it
 		}
 		if report, err = r.db.DeleteBefore(ctx, epoch, d); err == nil {
@@ -147,7 +148,7 @@ func (r *Replica) giveUp(ctx context.Context, epoch uint64, d tsdb.Deletion, cau
 			return
 		}
 		r.log.Error("the deletion cannot be passed over yet, and flushes wait for it", "epoch", epoch, "error", err)
-		if !pause(ctx, deletionPause<<deletionTries) {
+		if !sleep.For(ctx, deletionPause<<deletionTries) {
 			return
 		}
 	}
@@ -193,7 +194,7 @@ func (r *Replica) drop(t int64) {
 	// includes this one.
 	r.drops.add(func(ctx context.Context) {
 		err := r.db.DropBefore(ctx, t)
-		for errors.Is(err, kv.ErrFull) && pause(ctx, fullPause) { // it makes room as soon as there is some
+		for errors.Is(err, kv.ErrFull) && sleep.For(ctx, fullPause) { // it makes room as soon as there is some
 			err = r.db.DropBefore(ctx, t)
 		}
 		if err != nil && ctx.Err() == nil {

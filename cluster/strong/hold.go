@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -107,10 +108,8 @@ func (h *Hold) Reach(ctx context.Context, index uint64) error {
 		case waited > reachMax:
 			return fmt.Errorf("the log stands at entry %d, and the rows are of entry %d", at, index)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, reachLook) {
 			return ctx.Err()
-		case <-time.After(reachLook):
 		}
 	}
 }

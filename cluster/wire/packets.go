@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // protocolPackets carries packets where UDP cannot: see streamed.
@@ -140,10 +142,7 @@ func (s *streamed) WriteTo(b []byte, to net.Addr) (int, error) {
 func (s *streamed) carry(address string, queue <-chan []byte) {
 	conn, err := s.port.Dial(s.port.life, address, protocolPackets)
 	if err != nil {
-		select {
-		case <-time.After(packetPause):
-		case <-s.port.life.Done():
-		}
+		sleep.For(s.port.life, packetPause)
 		return
 	}
 	l := newLink(nil, conn)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -222,12 +224,7 @@ func (p *Peers) Close() error {
 
 // keep dials the member whenever no connection with it is left.
 func (p *Peers) keep(ctx context.Context, m *peer) {
-	for pause := time.Duration(0); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := time.Duration(0); sleep.For(ctx, pause); {
 		if address, linked := p.state(m); !linked {
 			if err := p.dial(ctx, m, address); err != nil && ctx.Err() == nil {
 				p.unreachable(m, address, err)

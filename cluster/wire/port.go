@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // The protocols of a cluster.
@@ -227,10 +229,7 @@ func (p *Port) accept() {
 			if p.notices.due(err.Error()) {
 				p.log.Warn("connection of another node not accepted", "error", err)
 			}
-			select {
-			case <-p.life.Done():
-			case <-time.After(acceptPause):
-			}
+			sleep.For(p.life, acceptPause)
 			continue
 		}
 		select {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -76,10 +77,8 @@ func (p *program) scrub(ctx context.Context, s *scrub) error {
 	}
 	misses := 0
 	for {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, scrubLook) {
 			return ctx.Err()
-		case <-time.After(scrubLook):
 		}
 		data, err := callNode(ctx, &s.reach, http.MethodGet, s.url, "/api/v1/status/damage")
 		if err != nil {

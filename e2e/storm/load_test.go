@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // doors make the load.
@@ -122,15 +124,8 @@ func attempt(do operation, n *node) error {
 	return do(ctx, n)
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 func (l *load) follow(ctx context.Context, d *door, n *node) {
-	for ; ctx.Err() == nil; sleep(ctx, 200*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 200*time.Millisecond) {
 		if err := d.follow(ctx, n); isWrong(err) {
 			l.s.failf("the stream of %s at %s: %v", d.name, n, err)
 			return
@@ -285,7 +280,7 @@ func (s *storm) awaitService(nodes ...*node) {
 const readyInVainMax = 8 * time.Second
 
 func (l *load) watchReadiness(ctx context.Context, n *node) {
-	for since := time.Now(); ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+	for since := time.Now(); ctx.Err() == nil; sleep.For(ctx, 250*time.Millisecond) {
 		if n.ready() != nil || n.older.Load() || l.s.refusing.Load() {
 			since = time.Now()
 			continue

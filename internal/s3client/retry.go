@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -64,13 +66,7 @@ func (c *Client) worthRepeating(err error, attempt int) bool {
 
 // pause waits before another attempt, and reports whether ctx still wants one.
 func (c *Client) pause(ctx context.Context, failed int) bool {
-	timer := time.NewTimer(min(c.options.Pause<<min(failed-1, 8), pauseMax))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
+	return sleep.For(ctx, min(c.options.Pause<<min(failed-1, 8), pauseMax))
 }
 
 // transient reports whether the same request may succeed later.

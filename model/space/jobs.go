@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space/journal"
 )
 
@@ -60,7 +61,7 @@ func (s *Set) runExpiry(ctx context.Context) {
 	status := time.NewTicker(statusInterval)
 	defer status.Stop()
 	var sweeps []sweep
-	for wait := expiryInterval; pause(ctx, wait); {
+	for wait := expiryInterval; sleep.For(ctx, wait); {
 		s.checkRoom()
 		s.Lock()
 		more := s.tendLocked()
@@ -189,14 +190,4 @@ func (s *Set) checkpointOnce(ctx context.Context) (journal.Segment, error) {
 		return segment, unsynced
 	}
 	return segment, nil
-}
-
-// pause waits for d, and reports whether ctx goes on.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

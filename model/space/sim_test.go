@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sim"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -52,7 +53,7 @@ func (c *trial) start(id sim.Identity) (sim.Node, error) {
 	ctx, end := context.WithCancel(context.Background())
 	n := &simNode{Host: host, end: end}
 	n.running.Go(func() {
-		for pause(ctx, 100*time.Millisecond) {
+		for sleep.For(ctx, 100*time.Millisecond) {
 			o := Options{Policies: make([]Policy, 2), SegmentBytes: 2 << 10, Counters: &c.counters}
 			if c.terms.Load()%2 == 1 {
 				o.Policies = []Policy{dropsEveryKey, dropsEveryKey}
@@ -79,7 +80,7 @@ func (c *trial) serve(ctx context.Context, s *Set, length time.Duration) {
 	var clients sync.WaitGroup
 	for client := range 3 {
 		clients.Go(func() {
-			for pause(ctx, time.Duration(170-70*client)*time.Millisecond) && c.ask(s, client > 0 && !c.resting.Load()) {
+			for sleep.For(ctx, time.Duration(170-70*client)*time.Millisecond) && c.ask(s, client > 0 && !c.resting.Load()) {
 			}
 		})
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/server/port"
 )
 
 const (
@@ -51,7 +51,7 @@ func (s *Service) Term(ctx context.Context) (*Term, error) {
 		case !s.group.View().Here:
 			return nil, kv.ErrNotLeader
 		}
-		if s.want(); !port.Pause(ctx, termPoll) {
+		if s.want(); !sleep.For(ctx, termPoll) {
 			return nil, fmt.Errorf("%w: %w", ErrNotServing, s.obstacle())
 		}
 	}

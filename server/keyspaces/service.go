@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/policy"
@@ -135,7 +136,7 @@ func (s *Service) Started(ctx context.Context) error {
 		if !s.group.View().Here {
 			break
 		}
-		if !port.Pause(ctx, time.Millisecond) {
+		if !sleep.For(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
 	}

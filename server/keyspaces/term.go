@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/door/redis"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
@@ -95,7 +96,7 @@ func (s *Service) runTerms(ctx context.Context) {
 		if s.failure.Swap(&err) == nil {
 			s.options.Log.Error("memory keyspaces failed on this node and are retried", "error", err)
 		}
-		port.Pause(ctx, failurePause)
+		sleep.For(ctx, failurePause)
 	}
 }
 

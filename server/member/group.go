@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -84,7 +85,7 @@ func (l *leading) close() {
 // awaitComplete lets a founder take writes once its cluster is complete.
 func (m *Member) awaitComplete(ctx context.Context) error {
 	for !m.Complete() {
-		if !pause(ctx, completeLook) {
+		if !sleep.For(ctx, completeLook) {
 			return nil
 		}
 	}

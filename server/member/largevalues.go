@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/blob"
 )
@@ -39,7 +40,7 @@ func (m *Member) overtakeLargeValues(ctx context.Context) error {
 		}
 	})
 	disk, _ := m.store.(interface{ Low() bool })
-	for pause(ctx, goneEvery) {
+	for sleep.For(ctx, goneEvery) {
 		leader := m.KeyspacesLeader()
 		if disk == nil || !disk.Low() || leader == "" {
 			continue

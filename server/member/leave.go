@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -104,10 +105,8 @@ func (m *Member) flushAll(ctx context.Context, db *tsdb.DB) error {
 		if db.Unflushed() > last { // deletions that are under way hold epochs back
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, flushLook) {
 			return context.Cause(ctx)
-		case <-time.After(flushLook):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -107,7 +108,7 @@ func (m *Member) keepLevels(ctx context.Context) error {
 		m.keys.levels.mu.Lock()
 		m.keys.levels.stored = stored
 		m.keys.levels.mu.Unlock()
-		if !pause(ctx, levelsLook) {
+		if !sleep.For(ctx, levelsLook) {
 			return nil
 		}
 		if last := m.lastLevels(); !maps.Equal(last, stored) && m.storeLevels(last) == nil { // else at the next look

@@ -296,15 +296,6 @@ func (m *Member) overtake() {
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // Stop ends what waits for the logs, before the database is closed.
 func (m *Member) Stop() error {
 	m.samples.Close()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // The logs keep their connections, but requests need new ones. So a member dials its leaders now
@@ -66,7 +67,7 @@ func (m *Member) probe(ctx context.Context) error {
 		r.failed = failed
 		r.mu.Unlock()
 		m.tellUnreached(failed, heard)
-		if !pause(ctx, probeSoon) {
+		if !sleep.For(ctx, probeSoon) {
 			return nil
 		}
 		if len(failed) > 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -90,7 +91,7 @@ func replayed(ctx context.Context, g *log.Group) error {
 		if s.Applied >= until {
 			return nil
 		}
-		if !pause(ctx, appliedLook) {
+		if !sleep.For(ctx, appliedLook) {
 			return ctx.Err()
 		}
 	}
@@ -110,7 +111,7 @@ func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 			return true, nil
 		case s.Err != nil:
 			return false, fmt.Errorf("apply the log: %w", s.Err)
-		case !pause(ctx, appliedLook):
+		case !sleep.For(ctx, appliedLook):
 			return false, ctx.Err()
 		case g.m.leading.applied() > applied, s.Leader != 0 && !opened.OutOfSpace():
 			hoped = now
@@ -129,7 +130,7 @@ func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 // confirm passes a first barrier in each log, in case Recovered has given up.
 func (m *Member) confirm(ctx context.Context) error {
 	for _, g := range m.leading.groups {
-		for g.lastConfirmed().IsZero() && pause(ctx, time.Second/4) {
+		for g.lastConfirmed().IsZero() && sleep.For(ctx, time.Second/4) {
 			_ = g.Barrier(ctx) // Serves tells what is in the way.
 		}
 	}
@@ -177,9 +178,9 @@ func (m *Member) HandOver(ctx context.Context) {
 	if !slices.ContainsFunc(m.leading.groups[:], handsOver) {
 		return
 	}
-	for pause(ctx, appliedLook) {
+	for sleep.For(ctx, appliedLook) {
 		if !slices.ContainsFunc(m.leading.groups[:], handsOver) {
-			pause(ctx, lingerAfterHandOver)
+			sleep.For(ctx, lingerAfterHandOver)
 			return
 		}
 	}

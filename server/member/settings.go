@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/server/config"
@@ -166,7 +167,7 @@ func (m *Member) GrantsGrace(ctx context.Context) error {
 		err := m.allUnderstand(graceLevel)
 		r := m.running.Load()
 		met := r != nil && m.options.Now().Sub(r.since) > meetMax
-		if err == nil || met || !pause(ctx, leaderLook) {
+		if err == nil || met || !sleep.For(ctx, leaderLook) {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
 )
@@ -106,7 +107,7 @@ func Accept(ctx context.Context, l net.Listener, most int, serve func(context.Co
 	for {
 		conn, err := l.Accept()
 		if err != nil { // most likely, too many files are open
-			if errors.Is(err, net.ErrClosed) || !Pause(ctx, acceptPause) {
+			if errors.Is(err, net.ErrClosed) || !sleep.For(ctx, acceptPause) {
 				return
 			}
 			continue
@@ -161,14 +162,4 @@ func Admit(who *auth.Identity, err error) (*auth.Identity, error) {
 func AddrPort(a net.Addr) netip.AddrPort {
 	tcp, _ := a.(*net.TCPAddr)
 	return netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), tcp.AddrPort().Port())
-}
-
-// Pause waits for d, and reports whether ctx goes on.
-func Pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // triesMax is how often a request is sent that the server asks to repeat later.
@@ -18,8 +20,8 @@ func retry(ctx context.Context, send func() error) error {
 		if !ok || !refusal.passes() || try == triesMax {
 			return err
 		}
-		if err := pause(ctx, time.Duration(min(max(refusal.RetryAfter, 1), 30))*time.Second); err != nil {
-			return err
+		if !sleep.For(ctx, time.Duration(min(max(refusal.RetryAfter, 1), 30))*time.Second) {
+			return ctx.Err()
 		}
 	}
 }
@@ -27,13 +29,4 @@ func retry(ctx context.Context, send func() error) error {
 // passes reports whether the same request may succeed later.
 func (r *Refusal) passes() bool {
 	return r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

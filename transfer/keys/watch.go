@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -45,8 +47,8 @@ func (w *Watch) Run(ctx context.Context) error {
 			return err
 		}
 		w.Lost(err)
-		if err := pause(ctx, reconnectPause); err != nil {
-			return err
+		if !sleep.For(ctx, reconnectPause) {
+			return ctx.Err()
 		}
 	}
 }

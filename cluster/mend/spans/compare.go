@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // proposeMax is how long the entry of a digest may take, and verdictMax a verdict.
@@ -77,7 +78,7 @@ func (k *Keeper) compareFor(ctx context.Context, l *link) (Report, error) {
 	defer cancel()
 	waiting.Go(func() {
 		defer cancel()
-		for alive := true; alive && pause(ctx, pendingAfter); {
+		for alive := true; alive && sleep.For(ctx, pendingAfter); {
 			alive = l.write(frameWait, nil) == nil
 		}
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/memkv"
@@ -145,7 +146,7 @@ func load(ctx context.Context, t *testing.T, nodes []*node, running *sync.WaitGr
 	set, err := space.Open(nodes[0].store.Guard().Lease(), space.Options{Replicas: term, SegmentBytes: 4 << 10, Named: named})
 	must(t, err)
 	running.Go(func() {
-		for r := rand.New(rand.NewPCG(1, 2)); pause(ctx, 5*time.Millisecond); {
+		for r := rand.New(rand.NewPCG(1, 2)); sleep.For(ctx, 5*time.Millisecond); {
 			set.Lock()
 			call := memory.Call{Stamp: set.Stamp(), Reply: &reply.Writer{}, Args: bytes.Fields([]byte(randomCommand(r)))}
 			n := r.IntN(3)
@@ -165,7 +166,7 @@ func load(ctx context.Context, t *testing.T, nodes []*node, running *sync.WaitGr
 		}
 	})
 	running.Go(func() {
-		for pause(ctx, 330*time.Millisecond) {
+		for sleep.For(ctx, 330*time.Millisecond) {
 			_ = space.Checkpoint(ctx, nodes[1].store.Guard().Lease(), space.Options{}) // a repair ends one
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/space"
@@ -70,7 +71,7 @@ func (k *Keeper) hash(ctx context.Context, d strong.Digest) ([]*uint64, error) {
 			return nil
 		}
 		unrested = 0
-		pause(ctx, restTime)
+		sleep.For(ctx, restTime)
 		return ctx.Err()
 	}
 	sums := make([]*uint64, len(d.Spans))
@@ -109,7 +110,7 @@ func hashSpan(ctx context.Context, rows kv.Reader, s strong.Span, pace func(int)
 // sums returns this node's digest of an entry.
 func (k *Keeper) sums(ctx context.Context, index uint64) (answer, error) {
 	for waited := time.Duration(0); k.o.Store.Group().Status().Applied < index; waited += lagLook {
-		if waited >= behindMax || !pause(ctx, lagLook) {
+		if waited >= behindMax || !sleep.For(ctx, lagLook) {
 			return answer{}, errors.New("it lags")
 		}
 	}

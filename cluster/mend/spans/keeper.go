@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -85,7 +86,7 @@ func (k *Keeper) Run(ctx context.Context, questions net.Listener) {
 	defer k.o.Store.OnDigest(nil)
 	running.Go(func() { k.serve(ctx, questions, &running) })
 	defer questions.Close()
-	for pause(ctx, dueLook) {
+	for sleep.For(ctx, dueLook) {
 		k.removeOldFiles()
 		for _, s := range k.o.Store.Guard().Distrusted() { // a repair that was ending may have taken the first request for its own
 			k.o.Damaged(s, false, "its rows may differ from those of the other nodes")
@@ -246,14 +247,5 @@ func take(ctx context.Context, turn chan struct{}) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

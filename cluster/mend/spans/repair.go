@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -146,7 +147,7 @@ func (k *Keeper) snapshotFrom(ctx context.Context, from uint64) (kv.Snapshot, ui
 		if err := errors.Join(err, rows.Close()); err != nil {
 			return nil, 0, err
 		}
-		if waited >= lagMax || !pause(ctx, lagLook) {
+		if waited >= lagMax || !sleep.For(ctx, lagLook) {
 			return nil, 0, fmt.Errorf("it lags: it has applied entry %d of %d", index, from)
 		}
 	}

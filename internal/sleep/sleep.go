@@ -1,0 +1,16 @@
+// Package sleep waits for a duration or for the end of a context, whichever comes first.
+package sleep
+
+import (
+	"context"
+	"time"
+)
+
+// For waits for d or until ctx ends. It reports whether ctx is still active.
+func For(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}
