@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// etcdFileShare leaves most file descriptors to HTTP and the store.
-	etcdFileShare = 6
 	// etcdPeersMax bounds the connections of other nodes, of which each keeps one.
 	etcdPeersMax = 256
 	// etcdBytesMin is the size of a store without keys. Clients divide by it.
@@ -32,12 +30,11 @@ const (
 
 // etcdDoor is the listener for etcd's clients.
 type etcdDoor struct {
-	port       *port.Port
-	gate       *auth.Gate
-	accounts   *auth.Accounts
-	server     *etcd.Server
-	peers      net.Listener // nil: the node is alone
-	clientsMax int
+	port     *port.Port
+	gate     *auth.Gate
+	accounts *auth.Accounts
+	server   *etcd.Server
+	peers    net.Listener // nil: the node is alone
 }
 
 // attachEtcd adds etcd's clients to the parts of a node.
@@ -46,14 +43,13 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 	if !c.On() {
 		return nil
 	}
-	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate), clientsMax: c.ClientsMax}
-	d.port, err = port.Open(ctx, port.Options{Protocol: "etcd", Section: "etcd", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: d.gate, Log: n.log})
+	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate)}
+	d.port, err = port.Open(ctx, port.Options{
+		Protocol: "etcd", Section: "etcd", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: d.gate, Log: n.log,
+		ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 6,
+	})
 	if err != nil {
 		return err
-	}
-	if most := n.resources.Files / etcdFileShare; most > 0 && most < d.clientsMax {
-		n.log.Warn("few files may be open, so fewer etcd clients are served", "files", n.resources.Files, "clients", most, "etcd.max-clients", d.clientsMax)
-		d.clientsMax = most
 	}
 	keys := revision.Options{History: c.History, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	o := etcd.Options{
@@ -114,7 +110,7 @@ func (d *etcdDoor) address(listen string) string {
 func (d *etcdDoor) run(ctx context.Context) error {
 	open, closeAll := context.WithCancel(context.WithoutCancel(ctx))
 	var accepting sync.WaitGroup
-	accepting.Go(func() { port.Accept(open, d.port.Listener(), d.clientsMax, d.serveClient) })
+	accepting.Go(func() { port.Accept(open, d.port.Listener(), d.port.ClientsMax(), d.serveClient) })
 	if d.peers != nil {
 		accepting.Go(func() { port.Accept(open, d.peers, etcdPeersMax, d.server.ServePeer) })
 	}
@@ -175,14 +171,5 @@ func etcdAccount(account auth.Account, err error) (etcd.Account, error) {
 	if err != nil {
 		return etcd.Account{}, err
 	}
-	var rights etcd.Rights
-	for _, pair := range []struct {
-		scope auth.Scope
-		right etcd.Rights
-	}{{auth.Read, etcd.Read}, {auth.Write, etcd.Write}, {auth.Admin, etcd.Admin}} {
-		if who.May(pair.scope) {
-			rights |= pair.right
-		}
-	}
-	return etcd.Account{ID: account.ID, Fingerprint: account.Fingerprint, Rights: rights}, nil
+	return etcd.Account{ID: account.ID, Fingerprint: account.Fingerprint, Rights: port.Rights(who)}, nil
 }

@@ -10,24 +10,20 @@ import (
 	"github.com/varve-db/varve/server/port"
 )
 
-// mongoFileShare leaves most file descriptors to HTTP, Redis and the store. A follower needs two for a client.
-const mongoFileShare = 16
-
 // attachMongo adds the listener for MongoDB's clients to the parts of a node.
 func (v *values) attachMongo(ctx context.Context, p *parts) error {
 	n, c := v.node, v.config.Mongo
 	if c.Listen == "" {
 		return nil
 	}
-	if most := n.resources.Files / mongoFileShare; most > 0 && most < c.ClientsMax {
-		n.log.Warn("few files may be open, so fewer MongoDB clients are served", "files", n.resources.Files, "clients", most, "mongo.max-clients", c.ClientsMax)
-		c.ClientsMax = most
-	}
 	host, _ := os.Hostname() // only reports show it
 	options := mongoport.Options{
-		Port: port.Options{Protocol: "MongoDB", Section: "mongo", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: n.access.gate, Log: n.log},
+		Port: port.Options{
+			Protocol: "MongoDB", Section: "mongo", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: n.access.gate, Log: n.log,
+			ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 16, // A follower needs two for a client.
+		},
 		Server: mongo.Options{
-			ClientsMax: c.ClientsMax, CursorsMax: c.CursorsMax, CursorTimeout: c.CursorTimeout, Version: n.options.Build.Version,
+			CursorsMax: c.CursorsMax, CursorTimeout: c.CursorTimeout, Version: n.options.Build.Version,
 			Memory: v.memory.Use("mongo"), Host: host, Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
 		Documents: v.documents.store, Rows: v.transactions,

@@ -39,8 +39,8 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 	n, c, o := v.node, v.config, v.opened
 	options := keyspaces.Options{
 		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies, TopicsDatabase: c.Topics.Database,
-		Requests: v.memory.Use("redis").Prefer(),
-		Store:    o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
+		Requests: v.memory.Use("redis").Prefer(), Files: n.resources.Files,
+		Store: o.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)
@@ -48,10 +48,6 @@ func (v *values) attachRedis(ctx context.Context, p *parts) error {
 	if o.common != nil {
 		options.Member = o.common.Member
 		options.Settle = v.agreement.obey
-	}
-	if most := n.resources.Files / redisFileShare; c.Redis.On() && most > 0 && most < options.ClientsMax {
-		n.log.Warn("few files may be open, so fewer Redis clients are served", "files", n.resources.Files, "clients", most, "redis.max-clients", options.ClientsMax)
-		options.ClientsMax = most
 	}
 	service, err := keyspaces.Open(ctx, options)
 	if err != nil {
@@ -92,6 +88,3 @@ func (v *values) leadIfLed(handle fasthttp.RequestHandler) fasthttp.RequestHandl
 		}
 	}
 }
-
-// redisFileShare leaves most file descriptors to HTTP and the store. A relayed client takes two.
-const redisFileShare = 6

@@ -15,16 +15,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-)
 
-// Rights are what a user may do. They apply to all keys.
-type Rights uint8
-
-// The rights.
-const (
-	Read Rights = 1 << iota
-	Write
-	Admin
+	"github.com/varve-db/varve/door"
 )
 
 // Users decides who may call.
@@ -46,7 +38,7 @@ type Users interface {
 type Account struct {
 	ID          string // the same on all nodes
 	Fingerprint string // changes with the password
-	Rights      Rights
+	Rights      door.Rights
 }
 
 // openToGuests reports whether a call needs no login. Clients ask for the members before they log in.
@@ -60,44 +52,44 @@ func openToGuests(method string) bool {
 }
 
 // neededRights returns what a call needs that is not open to guests.
-func neededRights(method string, request any) Rights {
+func neededRights(method string, request any) door.Rights {
 	switch method {
 	case pb.KV_Range_FullMethodName, pb.Watch_Watch_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName,
 		pb.Lease_LeaseLeases_FullMethodName, pb.Maintenance_Status_FullMethodName, pb.Maintenance_Alarm_FullMethodName:
-		return Read
+		return door.Read
 	case pb.Lease_LeaseGrant_FullMethodName, pb.Lease_LeaseRevoke_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName:
-		return Write
+		return door.Write
 	case lockMethod:
-		return Read | Write
+		return door.Read | door.Write
 	case unlockMethod:
-		return Write
+		return door.Write
 	case pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName:
 		return changeRights(request.(interface{ GetPrevKv() bool }))
 	case pb.KV_Txn_FullMethodName:
 		if rights := txnRights(request.(*pb.TxnRequest)); rights != 0 {
 			return rights
 		}
-		return Read
+		return door.Read
 	}
-	return Admin
+	return door.Admin
 }
 
-func changeRights(request interface{ GetPrevKv() bool }) Rights {
+func changeRights(request interface{ GetPrevKv() bool }) door.Rights {
 	if request.GetPrevKv() {
-		return Read | Write
+		return door.Read | door.Write
 	}
-	return Write
+	return door.Write
 }
 
-func txnRights(r *pb.TxnRequest) (rights Rights) {
+func txnRights(r *pb.TxnRequest) (rights door.Rights) {
 	if len(r.GetCompare()) > 0 {
-		rights = Read
+		rights = door.Read
 	}
 	for _, branch := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range branch {
 			switch request := op.GetRequest().(type) {
 			case *pb.RequestOp_RequestRange:
-				rights |= Read
+				rights |= door.Read
 			case *pb.RequestOp_RequestPut:
 				rights |= changeRights(request.RequestPut)
 			case *pb.RequestOp_RequestDeleteRange:
@@ -125,12 +117,12 @@ func (s *Server) admit(ctx context.Context, method string, request any, begun ti
 
 // identify returns the caller's rights. It needs only the headers of a call, so it runs before
 // the request is read. A guest has no rights.
-func (s *Server) identify(ctx context.Context, method string, begun time.Time) (Rights, error) {
+func (s *Server) identify(ctx context.Context, method string, begun time.Time) (door.Rights, error) {
 	if err := s.checkOrigin(ctx); err != nil || openToGuests(method) {
 		return 0, err
 	}
 	if !s.options.Users.NeedsLogin() {
-		return Read | Write | Admin, nil
+		return door.Read | door.Write | door.Admin, nil
 	}
 	token := presentedToken(ctx)
 	if token != "" {

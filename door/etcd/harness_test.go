@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/revision"
@@ -35,7 +36,7 @@ func wantError(t testing.TB, what string, got, want error) {
 
 // users has the password "secret" for all. Without rights, no login is needed.
 type users struct {
-	rights   atomic.Pointer[map[string]Rights]
+	rights   atomic.Pointer[map[string]door.Rights]
 	rehashed atomic.Bool
 	refusal  string
 }

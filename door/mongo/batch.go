@@ -10,6 +10,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -161,7 +162,7 @@ func (r *request) killCursors(context.Context) error {
 	var killed, missing []int64
 	for _, v := range value.Fields(ids.Data) {
 		id, _ := value.Integer(v)
-		if r.server.cursors.killOne(id, func(c *cursor) bool { return c.user == r.user.Name || r.user.Rights&Admin != 0 }) {
+		if r.server.cursors.killOne(id, func(c *cursor) bool { return c.user == r.user.Name || r.user.Rights&door.Admin != 0 }) {
 			killed = append(killed, id)
 		} else {
 			missing = append(missing, id)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/mongo/wire"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document/value"
@@ -39,7 +40,7 @@ func (s *Server) ServeForwarded(ctx context.Context, conn net.Conn) {
 		return
 	}
 	a := arguments{doc: greeting}
-	user := User{Name: a.text("user"), Rights: Rights(a.count("rights"))}
+	user := User{Name: a.text("user"), Rights: door.Rights(a.count("rights"))}
 	c := newConnection(s, conn)
 	c.forwarded, c.client, c.login = true, a.text("client"), func() (User, error) { return user, a.err }
 	s.serve(ctx, c)

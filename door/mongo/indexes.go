@@ -5,6 +5,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -28,7 +29,7 @@ func (r *request) createIndexes(ctx context.Context) error {
 	}
 	r.applied = true // the build may go on after an error
 	created, err := r.server.documents.CreateIndexes(ctx, name, indexes, true)
-	if len(created.Names) > 0 && r.user.Rights&Read == 0 { // a build has failed
+	if len(created.Names) > 0 && r.user.Rights&door.Read == 0 { // a build has failed
 		err = document.Conceal(err)
 	}
 	r.reply("numIndexesBefore", created.Before, "numIndexesAfter", created.After, "createdCollectionAutomatically",

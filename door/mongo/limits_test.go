@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/cluster/lead/leadtest"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -33,7 +34,8 @@ func (u *scopedUsers) CheckPassword(name, password string, _ net.Addr) (Login, e
 		if u.revoked.Load() {
 			return User{}, errors.New("revoked")
 		}
-		return User{name, map[string]Rights{"read": Read, "write": Write, "both": Read | Write, "admin": Admin}[name]}, nil
+		rights := map[string]door.Rights{"read": door.Read, "write": door.Write, "both": door.Read | door.Write, "admin": door.Admin}
+		return User{name, rights[name]}, nil
 	}, nil
 }
 

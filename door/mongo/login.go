@@ -9,22 +9,13 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// Rights are a user's scopes. None contains another.
-type Rights uint8
-
-// The scopes.
-const (
-	Read Rights = 1 << iota
-	Write
-	Admin
-)
-
-func (r Rights) names() (names []string) {
+func scopeNames(r door.Rights) (names []string) {
 	for i, name := range []string{"read", "write", "admin"} {
-		if r&(Read<<i) != 0 {
+		if r&(door.Read<<i) != 0 {
 			names = append(names, name)
 		}
 	}
@@ -34,7 +25,7 @@ func (r Rights) names() (names []string) {
 // User is who has logged in. Where no login is needed, the name is empty.
 type User struct {
 	Name   string
-	Rights Rights
+	Rights door.Rights
 }
 
 // Login returns the user of a connection, with the rights of this moment. It is called before
@@ -75,7 +66,7 @@ func (s *Server) needsLogin() bool { return s.options.Users != nil && s.options.
 func (r *request) authorize() (err error) {
 	switch c := r.connection; {
 	case !c.forwarded && !r.server.needsLogin():
-		r.user = User{Rights: Read | Write | Admin}
+		r.user = User{Rights: door.Read | door.Write | door.Admin}
 	case c.login != nil:
 		if r.user, err = c.login(); err != nil {
 			r.hangUp = true // drivers log in on new connections only
@@ -86,7 +77,7 @@ func (r *request) authorize() (err error) {
 	}
 	if missing := r.command.needs &^ r.user.Rights; missing != 0 {
 		return errorf(value.Unauthorized, "not authorized on %.100s to execute command %s: user %s lacks the scope %s",
-			r.database, r.command.name, r.user.Name, strings.Join(missing.names(), " and "))
+			r.database, r.command.name, r.user.Name, strings.Join(scopeNames(missing), " and "))
 	}
 	return nil
 }
@@ -210,7 +201,7 @@ func (r *request) connectionStatus(context.Context) error {
 	var users, roles, privileges []bson.Raw
 	if r.user.Name != "" {
 		users = append(users, object("user", r.user.Name, "db", "admin"))
-		for _, scope := range r.user.Rights.names() {
+		for _, scope := range scopeNames(r.user.Rights) {
 			roles = append(roles, object("role", "scope:"+scope, "db", "admin")) // MongoDB's role read means one database
 		}
 		var actions []string

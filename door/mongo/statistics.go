@@ -5,6 +5,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -102,7 +103,7 @@ func (r *request) validate(ctx context.Context) error {
 		return err
 	}
 	found, err := r.server.documents.Verify(ctx, c.Name)
-	if len(found.Problems) > 0 && r.user.Rights&Read == 0 {
+	if len(found.Problems) > 0 && r.user.Rights&door.Read == 0 {
 		found.Problems = []string{"the details may show stored values, so they need the scope read"}
 	}
 	r.reply("ns", c.Name, "valid", len(found.Problems) == 0 && found.Damaged == 0, "repaired", false, "nrecords", value.Int(found.Documents),

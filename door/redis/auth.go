@@ -7,17 +7,11 @@ import (
 	"net"
 	"slices"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/redis/script"
 )
 
 const defaultUser = "default"
-
-// Rights are a user's scopes. None contains another.
-type Rights struct{ Read, Write, Admin bool }
-
-func (r Rights) granted() traits {
-	return traits(oneIf(r.Read))*needsRead | traits(oneIf(r.Write))*needsWrite | traits(oneIf(r.Admin))*needsAdmin
-}
 
 type credentials struct{ user, password string }
 
@@ -44,10 +38,10 @@ func (s *Server) Reauthenticate() {
 		for _, c := range s.clients.byID {
 			switch {
 			case !c.login.valid || c.login.credentials != who:
-			case !ok || c.login.granted&^rights.granted() != 0:
+			case !ok || c.login.granted&^traits(rights) != 0:
 				c.disconnect()
 			default:
-				c.login.granted = rights.granted()
+				c.login.granted = traits(rights)
 			}
 		}
 		s.unlock()
@@ -56,16 +50,16 @@ func (s *Server) Reauthenticate() {
 
 // logIn checks credentials without the lock, and again if the users changed meanwhile.
 func (c *session) logIn(who credentials) (ok bool) {
-	var rights Rights
+	var rights door.Rights
 	for s, seen := c.server, -1; seen != s.clients.reloads; {
 		seen = s.clients.reloads
 		c.unlocked(func() { rights, ok = s.options.Authenticate(who.user, who.password, c.login.remote) })
 	}
-	if ok && c.login.granted&^rights.granted() != 0 {
+	if ok && c.login.granted&^traits(rights) != 0 {
 		c.release()
 	}
 	if ok {
-		c.login.credentials, c.login.granted, c.login.valid, c.link.parser.Guest = who, rights.granted(), true, false
+		c.login.credentials, c.login.granted, c.login.valid, c.link.parser.Guest = who, traits(rights), true, false
 	}
 	return ok
 }

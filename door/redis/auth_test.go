@@ -6,17 +6,18 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/resp/resptest"
 )
 
 func startWithUsers(t *testing.T) (*fixture, *sync.Map) {
 	users := &sync.Map{}
-	users.Store("default", Rights{Read: true, Write: true})
-	users.Store("reader", Rights{Read: true})
-	users.Store("writer", Rights{Write: true})
-	return start(t, Options{Authenticate: func(user, password string, _ net.Addr) (Rights, bool) {
+	users.Store("default", door.Read|door.Write)
+	users.Store("reader", door.Read)
+	users.Store("writer", door.Write)
+	return start(t, Options{Authenticate: func(user, password string, _ net.Addr) (door.Rights, bool) {
 		found, _ := users.Load(user)
-		rights, ok := found.(Rights)
+		rights, ok := found.(door.Rights)
 		return rights, ok && password == "secret"
 	}}), users
 }
@@ -92,8 +93,8 @@ func TestReloadClosesWhoLostARight(t *testing.T) {
 	removed, demoted, promoted, guest := f.dialAs("reader"), f.dialAs("default"), f.dialAs("writer"), f.dial()
 	removed.Expect("subscribe", "SUBSCRIBE", "news")
 	users.Delete("reader")
-	users.Store("default", Rights{Read: true})
-	users.Store("writer", Rights{Read: true, Write: true})
+	users.Store("default", door.Read)
+	users.Store("writer", door.Read|door.Write)
 	f.Reauthenticate()
 	removed.Expect(resptest.Closed)
 	demoted.Expect(resptest.Closed)

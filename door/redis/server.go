@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/door"
 	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/memory"
@@ -19,7 +20,7 @@ import (
 type Options struct {
 	// Authenticate checks credentials. It gets an empty user and password for each
 	// new connection: if it accepts those, no AUTH is needed. Nil allows everything.
-	Authenticate func(user, password string, remote net.Addr) (Rights, bool)
+	Authenticate func(user, password string, remote net.Addr) (door.Rights, bool)
 	// ClientsMax bounds the connections; the default is 10,000.
 	ClientsMax int
 	// SlowerThan is the duration from which a command is slow; the default is 10 ms.
@@ -90,7 +91,7 @@ func New(set *space.Set, options Options) *Server {
 		options.Now = time.Now
 	}
 	if options.Authenticate == nil {
-		options.Authenticate = func(string, string, net.Addr) (Rights, bool) { return Rights{true, true, true}, true }
+		options.Authenticate = func(string, string, net.Addr) (door.Rights, bool) { return door.Read | door.Write | door.Admin, true }
 	}
 	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
 	s.clients.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}

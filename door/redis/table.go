@@ -13,6 +13,7 @@ import (
 type traits uint16
 
 const (
+	// The first three traits have the bits of door.Rights.
 	needsRead traits = 1 << iota
 	needsWrite
 	needsAdmin

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/door/redis"
-	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/port"
 )
 
@@ -77,10 +76,10 @@ func refuse(conn net.Conn, message string) {
 }
 
 // authenticate maps the scopes of a user to rights.
-func (s *Service) authenticate(user, password string, remote net.Addr) (redis.Rights, bool) {
+func (s *Service) authenticate(user, password string, remote net.Addr) (door.Rights, bool) {
 	who, err := port.Login(s.options.Gate, user, password, remote)
 	if err != nil {
-		return redis.Rights{}, false
+		return 0, false
 	}
-	return redis.Rights{Read: who.May(auth.Read), Write: who.May(auth.Write), Admin: who.May(auth.Admin)}, true
+	return port.Rights(who), true
 }

@@ -30,6 +30,7 @@ type Options struct {
 	config.Redis
 	MemoryBytes    int64           // for the keys of all databases
 	OtherBytes     int64           // the rest of the node's memory
+	Files          int             // how many the process may open; 0: not known
 	Store          kv.Store        // this node's own
 	Folder         string          // of the store
 	Member         *member.Member  // nil: the node is alone
@@ -84,10 +85,12 @@ func Open(ctx context.Context, o Options) (s *Service, err error) {
 	if o.On() {
 		s.port, err = port.Open(ctx, port.Options{
 			Protocol: "Redis", Section: "redis", Listen: o.Listen, ProtectedMode: o.ProtectedMode, Gate: o.Gate, Log: o.Log,
+			ClientsMax: o.ClientsMax, Files: o.Files, FilesPerClient: 6, // A relayed client takes two.
 		})
 		if err != nil {
 			return nil, err
 		}
+		s.options.ClientsMax = s.port.ClientsMax()
 	}
 	if o.On() || WereUsed(o.Folder) {
 		s.want()

@@ -24,7 +24,7 @@ const (
 // Options are what a Service gets from its node.
 type Options struct {
 	Port      port.Options
-	Server    mongo.Options // Open sets Users and Cluster; ClientsMax has to be set
+	Server    mongo.Options // Open sets Users, Cluster and ClientsMax
 	Documents *document.Store
 	Rows      *txn.Store
 	Member    *member.Member // nil: the node is alone
@@ -44,6 +44,7 @@ func Open(ctx context.Context, o Options) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{options: o, port: listener}
+	o.Server.ClientsMax = listener.ClientsMax()
 	o.Server.Users = users{o.Port.Gate}
 	if o.Member != nil {
 		o.Server.Cluster = o.Member.Keyspaces()
@@ -54,7 +55,7 @@ func Open(ctx context.Context, o Options) (*Service, error) {
 
 // Run serves until ctx ends. It closes all connections and cursors before it returns.
 func (s *Service) Run(ctx context.Context) error {
-	most := s.options.Server.ClientsMax + spareConnections
+	most := s.port.ClientsMax() + spareConnections
 	var running sync.WaitGroup
 	running.Go(func() { s.server.Run(ctx) })
 	if m := s.options.Member; m != nil {

@@ -57,19 +57,10 @@ func (u users) follow(identify func() (*auth.Identity, error)) (mongo.Login, err
 			if err != nil {
 				return mongo.User{}, err
 			}
-			seen, user = now, mongo.User{Name: who.Name, Rights: rights(who)}
+			seen, user = now, mongo.User{Name: who.Name, Rights: port.Rights(who)}
 		}
 		return user, nil
 	}
 	_, err := login()
 	return login, err
-}
-
-func rights(who *auth.Identity) (r mongo.Rights) {
-	for scope, right := range map[auth.Scope]mongo.Rights{auth.Read: mongo.Read, auth.Write: mongo.Write, auth.Admin: mongo.Admin} {
-		if who.May(scope) {
-			r |= right
-		}
-	}
-	return r
 }

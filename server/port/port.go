@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
@@ -32,8 +33,12 @@ type Options struct {
 	Section       string // of its settings, such as "redis"
 	Listen        string
 	ProtectedMode bool
-	Gate          *auth.Gate
-	Log           *slog.Logger
+	ClientsMax    int // as configured
+	// Files is how many files the process may open, or 0 if that is not known. The port serves at
+	// most one client for each FilesPerClient of them, which leaves the rest to HTTP and the store.
+	Files, FilesPerClient int
+	Gate                  *auth.Gate
+	Log                   *slog.Logger
 }
 
 // Port is a listener for the clients of one protocol.
@@ -47,6 +52,11 @@ func Open(ctx context.Context, o Options) (*Port, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s clients on %s: %w", o.Protocol, o.Listen, err)
+	}
+	if most := o.Files / max(o.FilesPerClient, 1); most > 0 && most < o.ClientsMax {
+		o.Log.Warn("few files may be open, so fewer "+o.Protocol+" clients are served",
+			"files", o.Files, "clients", most, o.Section+".max-clients", o.ClientsMax)
+		o.ClientsMax = most
 	}
 	p := &Port{options: o, listener: listener}
 	o.Log.Info("accepting "+o.Protocol+" clients", o.Section+"_address", p.Address(), "tls", o.Gate.TLS() != nil, "guarded", o.Gate.Guarded())
@@ -62,6 +72,9 @@ func Open(ctx context.Context, o Options) (*Port, error) {
 
 // Listener returns the port's connections, before TLS.
 func (p *Port) Listener() net.Listener { return p.listener }
+
+// ClientsMax returns how many clients the port may serve, given the limit on open files.
+func (p *Port) ClientsMax() int { return p.options.ClientsMax }
 
 // Address returns the address that the port listens on.
 func (p *Port) Address() string { return p.listener.Addr().String() }
@@ -156,6 +169,16 @@ func Admit(who *auth.Identity, err error) (*auth.Identity, error) {
 		return nil, ErrTenant
 	}
 	return who, nil
+}
+
+// Rights returns a user's scopes in the form that the doors use.
+func Rights(who *auth.Identity) (rights door.Rights) {
+	for i, scope := range [...]auth.Scope{auth.Read, auth.Write, auth.Admin} {
+		if who.May(scope) {
+			rights |= door.Read << i
+		}
+	}
+	return rights
 }
 
 // AddrPort returns a TCP address without IPv4 mapping, and the zero value for other addresses.

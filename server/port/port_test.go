@@ -107,3 +107,21 @@ func FuzzGreeting(f *testing.F) {
 		}
 	})
 }
+
+func TestOpenFilesLimitTheClients(t *testing.T) {
+	for _, c := range []struct{ files, want int }{{0, 100}, {60, 10}, {6000, 100}} {
+		var log bytes.Buffer
+		p, err := Open(t.Context(), Options{
+			Protocol: "Redis", Section: "redis", Listen: "127.0.0.1:0", Gate: openGate(t, "{}"), Log: slog.New(slog.NewTextHandler(&log, nil)),
+			ClientsMax: 100, Files: c.files, FilesPerClient: 6,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		warned := strings.Contains(log.String(), `fewer Redis clients are served" files=60 clients=10 redis.max-clients=100`)
+		if p.ClientsMax() != c.want || warned != (c.want < 100) {
+			t.Errorf("%d files: %d clients, want %d; the log has %s", c.files, p.ClientsMax(), c.want, &log)
+		}
+	}
+}
