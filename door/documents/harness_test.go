@@ -22,8 +22,8 @@ import (
 	"github.com/varve-db/varve/model/document"
 )
 
-// door is a Handler on a store in memory, behind a listener.
-type door struct {
+// fixture is a Handler on a store in memory, behind a listener.
+type fixture struct {
 	*Handler
 	t      testing.TB
 	client *http.Client
@@ -31,12 +31,12 @@ type door struct {
 	rows   kv.Store
 }
 
-func openDoor(t testing.TB, o Options) *door {
+func openDoor(t testing.TB, o Options) *fixture {
 	rows := txn.New(memkv.New(memkv.Options{}), txn.Options{})
 	now := func() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 	store := document.New(rows, document.Options{Now: now, SlowQuery: time.Hour, Memory: o.Memory.Use("documents")})
 	o.Now, o.Streams = now, sse.New(sse.Options{})
-	d := &door{Handler: New(store, o), t: t, rows: rows.Rows(), client: &http.Client{Transport: &http.Transport{}}}
+	d := &fixture{Handler: New(store, o), t: t, rows: rows.Rows(), client: &http.Client{Transport: &http.Transport{}}}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func dispatch(routes []Route, ctx *fasthttp.RequestCtx) {
 }
 
 // open sends a request. headers are names and values in turn.
-func (d *door) open(method, path string, body io.Reader, headers ...string) *http.Response {
+func (d *fixture) open(method, path string, body io.Reader, headers ...string) *http.Response {
 	d.t.Helper()
 	request, err := http.NewRequestWithContext(d.t.Context(), method, d.url+path, body)
 	if err != nil {
@@ -98,7 +98,7 @@ func (d *door) open(method, path string, body io.Reader, headers ...string) *htt
 }
 
 // do sends a request, checks the status unless it is 0, and returns the body.
-func (d *door) do(status int, method, path, body string, headers ...string) (string, *http.Response) {
+func (d *fixture) do(status int, method, path, body string, headers ...string) (string, *http.Response) {
 	d.t.Helper()
 	response := d.open(method, path, strings.NewReader(body), headers...)
 	defer response.Body.Close()
@@ -109,7 +109,7 @@ func (d *door) do(status int, method, path, body string, headers ...string) (str
 	return string(text), response
 }
 
-func decode[T any](d *door, status int, method, path, body string) (answer T) {
+func decode[T any](d *fixture, status int, method, path, body string) (answer T) {
 	d.t.Helper()
 	text, _ := d.do(status, method, path, body)
 	if err := json.Unmarshal([]byte(text), &answer); err != nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/varve-db/varve/model/record"
 )
 
-// door is a handler behind a server on an in-memory listener.
-type door struct {
+// fixture is a handler behind a server on an in-memory listener.
+type fixture struct {
 	t       *testing.T
 	handler *Handler
 	dial    func() (net.Conn, error)
@@ -38,8 +38,8 @@ type doorOptions struct {
 	stream  bool
 }
 
-func open(t *testing.T, o doorOptions) *door {
-	d := &door{t: t, now: time.UnixMilli(1_700_000_000_000)}
+func open(t *testing.T, o doorOptions) *fixture {
+	d := &fixture{t: t, now: time.UnixMilli(1_700_000_000_000)}
 	if o.store == nil {
 		o.store = memkv.New(memkv.Options{})
 	}
@@ -73,7 +73,7 @@ type quiet struct{}
 
 func (quiet) Printf(string, ...any) {}
 
-func (d *door) advance(by time.Duration) {
+func (d *fixture) advance(by time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.now = d.now.Add(by)
@@ -81,7 +81,7 @@ func (d *door) advance(by time.Duration) {
 
 // send writes the request line as it stands, so that nothing is normalized, and
 // headers given as "Name: value".
-func (d *door) send(method, path, body string, headers ...string) *fasthttp.Response {
+func (d *fixture) send(method, path, body string, headers ...string) *fasthttp.Response {
 	d.t.Helper()
 	conn, err := d.dial()
 	if err != nil {
@@ -108,7 +108,7 @@ func (d *door) send(method, path, body string, headers ...string) *fasthttp.Resp
 }
 
 // want sends a request and checks status and body; a body of "*" is not checked.
-func (d *door) want(status int, wantBody, method, path, body string, headers ...string) *fasthttp.Response {
+func (d *fixture) want(status int, wantBody, method, path, body string, headers ...string) *fasthttp.Response {
 	d.t.Helper()
 	r := d.send(method, path, body, headers...)
 	got := strings.TrimSuffix(string(r.Body()), "\n")

@@ -31,7 +31,7 @@ const (
 
 // largeDoor has the keyspace files, for values of up to 4 MiB.
 type largeDoor struct {
-	*door
+	*fixture
 	store kv.Store
 	blobs *blob.Store
 }
@@ -44,7 +44,7 @@ func openLargeDoor(t *testing.T, options Options) *largeDoor {
 	t.Cleanup(options.Transactions.Close)
 	options.Policies = policy.NewCatalog(options.Transactions, nil)
 	options.Retire, options.Large = d.blobs.Retire, NewLargeValues(d.blobs, options.Memory, time.Minute, time.Minute)
-	d.door = open(t, doorOptions{store: options.Transactions.Rows(), options: options, stream: true})
+	d.fixture = open(t, doorOptions{store: options.Transactions.Rows(), options: options, stream: true})
 	d.declare("files", policy.Policy{ValueMax: 4 * mib})
 	return d
 }

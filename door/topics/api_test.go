@@ -30,8 +30,8 @@ import (
 	"github.com/varve-db/varve/model/space"
 )
 
-// door is a Handler on a port, beside a Redis client of the same engine.
-type door struct {
+// fixture is a Handler on a port, beside a Redis client of the same engine.
+type fixture struct {
 	*Handler
 	t     testing.TB
 	url   string
@@ -53,11 +53,11 @@ func listen(t testing.TB) net.Listener {
 }
 
 // start returns a door with a clock that stands still, so that IDs are known.
-func start(t testing.TB, options Options) *door {
+func start(t testing.TB, options Options) *fixture {
 	return startWith(t, options, space.Options{Now: func() time.Time { return time.UnixMilli(1000) }})
 }
 
-func startWith(t testing.TB, options Options, spaces space.Options) *door {
+func startWith(t testing.TB, options Options, spaces space.Options) *fixture {
 	set, err := space.Open(memkv.New(memkv.Options{}), spaces)
 	must(t, err)
 	server, streams, web, resp := redis.New(set, redis.Options{}), sse.New(sse.Options{Heartbeat: time.Hour}), listen(t), listen(t)
@@ -79,7 +79,7 @@ func startWith(t testing.TB, options Options, spaces space.Options) *door {
 		running.Wait()
 		must(t, set.Close())
 	})
-	return &door{h, t, "http://" + web.Addr().String() + "/kv/topics", resptest.Dial(t, resp.Addr().String())}
+	return &fixture{h, t, "http://" + web.Addr().String() + "/kv/topics", resptest.Dial(t, resp.Addr().String())}
 }
 
 func router(routes []Route) fasthttp.RequestHandler {
@@ -102,7 +102,7 @@ func router(routes []Route) fasthttp.RequestHandler {
 }
 
 // do sends "METHOD path body", and returns "status body".
-func (d *door) do(request string) string {
+func (d *fixture) do(request string) string {
 	parts := append(strings.SplitN(request, " ", 3), "")
 	r, err := http.NewRequest(parts[0], d.url+parts[1], strings.NewReader(parts[2]))
 	if err != nil {
@@ -119,7 +119,7 @@ func (d *door) do(request string) string {
 }
 
 // script runs lines of "request -> answer", where ... in the answer matches anything.
-func (d *door) script(lines string) {
+func (d *fixture) script(lines string) {
 	d.t.Helper()
 	for line := range strings.SplitSeq(lines, "\n") {
 		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
@@ -131,7 +131,7 @@ func (d *door) script(lines string) {
 }
 
 // events opens a stream. expect checks its next event, whose lines are joined by spaces.
-func (d *door) events(path, lastID string) (expect func(want string), leave func()) {
+func (d *fixture) events(path, lastID string) (expect func(want string), leave func()) {
 	ctx, leave := context.WithTimeout(d.t.Context(), time.Minute)
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, d.url+path, nil)
 	must(d.t, err)
@@ -154,7 +154,7 @@ func (d *door) events(path, lastID string) (expect func(want string), leave func
 	}, leave
 }
 
-func (d *door) await(what string, done func() bool) {
+func (d *fixture) await(what string, done func() bool) {
 	d.t.Helper()
 	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
 		if time.Since(began) > time.Minute {
@@ -270,7 +270,7 @@ func TestOneDoorPublishesAndTheOtherAcks(t *testing.T) {
 }
 
 // eachWay runs a test at the leader, and at a node that relays to it.
-func eachWay(t *testing.T, test func(leader, entry *door)) {
+func eachWay(t *testing.T, test func(leader, entry *fixture)) {
 	t.Run("direct", func(t *testing.T) {
 		d := start(t, Options{Watch: readToEnd})
 		test(d, d)
@@ -302,7 +302,7 @@ func readToEnd(conn net.Conn, gone func()) (stop func()) {
 }
 
 func TestAStreamGoesOnAfterItsLastEvent(t *testing.T) {
-	eachWay(t, func(d, entry *door) {
+	eachWay(t, func(d, entry *fixture) {
 		entry.script("GET /t/messages -> 404 ...there is no topic...")
 		d.script("PUT /t {\"max_length\":2} -> 201 ...\nPOST /t/messages old -> 201 ...")
 		expect, leave := entry.events("/t/messages?after=end", "")
@@ -364,7 +364,7 @@ func TestTopicsStayWithinADatabaseThatOverflows(t *testing.T) {
 }
 
 func TestAConsumerGetsWhatItHasNotAckedFirst(t *testing.T) {
-	eachWay(t, func(d, entry *door) {
+	eachWay(t, func(d, entry *fixture) {
 		d.script(`PUT /t/groups/g -> 201 ...
 			POST /t/batch {"messages":[{"data":"a"},{"data":"b"},{"data":"c"},{"data":"d"}]} -> 201 ...`)
 		expect, _ := entry.events("/t/groups/g/messages?consumer=c&limit=2", "")
@@ -383,7 +383,7 @@ func TestAConsumerGetsWhatItHasNotAckedFirst(t *testing.T) {
 }
 
 func TestAConsumerThatHasLeftTakesNoMessages(t *testing.T) {
-	eachWay(t, func(d, entry *door) {
+	eachWay(t, func(d, entry *fixture) {
 		d.script("PUT /t/groups/g -> 201 ...")
 		_, leave := entry.events("/t/groups/g/messages?consumer=c", "")
 		leave()
