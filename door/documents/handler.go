@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
@@ -221,7 +222,7 @@ func (c *call) hold(places chan struct{}) error {
 		c.place = places
 		return nil
 	case <-c.ctx.Done():
-		return refuse(fasthttp.StatusServiceUnavailable, "unavailable", "%d other sorts and aggregations are running, which is the limit", cap(places))
+		return door.Unavailable("%d other sorts and aggregations are running, which is the limit", cap(places))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/bulk"
 	"github.com/varve-db/varve/model/document/value"
@@ -66,7 +67,8 @@ func (c *call) importDocuments() error {
 		return err
 	}
 	defer text.Close()
-	progress, err := c.transfers.begin(transfer{Kind: "import", Collection: c.name, Started: c.options.Now(), BytesTotal: max(sent.announced, 0)})
+	total := max(sent.Announced, 0)
+	progress, err := c.transfers.begin(transfer{Kind: "import", Collection: c.name, Started: c.options.Now(), BytesTotal: total})
 	if err != nil {
 		return err
 	}
@@ -76,7 +78,7 @@ func (c *call) importDocuments() error {
 		return unreadableFile(err)
 	}
 	err = im.run(func() {
-		c.transfers.advance(progress, sent.read, im.report.Inserted+im.report.Replaced, im.report.Failed)
+		c.transfers.advance(progress, sent.Received, im.report.Inserted+im.report.Replaced, im.report.Failed)
 	})
 	r := &im.report
 	r.Columns, r.Notes = im.reader.Columns(), im.reader.Notes()
@@ -85,7 +87,7 @@ func (c *call) importDocuments() error {
 	case err != nil:
 		c.fail(err, r)
 	case r.Failed > 0:
-		c.fail(refuse(fasthttp.StatusBadRequest, "bad_data", "%d of %d documents were refused, the others are stored; line %d: %s",
+		c.fail(door.BadRequest("%d of %d documents were refused, the others are stored; line %d: %s",
 			r.Failed, r.Failed+r.Inserted+r.Replaced, r.Errors[0].Line, r.Errors[0].Message), r)
 	default:
 		return c.answer(fasthttp.StatusOK, r)
@@ -123,8 +125,8 @@ func (p *parameters) bulkOptions() bulk.Options {
 
 // unreadableFile makes the client's fault of what has no status of its own.
 func unreadableFile(err error) error {
-	if toRefusal(err).status == fasthttp.StatusInternalServerError {
-		return unreadable(err)
+	if toRefusal(err).Status == fasthttp.StatusInternalServerError {
+		return door.Unreadable(err)
 	}
 	return err
 }

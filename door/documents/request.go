@@ -2,10 +2,6 @@ package documents
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -13,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/document/extjson"
@@ -37,93 +34,56 @@ type parameters struct {
 	err    error
 }
 
-// wire counts the bytes of a body, and fails if they are fewer than announced:
-// fasthttp's stream just ends when the client leaves.
-type wire struct {
-	from            io.Reader
-	read, announced int64
-}
-
-func (w *wire) Read(p []byte) (int, error) {
-	n, err := w.from.Read(p)
-	if w.read += int64(n); errors.Is(err, io.EOF) && w.read < w.announced {
-		err = fmt.Errorf("it ends after %d of %d bytes", w.read, w.announced)
-	}
-	return n, err
-}
-
 // openBody returns the body as UTF-8, however it was saved or compressed.
-func (c *call) openBody() (*intake.Text, *wire, error) {
+func (c *call) openBody() (*intake.Text, *door.Body, error) {
 	encoding := strings.ToLower(string(c.http.Request.Header.ContentEncoding()))
 	if !slices.Contains([]string{"", "identity", "gzip", "zstd"}, encoding) {
-		return nil, nil, refuse(fasthttp.StatusUnsupportedMediaType, "bad_data", "the content encoding %.40q is not gzip or zstd", encoding)
+		return nil, nil, door.Refuse(fasthttp.StatusUnsupportedMediaType, "bad_data",
+			"the content encoding %.40q is not gzip or zstd", encoding)
 	}
-	w := &wire{from: c.http.RequestBodyStream(), announced: int64(c.http.Request.Header.ContentLength())}
-	if w.from == nil {
-		w.from = bytes.NewReader(c.http.Request.Body())
-	}
-	text, err := c.opener.Open(w)
+	sent := door.OpenBody(c.http)
+	text, err := c.opener.Open(sent)
 	if err != nil {
-		return nil, nil, unreadable(err)
+		return nil, nil, door.Unreadable(err)
 	}
-	return text, w, nil
+	return text, sent, nil
 }
 
-func unreadable(err error) error {
-	return refuse(fasthttp.StatusBadRequest, "bad_data", "the body cannot be read: %v", err)
-}
-
-func bodyTooLarge() error {
-	return refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than 64 MiB; _import takes any number of documents")
+func bodyTooLarge(int) error {
+	return door.TooLarge("the body has more than 64 MiB; _import takes any number of documents")
 }
 
 // body reads the body as one JSON value. An empty one is Missing.
 func (c *call) body() (value.Value, error) {
 	if c.http.Request.Header.ContentLength() > bodyBytesMax {
-		return value.Missing, bodyTooLarge()
+		return value.Missing, bodyTooLarge(bodyBytesMax)
 	}
 	text, _, err := c.openBody()
 	if err != nil {
 		return value.Missing, err
 	}
 	defer text.Close()
-	var body []byte
 	step := 1 << 10
 	if announced := c.http.Request.Header.ContentLength(); announced >= 0 {
 		step = min(step, announced+1)
 	}
-	for ; err == nil; step = min(2*step, 8<<20) {
-		// The text, its BSON and what is compiled from that each take about as much.
-		if err := c.account.Take(3 * int64(step)); err != nil {
-			return value.Missing, err
+	charged := 0
+	charge := func(bytes int) (err error) {
+		for ; charged <= bytes && err == nil; step = min(2*step, 8<<20) {
+			// The text, its BSON and what is compiled from that each take about as much.
+			err = c.account.Take(3 * int64(step))
+			charged += step
 		}
-		body = slices.Grow(body, step)
-		var n int
-		n, err = readFull(text, body[len(body):len(body)+step])
-		if body = body[:len(body)+n]; len(body) > bodyBytesMax {
-			return value.Missing, bodyTooLarge()
-		}
+		return err
 	}
+	body, err := door.ReadAll(text, door.Limit{Bytes: bodyBytesMax, TooLarge: bodyTooLarge, Charge: charge})
 	if len(body) > smallBodyBytes { // other large requests need not wait while this one is stored
 		c.account.Settle()
 	}
-	switch {
-	case !errors.Is(err, io.EOF):
-		return value.Missing, unreadable(err)
-	case extjson.Space(body) == len(body):
-		return value.Missing, nil
+	if err != nil || extjson.Space(body) == len(body) {
+		return value.Missing, err
 	}
 	return extjson.Parse(body)
-}
-
-// readFull is io.ReadFull that keeps the reader's own error: a cut body is no end of file.
-func readFull(r io.Reader, p []byte) (n int, err error) {
-	for n < len(p) && err == nil {
-		var more int
-		more, err = r.Read(p[n:])
-		n += more
-	}
-	return n, err
 }
 
 // request reads the parameters from the URL and from a body that is a document.
@@ -295,22 +255,13 @@ func documentJSON(doc bson.Raw) asJSON {
 }
 
 func encode(answer any) []byte {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(answer); err != nil {
+	line, err := door.EncodeJSON(answer)
+	if err != nil {
 		panic(err) // the types of answers are ours
 	}
-	return bytes.TrimSpace(out.Bytes())
+	return bytes.TrimSpace(line)
 }
 
-func (c *call) answer(status int, answer any) error {
-	c.send(status, encode(answer))
-	return nil
-}
+func (c *call) answer(status int, answer any) error { return door.Respond(c.http, status, answer) }
 
-func (c *call) send(status int, body []byte) {
-	c.http.SetStatusCode(status)
-	c.http.SetContentType("application/json")
-	c.http.Response.SetBodyRaw(append(body, '\n'))
-}
+func (c *call) send(status int, body []byte) { door.Send(c.http, status, append(body, '\n')) }

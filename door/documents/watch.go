@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -39,7 +40,7 @@ func (c *call) watch() error {
 		if value.AsError(err) == nil {
 			return err
 		}
-		return errors.Join(out.Send(sse.Event{Name: "error", Data: encode(toRefusal(err))}), out.Flush())
+		return errors.Join(out.Send(sse.Event{Name: "error", Data: bytes.TrimSpace(toRefusal(err).JSON())}), out.Flush())
 	})
 }
 

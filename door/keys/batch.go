@@ -2,13 +2,13 @@ package keys
 
 import (
 	"encoding/base64"
-	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/record"
 )
@@ -86,34 +86,28 @@ func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
 			results[i].Existed = &did[i].Existed
 		}
 	}
-	text, err := encodeJSON(batchAnswer{results, warning})
-	if err != nil {
-		return fmt.Errorf("write batch: %w", err)
-	}
-	answer(ctx, fasthttp.StatusOK, text)
-	return nil
+	return door.Respond(ctx, fasthttp.StatusOK, batchAnswer{results, warning})
 }
 
 // decodeStrictly reads a batch strictly: an unknown field may be a misspelt
 // condition, and the decoder puts others in place of bytes that are no text.
 func decodeStrictly(body []byte, request any) error {
 	if !utf8.Valid(body) {
-		return badRequest("the batch is not UTF-8: send other bytes as key64 and value64")
+		return door.BadRequest("the batch is not UTF-8: send other bytes as key64 and value64")
 	}
 	err := strict.Decode(body, request)
 	if err == nil {
 		err = strict.CheckRepeats(body)
 	}
 	if err != nil {
-		return badRequest("the batch is not understood: %v", err)
+		return door.BadRequest("the batch is not understood: %v", err)
 	}
 	return nil
 }
 
 func (h *Handler) checkOperations(n int) error {
 	if n > h.options.BatchOperationsMax {
-		return refuse(fasthttp.StatusRequestEntityTooLarge, "too_large",
-			"the batch has %d operations, more than %d", n, h.options.BatchOperationsMax)
+		return door.TooLarge("the batch has %d operations, more than %d", n, h.options.BatchOperationsMax)
 	}
 	return nil
 }
@@ -161,11 +155,10 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 			return s, err
 		}
 		if len(s.Value) > h.valueBytesMax(t) {
-			return s, refuse(fasthttp.StatusRequestEntityTooLarge, "too_large",
-				"the value has %d bytes, more than %d", len(s.Value), h.valueBytesMax(t))
+			return s, door.TooLarge("the value has %d bytes, more than %d", len(s.Value), h.valueBytesMax(t))
 		}
 		if len(o.ContentType) > record.ContentTypeBytesMax || strings.ContainsFunc(o.ContentType, unicode.IsControl) {
-			return s, badRequest("content_type has up to %d printable bytes", record.ContentTypeBytesMax)
+			return s, door.BadRequest("content_type has up to %d printable bytes", record.ContentTypeBytesMax)
 		}
 		s.ContentType = o.ContentType
 		if o.TTL != nil {
@@ -177,22 +170,22 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 			return s, err
 		}
 		if o.Op == opCheck && !s.If.Match.Set && !s.If.NoneMatch.Set {
-			return s, badRequest("check has neither if_match nor if_none_match")
+			return s, door.BadRequest("check has neither if_match nor if_none_match")
 		}
 		if o.Op == opDelete {
 			s.Action = record.Delete
 		}
 		return s, nil
 	}
-	return s, badRequest("op is %q, not put, delete or check", clip(o.Op))
+	return s, door.BadRequest("op is %q, not put, delete or check", clip(o.Op))
 }
 
 func (o operation) checkNoValue() error {
 	if o.Value != nil || o.Value64 != nil || o.TTL != nil {
-		return badRequest("only put has a value and a ttl")
+		return door.BadRequest("only put has a value and a ttl")
 	}
 	if o.ContentType != "" {
-		return badRequest("only put has a content_type")
+		return door.BadRequest("only put has a content_type")
 	}
 	return nil
 }
@@ -205,9 +198,9 @@ func bytesOf(field string, text, base *string) ([]byte, error) {
 	case base != nil && text == nil:
 		b, err := base64.StdEncoding.DecodeString(*base)
 		if err != nil {
-			return nil, badRequest("%s64 is not base64: %v", field, err)
+			return nil, door.BadRequest("%s64 is not base64: %v", field, err)
 		}
 		return b, nil
 	}
-	return nil, badRequest("there is not exactly one of %s and %s64", field, field)
+	return nil, door.BadRequest("there is not exactly one of %s and %s64", field, field)
 }

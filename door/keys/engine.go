@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -50,7 +51,7 @@ func (h *Handler) findPolicy(t *target) (err error) {
 
 func (h *Handler) checkEngine(p policy.Policy) error {
 	if p.Engine == policy.Memory && h.options.Engine == nil {
-		return badRequest("this server has no engine memory")
+		return door.BadRequest("this server has no engine memory")
 	}
 	return nil
 }

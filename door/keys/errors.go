@@ -2,13 +2,10 @@ package keys
 
 import (
 	"errors"
-	"fmt"
-	"strconv"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
@@ -16,26 +13,9 @@ import (
 	"github.com/varve-db/varve/model/record"
 )
 
-// refusal is an error that is answered with a status of its own.
-type refusal struct {
-	status int
-	kind   string
-	detail string
-}
-
-func (r *refusal) Error() string { return r.detail }
-
-func refuse(status int, kind, format string, args ...any) error {
-	return &refusal{status, kind, fmt.Sprintf(format, args...)}
-}
-
-func badRequest(format string, args ...any) error {
-	return refuse(fasthttp.StatusBadRequest, "bad_data", format, args...)
-}
-
 func methodNotAllowed(ctx *fasthttp.RequestCtx, allowed string) error {
 	ctx.Response.Header.Set(fasthttp.HeaderAllow, allowed)
-	return refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed", "%s is not one of %s", ctx.Method(), allowed)
+	return door.Refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed", "%s is not one of %s", ctx.Method(), allowed)
 }
 
 // placedError is an error of a cluster that says which nodes it is about.
@@ -44,54 +24,48 @@ type placedError interface {
 	Where() string
 }
 
-// refusalOf finds the answer to an error.
-func refusalOf(err error) *refusal {
+// refusalOf finds the response to an error.
+func refusalOf(err error) *door.Refusal {
 	if r := refusalOfClient(err); r != nil {
 		if at, ok := errors.AsType[*record.OperationError](err); ok {
-			return &refusal{r.status, r.kind, fmt.Sprintf("operation %d: %s", at.Operation, r.detail)}
+			return door.Refuse(r.Status, r.Kind, "operation %d: %s", at.Operation, r.Message)
 		}
 		return r
 	}
-	switch {
-	case errors.Is(err, kv.ErrFull):
-		where := ""
-		if nodes, ok := errors.AsType[placedError](err); ok {
-			where = " " + nodes.Where()
-		}
-		return &refusal{fasthttp.StatusServiceUnavailable, "full", "the disk space reserve is reached" + where + ": writes are refused until there is space"}
-	case errors.Is(err, record.ErrBusy), errors.Is(err, txn.ErrBusy):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "nothing was written: other writes wait for the store"}
-	case door.NeedsRepair(err):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", err.Error()}
-	case errors.Is(err, kv.ErrNotLeader):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "nothing was written: another node takes writes now, or none does yet"}
-	case errors.Is(err, record.ErrUnknown), errors.Is(err, kv.ErrUnconfirmed):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "the store has not confirmed the write yet: it may still happen"}
-	case errors.Is(err, sse.ErrUnavailable), errors.Is(err, ErrUnavailable):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", err.Error()}
-	case errors.Is(err, ErrNoMemory):
-		return &refusal{fasthttp.StatusInsufficientStorage, "full", err.Error()}
-	case errors.Is(err, record.ErrTooLarge), errors.Is(err, txn.ErrTooLarge):
-		return &refusal{fasthttp.StatusRequestEntityTooLarge, "too_large", err.Error()}
-	case errors.Is(err, policy.ErrInvalid):
-		return &refusal{fasthttp.StatusBadRequest, "bad_data", err.Error()}
-	case errors.Is(err, record.ErrConflict):
-		return &refusal{fasthttp.StatusConflict, "conflict", err.Error()}
-	case errors.Is(err, changes.ErrTooOld):
-		return &refusal{fasthttp.StatusGone, "too_old", err.Error() + "; list the keys again, and watch from the position of that list"}
-	case errors.Is(err, kv.ErrClosed):
-		return &refusal{fasthttp.StatusServiceUnavailable, "unavailable", "the server is shutting down"}
+	if nodes, ok := errors.AsType[placedError](err); ok && errors.Is(err, kv.ErrFull) {
+		return door.Full(" " + nodes.Where())
 	}
-	return &refusal{fasthttp.StatusInternalServerError, "internal", err.Error()}
+	switch {
+	case errors.Is(err, kv.ErrFull), door.NeedsRepair(err): // The shared table comes first for these.
+	case errors.Is(err, record.ErrBusy):
+		return refusalOf(txn.ErrBusy)
+	case errors.Is(err, txn.ErrBusy), errors.Is(err, kv.ErrNotLeader):
+		return door.Unavailable("nothing was written: %v", door.RefusalFor(err))
+	case errors.Is(err, record.ErrUnknown), errors.Is(err, kv.ErrUnconfirmed):
+		return door.RefusalFor(kv.ErrUnconfirmed)
+	case errors.Is(err, ErrUnavailable):
+		return door.Unavailable("%v", err)
+	case errors.Is(err, ErrNoMemory):
+		return door.Refuse(fasthttp.StatusInsufficientStorage, "full", "%v", err)
+	case errors.Is(err, record.ErrTooLarge):
+		return door.TooLarge("%v", err)
+	case errors.Is(err, policy.ErrInvalid):
+		return door.BadRequest("%v", err)
+	case errors.Is(err, record.ErrConflict):
+		return door.Refuse(fasthttp.StatusConflict, "conflict", "%v", err)
+	case errors.Is(err, changes.ErrTooOld):
+		return door.Refuse(fasthttp.StatusGone, "too_old", "%v; list the keys again, and watch from the position of that list", err)
+	}
+	return door.RefusalFor(err)
 }
 
-// refusalOfClient finds the answer to an error that the request has brought about, or nil.
-func refusalOfClient(err error) *refusal {
-	if r, ok := errors.AsType[*refusal](err); ok {
+// refusalOfClient finds the response to an error that the request has caused, or nil.
+func refusalOfClient(err error) *door.Refusal {
+	if r, ok := errors.AsType[*door.Refusal](err); ok {
 		return r
 	}
 	if twice, ok := errors.AsType[*record.RepeatedError](err); ok {
-		return &refusal{fasthttp.StatusBadRequest, "bad_data", fmt.Sprintf("the key is written by operation %d too", twice.First)}
+		return door.BadRequest("the key is written by operation %d too", twice.First)
 	}
 	failed, ok := errors.AsType[*record.ConditionError](err)
 	if !ok {
@@ -106,7 +80,7 @@ func refusalOfClient(err error) *refusal {
 	} else if failed.Present != "" {
 		state = "the key's entity tag is " + failed.Present
 	}
-	return &refusal{fasthttp.StatusPreconditionFailed, "precondition_failed", header + " fails: " + state}
+	return door.Refuse(fasthttp.StatusPreconditionFailed, "precondition_failed", "%s fails: %s", header, state)
 }
 
 // retryAfterSeconds is what clients are told to wait, as everywhere in the server.
@@ -117,16 +91,11 @@ func (h *Handler) fail(ctx *fasthttp.RequestCtx, err error) {
 	if errors.Is(err, kv.ErrNotLeader) {
 		ctx.Response.Header.Set(door.HeaderUndone, "1")
 	}
-	if r.status >= fasthttp.StatusInternalServerError && r.status != fasthttp.StatusInsufficientStorage {
+	if r.Status >= fasthttp.StatusInternalServerError && r.Status != fasthttp.StatusInsufficientStorage {
 		h.options.Log.Error("request failed", "method", string(ctx.Method()), "path", string(ctx.Path()), "error", err)
 	}
-	if r.status == fasthttp.StatusServiceUnavailable {
+	if r.Status == fasthttp.StatusServiceUnavailable {
 		ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, retryAfterSeconds)
 	}
-	answer(ctx, r.status, r.body())
-}
-
-func (r *refusal) body() []byte {
-	text := append([]byte(`{"status":"error","errorType":`), strconv.AppendQuote(nil, r.kind)...)
-	return append(append(append(text, `,"error":`...), quoteJSON(r.detail)...), "}\n"...)
+	door.Send(ctx, r.Status, r.JSON())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
@@ -213,52 +214,24 @@ func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte
 	}
 	text, err := new(intake.Opener).Open(bytes.NewReader(body))
 	if err != nil {
-		return nil, badRequest("the body cannot be read: %v", err)
+		return nil, door.Unreadable(err)
 	}
 	defer text.Close()
-	if body, err = readCharged(text, limit, held); err != nil {
-		return nil, err
-	}
-	if len(body) > limit {
-		return nil, refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes", limit)
-	}
-	return body, nil
+	return readCharged(text, limit, held)
 }
 
 // readBody returns the request's body, up to limit bytes, whether or not the
 // server streams bodies.
 func readBody(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
 	if encoding := ctx.Request.Header.ContentEncoding(); len(encoding) > 0 && !bytes.EqualFold(encoding, []byte("identity")) {
-		return nil, refuse(fasthttp.StatusUnsupportedMediaType, "bad_data", "content encoding %q is not supported: send the bytes as they are", encoding)
+		return nil, door.Refuse(fasthttp.StatusUnsupportedMediaType, "bad_data",
+			"content encoding %q is not supported: send the bytes as they are", encoding)
 	}
-	tooLarge := refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes", limit)
 	if ctx.Request.Header.ContentLength() > limit {
-		return nil, tooLarge
+		return nil, bodyTooLarge(limit)
 	}
-	stream := ctx.RequestBodyStream()
-	if stream == nil {
-		if body := ctx.Request.Body(); len(body) <= limit {
-			return body, nil
-		}
-		return nil, tooLarge
+	if !ctx.Request.IsBodyStream() && len(ctx.Request.Body()) <= limit {
+		return ctx.Request.Body(), nil
 	}
-	body, err := readCharged(stream, limit, held)
-	if err != nil {
-		return nil, err
-	}
-	if len(body) > limit {
-		return nil, tooLarge
-	}
-	// The stream just ends when the client leaves: half a value must not replace a whole one.
-	if announced := ctx.Request.Header.ContentLength(); len(body) < announced {
-		return nil, badRequest("the body ends after %d of %d bytes", len(body), announced)
-	}
-	return body, nil
-}
-
-// answer sends a JSON body.
-func answer(ctx *fasthttp.RequestCtx, status int, body []byte) {
-	ctx.SetStatusCode(status)
-	ctx.SetContentType("application/json")
-	ctx.Response.SetBodyRaw(body)
+	return readCharged(door.OpenBody(ctx), limit, held)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/blob"
@@ -67,7 +68,7 @@ func (h *Handler) putAnySize(ctx *fasthttp.RequestCtx, t target, o *record.Opera
 	defer held.Close()
 	start, err := io.ReadAll(io.LimitReader(body, int64(small)+1))
 	if err != nil {
-		return record.Result{}, badRequest("the body cannot be read: %v", err)
+		return record.Result{}, door.Unreadable(err)
 	}
 	if len(start) <= small {
 		o.Value = start
@@ -113,7 +114,7 @@ func (h *Handler) putLarge(t target, o *record.Operation, body io.Reader, size i
 }
 
 func tooLargeFor(limit int64) error {
-	return refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "the body has more than %d bytes: value_max in the keyspace's policy raises the limit, up to 5GiB", limit)
+	return door.TooLarge("the body has more than %d bytes: value_max in the keyspace's policy raises the limit, up to 5GiB", limit)
 }
 
 // commitLarge switches the key to an upload. The write may outlive the request.
@@ -125,7 +126,7 @@ func (h *Handler) commitLarge(t target, o record.Operation, upload *blob.Upload)
 		o.Value, o.Reference, o.ContentType = head, true, ""
 		o.With = func(r kv.Reader, b *kv.Batch) error {
 			if _, declared, _ := h.options.Policies.Get(t.space.Name()); !declared {
-				return refuse(fasthttp.StatusConflict, "conflict", "the keyspace was deleted during the upload")
+				return door.Refuse(fasthttp.StatusConflict, "conflict", "the keyspace was deleted during the upload")
 			}
 			return claim(r, b)
 		}
@@ -144,9 +145,9 @@ func largeRefusal(err error) error {
 	switch {
 	case errors.Is(err, kv.ErrCorrupt):
 	case errors.Is(err, blob.ErrBody):
-		return badRequest("%v", err)
+		return door.BadRequest("%v", err)
 	case errors.Is(err, blob.ErrObjectStore), errors.Is(err, blob.ErrCollected):
-		return refuse(fasthttp.StatusServiceUnavailable, "unavailable", "%v", err)
+		return door.Unavailable("%v", err)
 	}
 	return err
 }

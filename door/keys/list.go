@@ -1,15 +1,13 @@
 package keys
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/json"
-	"fmt"
 	"strconv"
 	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/blob"
@@ -82,12 +80,12 @@ type pageRequest struct {
 func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
 	r := pageRequest{prefix: args.Peek("prefix"), after: strict.After(args.Peek("after")), limit: pageRows, values: true}
 	if len(r.prefix) > keyBytesMax || len(r.after) > keyBytesMax {
-		return r, badRequest("prefix and after have at most %d bytes", keyBytesMax)
+		return r, door.BadRequest("prefix and after have at most %d bytes", keyBytesMax)
 	}
 	if args.Has("limit") {
 		n, err := strconv.Atoi(string(args.Peek("limit")))
 		if err != nil || n < 1 {
-			return r, badRequest("limit is not a number above 0: %q", clip(string(args.Peek("limit"))))
+			return r, door.BadRequest("limit is not a number above 0: %q", clip(string(args.Peek("limit"))))
 		}
 		r.limit = n
 	}
@@ -95,7 +93,7 @@ func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
 	if args.Has("values") {
 		var err error
 		if r.values, err = strconv.ParseBool(string(args.Peek("values"))); err != nil {
-			return r, badRequest("values is neither true nor false: %q", clip(string(args.Peek("values"))))
+			return r, door.BadRequest("values is neither true nor false: %q", clip(string(args.Peek("values"))))
 		}
 	}
 	return r, nil
@@ -112,12 +110,7 @@ func (h *Handler) list(ctx *fasthttp.RequestCtx, t target) error {
 	if err != nil {
 		return err
 	}
-	body, err := encodeJSON(page)
-	if err != nil {
-		return fmt.Errorf("list keyspace: %w", err)
-	}
-	answer(ctx, fasthttp.StatusOK, body)
-	return nil
+	return door.Respond(ctx, fasthttp.StatusOK, page)
 }
 
 func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
@@ -129,7 +122,7 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 		row.Key, row.Key64 = textOrBase64(key)
 		if request.values {
 			if err := request.held.Take(int64(copies * len(r.Payload))); err != nil {
-				return false, noRoom(err)
+				return false, door.RefusalFor(err)
 			}
 			row.setValue(r)
 			row.ETag = r.Tag()
@@ -148,21 +141,4 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 		page.Next = strict.Next(next)
 	}
 	return page, err
-}
-
-// encodeJSON leaves <, > and & as they are: the answer is no web page.
-func encodeJSON(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(v)
-	return b.Bytes(), err
-}
-
-func quoteJSON(s string) []byte {
-	quoted, err := encodeJSON(s)
-	if err != nil { // a string always encodes
-		return []byte(`""`)
-	}
-	return bytes.TrimSuffix(quoted, []byte("\n"))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 )
 
@@ -35,43 +36,22 @@ func (h *Handler) hold(ctx *fasthttp.RequestCtx, limit int) (*memory.Account, er
 	held := h.memory.Open(nil)
 	if err := held.Take(copies * int64(size)); err != nil {
 		held.Close()
-		return nil, noRoom(err)
+		return nil, door.RefusalFor(err)
 	}
 	return held, nil
 }
 
-// readCharged reads up to limit+1 bytes, and charges what held does not cover yet. held may be nil.
+// readCharged reads up to limit bytes, and charges what held does not cover yet. held may be nil.
 func readCharged(from io.Reader, limit int, held *memory.Account) ([]byte, error) {
-	r := &chargedReader{from: io.LimitReader(from, int64(limit)+1), held: held}
-	body, err := io.ReadAll(r)
-	switch {
-	case r.refused != nil:
-		return nil, noRoom(r.refused)
-	case err != nil:
-		return nil, badRequest("the body cannot be read: %v", err)
-	}
-	return body, nil
+	return door.ReadAll(from, door.Limit{Bytes: limit, TooLarge: bodyTooLarge, Charge: func(bytes int) error {
+		if missing := copies*int64(bytes) - held.Held(); missing > 0 && bytes >= countedBytesMin {
+			return held.Take(missing)
+		}
+		return nil
+	}})
 }
 
-type chargedReader struct {
-	from    io.Reader
-	held    *memory.Account
-	bytes   int64
-	refused error
-}
-
-// Read implements io.Reader.
-func (r *chargedReader) Read(p []byte) (int, error) {
-	n, err := r.from.Read(p)
-	r.bytes += int64(n)
-	if missing := copies*r.bytes - r.held.Held(); missing > 0 && r.bytes >= countedBytesMin {
-		r.refused = r.held.Take(missing)
-	}
-	if r.refused != nil {
-		return n, r.refused
-	}
-	return n, err
-}
+func bodyTooLarge(limit int) error { return door.TooLarge("the body has more than %d bytes", limit) }
 
 // lockedWaitMax is how long after its arrival a transaction still waits for memory. It holds the
 // locks of its keys meanwhile, so the waits of those behind it would add up.
@@ -87,14 +67,6 @@ func takeBefore(deadline time.Time, held *memory.Account, bytes int64) error {
 		return err
 	}
 	return memory.ErrBusy
-}
-
-// noRoom is the answer to a request for which there is no memory.
-func noRoom(err error) error {
-	if large, ok := errors.AsType[*memory.TooLargeError](err); ok {
-		return refuse(fasthttp.StatusRequestEntityTooLarge, "too_large", "%v", large)
-	}
-	return refuse(fasthttp.StatusServiceUnavailable, "unavailable", "%v", err)
 }
 
 // heldValue is a large value on its way to its client.
@@ -120,7 +92,7 @@ func (h *Handler) sendValue(ctx *fasthttp.RequestCtx, value []byte) error {
 	held := h.memory.Open(nil)
 	if err := held.Take(int64(len(value))); err != nil {
 		held.Close()
-		return noRoom(err)
+		return door.RefusalFor(err)
 	}
 	ctx.Response.SetBodyStream(heldValue{bytes.NewReader(value), held}, len(value))
 	return nil

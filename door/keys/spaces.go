@@ -2,12 +2,12 @@ package keys
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -43,7 +43,7 @@ func (h *Handler) routeSpaces(ctx *fasthttp.RequestCtx) error {
 	}
 	switch string(ctx.Method()) {
 	case fasthttp.MethodGet, fasthttp.MethodHead:
-		return answerJSON(ctx, fasthttp.StatusOK, h.describe(space.Name()))
+		return door.Respond(ctx, fasthttp.StatusOK, h.describe(space.Name()))
 	case fasthttp.MethodPut:
 		return h.declare(ctx, space)
 	case fasthttp.MethodDelete:
@@ -94,7 +94,7 @@ func (h *Handler) listSpaces(ctx *fasthttp.RequestCtx) error {
 	for _, name := range names {
 		page.Spaces = append(page.Spaces, h.describe(name))
 	}
-	return answerJSON(ctx, fasthttp.StatusOK, page)
+	return door.Respond(ctx, fasthttp.StatusOK, page)
 }
 
 func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error {
@@ -131,7 +131,7 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 	if created {
 		status = fasthttp.StatusCreated
 	}
-	return answerJSON(ctx, status, spaceAnswer{Name: space.Name(), Declared: true, Policy: p})
+	return door.Respond(ctx, status, spaceAnswer{Name: space.Name(), Declared: true, Policy: p})
 }
 
 // drop takes as long as the keyspace is large, so it has no deadline.
@@ -165,13 +165,4 @@ func (h *Handler) mayBeInMemory(space record.Keyspace) bool {
 func needsEngine(space record.Keyspace, p policy.Policy) bool {
 	_, database := policy.Database(space.Name())
 	return p.Engine == policy.Memory && !database
-}
-
-func answerJSON(ctx *fasthttp.RequestCtx, status int, v any) error {
-	body, err := encodeJSON(v)
-	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
-	}
-	answer(ctx, status, body)
-	return nil
 }

@@ -6,8 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 )
 
@@ -101,12 +100,12 @@ func (t *transfers) admit(bytes int64) (release func(), err error) {
 	})
 	if t.budget != nil && held > bytes && held > t.budget.Limit()/2 {
 		release()
-		return nil, refuse(fasthttp.StatusServiceUnavailable, "unavailable",
-			"transfers of large values hold their share of the memory, %d bytes: try again when some have ended", t.budget.Limit()/2)
+		return nil, door.Unavailable("transfers of large values hold their share of the memory, %d bytes: try again when some have ended",
+			t.budget.Limit()/2)
 	}
 	if err := account.Take(bytes); err != nil {
 		release()
-		return nil, noRoom(err)
+		return nil, door.RefusalFor(err)
 	}
 	account.Settle()
 	return release, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -79,7 +80,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 			return nil
 		}
 		if err := takeBefore(ctx.Time().Add(lockedWaitMax), held, readCopies*int64(bytes-charged)); err != nil {
-			return noRoom(err)
+			return door.RefusalFor(err)
 		}
 		charged = bytes
 		return nil
@@ -93,7 +94,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	for i, o := range batch.Operations() {
 		results[i] = resultFor(o.Action, did[i])
 	}
-	return answerJSON(ctx, fasthttp.StatusOK, txnAnswer{results, warning})
+	return door.Respond(ctx, fasthttp.StatusOK, txnAnswer{results, warning})
 }
 
 // admit checks that the caller may read what a transaction returns, and counts it as one request
@@ -102,7 +103,7 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 	if h.options.MayRead != nil && !h.options.MayRead(ctx) {
 		for _, o := range batch.Operations() {
 			if o.Action == record.Read || o.Action == record.ReadPrefix {
-				return refuse(fasthttp.StatusForbidden, "forbidden", "get and scan need the scope read beside write")
+				return door.Refuse(fasthttp.StatusForbidden, "forbidden", "get and scan need the scope read beside write")
 			}
 		}
 	}
@@ -118,7 +119,8 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 		asked[name] = true
 		if wait := h.options.Admit(ctx, name); wait > 0 {
 			ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, strconv.Itoa(int(math.Ceil(wait.Seconds()))))
-			return refuse(fasthttp.StatusTooManyRequests, "too_many_requests", "the requests to %s exceed the rate or client_rate of its policy", name)
+			return door.Refuse(fasthttp.StatusTooManyRequests, "too_many_requests",
+				"the requests to %s exceed the rate or client_rate of its policy", name)
 		}
 	}
 	return nil
@@ -143,7 +145,7 @@ func (h *Handler) decodeTransaction(body []byte) (batch *record.Batch, engine st
 			err = h.findPolicy(&t)
 		}
 		if engine = cmp.Or(engine, t.policy.Engine); err == nil && engine != t.policy.Engine {
-			err = badRequest("%s has engine %s and %s has engine %s: a transaction stays in one engine",
+			err = door.BadRequest("%s has engine %s and %s has engine %s: a transaction stays in one engine",
 				request.Operations[0].Space, engine, o.Space, t.policy.Engine)
 		}
 		var checked record.Operation
@@ -166,9 +168,9 @@ func (h *Handler) txnOperation(o txnOperation, t target) (record.Operation, erro
 	case o.Op == opScan, o.Op == opCheck && hasPrefix:
 		return prefixOperation(o, t)
 	case o.Op != opGet && o.Op != opPut && o.Op != opDelete && o.Op != opCheck:
-		return record.Operation{}, badRequest("op is %q, not get, scan, put, delete or check", clip(o.Op))
+		return record.Operation{}, door.BadRequest("op is %q, not get, scan, put, delete or check", clip(o.Op))
 	case hasPrefix:
-		return record.Operation{}, badRequest("only scan and check have a prefix")
+		return record.Operation{}, door.BadRequest("only scan and check have a prefix")
 	case o.Op != opGet:
 		return h.operation(o.operation, t)
 	}
@@ -193,15 +195,15 @@ func prefixOperation(o txnOperation, t target) (s record.Operation, err error) {
 	}
 	switch {
 	case o.Key != nil || o.Key64 != nil:
-		return s, badRequest("there is both a key and a prefix")
+		return s, door.BadRequest("there is both a key and a prefix")
 	case len(s.Key) > keyBytesMax:
-		return s, badRequest("the prefix has %d bytes, more than %d", len(s.Key), keyBytesMax)
+		return s, door.BadRequest("the prefix has %d bytes, more than %d", len(s.Key), keyBytesMax)
 	case t.policy.Engine == policy.Memory:
-		return s, badRequest("a prefix in a transaction needs engine disk, and %s has engine memory", o.Space)
+		return s, door.BadRequest("a prefix in a transaction needs engine disk, and %s has engine memory", o.Space)
 	case o.Op == opScan:
 		return s, nil
 	case !s.If.Match.Set && !s.If.NoneMatch.Set:
-		return s, badRequest("check has neither if_match nor if_none_match")
+		return s, door.BadRequest("check has neither if_match nor if_none_match")
 	}
 	s.Action = record.CheckPrefix
 	return s, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -35,7 +36,7 @@ func (h *Handler) get(ctx *fasthttp.RequestCtx, t target) error {
 		ctx.Response.Header.Del(fasthttp.HeaderETag)
 		ctx.Response.Header.Del(headerExpires)
 		if tries == replacementsMax {
-			return refuse(fasthttp.StatusServiceUnavailable, "unavailable", "the value was replaced %d times while it was being opened", tries)
+			return door.Unavailable("the value was replaced %d times while it was being opened", tries)
 		}
 		r, err = replaced.by, nil
 	}
@@ -52,7 +53,7 @@ func (h *Handler) answerRecord(ctx *fasthttp.RequestCtx, t target, wanted record
 		return failed
 	}
 	if r == nil {
-		return refuse(fasthttp.StatusNotFound, "not_found", "there is no such key")
+		return door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such key")
 	}
 	tag := r.Tag()
 	ctx.Response.Header.Set(fasthttp.HeaderETag, tag)
@@ -109,7 +110,7 @@ func namesType[T string | []byte](sent T) bool {
 func contentType(ctx *fasthttp.RequestCtx) (string, error) {
 	switch sent := ctx.Request.Header.ContentType(); {
 	case len(sent) > record.ContentTypeBytesMax:
-		return "", badRequest("Content-Type has %d bytes, more than %d", len(sent), record.ContentTypeBytesMax)
+		return "", door.BadRequest("Content-Type has %d bytes, more than %d", len(sent), record.ContentTypeBytesMax)
 	case namesType(sent):
 		return string(sent), nil
 	}
@@ -221,7 +222,7 @@ func requestTTL(ctx *fasthttp.RequestCtx) (lifetime time.Duration, err error) {
 			return 0, err
 		}
 		if lifetime != 0 && given != lifetime {
-			return 0, badRequest("the request has different times to live: give either ttl or one %s", headerTTL)
+			return 0, door.BadRequest("the request has different times to live: give either ttl or one %s", headerTTL)
 		}
 		lifetime = given
 	}
@@ -234,7 +235,7 @@ func parseTTL(text string) (time.Duration, error) {
 	}
 	lifetime, err := model.ParseDuration(text)
 	if err != nil || lifetime <= 0 || time.Duration(lifetime) > ttlMax {
-		return 0, badRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m", clip(text))
+		return 0, door.BadRequest("%q is no time to live: give a duration from 1ms to 100y, such as 30s or 1h30m", clip(text))
 	}
 	return time.Duration(lifetime), nil
 }

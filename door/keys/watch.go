@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
@@ -42,7 +43,7 @@ func (h *Handler) watch(ctx *fasthttp.RequestCtx) error {
 	}
 	prefix := bytes.Clone(ctx.QueryArgs().Peek("prefix"))
 	if len(prefix) > keyBytesMax {
-		return badRequest("the prefix has %d bytes, more than %d", len(prefix), keyBytesMax)
+		return door.BadRequest("the prefix has %d bytes, more than %d", len(prefix), keyBytesMax)
 	}
 	head, err := h.records.Positions(context.Background(), space)
 	if err != nil {
@@ -58,7 +59,7 @@ func (h *Handler) watch(ctx *fasthttp.RequestCtx) error {
 		if !errors.Is(err, changes.ErrTooOld) {
 			return err
 		}
-		return errors.Join(out.Send(sse.Event{Name: "error", Data: refusalOf(err).body()}), out.Flush())
+		return errors.Join(out.Send(sse.Event{Name: "error", Data: refusalOf(err).JSON()}), out.Flush())
 	})
 }
 
@@ -76,7 +77,7 @@ func startPosition(ctx *fasthttp.RequestCtx, head changes.Head) (uint64, error) 
 	}
 	after, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil {
-		return 0, badRequest("after is %q: give the position of an event or of a list, or oldest", clip(string(text)))
+		return 0, door.BadRequest("after is %q: give the position of an event or of a list, or oldest", clip(string(text)))
 	}
 	return after, head.Continues(after)
 }
@@ -119,7 +120,7 @@ func sendEvent(out *sse.Stream, e record.Event) error {
 	if e.Expires != 0 {
 		one.Expires = expiryText(e.Expires)
 	}
-	data, err := encodeJSON(one)
+	data, err := door.EncodeJSON(one)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -14,13 +15,13 @@ type ackRequest struct {
 
 func (a ackRequest) parse() ([]memory.MessageID, error) {
 	if len(a.IDs) == 0 || len(a.IDs) > batchMax {
-		return nil, badRequest(`the request has %d ids: send 1 to %d, as {"ids":["..."]}`, len(a.IDs), batchMax)
+		return nil, door.BadRequest(`the request has %d ids: send 1 to %d, as {"ids":["..."]}`, len(a.IDs), batchMax)
 	}
 	ids := make([]memory.MessageID, len(a.IDs))
 	for i, text := range a.IDs {
 		var ok bool
 		if ids[i], ok = memory.ParseMessageID(text); !ok || !strings.Contains(text, "-") {
-			return nil, badRequest("%.64q is not the id of a message", text)
+			return nil, door.BadRequest("%.64q is not the id of a message", text)
 		}
 	}
 	return ids, nil

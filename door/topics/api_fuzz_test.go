@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -66,7 +67,7 @@ func FuzzMessagesRoundTrip(f *testing.F) {
 			return pairs
 		}
 		sent := [][]byte{name, value, otherName, otherValue}
-		text, err := encode([]content{showMessage(memory.Message{Fields: sent}).content})
+		text, err := door.EncodeJSON([]content{showMessage(memory.Message{Fields: sent}).content})
 		must(t, err)
 		var parsed batch
 		must(t, json.Unmarshal(text, &parsed))

@@ -2,8 +2,6 @@ package topics
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -13,6 +11,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/pubsub"
@@ -29,38 +28,27 @@ const (
 func (r *request) body(limit int) ([]byte, error) {
 	announced := r.Request.Header.ContentLength()
 	if announced > limit {
-		return nil, tooLarge("the body has %d bytes, and the limit is %d", announced, limit)
+		return nil, door.TooLarge("the body has %d bytes, and the limit is %d", announced, limit)
 	}
-	stream := r.RequestBodyStream()
-	if stream == nil {
-		stream = bytes.NewReader(r.Request.Body())
-	}
-	body, err := r.readAll(stream, limit)
-	// The stream just ends when the client leaves: half a message must not be published.
-	if err == nil && len(body) < announced {
-		return nil, badRequest("the body ends after %d of %d bytes", len(body), announced)
-	}
-	return body, err
+	return r.readAll(door.OpenBody(r.RequestCtx), limit)
 }
 
 // readAll takes memory from the node's budget as the bytes arrive.
 func (r *request) readAll(from io.Reader, limit int) ([]byte, error) {
 	const step = 256 << 10
-	var all bytes.Buffer
-	for {
-		_, err := io.CopyN(&all, from, step)
-		switch {
-		case all.Len() > limit:
-			return nil, tooLarge("the body has more than the limit of %d bytes", limit)
-		case errors.Is(err, io.EOF):
-			return all.Bytes(), nil
-		case err != nil:
-			return nil, badRequest("the body cannot be read: %v", err)
+	charged := 0
+	return door.ReadAll(from, door.Limit{Bytes: limit, TooLarge: bodyTooLarge, Charge: func(bytes int) error {
+		for ; charged+step <= bytes; charged += step {
+			if err := r.held.Take(bodyCopies * step); err != nil {
+				return fmt.Errorf("%w: %w", pubsub.ErrUnavailable, err)
+			}
 		}
-		if err := r.held.Take(bodyCopies * step); err != nil {
-			return nil, fmt.Errorf("%w: %w", pubsub.ErrUnavailable, err)
-		}
-	}
+		return nil
+	}})
+}
+
+func bodyTooLarge(limit int) error {
+	return door.TooLarge("the body has more than the limit of %d bytes", limit)
 }
 
 // decode reads a JSON body, which may be compressed or saved by any editor. An empty one
@@ -72,38 +60,26 @@ func (h *Handler) decode(r *request, limit int, into any) error {
 	}
 	text, err := h.texts.Open(bytes.NewReader(body))
 	if err != nil {
-		return badRequest("the body cannot be read: %v", err)
+		return door.Unreadable(err)
 	}
 	defer text.Close()
 	if body, err = r.readAll(text, limit); err != nil || len(bytes.TrimSpace(body)) == 0 {
 		return err
 	}
 	if !utf8.Valid(body) { // JSON would replace those bytes without a word
-		return badRequest("the body is not UTF-8: send other bytes in base64")
+		return door.BadRequest("the body is not UTF-8: send other bytes in base64")
 	}
 	if err = strict.Decode(body, into); err == nil {
 		err = strict.CheckRepeats(body)
 	}
 	if err != nil {
-		return badRequest("the body is not the expected JSON: %.300v", err)
+		return door.BadRequest("the body is not the expected JSON: %.300v", err)
 	}
 	return nil
 }
 
-func encode(value any) ([]byte, error) {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(value)
-	return text.Bytes(), err
-}
-
 func (r *request) answer(status int, value any) error {
-	body, err := encode(value)
-	r.SetStatusCode(status)
-	r.SetContentType("application/json")
-	r.Response.SetBodyRaw(body)
-	return err
+	return door.Respond(r.RequestCtx, status, value)
 }
 
 func createdOrOK(created bool) int {
@@ -123,7 +99,7 @@ func (r *request) count(name string, preset, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > most {
-		return 0, badRequest("%s is %.64q: use 1 to %d", name, text, most)
+		return 0, door.BadRequest("%s is %.64q: use 1 to %d", name, text, most)
 	}
 	return n, nil
 }
@@ -137,7 +113,7 @@ func parseMillis(name, text string, most int64) (int64, error) {
 	if millis := time.Duration(d).Milliseconds(); err == nil && millis >= 0 && millis <= most {
 		return millis, nil
 	}
-	return 0, badRequest("%s is %.64q: use a duration such as 500ms or 30s, up to %s", name, text, formatMillis(most))
+	return 0, door.BadRequest("%s is %.64q: use a duration such as 500ms or 30s, up to %s", name, text, formatMillis(most))
 }
 
 func formatMillis(millis int64) string {
@@ -157,7 +133,7 @@ func parsePlace(name, text string) (memory.MessageID, error) {
 	}
 	id, ok := memory.ParseMessageID(text)
 	if !ok {
-		return id, badRequest("%s is %.64q: use start, end or the id of a message", name, text)
+		return id, door.BadRequest("%s is %.64q: use start, end or the id of a message", name, text)
 	}
 	return id, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
@@ -137,5 +138,5 @@ func checkName(kind, name string) error {
 	if name == "" || pubsub.ValidName(name) {
 		return nil
 	}
-	return badRequest("%.64q is no name for a %s: use 1 to %d bytes of UTF-8", name, kind, pubsub.NameBytesMax)
+	return door.BadRequest("%.64q is no name for a %s: use 1 to %d bytes of UTF-8", name, kind, pubsub.NameBytesMax)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/memory"
 )
@@ -43,7 +44,8 @@ func (b *batch) UnmarshalJSON(text []byte) error {
 
 func (h *Handler) publishOne(r *request) error {
 	if encoding := r.Request.Header.ContentEncoding(); len(encoding) > 0 && !bytes.EqualFold(encoding, []byte("identity")) {
-		return refuse(fasthttp.StatusUnsupportedMediaType, "bad_data", "content encoding %.32q is not supported: send the message's bytes as they are", encoding)
+		return door.Refuse(fasthttp.StatusUnsupportedMediaType, "bad_data",
+			"content encoding %.32q is not supported: send the message's bytes as they are", encoding)
 	}
 	body, err := r.body(h.options.MessageBytesMax)
 	if err != nil {
@@ -65,19 +67,20 @@ func (h *Handler) publishMany(r *request) (err error) {
 		return err
 	}
 	if len(given.Messages) == 0 {
-		return badRequest(`the batch has no messages: send {"messages":[{"data":"..."}]}`)
+		return door.BadRequest(`the batch has no messages: send {"messages":[{"data":"..."}]}`)
 	}
 	messages := make([]memory.Message, len(given.Messages))
 	for i := range messages {
 		if messages[i].Fields, err = given.Messages[i].fields(); err != nil {
-			return badRequest("message %d: %v", i, err)
+			return door.BadRequest("message %d: %v", i, err)
 		}
 		size := -len(dataField)
 		for _, field := range messages[i].Fields {
 			size += len(field)
 		}
 		if size > h.options.MessageBytesMax {
-			return tooLarge("message %d has %d bytes, and the limit is %d (topics.max-message-bytes)", i, size, h.options.MessageBytesMax)
+			return door.TooLarge("message %d has %d bytes, and the limit is %d (topics.max-message-bytes)",
+				i, size, h.options.MessageBytesMax)
 		}
 	}
 	if err := h.broker.Publish(h.life, r.topic, messages); err != nil {

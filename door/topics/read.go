@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/pubsub"
@@ -44,11 +45,12 @@ func (r *request) reading() (reading, error) {
 		out.After, afterErr = parsePlace("after", after)
 		out.FromStart = after == "start"
 	case r.IsHead():
-		return out, refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed", "HEAD would take messages without showing them: use GET")
+		return out, door.Refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed",
+			"HEAD would take messages without showing them: use GET")
 	case !out.events:
 		out.Consumer.Name = cmp.Or(out.Consumer.Name, pollConsumer)
 	case out.Consumer.Name == "":
-		return out, badRequest("a stream of a group needs ?consumer= with a name that no other stream has")
+		return out, door.BadRequest("a stream of a group needs ?consumer= with a name that no other stream has")
 	default:
 		out.Consumer.Window = out.Limit
 	}
@@ -113,7 +115,7 @@ func (h *Handler) poll(r *request, wanted reading) error {
 	if r.group == "" {
 		answer.Next = wanted.After.String()
 	}
-	body, err := encode(answer)
+	body, err := door.EncodeJSON(answer)
 	r.SetContentType("application/json")
 	r.Response.SetBodyStream(struct { // fasthttp closes it once it is sent
 		io.Reader
@@ -169,7 +171,7 @@ func (h *Handler) sendNext(ctx context.Context, out *sse.Stream, s *pubsub.Subsc
 		err = out.Send(sse.Event{Name: "missed", Data: []byte(`{"missed":true}`)})
 	}
 	for _, m := range h.deliver(batch) {
-		data, encodeErr := encode(m)
+		data, encodeErr := door.EncodeJSON(m)
 		if err = cmp.Or(err, encodeErr); err == nil {
 			err = out.Send(sse.Event{ID: m.ID, Data: data})
 		}
