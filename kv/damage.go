@@ -29,6 +29,14 @@ func BehindDamage(err error) []byte {
 	return nil
 }
 
+// Mender is a Store that knows which files hold its rows.
+type Mender interface {
+	// RowsIn returns the spans of keys that the store still reads from a file.
+	RowsIn(file string) ([]Flaw, error)
+	// SetAside keeps the files in which rows of [lower, upper) are damaged, and returns their paths.
+	SetAside(lower, upper []byte) ([]string, error)
+}
+
 // Flaw is a damaged file of a store.
 type Flaw struct {
 	File string // its name in the store's folder

@@ -1,12 +1,12 @@
 // Package kv is the contract of an ordered byte keyspace: point reads, scans,
-// atomic batches and snapshots, and a few capabilities that an engine may have
-// besides.
+// atomic batches and snapshots. A wrapper of a Store passes on its Disk. It hides the
+// other methods of an Engine, whose writes would bypass the wrapper.
 //
-// Above: tsdb and the packages that keep their state in rows. Below: nothing;
-// pebblekv keeps the promise on disk, memkv in memory, and kvtest judges both.
-// Concurrency: a Store's methods may be called together; an Iterator and a
-// Batch belong to one goroutine at a time.
-// Read kv.go first, then batch.go and errors.go.
+// Above: tsdb, the data models and cluster. Below: nothing. pebblekv implements the
+// contract on disk, memkv in memory, cluster/strong on several nodes; kvtest checks them.
+// Concurrency: the methods of a Store and its Disk may be called together; an Iterator
+// and a Batch belong to one goroutine at a time.
+// Read kv.go first, then batch.go, disk.go and errors.go.
 package kv
 
 import "context"
@@ -24,6 +24,10 @@ type Reader interface {
 // Snapshot is a Reader that sees the keyspace at one moment, for all its reads.
 type Snapshot interface {
 	Reader
+	// AppendImmutable appends the value of key to dst without filling a cache. The row must
+	// exist, and its key must never have had another value. Upper bounds the keys of later
+	// calls. Only one goroutine may call it.
+	AppendImmutable(dst, key, upper []byte) ([]byte, error)
 	Close() error
 }
 
@@ -36,8 +40,24 @@ type Store interface {
 	Apply(batch *Batch, durability Durability) error
 	// Snapshot pins the present state.
 	Snapshot() Snapshot
+	// Disk returns this node's storage below the store.
+	Disk() Disk
 	// Close releases the store. Iterators and snapshots must be closed before.
 	Close() error
+}
+
+// Replicated coordinates the nodes that write to one Store, one at a time.
+type Replicated interface {
+	// Fence returns the store for writes that depend on later reads. Its Apply writes nothing
+	// and returns ErrNotLeader if another node has led since. An empty batch checks only
+	// that: if it succeeds, the reads were current.
+	Fence() Store
+	// Leads reports whether this node may write, as far as it knows.
+	Leads() bool
+	// Observe calls observer before each batch that this node applies, and done after it.
+	Observe(observer func(*Batch) (done func()))
+	// Pace returns a function that a bulk writer calls after each MiB to wait for slow replicas.
+	Pace() (wait func())
 }
 
 // Durability says when Apply may return.
@@ -77,6 +97,23 @@ type Iterator interface {
 	Close() error
 }
 
+// Rebounder is an Iterator that takes new bounds at less cost than a Scan. A wrapper that
+// checks each Scan does not offer it.
+type Rebounder interface {
+	// SetBounds makes the iterator what Scan would have returned for [lower, upper) at its
+	// moment. Neither bound is empty.
+	SetBounds(lower, upper []byte)
+}
+
+// Engine is the Store that owns a node's files.
+type Engine interface {
+	Store
+	Replacer
+	Exciser
+	Checkpointer
+	Mender
+}
+
 // Table is a sorted run of new keys that is built apart from the keyspace and
 // becomes part of it through Ingest.
 type Table interface {
@@ -112,12 +149,6 @@ type Checkpointer interface {
 	// Checkpoint writes a store with the present content into dir, a folder on
 	// the same file system that must not exist.
 	Checkpoint(dir string) error
-}
-
-// SpaceUser is a Store that knows how much space a span takes.
-type SpaceUser interface {
-	// Usage estimates the bytes on disk of the keys in [lower, upper).
-	Usage(lower, upper []byte) (uint64, error)
 }
 
 // CacheLimiter is a Store with a cache that can be kept from filling up with what is

@@ -29,14 +29,15 @@ import (
 
 // opened is a store with what stands on it directly.
 type opened struct {
-	common  *clustered // nil: the node is alone
-	store   *pebblekv.Store
-	known   *tenant.Registry
-	db      *tsdb.DB
-	values  kv.Store // of the generic keyspaces
-	origin  txn.Origin
-	queries *courtesy
-	damage  *mending
+	common     *clustered // nil: the node is alone
+	store      *pebblekv.Store
+	known      *tenant.Registry
+	db         *tsdb.DB
+	values     kv.Store      // of the generic keyspaces
+	replicated kv.Replicated // of values; nil on a single node
+	origin     txn.Origin
+	queries    *courtesy
+	damage     *mending
 }
 
 // openStorage opens the store, as a member of the cluster if there is one. What was opened is
@@ -73,7 +74,7 @@ func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err e
 	if err != nil {
 		return o, err
 	}
-	o.values, err = o.common.open(o.db, o.known, o.store)
+	o.values, o.replicated, err = o.common.open(o.db, o.known, o.store)
 	if err == nil {
 		err = errors.Join(o.db.SetDownsampling(c.Downsample.List()), o.damage.watchAlone(&o))
 	}

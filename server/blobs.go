@@ -21,7 +21,7 @@ func (v *values) attachBlobs(_ context.Context, p *parts) error {
 	}
 	options := blob.Options{
 		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects,
-		Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
+		Replicated: v.transactions.Replicated(), Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if v.common == nil {
 		options.Disk = v.store

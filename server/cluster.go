@@ -207,11 +207,12 @@ func (c *clustered) log() tsdb.SharedLog {
 }
 
 // open has the logs go on, and returns the store of the generic keyspaces.
-func (c *clustered) open(db *tsdb.DB, known *tenant.Registry, store kv.Store) (kv.Store, error) {
+func (c *clustered) open(db *tsdb.DB, known *tenant.Registry, store kv.Store) (kv.Store, kv.Replicated, error) {
 	if c == nil {
-		return store, nil
+		return store, nil, nil
 	}
-	return c.Open(db, known)
+	values, err := c.Open(db, known)
+	return values, values, err
 }
 
 func (c *clustered) recovered(db *tsdb.DB) func(context.Context) error {

@@ -60,7 +60,8 @@ type keeping struct {
 func newKeeping(ctx context.Context, n *Node, o opened) *keeping {
 	common := o.common
 	k := &keeping{common: common, node: n, db: o.db, known: o.known}
-	k.keeper = retain.Keeper{Store: o.store, DB: o.db, Known: o.known, DiskFull: o.store.Full}
+	full := func() bool { return o.store.Room() >= kv.Reserved }
+	k.keeper = retain.Keeper{Store: o.store, DB: o.db, Known: o.known, DiskFull: full}
 	history, err := retain.ReadHistory(o.store)
 	if err != nil {
 		n.log.Warn("the earlier retention settings are not known", "err", err)

@@ -94,7 +94,7 @@ func (v *values) etcdDisk() (bytes int64, full bool) {
 			return counted < etcdCountedBytes
 		})
 	}
-	return max(int64(used), int64(counted)), v.store.Full()
+	return max(int64(used), int64(counted)), v.store.Room() >= kv.Reserved
 }
 
 // address keeps the host as it was configured, since certificates name that one.

@@ -128,10 +128,10 @@ func (r *room) wait(ctx context.Context, err error) error {
 // needsRoom returns kv.ErrFull if nothing can be deleted, or if the store is new and
 // cannot be written to: the database writes a few rows when it starts.
 func needsRoom(store *pebblekv.Store) error {
-	if store.Stuck() {
+	if store.Room() == kv.Stuck {
 		return fmt.Errorf("start on a full disk: %w", kv.ErrFull)
 	}
-	if !store.Full() {
+	if store.Room() == kv.Plenty {
 		return nil
 	}
 	it, err := store.Scan(nil, nil)

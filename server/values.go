@@ -41,7 +41,7 @@ type values struct {
 }
 
 func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *values {
-	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, txn.Options{Origin: o.origin})}
+	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, o.replicated, txn.Options{Origin: o.origin})}
 	v.agreement = newAgreement(n, c, o)
 	v.policies = policy.NewCatalog(v.transactions, n.log)
 	v.streams = sse.New(sse.Options{Alive: o.common.inTouch, Permit: n.access.permitStream})

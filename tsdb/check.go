@@ -119,11 +119,11 @@ func (c *checker) add(d CheckDamage) {
 
 // size estimates what the keys that begin with prefix take.
 func (c *checker) size(prefix []byte) int64 {
-	usage, ok := c.rows.Reader.(kv.SpaceUser)
+	store, ok := c.rows.Reader.(kv.Store)
 	if !ok {
 		return 1
 	}
-	n, err := usage.Usage(prefix, keyspace.PrefixEnd(prefix))
+	n, err := store.Disk().Usage(prefix, keyspace.PrefixEnd(prefix))
 	if err != nil {
 		return 1 // what cannot be read is met when it is
 	}
@@ -351,7 +351,7 @@ func (c *checker) generation(id block.ID, size int64) error {
 	c.report.Series += v.Series
 	c.report.Samples += v.Samples
 	c.report.Exemplars += v.Exemplars
-	if _, ok := c.rows.Reader.(kv.SpaceUser); !ok {
+	if _, ok := c.rows.Reader.(kv.Store); !ok {
 		size = int64(v.Bytes)
 	}
 	c.report.PartitionBytes += uint64(size)

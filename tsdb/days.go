@@ -24,7 +24,7 @@ func (c *catalog) Days(tenant series.TenantID) ([]series.DayUsage, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, measures := c.readable.Rows.(kv.SpaceUser)
+	_, measures := c.readable.Rows.(kv.Store)
 	bytes := map[int64]float64{}
 	for i, g := range own {
 		b := describeBlock(g)

@@ -30,7 +30,7 @@ func (u *upkeep) Downsample(ctx context.Context) ([]rollup.Report, error) {
 // DownsampleDue is Downsample in the background: queries go first, and a partition
 // that failed is left alone for a while. It returns how many it has done.
 func (u *upkeep) DownsampleDue(ctx context.Context) (int, error) {
-	if s, ok := u.store.(interface{ Full() bool }); ok && s.Full() {
+	if u.store.Disk().Room() >= kv.Reserved {
 		return 0, nil
 	}
 	reports, err := u.downsample(ctx, true)

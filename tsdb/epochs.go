@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -74,11 +75,7 @@ func (es *epochs) freeze(ctx context.Context) error {
 // follow opens the epoch with the given number, unless a later one is open. It waits while
 // too many epochs wait for their flush, unless the disk is too full for one.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
-	low := func() bool {
-		s, ok := es.store.(interface{ Low() bool })
-		return ok && s.Low()
-	}
-	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && !low() {
+	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
 		es.wakeUp()
 		select {
 		case <-ctx.Done():

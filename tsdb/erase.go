@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/read"
@@ -41,7 +42,7 @@ type lifetimeShares struct {
 // partition is as it was.
 func (u *upkeep) EraseExpired(ctx context.Context) (bool, error) {
 	now, believed := u.lifetimes.Believed()
-	if s, ok := u.store.(interface{ Full() bool }); !believed || ok && s.Full() {
+	if !believed || u.store.Disk().Room() >= kv.Reserved {
 		return false, nil // a rewrite needs room until its inputs go
 	}
 	u.eraseMu.Lock()

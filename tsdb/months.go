@@ -105,7 +105,7 @@ func (m *Months) Step(ctx context.Context) (written int, failed error) {
 // allowed reports whether months may take disk space.
 func (m *Months) allowed() bool {
 	u := m.upkeep
-	if s, ok := u.store.(interface{ Full() bool }); ok && s.Full() {
+	if u.store.Disk().Room() >= kv.Reserved {
 		m.paused = u.now().Add(monthRetry)
 	}
 	return m.wanted() && !u.now().Before(m.paused)

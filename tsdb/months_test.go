@@ -296,11 +296,19 @@ func TestMonthsBesideReaders(t *testing.T) {
 // hookedIngest calls after behind each ingest.
 type hookedIngest struct {
 	Store
+	kv.NoDisk
 	after func()
 	full  bool
 }
 
-func (s *hookedIngest) Full() bool { return s.full }
+func (s *hookedIngest) Disk() kv.Disk { return s }
+
+func (s *hookedIngest) Room() kv.Room {
+	if s.full {
+		return kv.Reserved
+	}
+	return kv.Plenty
+}
 
 func (s *hookedIngest) Ingest(ctx context.Context, tables []kv.Table) error {
 	err := s.Store.Ingest(ctx, tables)

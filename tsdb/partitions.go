@@ -90,7 +90,7 @@ func generationWeight(g block.Generation) uint64 {
 func measureGenerations(store kv.Reader, all []block.Generation) ([]uint64, error) {
 	sizes := make([]uint64, len(all))
 	var damage error
-	usage, ok := store.(kv.SpaceUser)
+	whole, ok := store.(kv.Store) // A snapshot has no disk.
 	for from, to := 0, 0; ok && from < len(all); from = to {
 		first, weight := all[from].ID, generationWeight(all[from])
 		shared := len(all) > measuredAloneMax && weight <= smallBytesMax
@@ -101,7 +101,7 @@ func measureGenerations(store kv.Reader, all []block.Generation) ([]uint64, erro
 			}
 			weight += next
 		}
-		n, err := measureRun(usage, all[from:to], weight)
+		n, err := measureRun(whole.Disk(), all[from:to], weight)
 		if err != nil {
 			if damage = fmt.Errorf("measure %s: %w", first, err); !block.IsDamage(err) {
 				return nil, damage

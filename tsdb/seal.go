@@ -85,7 +85,7 @@ func (u *upkeep) RunSeals(ctx context.Context) error {
 // that fails, as for damaged rows, stays as it is, and readable, and is left alone
 // for a while; the others do not wait for it.
 func (u *upkeep) SealDue(ctx context.Context) error {
-	if s, ok := u.store.(interface{ Full() bool }); ok && s.Full() {
+	if u.store.Disk().Room() >= kv.Reserved {
 		return nil // a seal needs room for what it writes until its inputs go
 	}
 	v, err := u.current.Acquire()

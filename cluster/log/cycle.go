@@ -52,7 +52,7 @@ func (g *Group) take(now time.Time, ticks int) (active bool) {
 	g.steer(now, tick)
 	g.ask(tick)
 	change := g.submitChange()
-	if room(g.host.room.Load()) == stuck {
+	if g.host.lastRoom() == kv.Stuck {
 		g.refuse(kv.ErrFull)
 	}
 	proposals := g.submit(now)

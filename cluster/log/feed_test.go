@@ -26,6 +26,7 @@ const (
 // timedNode is a host on virtual time, whose frames and fsyncs take a while and are counted.
 type timedNode struct {
 	kv.Store
+	kv.NoDisk
 	id      uint64
 	host    *log.Host
 	group   *log.Group
@@ -47,14 +48,12 @@ func (n *timedNode) Apply(b *kv.Batch, d kv.Durability) error {
 	return n.Store.Apply(b, d)
 }
 
-func (n *timedNode) Stuck() bool {
+func (n *timedNode) Disk() kv.Disk { return n }
+
+func (n *timedNode) Room() kv.Room {
 	n.looks.Add(1)
-	return false
+	return kv.Plenty
 }
-
-func (n *timedNode) Low() bool { return false }
-
-func (n *timedNode) Full() bool { return false }
 
 type timedCluster struct {
 	t      *testing.T

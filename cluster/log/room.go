@@ -53,43 +53,11 @@ func (fullError) Unwrap() error { return kv.ErrFull }
 // Where returns the words that follow "the reserve is reached".
 func (e fullError) Where() string { return string(e) }
 
-// disk is a store that knows how much room it has.
-type disk interface {
-	// Full reports whether only batches that use the reserve are taken.
-	Full() bool
-	// Low reports whether there is no room for tables.
-	Low() bool
-	// Stuck reports whether only batches of a few kilobytes are taken that use the reserve.
-	Stuck() bool
-}
-
-// room is how much a disk has, by the list above.
-type room int32
-
-const (
-	plenty room = iota
-	reserved
-	low
-	stuck
-)
-
 // look asks the store how much room there is. It is called once a tick.
 func (h *Host) look() {
-	d, ok := h.options.Store.(disk)
-	if !ok {
-		return
-	}
-	now := plenty
-	switch {
-	case d.Stuck():
-		now = stuck
-	case d.Low():
-		now = low
-	case d.Full():
-		now = reserved
-	}
-	if was := room(h.room.Swap(int32(now))); (was == plenty) != (now == plenty) {
-		if now == plenty {
+	now := h.options.Store.Disk().Room()
+	if was := kv.Room(h.room.Swap(int32(now))); (was == kv.Plenty) != (now == kv.Plenty) {
+		if now == kv.Plenty {
 			h.options.Logger.Info("there is disk space again: this node may lead")
 		} else {
 			h.options.Logger.Warn("disk space reserve reached: this node leaves it to others to lead, while they have space")
@@ -97,8 +65,11 @@ func (h *Host) look() {
 	}
 }
 
+// lastRoom returns the room at the last tick.
+func (h *Host) lastRoom() kv.Room { return kv.Room(h.room.Load()) }
+
 // fullHere reports whether the reserve of this node's disk is reached.
-func (h *Host) fullHere() bool { return room(h.room.Load()) != plenty }
+func (h *Host) fullHere() bool { return h.lastRoom() != kv.Plenty }
 
 // Room returns an error that wraps kv.ErrFull where this node leads and what takes space must
 // not be proposed, because the disks of too many nodes are full.
@@ -117,7 +88,7 @@ func (g *Group) Room() error {
 }
 
 // OutOfSpace reports whether this node's disk is so full that it leaves out entries.
-func (g *Group) OutOfSpace() bool { return room(g.host.room.Load()) >= low || g.host.stuck.Load() }
+func (g *Group) OutOfSpace() bool { return g.host.lastRoom() >= kv.Low || g.host.stuck.Load() }
 
 // stall is since when the leader has sent entries that this node has no room for, and has
 // committed nothing.
@@ -130,7 +101,7 @@ type stall struct {
 // tables, because no majority has them without this node.
 func (g *Group) indispensable(m *pb.Message, now time.Time) bool {
 	s := &g.round.stall
-	if room(g.host.room.Load()) == stuck || m.GetCommit() >= m.GetIndex()+uint64(len(m.GetEntries())) {
+	if g.host.lastRoom() == kv.Stuck || m.GetCommit() >= m.GetIndex()+uint64(len(m.GetEntries())) {
 		return false
 	}
 	if s.since.IsZero() || s.commit != m.GetCommit() {
@@ -141,14 +112,14 @@ func (g *Group) indispensable(m *pb.Message, now time.Time) bool {
 
 // spare returns how many bytes of entries may be taken in a cycle.
 func (g *Group) spare() int {
-	switch room(g.host.room.Load()) {
-	case reserved:
+	switch g.host.lastRoom() {
+	case kv.Reserved:
 		if g.lags() { // what it has taken needs space that the disk does not show yet
 			return smallBytesMax
 		}
-	case low:
+	case kv.Low:
 		return smallBytesMax
-	case stuck:
+	case kv.Stuck:
 		return urgentBytesMax
 	}
 	return math.MaxInt

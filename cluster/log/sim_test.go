@@ -115,11 +115,14 @@ type filling struct {
 	level *atomic.Int32
 }
 
-func (s filling) Full() bool { return s.level.Load() >= diskFull }
+func (s filling) Disk() kv.Disk { return levelDisk{s.Store.Disk(), s.level} }
 
-func (s filling) Low() bool { return s.level.Load() >= diskLow }
+type levelDisk struct {
+	kv.Disk
+	level *atomic.Int32
+}
 
-func (s filling) Stuck() bool { return s.level.Load() >= diskStuck }
+func (d levelDisk) Room() kv.Room { return min(kv.Room(d.level.Load()), kv.Stuck) }
 
 func (s filling) Apply(b *kv.Batch, d kv.Durability) error {
 	size := 0

@@ -28,12 +28,6 @@ const (
 	busyTick = 5 * time.Millisecond
 )
 
-// flusher is a store that holds writes in memory until it has flushed them.
-type flusher interface {
-	// Backlogged reports whether writes come faster than they are flushed.
-	Backlogged() bool
-}
-
 // memberWait is a call of WaitForMembers.
 type memberWait struct {
 	index uint64
@@ -97,7 +91,7 @@ func (g *Group) tellBusy(leader uint64, tick bool) {
 
 // lags reports whether the machine or the store's flushes lag behind.
 func (g *Group) lags() bool {
-	if store, ok := g.host.options.Store.(flusher); ok && store.Backlogged() {
+	if g.host.options.Store.Disk().Backlogged() {
 		return true
 	}
 	g.mu.Lock()

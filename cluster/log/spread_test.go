@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/kv"
 )
 
 // flushing is a store whose flushes lag behind when the test says so.
@@ -14,7 +15,14 @@ type flushing struct {
 	lags *atomic.Bool
 }
 
-func (s flushing) Backlogged() bool { return s.lags.Load() }
+func (s flushing) Disk() kv.Disk { return laggingDisk{s.filling.Disk(), s.lags} }
+
+type laggingDisk struct {
+	kv.Disk
+	lags *atomic.Bool
+}
+
+func (d laggingDisk) Backlogged() bool { return d.lags.Load() }
 
 // waitForMembers returns how long the leader waits for its members to have all entries.
 func (c *trial) waitForMembers(meanwhile func(waited time.Duration)) time.Duration {

@@ -19,6 +19,7 @@ import (
 // tunedDisk takes a chosen time for each sync, and can be full.
 type tunedDisk struct {
 	kv.Store
+	kv.NoDisk
 	sync atomic.Int64
 	full atomic.Bool
 }
@@ -30,9 +31,14 @@ func (d *tunedDisk) Apply(b *kv.Batch, durability kv.Durability) error {
 	return d.Store.Apply(b, durability)
 }
 
-func (d *tunedDisk) Full() bool { return d.full.Load() }
-func (*tunedDisk) Low() bool    { return false }
-func (*tunedDisk) Stuck() bool  { return false }
+func (d *tunedDisk) Disk() kv.Disk { return d }
+
+func (d *tunedDisk) Room() kv.Room {
+	if d.full.Load() {
+		return kv.Reserved
+	}
+	return kv.Plenty
+}
 
 // steered is a node with two groups, of which the first follows the second.
 type steered struct {

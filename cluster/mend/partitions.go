@@ -25,7 +25,7 @@ type Peer struct {
 // PartitionStore is the store below the database.
 type PartitionStore interface {
 	Tables
-	kv.SpaceUser
+	Disk() kv.Disk
 }
 
 // PartitionOptions say what is repaired, and from where.
@@ -169,7 +169,7 @@ func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string
 	if gone, err := d.FilesGone(r.o.Store); gone || err != nil {
 		return "", err
 	}
-	if size, err := r.o.Store.Usage(d.Lower, d.Upper); err == nil && size > rewriteBytesMax {
+	if size, err := r.o.Store.Disk().Usage(d.Lower, d.Upper); err == nil && size > rewriteBytesMax {
 		return "", fmt.Errorf("%w: the table lies over %d bytes of rows, more than %d", ErrWholeStore, size, rewriteBytesMax)
 	}
 	if err := r.o.DB.Recovered(ctx); err != nil {

@@ -16,9 +16,14 @@ type filling struct {
 	full atomic.Bool
 }
 
-func (s *filling) Full() bool { return s.full.Load() }
-func (*filling) Low() bool    { return false }
-func (*filling) Stuck() bool  { return false }
+func (s *filling) Disk() kv.Disk { return s }
+
+func (s *filling) Room() kv.Room {
+	if s.full.Load() {
+		return kv.Reserved
+	}
+	return kv.Plenty
+}
 
 func (s *filling) Apply(b *kv.Batch, d kv.Durability) error {
 	if s.full.Load() && !b.UsesReserve() && !b.Relieves() {

@@ -64,6 +64,7 @@ var (
 type Guard struct {
 	view
 	base  kv.Store
+	disk  kv.Disk
 	alone func() bool
 
 	// era rises before and after each replacement of rows, which spoils snapshots.
@@ -78,6 +79,7 @@ type Guard struct {
 func newGuard(base kv.Store, alone func() bool) *Guard {
 	g := &Guard{base: base, alone: alone}
 	g.view = view{guard: g, rows: base}
+	g.disk = guardedDisk{base.Disk(), g}
 	return g
 }
 
@@ -97,11 +99,16 @@ func (*Guard) Close() error { return nil }
 // OnDoubt has Doubt call distrusts, which reports whether it has called Distrust for the row.
 func (g *Guard) OnDoubt(distrusts func(key []byte, cause error) bool) { g.doubter.Store(&distrusts) }
 
-// Doubt is for a data model that has read a row and cannot use it. After nil the model may skip
-// the row, as on a single node. After an error, whatever it goes on to write is refused.
-func (g *Guard) Doubt(key []byte, cause error) error {
-	if distrusts := g.doubter.Load(); distrusts == nil || g.alone() || !(*distrusts)(key, cause) {
-		return nil
+// guardedDisk is the disk below a Guard. It hands doubted rows to the function of OnDoubt.
+type guardedDisk struct {
+	kv.Disk
+	guard *Guard
+}
+
+// Doubt implements kv.Disk.
+func (d guardedDisk) Doubt(key []byte, cause error) error {
+	if distrusts := d.guard.doubter.Load(); distrusts == nil || d.guard.alone() || !(*distrusts)(key, cause) {
+		return d.Disk.Doubt(key, cause)
 	}
 	return &DamagedError{cause.Error()}
 }
@@ -181,12 +188,19 @@ type view struct {
 // current is asked after a read: only then does it prove that no replacement came before it.
 func (v *view) current() bool { return !v.pinned || v.era%2 == 0 && v.era == v.guard.era.Load() }
 
+// Disk implements kv.Store.
+func (v *view) Disk() kv.Disk { return v.guard.disk }
+
 // Get implements kv.Reader.
 func (v *view) Get(key []byte) ([]byte, error) {
+	return v.read(key, func() ([]byte, error) { return v.rows.Get(key) })
+}
+
+func (v *view) read(key []byte, get func() ([]byte, error)) ([]byte, error) {
 	if slices.ContainsFunc(v.guard.Distrusted(), func(s Span) bool { return s.Has(key) }) {
 		return nil, errDistrusted
 	}
-	value, err := v.rows.Get(key)
+	value, err := get()
 	if !v.current() {
 		return nil, errReplaced
 	}
@@ -212,6 +226,11 @@ func (v *view) Scan(lower, upper []byte) (kv.Iterator, error) {
 type snapshot struct {
 	view
 	pin kv.Snapshot
+}
+
+// AppendImmutable implements kv.Snapshot.
+func (s *snapshot) AppendImmutable(dst, key, upper []byte) ([]byte, error) {
+	return s.read(key, func() ([]byte, error) { return s.pin.AppendImmutable(dst, key, upper) })
 }
 
 // Close implements kv.Snapshot.
@@ -255,9 +274,6 @@ func (l *Lease) Apply(b *kv.Batch, d kv.Durability) error {
 	return l.guard.base.Apply(b, d)
 }
 
-// Doubt is that of the Guard.
-func (l *Lease) Doubt(key []byte, cause error) error { return l.guard.Doubt(key, cause) }
-
 // Snapshot implements kv.Store.
 func (l *Lease) Snapshot() kv.Snapshot {
 	rows := l.guard.base.Snapshot()
@@ -266,24 +282,3 @@ func (l *Lease) Snapshot() kv.Snapshot {
 
 // Close does nothing: the store below has other users.
 func (*Lease) Close() error { return nil }
-
-// Usage implements kv.SpaceUser.
-func (l *Lease) Usage(lower, upper []byte) (uint64, error) {
-	if base, ok := l.guard.base.(kv.SpaceUser); ok {
-		return base.Usage(lower, upper)
-	}
-	return 0, errors.ErrUnsupported
-}
-
-// Garbage tells the store below what was deleted or replaced.
-func (l *Lease) Garbage(key []byte, size int) {
-	if base, ok := l.guard.base.(collector); ok {
-		base.Garbage(key, size)
-	}
-}
-
-// Full reports whether the reserve of the disk is reached.
-func (l *Lease) Full() bool {
-	base, ok := l.guard.base.(interface{ Full() bool })
-	return ok && base.Full()
-}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/kvtest"
 	"github.com/varve-db/varve/kv/memkv"
 )
 
@@ -20,6 +21,8 @@ func (s spoiled) Scan(lower, upper []byte) (kv.Iterator, error) {
 	it, err := s.Store.Scan(lower, upper)
 	return spoiledIterator{it}, err
 }
+
+func (spoiled) AppendImmutable(_, _, _ []byte) ([]byte, error) { return nil, errBlock }
 
 func (s spoiled) Snapshot() kv.Snapshot { return s }
 
@@ -37,9 +40,24 @@ func TestOnlyTheLastCopySkipsDamage(t *testing.T) {
 			if skipped != alone || errors.Is(walked, kv.ErrNotLeader) == alone || errors.Is(got, kv.ErrCorrupt) != alone {
 				t.Errorf("alone: %t; %T skips: %t, %v, %v", alone, r, skipped, walked, got)
 			}
+			if snapshot, ok := r.(kv.Snapshot); ok {
+				if _, err := snapshot.AppendImmutable(nil, []byte("a"), []byte("b")); errors.Is(err, kv.ErrCorrupt) != alone {
+					t.Errorf("alone: %t; an uncached read returns %v", alone, err)
+				}
+			}
 			if !strings.Contains(got.Error(), kv.ErrCorrupt.Error()) {
 				t.Errorf("the error does not say why: %v", got)
 			}
 		}
 	}
+}
+
+func TestGuardKeepsTheContract(t *testing.T) {
+	kvtest.RunWrapper(t, func(_ *testing.T, base kv.Store) kv.Store { return newGuard(base, func() bool { return false }) })
+}
+
+func TestLeaseKeepsTheContract(t *testing.T) {
+	kvtest.RunWrapper(t, func(_ *testing.T, base kv.Store) kv.Store {
+		return newGuard(base, func() bool { return false }).Lease()
+	})
 }

@@ -101,7 +101,7 @@ func (h *Hold) Reach(ctx context.Context, index uint64) error {
 		case err != nil:
 			return err
 		case at == index:
-			return syncLog(base)
+			return base.Disk().SyncLog()
 		case at != last:
 			last = at
 			waited = 0
@@ -112,14 +112,6 @@ func (h *Hold) Reach(ctx context.Context, index uint64) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// syncLog syncs even a store whose own setting is an interval.
-func syncLog(store kv.Store) error {
-	if s, ok := store.(interface{ SyncLog() error }); ok {
-		return s.SyncLog()
-	}
-	return store.Apply(&kv.Batch{}, kv.Sync)
 }
 
 // Replace reaches index and calls switchRows, which gives the spans the rows of that index.

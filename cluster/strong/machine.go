@@ -95,7 +95,7 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 		return nil, err
 	}
 	for _, g := range old {
-		m.base.(collector).Garbage(g.key, g.size)
+		m.base.Disk().Garbage(g.key, g.size)
 	}
 	return nil, nil
 }
@@ -128,10 +128,9 @@ type garbage struct {
 	size int
 }
 
-// replaced returns what the batch replaces or deletes, if the store below wants to know.
-// Whoever proposed the entry tells it there.
+// replaced returns what the batch replaces or deletes. The proposer reports its own garbage.
 func (m *machine) replaced(e *log.Entry) (old []garbage) {
-	if _, collects := m.base.(collector); !collects || e.Mine {
+	if e.Mine {
 		return nil
 	}
 	for _, op := range m.batch.Ops() {

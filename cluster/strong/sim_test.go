@@ -128,19 +128,18 @@ func (c *trial) start(id sim.Identity) (sim.Node, error) {
 	if r.rows, err = strong.Open(host, group, r.base); err != nil {
 		return nil, err
 	}
-	var store kv.Store = r.rows
+	var replicated kv.Replicated = r.rows
 	switch c.plant {
 	case "fence":
-		store = struct{ kv.Store }{r.rows}
+		replicated = nil
 	case "confirmation":
-		store = credulous{r.rows}
+		replicated = credulous{r.rows}
 	}
-	options := record.Options{WritesMax: 100}
+	options := record.Options{WritesMax: 100, Transactions: txn.New(r.rows, replicated, txn.Options{})}
 	if c.watched {
-		options.Transactions = txn.New(store, txn.Options{})
 		options.Policies = policy.NewCatalog(options.Transactions, slog.New(slog.DiscardHandler))
 	}
-	r.records = record.New(store, options)
+	r.records = record.New(r.rows, options)
 	return r, nil
 }
 
@@ -168,7 +167,7 @@ func (c *trial) found(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.watched {
-			err := txn.New(disk.Open(), txn.Options{}).Update(t.Context(), "", func(tx *txn.Tx) error {
+			err := txn.New(disk.Open(), nil, txn.Options{}).Update(t.Context(), "", func(tx *txn.Tx) error {
 				policy.Set(tx, space.Name(), policy.Policy{Engine: policy.Disk, Watch: true})
 				return nil
 			})

@@ -19,7 +19,7 @@ type Store struct {
 	cutting sync.Mutex // held by who writes parts: see parts
 }
 
-var _ kv.Store = (*Store)(nil)
+var _ kv.Replicated = (*Store)(nil)
 
 // Open starts a group of host, whose store is base. The group has to be founded.
 func Open(host *log.Host, group uint16, base kv.Store) (*Store, error) {
@@ -41,10 +41,7 @@ func (s *Store) Group() *log.Group { return s.group }
 // Guard returns the store below, with reads that fail at damage.
 func (s *Store) Guard() *Guard { return s.machine.guard }
 
-// Doubt is that of the Guard.
-func (s *Store) Doubt(key []byte, cause error) error { return s.machine.guard.Doubt(key, cause) }
-
-// Observe calls observer before each batch that this node applies, and done after it.
+// Observe implements kv.Replicated. A Store has one observer.
 func (s *Store) Observe(observer func(*kv.Batch) (done func())) { s.machine.observer.Store(&observer) }
 
 // Close does nothing: the host ends the group, and the store below has other users.
@@ -106,7 +103,7 @@ func lost(err error) error {
 	return fmt.Errorf("%w: %w", kv.ErrUnconfirmed, err) // the group has ended over an entry, maybe this one
 }
 
-// Leads says whether this node may write now, as far as it knows.
+// Leads implements kv.Replicated.
 func (s *Store) Leads() bool {
 	leader, term := s.group.Leader()
 	return leader != 0 && term == s.machine.leads.Load()
@@ -115,8 +112,7 @@ func (s *Store) Leads() bool {
 // aheadMax is by how many calls a paced writer may lead the slowest node.
 const aheadMax = 2
 
-// Pace returns a function that a writer of bulk data calls after each MiB or so. It waits for the
-// nodes that did not belong to the majority, unless they are away or far behind.
+// Pace implements kv.Replicated. It does not wait for replicas that are away or far behind.
 func (s *Store) Pace() (wait func()) {
 	var applied [aheadMax]uint64
 	return func() {
@@ -126,11 +122,9 @@ func (s *Store) Pace() (wait func()) {
 	}
 }
 
-// Fence returns the store for writes that depend on what is read from now on. Its Apply
-// fails with kv.ErrNotLeader, and writes nothing, if another node has led since, or leads
-// now. An empty batch asks only that: if it succeeds, what was read is the present state.
+// Fence implements kv.Replicated.
 //
-// The entry of such a batch names the term in which this node leads, and has applied all of
+// The entry of a fenced batch names the term in which this node leads, and has applied all of
 // earlier terms. An entry that gets into the log under another term is void. Writers of
 // one term are all on this node: they exclude each other by locks.
 func (s *Store) Fence() kv.Store {

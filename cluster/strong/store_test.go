@@ -83,7 +83,7 @@ func open(t *testing.T, logs, base kv.Store) *alone {
 
 // apart is a store that keeps the rows of the log in another one.
 type apart struct {
-	*memkv.Store
+	kv.Store
 	logs kv.Store
 }
 
@@ -106,12 +106,23 @@ func (s apart) Apply(b *kv.Batch, durability kv.Durability) error {
 	return errors.Join(s.Store.Apply(&rows, durability), s.logs.Apply(&logs, durability))
 }
 
+func openOn(t *testing.T, base kv.Store) *alone {
+	logs := memkv.New(memkv.Options{})
+	found(t, logs)
+	return open(t, logs, apart{base, logs})
+}
+
 func TestConformance(t *testing.T) {
-	kvtest.Run(t, func(t *testing.T) kv.Store {
-		logs := memkv.New(memkv.Options{})
-		found(t, logs)
-		return open(t, logs, apart{memkv.New(memkv.Options{}), logs})
-	})
+	kvtest.RunWrapper(t, func(t *testing.T, base kv.Store) kv.Store { return openOn(t, base) })
+}
+
+func TestConformanceOfAFence(t *testing.T) {
+	kvtest.RunWrapper(t, func(t *testing.T, base kv.Store) kv.Store { return openOn(t, base).Fence() })
+}
+
+func TestConformanceAsReplicated(t *testing.T) {
+	s := openOn(t, memkv.New(memkv.Options{}))
+	kvtest.RunReplicated(t, s, s)
 }
 
 // TestLargeBatch has a batch travel in parts, and restarts the node between them.

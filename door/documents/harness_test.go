@@ -32,7 +32,7 @@ type fixture struct {
 }
 
 func openDoor(t testing.TB, o Options) *fixture {
-	rows := txn.New(memkv.New(memkv.Options{}), txn.Options{})
+	rows := txn.New(memkv.New(memkv.Options{}), nil, txn.Options{})
 	now := func() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 	store := document.New(rows, document.Options{Now: now, SlowQuery: time.Hour, Memory: o.Memory.Use("documents")})
 	o.Now, o.Streams = now, sse.New(sse.Options{})

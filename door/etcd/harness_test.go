@@ -75,7 +75,7 @@ type node struct {
 	stop func()
 }
 
-func newRows() *txn.Store { return txn.New(memkv.New(memkv.Options{}), txn.Options{}) }
+func newRows() *txn.Store { return txn.New(memkv.New(memkv.Options{}), nil, txn.Options{}) }
 
 func start(t testing.TB, o Options) *node {
 	return startOn(t, revision.New(newRows(), revision.Options{}), o)

@@ -38,7 +38,7 @@ func openSite(t *testing.T, store kv.Store, options Options) *site {
 	}
 	s := &site{t: t}
 	options.Now = s.now
-	options.Transactions = txn.New(store, txn.Options{})
+	options.Transactions = txn.New(store, nil, txn.Options{})
 	options.Policies = policy.NewCatalog(options.Transactions, slog.New(slog.DiscardHandler))
 	options.Streams = sse.New(sse.Options{})
 	s.handler = New(options.Transactions.Rows(), options)

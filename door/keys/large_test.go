@@ -40,7 +40,7 @@ func openLargeDoor(t *testing.T, options Options) *largeDoor {
 	t.Helper()
 	d := &largeDoor{store: memkv.New(memkv.Options{})}
 	d.blobs = blob.New(d.store, blob.Options{Head: record.Head})
-	options.Transactions = txn.New(d.store, txn.Options{})
+	options.Transactions = txn.New(d.store, nil, txn.Options{})
 	t.Cleanup(options.Transactions.Close)
 	options.Policies = policy.NewCatalog(options.Transactions, nil)
 	options.Retire, options.Large = d.blobs.Retire, NewLargeValues(d.blobs, options.Memory, time.Minute, time.Minute)

@@ -84,7 +84,7 @@ func start(t testing.TB, o Options) *testServer {
 	check(t, err)
 	s := &testServer{t: t, address: listener.Addr().String(), store: &faultyStore{Store: memkv.New(memkv.Options{})}}
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
-	rows := txn.New(s.store, txn.Options{})
+	rows := txn.New(s.store, nil, txn.Options{})
 	s.Server = New(document.New(rows, document.Options{Now: o.Now}), rows, o)
 	ctx, stop := context.WithCancel(context.Background())
 	running := &s.running

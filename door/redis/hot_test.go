@@ -43,8 +43,13 @@ func TestRatesLimitDataCommandsOfADatabase(t *testing.T) {
 // unsynced counts the writes since the last sync.
 type unsynced struct {
 	kv.Store
+	kv.NoDisk
 	writes atomic.Int64
 }
+
+func (s *unsynced) Disk() kv.Disk { return s }
+
+func (s *unsynced) SyncLog() error { return s.Apply(&kv.Batch{}, kv.Sync) }
 
 func (s *unsynced) Apply(b *kv.Batch, d kv.Durability) error {
 	if d == kv.Sync {

@@ -85,7 +85,10 @@ func (d *Disk) Open() *Store {
 
 // Store is a kv.Store in memory. What is applied without kv.Sync may be lost with the
 // power: a number of batches from the last one back.
-type Store struct{ disk *Disk }
+type Store struct {
+	kv.NoDisk
+	disk *Disk
+}
 
 var _ kv.Store = (*Store)(nil)
 
@@ -119,6 +122,12 @@ func (s *Store) Scan(lower, upper []byte) (kv.Iterator, error) {
 
 // Snapshot pins the present state.
 func (s *Store) Snapshot() kv.Snapshot { return s.disk.rows.Snapshot() }
+
+// Disk implements kv.Store.
+func (s *Store) Disk() kv.Disk { return s }
+
+// SyncLog implements kv.Disk.
+func (s *Store) SyncLog() error { return s.Apply(&kv.Batch{}, kv.Sync) }
 
 // Apply makes all of batch visible; with kv.Sync it and all before it are durable.
 func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {

@@ -20,7 +20,7 @@ type fixture struct {
 
 // newFixture has n changes, one a second, of 100 bytes with their keys.
 func newFixture(t *testing.T, n int) fixture {
-	f := fixture{New([]byte("U")), t, txn.New(memkv.New(memkv.Options{}), txn.Options{})}
+	f := fixture{New([]byte("U")), t, txn.New(memkv.New(memkv.Options{}), nil, txn.Options{})}
 	for i := range n {
 		f.append(time.Unix(int64(i+1), 0), make([]byte, 74))
 	}

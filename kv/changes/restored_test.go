@@ -24,7 +24,7 @@ func TestChangesBeforeTheOriginAreRemoved(t *testing.T) {
 		"trim":   {func(tx *txn.Tx) error { return restored.Trim(tx, now, Limits{time.Hour, 1 << 20}) }, 1000},
 	} {
 		rows := memkv.New(memkv.Options{})
-		store := txn.New(rows, txn.Options{})
+		store := txn.New(rows, nil, txn.Options{})
 		err := errors.Join(store.Update(t.Context(), "lane", appendTo(old)), store.Update(t.Context(), "lane", c.change))
 		store.Close()
 		if h, failed := old.Head(rows); err != nil || failed != nil || h.Dropped != 1000 || h.Last != c.last {

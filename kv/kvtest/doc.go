@@ -1,8 +1,8 @@
-// Package kvtest judges whether an engine keeps the promise of kv.Store and of
-// the capabilities it has: targeted cases, and random operations compared with
-// a plain sorted model.
+// Package kvtest checks that a store keeps the contract of kv: with targeted cases, and with
+// random operations that it compares with a sorted model. Run checks an engine, RunWrapper a
+// store on another one, and RunReplicated the coordination of a replicated store.
 //
-// Above: the tests of every engine. Below: kv.
-// Concurrency: Run starts subtests one after the other, each on its own store.
-// Read run.go first, then random.go.
+// Above: the tests of every engine and wrapper. Below: kv, memkv.
+// Concurrency: subtests run one after the other, each on its own store.
+// Read run.go first, then wrapper.go and random.go.
 package kvtest

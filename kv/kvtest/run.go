@@ -34,6 +34,8 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 		{"Abandon", testAbandon},
 		{"Excise", testExcise},
 		{"Usage", testUsage},
+		{"Disk", testDisk},
+		{"AppendImmutable", testAppendImmutable},
 		{"Random", testRandom},
 	}
 	for _, c := range cases {

@@ -2,7 +2,6 @@ package kvtest
 
 import (
 	"context"
-	"fmt"
 	"testing"
 
 	"github.com/varve-db/varve/kv"
@@ -168,10 +167,6 @@ func testExcise(t *testing.T, s kv.Store) {
 }
 
 func testUsage(t *testing.T, s kv.Store) {
-	u, ok := s.(kv.SpaceUser)
-	if !ok {
-		t.Skip("the engine does not tell its space")
-	}
 	i := ingester(t, s)
 	big := make([]byte, 2<<20)
 	state := uint64(1)
@@ -181,7 +176,7 @@ func testUsage(t *testing.T, s kv.Store) {
 	}
 	ingest(t, i, table(t, i, "a", string(big[:1<<20]), "b", "1"), table(t, i, "m", string(big)))
 	usage := func(lower, upper string) uint64 {
-		n, err := u.Usage([]byte(lower), []byte(upper))
+		n, err := s.Disk().Usage([]byte(lower), []byte(upper))
 		if err != nil {
 			t.Fatalf("usage: %v", err)
 		}
@@ -189,6 +184,6 @@ func testUsage(t *testing.T, s kv.Store) {
 	}
 	all, first, second, none := usage("a", "z"), usage("a", "c"), usage("m", "n"), usage("x", "z")
 	if none != 0 || first < 1<<20 || second < 2<<20 || first > 2<<20 || all < first+second {
-		t.Error(fmt.Sprintf("usage: all %d, first %d, second %d, none %d", all, first, second, none))
+		t.Errorf("usage: all %d, first %d, second %d, none %d", all, first, second, none)
 	}
 }

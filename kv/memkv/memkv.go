@@ -20,9 +20,9 @@ type Options struct {
 	Refuse func() error
 }
 
-// Store is a kv.Store in memory, with the capabilities kv.Ingester, kv.Exciser
-// and kv.SpaceUser.
+// Store is a kv.Store in memory, with the capabilities kv.Ingester and kv.Exciser.
 type Store struct {
+	kv.NoDisk
 	options Options
 
 	mu     sync.RWMutex
@@ -31,10 +31,9 @@ type Store struct {
 }
 
 var (
-	_ kv.Store     = (*Store)(nil)
-	_ kv.Ingester  = (*Store)(nil)
-	_ kv.Exciser   = (*Store)(nil)
-	_ kv.SpaceUser = (*Store)(nil)
+	_ kv.Store    = (*Store)(nil)
+	_ kv.Ingester = (*Store)(nil)
+	_ kv.Exciser  = (*Store)(nil)
 )
 
 type item struct{ key, value []byte }
@@ -149,6 +148,9 @@ func (s *Store) Excise(ctx context.Context, lower, upper []byte) error {
 	return s.write("excise", func(t *tree) { deleteRange(t, lower, upper) })
 }
 
+// Disk implements kv.Store.
+func (s *Store) Disk() kv.Disk { return s }
+
 // Usage returns the bytes of the keys and values in [lower, upper).
 func (s *Store) Usage(lower, upper []byte) (uint64, error) {
 	pinned, err := s.pin()
@@ -191,6 +193,11 @@ func (s *snapshot) Get(key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("get from snapshot: %w", s.err)
 	}
 	return get(s.tree, key)
+}
+
+func (s *snapshot) AppendImmutable(dst, key, _ []byte) ([]byte, error) {
+	value, err := s.Get(key)
+	return append(dst, value...), err
 }
 
 func (s *snapshot) Scan(lower, upper []byte) (kv.Iterator, error) {

@@ -232,8 +232,8 @@ func TestReserveStopsWrites(t *testing.T) {
 		err = s.Apply(&b, kv.Sync)
 		clock.advance(10 * time.Millisecond)
 	}
-	if !errors.Is(err, kv.ErrFull) || !s.Full() || written < 50 {
-		t.Fatalf("after %d writes: got %v, full %v; want ErrFull", written, err, s.Full())
+	if !errors.Is(err, kv.ErrFull) || s.Room() == kv.Plenty || written < 50 {
+		t.Fatalf("after %d writes: got %v, room %v; want ErrFull", written, err, s.Room())
 	}
 	if usage, _ := disk.GetDiskUsage(""); usage.AvailBytes < 6<<20 {
 		t.Errorf("only %d bytes are left", usage.AvailBytes)
@@ -259,13 +259,13 @@ func TestReserveStopsWrites(t *testing.T) {
 		t.Errorf("a deletion with a big value: got %v, want ErrFull", err)
 	}
 	relief.UseReserve()
-	if err := s.Apply(&relief, kv.Sync); err != nil || s.Low() {
-		t.Errorf("a batch that uses the reserve: %v, there is no room for tables: %v", err, s.Low())
+	if err := s.Apply(&relief, kv.Sync); err != nil || s.Room() >= kv.Low {
+		t.Errorf("a batch that uses the reserve: %v, room %v", err, s.Room())
 	}
 	disk.setLimit(7 << 20)
 	clock.advance(time.Second)
-	if err := s.Apply(&relief, kv.Sync); !errors.Is(err, kv.ErrFull) || !s.Low() {
-		t.Errorf("the same without room for deletions: %v, there is room for tables: %v", err, !s.Low())
+	if err := s.Apply(&relief, kv.Sync); !errors.Is(err, kv.ErrFull) || s.Room() != kv.Stuck {
+		t.Errorf("the same without room for deletions: %v, room %v", err, s.Room())
 	}
 	if _, err := s.NewTable(); !errors.Is(err, kv.ErrFull) {
 		t.Errorf("a table below the floor: got %v, want ErrFull", err)
@@ -273,7 +273,7 @@ func TestReserveStopsWrites(t *testing.T) {
 	disk.setLimit(100 << 20)
 	clock.advance(time.Second)
 	put(t, s, kv.Sync, "again", "1")
-	if s.Full() {
+	if s.Room() != kv.Plenty {
 		t.Error("the store says it is full though there is space")
 	}
 }

@@ -18,9 +18,7 @@ import (
 // would fill the cache and push everything else out. A row that is written only once has the
 // same value in every table that holds it. Such rows are read straight from the tables' files.
 
-// AppendImmutable appends the value of key to dst without filling the block cache. The row must
-// exist in the snapshot, and its key must never have had another value. Upper bounds the keys
-// of later calls. Only one goroutine may call it.
+// AppendImmutable implements kv.Snapshot.
 func (n *snapshot) AppendImmutable(dst, key, upper []byte) ([]byte, error) {
 	if err := n.enter("get"); err != nil {
 		return dst, err

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/varve-db/varve/kv"
 )
 
 // What is deleted takes space until compactions have brought the deletion down to it, and
@@ -142,7 +144,7 @@ func (s *Store) reclaim(ctx context.Context) error {
 	}
 	defer s.leave()
 	s.space.ensureBallast()
-	full := s.Full()
+	full := s.Room() >= kv.Reserved
 	atLeast := int64(garbageBytesMin)
 	if full {
 		atLeast = 0
@@ -181,7 +183,7 @@ func (s *Store) free(ctx context.Context, logs []string, marks []garbageMark, fu
 		return err
 	}
 	rest, err := s.compactGarbage(ctx, marks)
-	for i := 0; err == nil && full && i < len(rest) && s.Full() && !s.Low(); i++ {
+	for i := 0; err == nil && full && i < len(rest) && s.Room() == kv.Reserved; i++ {
 		err = s.compactAt(ctx, rest[i].key)
 	}
 	return err

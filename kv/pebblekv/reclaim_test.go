@@ -85,7 +85,7 @@ func TestFullDiskHeals(t *testing.T) {
 	}
 	remove(t, s, 0, n, valueBytes)
 	clock.advance(time.Second)
-	if !s.Full() {
+	if s.Room() == kv.Plenty {
 		t.Fatal("there is space before any was freed")
 	}
 	if err := s.reclaim(t.Context()); err != nil {
@@ -128,7 +128,7 @@ func TestOldLogsFreeSpace(t *testing.T) {
 	disk.limit = disk.usedLocked() + 7<<20
 	disk.mu.Unlock()
 	clock.advance(time.Second)
-	if !s.Full() {
+	if s.Room() == kv.Plenty {
 		t.Fatal("the disk is not full")
 	}
 	for range 2 {
@@ -136,8 +136,8 @@ func TestOldLogsFreeSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		clock.advance(time.Second)
-		if n := logs(); n != 1 || s.Full() {
-			t.Errorf("%d logs are left, and the disk is full: %v", n, s.Full())
+		if n := logs(); n != 1 || s.Room() != kv.Plenty {
+			t.Errorf("%d logs are left, and the disk is full: %v", n, s.Room() != kv.Plenty)
 		}
 	}
 	for n := range 5 { // in new logs

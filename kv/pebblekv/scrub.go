@@ -121,7 +121,7 @@ func (s *Store) VerifyFiles(ctx context.Context) ([]kv.Flaw, error) {
 			return nil, err
 		}
 	}
-	if !s.Full() {
+	if s.Room() == kv.Plenty {
 		flushed, err := s.db.AsyncFlush()
 		if err != nil {
 			return nil, wrap("verify files", err)

@@ -132,21 +132,22 @@ func (s *space) check(size, limit int64) error {
 	return fmt.Errorf("%d bytes free, %d kept in reserve: %w", max(free, 0), limit, kv.ErrFull)
 }
 
-// Full reports whether the disk reserve is reached, so that work which needs
-// space and can wait, waits.
-func (s *Store) Full() bool {
-	if s.space.reserve < 0 {
-		return false
-	}
-	free, known := s.space.left(0)
-	return known && free < s.space.reserve
-}
+// Room implements kv.Disk.
+func (s *Store) Room() kv.Room { return s.space.room() }
 
-// Low reports whether there is no room for tables, so that what is in memory and in the log
-// has to stay there. Who writes large batches that use the reserve has to stop.
-func (s *Store) Low() bool {
-	free, known := s.space.left(0)
-	return s.space.reserve >= 0 && known && free < s.space.floor
+func (s *space) room() kv.Room {
+	if s.reserve < 0 {
+		return kv.Plenty
+	}
+	switch free, known := s.left(0); {
+	case !known || free >= s.reserve:
+		return kv.Plenty
+	case free >= s.floor:
+		return kv.Reserved
+	case free >= reliefBytesMin:
+		return kv.Low
+	}
+	return kv.Stuck
 }
 
 // diskFull is called when a write met a full disk. Writes wait for it, and the
@@ -180,7 +181,7 @@ func (s *space) dropBallast() bool {
 // is not even room for a MANIFEST: the engine ends the process when that cannot be written.
 func (s *space) makeRoom() error {
 	free, known := s.left(0)
-	if (s.stuck() || known && free < startBytesMin) && s.dropBallast() {
+	if (s.room() == kv.Stuck || known && free < startBytesMin) && s.dropBallast() {
 		s.log.Warn("disk is full, the space set aside is taken for the start", "folder", s.dir)
 		free, known = s.left(0)
 	}
@@ -189,15 +190,6 @@ func (s *space) makeRoom() error {
 	}
 	return fmt.Errorf("%d bytes free, a start needs %d: %w", free, startBytesMin, kv.ErrFull)
 }
-
-// stuck reports whether not even batches that free space are taken.
-func (s *space) stuck() bool {
-	free, known := s.left(0)
-	return s.reserve >= 0 && known && free < min(s.floor, reliefBytesMin)
-}
-
-// Stuck reports whether the disk is so full that not even deletions are taken.
-func (s *Store) Stuck() bool { return s.space.stuck() }
 
 // ensureBallast creates the ballast if there is plenty of space. It is a
 // precaution: if it cannot be created, the store opens without it.

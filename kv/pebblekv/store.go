@@ -48,14 +48,16 @@ type cutting struct {
 }
 
 var (
-	_ kv.Store        = (*Store)(nil)
-	_ kv.Ingester     = (*Store)(nil)
-	_ kv.Replacer     = (*Store)(nil)
-	_ kv.Exciser      = (*Store)(nil)
-	_ kv.Checkpointer = (*Store)(nil)
-	_ kv.SpaceUser    = (*Store)(nil)
+	_ kv.Engine       = (*Store)(nil)
 	_ kv.CacheLimiter = (*Store)(nil)
+	_ kv.Rebounder    = (*iterator)(nil)
 )
+
+// Disk implements kv.Store.
+func (s *Store) Disk() kv.Disk { return s }
+
+// Doubt implements kv.Disk. A single node has no other replica, so its callers skip the row.
+func (*Store) Doubt([]byte, error) error { return nil }
 
 // enter begins a call that uses the engine; leave ends it.
 func (s *Store) enter(what string) error {

@@ -96,7 +96,7 @@ func (s *Store) run(l *lane, change func(*Tx) error) (g *group, reader bool, err
 	}
 	g = l.open
 	g.members++
-	tx := &Tx{store: g.store, writes: g.writes.clone()}
+	tx := &Tx{store: g.store, disk: g.store.Disk(), writes: g.writes.clone()}
 	if err = change(tx); err == nil && tx.size > BytesMax {
 		err = fmt.Errorf("%w: it writes %d bytes, the limit is %d", ErrTooLarge, tx.size, BytesMax)
 	}
@@ -145,10 +145,8 @@ func (s *Store) commit(l *lane, g *group) {
 	if s.full.Load() && g.bytes > 0 && !batch.Relieves() {
 		s.full.Store(false)
 	}
-	if store, ok := s.rows.(collector); ok {
-		for _, one := range g.garbage {
-			store.Garbage(one.key, one.size)
-		}
+	for _, one := range g.garbage {
+		s.rows.Disk().Garbage(one.key, one.size)
 	}
 }
 

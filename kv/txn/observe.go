@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -103,11 +102,6 @@ func (o *observers) wake(b *kv.Batch) {
 	}
 }
 
-// collector is a store that frees space sooner if it is told where garbage is.
-type collector interface {
-	Garbage(key []byte, size int)
-}
-
 // observed is the store of a single node, with observers.
 type observed struct {
 	kv.Store
@@ -118,19 +112,4 @@ type observed struct {
 func (o observed) Apply(b *kv.Batch, durability kv.Durability) error {
 	defer o.observers.begin(b)()
 	return o.Store.Apply(b, durability)
-}
-
-// Garbage tells the store below what was deleted or replaced.
-func (o observed) Garbage(key []byte, size int) {
-	if base, ok := o.Store.(collector); ok {
-		base.Garbage(key, size)
-	}
-}
-
-// Usage implements kv.SpaceUser.
-func (o observed) Usage(lower, upper []byte) (uint64, error) {
-	if base, ok := o.Store.(kv.SpaceUser); ok {
-		return base.Usage(lower, upper)
-	}
-	return 0, errors.ErrUnsupported
 }

@@ -26,6 +26,15 @@ func (o *Overlay) Snapshot() kv.Snapshot {
 	return &Overlay{Tx{store: o.tx.store, writes: o.tx.writes.clone()}}
 }
 
+// AppendImmutable implements kv.Snapshot.
+func (o *Overlay) AppendImmutable(dst, key, _ []byte) ([]byte, error) {
+	value, err := o.Get(key)
+	return append(dst, value...), err
+}
+
+// Disk implements kv.Store. The writes of an Overlay reach no disk.
+func (*Overlay) Disk() kv.Disk { return kv.NoDisk{} }
+
 // Close implements kv.Store. It leaves the reader below open.
 func (*Overlay) Close() error { return nil }
 

@@ -20,20 +20,10 @@ type Options struct {
 	Origin Origin
 }
 
-// replicated is a store that several nodes write to, one at a time.
-type replicated interface {
-	// Fence returns the store as this node may write to it now. Its Apply fails if another
-	// node has led since. An empty batch asks only that.
-	Fence() kv.Store
-	Leads() bool
-	// Observe calls observer around each batch that this node applies.
-	Observe(observer func(*kv.Batch) (done func()))
-}
-
 // Store runs the transactions of one node.
 type Store struct {
 	rows       kv.Store
-	replicated replicated // nil: the node is alone
+	replicated kv.Replicated // nil: the node is alone
 	options    Options
 	observers  observers
 	commits    sync.WaitGroup
@@ -46,15 +36,14 @@ type Store struct {
 	closed bool
 }
 
-// New returns a Store on store, which outlives it.
-func New(store kv.Store, options Options) *Store {
+// New returns a Store on store, which outlives it. On a single node replicated is nil.
+func New(store kv.Store, replicated kv.Replicated, options Options) *Store {
 	if options.WaitingMax <= 0 {
 		options.WaitingMax = 16384
 	}
-	s := &Store{rows: store, options: options, lanes: map[string]*lane{}}
-	if r, ok := store.(replicated); ok {
-		s.replicated = r
-		r.Observe(s.observers.begin)
+	s := &Store{rows: store, replicated: replicated, options: options, lanes: map[string]*lane{}}
+	if replicated != nil {
+		replicated.Observe(s.observers.begin)
 	} else {
 		s.rows = observed{store, &s.observers}
 	}
@@ -64,19 +53,14 @@ func New(store kv.Store, options Options) *Store {
 // Rows returns the store for writers that have locks of their own. Observers see their batches.
 func (s *Store) Rows() kv.Store { return s.rows }
 
+// Replicated returns the argument of New.
+func (s *Store) Replicated() kv.Replicated { return s.replicated }
+
 // Leads reports whether this node may write now, as far as it knows.
 func (s *Store) Leads() bool { return s.replicated == nil || s.replicated.Leads() }
 
-// Doubt tells a cluster's member of a row that was read and cannot be used. After nil the caller
-// may skip the row. After an error another node has to answer, and transactions that have begun fail.
-func (s *Store) Doubt(key []byte, cause error) error { return doubt(s.rows, key, cause) }
-
-func doubt(rows kv.Reader, key []byte, cause error) error {
-	if member, ok := rows.(interface{ Doubt([]byte, error) error }); ok {
-		return member.Doubt(key, cause)
-	}
-	return nil
-}
+// Doubt is that of kv.Disk. After an error, transactions that have begun fail.
+func (s *Store) Doubt(key []byte, cause error) error { return s.rows.Disk().Doubt(key, cause) }
 
 // Update runs change once, in the caller's goroutine, after the earlier transactions of the
 // lane. If change returns nil, its writes are durable when Update returns. Otherwise they are

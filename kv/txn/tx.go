@@ -11,6 +11,7 @@ import (
 // given. It and its iterators are valid until the transaction's function returns.
 type Tx struct {
 	store   kv.Reader
+	disk    kv.Disk
 	writes  writes
 	garbage []garbage
 	size    int
@@ -96,7 +97,7 @@ func (t *Tx) Garbage(key []byte, size int) {
 }
 
 // Doubt is that of the Store.
-func (t *Tx) Doubt(key []byte, cause error) error { return doubt(t.store, key, cause) }
+func (t *Tx) Doubt(key []byte, cause error) error { return t.disk.Doubt(key, cause) }
 
 // Follows returns kv.ErrNotLeader if another node has led since fence was taken from the
 // replicated store. A writer calls it that has read through that fence before the transaction.

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/kvtest"
 	"github.com/varve-db/varve/kv/memkv"
 )
 
@@ -56,7 +57,7 @@ func wantValue(t *testing.T, r kv.Reader, want string) {
 func TestWaitersShareABatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store, refusal := newGated(), errors.New("refused")
-		s := New(store, Options{WaitingMax: 4})
+		s := New(store, nil, Options{WaitingMax: 4})
 		defer s.Close()
 		first := start(t.Context(), s, appendTo("a"))
 		second := start(t.Context(), s, appendTo("b"))
@@ -86,7 +87,7 @@ func TestWaitersShareABatch(t *testing.T) {
 func TestCallersThatLeave(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := newGated()
-		s := New(store, Options{})
+		s := New(store, nil, Options{})
 		ctx, leave := context.WithCancel(t.Context())
 		running, waiting := start(ctx, s, appendTo("a")), start(ctx, s, appendTo("x"))
 		staying := start(t.Context(), s, appendTo("b"))
@@ -123,7 +124,7 @@ func (d fullDisk) Apply(b *kv.Batch, durability kv.Durability) error {
 func TestFullDiskRefusesOnlyWhatNeedsSpace(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := fullDisk{memkv.New(memkv.Options{}), make(chan struct{})}
-		s := New(disk, Options{})
+		s := New(disk, nil, Options{})
 		defer s.Close()
 		put := appendTo(string(make([]byte, 8<<10)))
 		read := func(tx *Tx) error { wantValue(t, tx, ""); return nil }
@@ -144,7 +145,7 @@ func TestFullDiskRefusesOnlyWhatNeedsSpace(t *testing.T) {
 func TestNobodySeesWhatIsNotSynced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := newGated()
-		s := New(store, Options{})
+		s := New(store, nil, Options{})
 		defer s.Close()
 		changed, stop := s.Changed([]byte("k"))
 		defer stop()
@@ -178,7 +179,7 @@ func TestNobodySeesWhatIsNotSynced(t *testing.T) {
 }
 
 func TestCancelledWaitersLoseNoTurn(t *testing.T) {
-	s := New(memkv.New(memkv.Options{}), Options{})
+	s := New(memkv.New(memkv.Options{}), nil, Options{})
 	var ran atomic.Int64
 	var clients sync.WaitGroup
 	for range 16 {
@@ -199,7 +200,7 @@ func TestReadsEqualAModel(t *testing.T) {
 	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
 	key := func() []byte { return fmt.Appendf(nil, "%02d", random.IntN(60)) }
 	model := memkv.New(memkv.Options{})
-	s := New(memkv.New(memkv.Options{}), Options{})
+	s := New(memkv.New(memkv.Options{}), nil, Options{})
 	for range 300 {
 		err := s.Update(t.Context(), "lane", func(tx *Tx) error {
 			for range random.IntN(40) {
@@ -254,4 +255,8 @@ func compareReads(random *rand.Rand, key func() []byte, got, want kv.Reader) err
 		}
 	}
 	return nil
+}
+
+func TestRowsKeepTheContract(t *testing.T) {
+	kvtest.RunWrapper(t, func(_ *testing.T, base kv.Store) kv.Store { return New(base, nil, Options{}).Rows() })
 }

@@ -64,10 +64,7 @@ func (s *Store) collectRows() error {
 	return errors.Join(s.collectUploads(s.fence()), s.collectOrphans(s.fence()))
 }
 
-func (s *Store) leads() bool {
-	r, ok := s.store.(replicated)
-	return !ok || r.Leads()
-}
+func (s *Store) leads() bool { return s.options.Replicated == nil || s.options.Replicated.Leads() }
 
 // note is a mark, or the row of a retired object.
 type note struct {

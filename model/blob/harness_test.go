@@ -62,6 +62,7 @@ func newKey(t testing.TB, store kv.Store, o Options) *oneKey {
 		o.ChunkBytes = testChunk
 	}
 	o.Head = func(value []byte) ([]byte, error) { return value, nil }
+	o.Replicated, _ = store.(kv.Replicated)
 	k := &oneKey{Store: New(store, o), t: t}
 	t.Cleanup(k.Wait)
 	t.Cleanup(k.Close)

@@ -75,7 +75,7 @@ func (s *Store) collectOrphans(store kv.Store) error {
 		}
 		return true
 	})
-	_, cluster := s.store.(replicated)
+	cluster := s.options.Replicated != nil
 	for i := 0; err == nil && i < len(owners); i++ {
 		if (!cluster || o.suspects[string(owners[i].row)]) && s.orphaned(store, owners[i]) {
 			err = s.removeOrphan(store, owners[i])
@@ -114,7 +114,7 @@ func (s *Store) beginPassLocked() bool {
 		o.rest--
 		return false
 	}
-	if _, cluster := s.store.(replicated); s.options.Head == nil || cluster && o.pending == 0 {
+	if s.options.Head == nil || s.options.Replicated != nil && o.pending == 0 {
 		return false
 	}
 	o.next, o.pending = prefix(kindOwner), max(o.pending-1, 0)

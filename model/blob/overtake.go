@@ -59,7 +59,7 @@ func Gone(r kv.Snapshot, ids []byte) (gone []byte) {
 
 // DropChunks deletes the chunks of ids in this node's own store, and returns how many values had
 // some. Their other rows stay until the log removes them. Downloads of them break off.
-func DropChunks(ctx context.Context, local kv.Store, ids []byte) (values int, err error) {
+func DropChunks(ctx context.Context, local Local, ids []byte) (values int, err error) {
 	for ; len(ids) >= idBytes; ids = ids[idBytes:] {
 		if blob := id(ids); mayHaveChunks(local, blob) {
 			if err := dropChunks(ctx, local, blob); err != nil {
@@ -71,17 +71,16 @@ func DropChunks(ctx context.Context, local kv.Store, ids []byte) (values int, er
 	return values, nil
 }
 
-// cutter is a store that drops a span without a compaction, for which a full disk may lack the room.
-type cutter interface {
+// Local is a node's own store. Excise needs no compaction, for which a full disk may lack the room.
+type Local interface {
+	kv.Store
 	kv.Exciser
-	// Stuck reports that there is no room even for that.
-	Stuck() bool
 }
 
-func dropChunks(ctx context.Context, local kv.Store, blob id) error {
+func dropChunks(ctx context.Context, local Local, blob id) error {
 	lower, upper := chunkSpan(blob)
-	if disk, ok := local.(cutter); ok && !disk.Stuck() {
-		return disk.Excise(ctx, lower, upper)
+	if local.Disk().Room() < kv.Stuck {
+		return local.Excise(ctx, lower, upper)
 	}
 	var b kv.Batch
 	b.DeleteRange(lower, upper)

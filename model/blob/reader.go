@@ -167,26 +167,13 @@ type rowSource struct {
 	id id
 }
 
-// uncached is a snapshot that reads rows which never change without filling its cache.
-type uncached interface {
-	AppendImmutable(dst, key, upper []byte) ([]byte, error)
-}
-
 func (s rowSource) chunk(n int, buffer []byte) (chunk []byte, err error) {
 	chunk = buffer[:0]
+	_, upper := chunkSpan(s.id)
 	for offset := 0; offset < len(buffer) && err == nil; offset += pieceBytes {
-		chunk, err = s.appendRow(chunk, pieceKey(s.id, n, offset))
+		chunk, err = s.AppendImmutable(chunk, pieceKey(s.id, n, offset), upper)
 	}
 	return chunk, err
-}
-
-func (s rowSource) appendRow(dst, key []byte) ([]byte, error) {
-	if direct, ok := s.Snapshot.(uncached); ok {
-		_, upper := chunkSpan(s.id)
-		return direct.AppendImmutable(dst, key, upper)
-	}
-	value, err := s.Get(key)
-	return append(dst, value...), err
 }
 
 // objectSource reads chunks from an object. Objects resumes a download that breaks off.

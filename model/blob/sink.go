@@ -29,11 +29,6 @@ func (batchSink) finish(context.Context) error { return nil }
 
 func (batchSink) abandon() {}
 
-// pacer is a replicated store that keeps a writer of bulk data from outrunning a replica.
-type pacer interface {
-	Pace() (wait func())
-}
-
 // logSink writes to a replicated store. Each batch becomes a row of the log, so each piece of a
 // chunk gets its own: see pieceBytes. They are written together, to share their fsyncs.
 type logSink struct {
@@ -68,7 +63,7 @@ type tableSink struct {
 }
 
 func (s *tableSink) add(ctx context.Context, chunk *kv.Batch) (err error) {
-	if s.disk.Full() {
+	if s.disk.Room() >= kv.Reserved { // The store itself accepts tables beyond its reserve.
 		return kv.ErrFull
 	}
 	if s.table == nil {
@@ -100,7 +95,7 @@ func (s *tableSink) finish(ctx context.Context) error {
 
 // explain marks the failure of a write on a full disk.
 func (s *tableSink) explain(err error) error {
-	if s.disk.Full() {
+	if s.disk.Room() >= kv.Reserved {
 		return errors.Join(kv.ErrFull, err)
 	}
 	return err

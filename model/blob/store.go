@@ -32,8 +32,7 @@ type Objects interface {
 // Disk is the store of a single node, which takes chunks without writing them to its log.
 type Disk interface {
 	kv.Ingester
-	// Full reports whether the disk reserve is reached. Tables are taken beyond it.
-	Full() bool
+	kv.SpaceUser
 }
 
 // Options tunes a Store; the zero value works.
@@ -41,6 +40,8 @@ type Options struct {
 	// Disk takes the chunks of large uploads as tables. Without it they go in batches, as
 	// they must in a cluster.
 	Disk Disk
+	// Replicated is that of the store in a cluster, and nil on a single node.
+	Replicated kv.Replicated
 	// Objects takes external values; without it they are refused.
 	Objects Objects
 	// KeepObjects is how long an object outlives its head, for readers on other nodes and for
@@ -158,15 +159,8 @@ func (s *Store) register(add func()) error {
 	return nil
 }
 
-// replicated is a store that several nodes write to, one at a time.
-type replicated interface {
-	// Fence returns a store whose Apply fails once another node has led.
-	Fence() kv.Store
-	Leads() bool
-}
-
 func (s *Store) fence() kv.Store {
-	if r, ok := s.store.(replicated); ok {
+	if r := s.options.Replicated; r != nil {
 		return r.Fence()
 	}
 	return s.store

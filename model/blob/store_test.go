@@ -154,6 +154,10 @@ type member struct {
 
 func (m member) Leads() bool { return m.term.Load()%2 == m.parity }
 
+func (member) Observe(func(*kv.Batch) func()) {}
+
+func (member) Pace() func() { return func() {} }
+
 func (m member) Fence() kv.Store {
 	m.fenced = m.term.Load()
 	return m
@@ -260,7 +264,12 @@ type fillingDisk struct {
 	full atomic.Bool
 }
 
-func (d *fillingDisk) Full() bool { return d.full.Load() }
+func (d *fillingDisk) Room() kv.Room {
+	if d.full.Load() {
+		return kv.Reserved
+	}
+	return kv.Plenty
+}
 
 func TestUploadStopsAtTheDiskReserve(t *testing.T) {
 	store := openDisk(t, vfs.NewMem())

@@ -112,7 +112,7 @@ const batchedChunksMax = 4
 
 func (u *Upload) writeChunks(ctx context.Context, v Value) error {
 	var sink chunkSink = batchSink{u.fenced}
-	if replicas, ok := u.store.store.(pacer); ok {
+	if replicas := u.store.options.Replicated; replicas != nil {
 		sink = logSink{batchSink{u.fenced}, replicas.Pace()}
 	}
 	markDurability := kv.NoSync // the log keeps the order

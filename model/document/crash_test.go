@@ -172,6 +172,8 @@ func (n node) Leads() bool {
 	return n.term == n.number
 }
 
+func (node) Pace() func() { return func() {} }
+
 func (n node) Fence() kv.Store { return n }
 
 func (n node) Observe(observer func(*kv.Batch) func()) {

@@ -37,7 +37,8 @@ func fixtureOn(t testing.TB, base kv.Store, o Options) *fixture {
 	if o.Now == nil {
 		o.Now = func() time.Time { return time.UnixMilli(f.clock.Load()) }
 	}
-	f.Store = New(txn.New(base, txn.Options{}), o)
+	replicated, _ := base.(kv.Replicated)
+	f.Store = New(txn.New(base, replicated, txn.Options{}), o)
 	t.Cleanup(f.rows.Close)
 	return f
 }

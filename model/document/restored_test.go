@@ -16,7 +16,7 @@ func TestStreamsDoNotCrossARestore(t *testing.T) {
 	ended := streamPosition{collection: 1, entry: endEntry, event: endEvents}.token(0)
 	f.pass(90500 * time.Millisecond)
 	restoredAt := f.options.Now()
-	rows := txn.New(f.base, txn.Options{Origin: txn.OriginAt(restoredAt)})
+	rows := txn.New(f.base, nil, txn.Options{Origin: txn.OriginAt(restoredAt)})
 	defer rows.Close()
 	restored := New(rows, f.options)
 	for _, o := range []WatchOptions{{After: waiting}, {After: ended, StartAfter: true}, {Since: before}} {

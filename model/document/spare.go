@@ -37,7 +37,7 @@ type spare struct {
 // spareIterator is an iterator that can take other bounds. Close gives it back to its spare.
 type spareIterator struct {
 	kv.Iterator
-	bounds interface{ SetBounds(lower, upper []byte) }
+	bounds kv.Rebounder
 	owner  *spare
 	rows   []byte // the prefix of the documents or of an index
 }
@@ -105,7 +105,7 @@ func (s *spare) Scan(lower, upper []byte) (kv.Iterator, error) {
 		return it, nil
 	}
 	it, err := s.Snapshot.Scan(lower, upper)
-	if bounds, ok := it.(interface{ SetBounds(lower, upper []byte) }); ok && err == nil {
+	if bounds, ok := it.(kv.Rebounder); ok && err == nil {
 		return &spareIterator{it, bounds, s, bytes.Clone(rows)}, nil
 	}
 	return it, err

@@ -22,7 +22,7 @@ func (c *countedScans) Scan(lower, upper []byte) (kv.Iterator, error) {
 
 func TestCatalogReadsOnlyWhatChanges(t *testing.T) {
 	rows := &countedScans{Store: memkv.New(memkv.Options{})}
-	store := txn.New(rows, txn.Options{})
+	store := txn.New(rows, nil, txn.Options{})
 	defer store.Close()
 	c := NewCatalog(store, slog.New(slog.DiscardHandler))
 	for i := 1; i <= 10; i++ {

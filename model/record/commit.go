@@ -23,16 +23,6 @@ import (
 //  5. The rows are unlocked, not before Apply has returned: the next write's condition
 //     sees what has become of this one.
 
-// fencer is a store that several nodes write to, one at a time.
-type fencer interface {
-	// Fence returns the store as this node may write to it now. Its Apply fails, and
-	// writes nothing, if another node has had its turn since. An empty batch asks only
-	// that: if it succeeds, what was read meanwhile is the present state.
-	Fence() kv.Store
-	// Leads says whether it is this node's turn.
-	Leads() bool
-}
-
 // write is what operations do to the store, and what that will leave.
 type write struct {
 	store  kv.Store // for what is read and written under the lock
@@ -64,8 +54,9 @@ func (s *Store) begin(ctx context.Context, rows [][]byte, whole []Keyspace) (*wr
 		unlockRows()
 		unlockSpaces()
 	}}
-	if f, ok := s.store.(fencer); ok {
-		w.store, w.fenced = f.Fence(), true
+	if s.replicated != nil {
+		w.store = s.replicated.Fence()
+		w.fenced = true
 	}
 	return w, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/kv/txn"
 )
 
 // heldStore answers Apply when the test says so, as a store does that asks other nodes.
@@ -224,6 +225,10 @@ type turn struct {
 	number int64
 }
 
+func (turns) Observe(func(*kv.Batch) func()) {}
+
+func (turns) Pace() func() { return func() {} }
+
 func (s turns) Fence() kv.Store { return turn{s, s.turn.Load()} }
 
 func (s turns) Leads() bool { return s.turn.Load()%2 == 0 }
@@ -280,7 +285,7 @@ func TestAnswersOfThePast(t *testing.T) {
 			if !now {
 				store.between = func() { store.turn.Add(2) }
 			}
-			c.Store = New(store, Options{})
+			c.Store = New(store, Options{Transactions: txn.New(store, store, txn.Options{})})
 			_, err := c.Write(c.ctx, &o)
 			failed := errors.Is(err, ErrCondition)
 			if now && failed != (name == "failed condition") || now && !failed && err != nil || !now && (err == nil || failed) {

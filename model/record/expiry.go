@@ -73,23 +73,16 @@ func garbageOf(row []byte, old, after *Record) garbage {
 	return g
 }
 
-// collector is a store that frees space sooner if it is told where garbage is.
-type collector interface {
-	// Garbage says that size bytes stored under key were deleted or replaced.
-	Garbage(key []byte, size int)
-}
-
 // clean follows w, whose rows are still locked. Expiry rows go here and not with
 // the write, since a full disk takes small batches that remove something.
 func (s *Store) clean(w *write) {
 	var b kv.Batch
-	store, collects := s.store.(collector)
 	for _, g := range w.left {
 		if g.expiryRow != nil {
 			b.Delete(g.expiryRow)
 		}
-		if collects && g.size > 0 {
-			store.Garbage(g.row, g.size)
+		if g.size > 0 {
+			s.store.Disk().Garbage(g.row, g.size)
 		}
 	}
 	if len(b.Ops()) == 0 {

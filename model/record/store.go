@@ -28,6 +28,7 @@ type Options struct {
 	WritesMax int
 
 	// Transactions and Policies are those of the store. Without them no keyspace is declared.
+	// A cluster needs Transactions, which fence its writes.
 	Transactions *txn.Store
 	Policies     *policy.Catalog
 	// Get reads the rows of Store.Get in place of the kv.Store, if set. Its bytes are not changed.
@@ -54,12 +55,13 @@ func (o Options) withDefaults() Options {
 
 // Store keeps records in a kv.Store.
 type Store struct {
-	store   kv.Store
-	options Options
-	locks   locks
-	spaces  spaceLocks
-	slots   chan struct{} // taken by writes whose callers may leave
-	closing sync.Once
+	store      kv.Store
+	replicated kv.Replicated // nil on a single node
+	options    Options
+	locks      locks
+	spaces     spaceLocks
+	slots      chan struct{} // taken by writes whose callers may leave
+	closing    sync.Once
 
 	// Where sweeps go on. What another node, or a clock that was set back, has written
 	// before it is removed in the next round of Sweep.
@@ -74,7 +76,11 @@ func New(store kv.Store, options Options) *Store {
 	if options.Get == nil {
 		options.Get = func(row []byte) ([]byte, error) { return store.Get(row) }
 	}
-	return &Store{store: store, options: options, spaces: newSpaceLocks(), slots: make(chan struct{}, options.WritesMax)}
+	s := &Store{store: store, options: options, spaces: newSpaceLocks(), slots: make(chan struct{}, options.WritesMax)}
+	if options.Transactions != nil {
+		s.replicated = options.Transactions.Replicated()
+	}
+	return s
 }
 
 // Keyspace is a named set of keys. It need not be created.

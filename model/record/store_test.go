@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/kv/txn"
 )
 
 // clocked is a Store whose clock the test moves. Keys are written as keyspace/key.
@@ -24,7 +25,8 @@ type clocked struct {
 
 func open(t *testing.T, store kv.Store) *clocked {
 	c := &clocked{t: t, ctx: context.WithoutCancel(t.Context()), now: time.UnixMilli(1_700_000_000_000)}
-	c.Store = New(store, Options{Now: c.clock})
+	replicated, _ := store.(kv.Replicated)
+	c.Store = New(store, Options{Now: c.clock, Transactions: txn.New(store, replicated, txn.Options{})})
 	return c
 }
 

@@ -34,7 +34,7 @@ const (
 // The removals of both sweeps need no fsync: an expired row that comes back after a
 // crash is still expired. Of several nodes only that sweeps whose turn it is to write.
 func (s *Store) SweepDue(ctx context.Context, now time.Time, max int) (Swept, error) {
-	if f, ok := s.store.(fencer); ok && !f.Leads() {
+	if s.replicated != nil && !s.replicated.Leads() {
 		return Swept{Round: true}, nil
 	}
 	s.sweepMu.Lock()
@@ -66,7 +66,7 @@ func (s *Store) SweepDue(ctx context.Context, now time.Time, max int) (Swept, er
 // older versions wrote. A step looks at up to max rows and goes on where the last one
 // ended, so that a job may spread the work.
 func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error) {
-	if f, ok := s.store.(fencer); ok && !f.Leads() {
+	if s.replicated != nil && !s.replicated.Leads() {
 		return Swept{Round: true}, nil
 	}
 	s.sweepMu.Lock()

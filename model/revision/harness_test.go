@@ -32,7 +32,7 @@ func size(variable string, small int) int {
 
 // start runs a Store on rows until stop is called or the test ends.
 func start(t testing.TB, rows kv.Store, o Options) (s *Store, stop func()) {
-	transactions := txn.New(rows, txn.Options{})
+	transactions := txn.New(rows, nil, txn.Options{})
 	s = New(transactions, o)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -122,9 +122,12 @@ func TestManyLeasesExpireTogether(t *testing.T) {
 // fullDisk refuses what a store on a full disk does, once full is set.
 type fullDisk struct {
 	kv.Store
+	kv.NoDisk
 	full            atomic.Bool
 	ranges, garbage atomic.Int64
 }
+
+func (d *fullDisk) Disk() kv.Disk { return d }
 
 func (d *fullDisk) Garbage(_ []byte, size int) { d.garbage.Add(int64(size)) }
 

@@ -16,7 +16,7 @@ func TestRevisionsBeforeARestoreAreCompacted(t *testing.T) {
 	seen := put(t, s, "a", "2", 0) + 2 // the backup lacks two revisions
 	stop()
 
-	transactions := txn.New(rows, txn.Options{Origin: origin})
+	transactions := txn.New(rows, nil, txn.Options{Origin: origin})
 	defer transactions.Close()
 	s = New(transactions, Options{})
 	stream := s.NewStream()

@@ -39,14 +39,10 @@ func CheckRow(key, value []byte) error {
 	return rows.Check(key[prefixBytes:], value)
 }
 
-// doubter is the store of a cluster's member. After an error from Doubt it refuses checkpoints,
-// and Replicas refuses commits, so nothing that follows from the damage is stored or answered.
-type doubter interface {
-	Doubt(key []byte, cause error) error
-}
-
+// damaged reports a row that cannot be used. If Doubt fails, the store refuses checkpoints and
+// Replicas refuses commits, so nothing that follows from the damage is stored or answered.
 func (o *Options) damaged(key []byte, err error) {
-	if o.doubter != nil && o.doubter.Doubt(append([]byte{keyspace.Structures}, key...), err) != nil {
+	if o.disk != nil && o.disk.Doubt(append([]byte{keyspace.Structures}, key...), err) != nil {
 		return
 	}
 	if o.Counters.DamagedRows.Add(1) <= damageLoggedMax {

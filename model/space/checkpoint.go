@@ -19,7 +19,7 @@ import (
 // Checkpoint folds the log of a store without a Set into its rows. Followers call it while
 // their log grows.
 func Checkpoint(ctx context.Context, store kv.Store, o Options) error {
-	o.doubter, _ = store.(doubter)
+	o.disk = store.Disk()
 	_, err := checkpointAll(ctx, store, o.withDefaults())
 	return err
 }
@@ -134,20 +134,13 @@ func (f *folder) commit(store kv.Store, segment journal.Segment, o Options) erro
 	return p.finish()
 }
 
-// collector is a store that frees space sooner if it is told where garbage is.
-type collector interface {
-	kv.SpaceUser
-	Garbage(key []byte, size int)
-	Full() bool
-}
-
 // deletedBytesGuess stands for the size of a deleted row, which a checkpoint does not read.
 const deletedBytesGuess = 256 << 10
 
 // reportGarbage names deleted spans, and on a full disk single rows too. An idle store would
 // keep their space.
-func reportGarbage(c collector, ops []kv.Op) {
-	full := c.Full()
+func reportGarbage(c kv.Disk, ops []kv.Op) {
+	full := c.Room() >= kv.Reserved
 	for _, op := range ops {
 		if op.Kind == kv.OpDelete && full {
 			c.Garbage(op.Key, deletedBytesGuess)

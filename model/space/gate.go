@@ -196,7 +196,7 @@ func (s *Set) checkRoom() {
 	if s.logTooLong() || s.backlog.positions.behind() {
 		err = s.backlog.failure()
 	}
-	if disk, ok := s.store.(interface{ Full() bool }); ok && disk.Full() {
+	if s.store.Disk().Room() >= kv.Reserved {
 		err = kv.ErrFull
 	} else if replicas := s.options.Replicas; replicas != nil && err == nil {
 		err = replicas.Room()

@@ -73,8 +73,6 @@ func (p *parts) apply(b *kv.Batch, changeLog func(*kv.Batch)) error {
 	if err := p.store.Apply(b, kv.NoSync); err != nil {
 		return err
 	}
-	if c, ok := p.store.(collector); ok {
-		reportGarbage(c, rows)
-	}
+	reportGarbage(p.store.Disk(), rows)
 	return nil
 }

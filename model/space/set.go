@@ -67,7 +67,7 @@ type Options struct {
 	Log      *slog.Logger
 
 	repairs repairQueue // of the Set that checkpoints
-	doubter doubter     // nil on a single node
+	disk    kv.Disk     // takes doubted rows; nil in Digest
 }
 
 func (o Options) withDefaults() Options {
@@ -140,7 +140,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	if len(o.Policies) > DatabasesMax {
 		return nil, fmt.Errorf("%d databases, the limit is %d", len(o.Policies), DatabasesMax)
 	}
-	o.doubter, _ = store.(doubter)
+	o.disk = store.Disk()
 	last, err := checkpointAll(context.Background(), store, o)
 	if err != nil {
 		return nil, err

@@ -176,14 +176,24 @@ func TestDatabasesShareMemory(t *testing.T) {
 // faultyStore asks before each batch.
 type faultyStore struct {
 	kv.Store
+	kv.NoDisk
 	full   atomic.Bool
 	before func(checkpoint bool) error
 }
 
-func (f *faultyStore) Full() bool { return f.full.Load() }
+func (f *faultyStore) Disk() kv.Disk { return f }
+
+func (f *faultyStore) Room() kv.Room {
+	if f.full.Load() {
+		return kv.Reserved
+	}
+	return kv.Plenty
+}
+
+func (f *faultyStore) SyncLog() error { return f.Apply(&kv.Batch{}, kv.Sync) }
 
 func (f *faultyStore) Apply(b *kv.Batch, d kv.Durability) error {
-	if f.Full() && len(b.Ops()) > 0 && !b.UsesReserve() {
+	if f.full.Load() && len(b.Ops()) > 0 && !b.UsesReserve() {
 		return kv.ErrFull
 	}
 	if err := f.before(len(b.Ops()) > 1); err != nil {

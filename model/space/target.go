@@ -80,12 +80,7 @@ type storeTarget struct{ store kv.Store }
 func (t storeTarget) Write(b *kv.Batch) error { return t.store.Apply(b, kv.NoSync) }
 
 // Sync implements journal.Target. It syncs even a store whose own setting is an interval.
-func (t storeTarget) Sync() error {
-	if store, ok := t.store.(interface{ SyncLog() error }); ok {
-		return store.SyncLog()
-	}
-	return t.store.Apply(&kv.Batch{}, kv.Sync)
-}
+func (t storeTarget) Sync() error { return t.store.Disk().SyncLog() }
 
 // replicatedTarget commits a batch on a majority.
 type replicatedTarget func(*kv.Batch) error

@@ -32,13 +32,12 @@ func (m *Member) copyAnew(ctx context.Context, d mend.Damage) (source string, er
 // other files to the scrubber, which can mend some of them without a copy.
 func (m *Member) queueFindings(found error) {
 	var damaged *pebblekv.VerifyError
-	tables, ok := m.store.(mend.Tables)
-	if !ok || !errors.As(found, &damaged) {
+	if !errors.As(found, &damaged) {
 		m.Damage().Scrub()
 		return
 	}
 	for _, lost := range damaged.Lost {
-		flaws, err := tables.RowsIn(lost.File)
+		flaws, err := m.store.RowsIn(lost.File)
 		if err != nil || len(flaws) == 0 {
 			m.Damage().Scrub()
 		}

@@ -14,7 +14,6 @@ import (
 // mending is what repairs this node's samples.
 type mending struct {
 	db         *tsdb.DB
-	store      mend.PartitionStore
 	partitions *mend.Partitions
 }
 
@@ -26,12 +25,8 @@ func (m *Member) Damage() *mend.Queue { return m.options.Damage }
 
 // openMending has the damage of db queued and repaired. It comes before the log is applied.
 func (m *Member) openMending(db *tsdb.DB) error {
-	store, ok := m.store.(mend.PartitionStore)
-	if !ok {
-		return errors.New("the store does not tell which files it reads, so it cannot be repaired")
-	}
-	m.mending = mending{db: db, store: store, partitions: mend.NewPartitions(m.Damage(), mend.PartitionOptions{
-		DB: db, Store: store, Peers: m.sources, Unfit: m.unfit, Rate: int64(m.options.CopyRate),
+	m.mending = mending{db: db, partitions: mend.NewPartitions(m.Damage(), mend.PartitionOptions{
+		DB: db, Store: m.store, Peers: m.sources, Unfit: m.unfit, Rate: int64(m.options.CopyRate),
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, mend.Protocol)
 		},
@@ -76,7 +71,7 @@ func (m *Member) repair(ctx context.Context) error {
 		defer end()
 		served = m.mending.partitions.Serve(ctx, m.port.Accept(mend.Protocol))
 	})
-	err := m.Damage().Run(ctx, m.mending.store)
+	err := m.Damage().Run(ctx, m.store)
 	end()
 	all.Wait()
 	return errors.Join(err, served)

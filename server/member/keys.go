@@ -27,13 +27,9 @@ type keysPart struct {
 
 // openKeys has the keyspaces compared and repaired, once their log is open.
 func (m *Member) openKeys() error {
-	disk, ok := m.store.(spans.Disk)
-	if !ok {
-		return fmt.Errorf("the store cannot replace spans of keys: %w", errors.ErrUnsupported)
-	}
 	o, queue := &m.options, m.Damage()
 	m.keys.keeper = spans.New(spans.Options{
-		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Disk: disk, Upgraded: m.AllMend,
+		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Local: m.store, Upgraded: m.AllMend,
 		Folder: filepath.Join(o.Folder, outvotedFolder), Now: o.Now, Log: o.Log,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, spans.Protocol)

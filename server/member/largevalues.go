@@ -39,10 +39,9 @@ func (m *Member) overtakeLargeValues(ctx context.Context) error {
 			})
 		}
 	})
-	disk, _ := m.store.(interface{ Low() bool })
 	for sleep.For(ctx, goneEvery) {
 		leader := m.KeyspacesLeader()
-		if disk == nil || !disk.Low() || leader == "" {
+		if m.store.Disk().Room() < kv.Low || leader == "" {
 			continue
 		}
 		if err := blob.ListValues(m.store, func(ids []byte) error { return m.dropGone(ctx, leader, ids) }); err != nil {

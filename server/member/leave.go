@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -19,14 +20,14 @@ import (
 // was reset to be alone, or one that was put back from a member's backup. What its logs hold
 // is applied to it first, by a cluster of this node alone. Open opens the database on the
 // log that it is given. A store that has no log stays as it is.
-func Leave(ctx context.Context, o Options, store join.Store, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
+func Leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
 	if err := leave(ctx, o, store, open); err != nil {
 		return fmt.Errorf("make the store that of a single node: %w", err)
 	}
 	return nil
 }
 
-func leave(ctx context.Context, o Options, store join.Store, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
+func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
 	was, replicated, err := join.Look(o.Folder, store)
 	if err != nil {
 		return err
@@ -48,7 +49,7 @@ func leave(ctx context.Context, o Options, store join.Store, open func(tsdb.Shar
 }
 
 // applyAll applies the logs of a store whose only member is id.
-func applyAll(ctx context.Context, o Options, store join.Store, id uint64, open func(tsdb.SharedLog) (*tsdb.DB, error)) (err error) {
+func applyAll(ctx context.Context, o Options, store kv.Engine, id uint64, open func(tsdb.SharedLog) (*tsdb.DB, error)) (err error) {
 	m := &Member{options: o, store: store}
 	m.samples = m.newSamples()
 	m.host, err = log.Open(log.Options{ID: id, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log})

@@ -53,7 +53,7 @@ type Member struct {
 	node    *join.Node
 	samples *replica.Replica
 
-	store   join.Store
+	store   kv.Engine
 	known   *tenant.Registry
 	peers   *wire.Peers
 	host    *log.Host
@@ -130,7 +130,7 @@ func (m *Member) given() string {
 
 // Take makes sure that store is this member's. It calls last, for a store that has been of
 // one node until now, which leaves nothing in its log and returns its last epoch.
-func (m *Member) Take(store join.Store, last func() (epoch uint64, err error)) error {
+func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) error {
 	m.store = store
 	err := m.node.Take(store, last)
 	if err == nil {
@@ -170,7 +170,7 @@ func (m *Member) Samples() tsdb.SharedLog { return m.samples }
 
 // Open has the logs go on, the samples' into db, which is not ready before Recovered has
 // returned. It returns the store of the generic keyspaces.
-func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (kv.Store, error) {
+func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (*strong.Store, error) {
 	m.known = known
 	m.comparer = m.newComparer(db)
 	err := m.openMending(db)

@@ -10,15 +10,15 @@ type Overhead struct {
 	Saved            float64 // share of the encoded samples that the store's compression saves
 }
 
-// Overhead measures the shared rows. It is zero if the store does not know its disk usage.
+// Overhead measures the shared rows. It is zero if the Reader reads a snapshot.
 func (r *Reader) Overhead() (Overhead, error) {
-	store, ok := r.store.(kv.SpaceUser)
+	store, ok := r.store.(kv.Store)
 	if !ok || r.ordinals == 0 {
 		return Overhead{}, nil
 	}
 	size := map[byte]float64{}
 	for _, family := range []byte{familyHistograms, familyPostings, familyLabels, familyTimes, familyValues, familyWindows} {
-		n, err := store.Usage(r.key(family), r.key(family+1))
+		n, err := store.Disk().Usage(r.key(family), r.key(family+1))
 		if err != nil {
 			return Overhead{}, err
 		}

@@ -6,17 +6,10 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
-
-// asideKeeper is a store that can keep the files of rows which cannot be read, while the
-// rows themselves go.
-type asideKeeper interface {
-	// SetAside keeps the files in which rows of [lower, upper) are damaged, and returns
-	// their paths.
-	SetAside(lower, upper []byte) ([]string, error)
-}
 
 // errNotAside means that damaged rows stay where they are, as they would be lost.
 var errNotAside = errors.New("damaged rows cannot be set aside")
@@ -33,7 +26,7 @@ func (s *Merge) leaveOut(in *Input, err error) error {
 	if err == nil || !block.IsPartial(err) || s.Strict {
 		return err
 	}
-	if _, ok := s.Pace.env.Store.(asideKeeper); !ok {
+	if _, ok := s.Pace.env.Store.(kv.Mender); !ok {
 		return err
 	}
 	if in.lost == nil {
@@ -52,7 +45,7 @@ func (s *Merge) keepDamaged() (incomplete bool, err error) {
 			continue
 		}
 		lower, upper := in.Held.ID.Span()
-		files, err := s.Pace.env.Store.(asideKeeper).SetAside(lower, upper)
+		files, err := s.Pace.env.Store.(kv.Mender).SetAside(lower, upper)
 		if err != nil {
 			return incomplete, fmt.Errorf("%w: %w; they are damaged: %w", errNotAside, err, in.lost)
 		}

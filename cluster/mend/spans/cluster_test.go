@@ -37,7 +37,14 @@ type disk struct {
 	onReplace func() // called after each replacement
 }
 
-func (d *disk) Low() bool { return d.low.Load() }
+func (d *disk) Disk() kv.Disk { return d }
+
+func (d *disk) Room() kv.Room {
+	if d.low.Load() {
+		return kv.Low
+	}
+	return kv.Plenty
+}
 
 func (*disk) NewTable() (kv.Table, error) { return &table{}, nil }
 
@@ -184,7 +191,7 @@ func (n *node) deliver(ctx context.Context) {
 func (n *node) options(t *testing.T, dial func(context.Context, string) (net.Conn, error)) Options {
 	t.Helper()
 	return Options{
-		Name: n.name, Cluster: "c", Store: n.store, Disk: n.disk, Dial: dial, Folder: t.TempDir(),
+		Name: n.name, Cluster: "c", Store: n.store, Local: n.disk, Dial: dial, Folder: t.TempDir(),
 		Now: time.Now, Log: slog.New(slog.DiscardHandler), Upgraded: func() error { return nil },
 		Damaged: func(s strong.Span, _ bool, _ string) {
 			n.mu.Lock()

@@ -97,7 +97,7 @@ func (k *Keeper) compareAsLeader(ctx context.Context) (Report, error) {
 	}
 	defer func() { <-k.comparing }()
 	members := k.members()
-	report, err := k.round(ctx, members, borders(k.o.Disk, spanBytes))
+	report, err := k.round(ctx, members, borders(k.o.Local, spanBytes))
 	if err != nil {
 		return report, err
 	}

@@ -80,7 +80,7 @@ func (k *Keeper) hash(ctx context.Context, d strong.Digest) ([]*uint64, error) {
 		switch {
 		case ctx.Err() != nil:
 			return nil, errors.New("a later comparison has begun, or the node stops")
-		case k.o.Disk.Low():
+		case k.o.Local.Disk().Room() >= kv.Low: // The node may have dropped rows ahead of the log.
 			return nil, errors.New("its disk is full")
 		case err != nil:
 			k.o.Log.Warn("keys not compared with those of the other nodes", "holds", describe(s), "span", s.String(), "error", err)
@@ -129,8 +129,8 @@ func (k *Keeper) sums(ctx context.Context, index uint64) (answer, error) {
 }
 
 // borders divides all keys into spans of about size bytes, by this node's estimates.
-func borders(disk Disk, size uint64) (all []strong.Span) {
-	b := splitter{disk: disk, size: size, left: splitsMax}
+func borders(store kv.Store, size uint64) (all []strong.Span) {
+	b := splitter{store: store, size: size, left: splitsMax}
 	for _, prefix := range logged {
 		all = b.split(all, family(prefix))
 	}
@@ -138,14 +138,14 @@ func borders(disk Disk, size uint64) (all []strong.Span) {
 }
 
 type splitter struct {
-	disk Disk
-	size uint64
-	left int // splits
+	store kv.Store
+	size  uint64
+	left  int // splits
 }
 
 // split appends the parts of s. A span that cannot be measured or read stays whole.
 func (b *splitter) split(all []strong.Span, s strong.Span) []strong.Span {
-	used, err := b.disk.Usage(s.Lower, s.Upper)
+	used, err := b.store.Disk().Usage(s.Lower, s.Upper)
 	if err != nil || used <= b.size || b.left == 0 {
 		return append(all, s)
 	}
@@ -160,7 +160,7 @@ func (b *splitter) split(all []strong.Span, s strong.Span) []strong.Span {
 
 // middle returns a short key with rows of s on both sides, or nil.
 func (b *splitter) middle(s strong.Span) []byte {
-	it, err := b.disk.Scan(s.Lower, s.Upper)
+	it, err := b.store.Scan(s.Lower, s.Upper)
 	if err != nil {
 		return nil
 	}

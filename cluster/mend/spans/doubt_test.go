@@ -74,7 +74,7 @@ func TestWriteThatFollowsFromADoubtedRowIsRefusedAfterTheRepairToo(t *testing.T)
 	bubble.Test(t, func(t *testing.T) {
 		leader := start(t)[0]
 		fence := leader.store.Fence()
-		if leader.store.Doubt([]byte("Ja"), kv.ErrCorrupt) == nil {
+		if leader.store.Disk().Doubt([]byte("Ja"), kv.ErrCorrupt) == nil {
 			t.Fatal("the row may be skipped")
 		}
 		var b kv.Batch
@@ -94,7 +94,7 @@ func TestNodesThatAllDoubtDoNotWaitForEver(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := start(t)
 		for _, n := range nodes {
-			if n.store.Doubt([]byte("Va"), kv.ErrCorrupt) == nil {
+			if n.store.Disk().Doubt([]byte("Va"), kv.ErrCorrupt) == nil {
 				t.Fatal("the row may be skipped")
 			}
 		}

@@ -18,15 +18,10 @@ import (
 // Peer is a member of the keyspaces' log.
 type Peer struct{ Name, Address string }
 
-// Disk is the store of this node.
-type Disk interface {
-	kv.Reader
-	kv.SpaceUser
-	NewTable() (kv.Table, error)
-	// Replace removes the keys in [lower, upper) and adds the tables, atomically and durably.
-	Replace(ctx context.Context, lower, upper []byte, tables []kv.Table) error
-	// Low reports that the disk is nearly full. The node may then have dropped rows ahead of the log.
-	Low() bool
+// Local is the store of this node.
+type Local interface {
+	kv.Store
+	kv.Replacer
 }
 
 // Options say who this node is, and how it reaches the others. All have to be set.
@@ -34,7 +29,7 @@ type Options struct {
 	Name    string
 	Cluster string
 	Store   *strong.Store
-	Disk    Disk
+	Local   Local
 	Dial    func(ctx context.Context, address string) (net.Conn, error)
 	// Upgraded returns nil if all members know digests.
 	Upgraded func() error

@@ -38,7 +38,7 @@ func (k *Keeper) keepOutvoted(spans []strong.Span) (path string, err error) {
 	lines := json.NewEncoder(out)
 	for _, s := range spans {
 		var failure error
-		walked := kv.Walk(k.o.Disk, s.Lower, s.Upper, func([]byte, error) {}, func(key, value []byte) bool {
+		walked := kv.Walk(k.o.Local, s.Lower, s.Upper, func([]byte, error) {}, func(key, value []byte) bool {
 			failure = lines.Encode(keptRow{key, value})
 			return failure == nil
 		})

@@ -93,7 +93,7 @@ func (k *Keeper) repairFrom(ctx context.Context, p Peer, spans []strong.Span, ou
 	if err := l.readMessage(&a); err != nil {
 		return err
 	}
-	staged := stage{disk: k.o.Disk}
+	staged := stage{disk: k.o.Local}
 	defer staged.abandon()
 	if err := receiveRows(l.read, spans, staged.add); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (k *Keeper) sendRows(ctx context.Context, l *link, r rowsRequest) error {
 	if slices.ContainsFunc(spans, func(s strong.Span) bool { return k.o.Store.Guard().Distrusts(s.Lower, s.Upper) }) {
 		return errDoubts
 	}
-	if family(keyspace.Blobs).Covers(r.Span) && k.o.Disk.Low() {
+	if family(keyspace.Blobs).Covers(r.Span) && k.o.Local.Disk().Room() >= kv.Low {
 		return errors.New("its disk is full, so it may have dropped large values ahead of the log")
 	}
 	rows, index, err := k.snapshotFrom(ctx, r.From)
@@ -223,7 +223,7 @@ func receiveRows(read func() (byte, []byte, error), spans []strong.Span, add fun
 
 // stage has fetched rows in tables that are not part of the store yet.
 type stage struct {
-	disk    Disk
+	disk    Local
 	tables  []kv.Table
 	open    kv.Table // the last one, until it is finished
 	catalog kv.Batch // the rows of keyspace.Catalog once more: one for each database at most
