@@ -230,7 +230,7 @@ func TestNestedModulesAndToolFoldersAreLeftOut(t *testing.T) {
 
 func TestRunReportsWhatItCannotRead(t *testing.T) {
 	var out, errs strings.Builder
-	if code := run(t.TempDir(), &out, &errs); code != 2 || !strings.Contains(errs.String(), "go.mod") {
+	if code := run(t.TempDir(), false, &out, &errs); code != 2 || !strings.Contains(errs.String(), "go.mod") {
 		t.Errorf("code %d, %q", code, errs.String())
 	}
 }

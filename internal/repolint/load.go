@@ -31,6 +31,7 @@ type pkg struct {
 // file is one Go file of a package.
 type file struct {
 	name      string // relative to the module's root, with slashes
+	text      string
 	ast       *ast.File
 	test      bool
 	generated bool
@@ -87,6 +88,7 @@ func (m *module) add(byDir map[string]*pkg, name, relative string) error {
 	}
 	p.files = append(p.files, file{
 		name:      relative,
+		text:      string(src),
 		ast:       parsed,
 		test:      strings.HasSuffix(relative, "_test.go"),
 		generated: ast.IsGenerated(parsed),

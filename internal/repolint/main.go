@@ -1,6 +1,9 @@
 // Command repolint holds the module to its house style: imports point down the
 // layer table, packages and exported names are documented, and files,
-// functions, interfaces and structs stay small enough to hold.
+// lines, functions, interfaces and structs stay small enough to hold.
+//
+// Older long lines and large structs are counted in baseline.txt, which only shrinks.
+// "go run ./internal/repolint -tighten" lowers it to the present counts.
 //
 // Above: make check. Below: the standard library's parser.
 // Concurrency: single-threaded.
@@ -12,25 +15,33 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 )
 
 func main() {
-	root := "."
-	if len(os.Args) > 1 {
-		root = os.Args[1]
+	root, tighten := ".", false
+	for _, arg := range os.Args[1:] {
+		if arg == "-tighten" {
+			tighten = true
+		} else {
+			root = arg
+		}
 	}
-	os.Exit(run(root, os.Stdout, os.Stderr))
+	os.Exit(run(root, tighten, os.Stdout, os.Stderr))
 }
 
 // run lints the module in root and returns the exit code: 1 for findings, 2
 // when the module cannot be read.
-func run(root string, stdout, stderr io.Writer) int {
+func run(root string, tighten bool, stdout, stderr io.Writer) int {
+	var found []finding
 	mod, err := load(root)
+	if err == nil {
+		found, err = applyBaseline(filepath.Join(root, baselineFile), lint(mod, layers, reserved, exceptions), tighten)
+	}
 	if err != nil {
 		fmt.Fprintln(stderr, "repolint:", err)
 		return 2
 	}
-	found := lint(mod, layers, reserved, exceptions)
 	for _, f := range found {
 		fmt.Fprintln(stdout, f)
 	}

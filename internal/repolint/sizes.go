@@ -3,6 +3,12 @@ package main
 import (
 	"fmt"
 	"go/ast"
+	"go/token"
+	"go/types"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
 )
 
 // The sizes that one can hold in the head.
@@ -12,6 +18,7 @@ const (
 	parametersMax       = 5
 	interfaceMethodsMax = 5
 	structFieldsMax     = 20
+	lineColumnsMax      = 140 // A tab counts as four.
 )
 
 // The names of the size rules, for exceptions.
@@ -21,20 +28,22 @@ const (
 	ruleParameters = "parameters"
 	ruleInterface  = "interface-methods"
 	ruleStruct     = "struct-fields"
+	ruleLongLines  = "long-lines"
 )
 
 // checkSizes reports what has outgrown its limit. Tests and generated files
 // may be of any size.
 func checkSizes(mod module, p *pkg) []finding {
-	var found []finding
+	s := sizer{mod: mod, dir: p.dir, structs: map[string]*ast.StructType{}}
+	var specs []*ast.TypeSpec
 	for _, f := range p.files {
 		if f.test || f.generated {
 			continue
 		}
-		s := sizer{mod: mod, dir: p.dir, found: found}
 		if n := mod.fset.File(f.ast.FileStart).LineCount(); n > fileLinesMax {
 			s.found = append(s.found, finding{f.name, ruleFile, f.name, over(n, "lines", fileLinesMax)})
 		}
+		s.longLines(f)
 		for _, decl := range f.ast.Decls {
 			switch d := decl.(type) {
 			case *ast.FuncDecl:
@@ -42,20 +51,69 @@ func checkSizes(mod module, p *pkg) []finding {
 			case *ast.GenDecl:
 				for _, spec := range d.Specs {
 					if t, ok := spec.(*ast.TypeSpec); ok {
-						s.named(t)
+						specs = append(specs, t)
+						s.structs[t.Name.Name], _ = t.Type.(*ast.StructType)
 					}
 				}
 			}
 		}
-		found = s.found
 	}
-	return found
+	for _, t := range specs {
+		s.named(t)
+	}
+	return s.found
 }
 
 type sizer struct {
-	mod   module
-	dir   string
-	found []finding
+	mod     module
+	dir     string
+	structs map[string]*ast.StructType // by name; nil for other types
+	found   []finding
+}
+
+var urlPattern = regexp.MustCompile(`\w+://\S+`)
+
+// longLines reports a file's long lines together. It spares a line of which one string literal
+// or URL takes half or more, if the rest fits.
+func (s *sizer) longLines(f file) {
+	unbroken := map[int]int{} // the columns of the longest literal, by line
+	ast.Inspect(f.ast, func(n ast.Node) bool {
+		if literal, ok := n.(*ast.BasicLit); ok && literal.Kind == token.STRING {
+			first := s.mod.fset.Position(literal.Pos()).Line
+			for i, part := range strings.Split(literal.Value, "\n") {
+				unbroken[first+i] = max(unbroken[first+i], columns(part))
+			}
+		}
+		return true
+	})
+	var long []int
+	for i, line := range strings.Split(f.text, "\n") {
+		if width := columns(line); width > lineColumnsMax {
+			rest := width - max(unbroken[i+1], columns(urlPattern.FindString(line)))
+			if rest > min(width/2, lineColumnsMax) {
+				long = append(long, i+1)
+			}
+		}
+	}
+	if len(long) > 0 {
+		detail := fmt.Sprintf("%d over %d columns, at lines %v", len(long), lineColumnsMax, long)
+		s.found = append(s.found, finding{f.name, ruleLongLines, f.name, detail})
+	}
+}
+
+func columns(text string) int { return utf8.RuneCountInString(text) + 3*strings.Count(text, "\t") }
+
+// fields counts a struct's fields. An embedded struct of the same package counts with all of its own.
+func (s *sizer) fields(body *ast.StructType, outer []*ast.StructType) int {
+	n := body.Fields.NumFields()
+	outer = append(outer, body)
+	for _, field := range body.Fields.List {
+		name, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(field.Type), "*"), "[")
+		if inner := s.structs[name]; field.Names == nil && inner != nil && !slices.Contains(outer, inner) {
+			n += s.fields(inner, outer) - 1
+		}
+	}
+	return n
 }
 
 func (s *sizer) function(d *ast.FuncDecl) {
@@ -74,7 +132,7 @@ func (s *sizer) named(t *ast.TypeSpec) {
 			s.report(t, ruleInterface, t.Name.Name, over(n, "methods", interfaceMethodsMax))
 		}
 	case *ast.StructType:
-		if n := body.Fields.NumFields(); n > structFieldsMax {
+		if n := s.fields(body, nil); n > structFieldsMax {
 			s.report(t, ruleStruct, t.Name.Name, over(n, "fields", structFieldsMax))
 		}
 	}
