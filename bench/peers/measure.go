@@ -195,7 +195,7 @@ func start(ctx context.Context, s server, dir string) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.base = "http://" + address
+	p.base = cmp.Or(s.scheme, "http") + "://" + address
 	if s.beside != nil {
 		for _, args := range s.beside(dir, address) {
 			other, err := launch(s.binary, args)

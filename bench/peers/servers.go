@@ -26,6 +26,7 @@ type server struct {
 	args      func(dir, address string) []string
 	beside    func(dir, address string) [][]string // arguments of further processes
 	readyPath string
+	scheme    string     // default http
 	params    url.Values // of every query
 	// flush asks for everything in memory to be written out, and returns the
 	// folder in which the data is then.

@@ -34,9 +34,11 @@ func scenarioNamed(name string) scenario {
 		// Scraping.
 
 		// Senders other than ordered remote write.
+		"senders": measureSenders,
 
 		// Restarts, and many tenants.
 		"restart": measureRestart,
+		"growth":  measureGrowth,
 		"tenants": measureTenants,
 	}[name]
 }
