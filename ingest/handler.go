@@ -38,6 +38,7 @@ type Handler struct {
 	workers    sync.Pool    // *worker
 	metrics    *metrics
 	complaints *complaints
+	arrivals   arrivals
 }
 
 // worker is what decoding one request needs.
@@ -111,6 +112,7 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 	if err != nil {
 		return p, err
 	}
+	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
 	return p, h.store(ctx, &w.batch, a)
 }
 

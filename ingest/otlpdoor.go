@@ -120,6 +120,7 @@ func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) e
 	}
 	h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
 	taken = h.decoded.resize(taken, int64(w.batch.MemoryBytes()))
+	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
 	err = h.store(ctx, &w.batch, a)
 	a.points = w.otlp.Rejected(a.byStorage)
 	return err

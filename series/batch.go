@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"time"
 	"unicode/utf8"
 	"unsafe"
 
@@ -44,6 +45,8 @@ type Batch struct {
 
 	// Refused counts what the decoder left out, and why.
 	Refused Refusals
+	// Patience is how long the commit may wait for those of others, to share an fsync.
+	Patience time.Duration
 
 	arena     []byte // encoded label sets; the one being built is its tail from open on
 	open      int
@@ -107,6 +110,7 @@ func (b *Batch) Reset() {
 	b.arena, b.open = b.arena[:0], 0
 	b.BeginLabels()
 	b.Refused = Refusals{}
+	b.Patience = 0
 	if b.known != nil {
 		b.known.Close()
 		b.known = nil

@@ -101,8 +101,8 @@ func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Bat
 func (db *DB) admitNext(ctx context.Context, e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, outcome *series.Outcome) (*view.OpenEpoch, *series.Batch, error) {
 	batch.Spell() // which gives back its reference to the epoch
 	e.Active.Done()
-	db.roomMu.Lock()
-	defer db.roomMu.Unlock()
+	db.appends.roomMu.Lock()
+	defer db.appends.roomMu.Unlock()
 	for {
 		if err := db.Flush(ctx); err != nil {
 			return nil, nil, fmt.Errorf("make room for samples of old partitions: %w", err)

@@ -89,7 +89,7 @@ func (db *DB) appendLater(ctx context.Context, tenant series.TenantID, later *se
 //     lack. They count as logged only after step 5, so that no record relies on another
 //     whose commit fails.
 //  5. Commit the record, and changed metadata with it, synced. From here on a restart
-//     finds the samples.
+//     finds the samples. A patient batch may wait to share the commit (gather.go).
 //  6. Append the samples to memory, where queries find them: what can be read is durable.
 //  7. Open the next epoch if this one is full. Its flush waits for the requests of step 1.
 //
@@ -153,7 +153,7 @@ func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.
 	for _, m := range changed {
 		s.batch.Set(metadata.Key(tenant, m.Metric), metadata.Encode(m))
 	}
-	if err := db.store.Apply(&s.batch, kv.Sync); err != nil {
+	if err := db.commit(s, batch.Patience); err != nil {
 		return outcome, nil, fmt.Errorf("commit %d samples: %w", outcome.Samples+outcome.Histograms, err)
 	}
 	db.metadata.Set(tenant, changed)

@@ -143,7 +143,13 @@ type DB struct {
 
 	// recordBytes bounds the records of a shared log.
 	recordBytes int
-	roomMu      sync.Mutex // see admitNext
+	appends     appendsWaiting
+}
+
+// appendsWaiting is where appends wait for each other.
+type appendsWaiting struct {
+	roomMu   sync.Mutex // see admitNext
+	gatherer gatherer
 }
 
 // clocks order the records of the log.
