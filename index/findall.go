@@ -12,24 +12,68 @@ const findRun = 32
 // FindAll appends what Find returns for each set to refs. The sets may have a Fault. It
 // takes each step for several series before the next, so that their cache misses overlap.
 func (t *Table) FindAll(tenant series.TenantID, sets []series.Labels, refs []Ref) []Ref {
-	var hashes [findRun]uint64
-	var likely [findRun]Ref
+	var found [findRun]Ref
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for run := range slices.Chunk(sets, findRun) {
-		for i, ls := range run {
-			hashes[i] = t.hash(tenant, ls)
-		}
-		t.touchSlots(hashes[:len(run)])
-		for i := range run {
-			likely[i] = t.firstTagged(hashes[i])
-		}
-		t.touchSeries(likely[:len(run)])
-		for i, ls := range run {
-			refs = append(refs, t.find(hashes[i], tenant, ls))
-		}
+		t.findSideBySide(tenant, run, &found)
+		refs = append(refs, found[:len(run)]...)
 	}
 	return refs
+}
+
+var _ series.Finder = (*Walk)(nil)
+
+// FindAll implements series.Finder. A series has a follower only if a request has named it, and
+// not merely the log: see Restore.
+func (w *Walk) FindAll(sets []series.Labels, numbers []uint32) {
+	var found [findRun]Ref
+	for run := range slices.Chunk(sets, findRun) {
+		w.hold()
+		w.table.findSideBySide(w.tenant, run, &found)
+		for i, ref := range found[:len(run)] {
+			numbers[i] = 0
+			if ref == 0 {
+				continue
+			}
+			if e := w.table.entry(ref); e.link() != 0 && e.count > 0 {
+				e.see(w.epoch)
+				numbers[i] = uint32(ref)
+			}
+		}
+		numbers = numbers[len(run):]
+	}
+}
+
+// Pass implements series.Finder.
+func (w *Walk) Pass(number uint32) {
+	if w.last != 0 {
+		w.hold()
+		if from := w.table.entry(w.last); from.link().next() != Ref(number) {
+			from.follower.Store(uint64(newLink(Ref(number), 0)))
+		}
+	}
+	w.last, w.spelling = Ref(number), nil
+}
+
+// findSideBySide is find for at most findRun sets.
+func (t *Table) findSideBySide(tenant series.TenantID, sets []series.Labels, found *[findRun]Ref) {
+	var hashes [findRun]uint64
+	for i, ls := range sets {
+		hashes[i] = t.hash(tenant, ls)
+	}
+	t.touchSlots(hashes[:len(sets)])
+	for i := range sets {
+		found[i] = t.firstTagged(hashes[i])
+	}
+	t.touchSeries(found[:len(sets)])
+	for i, ls := range sets {
+		if ref := found[i]; ref != 0 {
+			if e := t.entry(ref); e.tenant != tenant || !t.equal(e, ls) {
+				found[i] = t.find(hashes[i], tenant, ls)
+			}
+		}
+	}
 }
 
 // firstTagged returns the first series that find would compare, 0 if there is none.

@@ -41,6 +41,16 @@ type Repeater interface {
 	Remember()
 }
 
+// Finder is a Known that looks up many series at once, for senders that keep no order.
+type Finder interface {
+	// FindAll sets numbers[i] to the number of the series with the labels sets[i]. The sets may
+	// be malformed. It leaves a series to Find, and says 0, until a request has brought its
+	// labels through BeginRow.
+	FindAll(sets []Labels, numbers []uint32)
+	// Pass says that the request names a series of FindAll next.
+	Pass(number uint32)
+}
+
 // Symbols are the strings of a request, to which its series refer by number.
 type Symbols struct {
 	Body   []byte // of the request

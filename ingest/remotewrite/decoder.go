@@ -24,6 +24,7 @@ type Decoder struct {
 	budget  int  // bytes that the request may still take
 	discard bool // the series at hand was refused: check it, keep nothing
 
+	ahead      lookahead
 	symbols    series.Symbols
 	nameSymbol uint32 // index of the only symbol "__name__", or 0
 	refs       []uint32
@@ -49,7 +50,7 @@ func DecodeV2(dst *series.Batch, body []byte, rules series.LabelRules) error {
 func (d *Decoder) MemoryBytes() int {
 	return int(unsafe.Sizeof(series.Place{}))*cap(d.symbols.Places) +
 		int(unsafe.Sizeof(series.SymbolPair{}))*cap(d.symbols.Pairs) + 4*cap(d.refs) +
-		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes
+		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes + cap(d.ahead.text)
 }
 
 // How many bytes of batch a byte of body may become. In 1.0 a label is sent as

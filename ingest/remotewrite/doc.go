@@ -11,6 +11,6 @@
 //
 // Above: ingest. Below: series and Prometheus's histogram types.
 // Concurrency: the functions are pure; a Decoder belongs to one goroutine at a time.
-// Read decoder.go first, then v1.go, v2.go and histogram.go; wire.go holds the
-// protobuf wire format, encode.go the way back.
+// Read decoder.go first, then v1.go, v1ahead.go, v2.go and histogram.go; wire.go holds
+// the protobuf wire format, encode.go the way back.
 package remotewrite

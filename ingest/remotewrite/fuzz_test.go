@@ -72,6 +72,7 @@ func recognize(t *testing.T, body []byte, decode func(*Decoder, *series.Batch, [
 		return
 	}
 	table := index.New(index.Options{})
+	body = append(make([]byte, 0, len(body)+labelWindow), body...) // so that the last series is looked up too
 	for range 2 {
 		b.Reset()
 		b.Recognize(&walker{table.Walk(0, 1)})

@@ -16,6 +16,7 @@ func (d *Decoder) V1(dst *series.Batch, body []byte, rules series.LabelRules) er
 	if k := dst.Known(); k != nil {
 		defer k.Rest()
 	}
+	d.ahead.begin(dst.Known())
 	known := false
 	for i := 0; i < len(body); {
 		start := i
@@ -30,7 +31,15 @@ func (d *Decoder) V1(dst *series.Batch, body []byte, rules series.LabelRules) er
 			if to < 0 {
 				return malformed(start, "a series cut short")
 			}
-			if err := d.seriesV1(body[:to], from); err != nil {
+			var err error
+			if number, n := d.ahead.recognize(body, start, from, to); number == 0 {
+				err = d.seriesV1(body[:to], from)
+			} else if s, ok := loneSample(body[:to], from+n); ok {
+				err = d.knownSample(number, s)
+			} else {
+				err = d.knownSeriesV1(number, body[:to], from, from+n)
+			}
+			if err != nil {
 				return err
 			}
 			i = to
@@ -70,13 +79,6 @@ const (
 // seriesV1 decodes the TimeSeries message b[i:]. Fields may come in any order:
 // the first pass collects the labels and counts the rest, the second decodes it.
 func (d *Decoder) seriesV1(b []byte, i int) error {
-	if k := d.dst.Known(); k != nil {
-		if number, n := k.Match(b[i:]); number != 0 {
-			if s, ok := loneSample(b, i+n); ok {
-				return d.knownSample(number, s)
-			}
-		}
-	}
 	d.dst.BeginLabels()
 	i, labels := d.usualLabels(b, i)
 	if s, ok := loneSample(b, i); ok {
@@ -127,6 +129,36 @@ func (d *Decoder) seriesV1(b []byte, i int) error {
 	}
 	d.beginRow(labels, c)
 	return d.contentsV1(b, first)
+}
+
+// knownSeriesV1 is seriesV1 for a series b[from:] that has the labels of a known one before
+// rest. It leaves all to seriesV1 unless only samples, histograms and exemplars follow.
+func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
+	var c contents
+	for i := rest; i < len(b); {
+		switch b[i] {
+		case tagSampleV1:
+			c.samples++
+		case tagExemplarV1:
+			c.exemplars++
+		case tagHistogramV1:
+			c.histograms++
+		default:
+			return d.seriesV1(b, from)
+		}
+		if _, i = span(b, i+1); i < 0 {
+			return d.seriesV1(b, from)
+		}
+	}
+	if c.none() {
+		return nil
+	}
+	if err := d.charge(c.bytes()); err != nil {
+		return err
+	}
+	d.discard = false
+	d.dst.AddKnownRow(number)
+	return d.contentsV1(b, rest)
 }
 
 // usualLabels takes the labels at b[i:] as every encoder writes them: together,

@@ -1,0 +1,116 @@
+package remotewrite
+
+import (
+	"slices"
+
+	"github.com/varve-db/varve/series"
+)
+
+// aheadMax is how many series are looked up together.
+const aheadMax = 32
+
+// lookahead finds the series of a 1.0 request that do not come in the expected order. After
+// a wrong guess it looks up the next series by their labels, twice as many as after the last
+// wrong guess. So a sender that keeps no order pays for one guess in aheadMax series.
+type lookahead struct {
+	known  series.Known
+	finder series.Finder // nil: known is none
+	run    int           // series that the last wrong guess looked up; 0 after a right one
+	next   int           // the first of them that is not decoded yet
+	count  int
+
+	text    []byte // of sets
+	sets    [aheadMax]series.Labels
+	lengths [aheadMax]int // of the labels in the request
+	numbers [aheadMax]uint32
+}
+
+// begin starts a request whose series k knows; k may be nil.
+func (a *lookahead) begin(k series.Known) {
+	a.known = k
+	a.finder, _ = k.(series.Finder)
+	a.run, a.next, a.count = 0, 0, 0
+}
+
+// recognize returns the number of a known series whose labels begin body[from:to], and their
+// length; otherwise 0. It is called for each series field in turn, which begins at start.
+func (a *lookahead) recognize(body []byte, start, from, to int) (number uint32, length int) {
+	if a.next == a.count {
+		if a.known == nil {
+			return 0, 0
+		}
+		if number, length = a.known.Match(body[from:to]); number != 0 || a.finder == nil {
+			a.run = 0
+			return number, length
+		}
+		a.find(body, start)
+	}
+	number, length = a.numbers[a.next], a.lengths[a.next]
+	a.next++
+	if number != 0 {
+		a.finder.Pass(number)
+	}
+	return number, length
+}
+
+// find looks up the series field at body[i:], which is whole, and those that follow it.
+func (a *lookahead) find(body []byte, i int) {
+	a.run = min(max(2*a.run, 1), aheadMax)
+	text, n := a.text[:0], 0
+	for ; n < a.run && i < len(body); n++ {
+		t, at := readTag(body, i)
+		if at < 0 || t != of(1, wireBytes) {
+			break
+		}
+		from, to := span(body, at)
+		if to < 0 {
+			break
+		}
+		begin := len(text)
+		text, a.lengths[n] = appendUsualLabels(text, body[from:to])
+		a.sets[n] = text[begin:]
+		i = to
+	}
+	a.text, a.next, a.count = text, 0, n
+	a.finder.FindAll(a.sets[:n], a.numbers[:n])
+}
+
+// labelWindow is how many bytes may be read and written for a label of less than 128.
+const labelWindow = 6 + 2*0x7f + 3*16
+
+// appendUsualLabels appends the labels that begin a series, encoded as in a label set, and
+// returns their length in raw. It appends none if one of them is not as usualLabels wants it.
+// It checks no rule. Copies have a fixed size, because a branch on each length would be
+// mispredicted; so it declines labels at the end of raw's capacity too.
+func appendUsualLabels(dst, raw []byte) (_ []byte, length int) {
+	begin := len(dst)
+	for length < len(raw) && raw[length] == tagLabelV1 {
+		if cap(raw)-length < labelWindow {
+			return dst[:begin], 0
+		}
+		if cap(dst)-len(dst) < labelWindow {
+			dst = slices.Grow(dst, labelWindow)
+		}
+		from := (*[labelWindow]byte)(raw[length : length+labelWindow])
+		to := (*[labelWindow]byte)(dst[len(dst) : len(dst)+labelWindow])
+		name := int(from[3] & 0x7f)
+		value := int(from[5+name] & 0x7f)
+		length += 6 + name + value
+		if from[1]|from[3]|from[5+name] >= 0x80 || int(from[1]) != 4+name+value || length > len(raw) ||
+			from[2] != 1<<3|wireBytes || from[4+name] != 2<<3|wireBytes {
+			return dst[:begin], 0
+		}
+		*(*[16]byte)(to[:]) = [16]byte(from[3:])
+		if name >= 16 {
+			copy(to[:], from[3:4+name])
+		}
+		*(*[16]byte)(to[1+name:]) = [16]byte(from[5+name:])
+		*(*[16]byte)(to[17+name:]) = [16]byte(from[21+name:])
+		*(*[16]byte)(to[33+name:]) = [16]byte(from[37+name:])
+		if value >= 48 {
+			copy(to[1+name:], from[5+name:6+name+value])
+		}
+		dst = dst[:len(dst)+2+name+value]
+	}
+	return dst, length
+}
