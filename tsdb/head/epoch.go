@@ -121,11 +121,26 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 	l := locked{epoch: e}
 	minTime, maxTime := int64(math.MaxInt64), int64(math.MinInt64)
 	added := int64(0)
-	for r := range batch.Rows {
+	var order []int32 // of the rows; nil: as they are
+	if scattered(refs) {
+		o := rowOrders.Get().(*rowOrder)
+		defer rowOrders.Put(o)
+		order = o.byStripe(refs[:len(batch.Rows)])
+	}
+	warm := 0 // rows of the order
+	for k := range batch.Rows {
+		r := k
+		if order != nil {
+			r = int(order[k])
+		}
 		row := &batch.Rows[r]
 		ref := refs[r]
 		if ref == 0 {
 			continue
+		}
+		if order != nil && k >= warm {
+			n, _ := l.warm(refs, order[k:])
+			warm = k + n
 		}
 		s, position := l.lock(ref)
 		for i := row.Samples.Start; i < row.Samples.End; i++ {
