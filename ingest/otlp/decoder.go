@@ -58,6 +58,7 @@ type resource struct {
 type scope struct {
 	base      []baseLabel
 	metric    []baseLabel // base, with what the metric adds
+	frame     frame       // of metric
 	problem   error
 	textBytes int
 }
@@ -73,7 +74,7 @@ func (d *Decoder) MemoryBytes() int {
 	p := &d.point
 	return d.names.bytes + cap(d.text) + cap(d.json.out) + 8*(cap(p.counts)+cap(p.bounds)+cap(p.positive.counts)+cap(p.negative.counts)) +
 		int(unsafe.Sizeof(attribute{}))*(cap(p.attributes)+cap(d.resource.attributes)) + int(unsafe.Sizeof(exemplar{}))*cap(p.exemplars) +
-		int(unsafe.Sizeof(accepted{}))*cap(d.accepted)
+		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + cap(d.scope.frame.text) + cap(d.scope.frame.row)
 }
 
 // How many bytes of batch a byte of body may become: a bucket of 16 bytes becomes
@@ -251,8 +252,8 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 	d.text = d.text[:d.resource.textBytes]
 	s.base, s.problem = append(s.base[:0], d.resource.base...), nil
 	var message, schema []byte
-	f := fields{rest: m}
-	for f.next() {
+	f := fields{rest: skipFields(m, 2)}
+	for ; f.next(); f.rest = skipFields(f.rest, 2) {
 		switch f.FieldNum {
 		case 1:
 			message = f.message()
@@ -269,6 +270,7 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 		}
 	}
 	s.textBytes = len(d.text)
+	s.frame.set(s.base, d.options.LabelRules)
 	for f = (fields{rest: m}); f.next(); {
 		if f.FieldNum == 2 {
 			if err := d.readMetric(f.message()); err != nil {

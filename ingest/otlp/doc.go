@@ -19,6 +19,7 @@
 // Above: ingest. Below: series, Prometheus's otlptranslator for names and its
 // histogram types.
 // Concurrency: a Decoder belongs to one goroutine at a time; a Deltas is shared.
-// Read decoder.go first, then labels.go, point.go and histogram.go; json.go
-// rewrites JSON as protobuf, deltas.go adds up what came in pieces.
+// Read decoder.go first, then labels.go, point.go and histogram.go; usual.go is
+// a shorter path for most points of gauges and sums, json.go rewrites JSON as protobuf,
+// deltas.go adds up what came in pieces.
 package otlp

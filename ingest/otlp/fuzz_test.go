@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -9,7 +10,8 @@ import (
 )
 
 // FuzzDecode decodes any bytes as protobuf and as JSON: neither panics, takes
-// more memory than the length allows, or decodes the same differently later.
+// more memory than the length allows, or decodes the same differently later, or
+// differently on the path of usual points.
 func FuzzDecode(f *testing.F) {
 	for _, kind := range []string{
 		`"gauge":{"dataPoints":[{"timeUnixNano":"5000000","asInt":"3","flags":1}]}`,
@@ -23,6 +25,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(protobufOf(f, inJSON))
 	}
 	f.Add(request(`{"name":"a","gauge":{"dataPoints":[{"asDouble":"Infinity","attributes":[{"key":"a","value":{"kvlistValue":{"values":[{"key":"k"}]}}}]}]}}`))
+	f.Add(variedRequest(f, rand.New(rand.NewPCG(1, 2))))
 	f.Add([]byte("\x0a\x04\x12\x02\x12\x00"))
 	kept := NewDecoder(Options{PromoteAll: true, ScopeLabels: true, TypeAndUnitLabels: true, CustomBuckets: true})
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -31,7 +34,9 @@ func FuzzDecode(f *testing.F) {
 			func(d *Decoder, b *series.Batch) error { return d.DecodeJSON(b, body) },
 		} {
 			var fresh, again series.Batch
-			freshErr := decode(NewDecoder(kept.options), &fresh)
+			general := NewDecoder(kept.options)
+			general.scope.frame.off = true
+			freshErr := decode(general, &fresh)
 			err := decode(kept, &again)
 			if (err == nil) != (freshErr == nil) || err == nil && !same(&fresh, &again) {
 				t.Fatalf("a decoder that was used before: %v and %v, %d rows and %d", freshErr, err, len(fresh.Rows), len(again.Rows))

@@ -24,8 +24,11 @@ const (
 
 // readMetric decodes a Metric message.
 func (d *Decoder) readMetric(m []byte) error {
-	var called, help, unit, data []byte
+	var data []byte
 	var number uint32
+	called, m := cutField(m, 1)
+	help, m := cutField(m, 2)
+	unit, m := cutField(m, 3)
 	f := fields{rest: m}
 	for f.next() {
 		switch f.FieldNum {
@@ -54,6 +57,7 @@ func (d *Decoder) readMetric(m []byte) error {
 	d.scope.metric = d.scope.base
 	if d.options.TypeAndUnitLabels {
 		d.scope.metric = d.typeAndUnit(append([]baseLabel(nil), d.scope.base...))
+		d.scope.frame.set(d.scope.metric, d.options.LabelRules)
 	}
 	return d.points(data, kind)
 }
@@ -75,7 +79,7 @@ func kindOf(number uint32, data []byte) (k kind, temporality uint64, err error) 
 	default:
 		return kindNone, temporalityCumulative, nil
 	}
-	f := fields{rest: data}
+	f := fields{rest: skipFields(data, 1)}
 	for f.next() {
 		switch {
 		case f.FieldNum == 2:
@@ -189,14 +193,26 @@ func (d *Decoder) describe() error {
 
 // points decodes the data points of a metric, which are field 1 of its data.
 func (d *Decoder) points(data []byte, k kind) error {
+	usual := (k == kindGauge || k == kindCounter || k == kindSum) && !d.deltas
 	f := fields{rest: data}
-	for f.next() {
-		if f.FieldNum != 1 {
-			continue
+	for {
+		var m []byte
+		if m, f.rest = cutField(f.rest, 1); m == nil {
+			if !f.next() {
+				break
+			}
+			if f.FieldNum != 1 {
+				continue
+			}
+			if m = f.message(); f.err != nil {
+				break
+			}
 		}
-		m := f.message()
-		if f.err != nil {
-			break
+		if usual && d.usualNumber(m, k) {
+			if err := d.describe(); err != nil {
+				return err
+			}
+			continue
 		}
 		samples, refused := samplesIn(d.dst), refusedIn(d.dst.Refused)
 		if err := d.onePoint(m, k); err != nil {

@@ -18,7 +18,8 @@ type names struct {
 	labels      map[string]name
 	metrics     map[string]*metric
 	bytes       int
-	key         []byte // of a metric
+	key         []byte  // of a metric
+	last        *metric // that was asked for
 }
 
 // namesBytesMax bounds what names keeps; beyond it, it starts anew.
@@ -38,6 +39,10 @@ type metric struct {
 	kindText                 []byte // for the label __type__
 	described                uint64 // number of the request that has described it
 	err                      error  // why it has no name
+
+	key    string  // in names.metrics
+	next   *metric // that followed it last time
+	layout layout  // of its last usual point
 }
 
 func newNames(strategy otlptranslator.TranslationStrategyOption) names {
@@ -58,7 +63,11 @@ func newNames(strategy otlptranslator.TranslationStrategyOption) names {
 func (n *names) keep(bytes int) {
 	if n.bytes += bytes; n.bytes > namesBytesMax {
 		clear(n.labels)
+		for _, m := range n.metrics {
+			m.next = nil // which would keep forgotten ones alive
+		}
 		clear(n.metrics)
+		n.last = nil
 		n.bytes = bytes
 	}
 }
@@ -110,18 +119,32 @@ var kinds = [...]struct {
 // metric returns the metric for one of the given kind.
 func (n *names) metric(k kind, called, unit, help []byte) *metric {
 	n.key = append(append(append(append(n.key[:0], byte(k)), unit...), 0), called...)
-	m, ok := n.metrics[string(n.key)]
-	if !ok {
+	m := n.follow()
+	if m == nil {
 		m = n.build(k, string(called), string(unit))
 		n.keep(6*len(n.key) + int(unsafe.Sizeof(metric{})) + 512)
-		n.metrics[string(n.key)] = m
+		m.key = string(n.key)
+		n.metrics[m.key] = m
 	}
+	n.last = m
 	if m.meta.Help != string(help) {
 		m.meta.Help = strings.ToValidUTF8(string(help), "\uFFFD")
 		m.described = 0
 		n.keep(len(help))
 	}
 	return m
+}
+
+// follow returns the metric of n.key, nil if there is none. Senders repeat their order, so it
+// first tries the one that followed the last metric before.
+func (n *names) follow() *metric {
+	if n.last == nil {
+		return n.metrics[string(n.key)]
+	}
+	if m := n.last.next; m == nil || m.key != string(n.key) {
+		n.last.next = n.metrics[string(n.key)]
+	}
+	return n.last.next
 }
 
 func (n *names) build(k kind, called, unit string) *metric {

@@ -14,6 +14,34 @@ type fields struct {
 	err  error
 }
 
+// cutField returns the contents of the field at the start of m, and what follows it, if the
+// field has that number and less than 16 KiB of bytes. Otherwise it returns nil and m, and
+// leaves the field to a walk.
+func cutField(m []byte, number byte) (contents, rest []byte) {
+	if len(m) < 3 || m[0] != number<<3|wireBytes {
+		return nil, m
+	}
+	from, to := 2, 2+int(m[1])
+	if m[1] >= 0x80 {
+		from, to = 3, 3+int(m[1]&0x7f)+int(m[2])<<7
+	}
+	if m[from-1] >= 0x80 || to > len(m) {
+		return nil, m
+	}
+	return m[from:to], m[to:]
+}
+
+// skipFields returns m without the leading fields that cutField takes.
+func skipFields(m []byte, number byte) []byte {
+	for {
+		contents, rest := cutField(m, number)
+		if contents == nil {
+			return m
+		}
+		m = rest
+	}
+}
+
 // next steps to the next field.
 func (f *fields) next() bool {
 	if len(f.rest) == 0 || f.err != nil {
