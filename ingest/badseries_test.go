@@ -24,7 +24,7 @@ func TestBadSeriesAreRefusedAndGoodOnesKept(t *testing.T) {
 		"label_too_long":   {name, {Name: "a", Value: strings.Repeat("x", 1<<20)}},
 		"too_many_labels":  million,
 	}
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		for reason, labels := range cases {
 			before := d.count()
 			r := prompb.WriteRequest{Timeseries: []prompb.TimeSeries{

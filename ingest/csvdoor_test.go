@@ -7,7 +7,7 @@ import (
 
 func TestCSVImport(t *testing.T) {
 	const uri = "/api/v1/import/csv?format=1:time:unix_s,2:label:room,3:metric:temperature&extra_label=site=x"
-	bothWays(t, Options{Now: clockAt(7000)}, func(t *testing.T, d *door) {
+	bothWays(t, Options{Now: clockAt(7000)}, func(t *testing.T, d *fixture) {
 		want := "{__name__=\"temperature\", room=\"a\", site=\"x\"} 1700000000000 21\n{__name__=\"temperature\", room=\"b\", site=\"x\"} 1700000000000 22\n"
 		for how, body := range savedText(t, "time,room,temperature\n1700000000,a,21\n1700000000,\"b\",22\n") {
 			resp := d.ask(t, "POST", uri, body)

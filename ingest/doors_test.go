@@ -25,7 +25,7 @@ import (
 )
 
 // ask sends a request to a door; headers are name, value, name, value.
-func (d *door) ask(t *testing.T, method, uri string, body []byte, headers ...string) *fasthttp.Response {
+func (d *fixture) ask(t *testing.T, method, uri string, body []byte, headers ...string) *fasthttp.Response {
 	t.Helper()
 	req, resp := fasthttp.AcquireRequest(), &fasthttp.Response{}
 	defer fasthttp.ReleaseRequest(req)
@@ -43,7 +43,7 @@ func (d *door) ask(t *testing.T, method, uri string, body []byte, headers ...str
 }
 
 // stored lists what reached the storage, a sample a line.
-func (d *door) stored() string {
+func (d *fixture) stored() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var s strings.Builder
@@ -106,7 +106,7 @@ func framed(t *testing.T, body []byte) []byte {
 }
 
 func TestInfluxWrites(t *testing.T) {
-	bothWays(t, Options{Now: clockAt(1700000005000)}, func(t *testing.T, d *door) {
+	bothWays(t, Options{Now: clockAt(1700000005000)}, func(t *testing.T, d *fixture) {
 		for _, uri := range []string{"/write?db=telegraf", "/api/v2/write?org=o&bucket=telegraf&precision=ns", "/influx/write?db=telegraf&bucket=x", "/influx/api/v2/write?bucket=telegraf"} {
 			for encoding, body := range packed(t, []byte(telegraf)) {
 				for range 2 { // the second time with a decompressor that was used
@@ -131,7 +131,7 @@ func TestInfluxWrites(t *testing.T) {
 }
 
 func TestInfluxErrors(t *testing.T) {
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		body := "m f=1 1000000\nbroken\n\nm f=2 -5000000\nm g=x 1\n\"unclosed f=\"x\nm f=3 3000000\n"
 		resp := d.ask(t, "POST", "/api/v2/write", []byte(body))
 		var reply struct{ Error, Code, Message string }
@@ -189,7 +189,7 @@ func TestInfluxIsThere(t *testing.T) {
 
 func TestTextImport(t *testing.T) {
 	const exposition = "# TYPE c counter\nc_total{job=\"x\"} 1 2.5 # {trace_id=\"t\"} 1\nc_created{job=\"x\"} 1\n# EOF\n"
-	bothWays(t, Options{Now: clockAt(7000)}, func(t *testing.T, d *door) {
+	bothWays(t, Options{Now: clockAt(7000)}, func(t *testing.T, d *fixture) {
 		for encoding, body := range packed(t, []byte(exposition)) {
 			resp := d.ask(t, "POST", "/api/v1/import/prometheus?extra_label=job=y", body, "Content-Encoding", encoding, "Content-Type", "application/openmetrics-text; version=1.0.0; charset=utf-8")
 			if resp.StatusCode() != 204 || d.count() != 1 {
@@ -223,7 +223,7 @@ func TestTextImport(t *testing.T) {
 }
 
 func TestLinesImport(t *testing.T) {
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		body := `{"metric":{"__name__":"up","job":"node"},"values":[1,null,"-Infinity"],"timestamps":[1,2,3]}` + "\r\n\nnonsense\n" +
 			`{"metric":{"job":"node"},"values":[1],"timestamps":[1]}` + "\n" + `{"metric":{"__name__":"last"},"values":[4],"timestamps":[4]}`
 		resp := d.ask(t, "POST", "/api/v1/import?extra_label=dc=x", []byte(body))
@@ -298,7 +298,7 @@ func TestLongBodiesTakeLittleMemory(t *testing.T) {
 }
 
 func TestLinesThatAreTooLong(t *testing.T) {
-	bothWays(t, Options{LineBytesMax: 3 << 20}, func(t *testing.T, d *door) {
+	bothWays(t, Options{LineBytesMax: 3 << 20}, func(t *testing.T, d *fixture) {
 		long := strings.Repeat("x", 4<<20)
 		most := "m,t=" + strings.Repeat("y", 2<<20) + " f=1 1000000" // its label is too long, its line is not
 		body := "m f=1 1000000\nm,t=" + long + " f=1\nm f=2 2000000\n" + most + "\n" + strings.Repeat(long, 3) + "\nm f=3 3000000\n" + long
@@ -352,7 +352,7 @@ func TestBodiesThatBreakOff(t *testing.T) {
 // TestBodiesThatAreLate is about a network that stalls: senders drop what is answered
 // 4xx, and there is nothing wrong with what they send.
 func TestBodiesThatAreLate(t *testing.T) {
-	d := &door{keeper: &keeper{}, handler: New(&keeper{}, Options{})}
+	d := &fixture{keeper: &keeper{}, handler: New(&keeper{}, Options{})}
 	for uri, contentType := range map[string]string{
 		"/api/v1/write": "application/x-protobuf", "/api/v1/otlp/v1/metrics": "application/x-protobuf", "/write": "", "/api/v1/import/prometheus": "",
 	} {

@@ -22,7 +22,7 @@ import (
 )
 
 // bothWays runs a test against a server that streams bodies and one that does not.
-func bothWays(t *testing.T, o Options, f func(t *testing.T, d *door)) {
+func bothWays(t *testing.T, o Options, f func(t *testing.T, d *fixture)) {
 	for name, stream := range map[string]bool{"whole": false, "streamed": true} {
 		t.Run(name, func(t *testing.T) { f(t, open(t, stream, o)) })
 	}
@@ -33,7 +33,7 @@ func TestStoredRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		b := batchOf(1, "up", "down")
 		b.BeginLabels()
 		b.AddExemplar(1, 2, series.LabelRules{})
@@ -83,7 +83,7 @@ func TestStoredRequests(t *testing.T) {
 }
 
 func TestUnsupportedRequests(t *testing.T) {
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		for _, c := range [][2]string{
 			{"application/json", "snappy"}, {"text/plain", ""}, {typeV1, "gzip"}, {typeV1, "deflate"}, {typeV2, "gzip"},
 			{typeV1, "identity"}, {typeV2, "zstd"}, {typeV1 + ";proto=io.prometheus.write.v3.Request", "snappy"},
@@ -107,7 +107,7 @@ func TestUnsupportedRequests(t *testing.T) {
 }
 
 func TestRefusalsOfDecoderAndStorage(t *testing.T) {
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		b := batchOf(7, "good")
 		b.AddSample(-1, 0, 1) // the storage will refuse it
 		plain := remotewrite.AppendV2(nil, b)
@@ -209,7 +209,7 @@ func TestBadBodies(t *testing.T) {
 			body                  []byte
 		}{typeV2, "snappy", v2[:i]}
 	}
-	bothWays(t, Options{BodyBytesMax: limit / 2, DecodedBytesMax: limit}, func(t *testing.T, d *door) {
+	bothWays(t, Options{BodyBytesMax: limit / 2, DecodedBytesMax: limit}, func(t *testing.T, d *fixture) {
 		for name, c := range cases {
 			got := d.post(t, c.contentType, c.encoding, c.body)
 			want := 400
@@ -237,7 +237,7 @@ func TestBadBodies(t *testing.T) {
 
 func TestFlippedBitsNeverBreakTheServer(t *testing.T) {
 	b := batchOf(1<<62, "up", "down")
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		for contentType, body := range map[string][]byte{typeV1: bodyV1(b), typeV2: bodyV2(b)} {
 			for i := range body {
 				flipped := bytes.Clone(body)

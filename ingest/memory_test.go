@@ -64,8 +64,8 @@ func (m *keeper) count() int {
 	return len(m.requests)
 }
 
-// door is a Handler behind a real server without a network.
-type door struct {
+// fixture is a Handler behind a real server without a network.
+type fixture struct {
 	*keeper
 	handler *Handler
 	client  *fasthttp.Client
@@ -89,9 +89,9 @@ func (b *lockedBuffer) String() string {
 	return b.buf.String()
 }
 
-func open(t *testing.T, stream bool, o Options) *door {
+func open(t *testing.T, stream bool, o Options) *fixture {
 	t.Helper()
-	d := &door{keeper: &keeper{}, log: &lockedBuffer{}}
+	d := &fixture{keeper: &keeper{}, log: &lockedBuffer{}}
 	o.Logger = slog.New(slog.NewTextHandler(d.log, nil))
 	d.handler = New(d.keeper, o)
 	listener := fasthttputil.NewInmemoryListener()
@@ -114,7 +114,7 @@ func open(t *testing.T, stream bool, o Options) *door {
 }
 
 // dispatch finds the door as the server does; other paths are remote write's.
-func (d *door) dispatch(ctx *fasthttp.RequestCtx) {
+func (d *fixture) dispatch(ctx *fasthttp.RequestCtx) {
 	for _, r := range d.handler.Routes() {
 		if r.Path == string(ctx.Path()) && slices.Contains(r.Methods, string(ctx.Method())) {
 			r.Handle(ctx)
@@ -141,7 +141,7 @@ const (
 	typeV2 = "application/x-protobuf;proto=io.prometheus.write.v2.Request"
 )
 
-func (d *door) post(t *testing.T, contentType, encoding string, body []byte) answer {
+func (d *fixture) post(t *testing.T, contentType, encoding string, body []byte) answer {
 	t.Helper()
 	req, resp := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
 	defer fasthttp.ReleaseRequest(req)

@@ -53,7 +53,7 @@ func TestBodiesGrowWithinWhatMayBeInFlight(t *testing.T) {
 }
 
 func TestOTLP(t *testing.T) {
-	bothWays(t, Options{}, func(t *testing.T, d *door) {
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		const uri = "/api/v1/otlp/v1/metrics"
 		for encoding, body := range packed(t, []byte(otlpRequest)) {
 			resp := d.ask(t, "POST", uri, body, "Content-Type", "application/json; charset=utf-8", "Content-Encoding", encoding)

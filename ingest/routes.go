@@ -1,39 +1,30 @@
 package ingest
 
-import "github.com/valyala/fasthttp"
+import (
+	"github.com/valyala/fasthttp"
 
-// Route is a path at which samples come in, or at which senders ask first.
-type Route struct {
-	Methods []string
-	Path    string
-	Handle  fasthttp.RequestHandler
-	// Public marks routes that tell nothing and take nothing.
-	Public bool
-	// Reword turns an answer that the server gave in place of Handle, which is in ctx with
-	// these words, into one that the route's senders understand; it may be nil.
-	Reword func(ctx *fasthttp.RequestCtx, words string)
-}
+	"github.com/varve-db/varve/door"
+)
 
 // Routes lists all doors. Paths that end the same are the same door, mounted
 // where senders built for other servers look for it.
-func (h *Handler) Routes() []Route {
-	post := []string{fasthttp.MethodPost}
-	get := []string{fasthttp.MethodGet}
-	var all []Route
-	at := func(r Route, paths ...string) {
-		for _, r.Path = range paths {
-			all = append(all, r)
+func (h *Handler) Routes() (all []door.Route) {
+	write := func(methods string, handle fasthttp.RequestHandler, reword func(*fasthttp.RequestCtx, string), paths ...string) {
+		for _, path := range paths {
+			all = append(all, door.Route{Needs: door.Write, Runs: door.AtLeader, Foreign: true, Reword: reword}.On(methods, path, handle))
 		}
 	}
-	at(Route{Methods: post, Handle: h.Handle, Reword: rewordRemoteWrite}, "/api/v1/write", "/api/v1/push", "/api/prom/push")
-	at(Route{Methods: post, Handle: h.OTLP, Reword: rewordOTLP}, "/api/v1/otlp/v1/metrics")
-	at(Route{Methods: post, Handle: h.Influx, Reword: rewordInflux1}, "/write", "/influx/write")
-	at(Route{Methods: post, Handle: h.Influx2, Reword: rewordInflux2}, "/api/v2/write", "/influx/api/v2/write")
-	at(Route{Methods: append(get, post...), Handle: h.InfluxQuery}, "/query", "/influx/query")
-	at(Route{Methods: get, Handle: h.InfluxPing, Public: true}, "/ping", "/influx/ping")
-	at(Route{Methods: get, Handle: h.InfluxHealth, Public: true}, "/health", "/influx/health")
-	at(Route{Methods: post, Handle: h.ImportText}, "/api/v1/import/prometheus")
-	at(Route{Methods: post, Handle: h.ImportLines}, "/api/v1/import")
-	at(Route{Methods: post, Handle: h.ImportCSV}, "/api/v1/import/csv")
+	write("POST", h.Handle, rewordRemoteWrite, "/api/v1/write", "/api/v1/push", "/api/prom/push")
+	write("POST", h.OTLP, rewordOTLP, "/api/v1/otlp/v1/metrics")
+	write("POST", h.Influx, rewordInflux1, "/write", "/influx/write")
+	write("POST", h.Influx2, rewordInflux2, "/api/v2/write", "/influx/api/v2/write")
+	write("GET POST", h.InfluxQuery, nil, "/query", "/influx/query")
+	write("POST", h.ImportText, nil, "/api/v1/import/prometheus")
+	write("POST", h.ImportLines, nil, "/api/v1/import")
+	write("POST", h.ImportCSV, nil, "/api/v1/import/csv")
+	probe := door.Route{Needs: door.Public, Runs: door.AfterBarrier, Foreign: true}
+	for _, prefix := range []string{"", "/influx"} {
+		all = append(all, probe.On("GET", prefix+"/ping", h.InfluxPing), probe.On("GET", prefix+"/health", h.InfluxHealth))
+	}
 	return all
 }

@@ -28,7 +28,7 @@ func savedText(t *testing.T, text string) map[string][]byte {
 }
 
 func TestDoorsTakeTextHoweverItWasSaved(t *testing.T) {
-	bothWays(t, Options{Now: clockAt(1700000005000)}, func(t *testing.T, d *door) {
+	bothWays(t, Options{Now: clockAt(1700000005000)}, func(t *testing.T, d *fixture) {
 		for _, c := range []struct{ uri, contentType, text, want string }{
 			{"/write", "", "# a comment\nm,room=a f=21 1700000000000000000\nm,room=b f=22 1700000000000000000\n",
 				"{__name__=\"m_f\", room=\"a\"} 1700000000000 21\n{__name__=\"m_f\", room=\"b\"} 1700000000000 22\n"},

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
@@ -80,11 +81,8 @@ const (
 
 // admit returns nil if a request may pass to its route, or how it is refused. A
 // route without a scope is for administrators.
-func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
-	scope := r.scope
-	if scope == 0 {
-		scope = auth.Admin
-	}
+func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
+	scope := scopeOf(r.Needs)
 	if scope == auth.Public {
 		return nil
 	}
@@ -99,7 +97,7 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
 	if !who.May(scope) {
 		return a.lacks(who, scope)
 	}
-	if r.consumes && !who.May(auth.Read) {
+	if r.Consumes && !who.May(auth.Read) {
 		return a.lacks(who, auth.Read)
 	}
 	c := &caller{identity: who}
@@ -121,7 +119,7 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
 	switch {
 	case who.Tenants != nil && !slices.Contains(who.Tenants, c.name):
 		return a.deny(deniedTenant, who.Name+" may not name the tenant "+c.name+" (header "+tenantHeader+")")
-	case r.shared && c.name != tenant.Default:
+	case r.Shared && c.name != tenant.Default:
 		return a.deny(deniedTenant, "this is of the whole node, and only for the tenant "+tenant.Default)
 	}
 	if known := a.tenants.Load(); known != nil {
@@ -134,6 +132,18 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *route) *refusal {
 		c.tenant.Usage.Queries.Add(1)
 	}
 	return nil
+}
+
+func scopeOf(needs door.Rights) auth.Scope {
+	switch needs {
+	case door.Public:
+		return auth.Public
+	case door.Read:
+		return auth.Read
+	case door.Write:
+		return auth.Write
+	}
+	return auth.Admin
 }
 
 // identify tells who calls. A client certificate counts only where no credentials are sent.
@@ -187,13 +197,13 @@ func (a *access) deny(reason, message string) *refusal {
 }
 
 // audit notes a call to a route for administrators, whatever came of it.
-func (a *access) audit(ctx *fasthttp.RequestCtx, r *route) {
+func (a *access) audit(ctx *fasthttp.RequestCtx, r *door.Route) {
 	user, name := "", ""
 	if c := callerOf(ctx); c != nil {
 		user, name = c.identity.Name, c.name
 	}
 	a.log.Info("admin call", "user", user, "tenant", name, "remote", ctx.RemoteAddr().String(),
-		"method", string(ctx.Method()), "route", r.path, "path", string(ctx.Path()), "status", ctx.Response.StatusCode())
+		"method", string(ctx.Method()), "route", r.Path, "path", string(ctx.Path()), "status", ctx.Response.StatusCode())
 }
 
 // secure sets the headers that keep browsers from misusing an answer, unless its

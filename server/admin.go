@@ -9,17 +9,17 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tsdb"
 )
 
 // admin serves what may change or copy the whole database.
 type admin struct {
 	enabled  bool
-	folder   string       // where snapshots go
-	member   replicated   // nil: the node is alone
-	save     func() error // brings the memory keyspaces into the store; it may be nil
+	folder   string         // where snapshots go
+	member   replicated     // nil: the node is alone
+	first    []func() error // run before a snapshot, to bring into the store what parts hold in memory
 	snapshot func(dir string) error
 	flush    func(ctx context.Context) error
 	seal     func(ctx context.Context) ([]tsdb.SealReport, error)
@@ -34,18 +34,21 @@ type admin struct {
 	log      *slog.Logger
 }
 
-func (a *admin) routes() []route {
-	return []route{
-		{methods: putPost, path: "/api/v1/admin/tsdb/snapshot", handle: a.guard(a.takeSnapshot), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: putPost, path: "/api/v1/admin/tsdb/flush", handle: a.guard(a.flushNow), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: putPost, path: "/api/v1/admin/tsdb/seal", handle: a.guard(a.sealNow), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: putPost, path: "/api/v1/admin/tsdb/downsample", handle: a.guard(a.downsampleNow), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: get, path: "/api/v1/status/tsdb/blocks", handle: a.listBlocks, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
+func (a *admin) routes() []door.Route {
+	blocks := nodeStatus.On("GET", "/api/v1/status/tsdb/blocks", a.listBlocks)
+	blocks.Foreign = true
+	return []door.Route{
+		foreignAdmin.On("POST PUT", "/api/v1/admin/tsdb/snapshot", adminAPI(a.enabled, a.takeSnapshot)),
+		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/flush", adminAPI(a.enabled, a.flushNow)),
+		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/seal", adminAPI(a.enabled, a.sealNow)),
+		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/downsample", adminAPI(a.enabled, a.downsampleNow)),
+		blocks,
 	}
 }
 
-func (a *admin) guard(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	if a.enabled {
+// adminAPI returns handle if web.enable-admin-api is set, and else a refusal.
+func adminAPI(enabled bool, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
+	if enabled {
 		return handle
 	}
 	return func(ctx *fasthttp.RequestCtx) { failAPI(ctx, kindUnavailable, "admin APIs disabled") }

@@ -32,47 +32,27 @@ type agreement struct {
 	common *clustered
 	node   *Node
 	values kv.Store
+	follow func(config.Config) error // passes settings to the parts
 
-	mu        sync.Mutex
-	followers []func(config.Config) error
-	own       config.Config
-	compared  map[string]string // of own
-	users     auth.Revision     // that was published
-	obeyed    config.Shared     // nil: the followers have yet to get own and the stored values
-	failure   error             // why they cannot be obeyed
-	withdraw  func()            // ends this node's abstention; nil: there is none
+	mu       sync.Mutex
+	own      config.Config
+	compared map[string]string // of own
+	users    auth.Revision     // that was published
+	obeyed   config.Shared     // nil: the parts have yet to get own and the stored values
+	failure  error             // why they cannot be obeyed
+	withdraw func()            // ends this node's abstention; nil: there is none
 
 	told []string // differences that the log has; of run's goroutine
 }
 
-func newAgreement(n *Node, c config.Config, o opened) *agreement {
-	if o.common == nil {
-		return nil
-	}
-	return &agreement{common: o.common, node: n, values: o.values, own: c}
-}
-
-// follow has f called with the settings in force, before the node serves and when they change.
-func (a *agreement) follow(f func(config.Config) error) {
-	if a != nil {
-		a.followers = append(a.followers, f)
-	}
-}
-
-// attach comes after all calls of follow.
-func (a *agreement) attach(p *parts) {
-	if a == nil {
-		return
-	}
+// part has follow called with the settings in force, before the node serves and when they change.
+func (a *agreement) part(follow func(config.Config) error) part {
+	a.follow = follow
 	_ = a.reload(a.own) // the node publishes the failure and serves all else
-	p.senders = append(p.senders, job{"settings", a.run})
-	others, recovered := p.apply, p.recovered
-	p.apply = func(c config.Config) error { return errors.Join(others(c), a.reload(c)) }
-	p.recovered = func(ctx context.Context) error {
-		err := recovered(ctx)
+	return part{name: "settings", earlyJobs: []job{{"settings", a.run}}, reload: a.reload, recovered: func(context.Context) error {
 		_ = a.obey() // the log may have brought other values
-		return err
-	}
+		return nil
+	}}
 }
 
 func (a *agreement) reload(c config.Config) error {
@@ -128,10 +108,7 @@ func (a *agreement) obey() error {
 		a.judgeLocked(err, "")
 		return a.failure
 	}
-	for _, f := range a.followers {
-		err = errors.Join(err, f(c))
-	}
-	a.judgeLocked(err, a.shortage(c))
+	a.judgeLocked(a.follow(c), a.shortage(c))
 	return a.failure
 }
 

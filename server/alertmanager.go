@@ -20,12 +20,10 @@ import (
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 
 	"github.com/varve-db/varve/alertmanager"
-	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/internal/memory"
-	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -40,14 +38,15 @@ const (
 )
 
 // newEmbedded returns nil if no embedded Alertmanager is configured.
-func (a *alerting) newEmbedded(c config.Alertmanager, store kv.Store, shared *memory.Budget) *alertmanager.Service {
+func (a *alerting) newEmbedded(b *base, group lead.Group) *alertmanager.Service {
+	c := b.config.Alertmanager
 	if c.Loaded == nil {
 		return nil
 	}
-	return alertmanager.New(a.common.rows(store), c.Loaded, alertmanager.Options{
+	return alertmanager.New(b.rows, c.Loaded, alertmanager.Options{
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
-		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax, Memory: shared.Use("alertmanager"),
-		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: a.common.group(join.GroupSamples), Confirm: a.common.confirm,
+		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax, Memory: b.memory.Use("alertmanager"),
+		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: group, Confirm: b.confirm,
 		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
 	})
 }
@@ -74,33 +73,36 @@ func modelLabels(from labels.Labels) model.LabelSet {
 }
 
 // embeddedRoutes are Alertmanager's API v2. The node that evaluates rules serves them.
-func (a *alerting) embeddedRoutes() []route {
+func (a *alerting) embeddedRoutes() []door.Route {
 	const v2 = alertmanagerPath + "/api/v2/"
-	serve := a.common.lead(join.GroupSamples, a.serveEmbedded)
-	// The token of a mere sender must not be able to mute alerts.
-	silence := func(ctx *fasthttp.RequestCtx) {
-		if who := callerOf(ctx).identity; !who.May(auth.Read) {
-			forbidden(ctx, "changing silences needs the scopes read and write, and "+who.Name+" does not have read")
-			return
-		}
-		serve(ctx)
-	}
-	routes := []route{
-		{methods: get, path: alertmanagerPath, handle: redirectTo("alerts"), scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: get, path: alertmanagerPath + "/", handle: redirectTo("../alerts"), scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: post, path: v2 + "alerts", handle: serve, scope: auth.Write, bodyBytesMax: alertsBodyBytesMax},
-		{methods: post, path: v2 + "silences", handle: silence, scope: auth.Write, bodyBytesMax: bodyless},
-		{methods: []string{fasthttp.MethodDelete}, path: v2 + "silence/{id}", handle: silence, scope: auth.Write, bodyBytesMax: bodyless},
+	read := door.Route{Needs: door.Read, Runs: door.AtLeader, BodyBytesMax: door.Bodyless, Foreign: true}
+	send := door.Route{Needs: door.Write, Runs: door.AtLeader, BodyBytesMax: alertsBodyBytesMax, Foreign: true}
+	silence := door.Route{Needs: door.Write, Runs: door.AtLeader, Admit: maySilence, BodyBytesMax: door.Bodyless, Foreign: true}
+	routes := []door.Route{
+		read.On("GET", alertmanagerPath, redirectTo("alerts")).At(door.Here),
+		read.On("GET", alertmanagerPath+"/", redirectTo("../alerts")).At(door.Here),
+		send.On("POST", v2+"alerts", a.serveEmbedded),
+		silence.On("POST", v2+"silences", a.serveEmbedded),
+		silence.On("DELETE", v2+"silence/{id}", a.serveEmbedded),
 	}
 	for _, path := range []string{"status", "receivers", "alerts", "alerts/groups", "silences", "silence/{id}"} {
-		routes = append(routes, route{methods: get, path: v2 + path, handle: serve, scope: auth.Read, bodyBytesMax: bodyless})
+		routes = append(routes, read.On("GET", v2+path, a.serveEmbedded))
 	}
 	return routes
 }
 
+// maySilence refuses the token of a mere sender, which must not be able to mute alerts.
+func maySilence(ctx *fasthttp.RequestCtx) bool {
+	who := callerOf(ctx).identity
+	if !who.May(auth.Read) {
+		forbidden(ctx, "changing silences needs the scopes read and write, and "+who.Name+" does not have read")
+	}
+	return who.May(auth.Read)
+}
+
 // alertmanagerProbes are the routes that an Alertmanager has beside its API. Each node answers for
 // itself, from its first moment on.
-func (n *Node) alertmanagerProbes() []route {
+func (n *Node) alertmanagerProbes() []door.Route {
 	embedded := func(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 		return func(ctx *fasthttp.RequestCtx) {
 			if n.Config().Alertmanager.Loaded == nil {
@@ -112,11 +114,11 @@ func (n *Node) alertmanagerProbes() []route {
 	}
 	metrics := fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(prometheus.GathererFunc(n.alertmanagerMetrics),
 		promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: alertmanagerConcurrency}))
-	return []route{
-		{methods: get, path: alertmanagerPath + "/-/healthy", handle: embedded(n.health.healthy), scope: auth.Public},
-		{methods: get, path: alertmanagerPath + "/-/ready", handle: embedded(n.health.readiness), scope: auth.Public},
-		{methods: get, path: alertmanagerPath + "/metrics", handle: embedded(metrics), scope: auth.Read, shared: true},
-		{methods: putPost, path: alertmanagerPath + "/-/reload", handle: n.lifecycle(embedded(n.reload)), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
+	return []door.Route{
+		foreignProbe.On("GET", alertmanagerPath+"/-/healthy", embedded(n.health.healthy)),
+		foreignProbe.On("GET", alertmanagerPath+"/-/ready", embedded(n.health.readiness)),
+		foreignMetrics.On("GET", alertmanagerPath+"/metrics", embedded(metrics)),
+		foreignAdmin.On("POST PUT", alertmanagerPath+"/-/reload", n.lifecycle(embedded(n.reload))),
 	}
 }
 

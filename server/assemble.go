@@ -9,8 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"time"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/internal/memory"
@@ -20,146 +24,220 @@ import (
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
-// opened is a store with what stands on it directly.
-type opened struct {
-	common     *clustered // nil: the node is alone
-	store      *pebblekv.Store
-	known      *tenant.Registry
-	db         *tsdb.DB
+// base is what all parts stand on: the open store, and how a single node or a member reaches it.
+type base struct {
+	node    *Node
+	config  config.Config
+	common  *clustered // nil: the node is alone
+	store   *pebblekv.Store
+	known   *tenant.Registry
+	db      *tsdb.DB
+	origin  txn.Origin
+	queries courtesy
+	damage  *mending
+	memory  *memory.Budget // that all requests share
+
 	values     kv.Store      // of the generic keyspaces
 	replicated kv.Replicated // of values; nil on a single node
-	origin     txn.Origin
-	queries    *courtesy
-	damage     *mending
+	rows       kv.Store      // of rules and notifications; only the leader of the samples may write
+	delete     deletion
+	confirm    func(context.Context) error // fails unless this node still leads the samples
+	writeWait  time.Duration               // for a majority; 0 on a single node
+
+	storePart, logPart part
 }
 
-// openStorage opens the store, as a member of the cluster if there is one. What was opened is
-// closed again when a later step fails.
-func openStorage(ctx context.Context, n *Node, c config.Config) (o opened, err error) {
-	o.damage = newMending(n, c)
-	if o.common, err = enterCluster(ctx, n, c, o.damage.queue); err != nil {
-		return o, err
+// assembleStorage opens the store and lists the parts of a node, bottom-up. It also decides which
+// log owns the requests of each part.
+func assembleStorage(ctx context.Context, n *Node) (parts, error) {
+	b := &base{node: n, config: n.Config(), damage: newMending(n, n.Config())}
+	open := b.openAlone
+	if b.config.Cluster.On() {
+		open = b.openMember
 	}
-	defer closeFailed(&err, o.common)
-	defer o.common.mend(ctx, &err)
-	if o.store, err = o.damage.openStore(ctx, c); err != nil {
-		return o, err
-	}
-	defer closeFailed(&err, o.store)
-	c = holdRetention(ctx, n, c, o.store)
-	if o.common == nil {
-		err = leaveCluster(ctx, n, c, o.store)
-	} else {
-		err = o.common.take(ctx, c, o.store)
-	}
-	if err != nil {
-		return o, err
-	}
-	if o.origin, err = loadOrigin(n, c, o.store); err != nil {
-		return o, err
-	}
-	c = o.common.obeyed(c)
-	o.queries = &courtesy{}
-	if o.known, err = openTenants(ctx, n, c, o.store, o.common); err != nil {
-		return o, err
-	}
-	o.db, err = openDB(ctx, n, c, o.store, tsdb.Options{Yield: o.queries.yield, Quota: o.known, Shared: o.common.log()})
-	if err != nil {
-		return o, err
-	}
-	o.values, o.replicated, err = o.common.open(o.db, o.known, o.store)
-	if err == nil {
-		err = errors.Join(o.db.SetDownsampling(c.Downsample.List()), o.damage.watchAlone(&o))
-	}
-	if err != nil {
-		err = errors.Join(err, o.common.stop(), o.db.Close())
-	}
-	return o, err
-}
-
-// close closes what was opened, after all that uses it.
-func (o *opened) close() error {
-	return errors.Join(o.db.Close(), o.store.Close(), o.common.Close())
-}
-
-// assembleStorage opens the store and builds, bottom-up, everything that stands
-// on it.
-func assembleStorage(ctx context.Context, n *Node) (*parts, error) {
-	o, err := openStorage(ctx, n, n.Config())
-	if err != nil {
+	if err := open(ctx); err != nil {
 		return nil, err
 	}
-	c := n.Config() // with the retention that the store holds
-	common, store, known, db, queries := o.common, o.store, o.known, o.db, o.queries
-	stored := appender{db, known}
-	n.registry.MustRegister(tenant.NewCollector(known, db.SeriesByTenant))
-	kept := newKeeping(ctx, n, o)
-	relabeler := newRelabeler(n, c, stored)
-	scraper := newScraper(n, c, relabeler, db, common.group(join.GroupSamples))
-	shared := newMemory(n, c)
-	alerts := newAlerting(n, c, o, scraper, shared)
-	alerts.omitted.failures = scraper.Failures
-	ruler := newRuling(n, c, o, shared, alerts)
-	reads := newQueryAPI(n, c, shared, api.Deps{Source: source(db, common.deleter(db)), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report})
-	writes := ingest.New(door{relabeler, known, n.options.Now}, ingestOptions(n, c, shared, db))
-	values := newValues(n, c, o, shared)
-	flushes := job{"flushes", db.Run}
-	operate := common.admin(newAdmin(n, c, db, store))
-	p := &parts{
-		writes:    writeRoutes(writes),
-		senders:   append(common.jobs(flushes), job{"scrape", scraper.Run}, job{"pace", pace{n.resources.Cores}.run}),
-		recovered: common.recovered(db),
-		routes:    dataRoutes(operate, reads, queries),
-		jobs:      []job{{"seals", db.RunSeals}, {"months", tsdb.NewMonths(db, kept.wantsMonths).Run}, {"downsampling", downsample.New(db, downsample.Options{Log: n.log}).Run}, {"retention", kept.forget.Run}},
-		leave:     common.leave,
-		cancel:    reads.Close,
-		apply: func(c config.Config) error {
-			known.SetLimits(c.Tenants.Limits)
+	b.config = n.Config() // with the retention that the store holds
+	b.memory = newMemory(n, b.config)
+
+	group := b.common.group(join.GroupSamples)
+	samples, believed := samplesParts(ctx, b, group)
+	v := newValues(b, b.common.group(join.GroupValues), believed)
+	keys, err := v.parts(ctx)
+	all := slices.Concat(
+		parts{v.uploads, b.storePart, {name: "transactions", close: v.close}, b.logPart},
+		samples.ownedBy(join.GroupSamples),
+		keys.ownedBy(join.GroupValues))
+	if err != nil {
+		return nil, errors.Join(err, all.close())
+	}
+	operate := newAdmin(b, all.savers())
+	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, operate)}.ownedBy(join.GroupSamples)...)
+	if b.config.SelfScrape.Interval > 0 {
+		all = append(all, selfScrapePart(b))
+	}
+	for _, p := range all {
+		b.mount(p.log, p.earlyRoutes)
+		b.mount(p.log, p.routes)
+	}
+	return all, nil
+}
+
+// mount has routes run where they say, and charges their bodies to the node's memory.
+func (b *base) mount(log uint16, routes []door.Route) {
+	if b.common != nil {
+		for i, r := range routes {
+			routes[i].Handle = b.common.place(log, r)
+		}
+	}
+	chargeBodies(b.memory, routes)
+}
+
+// openAlone opens the store of a single node. It closes what it has opened if a later step fails.
+func (b *base) openAlone(ctx context.Context) (err error) {
+	if err := alone(b.config.Storage.Path); err != nil {
+		return err
+	}
+	if err := b.openStore(ctx); err != nil {
+		return err
+	}
+	defer closeFailed(&err, b.store)
+	if err := leaveCluster(ctx, b.node, b.config, b.store); err != nil {
+		return err
+	}
+	if err := b.openDatabase(ctx, nil, nil); err != nil {
+		return err
+	}
+	defer closeFailed(&err, b.db)
+	b.values = b.store
+	b.rows = b.store
+	b.delete = b.db.Delete
+	b.confirm = lead.Alone.Barrier
+	b.storePart = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close()) }}
+	report := func(ctx context.Context) error { return b.damage.queue.RunAlone(ctx, b.store, b.db) }
+	b.logPart = part{name: "log", recovered: b.db.Recovered, jobs: []job{{"flushes", b.db.Run}, {"damage", report}}}
+	return errors.Join(b.db.SetDownsampling(b.config.Downsample.List()), b.damage.queue.Watch(b.db, false))
+}
+
+func (b *base) openStore(ctx context.Context) (err error) {
+	if b.store, err = b.damage.openStore(ctx, b.config); err == nil {
+		b.config = holdRetention(ctx, b.node, b.config, b.store)
+	}
+	return err
+}
+
+// openDatabase opens the tenants and the samples. A single node passes nil for log and share.
+func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share sharing) (err error) {
+	if b.origin, err = loadOrigin(b.node, b.config, b.store); err != nil {
+		return err
+	}
+	c := b.common.obeyed(b.config)
+	if b.known, err = openTenants(ctx, b.node, c, b.store, share); err != nil {
+		return err
+	}
+	b.db, err = openDB(ctx, b.node, c, b.store, tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log})
+	return err
+}
+
+// samplesParts builds all that writes, reads and removes the samples of a store, whose log is group.
+// It also returns the time that retention believed last.
+func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, believed func() time.Time) {
+	n := b.node
+	c := b.config
+	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
+	kept := newKeeping(ctx, b)
+	relabeler := newRelabeler(n, c, appender{b.db, b.known})
+	scraper := newScraper(n, c, relabeler, b.db, group)
+	alerts := newAlerting(b, group, scraper)
+	ruler := newRuling(b, group, alerts)
+	reads := newQueryAPI(n, c, b.memory, api.Deps{
+		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
+	})
+	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(n, c, b.memory, b.db))
+	samples := part{
+		name:        "samples",
+		earlyRoutes: writes.Routes(),
+		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", pace{n.resources.Cores}.run}},
+		routes:      kept.routes(),
+		jobs: []job{
+			{"seals", b.db.RunSeals},
+			{"months", tsdb.NewMonths(b.db, kept.wantsMonths).Run},
+			{"downsampling", downsample.New(b.db, downsample.Options{Log: n.log}).Run},
+			{"retention", kept.forget.Run},
+		},
+		reload: func(c config.Config) error {
+			b.known.SetLimits(c.Tenants.Limits)
 			if err := kept.follow(c); err != nil {
 				return err
 			}
 			return applyScraping(c, relabeler, scraper)
 		},
-		last: func(context.Context) error { return nil },
-		close: func() error {
-			reads.Close()
-			stopped := common.stop()
-			values.close()
-			return errors.Join(stopped, o.close())
-		},
 	}
-	p.routes = append(p.routes, n.removal(), memoryRoute(shared, n.registry), diskRoute(c.Storage.Path, store))
-	p.routes = append(p.routes, kept.retentionRoutes()...)
-	if common == nil {
-		p.jobs = append(p.jobs, flushes)
-	}
-	p.writes, p.routes = common.share(p.writes), append(common.share(p.routes), kept.routes()...)
-	o.damage.attach(p, o)
-	alerts.attach(p)
-	if err := values.attach(ctx, p, kept.forget.Believed); err != nil {
-		return nil, errors.Join(err, p.close())
-	}
-	operate.save = values.redis.service.Save
-	attachBackups(p, n, o, operate)
-	ruler.attach(p)
-	chargeBodies(shared, p.routes)
-	if c.SelfScrape.Interval > 0 {
-		scrape := newSelfScrape(n, c, common.sending(stored))
-		scrape.instance = common.instance(scrape.instance)
-		p.senders = append(p.senders, job{"self-scrape", scrape.run})
-		if common != nil {
-			return p, nil // the logs have ended by then
+	queries := part{name: "queries", routes: reads.Routes(), cancel: reads.Close, close: infallible(reads.Close)}
+	for i, r := range queries.routes {
+		if r.Needs == door.Admin {
+			queries.routes[i].Handle = adminAPI(c.Web.EnableAdminAPI, r.Handle)
+		} else {
+			queries.routes[i].Handle = b.queries.query(r.Handle)
 		}
-		p.last = func(ctx context.Context) error { return scrape.end(ctx, n.options.Now()) }
 	}
-	return p, nil
+	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
+	return parts{ruler.part(), alerts.part(b.common != nil), samples, queries}, kept.forget.Believed
+}
+
+// newAdmin takes the functions that run before each snapshot.
+func newAdmin(b *base, first []func() error) *admin {
+	a := &admin{
+		enabled: b.config.Web.EnableAdminAPI, folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder),
+		first: first, snapshot: b.store.Checkpoint, flush: b.db.Flush, seal: b.db.Seal, thin: b.db.Downsample,
+		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), pending: b.damage.queue.Err,
+		verify: func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
+		now:    b.node.options.Now, random: b.node.options.Random, log: b.node.log,
+	}
+	if b.common != nil {
+		b.common.admin(a, b.db)
+	}
+	return a
+}
+
+func operationsPart(b *base, operate *admin) part {
+	return part{name: "operations", routes: append(operate.routes(),
+		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", b.node.removeNode).Accepting("keep_voters").At(door.AtLeader),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/compare", b.common.compareNow),
+		memoryRoute(b.memory, b.node.registry),
+		diskRoute(b.config.Storage.Path, b.store))}
+}
+
+// lastWritesMax bounds what a stopping node still writes about itself.
+const lastWritesMax = 5 * time.Second
+
+func selfScrapePart(b *base) part {
+	n := b.node
+	s := &selfScrape{
+		gather: n.registry, appender: appender{b.db, b.known}, instance: instance(b.config.HTTP.Listen, n.Address()),
+		every: b.config.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics,
+	}
+	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.run}}}
+	if b.common != nil {
+		s.appender = sending{s.appender, b.common}
+		s.instance = b.common.Name() // The address may be the same on all nodes.
+		return p                     // A member writes no stale markers, since its logs end with the jobs.
+	}
+	p.close = infallible(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), lastWritesMax)
+		defer cancel()
+		if err := s.end(ctx, n.options.Now()); err != nil {
+			n.log.Warn("last writes failed", "err", err)
+		}
+	})
+	return p
 }
 
 // closeFailed closes what was opened if what followed has failed.
@@ -201,40 +279,9 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Width: c.Storage.PartitionWidth, Retention: c.Retention.Time, AheadMax: c.Storage.FutureBound,
 		EpochAgeMax:   c.Storage.EpochAge,
 		CompressLog:   c.Storage.LogCompression,
-		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax), Yield: o.Yield, Quota: o.Quota, Shared: o.Shared,
+		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax),
+		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared,
 	})
-}
-
-func newAdmin(n *Node, c config.Config, db *tsdb.DB, store *pebblekv.Store) *admin {
-	return &admin{
-		enabled: c.Web.EnableAdminAPI, folder: filepath.Join(c.Storage.Path, config.SnapshotFolder),
-		snapshot: store.Checkpoint, flush: db.Flush, seal: db.Seal, thin: db.Downsample, blocks: db.Blocks, digest: db.SealedDigest, damage: damageOf(store, db), now: n.options.Now, random: n.options.Random, log: n.log,
-	}
-}
-
-// writeRoutes are the routes that bring samples.
-func writeRoutes(writes *ingest.Handler) (all []route) {
-	for _, r := range writes.Routes() {
-		one := route{methods: r.Methods, path: r.Path, handle: r.Handle, scope: auth.Write, reword: r.Reword, foreign: true}
-		if r.Public {
-			one.scope = auth.Public
-		}
-		all = append(all, one)
-	}
-	return all
-}
-
-// dataRoutes are the other routes that need the open store.
-func dataRoutes(operate *admin, reads *api.API, queries *courtesy) []route {
-	all := operate.routes()
-	for _, r := range reads.Routes() {
-		one := route{methods: r.Methods, path: r.Path, handle: queries.query(r.Handle), scope: auth.Read, accepts: r.Accepts()}
-		if r.Admin {
-			one.scope, one.handle = auth.Admin, operate.guard(r.Handle)
-		}
-		all = append(all, one)
-	}
-	return all
 }
 
 func ingestOptions(n *Node, c config.Config, shared *memory.Budget, db *tsdb.DB) ingest.Options {
@@ -250,7 +297,6 @@ func ingestOptions(n *Node, c config.Config, shared *memory.Budget, db *tsdb.DB)
 	return o
 }
 
-// newQueryAPI completes deps with the engine and with what the node knows of itself.
 // queryLimits are the options that the engines of users and of rules have in common.
 func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options {
 	return query.Options{
@@ -262,6 +308,7 @@ func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options 
 	}
 }
 
+// newQueryAPI completes deps with the engine and with what the node knows of itself.
 func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
 	options := queryLimits(n, c, shared)
 	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
@@ -271,7 +318,10 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 	deps.Config = func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }
 	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
 	return api.New(deps, api.Options{
-		Build:      api.BuildInfo{VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate, Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI},
+		Build: api.BuildInfo{
+			VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate,
+			Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI,
+		},
 		CORSOrigin: origins(c.Web.CORSOrigin), Features: apiFeatures(c),
 		ExternalLabels: func() map[string]string { return n.Config().Scrape.Jobs.ExternalLabels() },
 		FormBytesMax:   int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
@@ -321,11 +371,4 @@ func orNone(n int) int {
 		return -1
 	}
 	return n
-}
-
-func newSelfScrape(n *Node, c config.Config, to Appender) *selfScrape {
-	return &selfScrape{
-		gather: n.registry, appender: to, instance: instance(c.HTTP.Listen, n.Address()),
-		every: c.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics,
-	}
 }

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/backup"
-	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -24,42 +22,36 @@ type backups struct {
 	admin    *admin
 	job      *backup.Job // nil without backup.to
 	loans    *loans
-
-	stopping chan struct{}
-	stop     func()
+	stopping chan struct{} // closed as soon as the node begins to stop
 }
 
 var errStopping = errors.New("the node stops")
 
-func attachBackups(p *parts, n *Node, o opened, a *admin) {
-	b := &backups{settings: n.Config().Backup, admin: a, loans: &loans{admin: a}, stopping: make(chan struct{})}
-	o.damage.guardBackups(a, o.store)
-	b.stop = sync.OnceFunc(func() { close(b.stopping) })
+func backupsPart(on *base, group lead.Group, a *admin) part {
+	b := &backups{settings: on.config.Backup, admin: a, loans: &loans{admin: a}, stopping: make(chan struct{})}
 	b.loans.removeAll(ownPrefix) // of a process that was killed
+	p := part{name: "backups", routes: b.routes(), jobs: []job{{"lent snapshots", b.loans.run}}, leave: func() { close(b.stopping) }}
 	if b.settings.To != "" {
-		b.job = b.newJob(n, o)
-		p.jobs = append(p.jobs, job{"backups", func(ctx context.Context) error {
-			ctx, end := b.untilStop(ctx)
-			defer end()
-			b.job.Run(ctx)
-			return nil
-		}})
+		b.job = b.newJob(on, group)
+		p.jobs = append(p.jobs, job{"backups", b.run})
 	}
-	n.registry.MustRegister(b.job.Collectors()...)
-	p.jobs = append(p.jobs, job{"lent snapshots", b.loans.run})
-	p.routes = append(p.routes, b.routes()...)
-	leave := p.leave
-	p.leave = func(ctx context.Context) {
-		b.stop()
-		leave(ctx)
-	}
+	on.node.registry.MustRegister(b.job.Collectors()...)
+	return p
 }
 
-func (b *backups) newJob(n *Node, o opened) *backup.Job {
+func (b *backups) run(ctx context.Context) error {
+	ctx, end := until(ctx, b.stopping, errStopping)
+	defer end()
+	b.job.Run(ctx)
+	return nil
+}
+
+func (b *backups) newJob(o *base, group lead.Group) *backup.Job {
+	n := o.node
 	options := backup.JobOptions{
 		Open:     func() (backup.Repository, func() error, error) { return b.settings.Location().Open(true) },
 		Schedule: b.settings.Schedule, Keep: b.settings.Keep, Source: o.db.Node().String(), Take: b.taker(tolerance{}),
-		Leads:   func() bool { return o.common.group(join.GroupSamples).View().Here },
+		Leads:   func() bool { return group.View().Here },
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log,
 	}
 	if o.common != nil {
@@ -69,29 +61,15 @@ func (b *backups) newJob(n *Node, o opened) *backup.Job {
 	return backup.NewJob(options)
 }
 
-func (b *backups) routes() []route {
+func (b *backups) routes() []door.Route {
 	const snapshots = "/api/v1/admin/backup/snapshots"
-	source := strict.Parameters("stale damaged")
-	return []route{
-		{methods: get, path: "/api/v1/status/backup", handle: b.tell, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: post, path: "/api/v1/admin/backup", handle: b.backUpNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
-		{methods: post, path: snapshots, handle: b.lend, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: source},
-		{methods: []string{fasthttp.MethodPut}, path: snapshots + "/{name}", handle: b.loans.renew, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: []string{fasthttp.MethodDelete}, path: snapshots + "/{name}", handle: b.loans.takeBack, scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
+	return []door.Route{
+		nodeStatus.On("GET", "/api/v1/status/backup", b.tell),
+		nodeAdmin.On("POST", "/api/v1/admin/backup", b.backUpNow).Accepting("stale damaged"),
+		nodeAdmin.On("POST", snapshots, b.lend).Accepting("stale damaged"),
+		nodeAdmin.On("PUT", snapshots+"/{name}", b.loans.renew),
+		nodeAdmin.On("DELETE", snapshots+"/{name}", b.loans.takeBack),
 	}
-}
-
-// untilStop returns a context that ends as soon as the node begins to stop.
-func (b *backups) untilStop(ctx context.Context) (context.Context, func()) {
-	ctx, end := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-b.stopping:
-			end(errStopping)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() { end(nil) }
 }
 
 func (b *backups) taker(allowed tolerance) backup.Take {
@@ -110,7 +88,7 @@ func (b *backups) taker(allowed tolerance) backup.Take {
 
 // lend verifies the store first. That takes long, so it must not hold up the renewal of loans.
 func (b *backups) lend(ctx *fasthttp.RequestCtx) {
-	running, end := b.untilStop(context.Background())
+	running, end := until(context.Background(), b.stopping, errStopping)
 	defer end()
 	if err := b.admin.verify(running); err != nil {
 		comeAgain(ctx, "verify the store: "+err.Error())
@@ -138,7 +116,7 @@ func (b *backups) backUpNow(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, err.Error())
 		return
 	}
-	running, end := b.untilStop(context.Background())
+	running, end := until(context.Background(), b.stopping, errStopping)
 	defer end()
 	result, err := b.job.Backup(running, b.taker(allowed))
 	switch {

@@ -12,35 +12,34 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// attachBlobs adds large values to the parts of a node.
-func (v *values) attachBlobs(_ context.Context, p *parts) error {
-	c, n := v.config.Blobs, v.node
-	client, err := s3client.New(s3client.Options{Endpoint: c.Endpoint, Region: c.Region, Insecure: c.Insecure, PathStyle: c.PathStyle, Timeout: c.Timeout})
+// blobsPart stores large values.
+func (v *values) blobsPart(context.Context) (part, error) {
+	n := v.base.node
+	c := v.base.config.Blobs
+	client, err := s3client.New(s3client.Options{
+		Endpoint: c.Endpoint, Region: c.Region, Insecure: c.Insecure, PathStyle: c.PathStyle, Timeout: c.Timeout,
+	})
 	if err != nil {
-		return fmt.Errorf("kv.s3.endpoint: %w", err)
+		return part{}, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
 	options := blob.Options{
 		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects,
 		Replicated: v.transactions.Replicated(), Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
-	if v.common == nil {
-		options.Disk = v.store
+	if v.base.common == nil {
+		options.Disk = v.base.store
 	}
-	blobs := blob.New(v.opened.values, options)
-	v.agreement.follow(func(c config.Config) error {
-		blobs.SetKeepObjects(c.Blobs.KeepObjects)
-		return nil
-	})
-	v.options.Retire = blobs.Retire
-	v.options.Large = kvapi.NewLargeValues(blobs, v.memory, v.config.HTTP.ReadTimeout, v.config.HTTP.WriteTimeout)
-	p.jobs = append(p.jobs, job{"large values", blobs.Run})
-	closeParts := p.close
-	p.close = func() error {
-		blobs.Close()
-		err := closeParts()
-		blobs.Wait()
+	v.blobs = blob.New(v.base.values, options)
+	v.large = kvapi.NewLargeValues(v.blobs, v.base.memory, v.base.config.HTTP.ReadTimeout, v.base.config.HTTP.WriteTimeout)
+	v.uploads = part{name: "uploads", close: infallible(func() {
+		v.blobs.Wait()
 		client.Close()
-		return err
-	}
-	return nil
+	})}
+	return part{
+		name: "large values", jobs: []job{{"large values", v.blobs.Run}}, close: infallible(v.blobs.Close),
+		follow: func(c config.Config) error {
+			v.blobs.SetKeepObjects(c.Blobs.KeepObjects)
+			return nil
+		},
+	}, nil
 }

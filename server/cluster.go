@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
@@ -36,22 +34,81 @@ type clustered struct {
 	http *fasthttp.Server
 }
 
-// enterCluster waits until there is a store to go on with; nil: the node is alone.
-func enterCluster(ctx context.Context, n *Node, c config.Config, damage *mend.Queue) (*clustered, error) {
-	if !c.Cluster.On() {
-		return nil, alone(c.Storage.Path)
-	}
-	ctx, end := n.untilQuit(ctx)
-	defer end()
-	m, err := member.Enter(ctx, member.Options{
-		Cluster: c.Cluster, Folder: c.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
+// openMember waits until there is a store to go on with, and opens it as a member of the cluster.
+func (b *base) openMember(ctx context.Context) (err error) {
+	n := b.node
+	entering, end := until(ctx, n.quit, errQuit)
+	m, err := member.Enter(entering, member.Options{
+		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
-		Entering: n.entering, Network: n.options.Network, Damage: damage,
+		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue,
 	})
+	end()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return &clustered{Member: m, node: n, http: newHTTPServer(c.HTTP, n.front.handlePassed, n.log)}, nil
+	c := &clustered{Member: m, node: n, http: newHTTPServer(b.config.HTTP, n.front.handlePassed, n.log)}
+	b.common = c
+	defer closeFailed(&err, m)
+	defer c.mend(ctx, &err)
+	if err := b.openStore(ctx); err != nil {
+		return err
+	}
+	defer closeFailed(&err, b.store)
+	if err := c.take(ctx, b.config, b.store); err != nil {
+		return err
+	}
+	if err := b.openDatabase(ctx, m.Samples(), m.Share); err != nil {
+		return err
+	}
+	values, err := m.Open(b.db, b.known)
+	if err == nil {
+		err = b.db.SetDownsampling(c.obeyed(b.config).Downsample.List())
+	}
+	if err != nil {
+		return errors.Join(err, m.Stop(), b.db.Close())
+	}
+	b.values = values
+	b.replicated = values
+	b.rows = replicatedRows{m.Rows(), m}
+	b.delete = m.Delete
+	b.confirm = c.confirm
+	b.writeWait = commitMax
+	b.storePart = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close(), m.Close()) }}
+	b.logPart = c.logPart(b.db)
+	return nil
+}
+
+// handOverMax is how long a node that stops waits for others to lead.
+const handOverMax = 2 * time.Second
+
+// logPart keeps the node in its cluster. Flushes start early: the log goes on only as they do, and
+// the node is ready once it has caught up.
+func (c *clustered) logPart(db *tsdb.DB) part {
+	return part{
+		name:      "log",
+		earlyJobs: []job{{"flushes", db.Run}, {"cluster log", c.Drive}, {"cluster", c.Run}, {"requests of other nodes", c.serve}},
+		recovered: func(ctx context.Context) (err error) {
+			defer c.mend(ctx, &err)
+			if err := db.Recovered(ctx); err != nil {
+				return err
+			}
+			return c.Recovered(ctx)
+		},
+		leave: func() {
+			ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
+			defer cancel()
+			c.HandOver(ctx)
+		},
+		close: c.Stop,
+	}
+}
+
+// mend has a failed start end in ErrAgain if the node can copy the data of another one.
+func (c *clustered) mend(ctx context.Context, err *error) {
+	if *err != nil && ctx.Err() == nil {
+		*err = c.Mend(ctx, *err)
+	}
 }
 
 // alone refuses to serve the folder of a cluster's member by itself: what others have
@@ -80,6 +137,9 @@ func lastEpoch(ctx context.Context, n *Node, c config.Config, store tsdb.Store) 
 // passedKey is the user value of a request that another node has sent on.
 type passedKey struct{}
 
+// forwarded reports whether another node has sent the request.
+func forwarded(ctx *fasthttp.RequestCtx) bool { return ctx.UserValue(passedKey{}) != nil }
+
 // handlePassed serves a request that another node has sent on: that one has found out who
 // asks.
 func (f *front) handlePassed(ctx *fasthttp.RequestCtx) {
@@ -93,40 +153,13 @@ func (a *access) adopt(ctx *fasthttp.RequestCtx) {
 	h := &ctx.Request.Header
 	scopes, _ := strconv.ParseUint(string(h.Peek(member.HeaderScopes)), 10, 32)
 	c := &caller{
-		identity: &auth.Identity{Name: string(h.Peek(member.HeaderUser)), Scopes: auth.Scope(scopes)}, name: cmp.Or(string(h.Peek(tenantHeader)), tenant.Default),
+		identity: &auth.Identity{Name: string(h.Peek(member.HeaderUser)), Scopes: auth.Scope(scopes)},
+		name:     cmp.Or(string(h.Peek(tenantHeader)), tenant.Default),
 	}
 	if known := a.tenants.Load(); known != nil {
 		c.tenant, _ = known.Find(c.name)
 	}
 	ctx.SetUserValue(callerKey{}, c)
-}
-
-// share decides which node serves each route. Those of the node itself are left alone.
-func (c *clustered) share(routes []route) []route {
-	if c == nil {
-		return routes
-	}
-	for i := range routes {
-		r := &routes[i]
-		switch {
-		case strings.HasPrefix(r.path, "/api/v1/status/"), strings.HasPrefix(r.path, "/api/v1/admin/tsdb/") && !strings.HasSuffix(r.path, "/delete_series"):
-		case r.changes() && r.scope != auth.Read, strings.HasPrefix(r.path, "/api/v1/targets"), strings.HasPrefix(r.path, "/api/v1/scrape_pools"),
-			r.path == "/api/v1/rules", r.path == "/api/v1/alerts":
-			r.handle = c.lead(join.GroupSamples, r.handle)
-		default:
-			r.handle = c.read(join.GroupSamples, c.sound(r.handle))
-		}
-	}
-	return routes
-}
-
-// jobs are what keeps the node in its cluster. Flushes are among them: the log goes on only as
-// they do, and the node is ready once it has caught up.
-func (c *clustered) jobs(flushes job) []job {
-	if c == nil {
-		return nil
-	}
-	return []job{flushes, {"cluster log", c.Drive}, {"cluster", c.Run}, {"requests of other nodes", c.serve}}
 }
 
 // serve answers requests that other nodes pass on.
@@ -157,29 +190,6 @@ func (s sending) Append(ctx context.Context, id series.TenantID, b *series.Batch
 	return s.Send(ctx, b)
 }
 
-// instance is the label of the node's own series: its name, as addresses may be the same on
-// all nodes.
-func (c *clustered) instance(alone string) string {
-	if c == nil {
-		return alone
-	}
-	return c.Name()
-}
-
-func (c *clustered) sending(next Appender) Appender {
-	if c == nil {
-		return next
-	}
-	return sending{next, c}
-}
-
-// mend has a failed start end in ErrAgain if the node can copy the data of another one.
-func (c *clustered) mend(ctx context.Context, err *error) {
-	if c != nil && *err != nil && ctx.Err() == nil {
-		*err = c.Mend(ctx, *err)
-	}
-}
-
 // take makes an opened store this member's.
 func (c *clustered) take(ctx context.Context, settings config.Config, store *pebblekv.Store) error {
 	// A founder may have been killed as a single node.
@@ -198,94 +208,41 @@ func (c *clustered) take(ctx context.Context, settings config.Config, store *peb
 	return c.Take(store, lastEpoch(ctx, c.node, settings, store))
 }
 
-// log is that of the database; nil: it has one of its own.
-func (c *clustered) log() tsdb.SharedLog {
-	if c == nil {
-		return nil
-	}
-	return c.Samples()
-}
-
-// open has the logs go on, and returns the store of the generic keyspaces.
-func (c *clustered) open(db *tsdb.DB, known *tenant.Registry, store kv.Store) (kv.Store, kv.Replicated, error) {
-	if c == nil {
-		return store, nil, nil
-	}
-	values, err := c.Open(db, known)
-	return values, values, err
-}
-
-func (c *clustered) recovered(db *tsdb.DB) func(context.Context) error {
-	if c == nil {
-		return db.Recovered
-	}
-	return func(ctx context.Context) (err error) {
-		defer c.mend(ctx, &err)
-		if err := db.Recovered(ctx); err != nil {
-			return err
-		}
-		return c.Recovered(ctx)
-	}
-}
-
-// deleter deletes samples here, or on all nodes.
-func (c *clustered) deleter(db *tsdb.DB) deletion {
-	if c == nil {
-		return db.Delete
-	}
-	return c.Delete
-}
-
 // commitMax is how long a client waits for a majority.
 const commitMax = 5 * time.Second
 
-func (c *clustered) writeWait() time.Duration {
-	if c == nil {
-		return 0
-	}
-	return commitMax
-}
-
-// handOverMax is how long a node that stops waits for others to lead.
-const handOverMax = 2 * time.Second
-
-func (c *clustered) leave(ctx context.Context) {
-	if c == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, handOverMax)
-	defer cancel()
-	c.HandOver(ctx)
-}
-
-func (c *clustered) stop() error {
-	if c == nil {
-		return nil
-	}
-	return c.Stop()
-}
-
-// Close ends the connections with other nodes.
-func (c *clustered) Close() error {
-	if c == nil {
-		return nil
-	}
-	return c.Member.Close()
-}
-
 // admin has flushes and seals write out what the open epoch has too: its leader ends it.
-func (c *clustered) admin(a *admin) *admin {
-	if c == nil {
-		return a
-	}
+func (c *clustered) admin(a *admin, db *tsdb.DB) {
 	a.member = c.Member
-	flush, seal := a.flush, a.seal
-	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), flush(ctx)) }
+	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), db.Flush(ctx)) }
 	a.seal = func(ctx context.Context) ([]tsdb.SealReport, error) {
 		if err := c.EndEpoch(ctx); err != nil {
 			return nil, err
 		}
-		return seal(ctx)
+		return db.Seal(ctx)
 	}
-	return a
+}
+
+// hasOldNodes reports whether a member may be of a release that takes a next for a key.
+func (c *clustered) hasOldNodes() bool { return c != nil && c.AllMend() != nil }
+
+// replicatedRows reads the local store, where damage is an error, and writes through the samples' log.
+type replicatedRows struct {
+	kv.Store
+	member *member.Member
+}
+
+// Apply implements kv.Store. Every batch is durable on a majority.
+func (r replicatedRows) Apply(b *kv.Batch, _ kv.Durability) error { return r.member.WriteRows(b) }
+
+// confirm returns nil if a majority still takes this node for the leader.
+func (c *clustered) confirm(ctx context.Context) error {
+	term := c.Term()
+	if err := c.Barrier(ctx, join.GroupSamples); err != nil {
+		return err
+	}
+	if term == 0 || c.Term() != term {
+		return kv.ErrNotLeader
+	}
+	return nil
 }

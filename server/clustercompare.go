@@ -5,7 +5,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/mend/spans"
-	"github.com/varve-db/varve/server/auth"
 )
 
 // comparisonReport is the report on samples, and that on keys in a field of its own.
@@ -14,11 +13,7 @@ type comparisonReport struct {
 	Keys spans.Report `json:"keys"`
 }
 
-// comparison compares the samples and the keys of all nodes at request.
-func (c *clustered) comparison() route {
-	return route{methods: post, path: "/api/v1/admin/cluster/compare", handle: c.compareNow, scope: auth.Admin, shared: true, bodyBytesMax: bodyless}
-}
-
+// compareNow compares the samples and the keys of all nodes.
 func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 	if c == nil {
 		failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")

@@ -9,7 +9,9 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
@@ -23,21 +25,53 @@ func (c *clustered) group(id uint16) lead.Group {
 	return c.Group(id)
 }
 
+// place returns a handler that serves a route on the node that the route names. The log owns its data.
+func (c *clustered) place(log uint16, r door.Route) fasthttp.RequestHandler {
+	atLeader := c.lead(log, r.Handle)
+	unlessAtLeader := func(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
+		if r.AtLeaderIf == nil {
+			return handle
+		}
+		return func(ctx *fasthttp.RequestCtx) {
+			if r.AtLeaderIf(ctx) {
+				atLeader(ctx)
+			} else {
+				handle(ctx)
+			}
+		}
+	}
+	// A barrier may change what AtLeaderIf says, so it is asked before and after one.
+	here := unlessAtLeader(r.Handle)
+	switch {
+	case r.Runs == door.AtLeader:
+		return atLeader
+	case r.Runs == door.HereAfterBarrier:
+		return unlessAtLeader(c.read(log, here))
+	case r.Runs == door.AfterBarrier && log == join.GroupSamples:
+		return unlessAtLeader(c.read(log, c.soundSamples(here)))
+	case r.Runs == door.AfterBarrier:
+		return unlessAtLeader(c.soundKeys(log, c.read(log, here)))
+	}
+	return here
+}
+
 // lead has the leader of a group serve a route.
 func (c *clustered) lead(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	if c == nil {
-		return handle
-	}
 	return func(ctx *fasthttp.RequestCtx) {
-		who := member.Caller{Tenant: tenant.Default, TenantHeader: tenantHeader}
-		if caller := callerOf(ctx); caller != nil {
-			who.User, who.Scopes, who.Tenant = caller.identity.Name, uint32(caller.identity.Scopes), caller.name
-		}
-		if err := c.Lead(ctx, group, ctx.UserValue(passedKey{}) != nil, who, func() { handle(ctx) }); err != nil {
+		if err := c.Lead(ctx, group, forwarded(ctx), forwardedCaller(ctx), func() { handle(ctx) }); err != nil {
 			ctx.SetConnectionClose() // nobody has read the body
 			comeAgain(ctx, err.Error())
 		}
 	}
+}
+
+// forwardedCaller describes the caller of a request to another node.
+func forwardedCaller(ctx *fasthttp.RequestCtx) member.Caller {
+	c := callerOf(ctx)
+	if c == nil {
+		return member.Caller{Tenant: tenant.Default, TenantHeader: tenantHeader}
+	}
+	return member.Caller{User: c.identity.Name, Scopes: uint32(c.identity.Scopes), Tenant: c.name, TenantHeader: tenantHeader}
 }
 
 // staleHeader tells how old an answer may be.
@@ -46,9 +80,6 @@ const staleHeader = "X-Varve-Stale"
 // read has a route answer with everything that was acknowledged anywhere, or, where that
 // cannot be had, with what is here if the request takes that.
 func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	if c == nil {
-		return handle
-	}
 	return func(ctx *fasthttp.RequestCtx) {
 		allowed, wrong := c.staleAllowed(ctx)
 		err := member.ErrNoLeader
@@ -85,4 +116,43 @@ func (c *clustered) staleAllowed(ctx *fasthttp.RequestCtx) (time.Duration, error
 	}
 	d, err := model.ParseDuration(string(said))
 	return time.Duration(d), err
+}
+
+// soundSamples has another replica answer a read of samples that meets damage here.
+func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		who := func() member.Caller { return forwardedCaller(ctx) }
+		if err := c.ReadSound(ctx, forwarded(ctx), who, func() { handle(ctx) }); err != nil {
+			ctx.SetConnectionClose() // the body may not have been read
+			comeAgain(ctx, err.Error())
+		}
+	}
+}
+
+// soundKeys has the leader answer a read that this node cannot because its keys await a repair.
+func (c *clustered) soundKeys(log uint16, here fasthttp.RequestHandler) fasthttp.RequestHandler {
+	atLeader := c.lead(log, here)
+	// A leader of an older version would send an answer of any size.
+	passes := func() bool { return c.KeysDamaged() && c.Group(log).View().Address != "" && c.AllMend() == nil }
+	return func(ctx *fasthttp.RequestCtx) {
+		switch {
+		case forwarded(ctx):
+			here(ctx)
+			if ctx.Response.IsBodyStream() { // the node between would hold all of it in memory
+				ctx.Response.Reset()
+				comeAgain(ctx, "this node's copy of the keys needs a repair, and the answer is too large to pass on: "+
+					"try again or ask another node")
+			}
+		case ctx.IsGet() || ctx.IsHead():
+			here(ctx)
+			if ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable && passes() {
+				ctx.Response.Reset()
+				atLeader(ctx)
+			}
+		case passes(): // a body can be read only once
+			atLeader(ctx)
+		default:
+			here(ctx)
+		}
+	}
 }

@@ -7,17 +7,10 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/member"
 )
 
-// removal is the route by which the leader removes a node: it knows best who is alive.
-func (n *Node) removal() route {
-	return route{methods: []string{fasthttp.MethodDelete}, path: "/api/v1/admin/cluster/nodes/{name}", handle: n.removeNode, scope: auth.Admin, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("keep_voters")}
-}
-
-// removeNode makes a node that does not come back no member of the cluster any more.
+// removeNode removes a member that does not come back. It runs at the leader, which knows best who is alive.
 func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 	if !n.Config().Web.EnableAdminAPI {
 		failAPI(ctx, kindUnavailable, "admin APIs disabled")

@@ -12,10 +12,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/agree"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
@@ -57,7 +57,8 @@ type keeping struct {
 }
 
 // newKeeping judges the clock by what is stored, before anything new comes.
-func newKeeping(ctx context.Context, n *Node, o opened) *keeping {
+func newKeeping(ctx context.Context, o *base) *keeping {
+	n := o.node
 	common := o.common
 	k := &keeping{common: common, node: n, db: o.db, known: o.known}
 	full := func() bool { return o.store.Room() >= kv.Reserved }
@@ -68,11 +69,15 @@ func newKeeping(ctx context.Context, n *Node, o opened) *keeping {
 	}
 	parted := retain.NewStore(o.db, o.known)
 	options := retention.Options{Policy: k.policy(), History: history, Doubts: parted, Now: n.options.Now, Log: n.log, Metrics: n.registry}
+	var store retention.Store = parted
 	if common != nil {
-		k.keeper.Cluster, k.keeper.DiskFull, options.Current = true, common.AnyFull, common.Current
+		store = retained{parted, common}
+		k.keeper.Cluster = true
+		k.keeper.DiskFull = common.AnyFull
+		options.Current = common.Current
 	}
 	options.Keeper = k.keeper
-	k.forget = retention.New(common.retained(parted), options)
+	k.forget = retention.New(store, options)
 	if err := k.begin(ctx); err != nil {
 		n.log.Error("retention step failed", "err", err)
 	}
@@ -146,17 +151,17 @@ func (k *keeping) tell(differences []config.Difference) {
 	k.told = differences
 }
 
-// routes show what the cluster's nodes obey, and change it.
-func (k *keeping) routes() []route {
-	const path = "/api/v1/admin/cluster/settings"
-	return []route{
-		{methods: get, path: path, handle: k.show, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: post, path: path, handle: k.change, scope: auth.Admin, shared: true, bodyBytesMax: settingsBytesMax},
-		k.common.comparison(),
+// routes report what retention keeps and would remove, and show and change the cluster's settings.
+func (k *keeping) routes() []door.Route {
+	const settings = "/api/v1/admin/cluster/settings"
+	withBody := door.Route{Needs: door.Admin, Shared: true, BodyBytesMax: 1 << 20}
+	return []door.Route{
+		nodeStatus.On("GET", "/api/v1/status/retention", k.status),
+		withBody.On("POST", "/api/v1/admin/retention/dry_run", k.dryRun).At(door.AtLeader),
+		nodeStatus.On("GET", settings, k.show),
+		withBody.On("POST", settings, k.change).At(door.ByHandler),
 	}
 }
-
-const settingsBytesMax = 1 << 20
 
 // shownSettings are what all nodes obey, and what this one was told otherwise.
 type shownSettings struct {
@@ -248,15 +253,8 @@ func (k *keeping) settleable(ctx *fasthttp.RequestCtx, wanted config.Common) boo
 	return err == nil
 }
 
-// retained is the database for retention: the leader decides which time is over for all. What
-// has other reasons to go does so on each node, by settings that are known to be current.
-func (c *clustered) retained(own retain.Store) retention.Store {
-	if c == nil {
-		return own
-	}
-	return retained{own, c}
-}
-
+// retained is a member's database for retention: the leader decides which time is over for all.
+// Each node removes by itself what has other reasons to go, by settings that are known to be current.
 type retained struct {
 	retain.Store
 	common *clustered
@@ -276,4 +274,10 @@ func (r retained) Erase(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	return r.Store.Erase(ctx)
+}
+
+// wantsMonths reports whether month copies may be kept. Under retention.size they would
+// either exceed the bound or push samples out.
+func (k *keeping) wantsMonths() bool {
+	return k.node.Config().Storage.MonthCopies && k.policy().BytesMax == 0
 }

@@ -7,12 +7,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/offline"
-	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -41,32 +39,21 @@ func (m *mending) openStore(ctx context.Context, c config.Config) (*pebblekv.Sto
 	return store, err
 }
 
-// watchAlone queues the damage of a single node's database. A member does that itself.
-func (m *mending) watchAlone(o *opened) error {
-	if o.common != nil {
-		return nil
-	}
-	return m.queue.Watch(o.db, false)
-}
-
-// attach adds the scrubber and the routes to p.
-func (m *mending) attach(p *parts, o opened) {
-	p.jobs = append(p.jobs, job{"scrubber", func(ctx context.Context) error { return m.queue.RunScrubber(ctx, m.scrubbing(o)) }})
-	if o.common == nil {
-		p.jobs = append(p.jobs, job{"damage", func(ctx context.Context) error { return m.queue.RunAlone(ctx, o.store, o.db) }})
-	}
+func (m *mending) part(o *base) part {
 	tell := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, m.queue.Status()) }
 	scrub := func(ctx *fasthttp.RequestCtx) {
 		m.queue.Scrub()
 		tell(ctx)
 		ctx.SetStatusCode(fasthttp.StatusAccepted)
 	}
-	p.routes = append(p.routes,
-		route{methods: get, path: "/api/v1/status/damage", handle: tell, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		route{methods: post, path: "/api/v1/admin/scrub", handle: scrub, scope: auth.Admin, shared: true, bodyBytesMax: bodyless})
+	return part{
+		name:   "damage",
+		jobs:   []job{{"scrubber", func(ctx context.Context) error { return m.queue.RunScrubber(ctx, m.scrubbing(o)) }}},
+		routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/damage", tell), nodeAdmin.On("POST", "/api/v1/admin/scrub", scrub)},
+	}
 }
 
-func (m *mending) scrubbing(o opened) mend.ScrubOptions {
+func (m *mending) scrubbing(o *base) mend.ScrubOptions {
 	c := m.node.Config().Storage
 	families := offline.RowChecks()
 	damaged := func(key []byte, err error) {
@@ -80,33 +67,13 @@ func (m *mending) scrubbing(o opened) mend.ScrubOptions {
 	}
 }
 
-// guardBackups lets the snapshots of a find and know damage.
-func (m *mending) guardBackups(a *admin, store *pebblekv.Store) {
-	a.pending = m.queue.Err
-	a.verify = func(ctx context.Context) error {
-		flaws, err := store.VerifyTables(ctx)
-		for _, f := range flaws {
-			m.queue.NoteFlaw(f)
-		}
-		return err
+// verify reads all tables of a store, and queues their damage.
+func (m *mending) verify(ctx context.Context, store *pebblekv.Store) error {
+	flaws, err := store.VerifyTables(ctx)
+	for _, f := range flaws {
+		m.queue.NoteFlaw(f)
 	}
-}
-
-// sound has another replica answer a read of samples that meets damage here.
-func (c *clustered) sound(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	return func(ctx *fasthttp.RequestCtx) {
-		who := func() member.Caller {
-			who := member.Caller{Tenant: tenant.Default, TenantHeader: tenantHeader}
-			if caller := callerOf(ctx); caller != nil {
-				who.User, who.Scopes, who.Tenant = caller.identity.Name, uint32(caller.identity.Scopes), caller.name
-			}
-			return who
-		}
-		if err := c.ReadSound(ctx, ctx.UserValue(passedKey{}) != nil, who, func() { handle(ctx) }); err != nil {
-			ctx.SetConnectionClose() // the body may not have been read
-			comeAgain(ctx, err.Error())
-		}
-	}
+	return err
 }
 
 // damageStatus is what of the stored data cannot be read, as far as it was met.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/du"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -28,7 +28,7 @@ type diskStatus struct {
 	OtherFiles  int64 `json:"otherFileBytes"`
 }
 
-func diskRoute(folder string, store kv.SpaceUser) route {
+func diskRoute(folder string, store kv.SpaceUser) door.Route {
 	handle := func(ctx *fasthttp.RequestCtx) {
 		status, err := measureFolder(os.DirFS(folder), store)
 		if err != nil {
@@ -37,7 +37,7 @@ func diskRoute(folder string, store kv.SpaceUser) route {
 		}
 		succeedAPI(ctx, status)
 	}
-	return route{methods: get, path: "/api/v1/status/disk", handle: handle, scope: auth.Read, shared: true, bodyBytesMax: bodyless}
+	return nodeStatus.On("GET", "/api/v1/status/disk", handle)
 }
 
 func measureFolder(folder fs.FS, store kv.SpaceUser) (s diskStatus, err error) {

@@ -10,5 +10,10 @@
 // Invariant: the listener answers from the first moment. Until the store is open
 // all data paths say 503. Then samples are taken; /-/ready and the other paths say
 // 503 until the log is replayed.
-// Read node.go first, then assemble.go, routes.go.
+//
+// A node is a list of parts (part.go), which assemble.go builds. It starts them in order and closes
+// them in reverse. Each route says where it runs (door.Route), assemble.go says which log owns it,
+// and clusterlead.go takes the request there.
+//
+// Read node.go first, then part.go, assemble.go, routes.go.
 package server

@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -95,15 +96,15 @@ func tooLarge(limit uint64) *refusal {
 
 // refuse answers a request of a route that does not reach its handler. The connection
 // ends with it, since a body may be on its way that nobody reads.
-func refuse(ctx *fasthttp.RequestCtx, r *route, why *refusal) {
+func refuse(ctx *fasthttp.RequestCtx, r *door.Route, why *refusal) {
 	ctx.SetConnectionClose()
 	if why.code == fasthttp.StatusServiceUnavailable {
 		comeAgain(ctx, why.message)
 	} else {
 		failAPICode(ctx, why.code, why.kind, why.message)
 	}
-	if r.reword != nil {
-		r.reword(ctx, why.message)
+	if r.Reword != nil {
+		r.Reword(ctx, why.message)
 	}
 }
 

@@ -37,11 +37,12 @@ type etcdDoor struct {
 	peers    net.Listener // nil: the node is alone
 }
 
-// attachEtcd adds etcd's clients to the parts of a node.
-func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
-	n, c := v.node, v.config.Etcd
+// etcdPart serves etcd's clients.
+func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
+	n := v.base.node
+	c := v.base.config.Etcd
 	if !c.On() {
-		return nil
+		return part{name: "etcd"}, nil
 	}
 	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate)}
 	d.port, err = port.Open(ctx, port.Options{
@@ -49,52 +50,55 @@ func (v *values) attachEtcd(ctx context.Context, p *parts) (err error) {
 		ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 6,
 	})
 	if err != nil {
-		return err
+		return part{}, err
 	}
 	keys := revision.Options{History: c.History, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	o := etcd.Options{
-		Users: d, URL: c.AdvertiseURL, Disk: v.etcdDisk, Memory: v.memory.Use("etcd"), Now: n.options.Now, Log: n.log, Registerer: n.registry,
-		RequestMemory: v.memory.Use("etcd requests").Prefer(), RequestBytesMax: int(c.RequestBytesMax), TxnOpsMax: c.TxnOpsMax, ProgressInterval: c.ProgressInterval,
+		Users: d, URL: c.AdvertiseURL, Disk: v.etcdDisk, Memory: v.base.memory.Use("etcd"),
+		Now: n.options.Now, Log: n.log, Registerer: n.registry,
+		RequestMemory: v.base.memory.Use("etcd requests").Prefer(), RequestBytesMax: int(c.RequestBytesMax),
+		TxnOpsMax: c.TxnOpsMax, ProgressInterval: c.ProgressInterval,
 	}
 	o.Name, _ = os.Hostname() // without one the default counts
 	address := d.address(c.Listen)
-	if v.common != nil {
-		cluster := v.common.Etcd()
+	if v.base.common != nil {
+		cluster := v.base.common.Etcd()
 		o.Cluster = cluster
 		keys.Term = func() uint64 { return cluster.View().OwnTerm() }
-		d.peers = v.common.Door(etcd.Protocol)
+		d.peers = v.base.common.Door(etcd.Protocol)
 		address = cluster.Reachable(address)
 	}
-	if o.Guessed = o.URL == ""; o.Guessed {
-		if o.URL = "http://" + address; d.gate.TLS() != nil {
+	o.Guessed = o.URL == ""
+	if o.Guessed {
+		o.URL = "http://" + address
+		if d.gate.TLS() != nil {
 			o.URL = "https://" + address
 		}
 	}
 	revisions := revision.New(v.transactions, keys)
-	v.agreement.follow(func(c config.Config) error {
-		revisions.SetHistory(c.Etcd.History)
-		return nil
-	})
 	d.server = etcd.New(revisions, o)
-	p.senders = append(p.senders, job{"etcd", d.run}) // keys do not wait for the replay of samples
-	closeParts := p.close
-	p.close = func() error { return errors.Join(d.port.Close(), closeParts()) }
-	return nil
+	return part{
+		name: "etcd", earlyJobs: []job{{"etcd", d.run}}, close: d.port.Close,
+		follow: func(c config.Config) error {
+			revisions.SetHistory(c.Etcd.History)
+			return nil
+		},
+	}, nil
 }
 
 // etcdDisk returns the size of the keys. The store's estimate lacks the rows that it has not
 // flushed, so a small size is counted from the rows.
 func (v *values) etcdDisk() (bytes int64, full bool) {
 	lower, upper := []byte{keyspace.Revisions}, []byte{keyspace.Revisions + 1}
-	used, _ := v.store.Usage(lower, upper) // zero if it is not known
+	used, _ := v.base.store.Usage(lower, upper) // zero if it is not known
 	counted := etcdBytesMin
 	if used < etcdCountedBytes {
-		_ = kv.Walk(v.store, lower, upper, func([]byte, error) {}, func(key, value []byte) bool { // what is not read does not count
+		_ = kv.Walk(v.base.store, lower, upper, func([]byte, error) {}, func(key, value []byte) bool { // what is not read does not count
 			counted += len(key) + len(value)
 			return counted < etcdCountedBytes
 		})
 	}
-	return max(int64(used), int64(counted)), v.store.Room() >= kv.Reserved
+	return max(int64(used), int64(counted)), v.base.store.Room() >= kv.Reserved
 }
 
 // address keeps the host as it was configured, since certificates name that one.

@@ -33,6 +33,7 @@ type health struct {
 	member  atomic.Pointer[member.Member] // nil: not yet, or the node is alone
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
+	progress   progress
 }
 
 func (h *health) set(p phase) { h.current.Store(&p) }

@@ -12,72 +12,70 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/space"
-	"github.com/varve-db/varve/server/auth"
 )
 
-// hotPart counts and limits the requests to /kv/v1 that clients send to this node.
-type hotPart struct {
+// hotState counts and limits the requests to /kv/v1 that clients send to this node.
+type hotState struct {
+	cache   *hot.Cache
 	tracker hot.SharedTracker // of keyspace/key
 	limiter hot.Limiter
 	limited prometheus.Counter
 }
 
-// attachHot adds hot keys to the parts of a node.
-func (v *values) attachHot(_ context.Context, p *parts) error {
-	n := v.node
-	cache := hot.NewCache(v.transactions.Rows(), hot.CacheOptions{
-		Family: keyspace.Generic, BytesMax: v.config.Hot.Cache(n.resources.Memory), Now: n.options.Now,
+// hotPart caches, counts and reports hot keys.
+func (v *values) hotPart(context.Context) (part, error) {
+	n := v.base.node
+	v.hot.cache = hot.NewCache(v.transactions.Rows(), hot.CacheOptions{
+		Family: keyspace.Generic, BytesMax: v.base.config.Hot.Cache(n.resources.Memory), Now: n.options.Now,
 	})
-	v.transactions.Observe(cache.Observe)
-	v.options.Get, v.guard = cache.Get, v.guardKeys
-	v.options.Admit = func(ctx *fasthttp.RequestCtx, name string) time.Duration {
-		if refusal := v.admit(ctx, name, v.rates(name)); refusal != nil {
-			return max(refusal.RetryAfter, time.Millisecond)
-		}
-		return 0
-	}
+	v.transactions.Observe(v.hot.cache.Observe)
 	v.hot.limited = promauto.With(n.registry).NewCounter(prometheus.CounterOpts{
 		Name: "varve_kv_rate_limited_total", Help: "HTTP requests refused because of a keyspace's rate or client_rate.",
 	})
-	n.registry.MustRegister(hotCollector{v, cache})
-	p.routes = append(p.routes, route{methods: get, path: "/kv/hot", handle: v.tellHotKeys, scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("limit keyspace")})
-	return nil
+	n.registry.MustRegister(hotCollector{v, v.hot.cache})
+	return part{name: "hot keys", routes: []door.Route{nodeStatus.On("GET", "/kv/hot", v.tellHotKeys).Accepting("limit keyspace")}}, nil
 }
 
-// guardKeys samples and limits the requests to /kv/v1.
-func (v *values) guardKeys(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	return func(ctx *fasthttp.RequestCtx) {
-		segment, key, _ := bytes.Cut(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte("/kv/v1/")), []byte("/"))
-		name := unescaped(segment)
-		if ctx.UserValue(passedKey{}) == nil && len(key) > 0 && v.hot.tracker.Due() {
-			v.sampleKey(name, unescaped(key))
-		}
-		v.serveWithinRate(ctx, name, handle)
+// delay counts a request to a keyspace, and returns how long a refused one has to wait.
+func (v *values) delay(ctx *fasthttp.RequestCtx, name string) time.Duration {
+	if refusal := v.admit(ctx, name, v.rates(name)); refusal != nil {
+		return max(refusal.RetryAfter, time.Millisecond)
 	}
+	return 0
 }
 
-// serveWithinRate counts a request where it enters the cluster, since only that node knows its
-// client. The leader counts a passed request once more, so the keyspace's rate holds for all nodes.
-func (v *values) serveWithinRate(ctx *fasthttp.RequestCtx, name string, handle fasthttp.RequestHandler) {
+// admitKey samples and limits the requests to /kv/v1.
+func (v *values) admitKey(ctx *fasthttp.RequestCtx) bool {
+	segment, key, _ := bytes.Cut(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte("/kv/v1/")), []byte("/"))
+	name := unescaped(segment)
+	if !forwarded(ctx) && len(key) > 0 && v.hot.tracker.Due() {
+		v.sampleKey(name, unescaped(key))
+	}
+	return v.withinRate(ctx, name)
+}
+
+// withinRate counts a request where it enters the cluster, since only that node knows its
+// client. The leader counts a forwarded request again, so the keyspace's rate holds for all nodes.
+func (v *values) withinRate(ctx *fasthttp.RequestCtx, name string) bool {
 	rates := v.rates(name)
-	if ctx.UserValue(passedKey{}) != nil {
+	if forwarded(ctx) {
 		rates.Client = 0
 	}
 	refusal := v.admit(ctx, name, rates)
 	if refusal == nil {
-		handle(ctx)
-		return
+		return true
 	}
 	if ctx.Request.Header.ContentLength() != 0 && !ctx.IsGet() && !ctx.IsHead() { // nobody reads the body
 		ctx.SetConnectionClose()
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, strconv.Itoa(int(refusal.RetryAfter/time.Second)+1))
 	failAPICode(ctx, fasthttp.StatusTooManyRequests, "too_many_requests", refusal.Error())
+	return false
 }
 
 // unescaped leaves a malformed segment as it is: its handler refuses it.
@@ -90,7 +88,7 @@ func unescaped(segment []byte) string {
 
 func (v *values) sampleKey(name, key string) {
 	if _, isDatabase := policy.Database(name); !isDatabase { // those count their own keys
-		v.hot.tracker.Sample([]byte(name+"/"+key), v.node.options.Now().UnixMilli())
+		v.hot.tracker.Sample([]byte(name+"/"+key), v.base.node.options.Now().UnixMilli())
 	}
 }
 
@@ -108,7 +106,7 @@ func (v *values) admit(ctx *fasthttp.RequestCtx, name string, rates hot.Rates) *
 		return nil
 	}
 	client := callerOf(ctx).identity.Name + "@" + ctx.RemoteIP().String()
-	refusal := v.hot.limiter.Admit(name, client, rates, v.node.options.Now())
+	refusal := v.hot.limiter.Admit(name, client, rates, v.base.node.options.Now())
 	if refusal != nil {
 		v.hot.limited.Inc()
 	}
@@ -117,12 +115,12 @@ func (v *values) admit(ctx *fasthttp.RequestCtx, name string, rates hot.Rates) *
 
 // hotKeys returns this node's hot keys, in no order.
 func (v *values) hotKeys() (keys []hot.Report) {
-	for _, k := range v.hot.tracker.Hot(v.node.options.Now().UnixMilli()) {
+	for _, k := range v.hot.tracker.Hot(v.base.node.options.Now().UnixMilli()) {
 		var name string
 		name, k.Name, _ = strings.Cut(k.Name, "/")
 		keys = append(keys, hot.NewReport(name, k))
 	}
-	if term := v.redis.service.Current(); term != nil {
+	if term := v.keyspaces.Current(); term != nil {
 		ofDatabases, _ := term.Server.HotKeys() // none while a slow script runs
 		for _, k := range ofDatabases {
 			keys = append(keys, hot.NewReport(space.Name(k.Database), k.Key))

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -38,19 +37,16 @@ func (v *values) tellHotKeys(ctx *fasthttp.RequestCtx) {
 		}
 	}
 	answer := hotAnswer{Keys: v.hotKeys(), Nodes: 1, Unreached: []string{}}
-	if v.common != nil && ctx.UserValue(passedKey{}) == nil {
-		limited, cancel := context.WithTimeout(context.Background(), gatherMax)
-		defer cancel()
-		for name, body := range v.common.Gather(limited, "/kv/hot?limit="+strconv.Itoa(hotKeysMax)) {
-			var other hotAnswer
-			if json.Unmarshal(body, &other) != nil {
-				answer.Unreached = append(answer.Unreached, name)
-				continue
-			}
-			answer.Keys, answer.Nodes = append(answer.Keys, other.Keys...), answer.Nodes+1
+	for name, body := range v.askOtherNodes(ctx, "/kv/hot?limit="+strconv.Itoa(hotKeysMax)) {
+		var other hotAnswer
+		if json.Unmarshal(body, &other) != nil {
+			answer.Unreached = append(answer.Unreached, name)
+			continue
 		}
-		slices.Sort(answer.Unreached)
+		answer.Keys = append(answer.Keys, other.Keys...)
+		answer.Nodes++
 	}
+	slices.Sort(answer.Unreached)
 	if name := string(ctx.QueryArgs().Peek("keyspace")); name != "" {
 		answer.Keys = slices.DeleteFunc(answer.Keys, func(k hot.Report) bool { return k.Keyspace != name })
 	}
@@ -92,7 +88,7 @@ func (c hotCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(pointReadsMetric, prometheus.CounterValue, float64(n), source)
 	}
 	out <- prometheus.MustNewConstMetric(hotCacheMetric, prometheus.GaugeValue, float64(stats.Bytes))
-	if !c.values.node.isReady() { // the memory keyspaces may not be attached yet
+	if !c.values.base.node.isReady() { // the memory keyspaces may not be built yet
 		return
 	}
 	// Keys may be secrets, and a label would stay in every system that scrapes this one.

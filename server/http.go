@@ -12,10 +12,9 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/web"
-
-	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/web"
 )
 
 // front is the listener's handler: everything that is the same for all routes.
@@ -118,7 +117,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	r, values, allowed := t.find(method, stripped)
 	switch {
 	case r != nil:
-		*name = r.path
+		*name = r.Path
 	case len(allowed) > 0 && method == fasthttp.MethodOptions:
 		ctx.Response.Header.Set("Allow", strings.Join(allowed, ", "))
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
@@ -133,7 +132,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		return
 	}
 	if method != fasthttp.MethodOptions { // browsers ask what they may without credentials
-		if r.scope == auth.Admin {
+		if r.Needs == door.Admin {
 			defer f.access.audit(ctx, r)
 		}
 		if why := f.access.admit(ctx, r); why != nil {
@@ -141,21 +140,23 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 			return
 		}
 	}
-	if r.changesBy(ctx) && ctx.UserValue(passedKey{}) == nil && crossSite(ctx) {
+	if changes(ctx, r) && ctx.UserValue(passedKey{}) == nil && crossSite(ctx) {
 		refuse(ctx, r, f.access.deny(deniedSite, otherSite))
 		return
 	}
 	for _, v := range values {
 		ctx.SetUserValue(v.name, v.value)
 	}
-	if r.bodyBytesMax > 0 && !readBody(ctx, r) {
+	if r.BodyBytesMax > 0 && !readBody(ctx, r) {
 		return
 	}
-	if err := r.understand(ctx); err != nil {
+	if err := understand(ctx, r); err != nil {
 		refuse(ctx, r, &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()})
 		return
 	}
-	r.handle(ctx)
+	if r.Admit == nil || r.Admit(ctx) {
+		r.Handle(ctx)
+	}
 }
 
 // elsewhere sends a request on whose path is that of a route but for slashes too
@@ -190,8 +191,8 @@ func (f *front) notePanic(ctx *fasthttp.RequestCtx, route string, cause any) {
 
 // readBody replaces the body's stream by its bytes, for handlers of forms. It
 // answers and returns false when there are more than the route takes or none to be had.
-func readBody(ctx *fasthttp.RequestCtx, r *route) bool {
-	limit := r.bodyBytesMax
+func readBody(ctx *fasthttp.RequestCtx, r *door.Route) bool {
+	limit := r.BodyBytesMax
 	if ctx.Request.Header.ContentLength() > limit {
 		refuse(ctx, r, tooLarge(uint64(limit)))
 		return false

@@ -11,7 +11,7 @@ import (
 
 // leaveCluster makes a store that was a cluster's that of a single node.
 func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv.Store) error {
-	ctx, end := n.untilQuit(ctx)
+	ctx, end := until(ctx, n.quit, errQuit)
 	defer end()
 	o := member.Options{Folder: c.Storage.Path, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	remember(ctx, n, c, store)
@@ -20,13 +20,13 @@ func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv
 	})
 }
 
-// untilQuit returns a context that also ends when the node is asked to stop.
-func (n *Node) untilQuit(ctx context.Context) (context.Context, func()) {
+// until returns a context that also ends, with cause, when done is closed.
+func until(ctx context.Context, done <-chan struct{}, cause error) (context.Context, func()) {
 	ctx, end := context.WithCancelCause(ctx)
 	go func() {
 		select {
-		case <-n.quit:
-			end(errQuit)
+		case <-done:
+			end(cause)
 		case <-ctx.Done():
 		}
 	}()

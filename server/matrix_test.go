@@ -11,12 +11,13 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )
 
 // allRoutes lists every route of a node.
-func allRoutes(n *testNode) []*route {
+func allRoutes(n *testNode) []*door.Route {
 	t := n.front.routes.Load()
 	list := slices.Clone(t.patterns)
 	for _, path := range slices.Sorted(maps.Keys(t.exact)) {
@@ -75,18 +76,18 @@ func visitors(host string) []visitor {
 }
 
 // expected derives from what a route states how a visitor's request ends.
-func (v visitor) expected(r *route, method string) string {
-	asks := method == fasthttp.MethodGet && !r.consumes || r.scope == auth.Read
+func (v visitor) expected(r *door.Route, method string) string {
+	asks := method == fasthttp.MethodGet && !r.Consumes || r.Needs == door.Read
 	switch {
-	case method == fasthttp.MethodOptions || r.scope == auth.Public:
+	case method == fasthttp.MethodOptions || r.Needs == door.Public:
 		return answered
 	case v.scopes == 0:
 		return deniedStranger
-	case v.scopes&r.scope == 0, r.consumes && v.scopes&auth.Read == 0:
+	case v.scopes&scopeOf(r.Needs) == 0, r.Consumes && v.scopes&auth.Read == 0:
 		return deniedByScope
 	case v.foreign:
 		return deniedByTenant
-	case r.shared && v.tenant != "":
+	case r.Shared && v.tenant != "":
 		return deniedByNode
 	case v.site && !asks:
 		return deniedBySite
@@ -95,21 +96,21 @@ func (v visitor) expected(r *route, method string) string {
 }
 
 // checkRoutes has every visitor ask every route, and returns what is not as it is stated.
-func checkRoutes(routes []*route, host string, do func(method, path, body string, headers ...string) answer) (problems []string) {
+func checkRoutes(routes []*door.Route, host string, do func(method, path, body string, headers ...string) answer) (problems []string) {
 	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	for _, r := range routes {
-		if !slices.Contains([]auth.Scope{auth.Public, auth.Read, auth.Write, auth.Admin}, r.scope) {
-			add("%v %s states no scope", r.methods, r.path)
+		if !slices.Contains([]door.Rights{door.Public, door.Read, door.Write, door.Admin}, r.Needs) {
+			add("%v %s states no scope", r.Methods, r.Path)
 			continue
 		}
-		if r.scope == auth.Public && !slices.Contains(openToNobody, r.path) {
-			add("%v %s is open to everybody", r.methods, r.path)
+		if r.Needs == door.Public && !slices.Contains(openToNobody, r.Path) {
+			add("%v %s is open to everybody", r.Methods, r.Path)
 		}
-		path := strings.NewReplacer("{name}", "job", "*", "x/y", "{", "", "}", "").Replace(r.path)
-		for _, method := range r.methods {
+		path := strings.NewReplacer("{name}", "job", "*", "x/y", "{", "", "}", "").Replace(r.Path)
+		for _, method := range r.Methods {
 			for _, v := range visitors(host) {
 				want, got := v.expected(r, method), answered
-				if want == answered && strings.HasPrefix(r.path, pprofPath) {
+				if want == answered && strings.HasPrefix(r.Path, pprofPath) {
 					continue // a profile takes half a minute
 				}
 				a := do(method, path, "", v.headers...)
@@ -143,28 +144,28 @@ func TestEveryCallerOnEveryRoute(t *testing.T) {
 func TestARouteWithoutAGuardIsFound(t *testing.T) {
 	served := func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("secret") }
 	n := openNode(t, func(c *config.Config, _ *Options) { c.Web.ConfigFile = guarded(t) }, fakeParts(
-		route{methods: get, path: "/unstated", handle: served},
-		route{methods: get, path: "/open", handle: served, scope: auth.Public},
-		route{methods: post, path: "/weak", handle: served, scope: auth.Read},
-		route{methods: get, path: "/take", handle: served, scope: auth.Write},
+		door.Route{Methods: get, Path: "/unstated", Handle: served},
+		door.Route{Methods: get, Path: "/open", Handle: served, Needs: door.Public},
+		door.Route{Methods: post, Path: "/weak", Handle: served, Needs: door.Read},
+		door.Route{Methods: get, Path: "/take", Handle: served, Needs: door.Write},
 	)).serve().awaitReady()
 	for _, c := range []struct {
-		stated route
+		stated door.Route
 		want   string
 	}{
-		{route{methods: get, path: "/unstated"}, "states no scope"},
-		{route{methods: get, path: "/open", scope: auth.Public}, "/open is open to everybody"},
-		{route{methods: get, path: "/open", scope: auth.Read}, `/open by nobody: got 200 "secret"`},
-		{route{methods: post, path: "/weak", scope: auth.Write}, `/weak by a reader: got 200 "secret"`},
-		{route{methods: get, path: "/take", scope: auth.Write, consumes: true}, `/take by a writer: got 200 "secret"`},
-		{route{methods: get, path: "/take", scope: auth.Write, consumes: true}, `/take by the same over HTTPS: got 200 "secret"`},
-		{route{methods: post, path: "/weak", scope: auth.Read, shared: true}, `/weak by a team: got 200 "secret"`},
+		{door.Route{Methods: get, Path: "/unstated"}, "states no scope"},
+		{door.Route{Methods: get, Path: "/open", Needs: door.Public}, "/open is open to everybody"},
+		{door.Route{Methods: get, Path: "/open", Needs: door.Read}, `/open by nobody: got 200 "secret"`},
+		{door.Route{Methods: post, Path: "/weak", Needs: door.Write}, `/weak by a reader: got 200 "secret"`},
+		{door.Route{Methods: get, Path: "/take", Needs: door.Write, Consumes: true}, `/take by a writer: got 200 "secret"`},
+		{door.Route{Methods: get, Path: "/take", Needs: door.Write, Consumes: true}, `/take by the same over HTTPS: got 200 "secret"`},
+		{door.Route{Methods: post, Path: "/weak", Needs: door.Read, Shared: true}, `/weak by a team: got 200 "secret"`},
 	} {
-		if problems := strings.Join(checkRoutes([]*route{&c.stated}, n.Address(), n.do), "\n"); !strings.Contains(problems, c.want) {
-			t.Errorf("%s: got %q, want %q", c.stated.path, problems, c.want)
+		if problems := strings.Join(checkRoutes([]*door.Route{&c.stated}, n.Address(), n.do), "\n"); !strings.Contains(problems, c.want) {
+			t.Errorf("%s: got %q, want %q", c.stated.Path, problems, c.want)
 		}
 	}
-	if problems := checkRoutes([]*route{{methods: post, path: "/weak", scope: auth.Read}}, n.Address(), n.do); problems != nil {
+	if problems := checkRoutes([]*door.Route{{Methods: post, Path: "/weak", Needs: door.Read}}, n.Address(), n.do); problems != nil {
 		t.Errorf("a route that is as it states: %q", problems)
 	}
 }
@@ -173,8 +174,8 @@ func TestARouteWithoutAGuardIsFound(t *testing.T) {
 func TestOtherSitesChangeNothing(t *testing.T) {
 	served := func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("served") }
 	n := openNode(t, nil, fakeParts(
-		route{methods: getPost, path: "/change", handle: served, scope: auth.Write},
-		route{methods: getPost, path: "/ask", handle: served, scope: auth.Read},
+		door.Route{Methods: getPost, Path: "/change", Handle: served, Needs: door.Write},
+		door.Route{Methods: getPost, Path: "/ask", Handle: served, Needs: door.Read},
 	)).serve().awaitReady()
 	own := "http://" + n.Address()
 	for _, c := range []struct {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/server/config"
 )
@@ -31,13 +32,13 @@ const (
 )
 
 // chargeBodies has the routes that read a large body whole wait for the memory to decode it.
-func chargeBodies(shared *memory.Budget, routes []route) {
+func chargeBodies(shared *memory.Budget, routes []door.Route) {
 	use := shared.Use("bodies").Prefer()
 	for i, r := range routes {
-		if r.bodyBytesMax <= bodyless {
+		if r.BodyBytesMax <= door.Bodyless {
 			continue
 		}
-		routes[i].handle = func(ctx *fasthttp.RequestCtx) {
+		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
 			account := use.Open(nil)
 			defer account.Close()
 			switch err := account.Take(decodedBytes(ctx.Request.Body(), shared.Limit())); {
@@ -47,7 +48,7 @@ func chargeBodies(shared *memory.Budget, routes []route) {
 				failText(ctx, fasthttp.StatusRequestEntityTooLarge, err.Error())
 			default:
 				account.Settle()
-				r.handle(ctx)
+				r.Handle(ctx)
 			}
 		}
 	}

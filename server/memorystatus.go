@@ -4,8 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
-	"github.com/varve-db/varve/server/auth"
 )
 
 // memoryStatus is what requests hold of the memory that they share.
@@ -45,9 +45,9 @@ func keptMemories(from prometheus.Gatherer) []keptMemory {
 	return kept
 }
 
-func memoryRoute(b *memory.Budget, metrics prometheus.Gatherer) route {
+func memoryRoute(b *memory.Budget, metrics prometheus.Gatherer) door.Route {
 	tell := func(ctx *fasthttp.RequestCtx) {
 		succeedAPI(ctx, memoryStatus{b.Limit(), b.Waiting(), b.Held(), keptMemories(metrics)})
 	}
-	return route{methods: get, path: "/api/v1/status/memory", handle: tell, scope: auth.Read, shared: true, bodyBytesMax: bodyless}
+	return nodeStatus.On("GET", "/api/v1/status/memory", tell)
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"os"
 
 	"github.com/varve-db/varve/door/mongo"
@@ -10,11 +9,12 @@ import (
 	"github.com/varve-db/varve/server/port"
 )
 
-// attachMongo adds the listener for MongoDB's clients to the parts of a node.
-func (v *values) attachMongo(ctx context.Context, p *parts) error {
-	n, c := v.node, v.config.Mongo
+// mongoPart serves MongoDB's clients.
+func (v *values) mongoPart(ctx context.Context) (part, error) {
+	n := v.base.node
+	c := v.base.config.Mongo
 	if c.Listen == "" {
-		return nil
+		return part{name: "mongo"}, nil
 	}
 	host, _ := os.Hostname() // only reports show it
 	options := mongoport.Options{
@@ -24,19 +24,17 @@ func (v *values) attachMongo(ctx context.Context, p *parts) error {
 		},
 		Server: mongo.Options{
 			CursorsMax: c.CursorsMax, CursorTimeout: c.CursorTimeout, Version: n.options.Build.Version,
-			Memory: v.memory.Use("mongo"), Host: host, Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
+			Memory: v.base.memory.Use("mongo"), Host: host,
+			Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
-		Documents: v.documents.store, Rows: v.transactions,
+		Documents: v.documents, Rows: v.transactions,
 	}
-	if v.common != nil {
-		options.Member = v.common.Member
+	if v.base.common != nil {
+		options.Member = v.base.common.Member
 	}
 	service, err := mongoport.Open(ctx, options)
 	if err != nil {
-		return err
+		return part{}, err
 	}
-	p.senders = append(p.senders, job{"mongo", service.Run}) // documents do not wait for the replay of samples
-	closeParts := p.close
-	p.close = func() error { return errors.Join(service.Close(), closeParts()) }
-	return nil
+	return part{name: "mongo", earlyJobs: []job{{"mongo", service.Run}}, close: service.Close}, nil
 }

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,7 +78,7 @@ type Node struct {
 	front  *front
 	access *access
 	// assemble opens the store and builds what serves it. Tests replace it.
-	assemble func(ctx context.Context, n *Node) (*parts, error)
+	assemble func(ctx context.Context, n *Node) (parts, error)
 
 	ready   chan struct{} // closed once the node serves
 	quit    chan struct{} // closed to ask Serve to stop
@@ -88,44 +87,13 @@ type Node struct {
 	serving atomic.Bool
 
 	reloadMu sync.Mutex // held while a Config is applied
-	apply    atomic.Pointer[func(config.Config) error]
-}
-
-// parts is what an assembled node consists of.
-type parts struct {
-	// writes are the routes and senders the jobs that bring samples. They do so from
-	// the start.
-	writes  []route
-	senders []job
-	// recovered returns when what was stored before can be read. All others wait
-	// for it.
-	recovered func(ctx context.Context) error
-	routes    []route
-	jobs      []job
-	// leave gives up what others can do in the node's place, before it stops to answer.
-	leave func(ctx context.Context)
-	// cancel ends requests that did not finish in time.
-	cancel func()
-	// apply takes over the live settings of a new Config.
-	apply func(config.Config) error
-	// last makes the node's last writes, after all jobs have ended.
-	last func(ctx context.Context) error
-	// close releases the store.
-	close func() error
-	// progress is set by the node.
-	progress *progress
+	parts    parts      // nil until they run
 }
 
 // loaded is how the last reading of the configuration went.
 type loaded struct {
 	at time.Time // of the last success
 	ok bool
-}
-
-// job is something that runs as long as the node does.
-type job struct {
-	name string
-	run  func(ctx context.Context) error
 }
 
 // ErrServed means that Serve was called twice.
@@ -141,6 +109,7 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	n := &Node{
 		options: o, log: o.Log, resources: FindResources(o.Root), started: o.Now(), assemble: assembleStorage,
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),
+		health: health{progress: progress{stopping: make(chan struct{}), step: "the start"}},
 	}
 	n.config.Store(&c)
 	n.loaded.Store(&loaded{n.started, true})
@@ -197,7 +166,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	return n.serveUntilStopped(ctx)
 }
 
-func (n *Node) serve(ctx context.Context, doing *progress) error {
+func (n *Node) serve(ctx context.Context) error {
 	settings := n.Config().HTTP
 	if most := n.resources.connections(settings.ConnectionsMax); most < settings.ConnectionsMax {
 		n.log.Warn("few files may be open, so fewer connections are served", "files", n.resources.Files, "connections", most, "http.max-connections", settings.ConnectionsMax)
@@ -215,7 +184,7 @@ func (n *Node) serve(ctx context.Context, doing *progress) error {
 
 	n.health.set(phaseRecovering)
 	assembled := n.config.Load()
-	p, err := n.assemble(ctx, n)
+	all, err := n.assemble(ctx, n)
 	if err != nil {
 		n.stopHTTP(server, func() {})
 		if ctx.Err() != nil || errors.Is(err, errQuit) {
@@ -223,87 +192,84 @@ func (n *Node) serve(ctx context.Context, doing *progress) error {
 		}
 		return fmt.Errorf("open the database: %w", err)
 	}
-	p.progress = doing
-	err = n.runParts(ctx, p, assembled, server, broken)
+	err = n.runParts(ctx, all, assembled, server, broken)
 	n.log.Info("stopped")
 	return err
 }
 
-// runParts serves with all parts, which were assembled by a Config, and takes them
-// down in order.
-func (n *Node) runParts(ctx context.Context, p *parts, assembled *config.Config, server *fasthttp.Server, broken <-chan error) error {
+// runParts starts all parts, which were assembled by a Config, serves, and stops them.
+func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config, server *fasthttp.Server, broken <-chan error) error {
+	doing := &n.health.progress
 	jobs, endJobs := context.WithCancel(context.WithoutCancel(ctx))
 	defer endJobs()
 	var running sync.WaitGroup
-	failed := make(chan error, len(p.senders)+len(p.jobs))
-	start := func(list []job) {
+	failed := make(chan error, 1)
+	start := func(list ...job) {
 		for _, j := range list {
-			done := p.progress.track(j.name)
+			done := doing.track(j.name)
 			running.Go(func() {
 				defer done()
 				if err := j.run(jobs); err != nil && jobs.Err() == nil {
-					failed <- fmt.Errorf("run %s: %w", j.name, err)
+					select {
+					case failed <- fmt.Errorf("run %s: %w", j.name, err):
+					default: // Only the first failure is reported.
+					}
 				}
 			})
 		}
 	}
 	recovered := make(chan error, 1)
-	replayed := p.progress.track("replay")
-	running.Go(func() {
-		defer replayed()
-		recovered <- p.recovered(jobs)
-	})
-	start(p.senders)
-	n.follow(p, assembled)
-	n.enter(phaseReplaying, newTable(slices.Concat(n.ownRoutes(), p.writes), n.unassembled))
+	start(job{"replay", func(ctx context.Context) error {
+		recovered <- all.recovered(ctx)
+		return nil
+	}})
+	routes := n.ownRoutes()
+	for _, p := range all {
+		start(p.earlyJobs...)
+		routes = append(routes, p.earlyRoutes...)
+	}
+	n.follow(all, assembled)
+	n.enter(phaseReplaying, newTable(routes, n.unassembled))
 	goesOn, err := n.wait(ctx, failed, broken, recovered)
 	if goesOn {
-		start(p.jobs)
-		n.enter(phaseReady, newTable(slices.Concat(n.ownRoutes(), p.writes, p.routes), notFound))
+		for _, p := range all {
+			start(p.jobs...)
+			routes = append(routes, p.routes...)
+		}
+		n.enter(phaseReady, newTable(routes, notFound))
 		close(n.ready)
 		_, err = n.wait(ctx, failed, broken, nil)
 	}
 	n.health.set(phaseStopping)
 	n.log.Info("stopping")
-	close(p.progress.stopping)
-	if p.leave != nil {
-		p.progress.enter("the handover of its work")
-		p.leave(context.WithoutCancel(ctx))
-	}
-	p.progress.enter("HTTP requests")
-	n.stopHTTP(server, p.cancel)
-	p.progress.enter(stepJobs)
+	close(doing.stopping)
+	doing.enter("the handover of its work")
+	all.leaveAndDrain()
+	doing.enter("HTTP requests")
+	n.stopHTTP(server, all.cancel)
+	doing.enter(stepJobs)
 	endJobs()
 	running.Wait()
-	p.progress.enter("the last writes")
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWritesMax)
-	defer cancel()
-	if lastErr := p.last(last); lastErr != nil {
-		n.log.Warn("last writes failed", "err", lastErr)
-	}
-	p.progress.enter("the close of the store")
-	if closeErr := p.close(); closeErr != nil {
+	doing.enter("the close of the store")
+	if closeErr := all.close(); closeErr != nil {
 		err = errors.Join(err, fmt.Errorf("close the database: %w", closeErr))
 	}
 	return err
 }
 
 // follow lets reloads reach the parts, also one that came while they were assembled.
-func (n *Node) follow(p *parts, assembled *config.Config) {
+func (n *Node) follow(all parts, assembled *config.Config) {
 	n.reloadMu.Lock()
 	defer n.reloadMu.Unlock()
-	n.apply.Store(&p.apply)
+	n.parts = all
 	if n.config.Load() == assembled {
 		return
 	}
-	if err := p.apply(n.Config()); err != nil {
+	if err := all.reload(n.Config()); err != nil {
 		n.loaded.Store(&loaded{n.loaded.Load().at, false})
 		n.log.Error("reload failed", "err", err)
 	}
 }
-
-// lastWritesMax bounds what a stopping node still writes about itself.
-const lastWritesMax = 5 * time.Second
 
 // enter begins a phase with the routes that are served in it.
 func (n *Node) enter(p phase, routes *table) {
@@ -438,10 +404,7 @@ func (n *Node) reloadLocked() error {
 	if n.options.Level != nil {
 		n.options.Level.Set(merged.Log.Level)
 	}
-	if apply := n.apply.Load(); apply != nil {
-		return (*apply)(merged)
-	}
-	return nil
+	return n.parts.reload(merged)
 }
 
 // warnWhenOpen tells when others than this machine can reach the listener.

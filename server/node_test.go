@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -50,7 +51,7 @@ type testNode struct {
 }
 
 // openNode opens a node on a free port without serving.
-func openNode(t *testing.T, change func(*config.Config, *Options), assemble func(context.Context, *Node) (*parts, error)) *testNode {
+func openNode(t *testing.T, change func(*config.Config, *Options), assemble func(context.Context, *Node) (*part, error)) *testNode {
 	t.Helper()
 	c := config.Defaults()
 	c.HTTP.Listen = "127.0.0.1:0"
@@ -66,7 +67,13 @@ func openNode(t *testing.T, change func(*config.Config, *Options), assemble func
 		t.Fatal(err)
 	}
 	if assemble != nil {
-		n.assemble = assemble
+		n.assemble = func(ctx context.Context, n *Node) (parts, error) {
+			p, err := assemble(ctx, n)
+			if err != nil {
+				return nil, err
+			}
+			return parts{*p}, nil
+		}
 	}
 	return &testNode{Node: n, t: t, log: log, served: make(chan error, 1)}
 }
@@ -136,14 +143,23 @@ func (a answer) want(t *testing.T, what string, code int, text string) {
 	}
 }
 
-// fakeParts are parts without a database.
-func fakeParts(routes ...route) func(context.Context, *Node) (*parts, error) {
-	return func(context.Context, *Node) (*parts, error) {
-		return &parts{
-			routes: routes, recovered: func(context.Context) error { return nil }, apply: func(config.Config) error { return nil }, cancel: func() {},
-			last: func(context.Context) error { return nil }, close: func() error { return nil },
-		}, nil
+var (
+	get     = []string{fasthttp.MethodGet}
+	post    = []string{fasthttp.MethodPost}
+	getPost = []string{fasthttp.MethodGet, fasthttp.MethodPost}
+)
+
+// here has routes run on the node that gets the request.
+func here(routes ...door.Route) []door.Route {
+	for i := range routes {
+		routes[i].Runs = door.Here
 	}
+	return routes
+}
+
+// fakeParts are one part without a database.
+func fakeParts(routes ...door.Route) func(context.Context, *Node) (*part, error) {
+	return func(context.Context, *Node) (*part, error) { return &part{routes: here(routes...)}, nil }
 }
 
 func TestOwnRoutes(t *testing.T) {
@@ -192,7 +208,7 @@ func TestPprofIsBehindItsSetting(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
-	n := openNode(t, nil, fakeParts(route{methods: getPost, path: "/a", handle: notFound})).serve().awaitReady()
+	n := openNode(t, nil, fakeParts(door.Route{Methods: getPost, Path: "/a", Handle: notFound})).serve().awaitReady()
 	if a := n.do("OPTIONS", "/a", ""); a.code != 204 || a.header.Get("Allow") != "GET, POST" {
 		t.Errorf("got %d, allowed %q", a.code, a.header.Get("Allow"))
 	}
@@ -202,10 +218,10 @@ func TestOptions(t *testing.T) {
 func TestNotReadyDuringRecovery(t *testing.T) {
 	opened, recovered := make(chan struct{}), make(chan struct{})
 	served := func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("served") }
-	n := openNode(t, nil, func(ctx context.Context, n *Node) (*parts, error) {
+	n := openNode(t, nil, func(ctx context.Context, n *Node) (*part, error) {
 		<-opened
-		p, err := fakeParts(route{methods: getPost, path: "/api/v1/query", handle: served})(ctx, n)
-		p.writes = []route{{methods: getPost, path: "/api/v1/write", handle: served}}
+		p, err := fakeParts(door.Route{Methods: getPost, Path: "/api/v1/query", Handle: served})(ctx, n)
+		p.earlyRoutes = here(door.Route{Methods: getPost, Path: "/api/v1/write", Handle: served})
 		p.recovered = func(context.Context) error { <-recovered; return nil }
 		return p, err
 	}).serve()
@@ -235,7 +251,7 @@ func TestNotReadyDuringRecovery(t *testing.T) {
 
 func TestLogThatCannotBeReplayed(t *testing.T) {
 	closed := false
-	n := openNode(t, nil, func(ctx context.Context, n *Node) (*parts, error) {
+	n := openNode(t, nil, func(ctx context.Context, n *Node) (*part, error) {
 		p, err := fakeParts()(ctx, n)
 		p.recovered = func(context.Context) error { return io.ErrUnexpectedEOF }
 		p.close = func() error { closed = true; return nil }
@@ -257,7 +273,7 @@ func await(t *testing.T, done func() bool) {
 
 func TestFailedRecoveryEndsServe(t *testing.T) {
 	broken := errors.New("log is damaged")
-	n := openNode(t, nil, func(context.Context, *Node) (*parts, error) { return nil, broken }).serve()
+	n := openNode(t, nil, func(context.Context, *Node) (*part, error) { return nil, broken }).serve()
 	if err := <-n.served; !errors.Is(err, broken) {
 		t.Fatalf("got %v", err)
 	}
@@ -269,7 +285,7 @@ func TestFailedRecoveryEndsServe(t *testing.T) {
 func TestFailedJobEndsServe(t *testing.T) {
 	broken := errors.New("no more flushes")
 	closed := false
-	n := openNode(t, nil, func(ctx context.Context, n *Node) (*parts, error) {
+	n := openNode(t, nil, func(ctx context.Context, n *Node) (*part, error) {
 		p, err := fakeParts()(ctx, n)
 		p.jobs = []job{{"flush", func(context.Context) error { return broken }}, {"other", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }}}
 		p.close = func() error { closed = true; return nil }
@@ -297,10 +313,9 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 		note("request")
 		ctx.SetBodyString("finished")
 	}
-	n := openNode(t, nil, func(ctx context.Context, n *Node) (*parts, error) {
-		p, err := fakeParts(route{methods: get, path: "/slow", handle: slow})(ctx, n)
+	n := openNode(t, nil, func(ctx context.Context, n *Node) (*part, error) {
+		p, err := fakeParts(door.Route{Methods: get, Path: "/slow", Handle: slow})(ctx, n)
 		p.jobs = []job{{"job", func(ctx context.Context) error { <-ctx.Done(); note("job"); return ctx.Err() }}}
-		p.last = func(context.Context) error { note("last"); return nil }
 		p.close = func() error { note("close"); return nil }
 		return p, err
 	}).serve().awaitReady()
@@ -326,7 +341,7 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 	if err := <-n.served; err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(order); got != "[request job last close]" {
+	if got := fmt.Sprint(order); got != "[request job close]" {
 		t.Errorf("order of the stop: %s", got)
 	}
 }
@@ -334,8 +349,8 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 func TestStopDoesNotWaitForEver(t *testing.T) {
 	release := make(chan struct{})
 	entered := make(chan struct{})
-	stuck := route{methods: get, path: "/stuck", handle: func(*fasthttp.RequestCtx) { close(entered); <-release }}
-	n := openNode(t, func(c *config.Config, _ *Options) { c.HTTP.ShutdownTimeout = 50 * time.Millisecond }, func(ctx context.Context, n *Node) (*parts, error) {
+	stuck := door.Route{Methods: get, Path: "/stuck", Handle: func(*fasthttp.RequestCtx) { close(entered); <-release }}
+	n := openNode(t, func(c *config.Config, _ *Options) { c.HTTP.ShutdownTimeout = 50 * time.Millisecond }, func(ctx context.Context, n *Node) (*part, error) {
 		p, err := fakeParts(stuck)(ctx, n)
 		p.cancel = func() { close(release) }
 		return p, err
@@ -359,10 +374,10 @@ func TestStopDoesNotWaitForEver(t *testing.T) {
 }
 
 func TestPanicIsAnswered(t *testing.T) {
-	n := openNode(t, nil, fakeParts(route{methods: get, path: "/panic", handle: func(ctx *fasthttp.RequestCtx) {
+	n := openNode(t, nil, fakeParts(door.Route{Methods: get, Path: "/panic", Handle: func(ctx *fasthttp.RequestCtx) {
 		ctx.SetBodyString("half an ans")
-		var none *route
-		none.handle(ctx)
+		var none *door.Route
+		none.Handle(ctx)
 	}})).serve().awaitReady()
 	for range 2 {
 		n.get("/panic").want(t, "panic", 500, `"errorType":"internal"`)
@@ -395,7 +410,7 @@ func (n *testNode) raw(text string) string {
 }
 
 func TestBodiesAreBounded(t *testing.T) {
-	form := route{methods: post, path: "/form", bodyBytesMax: 100, handle: func(ctx *fasthttp.RequestCtx) {
+	form := door.Route{Methods: post, Path: "/form", BodyBytesMax: 100, Handle: func(ctx *fasthttp.RequestCtx) {
 		ctx.SetBodyString("query is " + string(ctx.PostArgs().Peek("query")))
 	}}
 	n := openNode(t, nil, fakeParts(form)).serve().awaitReady()
@@ -425,7 +440,7 @@ func TestBodiesAreBounded(t *testing.T) {
 
 func TestSlashesTooMany(t *testing.T) {
 	served := func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString(string(ctx.URI().PathOriginal())) }
-	n := openNode(t, nil, fakeParts(route{methods: post, path: "/api/v1/write", handle: served}, route{methods: get, path: "/kv/*", handle: served})).serve().awaitReady()
+	n := openNode(t, nil, fakeParts(door.Route{Methods: post, Path: "/api/v1/write", Handle: served}, door.Route{Methods: get, Path: "/kv/*", Handle: served})).serve().awaitReady()
 	for _, c := range []struct{ method, path, to string }{
 		{"POST", "//api/v1/write", "/api/v1/write"},
 		{"POST", "/prometheus//api///v1/write?a=b%2f//", "/prometheus/api/v1/write?a=b%2f//"},
@@ -473,7 +488,7 @@ func TestSlowBodyHasItsOwnTimeout(t *testing.T) {
 	n := openNode(t, func(c *config.Config, _ *Options) {
 		c.HTTP.ReadHeaderTimeout = 100 * time.Millisecond
 		c.HTTP.ReadTimeout = 600 * time.Millisecond
-	}, fakeParts(route{methods: post, path: "/stream", handle: func(ctx *fasthttp.RequestCtx) {
+	}, fakeParts(door.Route{Methods: post, Path: "/stream", Handle: func(ctx *fasthttp.RequestCtx) {
 		_, err := io.ReadAll(ctx.RequestBodyStream())
 		failed.Store(err != nil)
 	}})).serve().awaitReady()
@@ -524,9 +539,9 @@ func TestLifecycle(t *testing.T) {
 			}
 			return wanted, nil
 		}
-	}, func(ctx context.Context, n *Node) (*parts, error) {
+	}, func(ctx context.Context, n *Node) (*part, error) {
 		p, err := fakeParts()(ctx, n)
-		p.apply = func(c config.Config) error { applied = c; return nil }
+		p.reload = func(c config.Config) error { applied = c; return nil }
 		return p, err
 	}).serve().awaitReady()
 
@@ -562,9 +577,9 @@ func TestReloadWhileTheNodeOpens(t *testing.T) {
 	applied := make(chan config.Config, 1)
 	openNode(t, func(_ *config.Config, o *Options) {
 		o.Reload = func() (config.Config, error) { return wanted, nil }
-	}, func(ctx context.Context, n *Node) (*parts, error) {
+	}, func(ctx context.Context, n *Node) (*part, error) {
 		p, err := fakeParts()(ctx, n)
-		p.apply = func(c config.Config) error { applied <- c; return nil }
+		p.reload = func(c config.Config) error { applied <- c; return nil }
 		wanted.Retention.Size = 48 << 30
 		return p, errors.Join(err, n.Reload())
 	}).serve().awaitReady()

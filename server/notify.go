@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/url"
@@ -11,8 +10,8 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/alertmanager"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/ingest/scrape"
-	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
@@ -23,7 +22,6 @@ import (
 // alerting takes the alerts of rules to the Alertmanagers.
 type alerting struct {
 	node    *Node
-	common  *clustered // nil: the node is alone
 	known   *tenant.Registry
 	outside *notify.Notifier
 	omitted omissions
@@ -32,33 +30,31 @@ type alerting struct {
 	serving  chan struct{}         // one token for each request to it
 }
 
-func newAlerting(n *Node, c config.Config, o opened, scraper *scrape.Scraper, shared *memory.Budget) *alerting {
-	a := &alerting{node: n, common: o.common, known: o.known, omitted: newOmissions(n, c)}
-	a.outside = notify.New(c.Scrape.Jobs.Alerting(), notify.Options{
-		ExternalLabels: c.Scrape.Jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
-		Confirm: o.common.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
+func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
+	n := b.node
+	jobs := b.config.Scrape.Jobs
+	a := &alerting{node: n, known: b.known, omitted: newOmissions(n, b.config), serving: make(chan struct{}, alertmanagerConcurrency)}
+	a.omitted.failures = scraper.Failures
+	a.outside = notify.New(jobs.Alerting(), notify.Options{
+		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
+		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
-	a.embedded, a.serving = a.newEmbedded(c.Alertmanager, o.store, shared), make(chan struct{}, alertmanagerConcurrency)
+	a.embedded = a.newEmbedded(b, group)
 	return a
 }
 
-// attach adds its jobs, routes and share of a reload to p, whose routes are already
-// shared out among the nodes.
-func (a *alerting) attach(p *parts) {
-	p.senders = append(p.senders, job{"notifier", a.outside.Run})
-	p.routes = append(append(p.routes, a.omitted.route()), a.embeddedRoutes()...)
-	apply, leave := p.apply, p.leave
-	p.apply = func(c config.Config) error { return errors.Join(a.apply(c), apply(c)) }
-	if a.embedded == nil {
-		return
+func (a *alerting) part(inCluster bool) part {
+	p := part{
+		name: "alerts", earlyJobs: []job{{"notifier", a.outside.Run}},
+		routes: append(a.embeddedRoutes(), a.omitted.route()), reload: a.apply,
 	}
-	p.jobs = append(p.jobs, job{"alertmanager", a.embedded.Run})
-	if a.common != nil {
-		p.leave = func(ctx context.Context) {
-			a.embedded.Close() // while this node can still write what it has notified
-			leave(ctx)
+	if a.embedded != nil {
+		p.jobs = []job{{"alertmanager", a.embedded.Run}}
+		if inCluster {
+			p.leave = a.embedded.Close // Before the handover it can still write what it has notified.
 		}
 	}
+	return p
 }
 
 func (a *alerting) apply(c config.Config) error {

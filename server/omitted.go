@@ -4,9 +4,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -41,8 +41,8 @@ func (o omissions) report(c config.Config) {
 	}
 }
 
-func (o omissions) route() route {
-	return route{methods: get, path: "/api/v1/status/omitted", scope: auth.Read, bodyBytesMax: bodyless, handle: func(ctx *fasthttp.RequestCtx) {
+func (o omissions) route() door.Route {
+	return tenantStatus.On("GET", "/api/v1/status/omitted", func(ctx *fasthttp.RequestCtx) {
 		jobs, sections := splitOmitted(o.node.Config().SeenBy(tenantOf(ctx)))
 		if tenantOf(ctx) == series.DefaultTenant {
 			for _, f := range o.failures() {
@@ -50,7 +50,7 @@ func (o omissions) route() route {
 			}
 		}
 		succeedAPI(ctx, map[string][]config.Omission{"jobs": jobs, "sections": sections})
-	}}
+	})
 }
 
 // splitOmitted returns lists that are never nil, so that JSON has no null.

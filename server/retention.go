@@ -6,17 +6,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/retention"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/retain"
 )
-
-// retentionRoutes tell what retention keeps, and what it would remove.
-func (k *keeping) retentionRoutes() []route {
-	return []route{
-		{methods: get, path: "/api/v1/status/retention", handle: k.status, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: post, path: "/api/v1/admin/retention/dry_run", handle: k.dryRun, scope: auth.Admin, shared: true, bodyBytesMax: 1 << 20},
-	}
-}
 
 // retentionStatus is what counts on this node, with what waits to be dropped.
 type retentionStatus struct {

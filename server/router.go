@@ -7,59 +7,28 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/door"
 )
-
-// route is one path of the listener.
-//
-// A segment of the path written {name} matches any one segment, which the
-// handler finds, unescaped, under ctx.UserValue(name). A last segment * matches
-// the rest of the path, one segment or more.
-type route struct {
-	methods []string
-	path    string
-	handle  fasthttp.RequestHandler
-	// scope is what callers must have; without one only administrators may call.
-	scope auth.Scope
-	// consumes marks a GET that changes what it shows. Its callers need Read beside scope,
-	// and pages of other sites cannot send it.
-	consumes bool
-	// shared marks routes that are of the whole node: who is bound to a tenant
-	// has no access to them.
-	shared bool
-	// bodyBytesMax above 0 reads the body before the handler runs, and answers
-	// 413 when it is larger; at 0 the handler reads and bounds the stream itself.
-	bodyBytesMax int
-	// reword turns the answer to a request that did not reach the handler, which is in
-	// ctx with these words, into one that the route's clients understand; it may be nil.
-	reword func(ctx *fasthttp.RequestCtx, words string)
-	// accepts names the parameters and conditions of the route; all others are refused.
-	accepts strict.Rule
-	// acceptsBy takes the place of accepts where the path has several meanings; it may be nil.
-	acceptsBy func(*fasthttp.RequestCtx) strict.Rule
-	// foreign marks pages and the routes of other products, which take any parameter.
-	// newTable sets it for foreignPaths.
-	foreign bool
-}
 
 // table finds the route of a request.
 type table struct {
-	exact    map[string][]*route
-	patterns []*route
+	exact    map[string][]*door.Route
+	patterns []*door.Route
 	// fallback answers where there is no route.
 	fallback fasthttp.RequestHandler
 }
 
-func newTable(routes []route, fallback fasthttp.RequestHandler) *table {
-	t := &table{exact: map[string][]*route{}, fallback: fallback}
+func newTable(routes []door.Route, fallback fasthttp.RequestHandler) *table {
+	t := &table{exact: map[string][]*door.Route{}, fallback: fallback}
 	for i := range routes {
 		r := &routes[i]
-		r.foreign = r.foreign || isForeign(r.path)
-		if strings.ContainsAny(r.path, "{*") {
+		if r.Runs == 0 {
+			panic("server: the route " + r.Path + " does not say where it runs")
+		}
+		if strings.ContainsAny(r.Path, "{*") {
 			t.patterns = append(t.patterns, r)
 		} else {
-			t.exact[r.path] = append(t.exact[r.path], r)
+			t.exact[r.Path] = append(t.exact[r.Path], r)
 		}
 	}
 	return t
@@ -68,42 +37,39 @@ func newTable(routes []route, fallback fasthttp.RequestHandler) *table {
 // find returns the route for a method and a path as it was sent, with the
 // values of its named segments. Without a route, allowed lists the methods
 // that the path has.
-func (t *table) find(method, path string) (found *route, values []pathValue, allowed []string) {
+func (t *table) find(method, path string) (found *door.Route, values []pathValue, allowed []string) {
 	for _, r := range t.exact[path] {
-		if r.takes(method) {
+		if takes(r, method) {
 			return r, nil, nil
 		}
-		allowed = append(allowed, r.methods...)
+		allowed = append(allowed, r.Methods...)
 	}
 	for _, r := range t.patterns {
-		if !mayMatch(r.path, path) {
+		if !mayMatch(r.Path, path) {
 			continue
 		}
-		values, ok := matchPath(r.path, path)
+		values, ok := matchPath(r.Path, path)
 		if !ok {
 			continue
 		}
-		if r.takes(method) {
+		if takes(r, method) {
 			return r, values, nil
 		}
-		allowed = append(allowed, r.methods...)
+		allowed = append(allowed, r.Methods...)
 	}
 	slices.Sort(allowed)
 	return nil, nil, slices.Compact(allowed)
 }
 
-// changes reports whether requests may change something, which all can do that need more
-// than Public or Read: a browser must not be brought to send them by a page of another site.
-func (r *route) changes() bool { return r.scope&(auth.Public|auth.Read) == 0 }
-
-// changesBy reports whether this request may change something.
-func (r *route) changesBy(ctx *fasthttp.RequestCtx) bool {
-	return r.consumes || r.changes() && !ctx.IsGet() && !ctx.IsHead()
+// changes reports whether a request may change something. A page of another site must not make a
+// browser send such a request.
+func changes(ctx *fasthttp.RequestCtx, r *door.Route) bool {
+	return r.Consumes || r.Needs&(door.Public|door.Read) == 0 && !ctx.IsGet() && !ctx.IsHead()
 }
 
-func (r *route) takes(method string) bool {
-	return slices.Contains(r.methods, method) ||
-		method == fasthttp.MethodHead && slices.Contains(r.methods, fasthttp.MethodGet)
+func takes(r *door.Route, method string) bool {
+	return slices.Contains(r.Methods, method) ||
+		method == fasthttp.MethodHead && slices.Contains(r.Methods, fasthttp.MethodGet)
 }
 
 type pathValue struct{ name, value string }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/door"
 )
 
 func TestTableFind(t *testing.T) {
@@ -12,13 +14,13 @@ func TestTableFind(t *testing.T) {
 	serve := func(name string) fasthttp.RequestHandler {
 		return func(*fasthttp.RequestCtx) { served = name }
 	}
-	table := newTable([]route{
-		{methods: get, path: "/", handle: serve("root")},
-		{methods: get, path: "/a", handle: serve("get a")},
-		{methods: post, path: "/a", handle: serve("post a")},
-		{methods: getPost, path: "/label/{name}/values", handle: serve("values")},
-		{methods: []string{"PUT"}, path: "/kv/{space}/*", handle: serve("kv")},
-	}, notFound)
+	table := newTable(here([]door.Route{
+		{Methods: get, Path: "/", Handle: serve("root")},
+		{Methods: get, Path: "/a", Handle: serve("get a")},
+		{Methods: post, Path: "/a", Handle: serve("post a")},
+		{Methods: getPost, Path: "/label/{name}/values", Handle: serve("values")},
+		{Methods: []string{"PUT"}, Path: "/kv/{space}/*", Handle: serve("kv")},
+	}...), notFound)
 	cases := []struct{ method, path, want, values, allowed string }{
 		{"GET", "/", "root", "[]", "[]"},
 		{"HEAD", "/", "root", "[]", "[]"},
@@ -44,7 +46,7 @@ func TestTableFind(t *testing.T) {
 		served = ""
 		r, values, allowed := table.find(c.method, c.path)
 		if r != nil {
-			r.handle(nil)
+			r.Handle(nil)
 		}
 		if served != c.want || fmt.Sprint(values) != c.values || fmt.Sprint(allowed) != c.allowed {
 			t.Errorf("%s %s: got %q %v %v, want %q %s %s", c.method, c.path, served, values, allowed, c.want, c.values, c.allowed)

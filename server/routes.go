@@ -9,47 +9,47 @@ import (
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 	"github.com/valyala/fasthttp/pprofhandler"
 
-	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/door"
 )
 
+var apiPaths = []string{"/api/", "/alertmanager/", "/kv/", "/write", "/influx/", "/query", "/federate"}
+
+// These are the kinds of routes that each node serves by itself. The foreign ones are pages, or are
+// those of Prometheus, Alertmanager and Go.
 var (
-	get       = []string{fasthttp.MethodGet}
-	post      = []string{fasthttp.MethodPost}
-	getPost   = []string{fasthttp.MethodGet, fasthttp.MethodPost}
-	putPost   = []string{fasthttp.MethodPost, fasthttp.MethodPut}
-	kvChanges = []string{fasthttp.MethodDelete, fasthttp.MethodPost, fasthttp.MethodPut}
-	apiPaths  = []string{"/api/", "/alertmanager/", "/kv/", "/write", "/influx/", "/query", "/federate"}
+	tenantStatus   = door.Route{Needs: door.Read, Runs: door.Here, BodyBytesMax: door.Bodyless}
+	nodeStatus     = door.Route{Needs: door.Read, Runs: door.Here, Shared: true, BodyBytesMax: door.Bodyless}
+	nodeAdmin      = door.Route{Needs: door.Admin, Runs: door.Here, Shared: true, BodyBytesMax: door.Bodyless}
+	foreignProbe   = door.Route{Needs: door.Public, Runs: door.Here, Foreign: true}
+	foreignPage    = door.Route{Needs: door.Read, Runs: door.Here, Foreign: true}
+	foreignMetrics = door.Route{Needs: door.Read, Runs: door.Here, Shared: true, Foreign: true}
+	foreignAdmin   = door.Route{Needs: door.Admin, Runs: door.Here, Shared: true, BodyBytesMax: door.Bodyless, Foreign: true}
 )
 
-const (
-	bodyless  = 64 << 10 // bytes of a body that nobody reads
-	pprofPath = "/debug/pprof/"
-)
+const pprofPath = "/debug/pprof/"
 
 // ownRoutes are the routes that the node serves from its first moment to its last.
-func (n *Node) ownRoutes() []route {
+func (n *Node) ownRoutes() []door.Route {
 	c := n.Config()
 	metricsHandler := fasthttpadaptor.NewFastHTTPHandler(promhttp.InstrumentMetricHandler(
 		n.registry, promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: 8})))
-	routes := []route{
-		{methods: get, path: "/-/healthy", handle: n.health.healthy, scope: auth.Public},
-		{methods: get, path: "/-/ready", handle: n.health.readiness, scope: auth.Public},
-		{methods: get, path: "/metrics", handle: metricsHandler, scope: auth.Read, shared: true},
-		{methods: get, path: "/version", handle: n.version, scope: auth.Read},
-		{methods: get, path: "/api/v1/openapi.yaml", handle: describe, scope: auth.Read},
-		{methods: get, path: "/api/v1/status/access", handle: n.tellAccess, scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: get, path: "/api/v1/status/cluster", handle: n.tellCluster, scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: putPost, path: "/-/reload", handle: n.lifecycle(n.reload), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-		{methods: putPost, path: "/-/quit", handle: n.lifecycle(n.quitByRequest), scope: auth.Admin, shared: true, bodyBytesMax: bodyless},
-	}
-	routes = append(routes, n.alertmanagerProbes()...)
+	routes := append(n.alertmanagerProbes(),
+		foreignProbe.On("GET", "/-/healthy", n.health.healthy),
+		foreignProbe.On("GET", "/-/ready", n.health.readiness),
+		foreignMetrics.On("GET", "/metrics", metricsHandler),
+		foreignPage.On("GET", "/version", n.version),
+		door.Route{Needs: door.Read, Runs: door.Here}.On("GET", "/api/v1/openapi.yaml", describe),
+		tenantStatus.On("GET", "/api/v1/status/access", n.tellAccess),
+		nodeStatus.On("GET", "/api/v1/status/cluster", n.tellCluster),
+		foreignAdmin.On("POST PUT", "/-/reload", n.lifecycle(n.reload)),
+		foreignAdmin.On("POST PUT", "/-/quit", n.lifecycle(n.quitByRequest)))
 	for _, path := range n.front.pages.Paths() {
-		routes = append(routes, route{methods: get, path: path, handle: n.front.pages.Handle, scope: auth.Read, foreign: true})
+		routes = append(routes, foreignPage.On("GET", path, n.front.pages.Handle))
 	}
 	if c.Web.EnablePprof {
 		routes = append(routes,
-			route{methods: get, path: pprofPath, handle: pprofhandler.PprofHandler, scope: auth.Admin, shared: true},
-			route{methods: getPost, path: pprofPath + "*", handle: pprofhandler.PprofHandler, scope: auth.Admin, shared: true, bodyBytesMax: bodyless})
+			door.Route{Needs: door.Admin, Runs: door.Here, Shared: true, Foreign: true}.On("GET", pprofPath, pprofhandler.PprofHandler),
+			foreignAdmin.On("GET POST", pprofPath+"*", pprofhandler.PprofHandler))
 	}
 	return routes
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -17,21 +19,47 @@ func withAllRoutes(c *config.Config, _ *Options) {
 }
 
 // describeRoute returns a line of testdata/routes.txt.
-func describeRoute(r *route, place string) string {
+func describeRoute(r *door.Route, place string) string {
 	var traits []string
 	for trait, has := range map[string]bool{
-		"consumes": r.consumes, "shared": r.shared, "foreign": r.foreign, "reworded": r.reword != nil,
-		"conditional": r.accepts.Conditional(), "parameters-by-request": r.acceptsBy != nil,
-		fmt.Sprint("body=", r.bodyBytesMax):                  r.bodyBytesMax > 0,
-		"parameters=" + strings.Join(r.accepts.Names(), ","): len(r.accepts.Names()) > 0,
+		"consumes": r.Consumes, "shared": r.Shared, "foreign": r.Foreign, "reworded": r.Reword != nil,
+		"conditional": r.Accepts.Conditional(), "parameters-by-request": r.AcceptsBy != nil,
+		fmt.Sprint("body=", r.BodyBytesMax):                  r.BodyBytesMax > 0,
+		"parameters=" + strings.Join(r.Accepts.Names(), ","): len(r.Accepts.Names()) > 0,
 	} {
 		if has {
 			traits = append(traits, trait)
 		}
 	}
 	slices.Sort(traits)
-	line := fmt.Sprintf("%s %s | %s | %s | %s", r.path, strings.Join(r.methods, ","), r.scope, place, strings.Join(traits, " "))
+	line := fmt.Sprintf("%s %s | %s | %s | %s", r.Path, strings.Join(r.Methods, ","), scopeOf(r.Needs), place, strings.Join(traits, " "))
 	return strings.TrimSpace(line)
+}
+
+// describePlace says where a route runs if the log owns it.
+func describePlace(r *door.Route, log uint16) string {
+	name := map[uint16]string{join.GroupSamples: "samples", join.GroupValues: "keyspaces"}[log]
+	place := map[door.Place]string{
+		door.Here:             "here",
+		door.AfterBarrier:     "barrier of " + name + " or a sound replica",
+		door.HereAfterBarrier: "barrier of " + name,
+		door.AtLeader:         "leader of " + name,
+		door.ByHandler:        "handler finds the leader of " + name,
+	}[r.Runs]
+	if r.Admit != nil {
+		place = "admission, " + place
+	}
+	if r.AtLeaderIf != nil {
+		place += ", some at the leader"
+	}
+	return place
+}
+
+// runningParts returns the parts of a node that is ready.
+func runningParts(n *testNode) parts {
+	n.reloadMu.Lock()
+	defer n.reloadMu.Unlock()
+	return n.parts
 }
 
 // TestRoutesKeepScopeAndPlace compares all routes but the pages with a list that is edited by hand.
@@ -40,22 +68,28 @@ func TestRoutesKeepScopeAndPlace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var want []string
-	for line := range strings.Lines(string(golden)) {
-		columns := strings.Split(strings.TrimSpace(line), " | ")
-		columns[2] = "?" // A route does not show its place.
-		want = append(want, strings.TrimSuffix(strings.Join(columns, " | "), " |"))
-	}
+	want := strings.Split(strings.TrimSpace(strings.ReplaceAll(string(golden), "\r", "")), "\n")
 	n := startFull(t, t.TempDir(), withAllRoutes)
-	for _, r := range allRoutes(n) {
-		line := strings.TrimSuffix(describeRoute(r, "?"), " |")
-		if at := slices.Index(want, line); at >= 0 {
-			want = slices.Delete(want, at, at+1)
-		} else if !slices.Contains(n.front.pages.Paths(), r.path) {
-			t.Errorf("testdata/routes.txt lacks: %s", line)
+	for _, p := range append(parts{{routes: n.ownRoutes()}}, runningParts(n)...) {
+		for _, r := range slices.Concat(p.earlyRoutes, p.routes) {
+			line := describeRoute(&r, describePlace(&r, p.log))
+			if at := slices.Index(want, line); at >= 0 {
+				want = slices.Delete(want, at, at+1)
+			} else if !slices.Contains(n.front.pages.Paths(), r.Path) {
+				t.Errorf("testdata/routes.txt lacks: %s", line)
+			}
 		}
 	}
 	for _, line := range want {
 		t.Errorf("the node lacks: %s", line)
 	}
+}
+
+func TestARouteWithoutAPlaceIsRefused(t *testing.T) {
+	defer func() {
+		if cause := fmt.Sprint(recover()); !strings.Contains(cause, "/unplaced does not say where it runs") {
+			t.Errorf("newTable ended with %s", cause)
+		}
+	}()
+	newTable([]door.Route{door.Route{Needs: door.Read}.On("GET", "/unplaced", notFound)}, notFound)
 }

@@ -3,11 +3,10 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 
-	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules"
@@ -32,33 +31,33 @@ const (
 type ruling struct {
 	*rules.Ruler
 	node   *Node
-	common *clustered // nil: the node is alone
 	known  *tenant.Registry
 	memory *memory.Budget
 	slots  int
 	engine atomic.Pointer[query.Engine]
 }
 
-func newRuling(n *Node, c config.Config, o opened, shared *memory.Budget, alerts *alerting) *ruling {
-	r := &ruling{node: n, common: o.common, known: o.known, memory: shared, slots: cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))}
-	samples := ruleBackend{backend.Rules{DB: o.db, Engine: r.engine.Load}, o.known}
-	r.Ruler = rules.New(samples, o.common.rows(o.store), rules.Options{
-		Send: alerts.send, Group: o.common.group(join.GroupSamples), Confirm: o.common.confirm,
-		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: r.slots,
-		Memory: shared.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName, Now: n.options.Now, Log: n.log, Registerer: n.registry,
+func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
+	n := s.node
+	c := s.config
+	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
+	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots}
+	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.known}, s.rows, rules.Options{
+		Send: alerts.send, Group: group, Confirm: s.confirm,
+		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
+		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
+		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	_ = r.apply(c) // a broken file does not stop the start; the ruler logs and reports it
 	return r
 }
 
-// attach adds the job, the routes and the rules' part of a reload to p.
-func (r *ruling) attach(p *parts) {
-	p.jobs = append(p.jobs, job{"rules", r.Run})
+func (r *ruling) part() part {
+	p := part{name: "rules", jobs: []job{{"rules", r.Run}}, reload: r.apply}
 	if r.node.Config().Rules.EnableAPI {
-		p.routes = append(p.routes, r.common.share(r.routes())...)
+		p.routes = r.routes()
 	}
-	others := p.apply
-	p.apply = func(c config.Config) error { return errors.Join(r.apply(c), others(c)) }
+	return p
 }
 
 // apply reads the rule files. The engine is made anew, because evaluation_interval is also the

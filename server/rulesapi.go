@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
@@ -18,18 +19,20 @@ import (
 )
 
 // routes are those of Mimir's ruler, with its status codes and the words that its clients match.
-func (r *ruling) routes() []route {
+func (r *ruling) routes() []door.Route {
 	const all = "/config/v1/rules"
 	const namespace, group = all + "/{namespace}", all + "/{namespace}/{group}"
-	remove := []string{fasthttp.MethodDelete}
+	read := door.Route{Needs: door.Read, Runs: door.AfterBarrier, BodyBytesMax: door.Bodyless, Foreign: true}
 	conditions := strict.Rule{}.WithConditions()
-	return []route{
-		{methods: get, path: all, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: get, path: namespace, handle: r.listGroups, scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: get, path: group, handle: r.getGroup, scope: auth.Read, bodyBytesMax: bodyless},
-		{methods: post, path: namespace, handle: editRules(r.putGroup), scope: auth.Write, bodyBytesMax: definition.GroupBytesMax, accepts: conditions},
-		{methods: remove, path: namespace, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless, accepts: conditions},
-		{methods: remove, path: group, handle: editRules(r.deleteGroups), scope: auth.Write, bodyBytesMax: bodyless, accepts: conditions},
+	put := door.Route{Needs: door.Write, Runs: door.AtLeader, BodyBytesMax: definition.GroupBytesMax, Accepts: conditions, Foreign: true}
+	remove := door.Route{Needs: door.Write, Runs: door.AtLeader, BodyBytesMax: door.Bodyless, Accepts: conditions, Foreign: true}
+	return []door.Route{
+		read.On("GET", all, r.listGroups),
+		read.On("GET", namespace, r.listGroups),
+		read.On("GET", group, r.getGroup),
+		put.On("POST", namespace, editRules(r.putGroup)),
+		remove.On("DELETE", namespace, editRules(r.deleteGroups)),
+		remove.On("DELETE", group, editRules(r.deleteGroups)),
 	}
 }
 

@@ -101,8 +101,8 @@ func (a *admin) take(ctx context.Context, allowed tolerance, prefix string) (tak
 	if err := a.checkDamage(allowed.damaged, &taken); err != nil {
 		return taken, err
 	}
-	if a.save != nil {
-		if err := a.save(); err != nil {
+	for _, save := range a.first {
+		if err := save(); err != nil {
 			return taken, fmt.Errorf("%w: %w", errNoSnapshot, err)
 		}
 	}

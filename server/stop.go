@@ -60,9 +60,9 @@ func (p *progress) awaited() string {
 
 // serveUntilStopped runs serve, and gives it up if a stop takes too long.
 func (n *Node) serveUntilStopped(ctx context.Context) error {
-	p := &progress{stopping: make(chan struct{}), step: "the start"}
+	p := &n.health.progress
 	served := make(chan error, 1)
-	go func() { served <- n.serve(ctx, p) }()
+	go func() { served <- n.serve(ctx) }()
 	select {
 	case err := <-served:
 		return err

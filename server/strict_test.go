@@ -13,6 +13,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/config"
 )
@@ -34,15 +35,15 @@ func samplePaths(pattern string) []string {
 }
 
 // ruleFor returns the route of a request, and what it accepts.
-func ruleFor(n *testNode, method, path string) (*route, strict.Rule) {
+func ruleFor(n *testNode, method, path string) (*door.Route, strict.Rule) {
 	r, _, _ := n.front.routes.Load().find(method, path)
-	if r.acceptsBy == nil {
-		return r, r.accepts
+	if r.AcceptsBy == nil {
+		return r, r.Accepts
 	}
 	var ctx fasthttp.RequestCtx
 	ctx.Request.Header.SetMethod(method)
 	ctx.Request.SetRequestURI(path)
-	return r, r.acceptsBy(&ctx)
+	return r, r.AcceptsBy(&ctx)
 }
 
 func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
@@ -52,10 +53,10 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 		for _, method := range routes[pattern] {
 			for _, path := range samplePaths(pattern) {
 				r, rule := ruleFor(n, method, path)
-				if r.foreign && strings.HasPrefix(path, "/kv/") {
+				if r.Foreign && strings.HasPrefix(path, "/kv/") {
 					t.Errorf("%s takes any parameter", pattern)
 				}
-				if r.foreign || method == http.MethodOptions {
+				if r.Foreign || method == http.MethodOptions {
 					continue
 				}
 				own++
@@ -92,12 +93,6 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 
 func TestOtherProductsKeepTheirRules(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnablePprof = true })
-	paths := slices.Collect(maps.Keys(routesOf(n)))
-	for _, foreign := range foreignPaths {
-		if !slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, strings.TrimSuffix(foreign, "*")) }) {
-			t.Errorf("%s names no route", foreign)
-		}
-	}
 	for _, path := range []string{"/api/v1/query?query=1&dedup=true", "/graph?g0.expr=up", "/-/ready?probe=1", "/config/v1/rules?subtype=mimir"} {
 		n.get(path).want(t, path, 200, "")
 	}
@@ -115,7 +110,7 @@ func TestOpenAPIHasEveryParameter(t *testing.T) {
 	shared := d.whole["components"].(map[string]any)["parameters"].(map[string]any)
 	for _, o := range all {
 		r, rule := ruleFor(n, o.method, samplePaths(o.path)[0])
-		if r.foreign {
+		if r.Foreign {
 			continue
 		}
 		var described []string
@@ -204,7 +199,7 @@ func TestCheckingARequestAllocatesNothing(t *testing.T) {
 	ctx.Request.Header.Set("If-Match", `"1"`)
 	ctx.Request.SetRequestURI("/kv/v1/s/k?ttl=1s&_=17")
 	if count := testing.AllocsPerRun(1000, func() {
-		if err := r.understand(&ctx); err != nil {
+		if err := understand(&ctx, r); err != nil {
 			t.Error(err)
 		}
 	}); count > 0 {

@@ -21,12 +21,12 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
+// sharing registers a tenant on all nodes. It is nil on a single node.
+type sharing = func(name string, registration []byte) error
+
 // openTenants reads the store's tenants, and lets requests name them.
-func openTenants(ctx context.Context, n *Node, c config.Config, store tenant.Store, common *clustered) (*tenant.Registry, error) {
-	o := tenant.Options{Max: orNone(c.Tenants.Max), Now: n.options.Now, Log: n.log}
-	if common != nil {
-		o.Share = common.Share
-	}
+func openTenants(ctx context.Context, n *Node, c config.Config, store tenant.Store, share sharing) (*tenant.Registry, error) {
+	o := tenant.Options{Max: orNone(c.Tenants.Max), Now: n.options.Now, Log: n.log, Share: share}
 	known, err := tenant.Open(ctx, store, o)
 	if err != nil {
 		return nil, err
@@ -48,15 +48,15 @@ func (a *access) writer(ctx *fasthttp.RequestCtx) series.TenantID {
 	return tenantOf(ctx)
 }
 
-// door is the storage for requests that name their tenant.
-type door struct {
+// tenantAppender is the storage for requests that name their tenant.
+type tenantAppender struct {
 	next  ingest.Appender
 	known *tenant.Registry
 	now   func() time.Time
 }
 
 // Append implements ingest.Appender.
-func (d door) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
+func (d tenantAppender) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
 	t, err := d.tenant(ctx, id)
 	if err != nil {
 		return series.Outcome{}, err
@@ -74,7 +74,7 @@ func (d door) Append(ctx context.Context, id series.TenantID, b *series.Batch) (
 }
 
 // tenant returns the one with a number, or the one that the request names.
-func (d door) tenant(ctx context.Context, id series.TenantID) (*tenant.Tenant, error) {
+func (d tenantAppender) tenant(ctx context.Context, id series.TenantID) (*tenant.Tenant, error) {
 	if t := d.known.ByID(id); t != nil {
 		return t, nil
 	}

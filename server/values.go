@@ -4,125 +4,93 @@ import (
 	"context"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	kvapi "github.com/varve-db/varve/door/keys"
-	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
-	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/blob"
+	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/policy"
-	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
-// values is what the key-value parts of a node share. Each part has a file with its attach method.
+// values is what the key-value parts of a node share. Each part has a file with its builder.
 type values struct {
-	node   *Node
-	config config.Config
-	opened
-	memory       *memory.Budget
+	base         *base
+	group        lead.Group       // the log of the keyspaces
+	believed     func() time.Time // the clock by which keys expire
 	transactions *txn.Store
 	policies     *policy.Catalog
 	streams      *sse.Streams
-	agreement    *agreement // nil: the node is alone
 
-	// options is what spaces will be built with, once all parts are attached.
-	options kvapi.Options
-	// guard runs before a request below /kv/v1/ is served or passed on.
-	guard  func(fasthttp.RequestHandler) fasthttp.RequestHandler
-	spaces *kvapi.Handler
-
-	hot       hotPart
-	redis     redisPart
-	documents documentsPart
+	// A builder sets these for the builders after it.
+	hot       hotState
+	blobs     *blob.Store
+	large     kvapi.LargeValues
+	uploads   part // It ends the large values after the store is closed.
+	keyspaces *keyspaces.Service
+	documents *document.Store
+	keys      *kvapi.Handler
+	agreement *agreement // nil: the node is alone
 }
 
-func newValues(n *Node, c config.Config, o opened, shared *memory.Budget) *values {
-	v := &values{node: n, config: c, opened: o, memory: shared, transactions: txn.New(o.values, o.replicated, txn.Options{Origin: o.origin})}
-	v.agreement = newAgreement(n, c, o)
-	v.policies = policy.NewCatalog(v.transactions, n.log)
-	v.streams = sse.New(sse.Options{Alive: o.common.inTouch, Permit: n.access.permitStream})
-	v.guard = func(handle fasthttp.RequestHandler) fasthttp.RequestHandler { return handle }
-	v.options = kvapi.Options{
-		WriteWait: o.common.writeWait(), Now: n.options.Now, Log: n.log, Registerer: n.registry,
-		Memory: shared, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
-		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: o.common.hasOldNodes, MayRead: mayRead,
+func newValues(b *base, group lead.Group, believed func() time.Time) *values {
+	v := &values{base: b, group: group, believed: believed}
+	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
+	if b.common != nil {
+		v.agreement = &agreement{common: b.common, node: b.node, values: b.values, own: b.config}
 	}
+	v.policies = policy.NewCatalog(v.transactions, b.node.log)
+	v.streams = sse.New(sse.Options{Alive: b.common.inTouch, Permit: b.node.access.permitStream})
 	return v
 }
 
-// attach adds all key-value parts to p. believed is the clock by which keys expire.
-func (v *values) attach(ctx context.Context, p *parts, believed func() time.Time) error {
-	for _, attach := range []func(context.Context, *parts) error{
-		v.attachHot, v.attachBlobs, v.attachRedis, v.attachTopics, v.attachEtcd, v.attachDocuments, v.attachMongo,
+// parts builds the key-value parts, bottom-up. After an error it returns those that were built.
+func (v *values) parts(ctx context.Context) (all parts, err error) {
+	for _, build := range []func(context.Context) (part, error){
+		v.hotPart, v.blobsPart, v.redisPart, v.topicsPart, v.etcdPart, v.documentsPart, v.mongoPart, v.keysPart,
 	} {
-		if err := attach(ctx, p); err != nil {
-			return err
+		p, err := build(ctx)
+		if err != nil {
+			return all, err
 		}
+		all = append(all, p)
 	}
-	v.agreement.attach(p)
-	v.spaces = kvapi.New(v.transactions.Rows(), v.options)
-	expired := &sweep{spaces: v.spaces, now: believed, log: v.node.log}
-	p.jobs = append(p.jobs, job{"sweep", func(ctx context.Context) error {
-		lead.While(ctx, v.common.group(join.GroupValues), expired.run)
-		return nil
-	}})
-	p.routes = append(p.routes, v.routes()...)
-	cancel, closeParts := p.cancel, p.close
-	p.cancel = func() { cancel(); v.streams.Close() }
-	p.close = func() error { v.streams.Close(); return closeParts() }
-	return nil
+	if v.agreement != nil {
+		all = append(all, v.agreement.part(all.follow))
+	}
+	return all, nil
 }
 
-func (v *values) routes() []route {
-	s := v.spaces
-	return []route{
-		{methods: get, path: "/kv/v1/*", handle: v.guard(v.readKeys()), scope: auth.Read, shared: true, acceptsBy: kvapi.Accepts},
-		{methods: kvChanges, path: "/kv/v1/*", handle: v.guard(v.lead(s.Handle)), scope: auth.Write, shared: true, acceptsBy: kvapi.Accepts},
-		{methods: post, path: "/kv/txn", handle: v.lead(s.HandleTransaction), scope: auth.Write, shared: true},
-		{methods: get, path: "/kv/watch/{name}", handle: v.readHere(s.HandleWatch), scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("prefix after")},
-		{methods: get, path: "/kv/spaces", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless, accepts: strict.Parameters("after")},
-		{methods: get, path: "/kv/spaces/{name}", handle: v.read(s.HandleSpaces), scope: auth.Read, shared: true, bodyBytesMax: bodyless},
-		{methods: []string{fasthttp.MethodDelete, fasthttp.MethodPut}, path: "/kv/spaces/{name}", handle: v.lead(s.HandleSpaces), scope: auth.Admin, shared: true},
-	}
-}
-
-// readKeys serves keys on disk at any node, and those in memory at the leader.
-func (v *values) readKeys() fasthttp.RequestHandler {
-	if v.common == nil {
-		return v.spaces.Handle
-	}
-	atLeader := v.lead(v.spaces.Handle)
-	afterBarrier := v.read(func(ctx *fasthttp.RequestCtx) {
-		if v.spaces.InMemory(ctx) { // it was declared just now
-			atLeader(ctx)
-		} else {
-			v.spaces.Handle(ctx)
-		}
+func (v *values) keysPart(context.Context) (part, error) {
+	b := v.base
+	c := b.config
+	v.keys = kvapi.New(v.transactions.Rows(), kvapi.Options{
+		WriteWait: b.writeWait, Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
+		Memory: b.memory, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
+		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: b.common.hasOldNodes, MayRead: mayRead,
+		Get: v.hot.cache.Get, Admit: v.delay, Engine: keyspaces.NewEngine(v.keyspaces),
+		Retire: v.blobs.Retire, Large: v.large,
 	})
-	return func(ctx *fasthttp.RequestCtx) {
-		if v.spaces.InMemory(ctx) {
-			atLeader(ctx)
-		} else {
-			afterBarrier(ctx)
-		}
-	}
-}
-
-// lead has the leader of the keyspaces serve a route.
-func (v *values) lead(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
-	return v.common.lead(join.GroupValues, handle)
+	expired := &sweep{spaces: v.keys, now: v.believed, log: b.node.log}
+	return part{
+		name: "keys", routes: v.keys.Routes(v.admitKey),
+		jobs: []job{{"sweep", func(ctx context.Context) error {
+			lead.While(ctx, v.group, expired.run)
+			return nil
+		}}},
+		cancel: v.streams.Close, close: infallible(v.streams.Close),
+	}, nil
 }
 
 // close waits for writes whose clients have left. The cluster's logs have ended before.
-func (v *values) close() {
-	if v.spaces != nil {
-		v.spaces.Close()
+func (v *values) close() error {
+	if v.keys != nil {
+		v.keys.Close()
 	}
 	v.transactions.Close()
+	return nil
 }
 
 // touchAge is how long a stream of events trusts the last barrier.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -50,7 +51,7 @@ func newNode(t *testing.T) *node {
 			return
 		}
 		for _, r := range reads.Routes() {
-			if r.Matches(string(rc.Path())) {
+			if ok, _ := path.Match(strings.Replace(r.Path, "{name}", "?*", 1), string(rc.Path())); ok {
 				r.Handle(rc)
 				return
 			}

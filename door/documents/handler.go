@@ -74,19 +74,6 @@ func (h *Handler) defaultDatabase() string {
 	return h.options.Database
 }
 
-// Route is one path of the door. The server passes its named segments as user values.
-type Route struct {
-	Methods []string
-	Path    string
-	Handle  fasthttp.RequestHandler
-	// Accepts names the parameters. The server refuses others in the URL, the handler in the body.
-	Accepts strict.Rule
-	// Writes says that the caller must be allowed to write.
-	Writes bool
-	// AtLeader says that the leader of a cluster has to serve it.
-	AtLeader bool
-}
-
 // New returns a Handler on store, which outlives it.
 func New(store *document.Store, o Options) *Handler {
 	if o.Now == nil {
@@ -103,10 +90,11 @@ func New(store *document.Store, o Options) *Handler {
 	return h
 }
 
-// Routes lists the paths. The first that fits a request serves it.
-func (h *Handler) Routes() []Route {
+// Routes lists the paths. The first that fits a request serves it. The server refuses unknown
+// parameters in the URL, and the handler those in the body.
+func (h *Handler) Routes() []door.Route {
 	const base = "/kv/docs/{collection}"
-	read := func(methods, path string, serve func(*call) error, parameters string) Route {
+	read := func(methods, path string, serve func(*call) error, parameters string) door.Route {
 		accepts := strict.Parameters(parameters)
 		if strings.HasSuffix(path, "{id}") {
 			accepts = accepts.WithConditions()
@@ -114,18 +102,16 @@ func (h *Handler) Routes() []Route {
 		if methods == "GET POST" || methods == "GET" && path == base { // queries
 			accepts = accepts.WithBody()
 		}
-		return Route{Methods: strings.Fields(methods), Path: path, Handle: h.handler(serve, accepts.Names()), Accepts: accepts}
+		r := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, Accepts: accepts}
+		return r.On(methods, path, h.handler(serve, accepts.Names()))
 	}
-	write := func(methods, path string, serve func(*call) error, parameters string) Route {
+	write := func(methods, path string, serve func(*call) error, parameters string) door.Route {
 		r := read(methods, path, serve, parameters)
 		r.Accepts = r.Accepts.ChangingFields()
-		r.Writes = true
-		r.AtLeader = true
-		return r
+		r.Needs = door.Write
+		return r.At(door.AtLeader)
 	}
-	progress := read("GET", base+"/_import", (*call).importProgress, "")
-	progress.AtLeader = true
-	return []Route{
+	return []door.Route{
 		read("GET", "/kv/docs", (*call).overview, "database"),
 		read("GET", base, (*call).find, queryParameters+" cursor"),
 		write("POST", base, (*call).insert, ""),
@@ -146,9 +132,9 @@ func (h *Handler) Routes() []Route {
 		read("GET", base+"/_verify", (*call).verify, ""),
 		read("GET", base+"/_schema", (*call).schemas, ""),
 		write("PUT", base+"/_schema", (*call).setSchema, "schema validator action level migration version"),
-		read("GET", base+"/_watch", (*call).watch, "after filter lookup"),
+		read("GET", base+"/_watch", (*call).watch, "after filter lookup").At(door.HereAfterBarrier),
 		write("POST", base+"/_import", (*call).importDocuments, "format mode delimiter decimal types fields charset exact"),
-		progress,
+		read("GET", base+"/_import", (*call).importProgress, "").At(door.AtLeader),
 		read("GET POST", base+"/_export", (*call).export, queryParameters+" format fields delimiter canonical exact"),
 		read("GET", base+"/{id}", (*call).get, "projection"),
 		write("PUT", base+"/{id}", (*call).put, ""),

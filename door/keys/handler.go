@@ -136,6 +136,22 @@ func (h *Handler) Sweep(ctx context.Context, now time.Time, max int) (record.Swe
 	return did, err
 }
 
+// Routes returns all routes. Admit sees the requests below /kv/v1/, and may be nil.
+func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
+	read := door.Route{Needs: door.Read, Runs: door.AfterBarrier, AtLeaderIf: h.InMemory, Shared: true, Admit: admit, AcceptsBy: Accepts}
+	write := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit, AcceptsBy: Accepts}
+	show := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, BodyBytesMax: door.Bodyless}
+	return []door.Route{
+		read.On("GET", "/kv/v1/*", h.Handle),
+		write.On("DELETE POST PUT", "/kv/v1/*", h.Handle),
+		door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true}.On("POST", "/kv/txn", h.HandleTransaction),
+		show.On("GET", "/kv/watch/{name}", h.HandleWatch).Accepting("prefix after").At(door.HereAfterBarrier),
+		show.On("GET", "/kv/spaces", h.HandleSpaces).Accepting("after"),
+		show.On("GET", "/kv/spaces/{name}", h.HandleSpaces),
+		door.Route{Needs: door.Admin, Runs: door.AtLeader, Shared: true}.On("DELETE PUT", "/kv/spaces/{name}", h.HandleSpaces),
+	}
+}
+
 // Handle answers a request below /kv/v1/.
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.route) }
 

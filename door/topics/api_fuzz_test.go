@@ -13,10 +13,10 @@ import (
 )
 
 // call runs a handler on the topic t and its group g.
-func call(t *testing.T, route Route, query string, body []byte) {
+func call(t *testing.T, route door.Route, query string, body []byte) {
 	var ctx fasthttp.RequestCtx
 	ctx.Init(&fasthttp.Request{}, nil, nil)
-	ctx.Request.Header.SetMethod(route.Method)
+	ctx.Request.Header.SetMethod(route.Methods[0])
 	ctx.URI().SetQueryString(query)
 	ctx.Request.SetBody(body)
 	ctx.SetUserValue("topic", "t")
@@ -26,7 +26,7 @@ func call(t *testing.T, route Route, query string, body []byte) {
 	route.Handle(&ctx)
 	status, answer := ctx.Response.StatusCode(), ctx.Response.Body()
 	if status >= 500 || status != fasthttp.StatusNoContent && !json.Valid(answer) {
-		t.Fatalf("%s %s?%s with %q: %d %s", route.Method, route.Path, query, body, status, answer)
+		t.Fatalf("%s %s?%s with %q: %d %s", route.Methods[0], route.Path, query, body, status, answer)
 	}
 }
 
@@ -43,7 +43,7 @@ func FuzzRequests(f *testing.F) {
 	}
 	d := start(f, Options{})
 	d.Stop() // no poll waits
-	routes := slices.DeleteFunc(d.Routes(), func(r Route) bool { return r.Method == fasthttp.MethodDelete })
+	routes := slices.DeleteFunc(d.Routes(nil), func(r door.Route) bool { return r.Methods[0] == fasthttp.MethodDelete })
 	f.Fuzz(func(t *testing.T, query string, body []byte) {
 		for _, name := range []string{"t", "d", "t.dead"} {
 			_ = d.broker.Do(t.Context(), name, memory.Topic.Delete) // it may be absent

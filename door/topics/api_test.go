@@ -21,6 +21,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/redis"
 	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/resp/resptest"
@@ -63,7 +64,7 @@ func startWith(t testing.TB, options Options, spaces space.Options) *fixture {
 	server, streams, web, resp := redis.New(set, redis.Options{}), sse.New(sse.Options{Heartbeat: time.Hour}), listen(t), listen(t)
 	engine := func(context.Context) (pubsub.Engine, error) { return pubsub.Engine{Server: server, Set: set}, nil }
 	h := New(pubsub.New(engine, pubsub.Options{Memory: options.Memory}), streams, options)
-	front := &fasthttp.Server{Handler: router(h.Routes()), StreamRequestBody: true}
+	front := &fasthttp.Server{Handler: router(h.Routes(nil)), StreamRequestBody: true}
 	var running sync.WaitGroup
 	running.Go(func() { _ = front.Serve(web) })
 	running.Go(func() {
@@ -82,12 +83,12 @@ func startWith(t testing.TB, options Options, spaces space.Options) *fixture {
 	return &fixture{h, t, "http://" + web.Addr().String() + "/kv/topics", resptest.Dial(t, resp.Addr().String())}
 }
 
-func router(routes []Route) fasthttp.RequestHandler {
+func router(routes []door.Route) fasthttp.RequestHandler {
 	names := strings.NewReplacer("{topic}", "([^/]+)", "{group}", "([^/]+)")
 	return func(ctx *fasthttp.RequestCtx) {
 		for _, r := range routes {
 			found := regexp.MustCompile("^" + names.Replace(r.Path) + "$").FindSubmatch(ctx.URI().PathOriginal())
-			if found == nil || r.Method != string(ctx.Method()) {
+			if found == nil || r.Methods[0] != string(ctx.Method()) {
 				continue
 			}
 			for i, segment := range found[1:] {

@@ -74,39 +74,29 @@ func New(broker *pubsub.Broker, streams *sse.Streams, options Options) *Handler 
 // Stop ends long polls and streams of events. Other requests are served on.
 func (h *Handler) Stop() { h.stop() }
 
-// Route is a method and a path. The server puts the segments {topic} and {group}, unescaped,
-// into the request's user values.
-type Route struct {
-	Method, Path string
-	Handle       fasthttp.RequestHandler
-	// Parameters names those of the URL, separated by spaces. The server refuses others.
-	Parameters string
-	// Reads and Writes are the scopes that the caller needs.
-	Reads, Writes bool
-	// Relays says that the handler finds the leader itself. Others have to run there.
-	Relays bool
-	// Settles says that the request ends deliveries. No rate may refuse it: its messages would
-	// come again, or become dead letters.
-	Settles bool
-}
-
-// Routes returns all routes.
-func (h *Handler) Routes() []Route {
+// Routes returns all routes. Admit applies the rates, and may be nil. No rate refuses a request that
+// ends deliveries: its messages would come again, or become dead letters.
+func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 	const topic, group = "/kv/topics/{topic}", "/kv/topics/{topic}/groups/{group}"
-	return []Route{
-		{Method: fasthttp.MethodGet, Path: "/kv/topics", Handle: h.serve(h.list), Parameters: "limit after", Reads: true},
-		{Method: fasthttp.MethodGet, Path: topic, Handle: h.serve(h.describe), Reads: true},
-		{Method: fasthttp.MethodPut, Path: topic, Handle: h.serve(h.configure), Writes: true},
-		{Method: fasthttp.MethodDelete, Path: topic, Handle: h.serve(h.delete), Writes: true},
-		{Method: fasthttp.MethodPost, Path: topic + "/messages", Handle: h.serve(h.publishOne), Writes: true},
-		{Method: fasthttp.MethodPost, Path: topic + "/batch", Handle: h.serve(h.publishMany), Writes: true},
-		{Method: fasthttp.MethodGet, Path: topic + "/messages", Handle: h.serve(h.read), Parameters: "limit wait after", Reads: true, Relays: true},
-		{Method: fasthttp.MethodGet, Path: group, Handle: h.serve(h.describeGroup), Parameters: "limit", Reads: true},
-		{Method: fasthttp.MethodPut, Path: group, Handle: h.serve(h.createGroup), Parameters: "after", Writes: true},
-		{Method: fasthttp.MethodDelete, Path: group, Handle: h.serve(h.deleteGroup), Writes: true},
-		{Method: fasthttp.MethodGet, Path: group + "/messages", Handle: h.serve(h.read), Parameters: "limit wait consumer", Reads: true, Writes: true, Relays: true},
-		{Method: fasthttp.MethodPost, Path: group + "/ack", Handle: h.serve(h.ack), Writes: true, Settles: true},
-		{Method: fasthttp.MethodPost, Path: group + "/nack", Handle: h.serve(h.nack), Writes: true, Settles: true},
+	read := door.Route{Needs: door.Read, Runs: door.AtLeader, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
+	write := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit}
+	remove := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
+	consume := door.Route{Needs: door.Write, Consumes: true, Runs: door.ByHandler, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
+	settle := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true}
+	return []door.Route{
+		read.On("GET", "/kv/topics", h.serve(h.list)).Accepting("limit after"),
+		read.On("GET", topic, h.serve(h.describe)),
+		write.On("PUT", topic, h.serve(h.configure)),
+		remove.On("DELETE", topic, h.serve(h.delete)),
+		write.On("POST", topic+"/messages", h.serve(h.publishOne)),
+		write.On("POST", topic+"/batch", h.serve(h.publishMany)),
+		read.On("GET", topic+"/messages", h.serve(h.read)).Accepting("limit wait after").At(door.ByHandler),
+		read.On("GET", group, h.serve(h.describeGroup)).Accepting("limit"),
+		write.On("PUT", group, h.serve(h.createGroup)).Accepting("after"),
+		remove.On("DELETE", group, h.serve(h.deleteGroup)),
+		consume.On("GET", group+"/messages", h.serve(h.read)).Accepting("limit wait consumer"),
+		settle.On("POST", group+"/ack", h.serve(h.ack)),
+		settle.On("POST", group+"/nack", h.serve(h.nack)),
 	}
 }
 

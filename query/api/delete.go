@@ -41,17 +41,6 @@ func (d Deleted) tell(header *fasthttp.ResponseHeader) {
 	}
 }
 
-// deletionRoutes are the endpoints of deletion.
-func (a *API) deletionRoutes() []Route {
-	change := []string{fasthttp.MethodPost, fasthttp.MethodPut}
-	return []Route{
-		{change, "/api/v1/admin/tsdb/delete_series", a.serve("admin_tsdb_delete_series", a.deleteSeries, failJSON), true},
-		{change, "/api/v1/admin/tsdb/clean_tombstones", a.serve("admin_tsdb_clean_tombstones", a.cleanTombstones, failJSON), true},
-		{[]string{fasthttp.MethodGet}, "/api/v1/admin/deletions", a.json("admin_deletions", a.deletions), true},
-		{[]string{fasthttp.MethodGet, fasthttp.MethodPost}, "/api/v1/admin/deletions/preview", a.json("admin_deletions_preview", a.previewDeletion), true},
-	}
-}
-
 // deleteSeries answers when the samples are gone. A client that leaves does not
 // stop it half-way; there is no half-way.
 func (a *API) deleteSeries(ctx context.Context, c *call) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
@@ -156,7 +157,7 @@ func TestExplainRefuses(t *testing.T) {
 			t.Errorf("%v: %d %s", form, a.code, a.body)
 		}
 	}
-	if !slices.ContainsFunc(s.api.Routes(), func(r Route) bool { return r.Path == "/api/v1/query_explain" }) {
+	if !slices.ContainsFunc(s.api.Routes(), func(r door.Route) bool { return r.Path == "/api/v1/query_explain" }) {
 		t.Error("no route")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"github.com/valyala/fasthttp/fasthttputil"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/series"
 )
@@ -147,11 +149,17 @@ type quiet struct{}
 
 func (quiet) Printf(string, ...any) {}
 
+// matches reports whether a percent-encoded path is the route's.
+func matches(r door.Route, sent string) bool {
+	ok, _ := path.Match(strings.Replace(r.Path, "{name}", "?*", 1), sent) // the pattern is well-formed
+	return ok
+}
+
 // dispatch is what a server does with routes.
-func dispatch(routes []Route, rc *fasthttp.RequestCtx) {
+func dispatch(routes []door.Route, rc *fasthttp.RequestCtx) {
 	known := false
 	for _, r := range routes {
-		if !r.Matches(string(rc.URI().PathOriginal())) {
+		if !matches(r, string(rc.URI().PathOriginal())) {
 			continue
 		}
 		known = true

@@ -4,76 +4,69 @@ import (
 	"context"
 	"strings"
 
-	"github.com/valyala/fasthttp"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/strict"
 )
 
-// Route is one endpoint, for the server to mount under its prefixes.
-type Route struct {
-	Methods []string
-	// Path is literal but for segments in braces, which stand for any one segment.
-	Path   string
-	Handle func(*fasthttp.RequestCtx)
-	// Admin marks what only operators may do.
-	Admin bool
-}
-
-// Matches reports whether path, percent-encoded and without a prefix, is the
-// route's.
-func (r Route) Matches(path string) bool {
-	pattern, more := strings.TrimPrefix(r.Path, "/"), true
-	path = strings.TrimPrefix(path, "/")
-	for more {
-		var want, have string
-		var pathGoesOn bool
-		want, pattern, more = strings.Cut(pattern, "/")
-		have, path, pathGoesOn = strings.Cut(path, "/")
-		variable := strings.HasPrefix(want, "{") && have != ""
-		if want != have && !variable || more != pathGoesOn {
-			return false
-		}
-	}
-	return true
-}
+// These routes also take a form, which only their handlers read.
+var (
+	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
+		"max_source_resolution")
+	previewRule = strict.Parameters("match[] start end timeout")
+)
 
 // Routes lists the endpoints. What is not listed does not exist.
-func (a *API) Routes() []Route {
-	read := []string{fasthttp.MethodGet, fasthttp.MethodPost, fasthttp.MethodOptions}
-	get := []string{fasthttp.MethodGet, fasthttp.MethodOptions}
-	v1 := func(methods []string, path string, f func(context.Context, *call) (answer, error)) Route {
-		return Route{Methods: methods, Path: "/api/v1" + path, Handle: a.json(endpoint(path), f)}
+func (a *API) Routes() []door.Route {
+	const read, get = "GET POST OPTIONS", "GET OPTIONS"
+	query := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true}
+	leader := query.At(door.AtLeader) // Only the leader scrapes and evaluates rules.
+	status := query.At(door.Here)
+	ownStatus := door.Route{Needs: door.Read, Runs: door.Here}
+	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader}
+	preview := door.Route{Needs: door.Admin, Runs: door.AtLeader, Accepts: previewRule}
+	tsdb := door.Route{Needs: door.Admin, Runs: door.AtLeader, Foreign: true}
+	v1 := func(r door.Route, methods, path string, f func(context.Context, *call) (answer, error)) door.Route {
+		return r.On(methods, "/api/v1"+path, a.json(endpoint(path), f))
 	}
-	return append(a.deletionRoutes(), []Route{
-		v1(read, "/query", a.query),
-		v1(read, "/query_range", a.queryRange),
-		v1(read, "/query_explain", a.queryExplain),
-		v1(read, "/query_exemplars", a.queryExemplars),
-		v1(read, "/format_query", a.formatQuery),
-		v1(read, "/parse_query", a.parseQuery),
-		v1(read, "/labels", a.labelNames),
-		v1(read, "/label/{name}/values", a.labelValues),
-		v1(read, "/series", a.series),
-		v1(get, "/metadata", a.metadata),
-		v1(get, "/scrape_pools", a.scrapePools),
-		v1(get, "/targets", a.targets),
-		v1(get, "/targets/metadata", a.targetMetadata),
-		v1(get, "/alertmanagers", a.listAlertmanagers),
-		v1(get, "/rules", a.rules),
-		v1(get, "/alerts", a.alerts),
-		v1(get, "/features", a.features),
-		v1(read, "/status/buildinfo", a.buildInfo),
-		v1(get, "/status/runtimeinfo", a.runtimeInfo),
-		v1(get, "/status/flags", a.flags),
-		v1(get, "/status/config", a.config),
-		v1(get, "/status/tsdb", a.cardinality),
-		v1(get, "/status/cardinality", a.dailyCardinality),
-		v1(get, "/status/cardinality/days", a.storedDays),
-		v1(get, "/status/active_queries", a.activeQueries),
-		{[]string{fasthttp.MethodDelete}, "/api/v1/status/active_queries", a.json("status_active_queries", a.endQuery), true},
-		v1(get, "/status/query_ledger", a.queryLedger),
-		{[]string{fasthttp.MethodPost}, "/api/v1/read", a.plain("read", a.read), false},
-		{read, "/api/v1/export", a.plain("export", a.export), false},
-		{[]string{fasthttp.MethodGet}, "/federate", a.plain("federate", a.federate), false},
-	}...)
+	change := func(r door.Route, path string, f func(context.Context, *call) error) door.Route {
+		return r.On("POST PUT", "/api/v1"+path, a.serve(endpoint(path), f, failJSON))
+	}
+	return []door.Route{
+		v1(query, read, "/query", a.query),
+		v1(query, read, "/query_range", a.queryRange),
+		v1(door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule}, read, "/query_explain", a.queryExplain),
+		v1(query, read, "/query_exemplars", a.queryExemplars),
+		v1(query, read, "/format_query", a.formatQuery),
+		v1(query, read, "/parse_query", a.parseQuery),
+		v1(query, read, "/labels", a.labelNames),
+		v1(query, read, "/label/{name}/values", a.labelValues),
+		v1(query, read, "/series", a.series),
+		v1(query, get, "/metadata", a.metadata),
+		v1(leader, get, "/scrape_pools", a.scrapePools),
+		v1(leader, get, "/targets", a.targets),
+		v1(leader, get, "/targets/metadata", a.targetMetadata),
+		v1(query, get, "/alertmanagers", a.listAlertmanagers),
+		v1(leader, get, "/rules", a.rules),
+		v1(leader, get, "/alerts", a.alerts),
+		v1(query, get, "/features", a.features),
+		v1(status, read, "/status/buildinfo", a.buildInfo),
+		v1(status, get, "/status/runtimeinfo", a.runtimeInfo),
+		v1(status, get, "/status/flags", a.flags),
+		v1(status, get, "/status/config", a.config),
+		v1(status, get, "/status/tsdb", a.cardinality),
+		v1(ownStatus.Accepting("date compare match[] label sort limit timeout"), get, "/status/cardinality", a.dailyCardinality),
+		v1(ownStatus, get, "/status/cardinality/days", a.storedDays),
+		v1(ownStatus, get, "/status/active_queries", a.activeQueries),
+		v1(admin.At(door.Here).Accepting("id"), "DELETE", "/status/active_queries", a.endQuery),
+		v1(ownStatus.Accepting("sort limit"), get, "/status/query_ledger", a.queryLedger),
+		change(tsdb, "/admin/tsdb/delete_series", a.deleteSeries),
+		change(tsdb.At(door.Here), "/admin/tsdb/clean_tombstones", a.cleanTombstones),
+		v1(admin, "GET", "/admin/deletions", a.deletions),
+		v1(preview, "GET POST", "/admin/deletions/preview", a.previewDeletion),
+		query.On("POST", "/api/v1/read", a.plain("read", a.read)),
+		query.On(read, "/api/v1/export", a.plain("export", a.export)),
+		query.On("GET", "/federate", a.plain("federate", a.federate)),
+	}
 }
 
 // endpoint names a path in metrics.

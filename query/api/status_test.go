@@ -72,11 +72,11 @@ func TestRoutes(t *testing.T) {
 	for path, want := range map[string]string{
 		"/api/v1/query": "/api/v1/query", "/api/v1/label/a/values": "/api/v1/label/{name}/values", "/api/v1/label/a%2Fb/values": "/api/v1/label/{name}/values",
 		"/api/v1/label//values": "", "/api/v1/label/a/b/values": "", "/api/v1/query/": "", "/api/v1/quer": "", "/api/v1": "", "/": "", "": "",
-		"/api/v1/status/tsdb": "/api/v1/status/tsdb", "/api/v1/search/metric_names": "", "/federate": "/federate", "api/v1/query": "/api/v1/query",
+		"/api/v1/status/tsdb": "/api/v1/status/tsdb", "/api/v1/search/metric_names": "", "/federate": "/federate",
 	} {
 		got := ""
 		for _, r := range routes {
-			if r.Matches(path) {
+			if matches(r, path) {
 				got += r.Path
 			}
 		}

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/server/config"
+)
+
+// describeParts lists, for each hook, the parts that have it, in the order of the list.
+func describeParts(all parts) map[string]string {
+	names := map[string][]string{}
+	for _, p := range all {
+		for hook, has := range map[string]bool{
+			"early routes": p.earlyRoutes != nil, "recovered": p.recovered != nil, "reload": p.reload != nil, "follow": p.follow != nil,
+			"save": p.save != nil, "leave": p.leave != nil, "drain": p.drain != nil, "cancel": p.cancel != nil, "close": p.close != nil,
+		} {
+			if has {
+				names[hook] = append(names[hook], p.name)
+			}
+		}
+		for hook, jobs := range map[string][]job{"early jobs": p.earlyJobs, "jobs": p.jobs} {
+			for _, j := range jobs {
+				names[hook] = append(names[hook], j.name)
+			}
+		}
+	}
+	slices.Reverse(names["leave"])
+	slices.Reverse(names["close"])
+	slices.Sort(names["early jobs"]) // Jobs run side by side.
+	slices.Sort(names["jobs"])
+	described := map[string]string{}
+	for hook, list := range names {
+		described[hook] = strings.Join(list, ", ")
+	}
+	return described
+}
+
+// TestOrderOfParts states in which order a single node and a member start and stop their parts.
+func TestOrderOfParts(t *testing.T) {
+	everything := withAlertmanager(t, func(c *config.Config, _ *Options) {
+		c.Redis.Listen = "127.0.0.1:0"
+		c.Etcd.Listen = "127.0.0.1:0"
+		c.Mongo.Listen = "127.0.0.1:0"
+		c.SelfScrape.Interval = time.Hour
+	})
+	compare := func(who string, n *testNode, want map[string]string) {
+		got := describeParts(runningParts(n))
+		for hook := range want {
+			if got[hook] != want[hook] {
+				t.Errorf("%s, %s:\n got %s\nwant %s", who, hook, got[hook], want[hook])
+			}
+		}
+	}
+	// Large values wait for their uploads only when the closed store has ended those.
+	const closes = "keys, mongo, documents, etcd, keyspaces, large values, queries, %stransactions, store, uploads"
+	want := map[string]string{
+		"early routes": "samples",
+		"early jobs":   "etcd, keyspaces, mongo, notifier, pace, scrape, self-scrape",
+		"recovered":    "log, keyspaces",
+		"jobs": "alertmanager, damage, documents, downsampling, flushes, large values, lent snapshots, months, retention, rules, " +
+			"scrubber, seals, sweep",
+		"reload": "rules, alerts, samples, keyspaces",
+		"follow": "large values, keyspaces, etcd, documents",
+		"save":   "keyspaces",
+		"leave":  "backups",
+		"drain":  "topics",
+		"cancel": "queries, documents, keys",
+		"close":  "self-scrape, " + fmt.Sprintf(closes, ""),
+	}
+	compare("a single node", startFull(t, t.TempDir(), everything), want)
+
+	want["early jobs"] = "cluster, cluster log, etcd, flushes, keyspaces, mongo, notifier, pace, requests of other nodes, scrape, " +
+		"self-scrape, settings"
+	want["recovered"] = "log, keyspaces, settings"
+	want["jobs"] = "alertmanager, documents, downsampling, large values, lent snapshots, months, retention, rules, scrubber, seals, sweep"
+	want["reload"] = "rules, alerts, samples, settings"
+	want["leave"] = "backups, alerts, log" // Alertmanager writes its last rows before the handover.
+	want["close"] = fmt.Sprintf(closes, "log, ")
+	cluster := startCluster(t, func(_ string, c *config.Config, o *Options) { everything(c, o) })
+	compare("a member", cluster.nodes[0], want)
+}
+
+func TestPartsStartInOrderAndStopInReverse(t *testing.T) {
+	var calls []string
+	var all parts
+	for _, name := range []string{"a", "b"} {
+		note := func(hook string) func() { return func() { calls = append(calls, hook+" "+name) } }
+		all = append(all, part{
+			recovered: func(context.Context) error { return infallible(note("recovered"))() },
+			leave:     note("leave"), drain: note("drain"),
+			close: func() error {
+				note("close")()
+				return errors.New(name)
+			},
+		})
+	}
+	n := openNode(t, nil, nil)
+	n.assemble = func(context.Context, *Node) (parts, error) { return all, nil }
+	n.serve().awaitReady().Quit()
+	if err := <-n.served; err == nil || err.Error() != "close the database: b\na" {
+		t.Errorf("Serve returned %v", err)
+	}
+	const want = "recovered a, recovered b, leave b, leave a, drain a, drain b, close b, close a"
+	if got := strings.Join(calls, ", "); got != want {
+		t.Errorf("got %s", got)
+	}
+}
