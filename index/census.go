@@ -18,7 +18,7 @@ type Census struct {
 	// Names are the labels whose values make the groups.
 	Names []string
 	// Present sets present[i] if refs[i] counts; refs ascend mostly. It is called
-	// by each worker for its part, while the table is locked for reading.
+	// by each worker for its part, and must not search, sort or sweep.
 	Present func(worker int, refs []Ref, present []bool) error
 	// Run calls work with 0, 1, 2 and so on, on so many goroutines as it likes, at
 	// most parts, and returns when all have ended.
@@ -36,10 +36,9 @@ type CensusGroup struct {
 // values of labels. The groups come in no order. No label set is put together but
 // those of the result.
 func (t *Table) Census(c Census) ([]CensusGroup, error) {
-	prepared := Prepare(c.Matchers)
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	found, possible := t.search(c.Tenant, prepared)
+	s := t.snapshot()
+	defer s.close()
+	found, possible := s.search(c.Tenant, Prepare(c.Matchers))
 	if !possible {
 		return nil, nil
 	}
@@ -59,9 +58,10 @@ func (t *Table) Census(c Census) ([]CensusGroup, error) {
 type counting struct {
 	Census
 	search
-	refs   []Ref // candidates, ascending, which satisfy the base; if there is none: all
-	parts  int   // of PageRefs candidates
-	pairs  []pairNote
+	refs   []Ref  // candidates, ascending, which satisfy the base; if there is none: all
+	parts  int    // of PageRefs candidates
+	all    refSet // if there is no base
+	notes  []pairNote
 	values []pairID // by pairNote.value; 0 is none
 
 	next    atomic.Int64 // part to take
@@ -84,24 +84,28 @@ func (n *counting) number() {
 	if len(n.Names) == 0 {
 		return
 	}
-	t := n.table
-	n.pairs, n.values = make([]pairNote, len(t.pairs.entries)), make([]pairID, 1)
+	n.notes, n.values = make([]pairNote, len(n.pairs)), make([]pairID, 1)
 	for i, name := range n.Names {
-		if owner := t.pairs.names[name]; owner != nil && !slices.Contains(n.Names[:i], name) {
-			for _, id := range owner.pairs {
-				n.pairs[id].value = uint32(len(n.values))
+		if slices.Contains(n.Names[:i], name) {
+			continue
+		}
+		for _, id := range n.pairsOf(name) {
+			if int(id) < len(n.notes) { // else it came after the snapshot
+				n.notes[id].value = uint32(len(n.values))
 				n.values = append(n.values, id)
 			}
 		}
 	}
-	owner := t.pairs.names[series.MetricName]
-	if owner == nil || len(owner.pairs) > rankedMax {
+	ids := n.pairsOf(series.MetricName)
+	if len(ids) > rankedMax {
 		return
 	}
-	ids := slices.Clone(owner.pairs)
-	slices.SortFunc(ids, func(a, b pairID) int { return series.Compare(t.pairs.segment(a), t.pairs.segment(b)) })
+	ids = slices.Clone(ids)
+	n.sortPairs(ids, new(sortRoom))
 	for i, id := range ids {
-		n.pairs[id].rank = uint32(i + 1)
+		if int(id) < len(n.notes) {
+			n.notes[id].rank = uint32(i + 1)
+		}
 	}
 }
 
@@ -109,8 +113,9 @@ func (n *counting) number() {
 // faster for each than jumping to those in postings.
 func (n *counting) choose() {
 	const faster = 8
-	if n.base < 0 || n.conditions[n.base].total >= int(n.table.top)/faster {
-		n.base, n.parts = -1, len(n.table.pages)
+	if n.base < 0 || n.conditions[n.base].total >= int(n.start.top)/faster {
+		n.all = n.assigned()
+		n.base, n.parts = -1, n.all.pages()
 		return
 	}
 	n.refs = make([]Ref, 0, n.conditions[n.base].total)
@@ -202,15 +207,14 @@ func (y *tally) candidates(part int) []Ref {
 		}
 		return out
 	}
-	from, to := Ref(part)<<pageBits, min(y.table.top, Ref(part+1)<<pageBits)
-	for ref := max(from, 1); ref < to; ref++ {
+	for _, ref := range y.all.page(part, &y.refs) { // out never overtakes it
 		out = y.appendIf(out, ref)
 	}
 	return out
 }
 
 func (y *tally) appendIf(dst []Ref, ref Ref) []Ref {
-	if e := y.table.entry(ref); y.has(e) && y.accepts(y.table.lists.get(e.labels, int(e.count))) {
+	if e := y.entry(ref); y.has(e) && y.accepts(y.labels(e)) {
 		return append(dst, ref)
 	}
 	return dst
@@ -218,11 +222,11 @@ func (y *tally) appendIf(dst []Ref, ref Ref) []Ref {
 
 // count counts a series in its group.
 func (y *tally) count(ref Ref) {
-	e := y.table.entry(ref)
-	ids := y.table.lists.get(e.labels, int(e.count))
+	e := y.entry(ref)
+	ids := y.labels(e)
 	group, missing := uint32(0), len(y.Names)
 	for _, id := range ids {
-		if v := y.pairs[id].value; v != 0 {
+		if v := y.notes[id].value; v != 0 {
 			group = y.childOf(group, v)
 			if missing--; missing == 0 {
 				break
@@ -233,7 +237,7 @@ func (y *tally) count(ref Ref) {
 	n.count++
 	rank := uint32(0)
 	if len(ids) > 0 {
-		rank = y.pairs[ids[0]].rank
+		rank = y.notes[ids[0]].rank
 	}
 	switch {
 	case n.first == 0:
@@ -276,18 +280,16 @@ func (y *tally) grow(key nodeKey) uint32 {
 
 // compare compares the labels of two series.
 func (n *counting) compare(a, b Ref) int {
-	t := n.table
-	ea, eb := t.entry(a), t.entry(b)
-	la, lb := t.lists.get(ea.labels, int(ea.count)), t.lists.get(eb.labels, int(eb.count))
+	la, lb := n.labels(n.entry(a)), n.labels(n.entry(b))
 	for i := 0; i < len(la) && i < len(lb); i++ {
 		if la[i] == lb[i] {
 			continue
 		}
-		x, y := n.pairs[la[i]].rank, n.pairs[lb[i]].rank
+		x, y := n.notes[la[i]].rank, n.notes[lb[i]].rank
 		if x != 0 && y != 0 {
 			return cmp.Compare(x, y)
 		}
-		return series.Compare(t.pairs.segment(la[i]), t.pairs.segment(lb[i]))
+		return series.Compare(n.segment(la[i]), n.segment(lb[i]))
 	}
 	return cmp.Compare(len(la), len(lb))
 }
@@ -330,13 +332,10 @@ func (n *counting) groups() []CensusGroup {
 			path = append(path, y.nodes[at].value)
 		}
 		for _, value := range slices.Backward(path) {
-			g.Labels = append(g.Labels, n.table.pairs.segment(n.values[value])...)
+			g.Labels = append(g.Labels, n.segment(n.values[value])...)
 		}
 		if node.first != 0 {
-			e := n.table.entry(node.first)
-			for _, id := range n.table.lists.get(e.labels, int(e.count)) {
-				g.First = append(g.First, n.table.pairs.segment(id)...)
-			}
+			g.First = n.appendLabels(nil, node.first)
 		}
 		out = append(out, g)
 	}

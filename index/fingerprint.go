@@ -26,39 +26,33 @@ func (t *Table) LabelFingerprint(label series.Labels) Fingerprint {
 }
 
 // Fingerprints calls visit with the tenant's series and their fingerprints, at most PageRefs
-// at a time. It may miss series that come meanwhile. The table is not locked during visit.
+// at a time. It misses series that come meanwhile. visit must not search, sort or sweep.
 func (t *Table) Fingerprints(tenant series.TenantID, visit func(refs []Ref, prints []Fingerprint) error) error {
-	var byPair []Fingerprint // zero: not computed yet
-	refs, prints, removed := make([]Ref, 0, PageRefs), make([]Fingerprint, 0, PageRefs), 0
-	for p := 0; ; p++ {
+	s := t.snapshot()
+	defer s.close()
+	byPair := make([]Fingerprint, len(s.pairs)) // zero: not computed yet
+	refs, prints := make([]Ref, 0, PageRefs), make([]Fingerprint, 0, PageRefs)
+	all, room := s.assigned(), new([PageRefs]Ref)
+	for page := range all.pages() {
 		refs, prints = refs[:0], prints[:0]
-		t.mu.RLock()
-		if p >= len(t.pages) {
-			t.mu.RUnlock()
-			return nil
-		}
-		if removed != t.pairs.removed { // other pairs may have their numbers
-			byPair, removed = byPair[:0], t.pairs.removed
-		}
-		byPair = append(byPair, make([]Fingerprint, max(0, len(t.pairs.entries)-len(byPair)))...)
-		for i := range t.pages[p] {
-			if e := &t.pages[p][i]; e.live && e.tenant == tenant {
-				refs, prints = append(refs, Ref(p<<pageBits|i)), append(prints, t.fingerprint(e, byPair))
+		for _, ref := range all.page(page, room) {
+			if e := s.entry(ref); e.live && e.tenant == tenant {
+				refs, prints = append(refs, ref), append(prints, s.fingerprint(e, byPair))
 			}
 		}
-		t.mu.RUnlock()
 		if err := visit(refs, prints); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
-func (t *Table) fingerprint(e *entry, byPair []Fingerprint) Fingerprint {
+func (s *snapshot) fingerprint(e *entry, byPair []Fingerprint) Fingerprint {
 	var low, high uint64
-	for _, id := range t.lists.get(e.labels, int(e.count)) {
+	for _, id := range s.labels(e) {
 		label := &byPair[id]
 		if label.Low == 0 {
-			*label = t.LabelFingerprint(t.pairs.segment(id))
+			*label = s.table.LabelFingerprint(s.segment(id))
 		}
 		low, high = low+label.Low, high+label.High
 	}

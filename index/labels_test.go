@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// TestEachLabels reads more label sets than are read at once, and their values.
+// TestEachLabels reads more label sets than are read at once.
 func TestEachLabels(t *testing.T) {
 	table := New(Options{Seed: 3})
 	var batch series.Batch
@@ -43,23 +43,11 @@ func TestEachLabels(t *testing.T) {
 	if err := table.EachLabels(refs, func(int, series.Labels) error { return stop }); err != stop {
 		t.Fatalf("the visitor's error is lost: %v", err)
 	}
-	values := map[string]struct{}{}
-	table.ValuesOf("same", refs[:30], values)
-	table.ValuesOf("none", refs, values)
-	want := map[string]struct{}{}
-	for i := n - 30; i < n; i++ {
-		if i%3 != 0 {
-			want[fmt.Sprint(i%10)] = struct{}{}
-		}
-	}
-	if !maps.Equal(values, want) {
-		t.Fatalf("values %v, want %v", values, want)
-	}
 }
 
-// TestMatchValues holds the values of the series that it finds against those of all that
+// TestSearchValues holds the values that it finds against those of all that
 // match, while some have left.
-func TestMatchValues(t *testing.T) {
+func TestSearchValues(t *testing.T) {
 	table := New(Options{Seed: 5})
 	var batch series.Batch
 	for i := range 3000 {
@@ -99,12 +87,13 @@ func TestMatchValues(t *testing.T) {
 	for _, ms := range matchers {
 		for _, name := range []string{"job", "pod", "__name__", "none"} {
 			for since := range uint32(4) {
-				want, got := map[string]struct{}{}, map[string]struct{}{}
-				table.ValuesOf(name, table.Match(0, ms, since, nil), want)
-				found := table.MatchValues(0, ms, since, name)
-				table.ValuesOf(name, found, got)
-				if !maps.Equal(got, want) || len(found) != len(want) {
-					t.Errorf("%s of %v since %d: %d series, values %v, want %v", name, ms, since, len(found), got, want)
+				want := map[string]struct{}{}
+				for _, ref := range table.Match(0, ms, since, nil) {
+					want[string(table.AppendLabels(nil, ref).Get(name))] = struct{}{}
+				}
+				delete(want, "")
+				if got := table.SearchValues(LabelQuery{Matchers: ms, Since: since}, name); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
+					t.Errorf("%s of %v since %d: values %v, want %v", name, ms, since, got, want)
 				}
 			}
 		}

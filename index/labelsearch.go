@@ -1,9 +1,8 @@
 package index
 
 import (
-	"maps"
-	"math"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -15,46 +14,69 @@ type LabelQuery struct {
 	Tenant   series.TenantID
 	Matchers []*labels.Matcher
 	Since    uint32
-	// InRange sets marked[i] if refs[i] has samples in the wanted time range. It is called
-	// without the table's lock, also with series that the query does not select.
+	// InRange sets marked[i] if refs[i] has samples in the wanted time range; nil marks all. It
+	// is also called with series that the query does not select. It may call EachLabels, but must
+	// not search, sort or sweep.
 	InRange func(refs []Ref, marked []bool)
+	// Limit is how many of the first results are wanted; 0 means all.
+	Limit int
 }
 
 // SearchNames returns the label names of the selected series, sorted.
 func (t *Table) SearchNames(q LabelQuery) []string {
-	names, ok := (&labelSearch{LabelQuery: q, table: t, names: map[string]bool{}}).run()
-	if !ok {
-		names = t.namesOf(q.inRange(t.Match(q.Tenant, q.Matchers, q.Since, nil)))
+	snapshot := t.snapshot()
+	defer snapshot.close()
+	s, possible := snapshot.search(q.Tenant, Prepare(q.Matchers))
+	if !possible {
+		return nil
+	}
+	if len(q.Matchers) == 0 {
+		return s.usedNames(q)
+	}
+	var names []string
+	if s.isLarge(0) {
+		names = s.searchNames(q)
+	} else {
+		names = s.namesOf(q.inRange(s.match(q.Since, nil)))
 	}
 	slices.Sort(names)
-	return names
+	return names[:q.cut(len(names))]
 }
 
 // SearchValues returns the values that a label has among the selected series, sorted.
 func (t *Table) SearchValues(q LabelQuery, name string) []string {
-	values, ok := t.probeValues(q, name)
-	if !ok {
-		values, ok = (&labelSearch{LabelQuery: q, table: t, label: name}).run()
+	snapshot := t.snapshot()
+	defer snapshot.close()
+	s, possible := snapshot.search(q.Tenant, Prepare(q.Matchers))
+	pairs := s.pairsOf(name)
+	if !possible || len(pairs) == 0 {
+		return nil
 	}
-	if !ok {
-		// Mostly the first series of each value is in the range.
-		refs := t.MatchValues(q.Tenant, q.Matchers, q.Since, name)
-		n := len(refs)
-		if refs = q.inRange(refs); len(refs) < n {
-			refs = q.inRange(t.Match(q.Tenant, q.Matchers, q.Since, nil))
-		}
-		set := make(map[string]struct{}, n)
-		t.ValuesOf(name, refs, set)
-		for value := range set {
-			values = append(values, value)
-		}
+	ids, sorted := s.firstValues(q, name, len(pairs))
+	if !sorted {
+		ids = s.allValues(q, pairs)
+		s.sortPairs(ids, new(sortRoom))
 	}
-	slices.Sort(values)
+	values := make([]string, q.cut(len(ids)))
+	for i := range values {
+		values[i] = string(s.value(ids[i]))
+	}
 	return values
+}
+
+// cut returns how many of n results are wanted.
+func (q LabelQuery) cut(n int) int {
+	if q.Limit > 0 {
+		return min(n, q.Limit)
+	}
+	return n
 }
 
 // inRange filters refs in place.
 func (q LabelQuery) inRange(refs []Ref) []Ref {
+	if q.InRange == nil {
+		return refs
+	}
 	marked := make([]bool, len(refs))
 	q.InRange(refs, marked)
 	kept := refs[:0]
@@ -66,17 +88,66 @@ func (q LabelQuery) inRange(refs []Ref) []Ref {
 	return kept
 }
 
-// namesOf returns the distinct label names of refs.
-func (t *Table) namesOf(refs []Ref) (names []string) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	seen, known := make([]uint64, len(t.pairs.entries)/64+1), map[string]bool{}
+// usedNames looks for one series of each name, in order, until it reaches the limit.
+func (s *search) usedNames(q LabelQuery) (used []string) {
+	names := s.names()
+	slices.SortFunc(names, func(a, b labelName) int { return strings.Compare(a.name, b.name) })
+	for _, name := range names {
+		found := false
+		s.eachPostings(name.pairs, func(_ pairID, refs []Ref) bool {
+			found, _ = s.witness(q, refs)
+			return !found
+		})
+		if !found {
+			continue
+		}
+		if used = append(used, name.name); len(used) == q.Limit {
+			break
+		}
+	}
+	return used
+}
+
+// allValues returns those of the pairs of a name that the selected series have, in no order.
+func (s *search) allValues(q LabelQuery, pairs []pairID) (ids []pairID) {
+	switch {
+	case len(q.Matchers) == 0:
+		s.eachPostings(pairs, func(id pairID, refs []Ref) bool {
+			if found, _ := s.witness(q, refs); found {
+				ids = append(ids, id)
+			}
+			return true
+		})
+		return ids
+	case s.probeValues(q, pairs):
+		return slices.Clone(pairs)
+	case s.isLarge(len(pairs)):
+		return s.searchValues(q, pairs)
+	}
+	// Mostly the first series of each value is in the range.
+	refs := s.matchValues(q.Since, pairs)
+	n := len(refs)
+	if refs = q.inRange(refs); len(refs) < n {
+		refs = q.inRange(s.match(q.Since, nil))
+	}
+	seen := make([]bool, len(pairs)) // by position
 	for _, ref := range refs {
-		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
+		if id, at := s.among(pairs, s.labels(s.entry(ref))); at >= 0 && !seen[at] {
+			seen[at] = true
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// namesOf returns the distinct label names of refs.
+func (s *snapshot) namesOf(refs []Ref) (names []string) {
+	seen, known := make([]uint64, len(s.pairs)/64+1), map[string]bool{}
+	for _, ref := range refs {
+		for _, id := range s.labels(s.entry(ref)) {
 			if seen[id/64]>>(id%64)&1 == 0 {
 				seen[id/64] |= 1 << (id % 64)
-				names = t.appendName(names, known, id)
+				names = s.appendName(names, known, id)
 			}
 		}
 	}
@@ -84,8 +155,8 @@ func (t *Table) namesOf(refs []Ref) (names []string) {
 }
 
 // appendName appends the name of a pair, unless it is known.
-func (t *Table) appendName(names []string, known map[string]bool, id pairID) []string {
-	name, _, _, _ := series.Labels(t.pairs.segment(id)).CutPair()
+func (s *snapshot) appendName(names []string, known map[string]bool, id pairID) []string {
+	name, _, _, _ := s.segment(id).CutPair()
 	if known[string(name)] {
 		return names
 	}
@@ -96,25 +167,22 @@ func (t *Table) appendName(names []string, known map[string]bool, id pairID) []s
 
 // labelSearch looks for one selected series for each name or value.
 //
-//  1. Mark the series that satisfy the matchers in a bit set, from postings alone (begin).
+//  1. Mark the series that satisfy the matchers in a bit set, from postings alone (refSet).
 //  2. Take a few marked series from the postings of each open name or value (propose).
-//  3. Ask which of them are in the range, without the lock.
+//  3. Ask which of them are in the range.
 //  4. Close the names or values that have such a series (confirm). Repeat from 2 with more.
-//
-// Postings and the pairs of a name only grow until a sweep frees references, so positions
-// in them stay valid between the rounds. After a sweep the search gives up.
 type labelSearch struct {
-	LabelQuery
-	table *Table
-	label string          // whose values are wanted
-	names map[string]bool // those found; nil when values are wanted
+	*search
+	query LabelQuery
+	named map[string]bool // the names that were found; nil when values are wanted
 
-	freed   uint64
 	untried refSet // each series is proposed once
 	open    []postingsCursor
 	refs    []Ref
 	owners  []int32 // the cursor that proposed each of refs
-	found   []string
+
+	foundNames []string
+	foundPairs []pairID
 }
 
 // postingsCursor walks the postings of some pairs of a name, newest first.
@@ -133,90 +201,77 @@ const (
 	// searchProbes is how many postings of a long list are tried first, evenly spaced.
 	// Postings are in order of age, so this soon finds a series of a past range.
 	searchProbes = 64
-	// proposedMax bounds the series of one round, and so how long writers wait.
+	// proposedMax bounds the series of one round.
 	proposedMax = 1 << 16
 )
 
-// run returns false if the caller has to visit the selected series instead.
-func (s *labelSearch) run() (found []string, ok bool) {
-	if !s.begin() {
-		return nil, false
+// isLarge reports whether a labelSearch among so many values beats visiting the selected series.
+func (s *search) isLarge(values int) bool {
+	if s.base < 0 {
+		return true
 	}
-	var marked []bool
-	for each := 1; len(s.open) > 0; each = min(2*each, proposedMax) {
-		if !s.propose(each) {
-			return nil, false
-		}
-		marked = append(marked[:0], make([]bool, len(s.refs))...)
-		s.InRange(s.refs, marked)
-		if !s.confirm(marked) {
-			return nil, false
-		}
-	}
-	return s.found, true
+	n := s.conditions[s.base].total
+	return n*searchShare >= s.live && n >= values
 }
 
-func (s *labelSearch) begin() (worthwhile bool) {
-	t, prepared := s.table, Prepare(s.Matchers)
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	owner := t.pairs.names[s.label]
-	if s.names == nil && owner == nil {
-		return true
+func (s *search) searchNames(q LabelQuery) []string {
+	l := labelSearch{search: s, query: q, named: map[string]bool{}}
+	names := s.possibleNames()
+	for i := range names {
+		l.open = append(l.open, postingsCursor{name: &names[i], pair: int32(len(names[i].pairs) - 1)})
 	}
-	selected, possible := t.search(s.Tenant, prepared)
-	if !possible {
-		return true
+	l.run()
+	return l.foundNames
+}
+
+func (s *search) searchValues(q LabelQuery, pairs []pairID) []pairID {
+	l := labelSearch{search: s, query: q, open: make([]postingsCursor, len(pairs))}
+	owner := &labelName{pairs: pairs}
+	for i := range l.open {
+		l.open[i] = postingsCursor{name: owner, first: int32(i), pair: int32(i)}
 	}
-	if selected.base >= 0 {
-		n := selected.conditions[selected.base].total
-		if n*searchShare < t.live || s.names == nil && n < len(owner.pairs) {
-			return false
+	l.run()
+	return l.foundPairs
+}
+
+func (s *labelSearch) run() {
+	s.untried = s.refSet()
+	var marked []bool
+	for each := 1; len(s.open) > 0; each = min(2*each, proposedMax) {
+		s.propose(each)
+		marked = slices.Grow(marked[:0], len(s.refs))[:len(s.refs)]
+		for i := range marked {
+			marked[i] = s.query.InRange == nil
 		}
-	}
-	s.freed, s.untried = t.Freed(), selected.refSet()
-	if s.names != nil {
-		possible := selected.possibleNames()
-		if possible == nil {
-			possible = slices.Collect(maps.Values(t.pairs.names))
+		if s.query.InRange != nil {
+			s.query.InRange(s.refs, marked)
 		}
-		for _, name := range possible {
-			s.open = append(s.open, postingsCursor{name: name, pair: int32(len(name.pairs) - 1)})
-		}
-		return true
+		s.confirm(marked)
 	}
-	s.open = make([]postingsCursor, len(owner.pairs))
-	for i := range s.open {
-		s.open[i] = postingsCursor{name: owner, first: int32(i), pair: int32(i)}
-	}
-	return true
 }
 
 // propose takes up to each series from every open cursor.
-func (s *labelSearch) propose(each int) (valid bool) {
-	s.table.mu.RLock()
-	defer s.table.mu.RUnlock()
-	if s.table.Freed() != s.freed {
-		return false
-	}
+func (s *labelSearch) propose(each int) {
+	s.lock()
+	defer s.unlock()
 	s.refs, s.owners = s.refs[:0], s.owners[:0]
 	for i := 0; i < len(s.open) && len(s.refs) < proposedMax; i++ {
-		s.advance(&s.open[i], len(s.refs)+each)
+		s.advanceLocked(&s.open[i], len(s.refs)+each)
 		for len(s.owners) < len(s.refs) {
 			s.owners = append(s.owners, int32(i))
 		}
 	}
-	return true
 }
 
-// advance appends untried series of a cursor to refs, until it has limit entries.
-func (s *labelSearch) advance(c *postingsCursor, limit int) {
+// advanceLocked appends untried series of a cursor to refs, until it has limit entries.
+func (s *labelSearch) advanceLocked(c *postingsCursor, limit int) {
 	var one [1]Ref
 	for c.pair >= c.first {
-		list := s.table.pairs.postings(c.name.pairs[c.pair], &one)
+		list := s.postingsLocked(c.name.pairs[c.pair], &one)
 		if c.stride == 0 {
 			c.left, c.stride = int32(len(list)), int32(len(list)/searchProbes|1)
 		}
+		s.spendLocked(1 + int(c.left/c.stride))
 		untried, stride := s.untried, int(c.stride)
 		for at := int(c.left) - 1; at >= 0; at -= stride {
 			if ref := list[at]; untried.has(ref) {
@@ -236,53 +291,39 @@ func (s *labelSearch) advance(c *postingsCursor, limit int) {
 }
 
 // confirm records what the marked series prove, and closes the cursors that are done.
-func (s *labelSearch) confirm(marked []bool) (valid bool) {
-	t := s.table
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if t.Freed() != s.freed {
-		return false
-	}
+func (s *labelSearch) confirm(marked []bool) {
 	for i, ref := range s.refs {
 		c := &s.open[s.owners[i]]
 		if !marked[i] || c.found {
 			continue
 		}
-		switch e := t.entry(ref); {
-		case !e.live || e.tenant != s.Tenant || !e.seenSince(s.Since):
-		case s.names == nil:
-			c.found, s.found = true, append(s.found, string(t.pairs.value(c.name.pairs[c.first])))
+		switch e := s.entry(ref); {
+		case !s.has(e) || !e.seenSince(s.query.Since):
+		case s.named == nil:
+			c.found = true
+			s.foundPairs = append(s.foundPairs, c.name.pairs[c.first])
 		default: // no other cursor will propose the series, so all its names count now
-			for _, id := range t.lists.get(e.labels, int(e.count)) {
-				s.found = t.appendName(s.found, s.names, id)
+			for _, id := range s.labels(e) {
+				s.foundNames = s.appendName(s.foundNames, s.named, id)
 			}
 		}
 	}
-	s.open = slices.DeleteFunc(s.open, func(c postingsCursor) bool { return c.found || c.pair < c.first || s.names[c.name.name] })
-	return true
+	s.open = slices.DeleteFunc(s.open, func(c postingsCursor) bool { return c.found || c.pair < c.first || s.named[c.name.name] })
 }
-
-// refSet has a bit for each reference.
-type refSet []uint64
-
-func (s refSet) has(ref Ref) bool { return int(ref/64) < len(s) && s[ref/64]>>(ref%64)&1 != 0 }
-
-func (s refSet) remove(ref Ref) { s[ref/64] &^= 1 << (ref % 64) }
 
 // refSet returns the series of all tenants that satisfy the conditions.
 func (s *search) refSet() refSet {
-	t := s.table
 	var set refSet
 	if s.base >= 0 {
-		set = t.postingsSet(s.conditions[s.base].ids)
+		set = s.postingsSet(s.conditions[s.base].ids)
 	} else {
-		set = t.assignedSet()
+		set = s.assigned()
 	}
 	for i, c := range s.conditions {
 		if i == s.base {
 			continue
 		}
-		for word, bits := range t.postingsSet(c.ids) {
+		for word, bits := range s.postingsSet(c.ids) {
 			if c.exclude {
 				bits = ^bits
 			}
@@ -301,38 +342,9 @@ func (s *search) prefilter() refSet {
 		return nil
 	}
 	for i := range s.conditions {
-		if c := &s.conditions[i]; i != s.base && !c.exclude && c.total <= min(ratioMax*base, s.table.live/2) {
-			return s.table.postingsSet(c.ids)
+		if c := &s.conditions[i]; i != s.base && !c.exclude && c.total <= min(ratioMax*base, s.live/2) {
+			return s.postingsSet(c.ids)
 		}
 	}
 	return nil
-}
-
-// postingsSet returns the series that have one of the pairs.
-func (t *Table) postingsSet(ids []pairID) refSet {
-	set := make(refSet, t.top/64+1)
-	var one [1]Ref
-	for _, id := range ids {
-		for _, ref := range t.pairs.postings(id, &one) {
-			set[ref/64] |= 1 << (ref % 64)
-		}
-	}
-	return set
-}
-
-// assignedSet returns the references in use. A free one must stay out: a series that does
-// not match may get it during a search.
-func (t *Table) assignedSet() refSet {
-	set := make(refSet, t.top/64+1)
-	for i := range set {
-		set[i] = math.MaxUint64
-	}
-	set[t.top/64] = 1<<(t.top%64) - 1
-	for _, ref := range t.free {
-		set.remove(ref)
-	}
-	for _, page := range t.vacant {
-		clear(set[page*PageRefs/64:][:PageRefs/64])
-	}
-	return set
 }

@@ -35,7 +35,7 @@ func searchSets(r *rand.Rand, prefix string, n int) (sets []labels.Labels) {
 }
 
 // TestLabelSearch compares searches with a look at every series. Between the rounds of a
-// search other series come, take free references, and are swept.
+// search other series come, and take the references that sweeps have freed.
 func TestLabelSearch(t *testing.T) {
 	r := rand.New(rand.NewPCG(24, 1))
 	table := New(Options{Seed: 5})
@@ -70,11 +70,11 @@ func TestLabelSearch(t *testing.T) {
 			}
 			newcomers++
 			resolveSets(table, 0, 2, []labels.Labels{labels.FromStrings("__name__", "m1", "job", "job1", "newcomer", fmt.Sprint(newcomers))})
-			if r.IntN(30) == 0 {
-				table.Sweep(2, func([]Ref) {})
-				resolveSets(table, 0, 1, searchSets(r, "old", 300))
-			}
 		}}
+		if r.IntN(10) == 0 {
+			resolveSets(table, 0, 1, searchSets(r, "old", 300))
+			table.Sweep(2, func([]Ref) {})
+		}
 		if got, want := table.SearchNames(q), slices.Sorted(maps.Keys(names)); !slices.Equal(got, want) {
 			t.Fatalf("round %d: names of %v are %v, want %v", round, ms, got, want)
 		}
@@ -83,7 +83,7 @@ func TestLabelSearch(t *testing.T) {
 		}
 	}
 	if table.Freed() == 0 {
-		t.Error("no sweep met a search")
+		t.Error("no sweep freed references")
 	}
 }
 
@@ -111,9 +111,11 @@ func TestMatchIntersectsLargePostings(t *testing.T) {
 			want = append(want, ref)
 		}
 	}
-	if s, _ := table.search(0, Prepare(ms)); s.prefilter() == nil {
+	snapshot := table.snapshot()
+	if s, _ := snapshot.search(0, Prepare(ms)); s.prefilter() == nil {
 		t.Error("the postings are not intersected")
 	}
+	snapshot.close()
 	if got := table.Match(0, ms, 1, nil); !slices.Equal(got, want) {
 		t.Errorf("%d series, want %d", len(got), len(want))
 	}
@@ -139,8 +141,8 @@ func TestNameHintsFollowTheTable(t *testing.T) {
 				}
 			},
 		})
-		if !slices.Equal(got, want) || len(table.hints.byPair) != 1 {
-			t.Errorf("names of %s are %v, want %v; %d hints", metric, got, want, len(table.hints.byPair))
+		if !slices.Equal(got, want) || len(table.reads.memo.kept) != 1 {
+			t.Errorf("names of %s are %v, want %v; %d hints", metric, got, want, len(table.reads.memo.kept))
 		}
 	}
 	add("first", "a", 1, 300)

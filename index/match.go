@@ -1,9 +1,8 @@
 package index
 
 import (
-	"bytes"
+	"math/bits"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -60,8 +59,6 @@ func (m Matcher) Negated() bool {
 // have one of the pairs, or none of them if exclude is set.
 type condition struct {
 	exclude bool
-	any     bool // every pair of the name
-	name    *labelName
 	ids     []pairID
 	set     []uint64 // of ids, a bit each, when there are many
 	total   int      // postings of ids together
@@ -74,22 +71,25 @@ const conditionSetMin = 8
 // their references stay theirs; one seen earlier may belong to another series, of
 // another tenant, by the time that it is looked up.
 func (t *Table) Match(tenant series.TenantID, ms []*labels.Matcher, since uint32, dst []Ref) []Ref {
-	prepared := Prepare(ms)
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	s, possible := t.search(tenant, prepared)
+	snapshot := t.snapshot()
+	defer snapshot.close()
+	s, possible := snapshot.search(tenant, Prepare(ms))
 	if !possible {
 		return dst
 	}
+	return s.match(since, dst)
+}
+
+func (s *search) match(since uint32, dst []Ref) []Ref {
 	switch {
 	case len(s.conditions) == 0:
-		dst = slices.Grow(dst, t.tenants[tenant])
+		dst = slices.Grow(dst, s.seriesOf(s.tenant))
 	case len(s.conditions) == 1 && s.base == 0:
 		dst = slices.Grow(dst, s.conditions[0].total)
 	}
 	s.each(func(candidates []Ref) {
 		for _, ref := range candidates {
-			if e := t.entry(ref); e.seenSince(since) && s.has(e) && s.accepts(t.lists.get(e.labels, int(e.count))) {
+			if e := s.entry(ref); e.seenSince(since) && s.has(e) && s.accepts(s.labels(e)) {
 				dst = append(dst, ref)
 			}
 		}
@@ -97,28 +97,20 @@ func (t *Table) Match(tenant series.TenantID, ms []*labels.Matcher, since uint32
 	return dst
 }
 
-// MatchValues returns one series for each value that the label called name has among
-// those that Match returns.
-func (t *Table) MatchValues(tenant series.TenantID, ms []*labels.Matcher, since uint32, name string) (refs []Ref) {
-	prepared := Prepare(ms)
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	s, possible := t.search(tenant, prepared)
-	owner := t.pairs.names[name]
-	if !possible || owner == nil {
-		return nil
-	}
-	found := make([]bool, len(owner.pairs)) // by position
+// matchValues returns one series for each of the pairs of a name that occur among those that
+// match returns.
+func (s *search) matchValues(since uint32, pairs []pairID) (refs []Ref) {
+	found := make([]bool, len(pairs)) // by position
 	// Neighbours mostly have the same value, at the same place.
 	var last pairID
 	place := 0
 	s.each(func(candidates []Ref) {
 		for _, ref := range candidates {
-			e := t.entry(ref)
+			e := s.entry(ref)
 			if !e.seenSince(since) || !s.has(e) {
 				continue
 			}
-			ids := t.lists.get(e.labels, int(e.count))
+			ids := s.labels(e)
 			if len(refs) > 0 {
 				if place < len(ids) && ids[place] == last {
 					continue
@@ -128,7 +120,7 @@ func (t *Table) MatchValues(tenant series.TenantID, ms []*labels.Matcher, since 
 					continue
 				}
 			}
-			id, at := t.pairs.of(owner, ids)
+			id, at := s.among(pairs, ids)
 			if at < 0 || !found[at] && !s.accepts(ids) {
 				continue
 			}
@@ -142,29 +134,30 @@ func (t *Table) MatchValues(tenant series.TenantID, ms []*labels.Matcher, since 
 
 // search looks for the series of a tenant that satisfy conditions.
 type search struct {
-	table      *Table
+	*snapshot
 	tenant     series.TenantID
 	conditions []condition
-	base       int // the condition with the fewest series, -1 if all exclude some
+	base       int   // the condition with the fewest series, -1 if all exclude some
+	selected   []Ref // scratch of witness
 }
 
 // search evaluates matchers; possible is false when no series can satisfy them.
-func (t *Table) search(tenant series.TenantID, ms []Matcher) (s search, possible bool) {
-	s = search{table: t, tenant: tenant, conditions: make([]condition, 0, len(ms)), base: -1}
+func (s *snapshot) search(tenant series.TenantID, ms []Matcher) (found search, possible bool) {
+	found = search{snapshot: s, tenant: tenant, conditions: make([]condition, 0, len(ms)), base: -1}
 	for _, m := range ms {
-		c, possible := t.evaluate(m)
+		c, possible := s.evaluate(m)
 		if !possible {
-			return s, false
+			return found, false
 		}
-		if c.always(t.live + len(t.dead)) {
+		if c.always(s.start.series) {
 			continue
 		}
-		s.conditions = append(s.conditions, c)
-		if !c.exclude && (s.base < 0 || c.total < s.conditions[s.base].total) {
-			s.base = len(s.conditions) - 1
+		found.conditions = append(found.conditions, c)
+		if !c.exclude && (found.base < 0 || c.total < found.conditions[found.base].total) {
+			found.base = len(found.conditions) - 1
 		}
 	}
-	return s, true
+	return found, true
 }
 
 // always reports whether all of the series that have postings satisfy c: none has two
@@ -179,28 +172,29 @@ func (c *condition) always(series int) bool {
 // each calls do with the series that satisfy the base. It may leave out some that fail
 // another condition.
 func (s *search) each(do func(candidates []Ref)) {
-	if s.base >= 0 {
-		var one [1]Ref
-		var passed []Ref
-		filter := s.prefilter()
-		for _, id := range s.conditions[s.base].ids {
-			candidates := s.table.pairs.postings(id, &one)
-			if filter != nil {
-				passed = slices.DeleteFunc(append(passed[:0], candidates...), func(ref Ref) bool { return !filter.has(ref) })
-				candidates = passed
-			}
-			do(candidates)
+	if s.base < 0 {
+		all, room := s.assigned(), new([PageRefs]Ref)
+		for page := range all.pages() {
+			do(all.page(page, room))
 		}
 		return
 	}
-	var some [256]Ref
-	for first := Ref(1); first < s.table.top; first += Ref(len(some)) {
-		n := min(len(some), int(s.table.top-first))
-		for i := range n {
-			some[i] = first + Ref(i)
+	var passed []Ref
+	filter := s.prefilter()
+	s.eachPostings(s.conditions[s.base].ids, func(_ pairID, candidates []Ref) bool {
+		if filter != nil {
+			passed = slices.DeleteFunc(append(passed[:0], candidates...), func(ref Ref) bool { return !filter.has(ref) })
+			candidates = passed
 		}
-		do(some[:n])
-	}
+		do(candidates)
+		return true
+	})
+}
+
+// selects reports whether match returns a series, which need not satisfy the base.
+func (s *search) selects(ref Ref, since uint32) bool {
+	e := s.entry(ref)
+	return e.seenSince(since) && s.has(e) && s.accepts(s.labels(e)) && (s.base < 0 || s.conditions[s.base].satisfied(s.labels(e)))
 }
 
 // has reports whether e is a live series of the tenant.
@@ -235,48 +229,23 @@ func (c *condition) has(id pairID) bool {
 
 // evaluate finds the pairs that a matcher speaks of. possible is false when no
 // series can satisfy it.
-func (t *Table) evaluate(m Matcher) (c condition, possible bool) {
+func (s *snapshot) evaluate(m Matcher) (c condition, possible bool) {
 	c.exclude = m.Empty // then: no pair of the name that the matcher rejects
-	c.name = t.pairs.names[m.Name]
-	if c.name == nil {
-		return c, m.Empty
-	}
 	literals, finite := m.Literals()
 	switch {
 	case m.Any && !m.Empty:
-		c.ids = c.name.pairs
+		c.ids = s.pairsOf(m.Name)
 	case finite && m.Negated() == c.exclude:
 		// The literals are exactly the pairs wanted, or exactly those excluded.
-		var segment []byte
-		for _, value := range literals {
-			if value == "" {
-				continue
-			}
-			segment = series.AppendLabels(segment[:0], labels.FromStrings(m.Name, value))
-			if id, ok := t.pairs.find(segment); ok {
-				c.ids = append(c.ids, id)
-			}
-		}
-		slices.Sort(c.ids) // a value may be named twice, as in a|b|a
-		c.ids = slices.Compact(c.ids)
+		c.ids = s.findPairs(m.Name, literals)
+	case m.Type == labels.MatchEqual: // the label must be absent
+		c.ids = s.pairsOf(m.Name)
 	default:
-		prefix := ""
-		if m.Type == labels.MatchRegexp {
-			prefix = m.Prefix()
-		}
-		for _, id := range c.name.pairs {
-			value := t.pairs.value(id)
-			accepted := bytes.HasPrefix(value, []byte(prefix)) && m.Matches(textOf(value))
-			if accepted != c.exclude {
-				c.ids = append(c.ids, id)
-			}
-		}
+		c.ids = s.testPairs(m)
 	}
-	for _, id := range c.ids {
-		c.total += t.pairs.postingsLen(id)
-	}
+	c.total = s.countPostings(c.ids)
 	if len(c.ids) >= conditionSetMin {
-		c.set = make([]uint64, len(t.pairs.entries)/64+1)
+		c.set = make([]uint64, len(s.pairs)/64+1)
 		for _, id := range c.ids {
 			c.set[id/64] |= 1 << (id % 64)
 		}
@@ -284,60 +253,64 @@ func (t *Table) evaluate(m Matcher) (c condition, possible bool) {
 	return c, c.exclude || len(c.ids) > 0
 }
 
+// findPairs returns the pairs of a name that have one of the values.
+func (s *snapshot) findPairs(name string, values []string) (ids []pairID) {
+	var segment []byte
+	for _, value := range values {
+		if value == "" {
+			continue
+		}
+		segment = series.AppendLabels(segment[:0], labels.FromStrings(name, value))
+		s.lock()
+		id, ok := s.table.pairs.find(segment)
+		s.unlock()
+		if ok {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids) // a value may be named twice, as in a|b|a
+	return slices.Compact(ids)
+}
+
+// accepted has a bit for each of the first pairs of a name, which were tested against a matcher.
+type accepted struct {
+	bits   []uint64
+	tested int
+}
+
+// acceptedMin is from how many values on the result of a matcher is kept.
+const acceptedMin = 256
+
+// testPairs returns the pairs of a name that a matcher treats otherwise than the empty value.
+// It tests only those that came since the same matcher was last asked for.
+func (s *snapshot) testPairs(m Matcher) (ids []pairID) {
+	key := memoKey{kind: memoAccepted, number: uint32(m.Type), name: m.Name, text: m.Value}
+	a, _ := s.table.reads.memo.get(key).(*accepted)
+	pairs := s.pairsOf(m.Name) // fetched afterwards, so that it has all that were tested
+	if a == nil || a.tested < len(pairs) {
+		grown := &accepted{bits: make([]uint64, len(pairs)/64+1), tested: len(pairs)}
+		from := 0
+		if a != nil {
+			copy(grown.bits, a.bits)
+			from = a.tested
+		}
+		tester, value := m.Tester(), s.valueOf(m.Name)
+		for at := from; at < len(pairs); at++ {
+			if tester.Matches(value(pairs[at])) != m.Empty {
+				grown.bits[at/64] |= 1 << (at % 64)
+			}
+		}
+		if a = grown; len(pairs) >= acceptedMin {
+			s.table.reads.memo.put(key, a, 8*len(a.bits))
+		}
+	}
+	for i, word := range a.bits {
+		for ; word != 0; word &= word - 1 {
+			ids = append(ids, pairs[i*64+bits.TrailingZeros64(word)])
+		}
+	}
+	return ids
+}
+
 // textOf lends b to a matcher, which does not keep it.
 func textOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
-
-// LabelNames adds to names the label names of the live series of tenant that were seen
-// in the epoch since or later.
-func (t *Table) LabelNames(tenant series.TenantID, since uint32, names map[string]struct{}) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	for name, owner := range t.pairs.names {
-		if _, ok := names[name]; !ok && slices.ContainsFunc(owner.pairs, func(id pairID) bool { return t.used(tenant, id, since) }) {
-			names[strings.Clone(name)] = struct{}{}
-		}
-	}
-}
-
-// LabelValues adds to values the values of the label called name among the
-// live series of tenant that were seen in the epoch since or later.
-func (t *Table) LabelValues(tenant series.TenantID, name string, since uint32, values map[string]struct{}) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	owner := t.pairs.names[name]
-	if owner == nil {
-		return
-	}
-	for _, id := range owner.pairs {
-		if value := t.pairs.value(id); t.used(tenant, id, since) {
-			values[string(value)] = struct{}{}
-		}
-	}
-}
-
-// ValuesOf adds to values the values of the label called name that refs have.
-func (t *Table) ValuesOf(name string, refs []Ref, values map[string]struct{}) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	owner := t.pairs.names[name]
-	if owner == nil {
-		return
-	}
-	seen := make([]bool, len(owner.pairs)) // by position
-	for _, ref := range refs {
-		e := t.entry(ref)
-		if id, at := t.pairs.of(owner, t.lists.get(e.labels, int(e.count))); at >= 0 && !seen[at] {
-			seen[at] = true
-			values[string(t.pairs.value(id))] = struct{}{}
-		}
-	}
-}
-
-// used reports whether a live series of tenant that was seen since then has the pair.
-func (t *Table) used(tenant series.TenantID, id pairID, since uint32) bool {
-	var one [1]Ref
-	return slices.ContainsFunc(t.pairs.postings(id, &one), func(ref Ref) bool {
-		e := t.entry(ref)
-		return e.live && e.tenant == tenant && e.seenSince(since)
-	})
-}

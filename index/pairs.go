@@ -54,12 +54,6 @@ func (p *pairTable) segment(id pairID) []byte {
 	return p.bytes.get(e.at, int(e.length))
 }
 
-// value returns the label value of id.
-func (p *pairTable) value(id pairID) []byte {
-	_, value, _, _ := series.Labels(p.segment(id)).CutPair()
-	return value
-}
-
 // find returns the pair with the encoded bytes segment.
 func (p *pairTable) find(segment []byte) (pairID, bool) {
 	hash := uint32(xxh3.HashSeed(segment, p.seed))
@@ -173,17 +167,6 @@ func (p *pairTable) postings(id pairID, one *[1]Ref) []Ref {
 	default:
 		return nil
 	}
-}
-
-// of returns that of ids which is a pair of the name, and its position there; -1 if none
-// is.
-func (p *pairTable) of(name *labelName, ids []pairID) (id pairID, position int) {
-	for _, id := range ids {
-		if at := int(p.entries[id].position); at < len(name.pairs) && name.pairs[at] == id {
-			return id, at
-		}
-	}
-	return 0, -1
 }
 
 func (p *pairTable) postingsLen(id pairID) int {

@@ -2,18 +2,16 @@ package index
 
 import (
 	"cmp"
+	"encoding/binary"
 	"math/bits"
 	"slices"
 
 	"github.com/varve-db/varve/series"
 )
 
-// sortKey is a series with the ranks of its first labels, packed so that
-// comparing two numbers decides nearly every comparison.
-type sortKey struct {
-	high, low uint64
-	ref       Ref
-}
+// rankedShare is how many pairs the table may have for each series to sort, for ranking them to
+// beat comparing labels.
+const rankedShare = 2048
 
 // SortByLabels sorts refs by the order of their label sets. The distinct labels
 // are ranked first; then a label set is a sequence of ranks.
@@ -21,73 +19,279 @@ func (t *Table) SortByLabels(refs []Ref) {
 	if len(refs) < 2 {
 		return
 	}
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	ranks, width := t.rank(refs)
-	perWord := 64 / width
-	keys := make([]sortKey, len(refs))
-	for i, ref := range refs {
-		e := t.entry(ref)
-		ids := t.lists.get(e.labels, int(e.count))
-		keys[i] = sortKey{pack(ids, ranks, width, perWord), pack(ids[min(perWord, len(ids)):], ranks, width, perWord), ref}
+	s := t.snapshot()
+	defer s.close()
+	if len(refs)*rankedShare < len(s.pairs) {
+		slices.SortFunc(refs, s.comparer())
+		return
 	}
-	slices.SortFunc(keys, func(a, b sortKey) int {
-		if c := cmp.Compare(a.high, b.high); c != 0 {
-			return c
-		}
-		if c := cmp.Compare(a.low, b.low); c != 0 {
-			return c
-		}
-		return t.compareRest(a.ref, b.ref, 2*perWord, ranks)
-	})
-	for i, k := range keys {
-		refs[i] = k.ref
+	var room sortRoom
+	ranks, used := s.rank(refs, &room)
+	list, spare := room.take(len(refs))
+	for i, ref := range refs {
+		list[i].id = uint32(ref)
+	}
+	s.sortRanked(list, spare, ranks, bits.Len(uint(len(used))), 0)
+	for i, k := range list {
+		refs[i] = Ref(k.id)
 	}
 }
 
-// rank numbers the labels of refs from 1 in their order, and returns how many
-// bits a rank takes. Labels of other series have rank 0.
-func (t *Table) rank(refs []Ref) (ranks []uint32, width int) {
-	ranks = make([]uint32, len(t.pairs.entries))
-	var used []pairID
+// comparer returns a function that compares the labels of two series. It remembers how recent
+// pairs compared, because most series differ first in a label with few values.
+func (s *snapshot) comparer() func(a, b Ref) int {
+	var recent [256]struct {
+		a, b  pairID
+		order int32
+	}
+	return func(a, b Ref) int {
+		la, lb := s.labels(s.entry(a)), s.labels(s.entry(b))
+		for i := range min(len(la), len(lb)) {
+			if la[i] == lb[i] {
+				continue
+			}
+			r := &recent[uint8(la[i]+31*lb[i])]
+			if r.a != la[i] || r.b != lb[i] {
+				r.a, r.b = la[i], lb[i]
+				r.order = int32(series.Compare(s.segment(r.a), s.segment(r.b)))
+			}
+			return int(r.order)
+		}
+		return cmp.Compare(len(la), len(lb))
+	}
+}
+
+// Pair is one label as a row of postings: its encoded name and value, and the
+// positions, ascending, of the refs that have it.
+type Pair struct {
+	Segment   series.Labels
+	Positions []uint32
+}
+
+// Pairs returns the labels of refs ordered by name and value, each with base
+// plus the positions in refs of the series that have it.
+func (t *Table) Pairs(refs []Ref, base uint32) []Pair {
+	if len(refs) == 0 {
+		return nil
+	}
+	s := t.snapshot()
+	defer s.close()
+	ranks, used := s.rank(refs, new(sortRoom))
+	total := 0
 	for _, ref := range refs {
-		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
+		total += int(s.entry(ref).count)
+	}
+	ordered := make([]uint32, 0, total) // the ranks of all labels, less 1
+	for _, ref := range refs {
+		for _, id := range s.labels(s.entry(ref)) {
+			ordered = append(ordered, ranks[id]-1)
+		}
+	}
+	next := make([]uint32, len(used)) // first how many series have a label, then where the next one goes
+	for _, rank := range ordered {
+		next[rank]++
+	}
+	pairs, positions := make([]Pair, len(used)), make([]uint32, len(ordered))
+	at := uint32(0)
+	for i, n := range next {
+		pairs[i] = Pair{Segment: s.segment(used[i]), Positions: positions[at : at+n : at+n]}
+		next[i] = at
+		at += n
+	}
+	for i, ref := range refs {
+		n := s.entry(ref).count
+		for _, rank := range ordered[:n] {
+			positions[next[rank]] = base + uint32(i)
+			next[rank]++
+		}
+		ordered = ordered[n:]
+	}
+	return pairs
+}
+
+// rank returns the labels of refs in their order, and for each pair its position there plus 1.
+// Labels of other series have rank 0.
+func (s *snapshot) rank(refs []Ref, room *sortRoom) (ranks []uint32, used []pairID) {
+	ranks = make([]uint32, len(s.pairs))
+	used = make([]pairID, 0, len(refs)+len(refs)/8)
+	for _, ref := range refs {
+		for _, id := range s.labels(s.entry(ref)) {
 			if ranks[id] == 0 {
 				ranks[id] = 1
 				used = append(used, id)
 			}
 		}
 	}
-	slices.SortFunc(used, func(a, b pairID) int {
-		return series.Compare(series.Labels(t.pairs.segment(a)), series.Labels(t.pairs.segment(b)))
-	})
+	s.sortPairs(used, room)
 	for i, id := range used {
 		ranks[id] = uint32(i + 1)
 	}
-	return ranks, bits.Len(uint(len(used)))
+	return ranks, used
 }
 
-// pack packs the ranks of the first labels into a number that sorts as they do;
-// absent labels, of rank 0, come first.
-func pack(ids []pairID, ranks []uint32, width, perWord int) (key uint64) {
-	for i := range perWord {
-		key <<= width
-		if i < len(ids) {
-			key |= uint64(ranks[ids[i]])
+// keyRun is how many keys are made side by side, step by step, so that their cache misses overlap.
+const keyRun = 32
+
+// sortRanked sorts series whose labels before the from-th are equal. A key holds as many ranks
+// of width bits as fit; absent labels, of rank 0, come first.
+func (s *snapshot) sortRanked(list, spare []keyed, ranks []uint32, width, from int) {
+	to, more := from+64/max(width, 1), false
+	var sets [keyRun][]pairID
+	for run := range slices.Chunk(list, keyRun) {
+		for i, k := range run {
+			ids := s.labels(s.entry(Ref(k.id)))
+			sets[i] = ids[min(from, len(ids)):]
 		}
+		for i, ids := range sets[:len(run)] {
+			if len(ids) > 0 {
+				run[i].key = uint64(ids[0]) // only loads them
+			}
+		}
+		for i, ids := range sets[:len(run)] {
+			key := uint64(0)
+			for _, id := range ids[:min(len(ids), to-from)] {
+				key = key<<width | uint64(ranks[id])
+			}
+			run[i].key = key << (width * max(to-from-len(ids), 0))
+			more = more || len(ids) > to-from
+		}
+	}
+	sortKeyed(list, spare)
+	if more {
+		eachTie(list, func(tie []keyed) { s.sortRanked(tie, spare, ranks, width, to) })
+	}
+}
+
+// sortPairs sorts pairs by name and value.
+func (s *snapshot) sortPairs(ids []pairID, room *sortRoom) {
+	list, spare := room.take(len(ids))
+	for i, id := range ids {
+		list[i].id = uint32(id)
+	}
+	s.sortTexts(list, spare, false, 0)
+	for i, k := range list {
+		ids[i] = pairID(k.id)
+	}
+}
+
+// keyBytes is how many bytes of a text a key holds. Its last byte counts those that the text has
+// from there on, up to one more.
+const keyBytes = 7
+
+// sortTexts sorts pairs that are equal before an offset in their names, or in their values.
+func (s *snapshot) sortTexts(list, spare []keyed, inValue bool, offset int) {
+	var segments [keyRun][]byte
+	for run := range slices.Chunk(list, keyRun) {
+		for i, k := range run {
+			segments[i] = s.segment(pairID(k.id))
+		}
+		for i, segment := range segments[:len(run)] {
+			run[i].key = uint64(segment[0] + segment[len(segment)-1]) // only loads it
+		}
+		for i, segment := range segments[:len(run)] {
+			text, rest, _ := series.CutString(segment)
+			if inValue {
+				text, _, _ = series.CutString(rest)
+			}
+			run[i].key = textKey(text[offset:])
+		}
+	}
+	sortKeyed(list, spare)
+	eachTie(list, func(tie []keyed) {
+		if uint8(tie[0].key) > keyBytes {
+			s.sortTexts(tie, spare, inValue, offset+keyBytes)
+		} else if !inValue {
+			s.sortTexts(tie, spare, true, 0)
+		}
+	})
+}
+
+func textKey(text []byte) uint64 {
+	if len(text) > keyBytes {
+		return binary.BigEndian.Uint64(text)&^0xff | (keyBytes + 1)
+	}
+	key := uint64(len(text))
+	for i, b := range text {
+		key |= uint64(b) << (56 - 8*i)
 	}
 	return key
 }
 
-// compareRest compares the labels from the from-th on.
-func (t *Table) compareRest(a, b Ref, from int, ranks []uint32) int {
-	ea, eb := t.entry(a), t.entry(b)
-	la, lb := t.lists.get(ea.labels, int(ea.count)), t.lists.get(eb.labels, int(eb.count))
-	for i := from; i < len(la) && i < len(lb); i++ {
-		if la[i] != lb[i] {
-			return cmp.Compare(ranks[la[i]], ranks[lb[i]])
-		}
+// keyed is a series or a pair with a number that sorts as a part of its labels does.
+type keyed struct {
+	key uint64
+	id  uint32
+}
+
+// sortRoom is the memory of sorts that follow one another.
+type sortRoom []keyed
+
+// take returns two lists of n entries.
+func (r *sortRoom) take(n int) (list, spare []keyed) {
+	if len(*r) < 2*n {
+		*r = make([]keyed, 2*n)
 	}
-	return cmp.Compare(len(la), len(lb))
+	return (*r)[:n], (*r)[n : 2*n]
+}
+
+// eachTie visits the runs of two or more equal keys.
+func eachTie(list []keyed, visit func(tie []keyed)) {
+	for from := 0; from < len(list); {
+		to := from + 1
+		for to < len(list) && list[to].key == list[from].key {
+			to++
+		}
+		if to-from > 1 {
+			visit(list[from:to])
+		}
+		from = to
+	}
+}
+
+// insertedMax is up to how many entries are sorted by insertion.
+const insertedMax = 32
+
+// sortKeyed is a radix sort that begins with the highest bits in which the keys differ. It is
+// stable, so that ties stay in the order of their memory. spare is at least as long as list.
+func sortKeyed(list, spare []keyed) {
+	if len(list) <= insertedMax {
+		for i := 1; i < len(list); i++ {
+			k, at := list[i], i
+			for ; at > 0 && list[at-1].key > k.key; at-- {
+				list[at] = list[at-1]
+			}
+			list[at] = k
+		}
+		return
+	}
+	var differ uint64
+	for i := range list {
+		differ |= list[i].key ^ list[0].key
+	}
+	if differ == 0 {
+		return
+	}
+	shift := max(bits.Len64(differ)-8, 0)
+	var next [256]uint32
+	for i := range list {
+		next[uint8(list[i].key>>shift)]++
+	}
+	at := uint32(0)
+	for digit, n := range next {
+		next[digit] = at
+		at += n
+	}
+	for _, k := range list {
+		digit := uint8(k.key >> shift)
+		spare[next[digit]] = k
+		next[digit]++
+	}
+	copy(list, spare)
+	from := uint32(0)
+	for _, to := range next {
+		if to-from > 1 {
+			sortKeyed(list[from:to], spare)
+		}
+		from = to
+	}
 }

@@ -28,23 +28,20 @@ type Stats struct {
 
 // Stats returns figures about a tenant's series, at most limit entries a list.
 func (t *Table) Stats(tenant series.TenantID, limit int) Stats {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	s := Stats{Series: uint64(t.tenants[tenant])}
-	gone := t.pairsOfDead()
-	count := func(id pairID) int { return t.pairs.postingsLen(id) - gone[id] }
-	if t.tenants[tenant] != t.live || t.unposted > 0 { // the postings have others' series, or lack some
-		own := t.pairsOf(tenant)
-		count = func(id pairID) int { return own[id] }
-	}
-	for name, owner := range t.pairs.names {
+	from := t.snapshot()
+	defer from.close()
+	names := from.names()
+	counts, total := from.countPairs(tenant, names)
+	s := Stats{Series: uint64(total)}
+	for _, owner := range names {
 		var size, values uint64
+		name := owner.name
 		for _, id := range owner.pairs {
-			n := uint64(count(id))
+			n := uint64(counts[id])
 			if n == 0 {
 				continue
 			}
-			value := t.pairs.value(id)
+			value := from.value(id)
 			size += uint64(len(value))
 			values++
 			if name == "__name__" {
@@ -64,34 +61,36 @@ func (t *Table) Stats(tenant series.TenantID, limit int) Stats {
 	return s
 }
 
-// pairsOf counts the tenant's series of each pair.
-func (t *Table) pairsOf(tenant series.TenantID) map[pairID]int {
-	counts := map[pairID]int{}
-	for _, page := range t.pages {
-		for i := range page {
-			e := &page[i]
-			if !e.live || e.tenant != tenant {
-				continue
+// countPairs counts the tenant's series: those of each pair of names, and all.
+func (s *snapshot) countPairs(tenant series.TenantID, names []labelName) (counts []int32, total int) {
+	counts = make([]int32, len(s.pairs))
+	// The postings tell if they have all of the tenant's series and no others.
+	if s.seriesOf(tenant) == s.live && s.now.series == s.start.series && !s.unposted {
+		for _, name := range names {
+			s.eachPostings(name.pairs, func(id pairID, refs []Ref) bool {
+				counts[id] = int32(len(refs))
+				return true
+			})
+		}
+		for _, ref := range s.dead {
+			for _, id := range s.labels(s.entry(ref)) {
+				counts[id]--
 			}
-			for _, id := range t.lists.get(e.labels, int(e.count)) {
-				counts[id]++
+		}
+		return counts, s.live
+	}
+	all, room := s.assigned(), new([PageRefs]Ref)
+	for page := range all.pages() {
+		for _, ref := range all.page(page, room) {
+			if e := s.entry(ref); e.live && e.tenant == tenant {
+				total++
+				for _, id := range s.labels(e) {
+					counts[id]++
+				}
 			}
 		}
 	}
-	return counts
-}
-
-// pairsOfDead counts the series of each pair that are gone and still in its postings. They
-// are few beside the live ones.
-func (t *Table) pairsOfDead() map[pairID]int {
-	counts := map[pairID]int{}
-	for _, ref := range t.dead {
-		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
-			counts[id]++
-		}
-	}
-	return counts
+	return counts, total
 }
 
 // SeriesByTenant counts the series of each tenant.

@@ -45,27 +45,37 @@ func (t *Table) SweepExcept(oldest uint32, grace Grace, removed func([]Ref)) (sw
 	}
 	t.unlink()
 	for {
-		t.mu.Lock()
-		if t.unposted > 0 { // a pair without postings may belong to a series of Replay
-			t.mu.Unlock()
-			return swept
-		}
-		n := min(len(t.dead), sweepBatch)
+		n := t.freeBatch(removed)
 		if n == 0 {
-			t.trim()
-			t.requests.clear()
-			t.mu.Unlock()
 			return swept
 		}
-		batch := t.dead[len(t.dead)-n:]
-		t.unpost(batch)
-		removed(batch)
-		t.free = append(t.free, batch...)
-		t.freed.Add(1)
-		t.dead = t.dead[:len(t.dead)-n]
-		t.mu.Unlock()
 		swept += n
 	}
+}
+
+// freeBatch makes the references of some dead series free, and returns how many.
+func (t *Table) freeBatch(removed func([]Ref)) int {
+	t.reads.growing.Lock()
+	defer t.reads.growing.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unposted > 0 { // a pair without postings may belong to a series of Replay
+		return 0
+	}
+	t.reads.memo.clear()
+	n := min(len(t.dead), sweepBatch)
+	if n == 0 {
+		t.trim()
+		t.requests.clear()
+		return 0
+	}
+	batch := t.dead[len(t.dead)-n:]
+	t.unpost(batch)
+	removed(batch)
+	t.free = append(t.free, batch...)
+	t.freed.Add(1)
+	t.dead = t.dead[:len(t.dead)-n]
+	return n
 }
 
 // Freed tells how often references have become free to be handed out again. What a
@@ -77,7 +87,15 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 	t.mu.RLock()
 	pages := len(t.pages)
 	t.mu.RUnlock()
+	t.reads.growing.Lock()
+	defer t.reads.growing.Unlock()
+	collected := 0
 	for p := range pages {
+		if collected >= sweepBatch { // snapshots that wait get their turn
+			collected = 0
+			t.reads.growing.Unlock()
+			t.reads.growing.Lock()
+		}
 		t.mu.Lock()
 		if t.unposted > 0 {
 			t.mu.Unlock()
@@ -98,6 +116,7 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 				t.leave(e.tenant)
 				clear(t.large) // they are counted anew
 				t.dead = append(t.dead, ref)
+				collected++
 			}
 		}
 		t.mu.Unlock()
@@ -140,9 +159,9 @@ func (t *Table) leave(tenant series.TenantID) {
 // unpost removes dead series from the postings of their pairs.
 func (t *Table) unpost(dead []Ref) {
 	var dirty []pairID
-	gone := make(refSet, t.top/64+1)
+	gone := newRefSet(t.top)
 	for _, ref := range dead {
-		gone[ref/64] |= 1 << (ref % 64)
+		gone.add(ref)
 		e := t.entry(ref)
 		for _, id := range t.lists.get(e.labels, int(e.count)) {
 			if p := &t.pairs.entries[id]; !p.dirty {

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,7 +55,7 @@ type Table struct {
 	dead  []Ref // removed from slots, still in postings
 
 	requests requestCache
-	hints    nameHints
+	reads    readers
 }
 
 // entry is the pointer-free state of one series.
@@ -395,49 +394,4 @@ func (t *Table) Tenant(ref Ref) series.TenantID {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.entry(ref).tenant
-}
-
-// Pair is one label as a row of postings: its encoded name and value, and the
-// positions, ascending, of the refs that have it.
-type Pair struct {
-	Segment   series.Labels
-	Positions []uint32
-}
-
-// Pairs returns the labels of refs ordered by name and value, each with base
-// plus the positions in refs of the series that have it.
-func (t *Table) Pairs(refs []Ref, base uint32) []Pair {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	counts := make([]uint32, len(t.pairs.entries))
-	total := 0
-	for _, ref := range refs {
-		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
-			counts[id]++
-		}
-		total += int(e.count)
-	}
-	positions := make([]uint32, total)
-	ends := counts
-	var pairs []Pair
-	owner := make([]uint32, len(counts)) // pair id -> index into pairs
-	at := 0
-	for id, n := range counts {
-		if n > 0 {
-			owner[id] = uint32(len(pairs))
-			pairs = append(pairs, Pair{Segment: t.pairs.segment(pairID(id)), Positions: positions[at : at : at+int(n)]})
-			at += int(n)
-		}
-		ends[id] = 0
-	}
-	for i, ref := range refs {
-		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
-			p := &pairs[owner[id]]
-			p.Positions = append(p.Positions, base+uint32(i))
-		}
-	}
-	slices.SortFunc(pairs, func(a, b Pair) int { return series.Compare(a.Segment, b.Segment) })
-	return pairs
 }

@@ -137,9 +137,8 @@ func checkMatch(t *testing.T, r *rand.Rand, seed uint64, table *Table, sets map[
 	if !slices.Equal(got, want) {
 		t.Fatalf("seed %d: %v matched %d series, want %d", seed, ms, len(got), len(want))
 	}
-	gotNames := map[string]struct{}{}
-	table.LabelNames(tenant, since, gotNames)
-	if !maps.Equal(gotNames, names) {
+	gotNames := table.SearchNames(LabelQuery{Tenant: tenant, Since: since})
+	if !slices.Equal(gotNames, slices.Sorted(maps.Keys(names))) {
 		t.Fatalf("seed %d: names %v, want %v", seed, gotNames, names)
 	}
 	if len(want) == 0 {

@@ -1,7 +1,7 @@
 package index
 
 import (
-	"cmp"
+	"math/bits"
 	"slices"
 )
 
@@ -46,6 +46,7 @@ func (t *Table) reopen() {
 	page := t.vacant[last]
 	t.vacant = t.vacant[:last]
 	t.pages[page] = new([PageRefs]entry)
+	t.free = make([]Ref, 0, PageRefs) // snapshots still read the old list
 	for i := PageRefs - 1; i >= 0; i-- {
 		t.free = append(t.free, Ref(page<<pageBits|i))
 	}
@@ -81,9 +82,22 @@ func withoutTail[E any, N ~uint32](list []E, free []N, unused func(E) bool) ([]E
 // lowestLast returns a copy in descending order, so that the lowest number is taken next
 // and the ends of tables stay free.
 func lowestLast[N ~uint32](free []N) []N {
-	free = slices.Clone(free)
-	slices.SortFunc(free, func(a, b N) int { return cmp.Compare(b, a) })
-	return free
+	if len(free) == 0 {
+		return nil
+	}
+	set := newRefSet(Ref(slices.Max(free)))
+	for _, n := range free {
+		set.add(Ref(n))
+	}
+	sorted := make([]N, 0, len(free))
+	for at, word := range slices.Backward(set) {
+		for word != 0 {
+			bit := bits.Len64(word) - 1
+			sorted = append(sorted, N(at*64+bit))
+			word &^= 1 << bit
+		}
+	}
+	return sorted
 }
 
 // resized returns a hash table with so many entries that is not much too large.

@@ -1,6 +1,7 @@
 package block
 
 import (
+	"bytes"
 	linked "container/list"
 	"encoding/binary"
 	"slices"
@@ -52,6 +53,7 @@ const (
 	factSpans                     // []atomic.Uint32; the name is made by Activity.page
 	factRuns                      // []spanRun; the name is made by Activity.runs
 	factTwins                     // *Twins
+	factMatched                   // *roaring.Bitmap; the name is made by matching.differing
 	factAnswer                    // anything; the name is the question
 )
 
@@ -219,7 +221,9 @@ func (r *Reader) column(name string) (*ValueColumn, error) {
 	c := &ValueColumn{texts: []string{""}, of: make([]uint32, r.ordinals)}
 	bytes, err := r.readValues(name, c)
 	switch {
-	case err == errEnough || IsDamage(err): // some of the rows may be of use
+	case err == errEnough: // a nil column says that the values are too many
+		return r.facts.put(key, (*ValueColumn)(nil), 0).(*ValueColumn), nil
+	case IsDamage(err): // some of the rows may be of use
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -482,12 +486,18 @@ func (r *Reader) keepRows(ordinal uint32, c *SealedCursor) {
 // Found are series that are in memory, in the order of their labels.
 type Found struct {
 	Refs   []index.Ref
-	Labels []labels.Labels
+	Labels []labels.Labels // nil if only the order is kept
 	// Matched are the same references in the order in which the index had them, when
 	// references had been freed Freed times: for as long, they stand for the same series.
 	Matched []index.Ref
 	Freed   uint64
 }
+
+// orderBytes is what Found takes for a series without its labels.
+const orderBytes = 2 * int(unsafe.Sizeof(index.Ref(0)))
+
+// KeepsOrder reports whether the order of n series in memory may be kept.
+func (f *Facts) KeepsOrder(n int) bool { return f.admits(n * orderBytes) }
 
 // Found returns what KeepFound kept last for matchers, which text stands for.
 func (f *Facts) Found(tenant series.TenantID, text string) *Found {
@@ -499,9 +509,9 @@ func (f *Facts) Found(tenant series.TenantID, text string) *Found {
 // unless that is many. The labels must share their memory with no others.
 func (f *Facts) KeepFound(tenant series.TenantID, text string, found *Found) {
 	key := factKey{ID{Tenant: tenant}, factFound, text}
-	bytes := 0
+	bytes := orderBytes * len(found.Refs)
 	for _, ls := range found.Labels {
-		bytes += int(unsafe.Sizeof(ls)) + 2*int(unsafe.Sizeof(index.Ref(0))) + int(ls.ByteSize())
+		bytes += int(unsafe.Sizeof(ls)) + int(ls.ByteSize())
 	}
 	f.replace(key, found, bytes)
 }
@@ -521,19 +531,19 @@ func (f *Facts) replace(key factKey, value any, bytes int) {
 func (m *matching) values(name, prefix string, accept func(value []byte) bool, visit func(row []byte) error) error {
 	named := keyspace.AppendString(m.reader.key(familyPostings), name)
 	from := keyspace.AppendString(named[:len(named):len(named)], prefix)
-	from = from[:len(from)-len(keyspace.AppendString(nil, ""))] // without the end mark: values that begin so
-	var last []byte                                             // the encoded value that wanted is about
+	from = from[:len(from)-len(stringEnd)] // without the end mark: values that begin so
+	var last []byte                        // the encoded value that wanted is about
 	var have, wanted bool
 	for ok := m.it.SeekGE(from); ok && len(m.it.Key()) >= len(from) && string(m.it.Key()[:len(from)]) == string(from); ok = m.it.Next() {
 		key := m.it.Key()
 		encoded := key[len(named) : len(key)-4]
 		if !have || string(encoded) != string(last) {
-			value, _, err := keyspace.CutString(encoded)
+			value, err := valueOf(encoded)
 			if err != nil {
 				return err
 			}
 			last, have = append(last[:0], encoded...), true
-			wanted = accept(unsafe.Slice(unsafe.StringData(value), len(value)))
+			wanted = accept(value)
 		}
 		if wanted && m.visible() {
 			if err := visit(m.it.Value()); err != nil {
@@ -543,6 +553,18 @@ func (m *matching) values(name, prefix string, accept func(value []byte) bool, v
 	}
 	return m.it.Err()
 }
+
+// valueOf decodes the value in a key of postings. The result may be a part of encoded.
+func valueOf(encoded []byte) ([]byte, error) {
+	if n := len(encoded) - len(stringEnd); n >= 0 && bytes.IndexByte(encoded, stringEnd[0]) == n && encoded[n+1] == stringEnd[1] {
+		return encoded[:n], nil // nothing is escaped
+	}
+	value, _, err := keyspace.CutString(encoded)
+	return []byte(value), err
+}
+
+// stringEnd follows each string in a key. Its first byte also begins an escape.
+var stringEnd = keyspace.AppendString(nil, "")
 
 // visible reports whether the row at the iterator belongs to a flush that the
 // reader knows.

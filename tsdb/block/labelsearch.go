@@ -19,6 +19,7 @@ type LabelQuery struct {
 	Text     string // stands for the matchers
 	Names    bool   // names are wanted, else the values of Label
 	Label    string
+	Limit    int // how many of the first results are needed; 0 means all
 }
 
 const (
@@ -28,8 +29,8 @@ const (
 	labelSetsMax    = 4096
 )
 
-// SearchLabels returns the sorted answer to q, which must not be changed. Complete answers
-// stay in facts. With an error it returns what it found before.
+// SearchLabels returns the sorted answer to q, which must not be changed. It may go beyond the
+// limit. Answers stay in facts. With an error it returns what it found before.
 func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) ([]string, error) {
 	name := strconv.AppendUint(nil, uint64(r.lastFlush), 10) // a later flush brings more series
 	name = strconv.AppendQuote(strconv.AppendBool(name, q.Names), q.Label)
@@ -37,9 +38,18 @@ func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) (
 	if kept, ok := facts.get(key).([]string); ok {
 		return kept, nil
 	}
+	limited := key
+	limited.name = strconv.Itoa(q.Limit) + " " + key.name
+	if kept, ok := facts.get(limited).([]string); ok {
+		return kept, nil
+	}
 	set := map[string]struct{}{}
 	err := r.searchLabels(ctx, q, set)
 	list, bytes := slices.Sorted(maps.Keys(set)), 0
+	if q.Limit > 0 && len(list) >= q.Limit {
+		key = limited
+		list = slices.Clone(list[:q.Limit])
+	}
 	for _, s := range list {
 		bytes += len(s) + int(unsafe.Sizeof(s))
 	}
@@ -52,9 +62,9 @@ func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) (
 func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]struct{}) error {
 	if len(q.Matchers) == 0 {
 		if q.Names {
-			return r.LabelNames(set)
+			return r.firstNames(q.Limit, set)
 		}
-		return r.LabelValues(q.Label, nil, set)
+		return r.firstValues(q.Label, nil, q.Limit, set)
 	}
 	found, pending, err := r.Match(q.Matchers)
 	if err != nil {
@@ -65,12 +75,14 @@ func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]
 	case n == uint64(r.ordinals):
 		q.Matchers = nil
 		return r.searchLabels(ctx, q, set)
+	case !q.Names && q.Limit > 0 && uint64(q.Limit) < n*n/uint64(r.ordinals): // the first values soon meet enough series
+		return r.firstValues(q.Label, found, q.Limit, set)
 	case !q.Names:
 		if ok, err := r.ValuesWithin(q.Label, found, set); ok || err != nil {
 			return err
 		}
 		if n > labelSetsMax {
-			return r.LabelValues(q.Label, found, set)
+			return r.firstValues(q.Label, found, q.Limit, set)
 		}
 	case n > labelSetsMax:
 		if complete, err := r.namesWithin(found, set); complete || err != nil && !IsDamage(err) {

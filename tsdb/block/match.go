@@ -1,6 +1,7 @@
 package block
 
 import (
+	"strconv"
 	"strings"
 	"unsafe"
 
@@ -95,19 +96,10 @@ func (m *matching) apply(matcher index.Matcher) error {
 	}
 	// A series without the label is accepted if the matcher accepts the empty
 	// value: then those with a rejected value are taken away.
-	dense := newOrdinalSet(m.reader.ordinals)
-	prefix := ""
-	if !matcher.Empty && !matcher.Negated() {
-		prefix = matcher.Prefix()
-	}
-	err = m.values(matcher.Name, prefix, func(value []byte) bool {
-		accepted := matcher.Any || matcher.Matches(unsafe.String(unsafe.SliceData(value), len(value)))
-		return accepted != matcher.Empty
-	}, func(row []byte) error { return dense.add(row, m.reader.ordinals) })
+	set, err := m.differing(matcher)
 	if err != nil {
 		return err
 	}
-	set := dense.bitmap()
 	if !matcher.Empty {
 		m.intersect(set)
 		return nil
@@ -117,6 +109,38 @@ func (m *matching) apply(matcher index.Matcher) error {
 	}
 	m.found.AndNot(set)
 	return nil
+}
+
+// matchedMin is from how many values on the result of a matcher is kept.
+const matchedMin = 1024
+
+// differing returns the series with a value that the matcher treats otherwise than the empty one.
+func (m *matching) differing(matcher index.Matcher) (*roaring.Bitmap, error) {
+	r := m.reader
+	key := factKey{r.generation.ID, factMatched, strconv.Itoa(int(r.lastFlush)) + " " + matcher.String()}
+	if r.selections != nil {
+		if kept, ok := r.selections.get(key).(*roaring.Bitmap); ok {
+			return kept.Clone(), nil
+		}
+	}
+	dense := newOrdinalSet(r.ordinals)
+	prefix := ""
+	if !matcher.Empty && !matcher.Negated() {
+		prefix = matcher.Prefix()
+	}
+	tester, tested := matcher.Tester(), 0
+	err := m.values(matcher.Name, prefix, func(value []byte) bool {
+		tested++
+		return (matcher.Any || tester.Matches(value)) != matcher.Empty
+	}, func(row []byte) error { return dense.add(row, r.ordinals) })
+	if err != nil {
+		return nil, err
+	}
+	set := dense.bitmap()
+	if size := int(set.GetSizeInBytes()); tested >= matchedMin && r.selections != nil && r.selections.admits(size) {
+		r.selections.put(key, set.Clone(), size)
+	}
+	return set, nil
 }
 
 // addValue adds the series that have the label to set.
@@ -148,14 +172,17 @@ func Accepts(ms []index.Matcher, ls series.Labels) bool {
 }
 
 // LabelNames adds the generation's label names to names.
-func (r *Reader) LabelNames(names map[string]struct{}) error {
+func (r *Reader) LabelNames(names map[string]struct{}) error { return r.firstNames(0, names) }
+
+// firstNames is LabelNames, but stops when names has limit entries, unless that is 0.
+func (r *Reader) firstNames(limit int, names map[string]struct{}) error {
 	lower := r.key(familyPostings)
 	it, err := r.store.Scan(lower, r.key(familyPostings+1))
 	if err != nil {
 		return err
 	}
 	defer it.Close()
-	for ok := it.SeekGE(lower); ok; {
+	for ok := it.SeekGE(lower); ok && (limit == 0 || len(names) < limit); {
 		name, _, err := keyspace.CutString(it.Key()[len(lower):])
 		if err != nil {
 			return err
@@ -173,6 +200,11 @@ func (r *Reader) LabelNames(names map[string]struct{}) error {
 // LabelValues adds the values of the label called name to values: all of them,
 // or, if within is not nil, those of the series in it.
 func (r *Reader) LabelValues(name string, within *roaring.Bitmap, values map[string]struct{}) error {
+	return r.firstValues(name, within, 0, values)
+}
+
+// firstValues is LabelValues, but stops when values has limit entries, unless that is 0.
+func (r *Reader) firstValues(name string, within *roaring.Bitmap, limit int, values map[string]struct{}) error {
 	it, err := r.store.Scan(r.key(familyPostings), r.key(familyPostings+1))
 	if err != nil {
 		return err
@@ -184,7 +216,7 @@ func (r *Reader) LabelValues(name string, within *roaring.Bitmap, values map[str
 	if within != nil {
 		dense = ordinalSetOf(within, r.ordinals)
 	}
-	return m.values(name, "", func(value []byte) bool {
+	err = m.values(name, "", func(value []byte) bool {
 		current = string(value)
 		_, known := values[current]
 		return !known
@@ -194,9 +226,15 @@ func (r *Reader) LabelValues(name string, within *roaring.Bitmap, values map[str
 				return err
 			}
 		}
-		values[current] = struct{}{}
+		if values[current] = struct{}{}; len(values) == limit {
+			return errEnough
+		}
 		return nil
 	})
+	if err == errEnough {
+		return nil
+	}
+	return err
 }
 
 // ValuesWithin is LabelValues for the series in within, where the label's values are

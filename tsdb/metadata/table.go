@@ -186,7 +186,9 @@ func (t *Table) forget() error {
 	defer t.views.Release(v)
 	for tenant, metrics := range t.metrics() {
 		names := map[string]struct{}{}
-		t.series.LabelValues(tenant, series.MetricName, uint32(v.Epochs[0].ID), names)
+		for _, name := range t.series.SearchValues(index.LabelQuery{Tenant: tenant, Since: uint32(v.Epochs[0].ID)}, series.MetricName) {
+			names[name] = struct{}{}
+		}
 		for _, g := range v.All() {
 			if g.ID.Tenant == tenant {
 				if err := block.NewReader(t.store, g.Generation).LabelValues(series.MetricName, nil, names); err != nil {

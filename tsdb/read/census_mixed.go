@@ -79,7 +79,7 @@ func (n *census) ofMixed(readers []int, epochs []*view.Epoch) (groups []index.Ce
 // match finds the series of the generations, and returns the most that one has. It returns
 // 0 after an error, which the listing meets again and reports.
 func (m *mixedCensus) match(readers []int) (largest uint64) {
-	prepared, text := index.Prepare(m.Matchers), matchersText(m.Matchers)
+	prepared, text := index.Prepare(m.Matchers), index.MatchersText(m.Matchers)
 	for _, i := range readers {
 		r := &m.q.readers[i]
 		if kept := r.Selected(text); kept != nil && len(kept.Ordinals) < m.q.storage.CensusSeriesMin {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/view"
@@ -25,6 +26,17 @@ func (q *Querier) expire(list []entry, mint, maxt int64) []entry {
 	}
 	clear(list[len(kept):])
 	return kept
+}
+
+// lasting returns a function that reports whether expire keeps a series, nil if it keeps all.
+func (q *Querier) lasting(mint, maxt int64) func(ls series.Labels) bool {
+	if q.expiry.Last <= max(mint, q.mint) {
+		return nil
+	}
+	return func(ls series.Labels) bool {
+		at := q.expiry.Find(func(m *labels.Matcher) bool { return m.Matches(string(ls.Get(m.Name))) })
+		return q.expiry.Cutoffs[at].Oldest <= maxt
+	}
 }
 
 // oldestOf returns the time from which on a series is read, mint at least.

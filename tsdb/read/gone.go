@@ -152,7 +152,7 @@ func (c *comparison) eachGone(ctx context.Context, ms []*labels.Matcher, wanted 
 // windows have not expired by e.
 func (c *comparison) exceedsSamples(ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
 	hidden := c.hiddenText(e)
-	return cached(c, "samples "+hidden+matchersText(ms), func() (bool, int, error) {
+	return cached(c, "samples "+hidden+index.MatchersText(ms), func() (bool, int, error) {
 		v, err := c.countSeries(ms)
 		if err != nil || v == noneGone || v == someGone && hidden == "" {
 			return v == someGone, 0, err
@@ -165,7 +165,7 @@ func (c *comparison) exceedsSamples(ms []*labels.Matcher, e *lifetime.Expiry) (b
 // exceedsWindows reports whether the base knows of more samples than other does, of a series
 // that satisfies ms and whose windows have not expired by e.
 func (c *comparison) exceedsWindows(other *view.Generation, ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
-	question := fmt.Sprint("windows ", other.ID.Generation, " ", c.hiddenText(e), matchersText(ms))
+	question := fmt.Sprint("windows ", other.ID.Generation, " ", c.hiddenText(e), index.MatchersText(ms))
 	return cached(c, question, func() (bool, int, error) {
 		ctx, q := context.Background(), c.querier()
 		defer func() { c.damaged = c.damaged || len(q.Warnings()) > 0 }()

@@ -26,8 +26,11 @@ func (q *Querier) LabelValues(ctx context.Context, name string, hints *storage.L
 
 // searchLabels merges the sorted answers of the memory and of each generation in the range.
 func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hints *storage.LabelHints, ms []*labels.Matcher) ([]string, annotations.Annotations, error) {
-	query.Matchers, query.Text = index.Prepare(ms), matchersText(ms)
-	var all stringUnion
+	query.Matchers, query.Text = index.Prepare(ms), index.MatchersText(ms)
+	if hints != nil {
+		query.Limit = max(hints.Limit, 0)
+	}
+	all := stringUnion{limit: query.Limit}
 	for _, from := range append(q.outlasting(), q) {
 		if query.Names && len(ms) > 0 && from.expiry.Last > from.maxt { // some series have expired
 			names, err := from.selectedNames(ctx, ms)
@@ -49,8 +52,7 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 		}
 		all.push(from.memoryLabels(query, ms))
 	}
-	limited, _ := hints.ApplyLimit(slices.Clone(all.sorted()))
-	return limited, q.Warnings(), nil
+	return slices.Clone(all.sorted()), q.Warnings(), nil
 }
 
 // selectedNames finds label names by listing the series.
@@ -72,21 +74,11 @@ func (q *Querier) memoryLabels(query block.LabelQuery, ms []*labels.Matcher) []s
 	if len(epochs) == 0 {
 		return nil
 	}
-	since := uint32(epochs[0].ID)
+	search := q.memoryQuery(epochs, q.mint, q.maxt, ms)
+	search.Limit = query.Limit
 	if len(ms) == 0 {
-		set := map[string]struct{}{}
-		if query.Names {
-			table.LabelNames(q.tenant, since, set)
-		} else {
-			table.LabelValues(q.tenant, query.Label, since, set)
-		}
-		return slices.Sorted(maps.Keys(set))
+		search.InRange = nil
 	}
-	search := index.LabelQuery{Tenant: q.tenant, Matchers: ms, Since: since, InRange: func(refs []index.Ref, marked []bool) {
-		for _, e := range slices.Backward(epochs) {
-			e.MarkOverlapping(refs, q.mint, q.maxt, marked)
-		}
-	}}
 	if query.Names {
 		return table.SearchNames(search)
 	}
@@ -95,23 +87,35 @@ func (q *Querier) memoryLabels(query block.LabelQuery, ms []*labels.Matcher) []s
 
 // stringUnion merges sorted lists without changing them. Each list on its stack is over
 // twice as long as the next, so a string is copied a logarithmic number of times.
-type stringUnion struct{ stack [][]string }
+type stringUnion struct {
+	stack [][]string
+	limit int // how many of the first strings are wanted; 0 means all
+}
 
 func (u *stringUnion) push(list []string) {
 	if len(list) == 0 {
 		return
 	}
+	list = firstOf(list, u.limit)
 	for n := len(u.stack); n > 0 && len(u.stack[n-1]) <= 2*len(list); n-- {
-		list, u.stack = mergeStrings(u.stack[n-1], list), u.stack[:n-1]
+		list, u.stack = firstOf(mergeStrings(u.stack[n-1], list), u.limit), u.stack[:n-1]
 	}
 	u.stack = append(u.stack, list)
 }
 
 func (u *stringUnion) sorted() (all []string) {
 	for _, list := range slices.Backward(u.stack) {
-		all = mergeStrings(list, all)
+		all = firstOf(mergeStrings(list, all), u.limit)
 	}
 	return all
+}
+
+// firstOf cuts a list to a limit, unless that is 0.
+func firstOf[T any](list []T, limit int) []T {
+	if limit > 0 && len(list) > limit {
+		return list[:limit]
+	}
+	return list
 }
 
 func mergeStrings(x, y []string) []string {

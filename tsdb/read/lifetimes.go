@@ -143,7 +143,7 @@ func (s *survey) question(own, other *lifetime.Expiry) string {
 				text = fmt.Append(text, cutoff.Selectors)
 			}
 		}
-		s.questions[key] = string(text) + matchersText(s.ms)
+		s.questions[key] = string(text) + index.MatchersText(s.ms)
 	}
 	return s.questions[key]
 }

@@ -69,14 +69,18 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 		if !hints.DisableTrimming {
 			mint, maxt = max(mint, hints.Start), min(maxt, hints.End)
 		}
-		limit = hints.Limit
+		limit = max(hints.Limit, 0)
 	}
-	s, err := q.selectSeries(ctx, mint, maxt, ms)
+	needed := limit
+	if hints != nil && hints.ShardCount > 0 { // the limit counts the shard's series
+		needed = 0
+	}
+	s, err := q.selectFirst(ctx, mint, maxt, ms, needed)
 	if err != nil {
 		return storage.ErrSeriesSet(err)
 	}
 	if hints != nil && hints.Func == "series" { // no samples are needed
-		if err := q.addOutlasting(ctx, s, ms); err != nil {
+		if err := q.addOutlasting(ctx, s, ms, needed); err != nil {
 			return storage.ErrSeriesSet(err)
 		}
 	}
@@ -85,9 +89,7 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 			return labels.StableHash(e.labels)%hints.ShardCount != hints.ShardIndex
 		})
 	}
-	if limit > 0 && len(s.entries) > limit {
-		s.entries = s.entries[:limit]
-	}
+	s.entries = firstOf(s.entries, limit)
 	return &seriesSet{loader: newLoader(ctx, q, s, mint, maxt), at: -1}
 }
 

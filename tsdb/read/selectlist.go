@@ -25,6 +25,9 @@ type selectionBuilder struct {
 	rows    []rowPlace
 
 	activity *block.Activity // of the generation being added; nil: all its series count
+
+	limit int                         // how many of the first series are wanted; 0 means all
+	lasts func(ls series.Labels) bool // see Querier.lasting
 }
 
 // keptPlaces are what was selected before from one of the querier's readers.

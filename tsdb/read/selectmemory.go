@@ -14,6 +14,56 @@ import (
 // rankedMin is above how many series the index sorts faster than a comparison of their labels.
 const rankedMin = 8192
 
+// selectMemory adds the series in memory that satisfy ms, which text stands for, and may have
+// samples in [mint, maxt].
+func (b *selectionBuilder) selectMemory(mint, maxt int64, ms []*labels.Matcher, text string) error {
+	epochs := b.q.memory(mint, maxt)
+	if b.limit > 0 && len(epochs) > 0 {
+		query := b.q.memoryQuery(epochs, mint, maxt, ms)
+		query.Limit = b.limit
+		if b.lasts != nil {
+			query.InRange = b.lastingOnly(query.InRange)
+		}
+		if refs, ok := b.q.storage.Series.First(query); ok {
+			return b.addSorted(refs)
+		}
+	}
+	return b.addMemory(b.q.matching(epochs, mint, maxt, ms), text)
+}
+
+// memoryQuery asks for the series that satisfy ms and may have samples in [mint, maxt] of epochs.
+func (q *Querier) memoryQuery(epochs []*view.Epoch, mint, maxt int64, ms []*labels.Matcher) index.LabelQuery {
+	return index.LabelQuery{Tenant: q.tenant, Matchers: ms, Since: uint32(epochs[0].ID), InRange: func(refs []index.Ref, marked []bool) {
+		for _, e := range slices.Backward(epochs) {
+			e.MarkOverlapping(refs, mint, maxt, marked)
+		}
+	}}
+}
+
+// lastingOnly returns a function that marks what mark does, but for series that have expired.
+func (b *selectionBuilder) lastingOnly(mark func([]index.Ref, []bool)) func([]index.Ref, []bool) {
+	return func(refs []index.Ref, marked []bool) {
+		mark(refs, marked)
+		var ls series.Labels
+		for i, ref := range refs {
+			if marked[i] {
+				ls = b.q.storage.Series.AppendLabels(ls[:0], ref)
+				marked[i] = b.lasts(ls)
+			}
+		}
+	}
+}
+
+// addSorted adds series in memory that are in label order.
+func (b *selectionBuilder) addSorted(refs []index.Ref) error {
+	if b.lasts == nil {
+		refs = firstOf(refs, b.limit)
+	}
+	b.list = make([]entry, 0, len(refs))
+	b.ordered = true
+	return b.q.storage.Series.EachLabels(refs, func(i int, ls series.Labels) error { return b.add(ls, entry{ref: refs[i]}) })
+}
+
 // addMemory adds series in memory that text selects.
 func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 	from, tenant := b.q.storage, b.q.tenant
@@ -21,8 +71,11 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		return nil
 	}
 	freed := from.Series.Freed()
-	b.list = make([]entry, 0, len(refs))
 	if found := from.Facts.Found(tenant, text); found != nil && found.Freed == freed && slices.Equal(found.Matched, refs) {
+		if found.Labels == nil {
+			return b.addSorted(found.Refs)
+		}
+		b.list = make([]entry, 0, len(refs))
 		b.ordered = true
 		for i, ref := range found.Refs {
 			if err := b.append(entry{labels: found.Labels[i], ref: ref}); err != nil {
@@ -31,19 +84,25 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		}
 		return nil
 	}
-	keeps, matched := from.Facts.KeepsSelection(len(refs)), refs
-	if keeps {
-		refs = slices.Clone(matched)
-		b.arena = labelArena{} // no others share their memory
-		defer func() { b.arena = labelArena{} }()
+	matched := refs
+	refs = slices.Clone(matched)
+	if !from.Facts.KeepsSelection(len(refs)) {
+		from.Series.SortByLabels(refs)
+		if from.Facts.KeepsOrder(len(refs)) {
+			from.Facts.KeepFound(tenant, text, &block.Found{Refs: refs, Matched: slices.Clone(matched), Freed: freed})
+		}
+		return b.addSorted(refs)
 	}
-	if !keeps || len(refs) > rankedMin {
+	b.arena = labelArena{} // no others share their memory
+	defer func() { b.arena = labelArena{} }()
+	if len(refs) > rankedMin {
 		from.Series.SortByLabels(refs)
 	}
+	b.list = make([]entry, 0, len(refs))
 	err := from.Series.EachLabels(refs, func(i int, ls series.Labels) error {
 		return b.add(ls, entry{ref: refs[i]})
 	})
-	if err != nil || !keeps {
+	if err != nil {
 		return err
 	}
 	order(b.list)

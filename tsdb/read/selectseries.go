@@ -3,7 +3,6 @@ package read
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -15,8 +14,14 @@ import (
 // selectSeries finds the series that satisfy ms and may have samples in
 // [mint, maxt].
 func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (*selection, error) {
-	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx)}
-	prepared, text := index.Prepare(ms), matchersText(ms)
+	return q.selectFirst(ctx, mint, maxt, ms, 0)
+}
+
+// selectFirst is selectSeries for the first limit series in label order; 0 means all. Each place
+// gives its own first series, so the answer does not depend on where the samples lie.
+func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, limit int) (*selection, error) {
+	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), limit: limit, lasts: q.lasting(mint, maxt)}
+	prepared, text := index.Prepare(ms), index.MatchersText(ms)
 	for i := range q.readers {
 		if !slices.ContainsFunc(q.readers[i].flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint }) {
 			continue
@@ -30,7 +35,7 @@ func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labe
 		}
 		b.endList()
 	}
-	if err := b.addMemory(q.matching(q.memory(mint, maxt), mint, maxt, ms), text); err != nil {
+	if err := b.selectMemory(mint, maxt, ms, text); err != nil {
 		return nil, err
 	}
 	b.endList()
@@ -38,7 +43,7 @@ func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labe
 	if err != nil {
 		return nil, err
 	}
-	return &selection{entries: q.expire(entries, mint, maxt)}, nil
+	return &selection{entries: firstOf(q.expire(entries, mint, maxt), limit)}, nil
 }
 
 // chargeSeries is after how many series the budget and the context are looked at.
@@ -120,14 +125,4 @@ func (b *selectionBuilder) merge(x, y []entry) []entry {
 		}
 	}
 	return append(append(out, x...), y...)
-}
-
-// matchersText names matchers, as long as their order is the same.
-func matchersText(ms []*labels.Matcher) string {
-	var text strings.Builder
-	for _, m := range ms {
-		text.WriteString(m.String())
-		text.WriteByte(',')
-	}
-	return text.String()
 }

@@ -3,6 +3,7 @@ package read
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/zeebo/xxh3"
@@ -24,12 +25,26 @@ func (q *Querier) activity(r *generationReader, mint, maxt int64) *block.Activit
 // Others are filtered before their labels are read.
 func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string) error {
 	r := &b.q.readers[reader]
-	if kept := r.Selected(text); kept != nil {
+	if kept := r.Selected(text); kept != nil && !b.exceedsLimit(len(kept.Ordinals)) {
 		return b.addKept(reader, kept, b.activity)
+	}
+	if kept := b.keptFirst(reader, text); kept != nil {
+		return b.addKept(reader, kept, nil)
 	}
 	found, pending, err := r.Match(ms)
 	if err != nil {
 		return err
+	}
+	if b.exceedsLimit(int(found.GetCardinality())) {
+		ordinals, err := r.First(b.ctx, block.FirstQuery{Among: found, Activity: b.activity, Limit: b.limit, Accept: func(ls series.Labels) bool {
+			return block.Accepts(pending, ls) && (b.lasts == nil || b.lasts(ls))
+		}})
+		if err == nil {
+			return b.addFirst(reader, ordinals, text)
+		}
+		if !block.IsDamage(err) { // else all that can be read is listed
+			return err
+		}
 	}
 	if r.Keeps(int(found.GetCardinality())) {
 		return b.keep(reader, found.ToArray(), pending, text)
@@ -47,6 +62,35 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 		return b.addKept(reader, kept, nil)
 	}
 	return b.keep(reader, ordinals, pending, text)
+}
+
+// exceedsLimit reports whether it pays to look for the first of n series rather than to list all.
+func (b *selectionBuilder) exceedsLimit(n int) bool { return b.limit > 0 && n/4 > b.limit }
+
+// firstName returns the name under which the first series of the generation that is being added
+// are kept. It is empty if they depend on the time.
+func (b *selectionBuilder) firstName(text string) string {
+	if b.limit == 0 || b.activity != nil || b.lasts != nil {
+		return ""
+	}
+	return text + "\x01" + strconv.Itoa(b.limit)
+}
+
+// keptFirst returns what addFirst has kept, or nil.
+func (b *selectionBuilder) keptFirst(reader int, text string) *block.Selected {
+	if b.limit > block.SelectedFew || b.firstName(text) == "" {
+		return nil
+	}
+	return b.q.readers[reader].Selected(b.firstName(text))
+}
+
+// addFirst adds the first series of a generation.
+func (b *selectionBuilder) addFirst(reader int, ordinals []uint32, text string) error {
+	name := b.firstName(text)
+	if name == "" || len(ordinals) > block.SelectedFew || !b.q.readers[reader].Keeps(len(ordinals)) {
+		return b.addOrdinals(reader, ordinals, nil)
+	}
+	return b.keep(reader, ordinals, nil, name)
 }
 
 // ordinalsName returns a suffix that tells lists of ordinals apart, and that no text of
