@@ -52,12 +52,15 @@ func readAnswer(body []byte, ties bool) (answer, error) {
 	}
 	a := answer{points: map[string][]point{}}
 	if bytes.HasPrefix(reply.Data, []byte("[")) {
-		var values []string
-		if err := json.Unmarshal(reply.Data, &values); err != nil {
-			return a, fmt.Errorf("read label values: %w", err)
+		var items []any // strings or label sets
+		if err := json.Unmarshal(reply.Data, &items); err != nil {
+			return a, fmt.Errorf("read list: %w", err)
 		}
-		for _, v := range values {
-			a.points[v] = nil
+		if ties {
+			return answer{names: len(items)}, nil
+		}
+		for _, item := range items {
+			a.points[fmt.Sprint(item)] = nil
 		}
 		return a, nil
 	}

@@ -180,12 +180,20 @@ func (s *running) prepare(r *fasthttp.Request, q question, end time.Time) {
 	}
 	r.Reset()
 	end = end.Add(-q.ago)
-	if q.kind == labelValues || q.kind == labelNames {
+	if q.kind == labelValues || q.kind == labelNames || q.kind == seriesList {
 		path := "/api/v1/labels?"
 		if q.kind == labelValues {
 			path = "/api/v1/label/" + q.label + "/values?"
 		}
-		form.Set("match[]", q.query)
+		if q.kind == seriesList {
+			path = "/api/v1/series?"
+		}
+		if q.query != "" {
+			form.Set("match[]", q.query)
+		}
+		if q.limit > 0 {
+			form.Set("limit", strconv.Itoa(q.limit))
+		}
 		form.Set("start", seconds(end.Add(-q.span)))
 		form.Set("end", seconds(end))
 		r.SetRequestURI(s.process.base + path + form.Encode())

@@ -17,6 +17,7 @@ const (
 	instantQuery kind = "instant"
 	labelValues  kind = "label values"
 	labelNames   kind = "label names"
+	seriesList   kind = "series"
 )
 
 // question is one row of the table.
@@ -26,12 +27,13 @@ type question struct {
 	kind   kind
 	query  string
 	label  string        // whose values are asked for
+	limit  int           // of a list; 0 means none
 	ago    time.Duration // from the end of the range to the end of the data
 	span   time.Duration
 	step   time.Duration
 	target float64 // of Varve's time to that of the faster peer
 	// ties says that equal values may be told apart by any of their series, so
-	// that answers are compared without labels.
+	// that answers are compared without labels. Of a list only the length counts.
 	ties bool
 }
 

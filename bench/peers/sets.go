@@ -26,6 +26,7 @@ func scenarioNamed(name string) scenario {
 		queriedSet: measureQueried,
 
 		// A label with a million values.
+		"wide": measureWide,
 
 		// Native histograms.
 

@@ -30,6 +30,7 @@ func measureYear(ctx context.Context, o options, servers []*running) (setReport,
 		q := &questions[i]
 		q.set, q.kind, q.span, q.step, q.target = set.Name, rangeQuery, year, day, 0.5
 	}
+	questions = append(questions, question{set: set.Name, title: "series of a metric", kind: seriesList, query: "c", span: year, target: 1})
 	r := setReport{Set: set.Name, Series: set.Series, Samples: set.Samples()}
 	end := time.Now().Truncate(day)
 	for _, s := range servers {
