@@ -44,13 +44,13 @@ func TestBitsSurvive(t *testing.T) {
 		wantSame(t, when, want, n.readChunks(span{start, start + 60_000}, everything))
 	}
 	check("written")
-	n.kill()
+	n.Kill()
 	n.restart()
 	check("killed")
 	n.flush()
 	check("flushed")
 	n.post("/api/v1/write", writeV1Type, body, "Content-Encoding", "snappy").want(t, "remote write again", 204)
-	n.kill()
+	n.Kill()
 	n.restart()
 	check("written again and killed")
 }

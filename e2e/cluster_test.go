@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // cluster is a number of nodes that have everything in common.
@@ -34,9 +36,9 @@ func startCluster(t testing.TB, more ...string) *cluster {
 	c := &cluster{t: t}
 	var inner []string
 	for i := range 3 {
-		n := &node{t: t, folder: filepath.Join(folder, fmt.Sprint("node", i+1)), address: freeAddress(t)}
+		n := &node{t: t, folder: filepath.Join(folder, fmt.Sprint("node", i+1)), address: processtest.FreeAddress(t)}
 		n.endpoint = endpoint{t, "http://" + n.address}
-		inner = append(inner, freeAddress(t))
+		inner = append(inner, processtest.FreeAddress(t))
 		c.nodes = append(c.nodes, n)
 	}
 	for i, n := range c.nodes {

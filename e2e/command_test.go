@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/csv"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/prompb"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // outcome is how an invocation of the program ended.
@@ -29,8 +30,8 @@ func varve(t testing.TB, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(environment(), "TZ=UTC", "COLUMNS=80")
+	cmd := processtest.Command(ctx, processtest.Binary(t), args...)
+	cmd.Env = append(cmd.Env, "TZ=UTC", "COLUMNS=80")
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -102,12 +103,13 @@ func TestTwoServers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.write([]prompb.TimeSeries{{Labels: labelsOf("e2e_kept"), Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: 1}}}})
-	varve(t, flags(n.folder, freeAddress(t))...).want(t, "a second server on a folder", 1, "in use", "another process has the data folder open", "--storage.path")
+	varve(t, flags(n.folder, processtest.FreeAddress(t))...).want(t, "a second server on a folder", 1,
+		"in use", "another process has the data folder open", "--storage.path")
 	varve(t, flags(filepath.Join(t.TempDir(), "data"), n.address)...).want(t, "a second server on a port", 1, n.address, "another process has the port", "--http.listen")
 	if kept := n.vector("e2e_kept"); len(kept) != 1 {
 		t.Errorf("after the second servers the first one has %v", kept)
 	}
-	n.kill() // the folder is free again at once
+	n.Kill() // the folder is free again at once
 	n.restart()
 	if kept := n.vector("e2e_kept"); len(kept) != 1 {
 		t.Errorf("after a kill the server has %v", kept)

@@ -21,6 +21,6 @@
 // Prometheus's packages are linked, as the reference.
 // Concurrency: tests run in parallel, each with folders and ports of its own.
 // Every process is stopped by its id when its test ends.
-// Read main_test.go first, then process_test.go and node_test.go. The package storm
-// tests clusters through failures.
+// Read main_test.go first, then node_test.go. The package processtest starts programs,
+// and storm tests clusters through failures.
 package e2e

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/bench/people"
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // largeCollection takes one collection through its life.
@@ -28,7 +29,7 @@ type largeCollection struct {
 // BenchmarkDocumentsAtScale prints the processor time and the peak of memory of each task on
 // E2E_DOCUMENTS people, in a node with 1 GiB. Compare two sizes. It needs Linux.
 func BenchmarkDocumentsAtScale(b *testing.B) {
-	count := number(b, "E2E_DOCUMENTS", 200_000)
+	count := processtest.Number(b, "E2E_DOCUMENTS", 200_000)
 	c := &largeCollection{node: newNode(b, "--storage.memory=1GiB", "--documents.timeout=1h", "--http.read-timeout=1h"), b: b, count: count, live: count}
 	c.call(http.MethodPost, "/_indexes", `[{"key":{"address.city":1,"tags":1}},{"key":{"mail":1},"unique":true}]`, nil)
 	fmt.Println("| Task | Processor, µs a document | Wall, s | Peak, MiB |")
@@ -52,7 +53,7 @@ func BenchmarkDocumentsAtScale(b *testing.B) {
 
 // measure also counts the compactions that a task leaves behind.
 func (c *largeCollection) measure(task string, run func()) {
-	pid := c.cmd.Process.Pid
+	pid := c.Pid()
 	mustWork(c.b, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)) // resets the peak
 	before, began := treeTime(c.b, pid), time.Now()
 	run()

@@ -170,7 +170,7 @@ func checkWrites(t *testing.T, n *node, now time.Time) {
 		}
 	}
 
-	n.kill() // what Grafana is shown next comes from the disk
+	n.Kill() // what Grafana is shown next comes from the disk
 	n.restart()
 	if got := n.vector(fmt.Sprintf("sum(count_over_time(up[1h] @ %d))", now.Unix())); len(got) != 1 || got[0] != strconv.Itoa(2*grafanaSamples) {
 		t.Errorf("samples of up: %v, want %d", got, 2*grafanaSamples)

@@ -20,6 +20,8 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/prometheus/prompb"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // The files that the besieged server may open, of which half are for connections,
@@ -34,10 +36,10 @@ const (
 // newBesieged starts a server with few files and small limits.
 func newBesieged(t testing.TB) *node {
 	t.Helper()
-	address := freeAddress(t)
+	address := processtest.FreeAddress(t)
 	n := &node{t: t, folder: filepath.Join(t.TempDir(), "data"), address: address, endpoint: endpoint{t, "http://" + address}}
-	args := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, siegeFiles), program}
-	n.process = start(t, "varve", "/bin/sh", append(append(args, flags(n.folder, address)...),
+	args := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, siegeFiles), processtest.Binary(t)}
+	n.Process = processtest.Start(t, "/bin/sh", append(append(args, flags(n.folder, address)...),
 		"--http.max-connections-per-address="+strconv.Itoa(siegeAddressMax), "--http.read-header-timeout=1s", "--http.read-timeout=2s", "--http.idle-timeout=1s",
 		"--ingest.max-body-bytes=1MiB", "--ingest.max-decoded-bytes=4MiB", "--ingest.max-line-bytes=1MiB")...)
 	n.awaitReady()
@@ -108,7 +110,7 @@ func TestSiege(t *testing.T) {
 		}
 		n.served(a.name)
 	}
-	if peak := peakMemory(t, n.cmd.Process.Pid); peak > memoryBudget {
+	if peak := peakMemory(t, n.Pid()); peak > memoryBudget {
 		t.Errorf("the server took %d MiB, its budget is %d", peak>>20, memoryBudget>>20)
 	} else {
 		t.Logf("peak memory %d MiB of %d", peak>>20, memoryBudget>>20)

@@ -80,7 +80,7 @@ func (l *indexedLoad) killUnderLoad(victim *node, nodes []*node) {
 	if building, migrating := l.busy(victim); building || migrating {
 		l.interrupted++
 	}
-	victim.kill()
+	victim.Kill()
 	stop()
 	writers.Wait()
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp"
 )
 
@@ -123,14 +124,14 @@ func (c *counting) kept(address string) (n int) {
 func TestKeyspacesSurviveKills(t *testing.T) {
 	for _, durability := range []string{"always", "everysec"} {
 		t.Run(durability, func(t *testing.T) {
-			address, random := freeAddress(t), dice(t)
+			address, random := processtest.FreeAddress(t), dice(t)
 			n := newNode(t, "--redis.listen="+address, "--redis.durability="+durability, "--redis.max-memory=16MiB")
 			kept := 0
 			for round := range killRounds(t) {
 				c := &counting{t: t, addresses: []string{address}, taken: map[int]bool{}, greatest: kept}
 				stop := c.write()
 				c.advance([]int{random.IntN(500), 900 + random.IntN(400)}[round%2]) // the latter ends near a checkpoint
-				n.kill()
+				n.Kill()
 				stop()
 				n.restart()
 				if kept = c.kept(address); kept < c.acknowledged() {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp"
 )
 
@@ -27,11 +28,11 @@ type period struct{ from, to int64 }
 // Redis, with all others.
 func BenchmarkLatencyWhileSaving(b *testing.B) {
 	b.Run("varve", func(b *testing.B) {
-		address := freeAddress(b)
+		address := processtest.FreeAddress(b)
 		n := newNode(b, "--redis.listen="+address, "--storage.memory=1GiB", "--log.level=debug")
 		requests := timedSets(b, address)
 		var saves []period
-		for _, line := range regexp.MustCompile(`time=(\S+) .*keyspaces checkpointed" took=(\S+)`).FindAllStringSubmatch(n.output.String(), -1) {
+		for _, line := range regexp.MustCompile(`time=(\S+) .*keyspaces checkpointed" took=(\S+)`).FindAllStringSubmatch(n.Output(), -1) {
 			end, err := time.Parse(time.RFC3339, line[1])
 			took, tookErr := time.ParseDuration(line[2])
 			if err != nil || tookErr != nil {
@@ -46,9 +47,10 @@ func BenchmarkLatencyWhileSaving(b *testing.B) {
 		if err != nil {
 			b.Skip(err)
 		}
-		address := freeAddress(b)
+		address := processtest.FreeAddress(b)
 		host, port, _ := net.SplitHostPort(address)
-		start(b, "redis", path, "--bind", host, "--port", port, "--dir", b.TempDir(), "--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0")
+		processtest.Start(b, path, "--bind", host, "--port", port, "--dir", b.TempDir(), "--save", "",
+			"--appendonly", "yes", "--auto-aof-rewrite-percentage", "0")
 		control, saves := awaitRESP(b, address), make(chan []period)
 		go func() { saves <- backgroundSaves(b, control) }()
 		requests := timedSets(b, address)

@@ -26,11 +26,11 @@ func TestKillUnderWriters(t *testing.T) {
 	for range killRounds(t) {
 		f.awaitProgress(n)
 		time.Sleep(time.Duration(random.Int64N(int64(400 * time.Millisecond)))) // until any moment
-		n.kill()
+		n.Kill()
 		for random.IntN(3) == 0 {
 			n.start()
 			time.Sleep(time.Duration(random.Int64N(int64(300 * time.Millisecond))))
-			n.kill()
+			n.Kill()
 			inRecovery++
 		}
 		n.restart()
@@ -41,7 +41,7 @@ func TestKillUnderWriters(t *testing.T) {
 	}
 	f.stop()
 	stopFlushes()
-	n.kill()
+	n.Kill()
 	n.restart()
 	found := f.check(n)
 	t.Logf("%d samples of %d acknowledged requests are there, and %d requests whose acknowledgement was lost; %d kills during a start",
@@ -50,7 +50,7 @@ func TestKillUnderWriters(t *testing.T) {
 		t.Errorf("%d requests are there in part", found.halves)
 	}
 	n.flush()
-	n.kill()
+	n.Kill()
 	n.restart()
 	if again := f.check(n); again != found {
 		t.Errorf("flushed and killed, there is %+v, before %+v", again, found)

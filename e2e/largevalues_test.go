@@ -18,6 +18,8 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const (
@@ -143,11 +145,11 @@ func (n *node) blobMetric(name string) float64 {
 // roundTrip sends a value in and out, and bounds how much the server's peak memory grows.
 func (n *node) roundTrip(v largeValue, chunked bool) {
 	n.t.Helper()
-	before, began := peakMemory(n.t, n.cmd.Process.Pid), time.Now()
+	before, began := peakMemory(n.t, n.Pid()), time.Now()
 	n.upload(v, chunked)
-	in, uploaded := peakMemory(n.t, n.cmd.Process.Pid)-before, time.Now()
+	in, uploaded := peakMemory(n.t, n.Pid())-before, time.Now()
 	n.wantLarge(v)
-	more := peakMemory(n.t, n.cmd.Process.Pid) - before
+	more := peakMemory(n.t, n.Pid()) - before
 	n.t.Logf("%d MiB: in %v, out %v; resident %d MB, then %d MB more after the upload and %d MB more after the download",
 		v.size/mebibyte, uploaded.Sub(began), time.Since(uploaded), before/1e6, in/1e6, more/1e6)
 	if more >= transferMemoryMax {
@@ -156,7 +158,7 @@ func (n *node) roundTrip(v largeValue, chunked bool) {
 }
 
 func largeSize(t testing.TB, mebibytes int) int64 {
-	return int64(number(t, "E2E_VALUE_MIB", mebibytes)) * mebibyte
+	return int64(processtest.Number(t, "E2E_VALUE_MIB", mebibytes)) * mebibyte
 }
 
 func TestLargeValueSurvivesKill(t *testing.T) {
@@ -169,7 +171,7 @@ func TestLargeValueSurvivesKill(t *testing.T) {
 	wait(t, "a table of the upload is stored", func() bool {
 		return n.blobMetric("varve_kv_disk_bytes") > float64(old.size+min(old.size/4, 60*mebibyte))
 	})
-	n.kill()
+	n.Kill()
 	n.restart()
 	n.wantLarge(old)
 	wait(t, "the space of the unfinished upload is free", func() bool {
@@ -223,7 +225,7 @@ func TestLargeValueInS3(t *testing.T) {
 	}
 	n.uploadHalf(largeValue{2, old.size})
 	wait(t, "parts are in the bucket", unfinished)
-	n.kill()
+	n.Kill()
 	n.restart()
 	n.wantLarge(old)
 	n.upload(largeValue{3, 2 * mebibyte}, false)
@@ -246,12 +248,12 @@ func TestLargeValueInCluster(t *testing.T) {
 	}
 	old, before := largeValue{3, largeSize(t, 12)}, map[*node]int64{}
 	for _, n := range c.nodes {
-		before[n] = peakMemory(t, n.cmd.Process.Pid)
+		before[n] = peakMemory(t, n.Pid())
 	}
 	follower.upload(old, false)
 	for _, n := range c.nodes {
 		n.wantLarge(old)
-		t.Logf("%d MiB: %d MB more resident", old.size/mebibyte, (peakMemory(t, n.cmd.Process.Pid)-before[n])/1e6)
+		t.Logf("%d MiB: %d MB more resident", old.size/mebibyte, (peakMemory(t, n.Pid())-before[n])/1e6)
 	}
 	for status, headers := range map[int]string{
 		http.StatusRequestEntityTooLarge: "Content-Length: 3000000000\r\n",
@@ -265,7 +267,7 @@ func TestLargeValueInCluster(t *testing.T) {
 	commits := follower.blobMetric("varve_kv_commit_bytes_total")
 	follower.uploadHalf(largeValue{5, old.size})
 	wait(t, "chunks are replicated", func() bool { return follower.blobMetric("varve_kv_commit_bytes_total") > commits+4*mebibyte })
-	leader.kill()
+	leader.Kill()
 	wait(t, "the next leader removes the upload", func() bool {
 		removed := 0.0
 		for _, n := range c.nodes {

@@ -63,7 +63,7 @@ func TestMemoryIsShared(t *testing.T) {
 		t.Error("queries that have ended hold memory")
 	}
 	n.get("/api/v1/query?query=count(up)").want(t, "a query afterwards", 200)
-	peak := peakMemory(t, n.cmd.Process.Pid)
+	peak := peakMemory(t, n.Pid())
 	if peak > memoryBudget/4*5 {
 		t.Errorf("the server took %d MiB, it was told %d", peak>>20, memoryBudget>>20)
 	}

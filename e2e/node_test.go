@@ -5,14 +5,17 @@ package e2e
 import (
 	"net/http"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // node is a Varve server that can be killed and started again: its folder and
 // its address stay.
 type node struct {
-	*process
+	*processtest.Process
 	endpoint
 	t       testing.TB
 	folder  string
@@ -23,7 +26,7 @@ type node struct {
 // newNode chooses a folder and an address, and starts a server there, with more flags.
 func newNode(t testing.TB, more ...string) *node {
 	t.Helper()
-	address := freeAddress(t)
+	address := processtest.FreeAddress(t)
 	n := &node{t: t, folder: filepath.Join(t.TempDir(), "data"), address: address, endpoint: endpoint{t, "http://" + address}, more: more}
 	n.start()
 	n.awaitReady()
@@ -41,15 +44,15 @@ func flags(folder, address string) []string {
 // start starts the server, which may have run before.
 func (n *node) start() {
 	n.t.Helper()
-	n.process = start(n.t, "varve", program, append(flags(n.folder, n.address), n.more...)...)
+	n.Process = processtest.Start(n.t, processtest.Binary(n.t), append(flags(n.folder, n.address), n.more...)...)
 }
 
 // ready reports whether the server says that it is. It fails the test if the
 // server has ended.
 func (n *node) ready() bool {
 	n.t.Helper()
-	if n.ended() {
-		n.t.Fatalf("the server ended: %v\n%s", n.err, n.output)
+	if n.Ended() {
+		n.t.Fatalf("the server ended: %v", n.Err)
 	}
 	response, err := client.Get(n.url + "/-/ready")
 	if err != nil {
@@ -71,15 +74,25 @@ func (n *node) restart() {
 	n.awaitReady()
 }
 
+func (n *node) signal(s syscall.Signal) {
+	n.t.Helper()
+	if err := n.Process.Process.Signal(s); err != nil {
+		n.t.Fatalf("send %v to the server: %v", s, err)
+	}
+}
+
 // gracefulLimit is what a server may take to stop.
 const gracefulLimit = 10 * time.Second
 
 // stopGracefully sends SIGTERM and checks how the server ends.
 func (n *node) stopGracefully() {
 	n.t.Helper()
-	took := n.stop()
-	if n.err != nil {
-		n.t.Errorf("after SIGTERM the server ended with %v\n%s", n.err, n.output)
+	began := time.Now()
+	n.signal(syscall.SIGTERM)
+	wait(n.t, "the server ends after SIGTERM", n.Ended)
+	took := time.Since(began)
+	if n.Err != nil {
+		n.t.Errorf("after SIGTERM the server ended with %v", n.Err)
 	}
 	if took > gracefulLimit {
 		n.t.Errorf("after SIGTERM the server took %v to end, the limit is %v", took, gracefulLimit)

@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const troubleRules = `groups:
@@ -48,7 +50,7 @@ func (n *node) setTrouble(id string, value int) {
 // E2E_OUTAGE_SECONDS=60 the rules have their default resend delay too.
 func TestBothAlertmanagersNotifyAlike(t *testing.T) {
 	t.Parallel()
-	outage := time.Duration(number(t, "E2E_OUTAGE_SECONDS", 1)) * time.Second
+	outage := time.Duration(processtest.Number(t, "E2E_OUTAGE_SECONDS", 1)) * time.Second
 	embedded, outside := newWebhook(t), newWebhook(t)
 	target, err := url.Parse(startAlertmanager(t, outside.config()))
 	if err != nil {
@@ -138,7 +140,7 @@ func (n *node) slowSince() string {
 func TestNotificationsThroughKills(t *testing.T) {
 	t.Parallel()
 	hook, kills := newWebhook(t), killRounds(t)
-	random := rand.New(rand.NewPCG(uint64(number(t, "E2E_SEED", 1)), 0))
+	random := rand.New(rand.NewPCG(uint64(processtest.Number(t, "E2E_SEED", 1)), 0))
 	n := newNode(t, troubleFlags(t, t.TempDir(), hook, "")...)
 	n.setTrouble("first", 1)
 	hook.await("firing", "first") // so the group's state is on disk
@@ -152,8 +154,8 @@ func TestNotificationsThroughKills(t *testing.T) {
 		n.setTrouble(id, 1-i%2)
 		time.Sleep(time.Duration(random.Int64N(int64(600 * time.Millisecond))))
 		killed = append(killed, time.Now())
-		n.kill()
-		processor += n.cmd.ProcessState.UserTime() + n.cmd.ProcessState.SystemTime()
+		n.Kill()
+		processor += n.ProcessState.UserTime() + n.ProcessState.SystemTime()
 		n.restart()
 		hook.await(status, id)
 		if now := n.slowSince(); now != since {
@@ -234,7 +236,7 @@ func TestAClusterNotifiesOnce(t *testing.T) {
 	leader.setTrouble("later", 1)
 	hook.await("firing", "later")
 	silence("other") // its answer follows the log entry of db
-	leader.kill()
+	leader.Kill()
 	heir := c.other(leader)
 	wait(t, "another node leads", func() bool { return heir.get("/alertmanager/api/v2/status").status == http.StatusOK })
 	heir.setTrouble("db", 0)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/docfile"
 )
 
@@ -34,11 +35,12 @@ func TestTheDocumentedExternalRules(t *testing.T) {
 			text := docfile.Read(t, page, "prometheus.yml", documented, address, "15s", "500ms", "rules.yml", rules) + docfile.Read(t, page, "remote-read.yml", documented, address)
 			return []string{
 				"--config.file=" + saveFile(t, t.TempDir(), "prometheus.yml", text), "--storage.tsdb.path=" + t.TempDir(),
-				"--web.listen-address=" + freeAddress(t), "--rules.alert.resend-delay=1s",
+				"--web.listen-address=" + processtest.FreeAddress(t), "--rules.alert.resend-delay=1s",
 			}
 		},
 		"vmalert": func(t *testing.T, address, rules string) []string {
-			return strings.Fields(docfile.Read(t, page, "vmalert.sh", documented, address, "15s", "1s", "rules.yml", rules, "127.0.0.1:8880", freeAddress(t), `\`, ""))[1:]
+			return strings.Fields(docfile.Read(t, page, "vmalert.sh", documented, address, "15s", "1s", "rules.yml", rules,
+				"127.0.0.1:8880", processtest.FreeAddress(t), `\`, ""))[1:]
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +48,7 @@ func TestTheDocumentedExternalRules(t *testing.T) {
 			path, hook := alertingProgram(t, name), newWebhook(t)
 			n := newNode(t, "--alertmanager.config.file="+hook.config())
 			n.setTrouble("db", 1)
-			start(t, name, path, arguments(t, n.address, saveFile(t, t.TempDir(), "rules.yml", troubleRules))...)
+			processtest.Start(t, path, arguments(t, n.address, saveFile(t, t.TempDir(), "rules.yml", troubleRules))...)
 			hook.await("firing", "db")
 			wait(t, "ALERTS is stored", func() bool { return bytes.Contains(n.ask("/api/v1/query", "query", "ALERTS").body, []byte("Trouble")) })
 		})

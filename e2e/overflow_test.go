@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp"
 )
 
@@ -143,7 +144,7 @@ func (m *overflowModel) verify() (present int) {
 // A Redis database and a named keyspace each hold five times their memory, which is
 // E2E_OVERFLOW_MIB. The server is killed E2E_OVERFLOW_KILLS times while all keys are rewritten.
 func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
-	limit, address, random := number(t, "E2E_OVERFLOW_MIB", 2)<<20, freeAddress(t), dice(t)
+	limit, address, random := processtest.Number(t, "E2E_OVERFLOW_MIB", 2)<<20, processtest.FreeAddress(t), dice(t)
 	// Beside the keys a node needs 128 MiB: the store's smallest cache, memtables and a checkpoint.
 	nodeBytes, keys := 2*limit+max(2*limit, 128<<20), 5*limit/overflowValueBytes
 	n := newNode(t, "--redis.listen="+address, fmt.Sprint("--storage.memory=", nodeBytes), fmt.Sprint("--redis.max-memory=", 2*limit),
@@ -166,13 +167,13 @@ func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
 		m.write(1, func() {})
 	}
 	peak := n.peakDataBytes()
-	for round := range number(t, "E2E_OVERFLOW_KILLS", 2) {
+	for round := range processtest.Number(t, "E2E_OVERFLOW_KILLS", 2) {
 		var left atomic.Int64
 		left.Store(int64(keys/4 + random.IntN(keys/2)))
 		models[round%2].write(2+round, func() {
 			if left.Add(-1) == 0 {
 				peak = max(peak, n.peakDataBytes())
-				n.kill()
+				n.Kill()
 			}
 		})
 		n.restart()
@@ -189,7 +190,7 @@ func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
 	for name, open := range map[string]func() keyDoor{
 		"Redis": dialRedis, "HTTP, named": models[1].open, "HTTP, redis:0": func() keyDoor { return httpDoor(n.url + "/kv/v1/redis:0") },
 	} {
-		n.kill()
+		n.Kill()
 		n.restart() // with a cold cache
 		n.wantAbsentKeysCheap(name, open(), keys)
 	}
@@ -198,13 +199,13 @@ func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
 // peakDataBytes returns the peak of resident memory without the pages of the program's file,
 // which the kernel can take back.
 func (n *node) peakDataBytes() int64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	_, rest, _ := strings.Cut(string(status), "RssFile:")
 	var fileKiB int64
 	if _, unread := fmt.Sscan(rest, &fileKiB); err != nil || unread != nil {
 		n.t.Errorf("the system does not tell resident memory: %v", errors.Join(err, unread))
 	}
-	return peakMemory(n.t, n.cmd.Process.Pid) - fileKiB<<10
+	return peakMemory(n.t, n.Pid()) - fileKiB<<10
 }
 
 func (n *node) wantOverflowed(name string, present, limit int) {

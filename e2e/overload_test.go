@@ -17,6 +17,9 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/prompb"
+
+	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -142,7 +145,7 @@ func TestOverload(t *testing.T) {
 	}
 	n := newNode(t, "--config.file="+config,
 		"--ingest.max-body-bytes=1MiB", "--ingest.max-decoded-bytes=1MiB", "--ingest.max-in-flight-bytes="+overloadFlight, "--ingest.max-waiting=16", "--ingest.max-wait=200ms")
-	d := time.Duration(number(t, "VARVE_OVERLOAD_SECONDS", 4)) * time.Second
+	d := time.Duration(processtest.Number(t, "VARVE_OVERLOAD_SECONDS", 4)) * time.Second
 	rate := overloadAdmitted * overloadFactor / overloadSeries
 	paced := newFlood(t, n.url, "flood", overloadSeries, time.Second/time.Duration(rate), d)
 	// Twenty million samples a second: more than any machine stores.
@@ -168,7 +171,7 @@ func TestOverload(t *testing.T) {
 	recovery := b.recover(usual)
 	crowd.check(t, n, 10*overloadSeries)
 	b.check()
-	peak := peakMemory(t, n.cmd.Process.Pid)
+	peak := peakMemory(t, n.Pid())
 	if peak > memoryBudget {
 		t.Errorf("the server took %d MiB, its budget is %d", peak>>20, memoryBudget>>20)
 	}
@@ -183,7 +186,7 @@ func (b *bystander) while(run func()) {
 	go func() { defer cancel(); run() }()
 	for ended.Err() == nil {
 		b.turn()
-		pause(ended, 50*time.Millisecond)
+		sleep.For(ended, 50*time.Millisecond)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/bench/people"
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // documentServer is one side of the comparison. Its functions prepare requests, and return what
@@ -79,10 +80,10 @@ func varveServer(b *testing.B, name string, s *documentServer, more ...string) (
 		}
 	}
 	return func() *node {
-		n.kill()
+		n.Kill()
 		mustWork(b, os.RemoveAll(n.folder))
 		n.restart()
-		s.pid = n.cmd.Process.Pid
+		s.pid = n.Pid()
 		n.post(peoplePath+"/_indexes", "", []byte(peopleIndexes)).want(b, "create indexes", 201)
 		return n
 	}
@@ -121,7 +122,7 @@ func postLong(host *fasthttp.HostClient, path string, body []byte, response *fas
 }
 
 func mongoServer(b *testing.B, lines []byte) *documentServer {
-	s, address := &documentServer{}, freeAddress(b)
+	s, address := &documentServer{}, processtest.FreeAddress(b)
 	renew := varveServer(b, "Varve, MongoDB's protocol", s, "--mongo.listen="+address)
 	parse := func(text []byte) (doc bson.Raw) {
 		mustWork(b, bson.UnmarshalExtJSON(text, false, &doc))
@@ -285,7 +286,7 @@ func (m *timings) print(servers []*documentServer) {
 // BenchmarkDocumentsBesidePostgres loads E2E_DOCUMENTS people into each server in turn and finds
 // them by index with one client, in E2E_ROUNDS rounds. All servers must return as many documents.
 func BenchmarkDocumentsBesidePostgres(b *testing.B) {
-	count := number(b, "E2E_DOCUMENTS", 200_000)
+	count := processtest.Number(b, "E2E_DOCUMENTS", 200_000)
 	lines := peopleLines(count)
 	peer := postgresServer(b, lines)
 	servers := []*documentServer{&peer, httpServer(b, lines), mongoServer(b, lines)}
@@ -302,7 +303,7 @@ func BenchmarkDocumentsBesidePostgres(b *testing.B) {
 		{"find premium users in New York", 60, func(int) peopleQuery { return byCityAndTag("New York", "premium") }},
 	}
 	m := timings{wall: map[[2]string][]time.Duration{}, processor: map[[2]string][]time.Duration{}}
-	for range number(b, "E2E_ROUNDS", 3) {
+	for range processtest.Number(b, "E2E_ROUNDS", 3) {
 		for _, s := range servers {
 			m.load(b, s, count)
 		}

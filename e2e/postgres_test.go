@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // postgres is a PostgreSQL server with one connection. Its client speaks just enough of the
@@ -53,7 +55,7 @@ func startPostgres(t testing.TB) *postgres {
 	if out, err := command("initdb", "--auth=trust", "--username=postgres", "--locale=C", "--encoding=UTF8", "--no-sync").CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
 	}
-	address := freeAddress(t)
+	address := processtest.FreeAddress(t)
 	host, port, _ := net.SplitHostPort(address)
 	server := command("postgres", "-h", host, "-p", port, "-k", folder, "-c", "shared_buffers=512MB")
 	mustWork(t, server.Start())

@@ -49,7 +49,7 @@ func TestRemoteWriteThroughKills(t *testing.T) {
 	t.Run("promql in memory", func(t *testing.T) { comparePromQL(t, n, reference, all) })
 	n.flush()
 	t.Run("promql flushed", func(t *testing.T) { comparePromQL(t, n, reference, all) })
-	n.kill()
+	n.Kill()
 	n.restart()
 	wantSame(t, "flushed and killed", want, n.read(all, everything))
 }
@@ -71,7 +71,7 @@ func crash(t *testing.T, n *node, s *senders, random *rand.Rand) int {
 		if turn == graceful {
 			n.stopGracefully()
 		} else {
-			n.kill()
+			n.Kill()
 			crashes++
 		}
 		// Sometimes the senders notice and have to try again and again.

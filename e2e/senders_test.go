@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // senders are Debian's node exporter, and Debian's Prometheus, which scrapes it,
@@ -18,7 +20,7 @@ import (
 type senders struct {
 	endpoint // Prometheus
 	t        testing.TB
-	process  *process
+	process  *processtest.Process
 	config   string
 	textfile string // metrics that the node exporter adds to its own
 }
@@ -51,7 +53,7 @@ func startSenders(t testing.TB, to *node) *senders {
 	t.Helper()
 	prometheus, exporter := mustFind(t, "prometheus"), mustFind(t, "prometheus-node-exporter")
 	folder := t.TempDir()
-	address, exporterAddress := freeAddress(t), freeAddress(t)
+	address, exporterAddress := processtest.FreeAddress(t), processtest.FreeAddress(t)
 	s := &senders{
 		endpoint: endpoint{t, "http://" + address}, t: t,
 		config: filepath.Join(folder, "prometheus.yml"), textfile: filepath.Join(folder, "text", "odd.prom"),
@@ -60,10 +62,12 @@ func startSenders(t testing.TB, to *node) *senders {
 		t.Fatal(err)
 	}
 	s.expose(0)
-	start(t, "node exporter", exporter, "--web.listen-address="+exporterAddress, "--collector.textfile.directory="+filepath.Dir(s.textfile), "--log.level=error", "--no-collector.systemd")
+	processtest.Start(t, exporter, "--web.listen-address="+exporterAddress, "--collector.textfile.directory="+filepath.Dir(s.textfile),
+		"--log.level=error", "--no-collector.systemd")
 	wait(t, "the node exporter answers", func() bool { return answers("http://" + exporterAddress + "/metrics") })
 	s.configure(fmt.Sprintf(senderConfig, to.url) + fmt.Sprintf(scrapeConfig, address, exporterAddress, to.address))
-	s.process = start(t, "prometheus", prometheus, "--config.file="+s.config, "--storage.tsdb.path="+filepath.Join(folder, "data"), "--web.listen-address="+address)
+	s.process = processtest.Start(t, prometheus, "--config.file="+s.config, "--storage.tsdb.path="+filepath.Join(folder, "data"),
+		"--web.listen-address="+address)
 	wait(t, "Prometheus is ready", func() bool { return answers(s.url + "/-/ready") })
 	return s
 }
@@ -123,7 +127,7 @@ func (e endpoint) vector(query string) []string {
 func (s *senders) stopScraping(to *node) {
 	s.t.Helper()
 	s.configure(fmt.Sprintf(senderConfig, to.url) + fmt.Sprintf(scrapeConfig, "", "", ""))
-	s.process.signal(syscall.SIGHUP)
+	mustWork(s.t, s.process.Process.Signal(syscall.SIGHUP))
 	wait(s.t, "the targets are gone", func() bool { return len(s.vector("up")) == 0 })
 }
 

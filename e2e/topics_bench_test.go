@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // topicScale takes one server through the phases of BenchmarkTopicsAtScale.
@@ -28,12 +30,12 @@ type topicScale struct {
 // BenchmarkTopicsAtScale prints the server's processor time for each unit of work, and its peak
 // memory. E2E_MESSAGES and E2E_READERS set the size. Use -benchtime 1x.
 func BenchmarkTopicsAtScale(b *testing.B) {
-	n := number(b, "E2E_MESSAGES", 200_000)
+	n := processtest.Number(b, "E2E_MESSAGES", 200_000)
 	s := &topicScale{b: b, messages: n, node: newNode(b, "--storage.memory=4GiB", "--redis.max-memory=2GiB", "--http.max-connections=10000", "--http.max-connections-per-address=10000")}
 	s.must(s.call(http.MethodPut, "big", `{"ack_timeout":"1h"}`, nil))
 	s.phase("publish, a message", n, func() { s.publish("big", n) })
 	s.phase("take without an ack, a message", n/2, func() { s.take("big", "g", n/2) })
-	s.kill()
+	s.Kill()
 	s.start()
 	s.phase("restart, a message", n, func() { s.awaitReady(); s.awaitLength("big", n) })
 	s.phase("create, a topic", n/100, func() {
@@ -51,7 +53,7 @@ func BenchmarkTopicsAtScale(b *testing.B) {
 		s.must(s.call(http.MethodPut, "big", `{"max_age":"1ms"}`, nil))
 		s.awaitLength("big", 0)
 	})
-	readers := number(b, "E2E_READERS", n/400)
+	readers := processtest.Number(b, "E2E_READERS", n/400)
 	s.phase("readers without a group, a delivery", readers*4, func() { s.follow("all", readers, 4, readers*4) })
 	s.phase("consumers of one group, a delivery", readers, func() { s.follow("one", readers, readers, readers) })
 	s.phase("groups with max_pending 1, a delivery", readers*2, func() { s.follow("each", readers, 2, readers*2) })
@@ -66,7 +68,7 @@ func (s *topicScale) must(err error) {
 }
 
 func (s *topicScale) processorMicros() (sum float64) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Pid()))
 	s.must(err)
 	for _, field := range strings.Fields(string(stat))[13:15] {
 		ticks, err := strconv.ParseFloat(field, 64)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/model/pubsub/pubsubtest"
 )
@@ -246,13 +247,13 @@ func (c *topicClients) judge() {
 }
 
 func TestTopicsSurviveKills(t *testing.T) {
-	address, random := freeAddress(t), dice(t)
+	address, random := processtest.FreeAddress(t), dice(t)
 	n := newNode(t, "--redis.listen="+address)
 	c := startTopicClients(t, []string{n.url}, []string{address})
 	for range killRounds(t) {
 		c.killConsumers()
 		c.advance(random.IntN(60))
-		n.kill()
+		n.Kill()
 		n.restart()
 	}
 	c.judge()

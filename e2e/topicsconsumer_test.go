@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -94,11 +95,11 @@ func (c *topicClients) killConsumers() {
 
 // run starts a process and serves it until it is killed.
 func (p *consumerProcess) run(ctx context.Context, random *rand.Rand, _ int) {
-	c, output := p.clients, &tail{}
+	c, output := p.clients, new(strings.Builder)
 	order, orderErr := json.Marshal(consumerOrder{p.group, c.urls, c.addresses})
 	self, selfErr := os.Executable()
 	cmd := exec.CommandContext(ctx, self, "-test.run=^TestTopicConsumerProcess$")
-	cmd.Env = append(os.Environ(), "VARVE_BINARY="+program, consumerVariable+"="+string(order), fmt.Sprint("E2E_SEED=", 1+random.IntN(1<<30)))
+	cmd.Env = append(os.Environ(), consumerVariable+"="+string(order), fmt.Sprint("E2E_SEED=", 1+random.IntN(1<<30)))
 	answers, answersErr := cmd.StdinPipe()
 	reports, theirEnd, err := os.Pipe()
 	if err != nil {
@@ -116,7 +117,7 @@ func (p *consumerProcess) run(ctx context.Context, random *rand.Rand, _ int) {
 	}
 	killed := p.serve(cmd.Process, json.NewDecoder(reports), json.NewEncoder(answers), random)
 	if err := cmd.Wait(); !killed && ctx.Err() == nil {
-		c.t.Errorf("a consumer of %s has ended by itself: %v\n%s", p.group, err, output)
+		c.t.Errorf("a consumer of %s has ended by itself: %v\n%.16000s", p.group, err, output)
 	}
 	if killed {
 		p.doomed.Store(false)

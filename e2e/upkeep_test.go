@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +14,8 @@ import (
 
 	"github.com/prometheus/prometheus/prompb"
 	"golang.org/x/sys/unix"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // secrets are files with the tokens of a server, and the file that names them to it.
@@ -192,8 +193,8 @@ func onTerminal(t testing.TB, args ...string) (o outcome, screen string) {
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env, cmd.Stderr = environment(), slave
+	cmd := processtest.Command(ctx, processtest.Binary(t), args...)
+	cmd.Stderr = slave
 	out, err := cmd.Output()
 	slave.Close()
 	screen = <-shown

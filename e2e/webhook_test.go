@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // webhook records the notifications of an Alertmanager.
@@ -118,8 +120,8 @@ func alertingProgram(t testing.TB, name string) string {
 // startAlertmanager runs Debian's Alertmanager without gossip, and returns its URL.
 func startAlertmanager(t testing.TB, config string) string {
 	t.Helper()
-	address := freeAddress(t)
-	start(t, "alertmanager", alertingProgram(t, "prometheus-alertmanager"),
+	address := processtest.FreeAddress(t)
+	processtest.Start(t, alertingProgram(t, "prometheus-alertmanager"),
 		"--config.file="+config, "--storage.path="+t.TempDir(), "--web.listen-address="+address, "--cluster.listen-address=")
 	wait(t, "Alertmanager is ready", func() bool {
 		r, err := send(http.MethodGet, "http://"+address+"/-/ready", "", nil)

@@ -157,8 +157,8 @@ func (f *fleet) awaitProgress(n *node) {
 		before = append(before, count)
 	}
 	wait(f.t, "every writer has written", func() bool {
-		if n.ended() {
-			f.t.Fatalf("the server ended by itself: %v\n%s", n.err, n.output)
+		if n.Ended() {
+			f.t.Fatalf("the server ended by itself: %v", n.Err)
 		}
 		for i, w := range f.writers {
 			if _, _, count := w.progress(); count < before[i]+3 {

@@ -3,11 +3,10 @@
 package budget
 
 import (
+	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const (
@@ -31,22 +32,7 @@ const (
 	stopMax = 30 * time.Second
 )
 
-var program string
-
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	if program = os.Getenv("VARVE_BINARY"); program == "" {
-		folder := must(os.MkdirTemp("", "varve-budget-"))
-		defer func() { _ = os.RemoveAll(folder) }()
-		program = filepath.Join(folder, "varve")
-		if out, err := exec.Command("go", "build", "-o", program, "../../cmd/varve").CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build the program: %v\n%s", err, out)
-			return 1
-		}
-	}
-	return m.Run()
-}
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -59,60 +45,28 @@ type node struct {
 	t                        *testing.T
 	http, redis, mongo, etcd string
 	flags                    []string
-	log                      string // a path
-	process                  *exec.Cmd
-	ended                    chan struct{}
+	process                  *processtest.Process
 }
 
 func startNode(t *testing.T, flags ...string) *node {
-	folder := t.TempDir()
-	n := &node{t: t, log: filepath.Join(folder, "log")}
-	var taken []net.Listener
+	n := &node{t: t}
 	for name, address := range map[string]*string{"http": &n.http, "redis": &n.redis, "mongo": &n.mongo, "etcd": &n.etcd} {
-		listener := must(net.Listen("tcp", "127.0.0.1:0"))
-		taken = append(taken, listener)
-		*address = listener.Addr().String()
+		*address = processtest.FreeAddress(t)
 		flags = append(flags, "--"+name+".listen="+*address)
 	}
-	for _, listener := range taken {
-		listener.Close()
-	}
-	n.flags = append(flags, "--storage.path="+filepath.Join(folder, "data"), fmt.Sprintf("--storage.memory=%dMiB", memoryMiB),
+	n.flags = append(flags, "--storage.path="+filepath.Join(t.TempDir(), "data"), fmt.Sprintf("--storage.memory=%dMiB", memoryMiB),
 		"--self-scrape.interval=0s", "--http.shutdown-timeout=1s", "--query.queue-wait=5s", "--web.enable-admin-api")
-	t.Cleanup(func() {
-		_ = n.process.Process.Kill() // it may have ended
-		if <-n.ended; t.Failed() {
-			text := must(os.ReadFile(n.log))
-			from := max(0, len(text)-2000)
-			if crash := regexp.MustCompile(`(?m)^(fatal error|panic|SIGQUIT):`).FindIndex(text); crash != nil {
-				from = crash[0]
-			}
-			t.Logf("the node wrote:\n%.6000s", text[from:])
-		}
-	})
 	n.start()
 	return n
 }
 
 func (n *node) start() {
 	capped := fmt.Sprintf(`ulimit -v %d && exec "$0" serve "$@"`, addressKiB)
-	process := exec.Command("sh", append([]string{"-c", capped, program}, n.flags...)...)
-	// The server would take VARVE_ variables for settings.
-	process.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "VARVE_") || strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=")
+	cmd := processtest.Command(context.Background(), "sh", append([]string{"-c", capped, processtest.Binary(n.t)}, n.flags...)...)
+	cmd.Env = append(slices.DeleteFunc(cmd.Env, func(v string) bool {
+		return strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=")
 	}), "GOMAXPROCS=4", "MALLOC_ARENA_MAX=2")
-	log := must(os.OpenFile(n.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600))
-	defer log.Close()
-	process.Stderr = log
-	if err := process.Start(); err != nil {
-		n.t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	n.process, n.ended = process, ended
-	go func() {
-		defer close(ended)
-		_ = process.Wait() // stop looks at the status
-	}()
+	n.process = processtest.StartCommand(n.t, cmd)
 	for deadline := time.Now().Add(patience); !n.ready(); time.Sleep(20 * time.Millisecond) {
 		if n.checkAlive("the start"); time.Now().After(deadline) {
 			n.t.Fatal("the node does not get ready")
@@ -130,10 +84,8 @@ func (n *node) ready() bool {
 }
 
 func (n *node) checkAlive(after string) {
-	select {
-	case <-n.ended:
+	if n.process.Ended() {
 		n.t.Fatalf("%s: the node has ended: %v", after, n.process.ProcessState)
-	default:
 	}
 }
 
@@ -151,14 +103,9 @@ func (n *node) takePeak() int {
 
 func (n *node) stop() {
 	began := time.Now()
-	if err := n.process.Process.Signal(syscall.SIGTERM); err != nil {
-		n.t.Fatal(err)
-	}
-	select {
-	case <-n.ended:
-	case <-time.After(stopMax):
-		_ = n.process.Process.Signal(syscall.SIGQUIT) // for the stacks in the log
-		<-n.ended
+	n.checkAlive("before the stop")
+	if !n.process.Stop(syscall.SIGTERM, stopMax) {
+		n.process.Stop(syscall.SIGQUIT, patience) // for the stacks in the log
 		n.t.Fatalf("the node does not stop within %v", stopMax)
 	}
 	state := n.process.ProcessState

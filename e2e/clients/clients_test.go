@@ -3,11 +3,8 @@ package clients
 import (
 	"context"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"os/exec"
 	"strconv"
 	"syscall"
 	"testing"
@@ -21,35 +18,20 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // startVarve starts the binary that VARVE_BINARY names and returns its address.
 func startVarve(t *testing.T) string {
 	t.Helper()
-	program := os.Getenv("VARVE_BINARY")
-	if program == "" {
-		t.Fatal("VARVE_BINARY names no program: make build, then VARVE_BINARY=$PWD/bin/varve")
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(program, "serve", "--storage.path", t.TempDir(), "--http.listen", address)
-	cmd.Env = []string{}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	address := processtest.FreeAddress(t)
+	varve := processtest.Start(t, processtest.Binary(t), "serve", "--storage.path", t.TempDir(), "--http.listen", address)
 	t.Cleanup(func() {
-		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-			t.Error(err)
-		}
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("varve ended: %v", err)
+		if !varve.Stop(syscall.SIGTERM, time.Minute) {
+			t.Error("varve does not end after SIGTERM")
+		} else if varve.Err != nil {
+			t.Errorf("varve ended: %v", varve.Err)
 		}
 	})
 	base := "http://" + address

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const roundsMax = 9
@@ -54,7 +56,7 @@ func samples(each, count int, step time.Duration) load {
 	send := func(b *testing.B, all nodes, to *node, share float64) {
 		from := cmp.Or(next[all[0]], time.Now().Add(-(roundsMax+1)*step))
 		next[all[0]] = from.Add(step)
-		run(b, os.Getenv("VARVE_BINARY"), "bench", "ingest", "--url="+to.url+"/api/v1/write", "--start="+from.Format(time.RFC3339),
+		run(b, processtest.Binary(b), "bench", "ingest", "--url="+to.url+"/api/v1/write", "--start="+from.Format(time.RFC3339),
 			"--series=100000", fmt.Sprint("--samples-per-request=", each), fmt.Sprint("--samples=", int(share*float64(count))))
 	}
 	return load{log: "samples", units: count, requests: count / each, send: send}
@@ -141,7 +143,7 @@ func (l load) compare(b *testing.B, rounds int) (one, three cost) {
 		results = append(results, [2]cost{l.measure(b, sides[0]), l.measure(b, sides[1])})
 	}
 	for _, n := range slices.Concat(sides...) {
-		n.stop()
+		n.process.Kill()
 	}
 	slices.SortFunc(results, func(x, y [2]cost) int { return cmp.Compare(x[1].micros/x[0].micros, y[1].micros/y[0].micros) })
 	return results[rounds/2][0], results[rounds/2][1]

@@ -6,20 +6,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 var client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
@@ -31,45 +30,28 @@ func check(b *testing.B, err error) {
 	}
 }
 
-// command returns a program that ends with the benchmark at the latest.
-func command(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(program, args...)
-	// The server would take the variables of the benchmark for settings.
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "VARVE_") })
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	return cmd
-}
-
 func run(b *testing.B, program string, args ...string) {
 	b.Helper()
-	if output, err := command(program, args...).CombinedOutput(); err != nil {
+	if output, err := processtest.Command(b.Context(), program, args...).CombinedOutput(); err != nil {
 		b.Fatalf("%s %q: %v\n%s", program, args, err, output)
 	}
 }
 
 type node struct {
 	name, url, redisPort string
-	cmd                  *exec.Cmd
+	process              *processtest.Process
 }
 
 // nodes are a single node or a cluster.
 type nodes []*node
 
-// freeAddresses returns addresses that differ, and that nobody listens at.
-func freeAddresses(b *testing.B, count int) (addresses []string) {
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		check(b, err)
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
-	}
-	return addresses
-}
-
 // start starts nodes on empty folders, and waits until they take writes.
 func start(b *testing.B, count int) (all nodes) {
 	folder := b.TempDir()
-	addresses := freeAddresses(b, 3*count)
+	var addresses []string
+	for range 3 * count {
+		addresses = append(addresses, processtest.FreeAddress(b))
+	}
 	for i := range count {
 		web, redis := addresses[count+i], addresses[2*count+i]
 		n := &node{name: fmt.Sprint("node", i+1), url: "http://" + web, redisPort: strings.TrimPrefix(redis, "127.0.0.1:")}
@@ -80,9 +62,7 @@ func start(b *testing.B, count int) (all nodes) {
 		if count > 1 {
 			flags = append(flags, "--cluster.name="+n.name, "--cluster.listen="+addresses[i], "--cluster.join="+strings.Join(addresses[:count], ","))
 		}
-		n.cmd = command(os.Getenv("VARVE_BINARY"), flags...)
-		check(b, n.cmd.Start())
-		b.Cleanup(n.stop)
+		n.process = processtest.Start(b, processtest.Binary(b), flags...)
 		all = append(all, n)
 	}
 	for _, n := range all {
@@ -92,11 +72,6 @@ func start(b *testing.B, count int) (all nodes) {
 		})
 	}
 	return all
-}
-
-func (n *node) stop() {
-	_ = n.cmd.Process.Kill() // It may have ended.
-	_ = n.cmd.Wait()         // It was killed.
 }
 
 func await(b *testing.B, what string, done func() bool) {
@@ -162,7 +137,7 @@ func (all nodes) pick(b *testing.B, log string, leader bool) (picked *node) {
 func (all nodes) processorMicros(b *testing.B) (sum float64) {
 	for _, n := range all {
 		var t unix.Timespec
-		clock := int32(^n.cmd.Process.Pid<<3 | 2) // as clock_getcpuclockid(3) makes it
+		clock := int32(^n.process.Pid()<<3 | 2) // as clock_getcpuclockid(3) makes it
 		check(b, unix.ClockGettime(clock, &t))
 		sum += float64(t.Nano()) / 1000
 	}
@@ -187,7 +162,7 @@ func figure(b *testing.B, line *regexp.Regexp, text []byte) float64 {
 // wakeups returns how often the threads of all nodes have slept so far.
 func (all nodes) wakeups(b *testing.B) (sum float64) {
 	for _, n := range all {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.cmd.Process.Pid))
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.process.Pid()))
 		check(b, err)
 		for _, thread := range threads {
 			if status, err := os.ReadFile(thread); err == nil { // A thread may end.

@@ -14,7 +14,7 @@ import (
 
 // processorMicros returns the user and system time of the process so far.
 func (s *server) processorMicros() (sum float64) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.process.Pid()))
 	must(s.t, err)
 	for _, field := range strings.Fields(string(stat))[13:15] {
 		ticks, err := strconv.ParseFloat(field, 64)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // TestKubernetesAPIServer keeps the objects of kube-apiserver on three nodes, whose leader is
@@ -20,7 +22,7 @@ func TestKubernetesAPIServer(t *testing.T) {
 	}
 	binary, nodes := program(t, "kube-apiserver"), startCluster(t, "--etcd.progress-interval=5s")
 	web, trust := webConfiguration(t)
-	folder, address := filepath.Dir(web), freeAddress(t)
+	folder, address := filepath.Dir(web), processtest.FreeAddress(t)
 	host, port, err := net.SplitHostPort(address)
 	must(t, err)
 	newServer(t, address, binary, "--bind-address", host, "--secure-port", port, "--advertise-address", host, "--endpoint-reconciler-type=none",

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const patroniConfiguration = `
@@ -38,8 +40,9 @@ func startPatroni(t *testing.T, name string, varve *server) *server {
 	if must(t, err); len(binaries) == 0 {
 		t.Skip("PostgreSQL is not installed")
 	}
-	folder, address := t.TempDir(), freeAddress(t)
-	file := writeFile(t, folder, "patroni.yml", fmt.Sprintf(patroniConfiguration, name, address, varve.address, freeAddress(t), folder, binaries[0]))
+	folder, address := t.TempDir(), processtest.FreeAddress(t)
+	text := fmt.Sprintf(patroniConfiguration, name, address, varve.address, processtest.FreeAddress(t), folder, binaries[0])
+	file := writeFile(t, folder, "patroni.yml", text)
 	s := newServer(t, address, program(t, "patroni"), file)
 	if os.Getuid() == 0 { // PostgreSQL refuses to run as root
 		postgres, err := user.Lookup("postgres")
@@ -51,8 +54,9 @@ func startPatroni(t *testing.T, name string, varve *server) *server {
 		must(t, os.Chown(folder, id, id))
 		must(t, os.Chown(file, id, id))
 	}
+	s.start()
 	t.Cleanup(func() { s.stop(syscall.SIGTERM) }) // which stops PostgreSQL too
-	return s.start()
+	return s
 }
 
 // TestPatroniFailsOver runs two PostgreSQL servers. It takes a while, and needs VARVE_PATRONI=1.

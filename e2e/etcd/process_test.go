@@ -16,6 +16,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 const patience = 90 * time.Second
@@ -53,14 +55,6 @@ func await(t testing.TB, what string, done func(context.Context) bool) {
 	}
 }
 
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
-	return l.Addr().String()
-}
-
 func program(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -75,40 +69,26 @@ type server struct {
 	t       testing.TB
 	address string
 	command []string
-	log     string
 	user    *syscall.Credential
-	cmd     *exec.Cmd // nil: it does not run
+	process *processtest.Process
 }
 
 func newServer(t testing.TB, address string, command ...string) *server {
-	s := &server{t: t, address: address, command: command, log: filepath.Join(t.TempDir(), "log")}
-	t.Cleanup(func() {
-		if s.stop(syscall.SIGKILL); t.Failed() {
-			log, _ := os.ReadFile(s.log) // a process that never ran has none
-			t.Logf("%s at %s:\n%s", s.command[0], s.address, log[max(len(log)-1500, 0):])
-		}
-	})
-	return s
+	return &server{t: t, address: address, command: command}
 }
 
 func (s *server) start() *server {
-	log, err := os.OpenFile(s.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	must(s.t, err)
-	defer log.Close()
-	s.cmd = exec.CommandContext(context.Background(), s.command[0], s.command[1:]...)
-	s.cmd.Env, s.cmd.Dir, s.cmd.Stdout, s.cmd.Stderr = []string{"PATH=/usr/bin:/bin"}, os.TempDir(), log, log
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: s.user}
-	must(s.t, s.cmd.Start())
+	cmd := processtest.Command(context.Background(), s.command[0], s.command[1:]...)
+	cmd.Env = []string{"PATH=/usr/bin:/bin"}
+	cmd.Dir = os.TempDir()
+	cmd.SysProcAttr.Credential = s.user
+	s.process = processtest.StartCommand(s.t, cmd)
 	return s
 }
 
 // stop signals the process, and reports whether it ends well.
 func (s *server) stop(signal syscall.Signal) bool {
-	if s.cmd == nil {
-		return true
-	}
-	defer func() { s.cmd = nil }()
-	return s.cmd.Process.Signal(signal) == nil && s.cmd.Wait() == nil
+	return s.process.Stop(signal, patience) && s.process.Err == nil
 }
 
 func (s *server) awaitPort() *server {
@@ -121,12 +101,9 @@ func (s *server) awaitPort() *server {
 
 func newVarve(t testing.TB, flags ...string) *server {
 	t.Helper()
-	binary, address := os.Getenv("VARVE_BINARY"), freeAddress(t)
-	if binary == "" {
-		t.Fatal("VARVE_BINARY names no program: make build, then VARVE_BINARY=$PWD/bin/varve")
-	}
+	binary, address := processtest.Binary(t), processtest.FreeAddress(t)
 	return newServer(t, address, append([]string{
-		binary, "serve", "--storage.path", t.TempDir(), "--http.listen", freeAddress(t), "--etcd.listen", address,
+		binary, "serve", "--storage.path", t.TempDir(), "--http.listen", processtest.FreeAddress(t), "--etcd.listen", address,
 	}, flags...)...)
 }
 
@@ -135,7 +112,7 @@ func startVarve(t testing.TB, flags ...string) *server {
 }
 
 func startEtcd(t testing.TB) *server {
-	binary, address, peers := program(t, "etcd"), freeAddress(t), "http://"+freeAddress(t)
+	binary, address, peers := program(t, "etcd"), processtest.FreeAddress(t), "http://"+processtest.FreeAddress(t)
 	s := newServer(t, address, binary, "--data-dir", filepath.Join(t.TempDir(), "data"),
 		"--listen-client-urls", "http://"+address, "--advertise-client-urls", "http://"+address,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers).start().awaitPort()
@@ -149,7 +126,7 @@ func startEtcd(t testing.TB) *server {
 
 // startCluster starts three nodes and waits until each takes writes.
 func startCluster(t testing.TB, flags ...string) (nodes []*server) {
-	inner := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	inner := []string{processtest.FreeAddress(t), processtest.FreeAddress(t), processtest.FreeAddress(t)}
 	for i := range inner {
 		own := []string{"--cluster.join", strings.Join(inner, ","), "--cluster.listen", inner[i], "--cluster.name", fmt.Sprint("node", i)}
 		nodes = append(nodes, newVarve(t, append(own, flags...)...).start())

@@ -57,7 +57,7 @@ func BenchmarkScale(b *testing.B) {
 func (s *scale) phase(name string, units int, run func()) {
 	before, began := s.server.processorMicros(), time.Now()
 	run()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.server.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.server.process.Pid()))
 	must(s.b, err)
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	fmt.Printf("%-45s %8d %10.1f µs %6.1f s, peak %s kB\n", name, units,

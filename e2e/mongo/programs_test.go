@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // Each program logs in, checks its own replies, and prints "passed" last.
@@ -13,9 +15,9 @@ func TestDriversRunUnchanged(t *testing.T) {
 	if _, err := os.Stat("programs/node_modules/.package-lock.json"); err != nil {
 		run(t, "npm", "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
 	}
-	varve := binary(t)
+	varve := processtest.Binary(t)
 	web := writeFile(t, run(t, varve, "password", "alice", "--password-file="+writeFile(t, "wonder\n")))
-	url := "mongodb://alice:wonder@" + startNode(t, varve, "--web.config.file="+web).mongo + "/?serverSelectionTimeoutMS=120000"
+	url := "mongodb://alice:wonder@" + startNode(t, "--web.config.file="+web) + "/?serverSelectionTimeoutMS=120000"
 	for name, program := range map[string][]string{
 		"node": {"node", "driver.mjs"}, "mongoose": {"node", "models.mjs"}, "pymongo": {"/usr/bin/python3", "driver.py"},
 	} {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp"
 )
 
@@ -30,7 +30,7 @@ func startPair(t testing.TB, binary string, logged bool) pair {
 
 func (p pair) stop() {
 	for _, s := range p {
-		s.stop(syscall.SIGKILL)
+		s.Kill()
 	}
 }
 
@@ -79,7 +79,7 @@ var (
 // BenchmarkProcessorTime counts all that the server's process does: checkpoints
 // in Varve, rewrites of the append-only file in Redis.
 func BenchmarkProcessorTime(b *testing.B) {
-	binary := varveBinary(b)
+	binary := processtest.Binary(b)
 	printHeader("Server CPU a command, µs")
 	for _, l := range loads {
 		if strings.Contains(l.name, os.Getenv("VARVE_LOAD")) {
@@ -109,7 +109,7 @@ func (l load) measure(t testing.TB, binary string) (micros figures) {
 
 // BenchmarkLatencyAtOneClient needs a machine that does nothing else.
 func BenchmarkLatencyAtOneClient(b *testing.B) {
-	binary := varveBinary(b)
+	binary := processtest.Binary(b)
 	printHeader("Latency at one client, µs (p99 below 100)")
 	for _, suffix := range []string{"", ", logged"} {
 		p := startPair(b, binary, suffix != "")
@@ -144,7 +144,7 @@ func (p pair) latency(request ...string) (p50, p99 figures) {
 
 // BenchmarkMemory measures the growth of the resident set, without a log.
 func BenchmarkMemory(b *testing.B) {
-	binary, count := varveBinary(b), number(b, "VARVE_KEYS", 1_000_000)
+	binary, count := processtest.Binary(b), processtest.Number(b, "VARVE_KEYS", 1_000_000)
 	printHeader(fmt.Sprintf("Resident bytes each, at %d", count))
 	for _, row := range []struct {
 		name, request string
@@ -189,7 +189,7 @@ func (s *server) processorSeconds() float64 { return s.sumStat(14, 15, 16, 17) /
 func (s *server) residentBytes() float64    { return s.sumStat(24) * float64(os.Getpagesize()) }
 
 func (s *server) sumStat(numbers ...int) (sum float64) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Pid()))
 	check(s.t, err)
 	_, afterName, _ := strings.Cut(string(stat), ") ")
 	for _, n := range numbers {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp/resptest"
 	"github.com/varve-db/varve/internal/seeds"
 )
@@ -36,7 +37,7 @@ func TestTranscriptsAreThoseOfRedis(t *testing.T) {
 }
 
 func TestEveryCommandOfRedisIsKnownOrRefusedByName(t *testing.T) {
-	redis, varve := startReference(t).dial(), startVarve(t, varveBinary(t)).dial()
+	redis, varve := startReference(t).dial(), startVarve(t, processtest.Binary(t)).dial()
 	for _, name := range strings.Split(strings.Trim(redis.Do("COMMAND", "LIST"), `*["]`), `" "`) {
 		ours, theirs := varve.Do("COMMAND", "INFO", name), redis.Do("COMMAND", "INFO", name)
 		if ours == "*[$nil]" {
@@ -66,7 +67,7 @@ func TestRandomSessionsAsRedis(t *testing.T) {
 		"CLIENT TRACKING on|on|off NOLOOP|NOLOOP|OPTOUT",
 	}
 	var conns [2][4]*resptest.Conn
-	for i, s := range []*server{startReference(t), startVarve(t, varveBinary(t))} {
+	for i, s := range []*server{startReference(t), startVarve(t, processtest.Binary(t))} {
 		for j, protocol := range []string{"3", "3", "2", "2"} {
 			conns[i][j] = s.dial()
 			conns[i][j].Expect("proto", "HELLO", protocol)
@@ -76,7 +77,7 @@ func TestRandomSessionsAsRedis(t *testing.T) {
 		s.dial().Expect("+OK", "CLIENT", "TRACKING", "on")
 	}
 	var history []string
-	for range number(t, "VARVE_REQUESTS", 3000) {
+	for range processtest.Number(t, "VARVE_REQUESTS", 3000) {
 		who, templates := random.IntN(4), workers
 		if who == 0 {
 			templates = listener
@@ -102,7 +103,7 @@ func TestRandomSessionsAsRedis(t *testing.T) {
 
 func TestRandomLuaAsRedis(t *testing.T) {
 	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
-	redis, varve := startReference(t).dial(), startVarve(t, varveBinary(t)).dial()
+	redis, varve := startReference(t).dial(), startVarve(t, processtest.Binary(t)).dial()
 	several := func(choices string) (text string) {
 		for range random.IntN(7) {
 			text += pick(random, choices)
@@ -117,7 +118,7 @@ func TestRandomLuaAsRedis(t *testing.T) {
 		text := expression(random.IntN(depth)) + " " + pick(random, "+|-|*|..|<|>=|==|~=|and|or|or|%7+|/4-") + " " + expression(depth-1)
 		return pick(random, text+"|("+text+")")
 	}
-	for range number(t, "VARVE_REQUESTS", 3000) / 2 {
+	for range processtest.Number(t, "VARVE_REQUESTS", 3000) / 2 {
 		for _, request := range [][]string{
 			{
 				"EVAL", "return {{pcall(string.find,ARGV[1],ARGV[2])},{pcall(string.gsub,ARGV[1],ARGV[2],'<%1>')}}", "0", several("a|ab|B|1| |(|)|-|]"),

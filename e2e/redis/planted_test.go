@@ -23,7 +23,7 @@ func plant(t *testing.T, file, right, wrong string) string {
 	changed, overlay := filepath.Join(t.TempDir(), "changed.go"), filepath.Join(t.TempDir(), "overlay.json")
 	check(t, os.WriteFile(changed, []byte(strings.Replace(string(source), right, wrong, 1)), 0o600))
 	check(t, os.WriteFile(overlay, fmt.Appendf(nil, `{"Replace": {%q: %q}}`, file, changed), 0o600))
-	return build(t, "../../..", "-overlay", overlay, "./cmd/varve")
+	return build(t, "../..", "-overlay", overlay, "./cmd/varve")
 }
 
 func TestPlantedPauseMissesTheLatencyTarget(t *testing.T) {

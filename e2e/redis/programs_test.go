@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // python is the interpreter for which Debian installs its packages.
@@ -21,12 +23,12 @@ func installPrograms(t *testing.T) string {
 	if _, err := os.Stat("programs/node_modules/.package-lock.json"); err != nil {
 		spawn(t, nil, "npm", "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund").succeed()
 	}
-	return build(t, ".", ".")
+	return build(t, "programs", ".")
 }
 
 // Each program checks its own replies, and prints "passed" last.
 func TestClientsRunUnchanged(t *testing.T) {
-	s := startVarve(t, varveBinary(t))
+	s := startVarve(t, processtest.Binary(t))
 	for name, command := range map[string][]string{
 		"redis-cli":  {"sh", "cli.sh"},
 		"go-redis":   {installPrograms(t), "client"},
@@ -74,11 +76,11 @@ func queues(goProgram string) []queue {
 }
 
 func TestQueuesLoseNoJobWhenKilled(t *testing.T) {
-	binary := varveBinary(t)
+	binary := processtest.Binary(t)
 	for _, q := range queues(installPrograms(t)) {
 		t.Run(q.name, func(t *testing.T) {
 			t.Parallel()
-			if lost := q.run(t, binary, number(t, "VARVE_JOBS", 600), patience); lost != 0 {
+			if lost := q.run(t, binary, processtest.Number(t, "VARVE_JOBS", 600), patience); lost != 0 {
 				t.Errorf("%d jobs were never done", lost)
 			}
 		})

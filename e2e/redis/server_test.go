@@ -3,33 +3,22 @@
 package redis
 
 import (
+	"context"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/resp/resptest"
 )
 
 const patience = 2 * time.Minute
 
-func number(t testing.TB, variable string, otherwise int) int {
-	t.Helper()
-	if os.Getenv(variable) == "" {
-		return otherwise
-	}
-	n, err := strconv.Atoi(os.Getenv(variable))
-	if err != nil || n < 1 {
-		t.Fatalf("%s must be a whole number above 0", variable)
-	}
-	return n
-}
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -49,75 +38,45 @@ func await(t testing.TB, what string, done func() bool) {
 
 // process runs in programs/ until it ends or the test does.
 type process struct {
-	*exec.Cmd
-	t     testing.TB
-	log   string
-	ended chan struct{}
+	*processtest.Process
+	t testing.TB
 }
 
 func spawn(t testing.TB, environment []string, command ...string) *process {
 	t.Helper()
-	p := &process{exec.Command(command[0], command[1:]...), t, filepath.Join(t.TempDir(), "log"), make(chan struct{})}
-	log, err := os.Create(p.log)
-	check(t, err)
-	defer log.Close()
-	// The server would take the variables of the tests for settings.
-	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "VARVE_") })
-	p.Dir, p.Env, p.Stdout, p.Stderr = "programs", append(inherited, environment...), log, log
-	check(t, p.Start())
-	go func() {
-		_ = p.Wait() // ProcessState has the outcome
-		close(p.ended)
-	}()
-	t.Cleanup(func() {
-		if p.stop(syscall.SIGKILL); t.Failed() {
-			output := p.output()
-			t.Logf("%.40q wrote:\n%s", command, output[max(0, len(output)-1500):])
-		}
-	})
-	return p
-}
-
-func (p *process) output() string {
-	text, err := os.ReadFile(p.log)
-	check(p.t, err)
-	return string(text)
+	cmd := processtest.Command(context.Background(), command[0], command[1:]...)
+	cmd.Dir = "programs"
+	cmd.Env = append(cmd.Env, environment...)
+	return &process{processtest.StartCommand(t, cmd), t}
 }
 
 func (p *process) mustRun() {
-	select {
-	case <-p.ended:
+	if p.Ended() {
 		p.t.Fatalf("%q ended early: %s", p.Args, p.ProcessState)
-	default:
 	}
 }
 
 func (p *process) stop(signal syscall.Signal) {
-	_ = p.Process.Signal(signal) // it may have ended
-	<-p.ended
+	if !p.Stop(signal, patience) {
+		p.t.Fatalf("%q does not end after %v", p.Args, signal)
+	}
 }
 
 // succeed waits for the process and returns its output.
 func (p *process) succeed() string {
 	p.t.Helper()
-	defer time.AfterFunc(3*patience, func() { p.stop(syscall.SIGKILL) }).Stop()
-	if <-p.ended; !p.ProcessState.Success() {
+	defer time.AfterFunc(3*patience, p.Kill).Stop()
+	if <-p.Exited; !p.ProcessState.Success() {
 		p.t.Fatalf("%q: %s", p.Args, p.ProcessState)
 	}
-	return p.output()
-}
-
-func varveBinary(t testing.TB) string {
-	if binary := os.Getenv("VARVE_BINARY"); binary != "" {
-		return binary
-	}
-	return build(t, "../../..", "./cmd/varve")
+	return p.Output()
 }
 
 func build(t testing.TB, module string, arguments ...string) string {
 	binary := filepath.Join(t.TempDir(), "program")
-	command := []string{"go", "build", "-C", module, "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary}
-	spawn(t, []string{"CGO_ENABLED=0"}, append(command, arguments...)...).succeed()
+	if output, err := processtest.Build(module, binary, arguments...).CombinedOutput(); err != nil {
+		t.Fatalf("build %q: %v\n%s", arguments, err, output)
+	}
 	return binary
 }
 
@@ -128,10 +87,7 @@ type server struct {
 }
 
 func freePort(t testing.TB) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer listener.Close()
-	return strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
+	return strings.TrimPrefix(processtest.FreeAddress(t), "127.0.0.1:")
 }
 
 func startVarve(t testing.TB, binary string, flags ...string) *server {
@@ -163,7 +119,7 @@ func (s *server) start(t testing.TB, command []string) *server {
 }
 
 func (s *server) killAndRestart() {
-	s.stop(syscall.SIGKILL)
+	s.Kill()
 	s.start(s.t, s.Args)
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // patience is how long the storm waits for what a busy machine may do slowly.
@@ -43,7 +45,7 @@ type storm struct {
 
 // newStorm prepares nodes that are not started yet.
 func newStorm(t *testing.T, seed int) *storm {
-	seed = number(t, "VARVE_SEED", seed)
+	seed = processtest.Number(t, "VARVE_SEED", seed)
 	s := &storm{
 		t: t, seed: seed, dice: rand.New(rand.NewPCG(uint64(seed), 0)), began: time.Now(), host: "127.0.0.1",
 		suffered: map[string]int{}, pauses: map[string][]time.Duration{}, failures: map[string]int{},
@@ -55,7 +57,7 @@ func newStorm(t *testing.T, seed int) *storm {
 	t.Cleanup(s.report)
 	s.stalls = watchStalls(t)
 	s.save("secret", "known to the nodes of this test")
-	many := number(t, "VARVE_STORM_NODES", 3)
+	many := processtest.Number(t, "VARVE_STORM_NODES", 3)
 	if many < 3 {
 		t.Fatal("a storm needs three nodes or more")
 	}

@@ -4,14 +4,13 @@ package storm
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
-	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // outerVariable names the network namespace that the tests have left.
@@ -24,23 +23,10 @@ var (
 	isolated bool
 )
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
+func TestMain(m *testing.M) { os.Exit(processtest.Main(func() int { return run(m) })) }
 
 func run(m *testing.M) int {
 	program = os.Getenv("VARVE_BINARY")
-	if program == "" {
-		folder, err := os.MkdirTemp("", "varve-storm-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "make a folder for the program:", err)
-			return 1
-		}
-		defer func() { _ = os.RemoveAll(folder) }() // it is a temporary one
-		program = filepath.Join(folder, "varve")
-		if out, err := exec.Command("go", "build", "-o", program, "../../cmd/varve").CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build the program: %v\n%s", err, out)
-			return 1
-		}
-	}
 	network, err := os.Readlink("/proc/self/ns/net")
 	outer := os.Getenv(outerVariable)
 	isolated = err == nil && outer != "" && outer != network
@@ -57,7 +43,7 @@ func runIsolated(outer string) (code int, started bool) {
 	runtime.LockOSThread() // the child dies with this thread
 	defer runtime.UnlockOSThread()
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Env = append(os.Environ(), outerVariable+"="+outer, "VARVE_BINARY="+program)
+	cmd.Env = append(os.Environ(), outerVariable+"="+outer)
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
@@ -71,18 +57,4 @@ func runIsolated(outer string) (code int, started bool) {
 func installed(tool string) bool {
 	_, err := exec.LookPath(tool)
 	return err == nil
-}
-
-// number reads a whole number from the environment.
-func number(t *testing.T, variable string, otherwise int) int {
-	t.Helper()
-	text := os.Getenv(variable)
-	if text == "" {
-		return otherwise
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 {
-		t.Fatalf("%s is %q, it must be a whole number above 0", variable, text)
-	}
-	return n
 }

@@ -7,8 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +14,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // node is a server whose folder and addresses outlast its processes.
@@ -32,16 +32,10 @@ type node struct {
 	alone   bool     // it starts as a single node
 	plain   bool     // it starts with only the flags that the first release knows
 
-	process *process // nil: it is not meant to run
-	exits   int      // how often it has ended by itself since it was last ready
+	process *processtest.Process // nil: it is not meant to run
+	exits   int                  // how often it has ended by itself since it was last ready
 	// older says that the process is of an earlier release, whose readiness promises less.
 	older atomic.Bool
-}
-
-type process struct {
-	*exec.Cmd
-	exited chan struct{}
-	err    error // read it after exited
 }
 
 func (n *node) String() string { return n.name }
@@ -51,24 +45,10 @@ func (n *node) url() string { return "http://" + n.http }
 func (s *storm) newNode(name string) *node {
 	n := &node{name: name, index: -1, program: program, folder: filepath.Join(s.newDisk(), "data")}
 	for _, address := range []*string{&n.http, &n.redis, &n.mongo, &n.etcd, &n.between} {
-		*address = freeAddress()
+		*address = processtest.FreeAddress(s.t)
 	}
 	s.t.Cleanup(func() { s.kill(n) })
 	return n
-}
-
-// lastPort stays below the ports of outgoing connections, which could take that of a node
-// while it is down.
-var lastPort = 10000 + rand.IntN(9000)
-
-func freeAddress() string {
-	for {
-		lastPort++
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
-			l.Close()
-			return l.Addr().String()
-		}
-	}
 }
 
 // eagerFlags make a node look for damage often. Programs that lack one do not get it.
@@ -119,9 +99,8 @@ func (s *storm) knowsFlag(program, name string) bool {
 
 // command prepares a program that gets no settings from the environment, and dies with the test.
 func command(ctx context.Context, path string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, path, args...)
+	cmd := processtest.Command(ctx, path, args...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TZ=UTC"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
 
@@ -148,18 +127,21 @@ func (s *storm) start(nodes ...*node) {
 	for _, n := range nodes {
 		log, err := os.OpenFile(s.logPath(n), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 		s.must(err)
-		p := &process{Cmd: command(context.Background(), n.program, s.arguments(n)...), exited: make(chan struct{})}
-		p.Stdout = log
-		p.Stderr = log
+		cmd := command(context.Background(), n.program, s.arguments(n)...)
+		cmd.Stdout = log
+		cmd.Stderr = log
 		s.notef("  start %s %s", n, strings.Join(n.flags, " "))
-		fmt.Fprintf(log, "=== %s %s\n", clock(time.Now()), p)
+		fmt.Fprintf(log, "=== %s %s\n", clock(time.Now()), cmd)
 		n.older.Store(n.program != program)
-		s.must(cmp.Or(inNetwork(n.network, p.Start), log.Close()))
-		s.stalls.watch(p.Process.Pid)
+		var p *processtest.Process
+		s.must(cmp.Or(inNetwork(n.network, func() (err error) {
+			p, err = processtest.Launch(cmd)
+			return err
+		}), log.Close()))
+		s.stalls.watch(p.Pid())
 		go func() {
-			p.err = p.Wait()
-			s.stalls.forget(p.Process.Pid)
-			close(p.exited)
+			<-p.Exited
+			s.stalls.forget(p.Pid())
 		}()
 		n.process = p
 	}
@@ -178,7 +160,7 @@ func (s *storm) kill(nodes ...*node) {
 	}
 	for _, n := range nodes {
 		if n.process != nil {
-			<-n.process.exited
+			<-n.process.Exited
 			n.process = nil
 		}
 	}
@@ -192,17 +174,14 @@ func (s *storm) stop(n *node) {
 	s.signal(n, syscall.SIGTERM)
 	n.process = nil
 	s.expect(n.name+" ends after SIGTERM", stopMax, func() error {
-		select {
-		case <-p.exited:
-			return nil
-		default:
+		if !p.Ended() {
 			return errNotYet
 		}
+		return nil
 	})
-	_ = p.Process.Kill() // it should have ended
-	<-p.exited
-	if p.err != nil {
-		s.failf("after SIGTERM %s ended with %v", n, p.err)
+	p.Kill() // It should have ended.
+	if p.Err != nil {
+		s.failf("after SIGTERM %s ended with %v", n, p.Err)
 	}
 }
 
@@ -217,12 +196,7 @@ func (s *storm) restartCleanly(n *node) {
 func (s *storm) supervise() {
 	const exitsMax = 3
 	for _, n := range s.nodes {
-		if n.process == nil {
-			continue
-		}
-		select {
-		case <-n.process.exited:
-		default:
+		if n.process == nil || !n.process.Ended() {
 			continue
 		}
 		log := s.logOf(n)
@@ -232,7 +206,7 @@ func (s *storm) supervise() {
 			s.start(n)
 			continue
 		}
-		s.failf("%s ended by itself with %v: %s", n, n.process.err, log)
+		s.failf("%s ended by itself with %v: %s", n, n.process.Err, log)
 		n.process = nil
 		n.exits++
 		switch {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // TestStorm runs each short fault once, or all faults for the time in VARVE_STORM.
@@ -63,7 +65,7 @@ func (s *storm) chooseFaults(long bool) (chosen []fault) {
 // TestDamage flips bits in all kinds of files of one node. No answer may be wrong or
 // incomplete, and the node has to mend everything by itself.
 func TestDamage(t *testing.T) {
-	bits := number(t, "VARVE_STORM_BITS", 0)
+	bits := processtest.Number(t, "VARVE_STORM_BITS", 0)
 	if bits == 0 {
 		t.Skip("VARVE_STORM_BITS is not set")
 	}
