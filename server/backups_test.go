@@ -121,7 +121,9 @@ func TestStopEndsABackupOnRequest(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
-		c.Backup = config.Backup{To: "s3://bucket", Endpoint: silent.Listener.Addr().String(), Region: "r", Insecure: true}
+		c.Backup = config.Backup{To: "s3://bucket", S3: config.S3{
+			Endpoint: silent.Listener.Addr().String(), Region: "r", Insecure: true,
+		}}
 	})
 	ended := make(chan error)
 	go func() { ended <- backupOf(n, "", new(bytes.Buffer)).Run(t.Context()) }()

@@ -16,9 +16,7 @@ import (
 func (v *values) blobsPart(context.Context) (part, error) {
 	n := v.base.node
 	c := v.base.config.Blobs
-	client, err := s3client.New(s3client.Options{
-		Endpoint: c.Endpoint, Region: c.Region, Insecure: c.Insecure, PathStyle: c.PathStyle, Timeout: c.Timeout,
-	})
+	client, err := s3client.New(c.S3.Options(c.Timeout))
 	if err != nil {
 		return part{}, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}

@@ -126,7 +126,7 @@ func (i identity) write(folder string) error {
 	rest := append(text[1:], '\n')
 	text = append(checksumHead(rest), rest...)
 	for _, name := range []string{spareFile, identityFile} {
-		if err := replaceFile(filepath.Join(folder, name), text); err != nil {
+		if err := platform.ReplaceFile(filepath.Join(folder, name), text, 0o640); err != nil {
 			return fmt.Errorf("write who this node is: %w", err)
 		}
 	}
@@ -158,25 +158,6 @@ func removeIdentity(folder string) error {
 		}
 	}
 	return platform.SyncFolder(folder)
-}
-
-func replaceFile(path string, text []byte) error {
-	temporary := path + ".new"
-	file, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(text)
-	if err == nil {
-		err = file.Sync()
-	}
-	if err := errors.Join(err, file.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(temporary, path); err != nil {
-		return err
-	}
-	return platform.SyncFolder(filepath.Dir(path))
 }
 
 var (

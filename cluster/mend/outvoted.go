@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/jsonl"
 	"github.com/varve-db/varve/tsdb"
@@ -42,7 +43,7 @@ func (r *Partitions) keepOutvoted(ctx context.Context, p tsdb.PartitionKey) erro
 	}
 	packed := gzip.NewWriter(file)
 	err = r.export(ctx, p, packed)
-	if err = errors.Join(err, packed.Close(), file.Sync(), file.Close(), syncFolder(folder)); err != nil {
+	if err = errors.Join(err, packed.Close(), file.Sync(), file.Close(), platform.SyncFolder(folder)); err != nil {
 		return fmt.Errorf("keep the outvoted samples: %w", errors.Join(err, os.Remove(path)))
 	}
 	r.queue.removeOutvoted()

@@ -9,7 +9,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // The state lies outside the store, which may be too damaged to take it, and whose history outlasts
@@ -105,13 +106,13 @@ func (q *Queue) saveLocked() (err error) {
 	defer func() { q.unsaved = err != nil }()
 	marker := filepath.Join(q.o.Store, markerFile)
 	if _, err := os.Stat(marker); err != nil && len(q.pending) > 0 {
-		if err := writeDurably(marker, nil); err != nil {
+		if err := platform.ReplaceFile(marker, nil, 0o600); err != nil {
 			return fmt.Errorf("mark the store as damaged: %w", err)
 		}
 	}
 	text, err := encodeState(&state{q.pending, q.repairs, q.repaired, q.scrub})
 	if err == nil {
-		err = writeDurably(filepath.Join(q.o.Folder, stateFile), text)
+		err = platform.ReplaceFile(filepath.Join(q.o.Folder, stateFile), text, 0o600)
 	}
 	if err == nil && len(q.pending) == 0 {
 		err = os.RemoveAll(marker)
@@ -126,31 +127,4 @@ func (q *Queue) logUnsaved(err error) {
 	if err != nil {
 		q.o.Log.Warn("the record of damage is not up to date", "error", err)
 	}
-}
-
-// writeDurably replaces a file, whole or not at all.
-func writeDurably(path string, content []byte) error {
-	file, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
-}
-
-func syncFolder(path string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a folder
-		return nil
-	}
-	folder, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
 }

@@ -1,12 +1,14 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -71,21 +73,29 @@ func (s *Server) clientStream(service any, stream grpc.ServerStream, info *grpc.
 	if s.lacksLeader(stream.Context()) {
 		return rpctypes.ErrGRPCNoLeader
 	}
-	ctx, end := context.WithCancelCause(stream.Context())
-	guarded := make(chan struct{})
-	go func() {
-		defer close(guarded)
-		end(s.guard(ctx, info.FullMethod, begun))
-	}()
-	defer func() { end(nil); <-guarded }()
-	if err = handler(service, serverStream{stream, s, func() context.Context { return ctx }}); ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
+	leaderless := func() (bool, error) { return s.lacksLeader(stream.Context()), nil }
+	return s.guard(stream.Context(), info.FullMethod, begun, leaderless, func(ctx context.Context) error {
+		return handler(service, serverStream{stream, s, func() context.Context { return ctx }})
+	})
 }
 
-// guard returns once a stream has to end, with the reason.
-func (s *Server) guard(ctx context.Context, method string, begun time.Time) error {
+// leaderCheck reports whether a call lacks its leader. An error ends the call at once.
+type leaderCheck func() (leaderless bool, err error)
+
+// guard runs a long call. It ends the call when the server stops, the caller loses a right, or the
+// leader stays away, and then returns that reason.
+func (s *Server) guard(ctx context.Context, method string, begun time.Time, check leaderCheck, call func(context.Context) error) error {
+	ctx, end := context.WithCancelCause(ctx)
+	var guarding sync.WaitGroup
+	guarding.Go(func() { end(s.awaitEnd(ctx, method, begun, check)) })
+	defer guarding.Wait()
+	defer end(nil)
+	err := call(ctx)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// awaitEnd returns once a call has to end, with the reason.
+func (s *Server) awaitEnd(ctx context.Context, method string, begun time.Time, check leaderCheck) error {
 	tick := time.NewTicker(guardInterval)
 	defer tick.Stop()
 	for leaderless := 0; leaderless < leaderlessChecks; {
@@ -99,7 +109,12 @@ func (s *Server) guard(ctx context.Context, method string, begun time.Time) erro
 		if err := s.admit(ctx, method, nil, begun); err != nil {
 			return err
 		}
-		if leaderless++; !s.lacksLeader(ctx) {
+		switch lacking, err := check(); {
+		case err != nil:
+			return err
+		case lacking:
+			leaderless++
+		default:
 			leaderless = 0
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
@@ -41,10 +42,7 @@ func toStatus(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	if _, damaged := errors.AsType[interface {
-		error
-		NeedsRepair()
-	}](err); damaged {
+	if door.NeedsRepair(err) {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	for _, known := range etcdErrors {

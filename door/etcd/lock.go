@@ -116,55 +116,28 @@ func (w *lockWaiter) leave(ctx context.Context) error {
 	return err
 }
 
-// await returns once the key is the first of the queue.
+// await returns once the key is the first of the queue. A new leader ends the wait.
 func (w *lockWaiter) await(ctx context.Context) (newest int64, err error) {
-	ctx, end := context.WithCancelCause(ctx)
-	guarded := make(chan struct{})
-	go func() {
-		defer close(guarded)
-		end(w.guardWait(ctx))
-	}()
-	defer func() { end(nil); <-guarded }()
-	for err == nil {
-		var before []byte
-		if before, newest, err = w.predecessor(ctx); err != nil || before == nil {
-			break
+	term := w.cluster.State().Term
+	leaderless := func() (bool, error) {
+		state := w.cluster.State()
+		if state.Leader != 0 && state.Term != term {
+			return false, rpctypes.ErrGRPCLeaderChanged
 		}
-		w.mayHold = false
-		err = w.awaitDeletion(ctx, newest+1, before, w.key)
+		return state.Leader == 0, nil
 	}
-	if ctx.Err() != nil {
-		return 0, context.Cause(ctx)
-	}
+	err = w.guard(ctx, lockMethod, w.options.Now(), leaderless, func(ctx context.Context) (err error) {
+		for err == nil {
+			var before []byte
+			if before, newest, err = w.predecessor(ctx); err != nil || before == nil {
+				break
+			}
+			w.mayHold = false
+			err = w.awaitDeletion(ctx, newest+1, before, w.key)
+		}
+		return err
+	})
 	return newest, err
-}
-
-// guardWait returns once the wait has to end, with the reason.
-func (w *lockWaiter) guardWait(ctx context.Context) error {
-	begun, term := w.options.Now(), w.cluster.State().Term
-	tick := time.NewTicker(guardInterval)
-	defer tick.Stop()
-	for leaderless := 0; leaderless < leaderlessChecks; {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-w.stopping:
-			return rpctypes.ErrGRPCStopped
-		case <-tick.C:
-		}
-		if err := w.admit(ctx, lockMethod, nil, begun); err != nil {
-			return err
-		}
-		switch state := w.cluster.State(); {
-		case state.Leader == 0:
-			leaderless++
-		case state.Term != term:
-			return rpctypes.ErrGRPCLeaderChanged
-		default:
-			leaderless = 0
-		}
-	}
-	return rpctypes.ErrGRPCNoLeader
 }
 
 // predecessor returns the key that is before the own one in the queue, or nil.

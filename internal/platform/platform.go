@@ -3,6 +3,7 @@ package platform
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"runtime"
 	"syscall"
 )
@@ -19,6 +20,23 @@ func Is(err error, errno syscall.Errno) bool {
 		}
 	}
 	return errors.Is(err, errno)
+}
+
+// ReplaceFile writes a file durably, and whole or not at all.
+func ReplaceFile(path string, content []byte, mode os.FileMode) error {
+	temporary := path + ".new"
+	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(temporary, path); err != nil {
+		return err
+	}
+	return SyncFolder(filepath.Dir(path))
 }
 
 // SyncFolder makes what was created, renamed or removed in a folder durable.

@@ -62,11 +62,7 @@ func (s *Store) SetAside(lower, upper []byte) (kept []string, err error) {
 }
 
 func (s *Store) syncDir(dir string) error {
-	opened, err := s.files.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("set aside: %w", err)
-	}
-	if err := errors.Join(opened.Sync(), opened.Close()); err != nil {
+	if err := syncDir(s.files, dir); err != nil {
 		return fmt.Errorf("set aside: %w", err)
 	}
 	return nil

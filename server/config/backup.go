@@ -11,18 +11,15 @@ import (
 
 // Backup says where and when the server backs itself up.
 type Backup struct {
-	To        string
-	Schedule  backup.Schedule
-	Keep      int
-	Endpoint  string
-	Region    string
-	Insecure  bool
-	PathStyle bool
+	To       string
+	Schedule backup.Schedule
+	Keep     int
+	S3       S3
 }
 
 // Location returns where the backups go.
 func (b Backup) Location() backup.Location {
-	return backup.Location{Where: b.To, Bucket: backup.BucketOptions{Endpoint: b.Endpoint, Region: b.Region, Insecure: b.Insecure, PathStyle: b.PathStyle}}
+	return backup.Location{Where: b.To, Bucket: b.S3.Options(0)}
 }
 
 func (b *Backup) settings() []Setting {
@@ -34,13 +31,13 @@ func (b *Backup) settings() []Setting {
 		{Name: "backup.keep", Default: "7", Help: "How many of the server's own backups stay in backup.to; 0 keeps all.",
 			value: countValue{&b.Keep}},
 		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty is Amazon's.",
-			value: textValue{&b.Endpoint}},
+			value: textValue{&b.S3.Endpoint}},
 		{Name: "backup.s3.region", Help: "Region of the bucket for backups; empty asks the server.",
-			value: textValue{&b.Region}},
+			value: textValue{&b.S3.Region}},
 		{Name: "backup.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server for backups.",
-			value: boolValue{&b.Insecure}},
+			value: boolValue{&b.S3.Insecure}},
 		{Name: "backup.s3.path-style", Default: "false", Help: "Put the bucket for backups into the path, not into the host name.",
-			value: boolValue{&b.PathStyle}},
+			value: boolValue{&b.S3.PathStyle}},
 	}
 }
 
@@ -54,7 +51,7 @@ func (b *Backup) validate(c *Config) error {
 		check(!remote || scheme == "s3" && bucket != "" && !strings.ContainsAny(bucket, ":@"), "backup.to is neither a folder nor of the form s3://bucket/path"),
 		check(remote || b.To == "" || !inside(b.To, c.Storage.Path), "backup.to lies in storage.path, so the backups would be lost with the data: use another folder"),
 		check(b.Keep >= 0, "backup.keep is %d: use 1 or more, or 0 to keep all", b.Keep),
-		check(!strings.ContainsAny(b.Endpoint, "/@ "), "backup.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set backup.s3.insecure for plain HTTP"),
+		b.S3.validate("backup"),
 	)
 }
 

@@ -4,14 +4,13 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/varve-db/varve/internal/s3client"
 )
 
 // Blobs says how the object store of large values is reached.
 type Blobs struct {
-	Endpoint    string
-	Region      string
-	Insecure    bool
-	PathStyle   bool
+	S3          S3
 	Timeout     time.Duration
 	KeepObjects time.Duration
 }
@@ -19,13 +18,13 @@ type Blobs struct {
 func (b *Blobs) settings() []Setting {
 	return []Setting{
 		{Name: "kv.s3.endpoint", Help: "Host and port of the S3 server for keyspaces whose policy has external; empty is Amazon's. Keys come from the environment, as for backups.",
-			value: textValue{&b.Endpoint}},
+			value: textValue{&b.S3.Endpoint}},
 		{Name: "kv.s3.region", Help: "Region of the buckets; empty asks the server.",
-			value: textValue{&b.Region}},
+			value: textValue{&b.S3.Region}},
 		{Name: "kv.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server.",
-			value: boolValue{&b.Insecure}},
+			value: boolValue{&b.S3.Insecure}},
 		{Name: "kv.s3.path-style", Default: "false", Help: "Put the bucket into the path, not into the host name.",
-			value: boolValue{&b.PathStyle}},
+			value: boolValue{&b.S3.PathStyle}},
 		{Name: "kv.s3.timeout", Default: "1m", Help: "Longest wait for the S3 server to take or send more bytes. A request is sent up to eight times.",
 			value: durationValue{&b.Timeout}},
 		{Name: "kv.s3.keep-deleted", Default: "1h", Help: "Time for which the object of a deleted or replaced value stays. Downloads at other nodes and restored backups rely on it.",
@@ -35,8 +34,24 @@ func (b *Blobs) settings() []Setting {
 
 func (b *Blobs) validate(*Config) error {
 	return errors.Join(
-		check(!strings.ContainsAny(b.Endpoint, "/@ "), "kv.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set kv.s3.insecure for plain HTTP"),
+		b.S3.validate("kv"),
 		within("kv.s3.timeout", b.Timeout, 100*time.Millisecond, time.Hour),
 		within("kv.s3.keep-deleted", b.KeepObjects, time.Second, 10*365*24*time.Hour),
 	)
+}
+
+// S3 says how an S3 server is reached.
+type S3 struct {
+	Endpoint, Region    string
+	Insecure, PathStyle bool
+}
+
+// Options returns the options of a client. A timeout of 0 is the client's default.
+func (s S3) Options(timeout time.Duration) s3client.Options {
+	return s3client.Options{Endpoint: s.Endpoint, Region: s.Region, Insecure: s.Insecure, PathStyle: s.PathStyle, Timeout: timeout}
+}
+
+func (s S3) validate(section string) error {
+	return check(!strings.ContainsAny(s.Endpoint, "/@ "),
+		"%[1]s.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set %[1]s.s3.insecure for plain HTTP", section)
 }
