@@ -65,12 +65,11 @@ type Members struct {
 	found  map[string]string
 	misses map[string]int
 
-	mu      sync.Mutex
-	roster  *roster
-	changed chan struct{}
-	self    about
-	meta    []byte // self, encoded
-	beat    heartbeat
+	mu     sync.Mutex
+	roster *roster
+	self   about
+	meta   []byte // self, encoded
+	beat   heartbeat
 }
 
 // Join makes this node known and begins to look for others. It does not wait for them.
@@ -93,7 +92,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	now := o.Now()
 	m := &Members{
 		seeds: o.Seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
-		ownNotes: ownNotes{source: o.Notes}, changed: make(chan struct{}), self: about{Node: o.Node, Start: now.UnixNano()},
+		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()},
 	}
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
 	m.beat.Life = m.id
@@ -133,15 +132,6 @@ func (m *Members) List() []Member {
 	return m.roster.list(m.now())
 }
 
-// Watch returns a channel that is closed when a member comes, goes, changes its state or
-// what it tells of itself. Figures alone do not count. Call it before List, so that no
-// change is missed.
-func (m *Members) Watch() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.changed
-}
-
 // Report sets the figures that go out with each heartbeat from now on.
 func (m *Members) Report(f Figures) error {
 	if len(f.Applied) > AppliedMax {
@@ -158,18 +148,6 @@ func (m *Members) Report(f Figures) error {
 		l.figures = f
 	}
 	return nil
-}
-
-// Update changes what this node tells of itself, as its Raft id once it has one, and
-// waits up to two seconds for somebody to know it. The name stays.
-func (m *Members) Update(n Node) error {
-	return m.tell(func(a *about) {
-		n.Name = a.Name
-		if n.Address == "" {
-			n.Address = a.Address
-		}
-		a.Node = n
-	})
 }
 
 func (m *Members) tell(change func(*about)) error {
@@ -211,14 +189,11 @@ func (m *Members) Close() error {
 	return m.gossip.Shutdown()
 }
 
-// judge looks at the clock and wakes who watches.
+// judge updates the states of the members by the clock.
 func (m *Members) judge() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.roster.tick(m.now()) {
-		close(m.changed)
-		m.changed = make(chan struct{})
-	}
+	m.roster.tick(m.now())
 }
 
 // pulse sends heartbeats and judges those of others.

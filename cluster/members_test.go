@@ -158,19 +158,13 @@ func TestACutClusterFindsItselfAgain(t *testing.T) {
 		if a.Gossips() != 3 || c.Gossips() != 3 {
 			t.Fatal("the gossip is still cut")
 		}
-		changed := a.Watch()
-		if err := c.Update(cluster.Node{Name: "ignored", RaftID: 9, Version: "2"}); err != nil {
+		if err := c.SetRaftID(9); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Report(cluster.Figures{Incarnation: 7, Applied: map[uint16]uint64{1: 1 << 60}, Load: 0.5}); err != nil {
 			t.Fatal(err)
 		}
 		pass(3 * time.Second)
-		select {
-		case <-changed:
-		default:
-			t.Fatal("nobody was woken")
-		}
 		if m := a.List()[2]; m.Name != "c" || m.RaftID != 9 || m.Address != "127.0.0.3:7481" || m.Incarnation != 7 || m.Applied[1] != 1<<60 {
 			t.Fatalf("%+v", m)
 		}
@@ -227,12 +221,10 @@ func meet(t *testing.T, c wire.Credentials) {
 	late := time.After(20 * time.Second)
 	for n, other := range map[*node]int{a: 1, b: 0} {
 		for {
-			changed := n.Watch()
 			if l := n.List(); len(l) == 2 && l[other].Number > 0 { // a heartbeat came
 				break
 			}
 			select {
-			case <-changed:
 			case <-time.After(10 * time.Millisecond):
 			case <-late:
 				t.Fatal(states(n), log.String())

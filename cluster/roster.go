@@ -111,8 +111,8 @@ func (r *roster) hear(b heartbeat, now time.Time) {
 	}
 }
 
-// tick judges anew and reports whether the list looks different. It runs each beatPause.
-func (r *roster) tick(now time.Time) bool {
+// tick judges anew. It runs each beatPause.
+func (r *roster) tick(now time.Time) {
 	// If this process was stopped, nobody could be heard meanwhile.
 	if gap := now.Sub(r.ticked) - beatPause; gap >= freshMax {
 		for _, l := range r.lives {
@@ -136,17 +136,14 @@ func (r *roster) tick(now time.Time) bool {
 			r.log.Error("two nodes have one name: give each its own", "name", l.Name, "addresses", []string{l.Address, other.Address})
 		}
 	}
-	return r.look(now)
+	r.logChanges(now)
 }
 
-// look reports whether the list differs from what was shown last, and logs how.
-func (r *roster) look(now time.Time) bool {
+// logChanges logs how the list differs from the last one.
+func (r *roster) logChanges(now time.Time) {
 	seen := map[string]view{}
 	for name, l := range r.current(now) {
 		seen[name] = view{l.Node, l.state(now)}
-	}
-	if maps.Equal(seen, r.shown) {
-		return false
 	}
 	for name, v := range seen {
 		if before, ok := r.shown[name]; !ok || before.State != v.State || before.Address != v.Address || before.RaftID != v.RaftID {
@@ -163,7 +160,6 @@ func (r *roster) look(now time.Time) bool {
 		}
 	}
 	r.shown = seen
-	return true
 }
 
 func (l *life) state(now time.Time) State {

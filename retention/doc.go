@@ -4,7 +4,7 @@
 //
 // Above: server, which starts the job. Below: the names of tenants, and PromQL's
 // selectors; the database is the Store.
-// Concurrency: Expired and Parse are pure; SetPolicy, History, Plan and Believed may be
+// Concurrency: Expired and Parse are pure; SetPolicy, History and Believed may be
 // called while the job runs; Observe, Step and Run belong to one goroutine.
 // Invariant: nothing is removed because a clock jumped: see clock.go.
 // Invariant: nothing is removed that an earlier policy keeps while its grace runs: see history.go.

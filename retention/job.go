@@ -134,16 +134,6 @@ func (j *Job) SetPolicy(p Policy) {
 // History returns the policy with the earlier ones whose grace runs.
 func (j *Job) History() History { return j.grace.snapshot() }
 
-// Plan returns what the policy would give up at the time now. It drops nothing
-// and takes now as it is.
-func (j *Job) Plan(now time.Time) ([]Partition, error) {
-	parts, err := j.store.Partitions()
-	if err != nil {
-		return nil, fmt.Errorf("list partitions: %w", err)
-	}
-	return Expired(parts, j.History().Policy, now), nil
-}
-
 // Run steps until ctx ends. A step that fails is logged and counted, and tried
 // again by the next.
 func (j *Job) Run(ctx context.Context) error {

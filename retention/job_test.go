@@ -367,9 +367,6 @@ func TestStepReportsFailureAndTriesAgain(t *testing.T) {
 	if err := j.Step(t.Context(), w.wall); !errors.Is(err, w.listErr) {
 		t.Fatalf("got %v", err)
 	}
-	if _, err := j.Plan(w.wall); !errors.Is(err, w.listErr) {
-		t.Fatalf("got %v", err)
-	}
 	w.listErr = nil
 	w.step(t, j)
 	if len(w.parts) != 5 {
@@ -393,17 +390,15 @@ func TestRunStepsAndStops(t *testing.T) {
 	}
 }
 
-func TestPlanAndSetPolicy(t *testing.T) {
+func TestSetPolicy(t *testing.T) {
 	w := &world{wall: epoch.Add(10 * day)}
 	w.fill(0, 10)
 	j := w.job(Policy{})
-	if got, err := j.Plan(w.wall); len(got) != 0 || err != nil {
-		t.Fatalf("the zero policy plans %v", got)
+	w.step(t, j)
+	if len(w.parts) != 10 {
+		t.Fatalf("the zero policy leaves %d partitions", len(w.parts))
 	}
 	j.SetPolicy(Policy{Keep: 8 * day})
-	if got, err := j.Plan(w.wall); err != nil || len(got) != 2 || len(w.parts) != 10 {
-		t.Fatalf("planned %v, %d partitions", got, len(w.parts))
-	}
 	w.step(t, j)
 	if len(w.parts) != 8 {
 		t.Errorf("%d partitions, want 8", len(w.parts))

@@ -376,7 +376,3 @@ func (r *CellReader) startsAt(i int) cursor {
 	}
 	return c
 }
-
-// Slices returns the slices of timestamp columns that the entries have. The
-// result is the reader's.
-func (r *CellReader) Slices() []Slice { return slices.Clip(r.slices) }

@@ -166,11 +166,6 @@ func checkEntry(t *testing.T, r *CellReader, i int, want Entry) {
 		t.Errorf("entry %d: info: %v", i, err)
 	}
 	checkInfo(t, info, want.Values)
-	if runs, ok, err := r.Runs(nil, i); err != nil {
-		t.Errorf("entry %d: runs: %v", i, err)
-	} else if ok {
-		checkRuns(t, runs, want.Values)
-	}
 	starts := make([]int64, len(want.Values))
 	times := want.Timestamps
 	if times == nil {

@@ -30,13 +30,6 @@ func (l Level) String() string {
 	}
 }
 
-// Run is a stretch of equal values: the samples up to End, exclusive, from the
-// End of the run before it (or 0).
-type Run struct {
-	Value float64 // compared by bits: a NaN is a value like any other
-	End   int
-}
-
 // Info is what a column says about itself before it is decoded.
 type Info struct {
 	// Resets counts the samples below their predecessor, as PromQL's resets()

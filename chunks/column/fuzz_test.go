@@ -107,14 +107,6 @@ func FuzzDecodeValues(f *testing.F) {
 		if again := other.Values(second[:n], src); (err == nil) != (again == nil) || err == nil && !sameBits(first[:n], second[:n]) {
 			t.Fatalf("%v, then %v", err, again)
 		}
-		runs, ok, runsErr := d.Runs(nil, src, int(n))
-		checkCorrupt(t, runsErr, len(src))
-		if ok && err != nil {
-			t.Fatalf("runs of a column that does not decode: %v", err)
-		}
-		if ok {
-			checkRuns(t, runs, first[:n])
-		}
 		_, err = Describe(src, int(n))
 		checkCorrupt(t, err, len(src))
 	})
@@ -175,11 +167,6 @@ func FuzzReadCell(f *testing.F) {
 			checkCorrupt(t, r.Starts(starts[:n], times[:n], i), len(src))
 			_, err := r.Info(i)
 			checkCorrupt(t, err, len(src))
-			runs, ok, err := r.Runs(nil, i)
-			checkCorrupt(t, err, len(src))
-			if ok && runs[len(runs)-1].End != int(n) {
-				t.Fatalf("runs end at %d of %d", runs[len(runs)-1].End, n)
-			}
 			if first, end := r.Find(r.Series(i)); i < first || i >= end {
 				t.Fatalf("entry %d is not found", i)
 			}

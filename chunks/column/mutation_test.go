@@ -49,8 +49,6 @@ func checkReadable(t *testing.T, r *CellReader, size int) {
 		checkCorrupt(t, r.Starts(times, times[:n], i), size)
 		_, err := r.Info(i)
 		checkCorrupt(t, err, size)
-		_, _, err = r.Runs(nil, i)
-		checkCorrupt(t, err, size)
 	}
 }
 

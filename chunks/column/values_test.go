@@ -42,13 +42,6 @@ func checkColumn(t testing.TB, d *Decoder, src []byte, v []float64) {
 		t.Errorf("describe: %v", err)
 	}
 	checkInfo(t, info, v)
-	runs, ok, err := d.Runs(nil, src, len(v))
-	if err != nil {
-		t.Errorf("runs: %v", err)
-	}
-	if ok {
-		checkRuns(t, runs, v)
-	}
 	if err := d.Values(got, append(src[:len(src):len(src)], 0)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("with a byte more: %v", err)
 	}
@@ -111,43 +104,6 @@ func checkSummary(t testing.TB, s Summary, kept []float64, integers bool) {
 	}
 	if s.SumExact && (!integers || s.Sum != sum || magnitude > 1<<53+1) {
 		t.Errorf("sum %v said to be exact, want %v", s.Sum, sum)
-	}
-}
-
-func checkRuns(t testing.TB, runs []Run, v []float64) {
-	t.Helper()
-	var got []float64
-	for i, r := range runs {
-		if r.End <= len(got) || r.End > len(v) {
-			t.Fatalf("run %d ends at %d of %d, behind %d", i, r.End, len(v), len(got))
-		}
-		for len(got) < r.End {
-			got = append(got, r.Value)
-		}
-	}
-	if len(got) != len(v) || firstDifference(got, v) >= 0 {
-		t.Errorf("runs stand for other values: %v", runs)
-	}
-}
-
-func TestRunsOfSparseColumns(t *testing.T) {
-	e := NewEncoder(Balanced)
-	var d Decoder
-	v := make([]float64, 1000)
-	for i := range v {
-		v[i] = float64(i/100) / 4
-	}
-	v[550], v[0], v[999] = stale, stale, math.Inf(1)
-	runs, ok, err := d.Runs([]Run{{0.25, 1}}, e.AppendValues(nil, v), len(v))
-	if err != nil || !ok {
-		t.Fatalf("a column of steps is not had as runs: %v %v", ok, err)
-	}
-	if runs[0] != (Run{0.25, 1}) {
-		t.Fatalf("the runs before were changed: %v", runs[0])
-	}
-	checkRuns(t, runs[1:], v)
-	if len(runs) != 1+10+1+1+2 { // 10 steps, the first stale, one in between, the last
-		t.Errorf("%d runs: %v", len(runs), runs)
 	}
 }
 

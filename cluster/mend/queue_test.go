@@ -81,7 +81,6 @@ type noTables struct{}
 func (noTables) RowsIn(string) ([]kv.Flaw, error) { return nil, nil }
 
 func TestRepairsThatFail(t *testing.T) {
-	anew := errors.New("start anew")
 	for name, c := range map[string]struct {
 		err   error
 		tries int // before the whole store is copied; 0: it never is
@@ -90,13 +89,18 @@ func TestRepairsThatFail(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				q, tries := newQueue(t, t.TempDir()), 0
 				q.Handle(Keys, func(context.Context, Damage) (string, error) { tries++; return "", c.err })
-				q.Handle(Store, func(context.Context, Damage) (string, error) { return "", Stop(anew) })
 				q.NoteRows([]byte("Ka"), []byte("Kb"), Unreadable, "a test")
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
+				copied := false
+				q.Handle(Store, func(context.Context, Damage) (string, error) {
+					copied = true
+					cancel()
+					return "", ctx.Err()
+				})
 				err := q.Run(ctx, noTables{})
-				if c.tries > 0 && (!errors.Is(err, anew) || tries != c.tries) || c.tries == 0 && (err != nil || tries < 100) {
-					t.Errorf("after %d tries: %v", tries, err)
+				if err != nil || copied != (c.tries > 0) || copied && tries != c.tries || !copied && tries < 100 {
+					t.Errorf("after %d tries: copied %t, %v", tries, copied, err)
 				}
 			})
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/kv"
@@ -26,13 +27,6 @@ var (
 // asks again.
 var errLost = errors.New("no replica has the data")
 
-// Stop is what a Repairer returns to have Run end with err, as when the node has to start anew.
-func Stop(err error) error { return stopped{err} }
-
-type stopped struct{ error }
-
-func (s stopped) Unwrap() error { return s.error }
-
 const (
 	failuresMax = 5
 	pauseMin    = 250 * time.Millisecond
@@ -51,24 +45,17 @@ func (q *Queue) Handle(kind Kind, r Repairer) {
 	q.repairers[kind] = r
 }
 
-// Run repairs what is pending, one damage of each kind at a time, until ctx ends or a repairer
-// returns Stop.
+// Run repairs what is pending, one damage of each kind at a time, until ctx ends.
 func (q *Queue) Run(ctx context.Context, store Tables) error {
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	ended := make(chan error)
+	var working sync.WaitGroup
 	for _, kind := range kinds {
-		go func() { ended <- q.work(ctx, kind, store) }()
+		working.Go(func() { q.work(ctx, kind, store) })
 	}
-	var failed error
-	for range kinds {
-		failed = errors.Join(failed, <-ended)
-		end()
-	}
-	return failed
+	working.Wait()
+	return nil
 }
 
-func (q *Queue) work(ctx context.Context, kind Kind, store Tables) error {
+func (q *Queue) work(ctx context.Context, kind Kind, store Tables) {
 	for ctx.Err() == nil {
 		changed := q.Changed()
 		p, before, repair := q.next(kind)
@@ -85,9 +72,6 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) error {
 			continue
 		}
 		source, err := repair(ctx, before.Damage)
-		if stop := (stopped{}); errors.As(err, &stop) {
-			return stop.error
-		}
 		if err == nil {
 			err = q.noteRemains(store, &before.Damage)
 		}
@@ -101,7 +85,6 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) error {
 			q.failed(p, err)
 		}
 	}
-	return nil
 }
 
 // next returns the damage of a kind that is due first, a copy of it, and its repairer.

@@ -80,12 +80,6 @@ func (d *Decoder) Begin(o Options) {
 	d.cells.delimiter = o.Delimiter
 }
 
-// MemoryBytes returns how much memory d keeps for reuse.
-func (d *Decoder) MemoryBytes() int {
-	const slice, pair = 24, 48
-	return slice*cap(d.cells.cells) + cap(d.cells.text) + pair*cap(d.labels) + pair/3*cap(d.samples)
-}
-
 // Line decodes one row. A row without values is nothing.
 func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	d.rows++

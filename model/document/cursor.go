@@ -163,9 +163,6 @@ func (c *Cursor) ids(ctx context.Context, limit int) (ids [][]byte, full bool) {
 // Document returns the current document. It is valid until Next, Pause or Close.
 func (c *Cursor) Document() bson.Raw { return c.body }
 
-// Version returns the version of the current document of Find.
-func (c *Cursor) Version() uint64 { return c.reading.document.Version }
-
 // Err returns the error that ended the cursor.
 func (c *Cursor) Err() error { return c.err }
 

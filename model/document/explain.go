@@ -27,8 +27,6 @@ type (
 	Plan = plan.Report
 	// Scan describes how a plan reads one index.
 	Scan = plan.ScanReport
-	// ScanField has the bounds of one field of a Scan.
-	ScanField = plan.FieldReport
 )
 
 // Explanation says how a query was answered, and why.

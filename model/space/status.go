@@ -19,10 +19,9 @@ type Counters struct {
 
 // Persistence is the state of the log.
 type Persistence struct {
-	Loading    bool      // some stored keys are not in memory yet
-	LastSave   time.Time // all writes before it are durable
-	LogBytes   int64     // that wait for a checkpoint
-	Replicated bool
+	Loading  bool      // some stored keys are not in memory yet
+	LastSave time.Time // all writes before it are durable
+	LogBytes int64     // that wait for a checkpoint
 }
 
 // Keyspace is the state of a database.
@@ -36,7 +35,7 @@ type Keyspace struct {
 
 // Persistence returns the state of the log.
 func (s *Set) Persistence() Persistence {
-	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes(), Replicated: s.options.Replicas != nil}
+	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes()}
 	select {
 	case <-s.loaded:
 	default:

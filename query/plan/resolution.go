@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -24,9 +23,6 @@ var answerable = map[string]bool{
 	"increase": true, "last_over_time": true, "max_over_time": true, "min_over_time": true, "present_over_time": true,
 	"rate": true, "sum_over_time": true, "timestamp": true, "ts_of_first_over_time": true, "ts_of_last_over_time": true,
 }
-
-// Answerable lists the functions that windows answer, in order.
-func Answerable() []string { return slices.Sorted(maps.Keys(answerable)) }
 
 // resolution chooses the samples that selectors read: of each partition the
 // coarsest windows that answer what is asked. It warns of every answer that is not

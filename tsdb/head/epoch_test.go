@@ -94,7 +94,7 @@ func TestOpenChunksOverPages(t *testing.T) {
 		if err := e.Series(func(s *Series) error {
 			walked = append(walked, s.Ref)
 			times, _, err := chunks.DecodeFloats(nil, nil, s.Open.Data, s.Open.Count)
-			if lo, hi := s.Range(); err != nil || len(times) != len(want[s.Ref]) || lo != times[0] || hi != times[len(times)-1] {
+			if err != nil || len(times) != len(want[s.Ref]) || s.Open.MinTime != times[0] || s.Open.MaxTime != times[len(times)-1] {
 				return fmt.Errorf("ref %d: %v, %v", s.Ref, times, err)
 			}
 			return nil

@@ -68,23 +68,3 @@ func (s *stripe) series(e *Epoch, position uint32, out *Series, buffer *[]byte) 
 	}
 	return true
 }
-
-// Range returns the times of the first and the last sample of s; min is above
-// max if it has exemplars only.
-func (s *Series) Range() (minTime, maxTime int64) {
-	minTime, maxTime = 1, 0
-	widen := func(lo, hi int64) {
-		if minTime > maxTime {
-			minTime, maxTime = lo, hi
-		} else {
-			minTime, maxTime = min(minTime, lo), max(maxTime, hi)
-		}
-	}
-	if s.Open.Count > 0 {
-		widen(s.Open.MinTime, s.Open.MaxTime)
-	}
-	if n := len(s.Extra); n > 0 {
-		widen(s.Extra[0].Time, s.Extra[n-1].Time)
-	}
-	return minTime, maxTime
-}

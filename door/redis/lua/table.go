@@ -53,9 +53,6 @@ func (t *Table) Get(key Value) Value {
 	return Value{}
 }
 
-// Freeze makes the table read-only for scripts.
-func (t *Table) Freeze() { t.readOnly = true }
-
 // SetMetatable replaces the table's metatable.
 func (t *Table) SetMetatable(meta *Table) { t.meta = meta }
 

@@ -222,19 +222,6 @@ func (r *Reader) withinLimits() bool {
 	return true
 }
 
-// Keys calls touched with the key of every effect, and with nil for a Flush.
-func Keys(effects []byte, touched func(key []byte)) error {
-	r := NewReader(effects)
-	for r.Next() {
-		if r.Op.HasKey() {
-			touched(r.Key)
-		} else if r.Op == Flush {
-			touched(nil)
-		}
-	}
-	return r.Err()
-}
-
 // AppendField appends the length of field as a uvarint, then its bytes.
 func AppendField(dst, field []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
