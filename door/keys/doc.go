@@ -1,8 +1,8 @@
 // Package keys is the HTTP door of the generic keyspaces: it translates requests to calls
 // of model/record, and results and errors to answers.
 //
-// Above: server hands it everything below /kv/v1/ and steps its sweeps. Below: model/record,
-// which decides; kv.
+// Above: server, which checks scopes, sends writes to the leader and steps the sweeps.
+// Below: door; model/record, which decides; model/blob, model/policy, kv/changes.
 // Concurrency: Handle and the sweeps may run together.
 //
 // # Requests
@@ -25,6 +25,9 @@
 // stable storage when they are answered.
 //
 // An error is {"status":"error","errorType":"...","error":"..."}.
+//
+// The package also serves transactions (txn.go), watches (watch.go), the policies of keyspaces
+// (spaces.go) and large values (large.go). Keyspaces in memory are behind an Engine.
 //
 // Read handler.go first, then errors.go, value.go, condition.go, list.go and batch.go.
 package keys

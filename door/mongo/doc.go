@@ -10,7 +10,7 @@
 //  5. An error replaces the reply. It has MongoDB's code, and never calls a write failed that
 //     may have been applied.
 //
-// Above: server/mongoport. Below: door/mongo/wire, model/document, kv/txn.
+// Above: server/mongoport. Below: door, door/mongo/wire, model/document, kv/txn, cluster/lead.
 // Concurrency: a goroutine a connection. Server.mu and cursors.mu are leaves. A cursor belongs
 // to the command that took it.
 // Invariant: a retryable write and its receipt are one transaction.

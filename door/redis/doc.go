@@ -2,7 +2,7 @@
 // blocking, channels, client tracking, scripts and the server's own commands.
 //
 // Above: server/keyspaces, which accepts connections. Below: model/space for the lock
-// and the log, model/memory for data commands, door/redis/script.
+// and the log, model/memory for data commands, door and door/redis/script.
 //
 // A request takes these steps:
 //

@@ -2,7 +2,7 @@
 // model/pubsub. docs/TOPICS.md describes them.
 //
 // Above: server, which finds the route and puts its named segments into the request.
-// Below: model/pubsub, internal/sse.
+// Below: door, model/pubsub, model/memory, internal/sse.
 // Concurrency: all handlers may run together.
 // Read handler.go first, then topics.go, publish.go and read.go.
 package topics
