@@ -7,7 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	topicsapi "github.com/varve-db/varve/door/topics"
+	"github.com/varve-db/varve/door/topics"
 	"github.com/varve-db/varve/model/pubsub"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/query/watch"
@@ -27,7 +27,7 @@ func (v *values) topicsPart(context.Context) (part, error) {
 		Memory: memory, BatchesBytesMax: v.base.memory.Limit() / batchesShare,
 		Restored: v.base.origin.Time(),
 	})
-	h := topicsapi.New(broker, v.streams, topicsapi.Options{
+	h := topics.New(broker, v.streams, topics.Options{
 		MessageBytesMax: int(v.base.config.Topics.MessageBytesMax), Memory: memory,
 		Relay: v.base.common.relayToLeader(), OldNodes: v.base.common.hasOldNodes,
 		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Log: v.base.node.log, Registerer: v.base.node.registry,

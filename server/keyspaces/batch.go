@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -74,7 +74,7 @@ func (b *batch) add(o *record.Operation) *target {
 func (b *batch) runLocked() error {
 	for _, at := range b.targets {
 		if err := b.admit(at); errors.Is(err, memory.ErrFull) {
-			return fmt.Errorf("%w: %s: %s", kvapi.ErrNoMemory, at.name, err.Error())
+			return fmt.Errorf("%w: %s: %s", keys.ErrNoMemory, at.name, err.Error())
 		} else if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (b *batch) admit(at *target) error {
 	}
 	if at.adds > 0 {
 		if err := b.set.Writable(at.number); err != nil {
-			return fmt.Errorf("%w: %w", kvapi.ErrUnavailable, err)
+			return fmt.Errorf("%w: %w", keys.ErrUnavailable, err)
 		}
 		// Eviction would otherwise remove all other keys, and then these.
 		if p := b.set.Policy(at.number); p.MaxMemory > 0 && at.adds > p.MaxMemory && !p.Overflow {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/space"
 )
 
-// Declare implements kvapi.Engine. A policy that may cost keys applies only once it is stored. One
+// Declare implements keys.Engine. A policy that may cost keys applies only once it is stored. One
 // that promises durability is stored only once the keys are.
 func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, store func() error) error {
 	if p.Engine != policy.Memory {
@@ -23,7 +23,7 @@ func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, stor
 	}
 	if m := e.service.options.Member; m != nil {
 		if err := m.StoresNamedKeyspaces(); err != nil { // an older node would take their log for damage
-			return fmt.Errorf("%w: %w", kvapi.ErrUnavailable, err)
+			return fmt.Errorf("%w: %w", keys.ErrUnavailable, err)
 		}
 	}
 	return e.change(ctx, name, store, func(set *space.Set) error {
@@ -47,7 +47,7 @@ func checkEmpty(set *space.Set, name string) error {
 	return err
 }
 
-// Drop implements kvapi.Engine. The keys go first, so a crash leaves an empty keyspace and no rows
+// Drop implements keys.Engine. The keys go first, so a crash leaves an empty keyspace and no rows
 // without a policy.
 func (e *Engine) Drop(ctx context.Context, name string, forget func() error) error {
 	return e.change(ctx, name, forget, func(set *space.Set) error { return set.Remove(name) })
@@ -92,7 +92,7 @@ func (s *Service) followPolicyLocked(t *Term, name string) error {
 		return errors.Join(err, failure)
 	}
 	if err := t.Set.Wait(ticket); err != nil {
-		return fmt.Errorf("%w: %s", kvapi.ErrUnavailable, err.Error())
+		return fmt.Errorf("%w: %s", keys.ErrUnavailable, err.Error())
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory"
@@ -17,7 +17,7 @@ import (
 // attemptsMax bounds how often an operation finds that a policy has changed meanwhile.
 const attemptsMax = 4
 
-// Engine serves /kv/v1 from the memory keyspaces. It implements kvapi.Engine.
+// Engine serves /kv/v1 from the memory keyspaces. It implements keys.Engine.
 //
 // The stored policies are the truth, and the Set follows them. Each operation compares the two
 // under the Set's lock, so it never runs under a policy older than its start.
@@ -29,7 +29,7 @@ type Engine struct {
 // NewEngine returns the Engine of s.
 func NewEngine(s *Service) *Engine { return &Engine{service: s} }
 
-// Get implements kvapi.Engine.
+// Get implements keys.Engine.
 func (e *Engine) Get(ctx context.Context, in record.Keyspace, key []byte) (*record.Record, error) {
 	results, err := e.run(ctx, []record.Operation{{Action: record.Read, Space: in, Key: key}})
 	if failed, ok := errors.AsType[*record.OperationError](err); ok {
@@ -41,12 +41,12 @@ func (e *Engine) Get(ctx context.Context, in record.Keyspace, key []byte) (*reco
 	return &results[0].Rows[0].Record, nil
 }
 
-// WriteBatch implements kvapi.Engine.
+// WriteBatch implements keys.Engine.
 func (e *Engine) WriteBatch(ctx context.Context, b *record.Batch) ([]record.Result, error) {
 	return e.run(ctx, b.Operations())
 }
 
-// List implements kvapi.Engine.
+// List implements keys.Engine.
 func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, record.Record) (bool, error)) (next []byte, err error) {
 	t, err := e.term(ctx)
 	if err != nil {
@@ -55,7 +55,7 @@ func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, re
 	select {
 	case <-t.Set.Loaded(): // else the page would load all keys under the lock
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: its keys are being loaded", kvapi.ErrUnavailable)
+		return nil, fmt.Errorf("%w: its keys are being loaded", keys.ErrUnavailable)
 	}
 	var page memory.Listing
 	at := &target{name: r.Space.Name()}
@@ -127,7 +127,7 @@ func (e *Engine) perform(ctx context.Context, t *Term, s *step) error {
 		case err != nil:
 			return e.notBegun(err)
 		case stale != nil && attempts == attemptsMax, delay.Pending() && ctx.Err() != nil:
-			return fmt.Errorf("%w: it changes, or waits for the disk", kvapi.ErrUnavailable)
+			return fmt.Errorf("%w: it changes, or waits for the disk", keys.ErrUnavailable)
 		case stale != nil:
 			attempts++
 			if err := e.service.followPolicy(t, stale.name); err != nil {
@@ -144,7 +144,7 @@ func (e *Engine) perform(ctx context.Context, t *Term, s *step) error {
 func (e *Engine) term(ctx context.Context) (*Term, error) {
 	t, err := e.service.Term(ctx)
 	if errors.Is(err, ErrNotServing) {
-		err = fmt.Errorf("%w: %s", kvapi.ErrUnavailable, err.Error())
+		err = fmt.Errorf("%w: %s", keys.ErrUnavailable, err.Error())
 	}
 	return t, err
 }
@@ -164,7 +164,7 @@ func (e *Engine) readPolicies(t *Term, targets []*target) error {
 		if at.policy, declared, err = e.service.storedPolicy(at.name); err != nil {
 			return err
 		} else if !declared {
-			return fmt.Errorf("%w: %s has just been deleted", kvapi.ErrUnavailable, at.name)
+			return fmt.Errorf("%w: %s has just been deleted", keys.ErrUnavailable, at.name)
 		}
 	}
 	return nil
@@ -205,7 +205,7 @@ func (e *Engine) notBegun(err error) error {
 	case errors.Is(err, kv.ErrClosed) && e.service.options.Member != nil:
 		return kv.ErrNotLeader
 	case errors.Is(err, kv.ErrClosed), errors.Is(err, redis.ErrBusy):
-		return fmt.Errorf("%w: %s", kvapi.ErrUnavailable, err.Error())
+		return fmt.Errorf("%w: %s", keys.ErrUnavailable, err.Error())
 	}
 	return err
 }
