@@ -1,7 +1,8 @@
 // Package pebblekv is an ordered keyspace on disk, kept by Pebble: one log whose
 // fsync all commits in flight share, and sorted tables below it.
 //
-// Above: server opens it; everything else sees a kv.Store. Below: kv, Pebble.
+// Above: server opens it; everything else sees a kv.Store or a kv.Engine.
+// Below: kv, kv/keyspace, Pebble.
 // Concurrency: as kv.Store says. Close waits for calls that are under way.
 // Invariants: what Apply acknowledged with kv.Sync is on stable storage; a failed
 // fsync is never retried, Options.Fatal ends the process; damaged bytes become

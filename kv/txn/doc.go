@@ -10,7 +10,8 @@
 //     another node has led since the group began.
 //  5. All members return, and the turn goes on.
 //
-// Above: model/record, kv/changes and the other data models. Below: kv.
+// Above: kv/changes, the data models and their doors; server creates the Store.
+// Below: a kv.Store and, in a cluster, its kv.Replicated.
 // Concurrency: a Store may be used together; a Tx belongs to its function.
 // Invariant: no result leaves a group before the group is durable, not even an error.
 // Read store.go first, then lane.go, tx.go and observe.go.

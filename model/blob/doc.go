@@ -2,7 +2,8 @@
 // objects in an object store. A key holds only the value's head, which names the chunks or the
 // object and carries their checksums.
 //
-// Above: door/keys, which writes heads through model/record; server runs the collector. Below: kv.
+// Above: door/keys, which writes heads through model/record; server runs the collector.
+// Below: a kv.Store and, in a cluster, its kv.Replicated.
 // model/blob/s3 implements Objects.
 // Concurrency: a Store's methods may be called together. An Upload and a Reader belong to one
 // goroutine at a time.

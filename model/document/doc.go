@@ -14,7 +14,8 @@
 // A query reads one snapshot. Package plan chooses its scans, and reading.go fetches, migrates
 // and filters what they meet. Until the next write, spare.go passes the snapshot on to other queries.
 //
-// Above: the HTTP door and door/mongo. Below: kv/txn, kv/changes, and this package's children.
+// Above: door/documents and door/mongo.
+// Below: kv/txn, kv/changes, cluster/lead for the leader's jobs, and this package's children.
 // Concurrency: a Store may be used together; a Cursor, a Stream and a Writer by one goroutine.
 // Invariant: an index has exactly the entries of the stored documents that it covers, which are
 // all of them once it is ready. Verify checks it.

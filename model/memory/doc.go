@@ -1,9 +1,10 @@
 // Package memory holds one keyspace of Redis's data structures: a command goes
 // in, a reply and effects come out.
 //
-// Above: door/redis parses commands; model/space holds the lock and logs the effects.
+// Above: door/redis parses commands; model/pubsub keeps topics in streams; model/space holds
+// the lock and logs the effects.
 // Below: arena stores the bytes, effect encodes changes, rows stores them, reply
-// encodes answers; glob, hll and geo compute.
+// encodes answers; glob, hll and geo compute; model/hot counts requests.
 // Concurrency: none. The caller holds one lock around every method of a DB, but not
 // around the Read of a Fetch or Sweep. The command table is immutable.
 //

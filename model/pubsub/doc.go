@@ -2,7 +2,7 @@
 // one database of the memory engine, where its groups, timeouts and dead letters are decided.
 // This package adds the waiting: for the log, for messages and for memory.
 //
-// Above: door/topics. Below: model/memory, model/space, and an Engine that door/redis provides.
+// Above: door/topics. Below: model/memory, model/space, and an Engine that server takes from door/redis.
 // Concurrency: a Broker may be shared; a Subscription and a Batch belong to one goroutine.
 // Invariant: no result is returned before all that it rests on is synced, in a cluster on a
 // majority.

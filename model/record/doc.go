@@ -1,7 +1,7 @@
 // Package record keeps values of any bytes under keys of any bytes, with versions,
 // conditions, expiry, listings and atomic batches, on any kv.Store. It knows no protocol.
 //
-// Above: door/keys, and every other door to the generic keyspaces. Below: kv, kv/txn,
+// Above: door/keys, and server/keyspaces, which runs its operations in memory. Below: kv, kv/txn,
 // kv/changes and model/policy.
 // All doors to one kv.Store share one Store: its locks are what conditions rely on.
 // Concurrency: everything but a Batch may be used together; a key is read, checked and

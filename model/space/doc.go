@@ -12,7 +12,8 @@
 // Databases have numbers; keyspaces that are declared while the Set runs have names (named.go).
 // Either kind may overflow: it drops keys that a checkpoint has stored (overflow.go).
 //
-// Above: door/redis and server/keyspaces. Below: model/memory, model/space/journal and kv.Store.
+// Above: door/redis, model/pubsub and server/keyspaces; cluster/mend/spans compares digests.
+// Below: model/memory, model/space/journal, kv and kv/txn.
 // Concurrency: methods say whether they need the lock; the journal's own lock comes after it.
 // A store has one Set or one call of Checkpoint at a time.
 // Read set.go first, then gate.go, checkpoint.go and jobs.go.

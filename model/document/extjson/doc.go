@@ -5,7 +5,7 @@
 // own reader takes none of these, does not say where a fault is, and is slow;
 // it is left the rare wrappers.
 //
-// Above: door/documents. Below: expr (conversions), value.
+// Above: door/documents, bulk. Below: expr (conversions), value.
 // Concurrency: the functions share nothing.
 // Invariant: what is parsed passes value.Validate and has no name twice in a document.
 // Read parse.go first, then wrapper.go and write.go.

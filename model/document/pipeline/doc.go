@@ -5,7 +5,7 @@
 // they pass them on. Options.Hold is told of these, and of the documents that
 // $unwind, $lookup and the other stages have in flight.
 //
-// Above: model/document, update. Below: project, order, match, expr, value.
+// Above: model/document, update, door/mongo. Below: project, order, match, expr, value.
 // Concurrency: a Pipeline is immutable; its runs are independent.
 // Invariant: a pushed document is valid only during the push; a stage copies what it keeps.
 // Read pipeline.go first, then stages.go.

@@ -11,7 +11,7 @@
 //  5. While a plan runs, its matches correct the estimate. It is reconsidered each time that its
 //     keys have grown by half.
 //
-// Above: model/document. Below: kv, model/document/indexkey, match and order.
+// Above: model/document. Below: kv, model/document/indexkey, match, order and value.
 // Concurrency: a Planner, its plans and a Walker belong to one goroutine; Statistics are immutable.
 // Invariant: every document that matches the filter has an entry within the bounds of the plan.
 // The caller applies the filter to what it fetches.

@@ -1,6 +1,6 @@
 // Package reply encodes the answers to commands in RESP2 or RESP3.
 //
-// Above: model/memory and door/redis. Below: nothing.
+// Above: model/memory, model/pubsub and door/redis. Below: nothing.
 // Concurrency: a Writer belongs to one goroutine at a time.
 package reply
 
