@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -58,6 +59,7 @@ func (n *Node) changeRepair(change func(*repair)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change(&n.repair)
+	invariant.Check(n.repair.source == "" || n.repair.claims, "a member gives up its vote only while it claims the turn")
 }
 
 // CopyAnew replaces the store of a running member by a copy of another one's. It returns nil

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/invariant"
 )
 
 // Protocol is that of the nodes' own requests on the port of cluster/wire.
@@ -242,6 +243,8 @@ func (n *Node) known() identity {
 
 // become writes who the node is from now on.
 func (n *Node) become(i identity) error {
+	old := n.known()
+	invariant.Check(i.Stage != stageMember || i.ID == old.ID, "a member never takes another Raft id, or one that it gave up", old.ID, i.ID)
 	if err := i.write(n.o.Folder); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -87,6 +88,7 @@ func (n *Node) foundGroups(b *kv.Batch, store kv.Store, row membership, last fun
 // mark writes b with the next mark into the store, and then who the node is. So the store
 // may be ahead of the file, and is behind it only when it is an older one.
 func (n *Node) mark(b *kv.Batch, store kv.Store, row membership, i identity) error {
+	invariant.Check(row.Mark >= i.Mark, "the store is never older than the identity file", row.Mark, i.Mark)
 	row.Mark++
 	i.Mark = row.Mark
 	if err := row.set(b); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -61,6 +62,7 @@ func (g *Group) apply() {
 		}
 		for _, e := range entries {
 			next := place{e.GetIndex(), e.GetTerm()}
+			invariant.Check(next.term >= at.term, "terms never fall along the log", next.index, at.term, next.term)
 			if !g.applyEntry(e, next, next.term > at.term) {
 				return
 			}
@@ -78,6 +80,8 @@ func (g *Group) applyEntry(e *pb.Entry, at place, opens bool) bool {
 		return false
 	}
 	a := &g.applying
+	invariant.Check(at.index == a.applied+1, "entries are applied in order, without a gap", a.applied, at.index)
+	invariant.Check(at.index <= a.committed, "only committed entries are applied", at.index, a.committed)
 	entry := Entry{Index: at.index, Term: at.term, Data: e.GetData(), Again: at.index <= a.inStore, Mine: slices.Contains(a.led, at.term), group: g}
 	p := g.proposals.take(at)
 	if p != nil && p.stage == logged {

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -164,8 +165,15 @@ func (g *Group) noteTerm() {
 // returns whether the batch has to be durable before finish.
 func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 	r := &g.round
+	if len(r.Entries) > 0 {
+		first := r.Entries[0].GetIndex()
+		invariant.Check(first > g.state.commit, "committed entries are never replaced", first, g.state.commit)
+	}
 	if !raft.IsEmptyHardState(r.HardState) {
-		g.state.term, g.state.vote, g.state.commit = r.HardState.GetTerm(), r.HardState.GetVote(), r.HardState.GetCommit()
+		old, term, vote, commit := g.state, r.HardState.GetTerm(), r.HardState.GetVote(), r.HardState.GetCommit()
+		invariant.Check(term >= old.term && commit >= old.commit, "term and commit index never fall", old.term, term, old.commit, commit)
+		invariant.Check(term > old.term || old.vote == 0 || vote == old.vote, "a member votes once in a term", term, old.vote, vote)
+		g.state.term, g.state.vote, g.state.commit = term, vote, commit
 		g.unsaved.state = true
 	}
 	g.log.append(b, r.Entries, now, min(time.Minute, g.host.options.KeepFor/8))
@@ -174,6 +182,8 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 	}
 	if r.cut > 0 && g.log.cut(b, r.cut) {
 		g.state.before = g.log.before
+		cut, released := g.state.before.index, g.released.Load()
+		invariant.Check(cut <= min(released, g.state.taken), "the log keeps what the machine needs", cut, released, g.state.taken)
 		g.unsaved.state = true
 	}
 	r.cut = 0
@@ -218,6 +228,8 @@ func (g *Group) finish() error {
 	g.send(r.confirm)
 	bytes := 0
 	for _, e := range r.CommittedEntries {
+		at, s := e.GetIndex(), &g.state
+		invariant.Check(s.taken < at && at <= s.commit, "committed entries are taken once", s.taken, at, s.commit)
 		if err := g.changed(e); err != nil {
 			return err
 		}

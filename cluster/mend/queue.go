@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -159,6 +160,7 @@ func (q *Queue) commitLocked() error {
 }
 
 func (q *Queue) showLocked() {
+	invariant.Check(len(q.pending) <= pendingMax+1, "only damage of the whole store exceeds the bound", uint64(len(q.pending)))
 	for i, kind := range kinds {
 		n := int64(0)
 		for _, p := range q.pending {

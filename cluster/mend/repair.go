@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -136,6 +137,7 @@ func (q *Queue) succeeded(p *Pending, version int, source string) {
 
 func (q *Queue) recordLocked(p *Pending, source string) {
 	r := Repair{Kind: p.Kind, Cause: p.Cause, Name: p.Name, Reason: p.Reason, Found: p.Found, Repaired: q.o.Now(), Source: source}
+	invariant.Check(!slices.Contains(q.pending, p), "repaired damage is not pending")
 	q.repairs = append(q.repairs[max(0, len(q.repairs)+1-historyMax):], r)
 	q.repaired[p.Kind]++
 	q.o.Log.Warn("damage repaired", "kind", r.Kind, "cause", r.Cause, "what", r.Name, "source", source, "after", r.Repaired.Sub(r.Found).Round(time.Millisecond))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
@@ -56,6 +57,8 @@ func (r *Replica) apply(e *log.Entry) (result any, err error) {
 
 // turn opens the epoch that is named by the entry.
 func (r *Replica) turn(e *log.Entry) error {
+	epoch, term := r.epoch.Load(), r.term.Load()
+	invariant.Check(e.Index > epoch && e.Term >= term, "epochs rise and terms never fall", epoch, e.Index, term, e.Term)
 	if err := r.db.Turn(r.ctx, e.Index, e.Mine); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -33,6 +34,7 @@ func (g *gate) enter(index uint64) {
 	for g.held && index > g.limit {
 		g.moved.Wait()
 	}
+	invariant.Check(index > g.entered, "a batch is applied once", g.entered, index)
 	g.entered = index
 }
 
@@ -97,6 +99,7 @@ func (h *Hold) Reach(ctx context.Context, index uint64) error {
 	base := h.store.machine.base
 	for last, waited := uint64(0), time.Duration(0); ; waited += reachLook {
 		at, err := h.store.Index(base)
+		invariant.Check(err != nil || at <= index, "a held replica does not pass its index", at, index)
 		switch {
 		case err != nil:
 			return err

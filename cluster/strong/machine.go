@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -37,6 +38,7 @@ type machine struct {
 // Apply returns as its result nil, or the error because of which the entry is void.
 func (m *machine) Apply(e *log.Entry) (void any, err error) {
 	if e.Term != m.term {
+		invariant.Check(e.Term > m.term, "terms never fall", m.term, e.Term)
 		m.term, m.parts = e.Term, parts{} // who wrote them leads no more, or has begun anew
 		if e.Mine {
 			m.leads.Store(e.Term)
@@ -89,6 +91,8 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 		return nil, nil
 	}
 	m.gate.enter(e.Index)
+	leads := m.leads.Load()
+	invariant.Check(e.Mine == (leads == e.Term), "a node hands out the fence of a term only if it leads that term", leads, e.Term)
 	old := m.replaced(e)
 	e.Mark(&m.batch)
 	if err := m.write(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -88,6 +89,7 @@ func (s *Store) enqueue(name string) (*lane, chan struct{}, error) {
 // reader says that neither it nor an earlier member has written.
 func (s *Store) run(l *lane, change func(*Tx) error) (g *group, reader bool, err error) {
 	defer s.leave(l)
+	invariant.Check(l.committing == nil, "a transaction runs only after the commit of the earlier group")
 	if l.open == nil {
 		l.open = &group{store: s.rows, done: make(chan struct{})}
 		if s.replicated != nil {
@@ -96,6 +98,7 @@ func (s *Store) run(l *lane, change func(*Tx) error) (g *group, reader bool, err
 	}
 	g = l.open
 	g.members++
+	invariant.Check(g.members <= groupMembersMax && g.bytes < groupBytesMax, "a full group takes no transaction")
 	tx := &Tx{store: g.store, disk: g.store.Disk(), writes: g.writes.clone()}
 	if err = change(tx); err == nil && tx.size > BytesMax {
 		err = fmt.Errorf("%w: it writes %d bytes, the limit is %d", ErrTooLarge, tx.size, BytesMax)
@@ -131,6 +134,7 @@ func (s *Store) leave(l *lane) {
 func (s *Store) commit(l *lane, g *group) {
 	defer s.leave(l)
 	defer close(g.done)
+	invariant.Check(l.committing == g && l.open == nil, "a lane commits one group at a time")
 	batch := g.writes.batch()
 	g.err = s.apply(g, batch)
 	g.readErr = g.err
