@@ -16,7 +16,7 @@ import (
 
 // A running member replaces its store in these steps:
 //
-//  1. It fetches and verifies a copy, while it goes on serving and voting. Without a whole
+//  1. It fetches and verifies a copy, while it keeps serving and voting. Without a whole
 //     source it stops here, and nothing has changed.
 //  2. It claims the turn in its own hello, and then asks all other members. A leader objects
 //     unless all others are up and have its log. Any member objects while it claims the turn
@@ -64,7 +64,7 @@ func (n *Node) changeRepair(change func(*repair)) {
 
 // CopyAnew replaces the store of a running member by a copy of another one's. It returns nil
 // when the copy is verified and the turn is granted: Run then returns ErrAnew. After an error
-// the node goes on with its store and its vote.
+// the node keeps its store and its vote.
 func (n *Node) CopyAnew(ctx context.Context, reason string) error {
 	reason = "it replaces its store: " + reason
 	busy := false
@@ -157,7 +157,7 @@ func (n *Node) askTurn(ctx context.Context) ([]answer, error) {
 	return answers, nil
 }
 
-// objects says why the member asker must not give up its vote now, as this node sees it.
+// objects returns why the member asker must not give up its vote now, as this node sees it.
 func (n *Node) objects(asker uint64) string {
 	if n.repairing().claims {
 		return "it is about to replace its own store"
@@ -175,7 +175,7 @@ func (n *Node) objects(asker uint64) string {
 	return ""
 }
 
-// indispensable says why a group needs this node, as far as the node itself can tell.
+// indispensable returns why a group needs this node, as far as the node itself can tell.
 func indispensable(s *log.Status, now time.Time) string {
 	voters, votes := 0, false
 	for _, m := range s.Members {
@@ -190,7 +190,7 @@ func indispensable(s *log.Status, now time.Time) string {
 	return objection(s, s.ID, now)
 }
 
-// objection says why the member asker must not give up its vote in a group now.
+// objection returns why the member asker must not give up its vote in a group now.
 func objection(s *log.Status, asker uint64, now time.Time) string {
 	names := map[string]bool{}
 	member := false

@@ -13,14 +13,14 @@ import (
 // What happens as a node's disk fills up:
 //
 //  1. Its reserve is reached. The node still stores what others have agreed upon, but no faster
-//     than it applies and flushes it. It tells the leader, and leaves it to others to lead. Where
-//     no majority has room the leader says so through Room, and callers propose only what frees
+//     than it applies and flushes it. It reports that to the leader, and avoids leading. Where
+//     no majority has room the leader reports it through Room, and callers propose only what frees
 //     space.
 //  2. There is no room for tables. The node takes no entries but small ones, until it has
 //     freed space. It makes an exception for entries that are not committed without it: they
 //     would block the deletions behind them. The leader has stopped adding such entries by then.
 //  3. There is no room for deletions. The node takes and proposes no entries but those by
-//     which leaders and members change. It votes, so that reads go on.
+//     which leaders and members change. It votes, so that reads continue.
 //  4. The store takes nothing. The node is silent until there is space.
 
 const (
@@ -38,7 +38,7 @@ const (
 	aliveMax = 2 * time.Second
 )
 
-// fullError says whose disks are full.
+// fullError reports whose disks are full.
 type fullError string
 
 const (
@@ -53,7 +53,7 @@ func (fullError) Unwrap() error { return kv.ErrFull }
 // Where returns the words that follow "the reserve is reached".
 func (e fullError) Where() string { return string(e) }
 
-// look asks the store how much room there is. It is called once a tick.
+// look polls the room of the disk. It is called once a tick.
 func (h *Host) look() {
 	now := h.options.Store.Disk().Room()
 	if was := kv.Room(h.room.Swap(int32(now))); (was == kv.Plenty) != (now == kv.Plenty) {
@@ -132,7 +132,7 @@ func sizeOf(entries []*pb.Entry) (size int) {
 	return size
 }
 
-// tellRoom tells a new leader how much room there is, and every leader when that has changed.
+// tellRoom reports the room to a new leader, and to any leader after a change.
 func (g *Group) tellRoom(again bool) {
 	g.mu.Lock()
 	leader := g.lead.id
@@ -145,13 +145,13 @@ func (g *Group) tellRoom(again bool) {
 	g.host.options.Send(leader, encodeFlag(frameRoom, g.id, now.full))
 }
 
-// told is what a member has told its leader.
+// told is a member's last report to its leader.
 type told struct {
 	leader uint64
 	full   bool
 }
 
-// weigh finds out, at the leader, whether a majority has room.
+// weigh checks, at the leader, whether a majority has room.
 func (g *Group) weigh(now time.Time) {
 	alive, roomy := map[uint64]bool{}, map[uint64]bool{}
 	own := g.host.options.ID
@@ -176,7 +176,7 @@ func (g *Group) weigh(now time.Time) {
 	}
 }
 
-// majority reports whether those in set can agree upon something.
+// majority reports whether the members in set form a quorum.
 func (m *members) majority(set map[uint64]bool) bool {
 	for _, voters := range [][]uint64{m.Voters, m.Outgoing} {
 		n := 0
@@ -192,7 +192,7 @@ func (m *members) majority(set map[uint64]bool) bool {
 	return true
 }
 
-// yield takes the questions for votes out of messages, if this node should not lead and others
+// yield removes the pre-vote requests from messages, if this node should not lead and others
 // have not had their chance yet.
 func (g *Group) yield(messages []*pb.Message) []*pb.Message {
 	asks := func(m *pb.Message) bool { return m.GetType() == pb.MsgPreVote }
@@ -203,7 +203,7 @@ func (g *Group) yield(messages []*pb.Message) []*pb.Message {
 	return slices.DeleteFunc(messages, asks)
 }
 
-// refuse sends those away who have proposed what is not in the log yet.
+// refuse fails the proposals that are not in the log yet.
 func (g *Group) refuse(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

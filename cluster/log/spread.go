@@ -10,11 +10,11 @@ import (
 )
 
 // An entry stays in memory until the machine has applied it and every member that keeps up
-// has it. A member keeps up if it answers, has disk space, and lacks only entries that are still
+// has it. A member keeps up if it answers, has disk space, and lags only by entries that are still
 // in memory. The others get their entries from the store.
 //
 // A member is busy while its machine or its store's flushes lag behind, as both take memory. It
-// tells its leader. That delays only callers of WaitForMembers.
+// reports that to its leader. That delays only callers of WaitForMembers.
 
 const (
 	// memberWaitMax bounds WaitForMembers. A member that stalls delays a writer only until
@@ -80,7 +80,7 @@ func (g *Group) spread(now time.Time, tick bool) {
 	})
 }
 
-// tellBusy finds out whether this member is busy, and tells the leader of a change.
+// tellBusy checks whether this member is busy, and reports a change to the leader.
 func (g *Group) tellBusy(leader uint64, tick bool) {
 	was, busy := g.round.busy, !g.host.fullHere() && g.lags()
 	g.round.busy, g.host.busy = busy, g.host.busy || busy
@@ -118,7 +118,7 @@ func (g *Group) slowest(first uint64, now time.Time) (replicated uint64, busy bo
 	return replicated, busy
 }
 
-// setBusy notes what a member has told of itself.
+// setBusy records a member's report.
 func (b *inbox) setBusy(from uint64, busy bool, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

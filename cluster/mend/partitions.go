@@ -37,7 +37,7 @@ type PartitionOptions struct {
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
 	// Unfit returns why this node must neither change its samples nor give them to others, or nil.
 	Unfit func() error
-	// Rate bounds the bytes a second that this node sends; 0: no limit.
+	// Rate bounds the bytes per second that this node sends; 0: no limit.
 	Rate int64
 }
 
@@ -48,7 +48,7 @@ type Partitions struct {
 	rate  *rate.Limiter
 }
 
-// causes are those of the flaws that a database tells of.
+// causes are those of the flaws that a database reports.
 var causes = map[tsdb.Flaw]Cause{
 	tsdb.Unreadable: Unreadable, tsdb.Incomplete: Incomplete, tsdb.MissedDeletion: MissedDeletion, tsdb.Discarded: Discarded,
 }
@@ -160,7 +160,7 @@ func (r *Partitions) replace(ctx context.Context, d *Damage) (source string, err
 	return source, err
 }
 
-// rewriteBytesMax bounds the rows that are written anew to get rid of a table: flushes wait for it.
+// rewriteBytesMax bounds the rows that are rewritten to remove a table: flushes wait for it.
 const rewriteBytesMax = 1 << 30
 
 // removeTables takes damaged tables out of the store. Before it does, it hides and queues the

@@ -34,7 +34,7 @@ const (
 	pauseMax    = 15 * time.Second
 )
 
-// Tables tells which rows a store still reads from a file.
+// Tables reports which rows a store still reads from a file.
 type Tables interface {
 	RowsIn(file string) ([]kv.Flaw, error)
 }

@@ -22,12 +22,12 @@ func (s Span) Overlaps(lower, upper []byte) bool {
 	return bytes.Compare(lower, s.Upper) < 0 && (upper == nil || bytes.Compare(s.Lower, upper) < 0)
 }
 
-// Has reports whether key lies in s.
+// Has reports whether key is in s.
 func (s Span) Has(key []byte) bool {
 	return bytes.Compare(s.Lower, key) <= 0 && bytes.Compare(key, s.Upper) < 0
 }
 
-// Covers reports whether all keys of other lie in s.
+// Covers reports whether all keys of other are in s.
 func (s Span) Covers(other Span) bool {
 	return bytes.Compare(s.Lower, other.Lower) <= 0 && bytes.Compare(other.Upper, s.Upper) <= 0
 }
@@ -35,8 +35,8 @@ func (s Span) Covers(other Span) bool {
 // String implements fmt.Stringer.
 func (s Span) String() string { return fmt.Sprintf("%.48q to %.48q", s.Lower, s.Upper) }
 
-// DamagedError says that this replica cannot answer, and that another one can. It is a
-// kv.ErrNotLeader, so that doors pass the request on or have it repeated. It is no
+// DamagedError reports that this replica cannot answer, and that another one can. It is a
+// kv.ErrNotLeader, so that doors forward the request or have it retried. It is no
 // kv.ErrCorrupt, so that no data model skips the row.
 type DamagedError struct{ why string }
 
@@ -57,7 +57,7 @@ var (
 )
 
 // Guard is the store of a member, as its data models read it. A single node skips damaged rows
-// and goes on. A member must not: what it concludes from an absent row is written on all
+// and continues. A member must not: what it concludes from an absent row is written on all
 // nodes. So each read that meets damage fails with a DamagedError. Writes go to this node only.
 //
 // The only member of a group has the last copy, and reads as a single node does.
@@ -67,7 +67,7 @@ type Guard struct {
 	disk  kv.Disk
 	alone func() bool
 
-	// era rises before and after each replacement of rows, which spoils snapshots.
+	// era rises before and after each replacement of rows, which invalidates snapshots.
 	era       atomic.Uint64
 	replacing sync.RWMutex // held for a replacement; shared by the writes of a Lease
 
@@ -135,7 +135,7 @@ func (g *Guard) Distrust(s Span) {
 	})
 }
 
-// Trust takes back Distrust of all that lies within a span.
+// Trust undoes Distrust for all keys within a span.
 func (g *Guard) Trust(s Span) {
 	g.changeDistrusted(func(all []Span) []Span { return slices.DeleteFunc(all, s.Covers) })
 }

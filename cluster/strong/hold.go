@@ -86,7 +86,7 @@ func (s *Store) Index(r kv.Reader) (uint64, error) { return log.Marked(r, s.id) 
 // Index returns where the machine has stopped.
 func (h *Hold) Index() uint64 { return h.index }
 
-// Release lets the machine go on.
+// Release resumes the machine.
 func (h *Hold) Release() { h.store.machine.gate.set(false, 0) }
 
 // Reach brings this replica to an index, and makes that state durable.

@@ -21,7 +21,7 @@ type lane struct {
 	name       string
 	waiting    []chan struct{}
 	committing *group
-	open       *group // belongs to whoever has the turn
+	open       *group // The holder of the turn owns it.
 }
 
 // group is transactions that are applied as one batch.
@@ -86,7 +86,7 @@ func (s *Store) enqueue(name string) (*lane, chan struct{}, error) {
 }
 
 // run adds a transaction to the open group and gives the turn up, also when change panics.
-// reader says that neither it nor an earlier member has written.
+// reader reports that neither it nor an earlier member has written.
 func (s *Store) run(l *lane, change func(*Tx) error) (g *group, reader bool, err error) {
 	defer s.leave(l)
 	invariant.Check(l.committing == nil, "a transaction runs only after the commit of the earlier group")

@@ -9,8 +9,8 @@ import (
 )
 
 // Observe calls observer before each batch that this node applies through the Store or, in a
-// cluster, from the log. If it returns a function, that is called when the store has answered,
-// before the writer is told. The batch may have failed. Both must be quick, and may run together
+// cluster, from the log. If it returns a function, that is called when the store has returned,
+// before the writer returns. The batch may have failed. Both must be quick, and may run together
 // with those of other batches.
 func (s *Store) Observe(observer func(*kv.Batch) (done func())) {
 	o := &s.observers

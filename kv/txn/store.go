@@ -27,7 +27,7 @@ type Store struct {
 	options    Options
 	observers  observers
 	commits    sync.WaitGroup
-	// full says that the disk has refused a batch, and has taken none since that needs space.
+	// full records that the disk has refused a batch, and has taken none since that needs space.
 	// A group then ends with its first writer, so that a refusal costs only that one.
 	full atomic.Bool
 

@@ -90,7 +90,7 @@ func (t *Tx) Add(b *kv.Batch) {
 // Size returns the bytes that the transaction has written, as BytesMax counts them.
 func (t *Tx) Size() int { return t.size }
 
-// Garbage says that the transaction deletes or replaces size bytes under key. A store whose
+// Garbage reports that the transaction deletes or replaces size bytes under key. A store whose
 // disk is full frees them sooner.
 func (t *Tx) Garbage(key []byte, size int) {
 	t.garbage = append(t.garbage, garbage{bytes.Clone(key), size})

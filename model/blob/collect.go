@@ -93,7 +93,7 @@ func settle(store kv.Store) error {
 	return store.Apply(&b, kv.Sync)
 }
 
-// collectUploads removes the uploads that have a mark and do not go on in this process.
+// collectUploads removes the uploads that have a mark and do not run in this process.
 //
 //  1. It finds the marks of uploads that have ended here, or that never ran here. None of them
 //     can begin a commit any more: that of another node is void once this one leads.

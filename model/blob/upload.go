@@ -205,7 +205,7 @@ func (s *Store) uploadUnsized(ctx context.Context, v Value) (*Upload, error) {
 // Commit ends the upload by calling write, which has to store the head. The same batch must
 // carry what claim adds to it, and must not be applied if claim fails.
 //
-// If ctx ends first, the error is kv.ErrUnconfirmed and write goes on: the content is not
+// If ctx ends first, the error is kv.ErrUnconfirmed and write continues: the content is not
 // collected before write has returned.
 func (u *Upload) Commit(ctx context.Context, write func(head []byte, claim func(kv.Reader, *kv.Batch) error) error) error {
 	done := make(chan error, 1)

@@ -61,7 +61,7 @@ func (s *Store) begin(ctx context.Context, rows [][]byte, whole []Keyspace) (*wr
 	return w, nil
 }
 
-// end unlocks the rows, unless the write goes on.
+// end unlocks the rows, unless the write continues.
 func (w *write) end() {
 	if w.unlock != nil {
 		w.unlock()
@@ -69,7 +69,7 @@ func (w *write) end() {
 }
 
 // commit applies w. When ctx ends before the store has answered, it returns ErrUnknown, and
-// the write goes on.
+// the write continues.
 func (s *Store) commit(ctx context.Context, w *write, durability kv.Durability) error {
 	if len(w.batch.Ops()) == 0 && w.more == nil && !w.fenced {
 		return nil

@@ -6,7 +6,7 @@ import (
 )
 
 // An expiry row says when a row expires, so that what has expired is found without a
-// look at what lives. It lies in the keyspace without a name, which no request reaches:
+// look at what lives. It is stored in the keyspace without a name, which no request reaches:
 //
 //	K | "" string | expires i64 | keyspace string | key bytes
 //

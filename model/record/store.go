@@ -63,10 +63,10 @@ type Store struct {
 	slots      chan struct{} // taken by writes whose callers may leave
 	closing    sync.Once
 
-	// Where sweeps go on. What another node, or a clock that was set back, has written
+	// Where sweeps resume. What another node, or a clock that was set back, has written
 	// before it is removed in the next round of Sweep.
 	sweepMu sync.Mutex
-	sweepAt []byte // where the next step of Sweep begins; nil: anew
+	sweepAt []byte // where the next step of Sweep begins; nil: at the first row
 	dueFrom []byte // the same of SweepDue
 }
 

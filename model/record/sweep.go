@@ -12,11 +12,11 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// Swept tells what one step of a sweep did.
+// Swept reports what one step of a sweep did.
 type Swept struct {
 	// Looked is how many rows it looked at, Removed how many of them had expired.
 	Looked, Removed int
-	// Round reports that the step reached the end; the next one begins anew.
+	// Round reports that the step reached the end; the next one restarts.
 	Round bool
 }
 
@@ -63,7 +63,7 @@ func (s *Store) SweepDue(ctx context.Context, now time.Time, max int) (Swept, er
 }
 
 // Sweep removes rows that have expired at now, also those without an expiry row, which
-// older versions wrote. A step looks at up to max rows and goes on where the last one
+// older versions wrote. A step looks at up to max rows and resumes where the last one
 // ended, so that a job may spread the work.
 func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error) {
 	if s.replicated != nil && !s.replicated.Leads() {
@@ -81,7 +81,7 @@ func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error
 	next, err := s.walk(ctx, s.sweepAt, keyspace.PrefixEnd([]byte{keyspace.Generic}), func(key, value []byte) bool {
 		did.Looked++
 		size += len(value)
-		// A damaged row is kept: reading it tells of the damage.
+		// A damaged row is kept: reading it reports the damage.
 		if r, err := decodeRecord(value); err == nil && r.expired(now) {
 			expired = append(expired, expiryRow(key, r.Expires))
 		}
@@ -98,7 +98,7 @@ func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error
 }
 
 // walk visits the rows in [from, upper) until visit returns false, and returns where to
-// go on, or nil at the end. It steps over what cannot be read.
+// resume, or nil at the end. It steps over what cannot be read.
 func (s *Store) walk(ctx context.Context, from, upper []byte, visit func(key, value []byte) bool) (next []byte, err error) {
 	before := from // the damage
 	for leaps := 0; ; leaps++ {
@@ -194,7 +194,7 @@ func (s *Store) removeTogether(ctx context.Context, due [][]byte, now time.Time)
 	for _, row := range rows {
 		_, stale, err := present(w.store.Get, row, now)
 		switch {
-		case errors.Is(err, kv.ErrCorrupt): // the row is kept: reading it tells of the damage
+		case errors.Is(err, kv.ErrCorrupt): // the row is kept: reading it reports the damage
 		case err != nil:
 			return 0, err
 		case stale != nil:

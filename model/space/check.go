@@ -15,7 +15,7 @@ import (
 const damageLoggedMax = 100
 
 // CheckRow verifies a row of the families Catalog and Structures. Names and ids that this
-// version does not use count as sound.
+// version does not use count as intact.
 func CheckRow(key, value []byte) error {
 	switch {
 	case bytes.HasPrefix(key, []byte(string(keyspace.Catalog)+namePrefix)):

@@ -26,7 +26,7 @@ func (t Ticket) Join(u Ticket) Ticket {
 	return Ticket{max(t.written, u.written), max(t.synced, u.synced)}
 }
 
-// hold is the state of whoever has the lock.
+// hold is the state of the lock's holder.
 type hold struct {
 	stamp      memory.Stamp
 	used       [None + 1]bool // by durability, since Lock
@@ -78,7 +78,7 @@ func (s *Set) DB(n int) *memory.DB {
 	return d.db
 }
 
-// NoteWrite says that a command means to change database n. Its reply then waits for earlier
+// NoteWrite records that a command intends to change database n. Its reply then waits for earlier
 // writes even if it changes nothing: it may be the retry of one. It needs the lock.
 func (s *Set) NoteWrite(n int) {
 	s.hold.writes = s.hold.writes || s.database(n).policy.Durability != None
@@ -156,7 +156,7 @@ func (s *Set) Unlock() Ticket {
 // becomes ready. It is for a script that is interrupted halfway. It needs the lock.
 func (s *Set) Abandon() {
 	s.Stop()
-	_ = s.Save() // whoever waits for an earlier write gets its error
+	_ = s.Save() // The caller that waits for an earlier write gets its error.
 	s.log.Close(kv.ErrClosed)
 	s.hold.abandoned = true
 }

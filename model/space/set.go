@@ -205,7 +205,7 @@ func (s *Set) Loaded() <-chan struct{} { return s.loaded }
 // owner has to close it and open another.
 func (s *Set) Err() error { return s.cause() }
 
-// Stop ends the background work, and fails those who wait for other nodes.
+// Stop ends the background work, and fails the calls that wait for other nodes.
 func (s *Set) Stop() { s.stop(kv.ErrClosed) }
 
 // Close syncs the log and frees the memory. It may be called twice.

@@ -23,7 +23,7 @@ const (
 type Report struct {
 	// Skipped says why nothing was compared.
 	Skipped string `json:"skipped,omitempty"`
-	// Nodes gave digests. Absent says of the others why they did not.
+	// Nodes gave digests. Absent has the reason for each other node.
 	Nodes  []string          `json:"nodes"`
 	Absent map[string]string `json:"absent"`
 	// Spans is the number of spans. Unread counts, by node, those that it could not read.
@@ -43,7 +43,7 @@ type Difference struct {
 	Digests  map[string]string `json:"digests"`
 }
 
-// verdict tells a node that took part what the leader has found.
+// verdict reports the leader's result to a node that took part.
 type verdict struct {
 	Differences []Difference `json:"differences"`
 }

@@ -24,7 +24,7 @@ type Local interface {
 	kv.Replacer
 }
 
-// Options say who this node is, and how it reaches the others. All have to be set.
+// Options identify this node and connect it to the others. All have to be set.
 type Options struct {
 	Name    string
 	Cluster string
@@ -35,7 +35,7 @@ type Options struct {
 	Upgraded func() error
 	// Damaged asks for a call of Repair.
 	Damaged func(s strong.Span, outvoted bool, reason string)
-	// Undecided says in which way this node differs from others without a majority; empty: in none.
+	// Undecided reports how this node differs from others without a majority; empty: in none.
 	Undecided func(text string)
 	// Folder takes the outvoted rows.
 	Folder string
