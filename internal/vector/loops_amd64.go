@@ -43,6 +43,17 @@ func increases(dst, values, factors *float64, n int, w *Windows) int
 //go:noescape
 func steps(tokens *byte, n int, table *[16]byte) (last, sum int64)
 
+//go:noescape
+func seconds(dst *float64, times *int64, n int, origin int64)
+
+//go:noescape
+func products(sums *[4]float64, x, y *[4][]float64, n int)
+
+// welford takes any n above 0.
+//
+//go:noescape
+func welford(s *Spreads, values *float64, starts *[Lanes]int, n int)
+
 // survey takes any n from five on.
 //
 //go:noescape

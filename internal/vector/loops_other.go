@@ -18,3 +18,6 @@ func growth(*float64, *int64, int, *Edges)                      {}
 func increases(*float64, *float64, *float64, int, *Windows) int { return 0 }
 func steps(*byte, int, *[16]byte) (int64, int64)                { return 0, 0 }
 func survey(*float64, int) (uint64, uint64, uint64)             { return 0, 0, 0 }
+func seconds(*float64, *int64, int, int64)                      {}
+func products(*[4]float64, *[4][]float64, *[4][]float64, int)   {}
+func welford(*Spreads, *float64, *[Lanes]int, int)              {}

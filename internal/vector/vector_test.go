@@ -294,3 +294,23 @@ func TestSurvey(t *testing.T) {
 		}
 	}
 }
+
+func TestSeconds(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 11))
+	for range rounds {
+		origin, reach := r.Int64(), int64(1)<<r.IntN(54)
+		times := make([]int64, r.IntN(40))
+		for k := range times {
+			times[k] = origin/2 + r.Int64N(2*reach) - reach
+		}
+		slices.Sort(times)
+		got, want := make([]float64, len(times)), make([]float64, len(times))
+		n := Seconds(got, times, origin/2)
+		for k, at := range times[:n] {
+			want[k] = float64(at-origin/2) / 1e3
+		}
+		if !sameBits(got, want) || available && reach < 1<<50 && n != len(times)&^3 {
+			t.Fatalf("%d of %v from %d are %v, want %v", n, times, origin/2, got, want)
+		}
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/prometheus/prometheus/util/kahansum"
+
+	"github.com/varve-db/varve/internal/vector"
 )
 
 func stddev(dst []float64, s Samples, b *Bounds, params [][]float64, scratch *Scratch) bool {
@@ -16,31 +18,60 @@ func stddev(dst []float64, s Samples, b *Bounds, params [][]float64, scratch *Sc
 	return true
 }
 
-// stdvar computes windows in pairs: each addition waits for the one before it, and
-// there is time for those of another window.
+// stdvar computes several windows at a time: each operation waits for the one before it,
+// and there is time for those of other windows.
 func stdvar(dst []float64, s Samples, b *Bounds, _ [][]float64, _ *Scratch) bool {
-	pending := -1 // a step that waits for its pair
+	steps := make([]int, 0, vector.Lanes)
 	for i, to := range b.To {
 		dst[i] = Absent
-		switch {
-		case b.From[i] >= to || b.sameAsBefore(i):
-		case pending < 0:
-			pending = i
-		default:
-			dst[pending], dst[i] = twoVariances(s.Values[b.From[pending]:b.To[pending]], s.Values[b.From[i]:to])
-			pending = -1
+		if b.From[i] >= to || b.sameAsBefore(i) {
+			continue
+		}
+		steps = append(steps, i)
+		if len(steps) == vector.Lanes {
+			variances(dst, s.Values, b, steps)
+			steps = steps[:0]
 		}
 	}
-	if pending >= 0 {
-		one := s.Values[b.From[pending]:b.To[pending]]
-		dst[pending] = spread{}.of(one, 0)
-	}
+	variances(dst, s.Values, b, steps)
 	for i, to := range b.To {
 		if b.From[i] < to && b.sameAsBefore(i) {
 			dst[i] = dst[i-1]
 		}
 	}
 	return true
+}
+
+// lanesMin is the number of windows from which vector instructions pay.
+const lanesMin = 3
+
+// variances computes up to vector.Lanes steps: together as far as all their windows reach, the rest in pairs.
+func variances(dst, values []float64, b *Bounds, steps []int) {
+	var all vector.Spreads
+	seen := 0
+	if len(steps) >= lanesMin {
+		var starts [vector.Lanes]int
+		shortest := math.MaxInt
+		for lane := range starts {
+			i := steps[min(lane, len(steps)-1)]
+			starts[lane] = int(b.From[i])
+			shortest = min(shortest, int(b.To[i]-b.From[i]))
+		}
+		seen = vector.Welford(&all, values, &starts, shortest)
+	}
+	begun := func(lane int) (spread, []float64) {
+		i := steps[lane]
+		return spread{all.Mean[lane], all.MeanC[lane], all.Squares[lane], all.SquaresC[lane]}, values[b.From[i]:b.To[i]]
+	}
+	for lane := 0; lane < len(steps); lane += 2 {
+		p, one := begun(lane)
+		if lane+1 == len(steps) {
+			dst[steps[lane]] = p.of(one, seen)
+			break
+		}
+		q, other := begun(lane + 1)
+		dst[steps[lane]], dst[steps[lane+1]] = twoVariances(p, q, one, other, seen)
+	}
 }
 
 // spread is the mean and the squared distances from it, with compensated sums,
@@ -62,13 +93,12 @@ func (p spread) of(values []float64, seen int) float64 {
 	return unboundedVariance(values)
 }
 
-// twoVariances returns the variances of two windows.
-func twoVariances(a, b []float64) (float64, float64) {
-	var p, q spread
+// twoVariances returns the variances of two windows, of which p and q have seen so many values.
+func twoVariances(p, q spread, a, b []float64, seen int) (float64, float64) {
 	common := min(len(a), len(b))
-	n := 0.0
-	others := b[:common]
-	for k, v := range a[:common] {
+	n := float64(seen)
+	others := b[seen:common]
+	for k, v := range a[seen:common] {
 		n++
 		w := others[k]
 		awayV, awayW := v-(p.mean+p.meanC), w-(q.mean+q.meanC)
