@@ -254,6 +254,8 @@ func TestIteratorIsASet(t *testing.T) {
 			t.Fatalf("seed %d: %v after the end, error %v", seed, kind, it.Err())
 		}
 		it.Reset(slices.Clone(list), mint, maxt)
+		checkFloatRuns(t, seed, &it, want)
+		it.Reset(slices.Clone(list), mint, maxt)
 		for at := 0; at < len(want); {
 			target := want[min(at+r.IntN(40), len(want)-1)].Time - int64(r.IntN(2))
 			for at < len(want) && want[at].Time < target {
@@ -311,6 +313,27 @@ func checkColumns(t *testing.T, seed uint64, list []Chunk, all []Sample) {
 			t.Fatalf("seed %d sample %d: got %d %v, want %d %#x", seed, i, c.Times[f], c.Values[f], w.Time, w.Bits)
 		}
 		f++
+	}
+}
+
+// checkFloatRuns walks all samples with Next and NextFloats by turns.
+func checkFloatRuns(t *testing.T, seed uint64, it *Iterator, want []Sample) {
+	for at := 0; at < len(want); at++ {
+		checkSample(t, seed, at, it, it.Next(), want[at])
+		most := at % 50
+		times, values := it.NextFloats(most)
+		for k := range times {
+			at++
+			if k >= most || at == len(want) || times[k] != want[at].Time || math.Float64bits(values[k]) != want[at].Bits {
+				t.Fatalf("seed %d: sample %d is %v at %d, in a run of at most %d", seed, at, values[k], times[k], most)
+			}
+		}
+		if it.AtT() != want[at].Time {
+			t.Fatalf("seed %d: the iterator stands at %d after a run, want %d", seed, it.AtT(), want[at].Time)
+		}
+	}
+	if kind := it.Next(); kind != chunkenc.ValNone {
+		t.Fatalf("seed %d: %v after the end", seed, kind)
 	}
 }
 

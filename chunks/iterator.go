@@ -84,6 +84,22 @@ func (it *Iterator) Next() chunkenc.ValueType {
 	return chunkenc.ValNone
 }
 
+// NextFloats moves over up to n floats that follow the current sample and are decoded already,
+// and returns them. They are valid until the next move. There may be none though Next has more.
+func (it *Iterator) NextFloats(n int) (times []int64, values []float64) {
+	if it.kind != chunkenc.ValFloat || len(it.times) == 0 {
+		return nil, nil
+	}
+	from := it.at + 1
+	to := from + min(n, len(it.times)-from)
+	for to > from && it.times[to-1] > it.maxt {
+		to--
+	}
+	it.at = to - 1
+	it.curTime = it.times[it.at]
+	return it.times[from:to], it.values[from:to]
+}
+
 // nextInGroup moves on within the loaded group.
 func (it *Iterator) nextInGroup() chunkenc.ValueType {
 	if it.direct != nil {

@@ -115,11 +115,19 @@ type exported struct {
 	done       bool
 }
 
-// next implements source: it appends one line, or nothing at the end of a series.
-func (e *exported) next(dst []byte) ([]byte, bool, error) {
-	if err := e.ended(); err != nil {
-		return dst, false, err
+// next implements source: it appends lines until they make a block.
+func (e *exported) next(dst []byte) (_ []byte, done bool, err error) {
+	const linesMax = 128 // bounds the time of a block whose series have no floats
+	err = e.ended()
+	limit := len(dst) + blockBytes
+	for lines := 0; lines < linesMax && len(dst) < limit && !done && err == nil; lines++ {
+		dst, done, err = e.line(dst)
 	}
+	return dst, done, err
+}
+
+// line appends one line, or nothing at the end of a series.
+func (e *exported) line(dst []byte) ([]byte, bool, error) {
 	if !e.inSeries {
 		if !e.set.Next() {
 			if err := e.set.Err(); err != nil {
@@ -141,9 +149,15 @@ func (e *exported) next(dst []byte) ([]byte, bool, error) {
 	return dst, false, nil
 }
 
+// floatRuns is an iterator that also gives many floats at once, as chunks.Iterator does.
+type floatRuns interface {
+	NextFloats(n int) (times []int64, values []float64)
+}
+
 // gather takes floats of the series until a line is full.
 func (e *exported) gather() error {
 	e.timestamps, e.values = e.timestamps[:0], e.values[:0]
+	runs, _ := e.iterator.(floatRuns)
 	for len(e.values) < e.rows {
 		switch e.iterator.Next() {
 		case chunkenc.ValNone:
@@ -152,6 +166,11 @@ func (e *exported) gather() error {
 		case chunkenc.ValFloat:
 			t, v := e.iterator.At()
 			e.timestamps, e.values = append(e.timestamps, t), append(e.values, v)
+			if runs != nil {
+				times, values := runs.NextFloats(e.rows - len(e.values))
+				e.timestamps = append(e.timestamps, times...)
+				e.values = append(e.values, values...)
+			}
 		default:
 			e.skipped++
 		}

@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/series/decimal"
 )
 
 const hexDigits = "0123456789abcdef"
@@ -185,6 +187,18 @@ func (t *labelTexts) append(dst []byte, set labels.Labels) []byte {
 	return append(dst, '}')
 }
 
+// appendValue appends a sample's value as a JSON string, with the shortest digits
+// that give the value back: an exponent below 1e-6 and from 1e21.
+func appendValue(dst []byte, v float64) []byte {
+	if n := int64(v); math.Float64bits(float64(n)) == math.Float64bits(v) && uint64(n) < 100 {
+		if n < 10 {
+			return append(dst, '"', byte('0'+n), '"')
+		}
+		return append(dst, '"', byte('0'+n/10), byte('0'+n%10), '"')
+	}
+	return append(decimal.Append(append(dst, '"'), v), '"')
+}
+
 // appendTime appends milliseconds as seconds, with three digits of a fraction
 // that is not zero.
 func appendTime(dst []byte, ms int64) []byte {
@@ -193,8 +207,8 @@ func appendTime(dst []byte, ms int64) []byte {
 		dst, rest = append(dst, '-'), -rest
 	}
 	at := len(dst)
-	dst = slices.Grow(dst, numberRoom)
-	dst = dst[:at+putDigits(dst[at:at+numberRoom], magnitude(whole))]
+	dst = slices.Grow(dst, decimal.Room)
+	dst = dst[:at+decimal.PutDigits(dst[at:at+decimal.Room], magnitude(whole))]
 	if rest != 0 {
 		dst = append(dst, '.', byte('0'+rest/100), byte('0'+rest/10%10), byte('0'+rest%10))
 	}

@@ -1,10 +1,10 @@
-// Package decimal reads the numbers of text formats: decimal digits to the
-// nearest float, as strconv does and, for numbers as people and programs mostly
+// Package decimal reads and writes the numbers of text formats: decimal digits to the
+// nearest float and back, as strconv does and, for numbers as people and programs mostly
 // write them, several times faster.
 //
-// Above: the text formats of ingest, series/jsonl. Below: nothing.
+// Above: the text formats of ingest, series/jsonl, query/api. Below: nothing.
 // Concurrency: the functions are pure.
-// Read this file; there is no other.
+// Read this file first, then print.go.
 package decimal
 
 import (

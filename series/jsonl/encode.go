@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/varve-db/varve/series/decimal"
 )
 
 const (
@@ -34,25 +36,68 @@ func AppendLine(dst []byte, ls labels.Labels, timestamps []int64, values []float
 		dst = append(dst, ':')
 		dst = appendString(dst, l.Value)
 	})
-	dst = append(dst, `},"values":[`...)
-	for i, v := range values {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = appendValue(dst, v)
-	}
-	dst = append(dst, `],"timestamps":[`...)
-	for i, t := range timestamps {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = strconv.AppendInt(dst, t, 10)
-	}
+	dst, unusual := appendValues(append(dst, `},"values":[`...), values)
+	dst = appendTimestamps(append(dst, `],"timestamps":[`...), timestamps)
 	dst = append(dst, ']')
-	if slices.ContainsFunc(values, unusualNaN) {
+	if unusual {
 		dst = appendNaNBits(dst, values)
 	}
 	return append(dst, '}', '\n')
+}
+
+// appendValues appends values with commas between them, and reports whether one is an unusual NaN.
+// A value that equals the one before is copied from there.
+func appendValues(dst []byte, values []float64) (_ []byte, unusual bool) {
+	for i := 0; i < len(values); {
+		v, at := values[i], len(dst)
+		if v-v == 0 {
+			dst = slices.Grow(dst, decimal.Room)
+			dst = dst[:at+decimal.PutGeneral((*[decimal.Room]byte)(dst[at:at+decimal.Room]), v)]
+		} else {
+			dst = append(dst, wordFor(v)...)
+			unusual = unusual || unusualNaN(v)
+		}
+		dst = append(dst, ',')
+		run := 1
+		for i+run < len(values) && math.Float64bits(values[i+run]) == math.Float64bits(v) {
+			run++
+		}
+		for end := at + run*(len(dst)-at); len(dst) < end; {
+			dst = append(dst, dst[at:min(len(dst), at+end-len(dst))]...)
+		}
+		i += run
+	}
+	return dst[:len(dst)-min(len(values), 1)], unusual
+}
+
+// appendTimestamps appends timestamps with commas between them. Neighbours mostly differ in their
+// last eight digits alone.
+func appendTimestamps(dst []byte, timestamps []int64) []byte {
+	const (
+		lowMax = 100_000_000 // what has eight digits is below
+		room   = 24          // for a timestamp and its comma
+	)
+	var high [8]byte // the digits before those eight
+	size := 0        // of high; 0 while there are none
+	base := int64(0) // what they stand for
+	for _, t := range timestamps {
+		if size == 0 || t < base || t >= base+lowMax {
+			if t < lowMax || t >= lowMax*lowMax {
+				dst = append(strconv.AppendInt(dst, t, 10), ',')
+				continue
+			}
+			base = t - t%lowMax
+			size = len(strconv.AppendInt(high[:0], t/lowMax, 10))
+		}
+		at := len(dst)
+		dst = slices.Grow(dst, room)
+		b := (*[room]byte)(dst[at : at+room])
+		*(*[8]byte)(b[:]) = high
+		decimal.PutEight(b[size:], uint32(t-base))
+		b[size+8] = ','
+		dst = dst[:at+size+9]
+	}
+	return dst[:len(dst)-min(len(timestamps), 1)]
 }
 
 // unusualNaN reports whether v is a NaN whose bits its value does not tell.
@@ -76,18 +121,17 @@ func appendNaNBits(dst []byte, values []float64) []byte {
 	return append(dst, '}')
 }
 
-func appendValue(dst []byte, v float64) []byte {
+// wordFor returns the text of a value that is not finite.
+func wordFor(v float64) string {
 	switch {
-	case math.IsInf(v, 1):
-		return append(dst, `"`+infinity+`"`...)
-	case math.IsInf(v, -1):
-		return append(dst, `"`+minusInfinity+`"`...)
+	case v > 0:
+		return `"` + infinity + `"`
+	case v < 0:
+		return `"` + minusInfinity + `"`
 	case value.IsStaleNaN(v):
-		return append(dst, "null"...)
-	case math.IsNaN(v):
-		return append(dst, `"`+notANumber+`"`...)
+		return "null"
 	}
-	return strconv.AppendFloat(dst, v, 'g', -1, 64)
+	return `"` + notANumber + `"`
 }
 
 // appendString appends s as a JSON string. Bytes that are not UTF-8 become

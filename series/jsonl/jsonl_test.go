@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -219,4 +221,30 @@ func BenchmarkLine(b *testing.B) {
 	}
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
 	b.ReportMetric(float64(after.Utime.Nano()-before.Utime.Nano())/float64(b.N*samples), "CPU-ns/sample")
+}
+
+// TestNumbersAreThoseOfStrconv writes runs of equal values, and timestamps around the places where digits carry.
+func TestNumbersAreThoseOfStrconv(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		var timestamps []int64
+		var values []float64
+		var times, texts []string
+		at := []int64{math.MinInt64, -3e7, 7e7, 1e12 - 3e7, 1.7e12, 1e16 - 3e7, math.MaxInt64 - 3e7}[r.IntN(7)]
+		v := 0.0
+		for range r.IntN(30) {
+			at += r.Int64N(1e7) - 1e6
+			if r.IntN(4) == 0 {
+				v = math.Copysign(float64(r.IntN(300))*math.Pow10(r.IntN(30)-10), r.Float64()-0.3)
+			}
+			timestamps = append(timestamps, at)
+			values = append(values, v)
+			times = append(times, strconv.FormatInt(at, 10))
+			texts = append(texts, strconv.FormatFloat(v, 'g', -1, 64))
+		}
+		want := `x{"metric":{},"values":[` + strings.Join(texts, ",") + `],"timestamps":[` + strings.Join(times, ",") + "]}\n"
+		if got := AppendLine([]byte("x"), labels.EmptyLabels(), timestamps, values); string(got) != want {
+			t.Fatalf("wrote\n%s, want\n%s", got, want)
+		}
+	}
 }

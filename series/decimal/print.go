@@ -1,4 +1,4 @@
-package api
+package decimal
 
 import (
 	"encoding/binary"
@@ -8,30 +8,19 @@ import (
 	"strconv"
 )
 
-// appendValue appends a sample's value as a JSON string, with the shortest digits
-// that give the value back: an exponent below 1e-6 and from 1e21.
-func appendValue(dst []byte, v float64) []byte {
-	if n := int64(v); math.Float64bits(float64(n)) == math.Float64bits(v) && uint64(n) < 100 {
-		if n < 10 {
-			return append(dst, '"', byte('0'+n), '"')
-		}
-		return append(dst, '"', byte('0'+n/10), byte('0'+n%10), '"')
-	}
-	return append(appendFloat(append(dst, '"'), v), '"')
-}
-
-// appendFloat appends what strconv.AppendFloat does with the fewest digits.
-func appendFloat(dst []byte, v float64) []byte {
+// Append appends the fewest digits that give v back, as strconv.AppendFloat does: with an
+// exponent below 1e-6 and from 1e21.
+func Append(dst []byte, v float64) []byte {
 	at := len(dst)
-	dst = slices.Grow(dst, numberRoom)[:at+numberRoom]
-	return dst[:at+putFloat((*[numberRoom]byte)(dst[at:]), v)]
+	dst = slices.Grow(dst, Room)[:at+Room]
+	return dst[:at+putFloat((*[Room]byte)(dst[at:]), v)]
 }
 
-// numberRoom is how much room a number is written in: more than its text takes.
-const numberRoom = 64
+// Room is how much room a number is written in: more than its text takes.
+const Room = 64
 
-// putFloat is appendFloat in place: it returns how many bytes of b the text takes.
-func putFloat(b *[numberRoom]byte, v float64) int {
+// putFloat is Append in place: it returns how many bytes of b the text takes.
+func putFloat(b *[Room]byte, v float64) int {
 	const (
 		exactMax = 1 << 53
 		mantissa = 1<<52 - 1
@@ -42,10 +31,10 @@ func putFloat(b *[numberRoom]byte, v float64) int {
 		size := int(math.Float64bits(v) >> 63)
 		whole := uint64(int64(abs))
 		if float64(int64(whole)) == abs {
-			return size + putDigits(b[size:], whole)
+			return size + PutDigits(b[size:], whole)
 		}
 		if n, ok := fourPlaces(abs); ok {
-			size += putDigits(b[size:], whole)
+			size += PutDigits(b[size:], whole)
 			b[size] = '.'
 			digits := digits8(uint32(n-whole*1e4) * 1e4)
 			binary.LittleEndian.PutUint64(b[size+1:], digits|asciiZeros)
@@ -53,7 +42,7 @@ func putFloat(b *[numberRoom]byte, v float64) int {
 		}
 		if x := math.Float64bits(abs); abs >= 1e-6 && x&mantissa != 0 {
 			if n, places, ok := shortest(x); ok {
-				size += putDigits(b[size:], whole)
+				size += PutDigits(b[size:], whole)
 				return size + putFraction((*[fractionRoom]byte)(b[size:]), n-whole*tenTo[places&31], places)
 			}
 		}
@@ -63,6 +52,44 @@ func putFloat(b *[numberRoom]byte, v float64) int {
 		format = 'e'
 	}
 	return len(strconv.AppendFloat(b[:0], v, format, -1, 64))
+}
+
+// PutGeneral writes what strconv.AppendFloat does with the format 'g' and the fewest digits: an
+// exponent below 1e-4 and from 1e6. It returns how many bytes of b the text takes.
+func PutGeneral(b *[Room]byte, v float64) int {
+	abs := math.Abs(v)
+	if abs >= 1e-4 && abs < 1e6 || abs == 0 {
+		return putFloat(b, v)
+	}
+	if !(abs >= 1e6 && abs < 1<<53) {
+		return len(strconv.AppendFloat(b[:0], v, 'g', -1, 64))
+	}
+	first := int(math.Float64bits(v) >> 63)
+	whole := uint64(int64(abs))
+	end := 0
+	if float64(int64(whole)) != abs {
+		end = putFloat(b, v)
+	}
+	// The whole part moves up by one byte, over the point if there is one.
+	var digits [24]byte
+	n := PutDigits(digits[:], whole)
+	if end == 0 {
+		b[0] = '-'
+		*(*[16]byte)(b[first+1:]) = [16]byte(digits[:])
+		for end = first + 1 + n; b[end-1] == '0'; {
+			end--
+		}
+	} else {
+		copy(b[first+1:], digits[:n])
+	}
+	b[first] = digits[0]
+	b[first+1] = '.'
+	if end == first+2 {
+		end--
+	}
+	exponent := uint32(n - 1)
+	binary.LittleEndian.PutUint32(b[end:], 'e'|'+'<<8|('0'+exponent/10)<<16|('0'+exponent%10)<<24)
+	return end + 4
 }
 
 // fourPlaces returns n if v, which is not negative, is n/10^4 and has at most 15 digits:
@@ -118,9 +145,9 @@ const (
 	tenTo16 = tenTo8 * tenTo8
 )
 
-// putDigits writes n and returns how many digits it has. It may write up to 8
+// PutDigits writes n and returns how many digits it has. It may write up to 8
 // bytes beyond them.
-func putDigits(b []byte, n uint64) int {
+func PutDigits(b []byte, n uint64) int {
 	switch {
 	case n < 10:
 		b[0] = byte('0' + n)
@@ -129,13 +156,13 @@ func putDigits(b []byte, n uint64) int {
 		return putLeading(b, uint32(n))
 	case n < tenTo16:
 		size := putLeading(b, uint32(n/tenTo8))
-		put8(b[size:], uint32(n%tenTo8))
+		PutEight(b[size:], uint32(n%tenTo8))
 		return size + 8
 	default:
-		size := putDigits(b, n/tenTo16)
+		size := PutDigits(b, n/tenTo16)
 		rest := n % tenTo16
-		put8(b[size:], uint32(rest/tenTo8))
-		put8(b[size+8:], uint32(rest%tenTo8))
+		PutEight(b[size:], uint32(rest/tenTo8))
+		PutEight(b[size+8:], uint32(rest%tenTo8))
 		return size + 16
 	}
 }
@@ -150,8 +177,8 @@ func putLeading(b []byte, n uint32) int {
 	return 8 - zeros
 }
 
-// put8 writes eight digits.
-func put8(b []byte, n uint32) { binary.LittleEndian.PutUint64(b, digits8(n)|asciiZeros) }
+// PutEight writes n, which is below 10^8, with eight digits.
+func PutEight(b []byte, n uint32) { binary.LittleEndian.PutUint64(b, digits8(n)|asciiZeros) }
 
 // digits8 returns the eight digits of n, the first in the lowest byte. It halves
 // the number in each step: in all lanes at once, the quotient stays and the rest

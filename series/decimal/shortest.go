@@ -1,4 +1,4 @@
-package api
+package decimal
 
 import "math/bits"
 
@@ -19,7 +19,7 @@ func shortest(x uint64) (digits uint64, places int, ok bool) {
 
 	places = -(q * 1262611 >> 22)         // -floor(log10(2^q))
 	h := uint(q + places*1741647>>19 + 1) // 1 to 4
-	power := &powers[places]
+	power := &widePowers[places]
 
 	// The product with the power, which is rounded up: its last bit may be wrong.
 	carry, _ := bits.Mul64(power[1], c<<h)
@@ -46,9 +46,9 @@ func shortest(x uint64) (digits uint64, places int, ok bool) {
 	return digits, places, true
 }
 
-// powers are powers of ten from 1 on, shifted to 128 bits and rounded up: upper half
+// widePowers are powers of ten from 1 on, shifted to 128 bits and rounded up: upper half
 // first.
-var powers = [...][2]uint64{
+var widePowers = [...][2]uint64{
 	{0x8000000000000000, 0x0000000000000000},
 	{0xa000000000000000, 0x0000000000000000},
 	{0xc800000000000000, 0x0000000000000000},
