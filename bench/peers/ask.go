@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"net/url"
 	"runtime"
@@ -52,15 +54,12 @@ func askAll(ctx context.Context, q question, servers []*running, o queryOptions,
 	answers := make([]answer, len(servers))
 	for i, s := range servers {
 		results[i].Server = s.name
-		_, err := s.ask(ctx, q, end)
-		if err == nil {
-			answers[i], err = readAnswer(s.client.reply.Body(), q.ties)
-		}
-		if err != nil {
+		var err error
+		if answers[i], results[i].Bytes, err = s.answerTo(ctx, q, end); err != nil {
 			results[i].Error = err.Error()
 			continue
 		}
-		results[i].Bytes, results[i].Series = len(s.client.reply.Body()), answers[i].series()
+		results[i].Series = answers[i].series()
 	}
 	compareAll(servers, results, answers)
 	clear(answers)
@@ -92,6 +91,35 @@ func askAll(ctx context.Context, q question, servers []*running, o queryOptions,
 		results[i].sum()
 	}
 	return results, ctx.Err()
+}
+
+// answerTo returns the server's answer, and how many bytes it sent for it. The panels of a
+// dashboard make one answer. The answer of an export is the checksum of its text.
+func (s *running) answerTo(ctx context.Context, q question, end time.Time) (all answer, sent int, err error) {
+	all.points = map[string][]point{}
+	for part := range q.parts {
+		if _, err := s.ask(ctx, part, end); err != nil {
+			return all, 0, err
+		}
+		sent += len(s.client.reply.Body())
+		body, err := s.client.reply.BodyUncompressed()
+		if err != nil {
+			return all, 0, err
+		}
+		if q.kind == export {
+			all.points["text"] = []point{{value: float64(crc32.ChecksumIEEE(body) >> 8)}} // small enough to exceed the tolerance
+			all.names = bytes.Count(body, []byte("\n"))
+			continue
+		}
+		one, err := readAnswer(body, q.ties)
+		if err != nil || q.panels == nil {
+			return one, sent, err
+		}
+		for key, points := range one.points {
+			all.points[key+part.query] = points
+		}
+	}
+	return all, sent, nil
 }
 
 // askOnce asks every server that has answered before, and returns how long all took.
@@ -151,8 +179,19 @@ type client struct {
 }
 
 // ask sends the question and reads the whole reply, which stays in s.client until the
-// next one. It asks for plain text: decompression is no part of the measurement.
-func (s *running) ask(ctx context.Context, q question, end time.Time) (time.Duration, error) {
+// next one. Decompression is no part of the measurement.
+func (s *running) ask(ctx context.Context, q question, end time.Time) (all time.Duration, err error) {
+	for part := range q.parts {
+		took, err := s.askPart(ctx, part, end)
+		if err != nil {
+			return 0, err
+		}
+		all += took
+	}
+	return all, nil
+}
+
+func (s *running) askPart(ctx context.Context, q question, end time.Time) (time.Duration, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -180,6 +219,13 @@ func (s *running) prepare(r *fasthttp.Request, q question, end time.Time) {
 	}
 	r.Reset()
 	end = end.Add(-q.ago)
+	if q.gzip {
+		r.Header.Set(fasthttp.HeaderAcceptEncoding, "gzip")
+	}
+	if q.kind == export {
+		r.SetRequestURI(s.process.base + "/api/v1/export?" + url.Values{"match[]": {q.query}}.Encode())
+		return
+	}
 	if q.kind == labelValues || q.kind == labelNames || q.kind == seriesList {
 		path := "/api/v1/labels?"
 		if q.kind == labelValues {

@@ -18,6 +18,7 @@ const (
 	labelValues  kind = "label values"
 	labelNames   kind = "label names"
 	seriesList   kind = "series"
+	export       kind = "export"
 )
 
 // question is one row of the table.
@@ -35,6 +36,26 @@ type question struct {
 	// ties says that equal values may be told apart by any of their series, so
 	// that answers are compared without labels. Of a list only the length counts.
 	ties bool
+	// gzip asks for a compressed reply.
+	gzip bool
+	// panels are queries that are asked one after the other in place of query, and measured as one.
+	panels []string
+}
+
+// parts yields the requests that a question consists of.
+func (q question) parts(yield func(question) bool) {
+	queries := q.panels
+	if queries == nil {
+		queries = []string{q.query}
+	}
+	for _, query := range queries {
+		part := q
+		part.query = query
+		part.panels = nil
+		if !yield(part) {
+			return
+		}
+	}
 }
 
 const (

@@ -31,6 +31,9 @@ func scenarioNamed(name string) scenario {
 		// Native histograms.
 
 		// Export, regressions and real dashboards.
+		"export":     measureExport,
+		"kubernetes": measureKubernetes,
+		"node":       measureNode,
 
 		// Scraping.
 
