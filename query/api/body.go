@@ -8,6 +8,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/digitzip"
 )
 
 const (
@@ -28,17 +30,8 @@ type source interface {
 
 // buffers and compressors are shared by the answers of an API.
 type buffers struct {
-	bytes    sync.Pool // *[]byte
-	matching sync.Pool // *gzip.Writer that looks for repetitions, fast
-	counting sync.Pool // *gzip.Writer that only gives frequent bytes short codes
-}
-
-// compressors returns the pool of a level's.
-func (b *buffers) compressors(level int) *sync.Pool {
-	if level == gzip.HuffmanOnly {
-		return &b.counting
-	}
-	return &b.matching
+	bytes       sync.Pool // *[]byte
+	compressors sync.Pool // *gzip.Writer
 }
 
 func (b *buffers) take() *[]byte {
@@ -56,39 +49,43 @@ func (b *buffers) give(buffer *[]byte) {
 	}
 }
 
-func (b *buffers) compressor(to io.Writer, level int) *gzip.Writer {
-	if w, ok := b.compressors(level).Get().(*gzip.Writer); ok {
+func (b *buffers) compressor(to io.Writer) *gzip.Writer {
+	if w, ok := b.compressors.Get().(*gzip.Writer); ok {
 		w.Reset(to)
 		return w
 	}
-	w, _ := gzip.NewWriterLevel(to, level) // the level is valid, so there is no error
+	w, _ := gzip.NewWriterLevel(to, gzip.BestSpeed) // the level is valid, so there is no error
 	return w
 }
 
-// level chooses how a long body is compressed that begins with plain. Repetitions
-// cost about three times what codes alone do; on a fast network they are worth it
-// if they make the body small, as flat lines and lists of labels are, and not if
-// it is digits.
-func (b *buffers) level(plain []byte) int {
-	const worthwhile = 5 // how many times smaller
-	sample := plain[len(plain)/2:]
-	sample = sample[:min(len(sample), blockBytes)]
-	packed := b.take()
-	defer b.give(packed)
-	w := b.compressor((*appender)(packed), gzip.BestSpeed)
-	_, _ = w.Write(sample) // into memory: it cannot fail
-	_ = w.Close()
-	b.compressors(gzip.BestSpeed).Put(w)
-	if len(*packed) < len(sample)/worthwhile {
-		return gzip.BestSpeed
+// mostlyDigits reports whether at least half of plain is digits, as in the points of a graph. It
+// looks at some places of plain, which has at least gzipBytesMin bytes.
+func mostlyDigits(plain []byte) bool {
+	const places, each = 16, 16
+	digits := 0
+	for place := range places {
+		for _, c := range plain[place*(len(plain)/places):][:each] {
+			if c-'0' < 10 {
+				digits++
+			}
+		}
 	}
-	return gzip.HuffmanOnly
+	return 2*digits >= places*each
 }
+
+// packing says how a body is compressed.
+type packing int
+
+const (
+	packNothing packing = iota
+	packFast            // for a client that waits
+	packSmall           // for one that keeps it
+)
 
 // send makes from the body of the response. An error is one before the first
 // byte: nothing is sent then, and finish was not called. Otherwise finish is
 // called once the body has been written or given up.
-func (b *buffers) send(rc *fasthttp.RequestCtx, from source, compress bool, finish func()) error {
+func (b *buffers) send(rc *fasthttp.RequestCtx, from source, how packing, finish func()) error {
 	buffer := b.take()
 	done := false
 	for !done && len(*buffer) <= wholeBytesMax {
@@ -103,13 +100,9 @@ func (b *buffers) send(rc *fasthttp.RequestCtx, from source, compress bool, fini
 		s.from = from
 	}
 	size := -1
-	if compress && len(*buffer) >= gzipBytesMin {
+	if how != packNothing && len(*buffer) >= gzipBytesMin {
 		rc.Response.Header.Set("Content-Encoding", "gzip")
-		s.level = gzip.BestSpeed
-		if !done {
-			s.level = b.level(*buffer)
-		}
-		s.compress()
+		s.compress(how)
 	}
 	if done {
 		size = len(*s.block)
@@ -124,21 +117,33 @@ type stream struct {
 	block  *[]byte // what is to be sent next
 	sent   int     // how much of it Read has handed out
 	from   source  // what comes after it, nil when nothing does
+	plain  *[]byte // what was not compressed yet; nil if the body is not compressed
+	// One of these compresses: digits if zip is nil.
 	zip    *gzip.Writer
-	level  int     // of zip
-	plain  *[]byte // what was not compressed yet
+	digits digitzip.Stream
 	finish func()
 }
 
 // compress makes the rest of s be compressed, from the block at hand on.
-func (s *stream) compress() {
+func (s *stream) compress(how packing) {
 	s.plain, s.block = s.block, s.shared.take()
-	s.zip = s.shared.compressor((*appender)(s.block), s.level)
+	if how == packFast && mostlyDigits(*s.plain) {
+		*s.block, s.digits = digitzip.Begin(*s.block)
+	} else {
+		s.zip = s.shared.compressor((*appender)(s.block))
+	}
 	s.deflate()
 }
 
 // deflate moves what is plain to the block.
 func (s *stream) deflate() {
+	if s.zip == nil {
+		*s.block = s.digits.Append(*s.block, *s.plain)
+		if s.from == nil {
+			*s.block = s.digits.End(*s.block)
+		}
+		return
+	}
 	_, _ = s.zip.Write(*s.plain) // into memory: it cannot fail
 	if s.from == nil {
 		_ = s.zip.Close()
@@ -150,7 +155,7 @@ func (s *stream) more() error {
 	*s.block, s.sent = (*s.block)[:0], 0
 	for s.from != nil && len(*s.block) == 0 {
 		into := s.block
-		if s.zip != nil {
+		if s.plain != nil {
 			into = s.plain
 			*into = (*into)[:0]
 		}
@@ -162,7 +167,7 @@ func (s *stream) more() error {
 		if done {
 			s.from = nil
 		}
-		if s.zip != nil {
+		if s.plain != nil {
 			s.deflate()
 		}
 	}
@@ -216,11 +221,14 @@ func (s *stream) Close() error {
 	s.finish, s.from = nil, nil
 	if s.zip != nil {
 		s.zip.Reset(io.Discard)
-		s.shared.compressors(s.level).Put(s.zip)
+		s.shared.compressors.Put(s.zip)
+	}
+	if s.plain != nil {
 		s.shared.give(s.plain)
 	}
 	s.shared.give(s.block)
 	s.block, s.zip = new([]byte), nil
+	s.plain = nil
 	return nil
 }
 

@@ -172,10 +172,10 @@ func TestAcceptsGzip(t *testing.T) {
 }
 
 func TestStreamReadsAsItWrites(t *testing.T) {
-	for _, zip := range []bool{false, true} {
+	for _, how := range []packing{packNothing, packFast, packSmall} {
 		var shared buffers
 		rc := &fasthttp.RequestCtx{}
-		if err := shared.send(rc, &blocks{left: 60, size: 50_000, failAt: -1}, zip, func() {}); err != nil {
+		if err := shared.send(rc, &blocks{left: 60, size: 50_000, failAt: -1}, how, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		s := rc.Response.BodyStream().(*stream)
@@ -183,7 +183,7 @@ func TestStreamReadsAsItWrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if zip {
+		if how != packNothing {
 			got = []byte(unzip(t, string(got)))
 		}
 		if string(got) != wantBlocks(60, 50_000) {
@@ -206,19 +206,23 @@ func (b *blocksOf) next(dst []byte) ([]byte, bool, error) {
 	return dst, len(*b) == 0, nil
 }
 
-// A long body of digits is compressed in another way than one of repetitions; both
+// A long body of digits is compressed in another way than one of words; both
 // are what clients read as gzip.
 func TestLongBodiesAreCompressedAsTheyPay(t *testing.T) {
 	digits, _ := matrixText(matrixOf(matrices[0].value), nil)
 	flat, _ := matrixText(matrixOf(func(*rand.Rand, int) float64 { return 1 }), nil)
 	for _, c := range []struct {
-		name  string
-		body  []byte
-		level int
-		ratio float64
-	}{{"digits", digits, gzip.HuffmanOnly, 0.6}, {"flat", flat, gzip.BestSpeed, 0.05}} {
-		if got := new(buffers).level(c.body[:wholeBytesMax]); got != c.level {
-			t.Errorf("%s: level %d, want %d", c.name, got, c.level)
+		name   string
+		body   []byte
+		digits bool
+		ratio  float64
+	}{
+		{"digits", digits, true, 0.35},
+		{"flat", flat, true, 0.05},
+		{"labels", []byte(strings.Repeat(`{"__name__":"up","instance":"10.0.0.1:9100"},`, 50_000)), false, 0.01},
+	} {
+		if got := mostlyDigits(c.body[:wholeBytesMax]); got != c.digits {
+			t.Errorf("%s: mostly digits is %v", c.name, got)
 		}
 		var finished atomic.Int64
 		s := sending(t, func() source { rest := blocksOf(c.body); return &rest }, &finished)

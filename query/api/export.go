@@ -75,7 +75,7 @@ func (a *API) export(ctx context.Context, c *call) error {
 	c.http.SetContentType("application/stream+json; charset=utf-8")
 	header := &c.http.Response.Header
 	e.finish = func(skipped int) { header.Set(headerSkipped, strconv.Itoa(skipped)) }
-	if err := lacks.send(e, c.send); err != nil {
+	if err := lacks.send(e, func(from source) error { return c.sendPacked(from, packSmall) }); err != nil {
 		return err
 	}
 	if !e.done { // the rest is sent in chunks, and the number after them
@@ -117,9 +117,12 @@ type exported struct {
 
 // next implements source: it appends lines until they make a block.
 func (e *exported) next(dst []byte) (_ []byte, done bool, err error) {
-	const linesMax = 128 // bounds the time of a block whose series have no floats
+	const (
+		linesMax = 256            // bounds the time of a block whose series have no floats
+		bytesMin = 4 * blockBytes // each block costs system calls
+	)
 	err = e.ended()
-	limit := len(dst) + blockBytes
+	limit := len(dst) + bytesMin
 	for lines := 0; lines < linesMax && len(dst) < limit && !done && err == nil; lines++ {
 		dst, done, err = e.line(dst)
 	}

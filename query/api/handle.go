@@ -120,9 +120,14 @@ func (a *API) run(c *call, name string, f func(context.Context, *call) error) (e
 }
 
 // send makes from the body of the answer.
-func (c *call) send(from source) error {
-	compress := acceptsGzip(string(c.http.Request.Header.Peek(fasthttp.HeaderAcceptEncoding)))
-	return c.api.buffers.send(c.http, from, compress, c.end)
+func (c *call) send(from source) error { return c.sendPacked(from, packFast) }
+
+// sendPacked is send that says how the body is compressed, if the client accepts that.
+func (c *call) sendPacked(from source, how packing) error {
+	if !acceptsGzip(string(c.http.Request.Header.Peek(fasthttp.HeaderAcceptEncoding))) {
+		how = packNothing
+	}
+	return c.api.buffers.send(c.http, from, how, c.end)
 }
 
 // goesOn returns what a stream asks before each of its blocks: whether its client is there

@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/internal/digitzip"
 )
 
 // plainValue formats a value as the API's documentation says, without a fast path.
@@ -208,21 +210,13 @@ func BenchmarkMatrixGzip(b *testing.B) {
 			m := matrixOf(c.value)
 			text, _ := matrixText(m, nil)
 			b.SetBytes(int64(len(text)))
-			var sent counting
-			pool := new(buffers)
-			zip := pool.compressor(&sent, pool.level(text[:wholeBytesMax]))
+			var packed []byte
 			for b.Loop() {
-				sent = 0
-				zip.Reset(&sent)
-				_, _ = zip.Write(text)
-				_ = zip.Close()
+				var zip digitzip.Stream
+				packed, zip = digitzip.Begin(packed[:0])
+				packed = zip.End(zip.Append(packed, text))
 			}
-			b.ReportMetric(float64(sent)/float64(len(text)), "ratio")
+			b.ReportMetric(float64(len(packed))/float64(len(text)), "ratio")
 		})
 	}
 }
-
-// counting is a writer that counts bytes.
-type counting int64
-
-func (c *counting) Write(p []byte) (int, error) { *c += counting(len(p)); return len(p), nil }

@@ -157,7 +157,7 @@ func (a *API) sendRead(c *call, body source, lacks *missing, empty func() bool) 
 		}
 		return nil
 	}}
-	err := lacks.send(checked, func(s source) error { return a.buffers.send(c.http, s, false, c.end) })
+	err := lacks.send(checked, func(s source) error { return a.buffers.send(c.http, s, packNothing, c.end) })
 	if err == nil && lacks.refusal() != nil {
 		c.http.SetStatusCode(fasthttp.StatusPartialContent)
 	}
