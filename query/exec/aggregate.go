@@ -78,13 +78,15 @@ func (a *aggregate) Series(ctx context.Context) ([]Series, error) {
 		return nil, err
 	}
 	out := make([]Series, 0, len(a.first))
+	var maker labelMaker
+	a.groups = make([]int, 0, len(a.first))
 	for group := range a.first {
 		last, err := a.fold.finish(group)
 		if err != nil {
 			return nil, err
 		}
 		if last >= 0 {
-			out = append(out, Series{Labels: a.groupLabels(group), DropName: drops.at(group, last)})
+			out = append(out, Series{Labels: a.groupLabels(&maker, group), DropName: drops.at(group, last)})
 			a.groups = append(a.groups, group)
 		}
 	}
@@ -94,7 +96,11 @@ func (a *aggregate) Series(ctx context.Context) ([]Series, error) {
 
 func (a *aggregate) Run(ctx context.Context, each Each, sink Sink) error {
 	defer a.release()
-	return a.query.runRows(ctx, rowsOf{len(a.groups), a.steps, func(w *Worker, i int, row *Row) error {
+	run := a.query.runHeld
+	if a.expr.Op == parser.QUANTILE { // its work is still to come
+		run = a.query.runRows
+	}
+	return run(ctx, rowsOf{len(a.groups), a.steps, func(w *Worker, i int, row *Row) error {
 		return a.fold.fill(w, a.groups[i], row)
 	}}, each, sink)
 }

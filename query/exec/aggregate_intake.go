@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -53,6 +54,9 @@ func (in *intake) open(ctx context.Context) (err error) {
 	return nil
 }
 
+// groupsAtFirst is for how many groups there is room before their number is known.
+const groupsAtFirst = 63
+
 // group gives each series its group.
 func (in *intake) group() {
 	if !in.expr.Without && len(in.names) == 0 {
@@ -60,29 +64,25 @@ func (in *intake) group() {
 		return
 	}
 	in.of = make([]int32, len(in.input))
-	known := make(map[uint64]int32)
+	known := newHashed(min(len(in.input), groupsAtFirst))
 	var buf []byte
 	var last uint64
 	at := int32(-1) // the group of the series before, often that of its neighbour
 	for i, s := range in.input {
-		var key uint64
-		if in.expr.Without {
-			key, buf = s.Labels.HashWithoutLabels(buf, in.names...)
-		} else {
-			key, buf = s.Labels.HashForLabels(buf, in.names...)
-		}
+		buf = appendPicked(buf[:0], s.Labels, in.names, !in.expr.Without)
+		key := xxhash.Sum64(buf)
 		if at < 0 || key != last {
-			found, ok := known[key]
-			if !ok {
-				found = int32(len(in.sizes))
-				known[key] = found
-				in.sizes, in.number = append(in.sizes, 0), append(in.number, -1)
+			last = key
+			at = int32(known.find(key, len(in.sizes)))
+			if int(at) == len(in.sizes) {
+				in.sizes = append(in.sizes, 0)
 			}
-			last, at = key, found
 		}
 		in.of[i] = at
 		in.sizes[at]++
 	}
+	in.number = slices.Repeat([]int32{-1}, len(in.sizes))
+	in.first = make([]int32, 0, len(in.sizes))
 }
 
 // groupOf returns the group of a series by its labels.
@@ -119,15 +119,11 @@ func (in *intake) discard(ctx context.Context) error {
 }
 
 // groupLabels returns what labels a group has.
-func (in *intake) groupLabels(group int) labels.Labels {
+func (in *intake) groupLabels(maker *labelMaker, group int) labels.Labels {
 	if !in.expr.Without && len(in.names) == 0 {
 		return labels.EmptyLabels()
 	}
-	lb := labels.NewBuilder(in.input[in.first[group]].Labels)
-	if in.expr.Without {
-		return lb.Del(in.names...).Labels()
-	}
-	return lb.Keep(in.names...).Labels()
+	return maker.picked(in.input[in.first[group]].Labels, in.names, !in.expr.Without)
 }
 
 // hold charges what the groups keep in memory, until release.

@@ -12,11 +12,19 @@ type topK struct {
 	intake
 	ranking ranking
 	limits  []int64
-	groups  []topGroup
+	heaps   topHeaps
 	// bounds are the values that are needed to get into the heaps: a point that is
 	// not beyond them stays out. NaN where it must be looked at.
 	bounds groupColumns[float64]
 	result chosen
+}
+
+// topHeaps are the heaps of all groups.
+type topHeaps struct {
+	groups []topGroup
+	// The next groups get their heaps, and the room in them, from these.
+	spare     [][]ranked
+	spareRoom []ranked
 }
 
 // topGroup has the heap of each step.
@@ -39,6 +47,7 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 		}
 		return nil, failed
 	}
+	t.heaps.groups = make([]topGroup, 0, len(t.sizes))
 	if err := t.run(ctx, t.add); err != nil {
 		return nil, err
 	}
@@ -51,13 +60,13 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 	for i, series := range t.result.series {
 		out[i] = t.input[series]
 	}
-	t.groups, t.input = nil, nil
+	t.heaps, t.input = topHeaps{}, nil
 	return out, nil
 }
 
 func (t *topK) Run(ctx context.Context, each Each, sink Sink) error {
 	defer t.release()
-	return t.query.runRows(ctx, rowsOf{len(t.result.series), t.steps, t.result.fill(t.steps)}, each, sink)
+	return t.query.runHeld(ctx, rowsOf{len(t.result.series), t.steps, t.result.fill(t.steps)}, each, sink)
 }
 
 // roomMax is how much room a heap gets beforehand.
@@ -78,17 +87,28 @@ func (t *topK) grow(group, i int) error {
 		}
 		room += max(0, min(k, most))
 	}
-	arena, heaps := make([]ranked, room), make(topGroup, t.steps)
+	together := max(1, min(len(t.sizes)-group, 64/t.steps)) // groups that share an allocation
+	arena, heaps := cutFrom(&t.heaps.spareRoom, int(room), together), cutFrom(&t.heaps.spare, t.steps, together)
 	for step, k := range t.limits {
 		k = max(0, min(k, most))
 		heaps[step], arena = arena[:0:k], arena[k:]
 	}
-	t.groups = append(t.groups, heaps)
+	t.heaps.groups = append(t.heaps.groups, heaps)
 	return t.hold(2*t.steps + int(room))
 }
 
+// cutFrom takes n elements from spare. If that has too few, it gets so many times as many.
+func cutFrom[T any](spare *[]T, n, times int) []T {
+	if len(*spare) < n {
+		*spare = make([]T, n*times)
+	}
+	taken := (*spare)[:n:n]
+	*spare = (*spare)[n:]
+	return taken
+}
+
 func (t *topK) add(group, i int, row *Row, s shape) error {
-	if group == len(t.groups) {
+	if group == len(t.heaps.groups) {
 		if err := t.grow(group, i); err != nil {
 			return err
 		}
@@ -124,7 +144,7 @@ func (t *topK) offer(group, i, step int, v float64) bool {
 	if IsAbsent(v) || k < 1 {
 		return false
 	}
-	heap := &t.groups[group][step]
+	heap := &t.heaps.groups[group][step]
 	point := ranked{v, int32(i)}
 	more := false
 	switch {
@@ -144,7 +164,7 @@ func (t *topK) offer(group, i, step int, v float64) bool {
 
 // ordered makes the result of an instant: group after group, best first.
 func (t *topK) ordered() {
-	for _, heaps := range t.groups {
+	for _, heaps := range t.heaps.groups {
 		t.ranking.sort(heaps[0])
 		for _, p := range heaps[0] {
 			t.result.append(p, nil)
@@ -155,7 +175,7 @@ func (t *topK) ordered() {
 // bySeries makes the result in order of series.
 func (t *topK) bySeries() {
 	rows := make([]int32, len(t.input))
-	for _, heaps := range t.groups {
+	for _, heaps := range t.heaps.groups {
 		for _, heap := range heaps {
 			for _, p := range heap {
 				rows[p.series]++
@@ -173,7 +193,7 @@ func (t *topK) bySeries() {
 		}
 	}
 	t.result.points = make([]chosenPoint, points)
-	for _, heaps := range t.groups {
+	for _, heaps := range t.heaps.groups {
 		for step, heap := range heaps {
 			for _, p := range heap {
 				at := &next[rows[p.series]]

@@ -3,6 +3,7 @@ package exec
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -36,7 +37,7 @@ func newJoin(q *Query, a *arithmetic, grid Grid, lhs, rhs Operator) *join {
 	j := &join{
 		query: q, arithmetic: a, grid: grid, many: lhs, one: rhs,
 		fillMany: vm.FillValues.LHS, fillOne: vm.FillValues.RHS,
-		matching: joinLabels{VectorMatching: vm, builder: labels.NewBuilder(labels.EmptyLabels()), query: q},
+		matching: joinLabels{VectorMatching: vm, names: slices.Sorted(slices.Values(vm.MatchingLabels)), query: q},
 	}
 	j.matching.dropsName = a.changesMetric() || a.bool && !q.DelayedNames
 	if vm.Card == parser.CardOneToMany {
@@ -118,7 +119,9 @@ func (j *join) group(one *Matrix) (*oneSide, error) {
 	if j.fillMany != nil || j.fillOne != nil && len(j.matching.Include) > 0 {
 		return nil, nil
 	}
-	s := &oneSide{groups: newSignatures(j.matching.VectorMatching)}
+	n := len(one.Series)
+	s := &oneSide{groups: newSignatures(j.matching.VectorMatching), columns: make([]*Row, 0, n), labels: make([]labels.Labels, 0, n)}
+	s.groups.expect(n)
 	copied := map[int]bool{}
 	for i := range one.Series {
 		group, row := s.groups.add(one.Series[i].Labels), &one.Rows[i]
@@ -180,18 +183,14 @@ func (r *Row) fill(v float64) {
 // plan finds the column for each series of the many side. It returns false if two
 // of them may make one series of the result from the same group.
 func (j *join) plan(side *oneSide, many []Series) bool {
-	type result struct {
-		group int
-		hash  uint64 // 0 if a group may have only one
-	}
-	j.columns, j.series = make([]*Row, len(many)), nil
+	j.columns, j.series = make([]*Row, len(many)), make([]Series, 0, min(len(many), 4*rowsAtFirst))
 	var filler *Row
 	if j.fillOne != nil {
 		filler = &Row{Floats: make([]float64, j.grid.Count())}
 		fillAbsent(filler.Floats)
 		filler.fill(*j.fillOne)
 	}
-	seen := make(map[result]struct{}, len(many))
+	seen := newHashed(len(many))
 	for i := range many {
 		group := side.groups.find(many[i].Labels)
 		if group < 0 && j.fillOne != nil {
@@ -207,14 +206,14 @@ func (j *join) plan(side *oneSide, many []Series) bool {
 			j.columns[i] = filler
 		}
 		out := j.matching.result(many[i].Labels, included)
-		key := result{group: group}
+		// Results that have the same key by chance go step by step, which is always right.
+		key := uint64(group) * 0x9e3779b97f4a7c15
 		if j.matching.Card != parser.CardOneToOne {
-			key.hash = out.Hash()
+			key ^= out.Hash()
 		}
-		if _, clash := seen[key]; clash {
+		if seen.find(key, len(j.series)) < len(j.series) {
 			return false
 		}
-		seen[key] = struct{}{}
 		j.series = append(j.series, Series{Labels: out, DropName: j.arithmetic.bool})
 	}
 	return true
@@ -289,7 +288,7 @@ func (h *heldRows) Grid() Grid { return h.matrix.Grid }
 func (h *heldRows) Series(context.Context) ([]Series, error) { return h.matrix.Series, nil }
 
 func (h *heldRows) Run(ctx context.Context, each Each, sink Sink) error {
-	return h.query.runRows(ctx, rowsOf{len(h.matrix.Rows), h.matrix.Grid.Count(), func(_ *Worker, i int, row *Row) error {
+	return h.query.runHeld(ctx, rowsOf{len(h.matrix.Rows), h.matrix.Grid.Count(), func(_ *Worker, i int, row *Row) error {
 		*row = h.matrix.Rows[i]
 		return nil
 	}}, each, sink)

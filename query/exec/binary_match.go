@@ -15,10 +15,11 @@ type signatures struct {
 	names []string // sorted
 	known map[string]int
 	buf   []byte
+	keys  labelMaker
 }
 
 func newSignatures(m *parser.VectorMatching) *signatures {
-	s := &signatures{on: m.On, names: slices.Clone(m.MatchingLabels), known: map[string]int{}}
+	s := &signatures{on: m.On, names: slices.Clone(m.MatchingLabels)}
 	if !m.On {
 		s.names = append(s.names, model.MetricNameLabel, model.MetricTypeLabel, model.MetricUnitLabel)
 	}
@@ -28,11 +29,7 @@ func newSignatures(m *parser.VectorMatching) *signatures {
 
 // key returns what the series of a group have in common, valid until the next.
 func (s *signatures) key(ls labels.Labels) []byte {
-	if s.on {
-		s.buf = ls.BytesWithLabels(s.buf, s.names...)
-	} else {
-		s.buf = ls.BytesWithoutLabels(s.buf, s.names...)
-	}
+	s.buf = appendPicked(s.buf[:0], ls, s.names, s.on)
 	return s.buf
 }
 
@@ -44,19 +41,28 @@ func (s *signatures) find(ls labels.Labels) int {
 	return -1
 }
 
+// expect makes room for the groups of n series, if there are no groups yet.
+func (s *signatures) expect(n int) {
+	if s.known == nil {
+		s.known = make(map[string]int, min(n, 4*rowsAtFirst))
+	}
+}
+
 // add returns the group of a series, a new one if none is known.
 func (s *signatures) add(ls labels.Labels) int {
 	key := s.key(ls)
 	group, ok := s.known[string(key)]
 	if !ok {
 		group = len(s.known)
-		s.known[string(key)] = group
+		s.expect(1)
+		s.known[s.keys.keep(key)] = group
 	}
 	return group
 }
 
 // addAll returns the groups of series.
 func (s *signatures) addAll(series []Series) []int {
+	s.expect(len(series))
 	groups := make([]int, len(series))
 	for i := range series {
 		groups[i] = s.add(series[i].Labels)
@@ -77,21 +83,18 @@ func (s *signatures) findAll(series []Series) []int {
 type joinLabels struct {
 	*parser.VectorMatching
 	dropsName bool
-	builder   *labels.Builder
+	names     []string // MatchingLabels, sorted
+	maker     labelMaker
 	query     *Query
 	grown     error // why the result cannot have all of its labels
 }
 
 // of returns the labels that the matching looks at.
 func (m *joinLabels) of(ls labels.Labels) labels.Labels {
-	m.builder.Reset(ls)
-	if m.On {
-		m.builder.Keep(m.MatchingLabels...)
-	} else {
-		m.builder.Del(model.MetricNameLabel, model.MetricTypeLabel, model.MetricUnitLabel)
-		m.builder.Del(m.MatchingLabels...)
+	if !m.On {
+		ls = ls.DropReserved(schema.IsMetadataLabel)
 	}
-	return m.builder.Labels()
+	return m.maker.picked(ls, m.names, m.On)
 }
 
 // result returns the labels of the result for series of the many and of the one
@@ -100,16 +103,9 @@ func (m *joinLabels) result(many, one labels.Labels) labels.Labels {
 	if m.dropsName {
 		many = many.DropReserved(schema.IsMetadataLabel)
 	}
-	single := m.Card == parser.CardOneToOne
-	if len(m.Include) == 0 && (!single || !m.On && len(m.MatchingLabels) == 0) {
-		return many
-	}
-	m.builder.Reset(many)
-	switch {
-	case single && m.On:
-		m.builder.Keep(m.MatchingLabels...)
-	case single:
-		m.builder.Del(m.MatchingLabels...)
+	out := many
+	if m.Card == parser.CardOneToOne && (m.On || len(m.names) > 0) {
+		out = m.maker.picked(many, m.names, m.On)
 	}
 	for _, name := range m.Include {
 		v := one.Get(name)
@@ -117,13 +113,9 @@ func (m *joinLabels) result(many, one labels.Labels) labels.Labels {
 			m.grown = err
 			return many
 		}
-		if v != "" {
-			m.builder.Set(name, v)
-		} else {
-			m.builder.Del(name)
-		}
+		out = m.maker.with(out, name, v)
 	}
-	return m.builder.Labels()
+	return out
 }
 
 // sameIncluded reports whether results get the same labels from a and b.

@@ -157,6 +157,16 @@ func (q *Query) runRows(ctx context.Context, of rowsOf, each Each, sink Sink) er
 	return q.runRowsWith(ctx, q.Extra, of, each, sink)
 }
 
+// runHeld is runRows for rows that are computed already. It wakes no other worker for some
+// thousand single points: to hand them on takes less time than that.
+func (q *Query) runHeld(ctx context.Context, of rowsOf, each Each, sink Sink) error {
+	const pointsMax = 4096
+	if of.steps == 1 && of.n <= pointsMax {
+		return q.runRowsWith(ctx, nil, of, each, sink)
+	}
+	return q.runRows(ctx, of, each, sink)
+}
+
 // runRowsWith is runRows with workers borrowed from slots.
 func (q *Query) runRowsWith(ctx context.Context, slots *Slots, of rowsOf, each Each, sink Sink) error {
 	n := of.n

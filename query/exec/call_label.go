@@ -41,7 +41,7 @@ func (r *relabel) Series(ctx context.Context) ([]Series, error) {
 	}
 	series, err := r.Operator.Series(ctx)
 	out := make([]Series, len(series))
-	b := labels.NewBuilder(labels.EmptyLabels())
+	var maker labelMaker
 	for i, s := range series {
 		v, ok := made(ctx, s.Labels)
 		if err := ended(ctx); err != nil {
@@ -51,9 +51,7 @@ func (r *relabel) Series(ctx context.Context) ([]Series, error) {
 			if err := r.query.grow(s.Labels.Get(r.dst), v); err != nil {
 				return nil, err
 			}
-			b.Reset(s.Labels)
-			b.Set(r.dst, v)
-			s.Labels = b.Labels()
+			s.Labels = maker.with(s.Labels, r.dst, v)
 			if r.dst == model.MetricNameLabel {
 				s.DropName = false
 			}
@@ -72,6 +70,9 @@ func replaced(e *parser.Call, dst string) (makeLabel, error) {
 	}
 	if !model.UTF8Validation.IsValidLabelName(dst) {
 		return nil, fmt.Errorf("invalid destination label name in label_replace(): %s", dst)
+	}
+	if expr == "(.*)" && replacement == "$1" { // the usual way to copy a label
+		return func(_ context.Context, ls labels.Labels) (string, bool) { return ls.Get(src), true }, nil
 	}
 	type outcome struct {
 		value   string

@@ -106,7 +106,10 @@ func newHashed(n int) hashed {
 }
 
 // find returns the number of a hash, which is next if the hash is new.
-func (h hashed) find(hash uint64, next int) int {
+func (h *hashed) find(hash uint64, next int) int {
+	if 2*next > len(h.hashes) {
+		h.grow()
+	}
 	for at := hash >> h.shift; ; at = (at + 1) & uint64(len(h.hashes)-1) {
 		switch {
 		case h.numbers[at] == 0:
@@ -114,6 +117,17 @@ func (h hashed) find(hash uint64, next int) int {
 			return next
 		case h.hashes[at] == hash:
 			return int(h.numbers[at]) - 1
+		}
+	}
+}
+
+// grow makes the table four times as large.
+func (h *hashed) grow() {
+	old := *h
+	*h = newHashed(len(old.hashes))
+	for at, number := range old.numbers {
+		if number != 0 {
+			h.find(old.hashes[at], int(number)-1)
 		}
 	}
 }

@@ -143,6 +143,11 @@ func (q *Query) collectRows(ctx context.Context, op Operator, series []Series) (
 		if err := q.hold(row); err != nil {
 			return err
 		}
+		if m.Rows == nil {
+			room := min(len(series)-i, 4*rowsAtFirst)
+			m.Series = make([]Series, 0, room)
+			m.Rows = make([]Row, 0, room)
+		}
 		kept := Row{Floats: m.memory.take(len(row.Floats)), Histograms: append([]*histogram.FloatHistogram(nil), row.Histograms...)}
 		copy(kept.Floats, row.Floats)
 		m.Series, m.Rows = append(m.Series, series[i]), append(m.Rows, kept)
