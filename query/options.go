@@ -54,7 +54,7 @@ type Options struct {
 	CacheBytes   int64
 	CacheCostMin time.Duration
 
-	// ParsedMax is how many recent queries stay parsed, default 256, and ParsedBytesMax how
+	// ParsedMax is how many recent queries stay parsed, default 512, and ParsedBytesMax how
 	// long each may be, default 1 KiB.
 	ParsedMax, ParsedBytesMax int
 
