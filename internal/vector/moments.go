@@ -37,7 +37,6 @@ type Spreads struct{ Mean, MeanC, Squares, SquaresC [Lanes]float64 }
 // Welford sets s to the spreads of the n values from each of starts on, by Welford's method with
 // compensated sums. A spread is not finite if anything on its way was not.
 func Welford(s *Spreads, values []float64, starts *[Lanes]int, n int) int {
-	*s = Spreads{}
 	if !available || n <= 0 {
 		return 0
 	}

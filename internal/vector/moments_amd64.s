@@ -133,13 +133,22 @@ loop:
 	VMOVUPD Y5, (at+384)(DI)
 
 // func welford(s *Spreads, values *float64, starts *[Lanes]int, n int)
-TEXT ·welford(SB), NOSPLIT, $0-32
-	MOVQ         s+0(FP), DI
+TEXT ·welford(SB), 0, $544-32
+	// The spreads lie aligned in the frame: a load waits long for a store that spans two cache lines.
+	LEAQ   31(SP), DI
+	ANDQ   $-32, DI
+	VXORPD Y13, Y13, Y13
+	MOVQ   $480, AX
+
+zero:
+	VMOVUPD Y13, (DI)(AX*1)
+	SUBQ    $32, AX
+	JGE     zero
+
 	MOVQ         values+8(FP), SI
 	MOVQ         starts+16(FP), BX
 	MOVQ         n+24(FP), CX
 	VBROADCASTSD one<>(SB), Y14
-	VXORPD       Y13, Y13, Y13
 	VXORPD       Y8, Y8, Y8
 	VXORPD       Y9, Y9, Y9
 	VXORPD       Y10, Y10, Y10
@@ -154,5 +163,13 @@ loop:
 	ADDQ   $8, SI
 	DECQ   CX
 	JG     loop
+	MOVQ   s+0(FP), SI
+	MOVQ   $480, AX
+
+copy:
+	VMOVUPD (DI)(AX*1), Y0
+	VMOVUPD Y0, (SI)(AX*1)
+	SUBQ    $32, AX
+	JGE     copy
 	VZEROUPPER
 	RET
