@@ -18,7 +18,8 @@ import (
 )
 
 func setOf(name string, members []bench.Member, interval, span time.Duration) bench.DataSet {
-	return bench.DataSet{Name: name, Series: len(members), Interval: interval, Span: span, Member: func(i int) bench.Member { return members[i] }}
+	member := func(i int) bench.Member { return members[i] }
+	return bench.DataSet{Name: name, Series: len(members), Interval: interval, Span: span, Member: member}
 }
 
 // containerSet returns two hours of what cAdvisor and kube-state-metrics say of 600 pods.
@@ -27,7 +28,8 @@ func containerSet(name string, o queryOptions) bench.DataSet {
 	var members []bench.Member
 	for i := range all.Series {
 		m := all.Member(i)
-		if metric := m.Labels[len(m.Labels)-1].Value; strings.HasPrefix(metric, "container_") || strings.HasPrefix(metric, "kube_") {
+		metric := m.Labels[len(m.Labels)-1].Value // the set has the name last
+		if strings.HasPrefix(metric, "container_") || strings.HasPrefix(metric, "kube_") {
 			members = append(members, m)
 		}
 	}
@@ -44,8 +46,9 @@ func measureExport(ctx context.Context, o options, servers []*running) (setRepor
 	zipped.target = 1
 	r, err := measureSet(ctx, o, containerSet(plain.set, o.queries), o.queries.chosen([]question{plain, zipped}), servers)
 	for _, one := range r.Outcomes {
-		if own, peer := one.of("varve").Bytes, one.of("victoria-metrics").Bytes; peer > 0 {
-			fmt.Printf("export, %s, %s: %.1f MB, %.2f of VictoriaMetrics's\n\n", one.Title, one.State, float64(own)/1e6, float64(own)/float64(peer))
+		own, peer := float64(one.of("varve").Bytes), float64(one.of("victoria-metrics").Bytes)
+		if peer > 0 {
+			fmt.Printf("export, %s, %s: %.1f MB, %.2f of VictoriaMetrics's\n\n", one.Title, one.State, own/1e6, own/peer)
 		}
 	}
 	return r, err
@@ -97,7 +100,8 @@ func measureKubernetes(ctx context.Context, o options, servers []*running) (setR
 		})
 	}
 	for i, query := range mixinQueries() {
-		questions = append(questions, question{set: set, title: fmt.Sprint("mixin ", i+1), kind: instantQuery, query: query, target: mixinTarget})
+		title := fmt.Sprint("mixin ", i+1)
+		questions = append(questions, question{set: set, title: title, kind: instantQuery, query: query, target: mixinTarget})
 	}
 	r, err := measureSet(ctx, o, containerSet(set, o.queries), o.queries.chosen(questions), servers)
 	for _, state := range []string{asItLies, sealed} {
@@ -107,9 +111,11 @@ func measureKubernetes(ctx context.Context, o options, servers []*running) (setR
 				ratios = append(ratios, one.CPURatio)
 			}
 		}
-		if n := len(ratios); n > 0 {
+		n := len(ratios)
+		if n > 0 {
 			slices.Sort(ratios)
-			fmt.Printf("kubernetes, %s: the mixin's median CPU ratio is %.2f, target %v\n\n", state, (ratios[(n-1)/2]+ratios[n/2])/2, mixinTarget)
+			median := (ratios[(n-1)/2] + ratios[n/2]) / 2
+			fmt.Printf("kubernetes, %s: the mixin's median CPU ratio is %.2f, target %v\n\n", state, median, mixinTarget)
 		}
 	}
 	return r, err
@@ -228,10 +234,12 @@ func measureNode(ctx context.Context, o options, servers []*running) (setReport,
 		}
 	}
 	panels := nodeDashboard(exposed)
-	query := fmt.Sprint(len(panels), " queries")
-	questions := []question{
-		{set: "node", title: "dashboard", kind: rangeQuery, query: query, panels: panels, gzip: true, span: 15 * minute, step: 15 * time.Second, target: 0.4},
-		{set: "node", title: "dashboard", kind: rangeQuery, query: query, panels: panels, gzip: true, span: 6 * hour, step: minute, target: 0.3},
+	var questions []question
+	for _, q := range []question{{span: 15 * minute, step: 15 * time.Second, target: 0.4}, {span: 6 * hour, step: minute, target: 0.3}} {
+		questions = append(questions, question{
+			set: "node", title: "dashboard", kind: rangeQuery, query: fmt.Sprint(len(panels), " queries"), panels: panels, gzip: true,
+			span: q.span, step: q.step, target: q.target,
+		})
 	}
 	return measureSet(ctx, o, setOf("node", members, 15*time.Second, 6*hour), o.queries.chosen(questions), servers)
 }
