@@ -24,7 +24,7 @@ type expressions struct {
 }
 
 const (
-	expressionsMax     = 512 // more than the largest dashboards have
+	expressionsMax     = 512     // more than the largest dashboards have
 	expressionBytesMax = 1 << 10 // of a text that is remembered
 )
 

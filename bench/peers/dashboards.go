@@ -57,9 +57,10 @@ func measureExport(ctx context.Context, o options, servers []*running) (setRepor
 // mixinQueries have the forms of the rules and panels of the Kubernetes mixin.
 func mixinQueries() []string {
 	const (
-		cpu     = `sum by (namespace, pod, container) (irate(container_cpu_usage_seconds_total{job="kubelet",image!=""}[5m]))`
-		memory  = `container_memory_working_set_bytes{job="kubelet",image!=""}`
-		placed  = ` * on (namespace, pod) group_left (node) topk by (namespace, pod) (1, max by (namespace, pod, node) (kube_pod_info{node!=""}))`
+		cpu    = `sum by (namespace, pod, container) (irate(container_cpu_usage_seconds_total{job="kubelet",image!=""}[5m]))`
+		memory = `container_memory_working_set_bytes{job="kubelet",image!=""}`
+		placed = ` * on (namespace, pod) group_left (node) ` +
+			`topk by (namespace, pod) (1, max by (namespace, pod, node) (kube_pod_info{node!=""}))`
 		active  = ` * on (namespace, pod) group_left () max by (namespace, pod) (kube_pod_status_phase{phase=~"Pending|Running"} == 1)`
 		owner   = `label_replace(kube_pod_owner{owner_kind="ReplicaSet"}, "replicaset", "$1", "owner_name", "(.*)")`
 		traffic = `rate(container_network_receive_bytes_total{namespace=~".+"}[5m])`
@@ -83,7 +84,8 @@ func mixinQueries() []string {
 			`rate(container_fs_writes_total{namespace!=""}[5m])))`,
 		`max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m]) >= 1`,
 		`sum by (namespace, pod) (max by (namespace, pod) (kube_pod_status_phase{phase=~"Pending|Unknown|Failed"}) * on (namespace, pod) ` +
-			`group_left (owner_kind) topk by (namespace, pod) (1, max by (namespace, pod, owner_kind) (kube_pod_owner{owner_kind!="Job"}))) > 0`,
+			`group_left (owner_kind) topk by (namespace, pod) ` +
+			`(1, max by (namespace, pod, owner_kind) (kube_pod_owner{owner_kind!="Job"}))) > 0`,
 		`(kube_deployment_spec_replicas > kube_deployment_status_replicas_available) and ` +
 			`(changes(kube_deployment_status_replicas_updated[10m]) == 0)`,
 	}

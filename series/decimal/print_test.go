@@ -53,7 +53,8 @@ func TestValuesAreThoseOfStrconv(t *testing.T) {
 			math.Float64frombits(random.Uint64()),
 			float64(random.Int64N(1e15)) / 1e3, float64(random.Int64N(1e15)) / 1e6, float64(random.Int64N(1e9)) / 1e4,
 			float64(random.Int64()) / 7, math.Round(random.NormFloat64()*1e4) / 100, float64(random.Int64N(1e17)), random.Float64() * 1e-5,
-			float64(random.IntN(1e6)) / 300, float64(random.Int64N(1e15)) / math.Pow(10, float64(random.IntN(22))), random.ExpFloat64() * 100,
+			float64(random.IntN(1e6)) / 300, float64(random.Int64N(1e15)) / math.Pow(10, float64(random.IntN(22))),
+			random.ExpFloat64() * 100,
 		} {
 			checkValue(t, v)
 		}
