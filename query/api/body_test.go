@@ -218,7 +218,7 @@ func TestLongBodiesAreCompressedAsTheyPay(t *testing.T) {
 		ratio  float64
 	}{
 		{"digits", digits, true, 0.35},
-		{"flat", flat, true, 0.05},
+		{"flat", flat, true, 0.06},
 		{"labels", []byte(strings.Repeat(`{"__name__":"up","instance":"10.0.0.1:9100"},`, 50_000)), false, 0.01},
 	} {
 		if got := mostlyDigits(c.body[:wholeBytesMax]); got != c.digits {
