@@ -28,11 +28,13 @@ var _ series.Finder = (*Walk)(nil)
 // not merely the log: see Restore.
 func (w *Walk) FindAll(sets []series.Labels, numbers []uint32) {
 	var found [findRun]Ref
+	w.strangers = true
 	for run := range slices.Chunk(sets, findRun) {
 		w.hold()
 		w.table.findSideBySide(w.tenant, run, &found)
 		for i, ref := range found[:len(run)] {
 			numbers[i] = 0
+			w.strangers = w.strangers && ref == 0 && len(run[i]) > 0
 			if ref == 0 {
 				continue
 			}
@@ -46,8 +48,8 @@ func (w *Walk) FindAll(sets []series.Labels, numbers []uint32) {
 }
 
 // Pass implements series.Finder.
-func (w *Walk) Pass(number uint32) {
-	if w.last != 0 {
+func (w *Walk) Pass(number uint32, learn bool) {
+	if learn && w.last != 0 {
 		w.hold()
 		if from := w.table.entry(w.last); from.link().next() != Ref(number) {
 			from.follower.Store(uint64(newLink(Ref(number), 0)))
@@ -74,6 +76,18 @@ func (t *Table) findSideBySide(tenant series.TenantID, sets []series.Labels, fou
 			}
 		}
 	}
+}
+
+// touchUnknown hashes the rows from first on whose ref is 0, and loads their slots side by side.
+func (t *Table) touchUnknown(tenant series.TenantID, batch *series.Batch, first int, refs []Ref, hashes *[findRun]uint64) {
+	n := 0
+	for i, ref := range refs {
+		if ref == 0 {
+			hashes[i] = t.hash(tenant, batch.Labels(first+i))
+			n = i + 1
+		}
+	}
+	t.touchSlots(hashes[:n])
 }
 
 // firstTagged returns the first series that find would compare, 0 if there is none.

@@ -80,7 +80,7 @@ func (p *pairTable) intern(name, segment []byte) pairID {
 		id, p.free = p.free[n-1], p.free[:n-1]
 	} else {
 		id = pairID(len(p.entries))
-		p.entries = append(p.entries, pairEntry{})
+		p.entries = append(withRoom(p.entries), pairEntry{})
 	}
 	owner := p.names[string(name)]
 	if owner == nil {
@@ -107,11 +107,14 @@ func (p *pairTable) place(slots []pairID, id pairID) {
 	slots[i] = id + 1
 }
 
+// grow doubles the slots while all writes wait. It reads the entries in their order, because
+// they are several times as large as the slots.
 func (p *pairTable) grow() {
 	grown := make([]pairID, 2*len(p.slots))
-	for _, s := range p.slots {
-		if s != 0 {
-			p.place(grown, s-1)
+	clear(grown) // a fresh page that is read before it is written faults twice
+	for id := range p.entries {
+		if p.entries[id].length != 0 {
+			p.place(grown, pairID(id))
 		}
 	}
 	p.slots = grown
@@ -122,12 +125,21 @@ func (p *pairTable) post(id pairID, ref Ref) {
 	e := &p.entries[id]
 	switch {
 	case e.list != 0:
-		p.lists[e.list-1] = append(p.lists[e.list-1], ref)
+		p.lists[e.list-1] = append(withRoom(p.lists[e.list-1]), ref)
 	case e.first == 0:
 		e.first = ref
 	default:
 		p.setList(e, append(make([]Ref, 0, 4), e.first, ref))
 	}
+}
+
+// withRoom returns list with room for one more. A long list grows by half, where append grows it
+// by a quarter and so copies each element five times.
+func withRoom[E any](list []E) []E {
+	if len(list) < cap(list) || len(list) < 1024 {
+		return list
+	}
+	return append(make([]E, 0, len(list)+len(list)/2), list...)
 }
 
 // postAll adds two refs or more to the postings of id. It may keep refs.

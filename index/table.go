@@ -152,15 +152,23 @@ func (t *Table) Restore(tenant series.TenantID, batch *series.Batch, epoch uint3
 }
 
 // known appends the references of the rows whose series are known, 0 for others,
-// and counts these.
+// and counts these. In a long run of new series it looks only for one in findRun, and leaves
+// the others to create, which has to look again anyway.
 func (t *Table) known(tenant series.TenantID, batch *series.Batch, epoch uint32, refs []Ref) (_ []Ref, misses int) {
 	t.mu.RLock()
 	var last Ref
+	run := 0 // rows with labels since one of them was found
 	for i := range batch.Rows {
 		ref := Ref(batch.KnownSeries(i))
 		if ref == 0 {
-			if ref = t.follow(last, tenant, epoch, batch.Labels(i)); ref == 0 {
+			if run < findRun || run%findRun == 0 {
+				ref = t.follow(last, tenant, epoch, batch.Labels(i))
+			}
+			if ref == 0 {
 				misses++
+				run++
+			} else {
+				run = 0
 			}
 		}
 		refs = append(refs, ref)
@@ -212,10 +220,13 @@ func (t *Table) create(tenant series.TenantID, batch *series.Batch, epoch uint32
 	var last Ref
 	in := interner{births: births}
 	comer := Newcomer{table: t, tenant: tenant}
+	var hashes [findRun]uint64
 	for i, ref := range refs {
+		if i%findRun == 0 {
+			t.touchUnknown(tenant, batch, i, refs[i:min(i+findRun, len(refs))], &hashes)
+		}
 		if ref == 0 {
-			ls := batch.Labels(i)
-			hash := t.hash(tenant, ls)
+			ls, hash := batch.Labels(i), hashes[i%findRun]
 			if ref = t.find(hash, tenant, ls); ref == 0 { // it may have come in two rows
 				if !comer.enter(i, ls, n.admit) {
 					last = 0

@@ -24,6 +24,8 @@ type Walk struct {
 	// the request.
 	spelling []byte
 	repeat   repetition
+	// strangers says that the last FindAll met only new series, so that Find need not look again.
+	strangers bool
 }
 
 // walkRun is how many calls hold the table's lock in one go.
@@ -112,6 +114,10 @@ func isPair(segment series.Labels, name, value []byte) bool {
 
 // Find returns the number of the series with the labels ls, 0 if there is none.
 func (w *Walk) Find(ls series.Labels) (number uint32) {
+	if w.strangers {
+		w.last, w.spelling = 0, nil
+		return 0
+	}
 	w.hold()
 	w.last, w.spelling = w.table.follow(w.last, w.tenant, w.epoch, ls), nil
 	return uint32(w.last)

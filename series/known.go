@@ -45,10 +45,11 @@ type Repeater interface {
 type Finder interface {
 	// FindAll sets numbers[i] to the number of the series with the labels sets[i]. The sets may
 	// be malformed. It leaves a series to Find, and says 0, until a request has brought its
-	// labels through BeginRow.
+	// labels through BeginRow. Until the next call, Find must be asked only for these series.
 	FindAll(sets []Labels, numbers []uint32)
-	// Pass says that the request names a series of FindAll next.
-	Pass(number uint32)
+	// Pass says that the request names a series of FindAll next. With learn, a later request
+	// is expected to name it after the same series.
+	Pass(number uint32, learn bool)
 }
 
 // Symbols are the strings of a request, to which its series refer by number.

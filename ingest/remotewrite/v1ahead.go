@@ -6,8 +6,13 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// aheadMax is how many series are looked up together.
-const aheadMax = 32
+const (
+	// aheadMax is how many series are looked up together.
+	aheadMax = 32
+	// learnEvery is of how many runs of that length one teaches its order. Such a sender is
+	// unlikely to keep it, and noting a follower writes to memory that other cores read.
+	learnEvery = 8
+)
 
 // lookahead finds the series of a 1.0 request that do not come in the expected order. After
 // a wrong guess it looks up the next series by their labels, twice as many as after the last
@@ -18,6 +23,7 @@ type lookahead struct {
 	run    int           // series that the last wrong guess looked up; 0 after a right one
 	next   int           // the first of them that is not decoded yet
 	count  int
+	runs   uint // so far, in all requests
 
 	text    []byte // of sets
 	sets    [aheadMax]series.Labels
@@ -48,7 +54,7 @@ func (a *lookahead) recognize(body []byte, start, from, to int) (number uint32, 
 	number, length = a.numbers[a.next], a.lengths[a.next]
 	a.next++
 	if number != 0 {
-		a.finder.Pass(number)
+		a.finder.Pass(number, a.run < aheadMax || a.runs%learnEvery == 0)
 	}
 	return number, length
 }
@@ -56,6 +62,7 @@ func (a *lookahead) recognize(body []byte, start, from, to int) (number uint32, 
 // find looks up the series field at body[i:], which is whole, and those that follow it.
 func (a *lookahead) find(body []byte, i int) {
 	a.run = min(max(2*a.run, 1), aheadMax)
+	a.runs++
 	text, n := a.text[:0], 0
 	for ; n < a.run && i < len(body); n++ {
 		t, at := readTag(body, i)

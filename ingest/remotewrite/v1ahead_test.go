@@ -19,9 +19,9 @@ type passingWalk struct {
 
 func (w *passingWalk) Close() { w.Rest() }
 
-func (w *passingWalk) Pass(number uint32) {
+func (w *passingWalk) Pass(number uint32, learn bool) {
 	*w.passed++
-	w.Walk.Pass(number)
+	w.Walk.Pass(number, learn)
 }
 
 // lengthsRequest has the given series, whose names and values have lengths on both sides of

@@ -81,8 +81,10 @@ func (e *Epoch) stripeAt(number int, create bool) *stripe {
 	if number < len(stripes) && stripes[number] != nil {
 		return stripes[number]
 	}
-	grown := make([]*stripe, max(len(stripes), number+1))
-	copy(grown, stripes)
+	if number < len(stripes) { // readers may look at this element, but at none beyond
+		stripes = slices.Clone(stripes)
+	}
+	grown := append(stripes, make([]*stripe, max(0, number+1-len(stripes)))...)
 	grown[number] = newStripe()
 	e.stripeBytes.Add(index.PageRefs * 48)
 	e.stripes.Store(&grown)
