@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/agree"
@@ -145,9 +146,7 @@ func (a *agreement) judgeLocked(failure error, reason string) {
 }
 
 func (a *agreement) run(ctx context.Context) error {
-	tick := time.NewTicker(agreementLook)
-	defer tick.Stop()
-	for {
+	lead.Every(ctx, lead.Alone, agreementLook, nil, func(context.Context) {
 		a.node.health.publish()
 		a.mu.Lock()
 		if a.node.access.gate.Revision() != a.users {
@@ -160,12 +159,8 @@ func (a *agreement) run(ctx context.Context) error {
 		}
 		_ = a.obey() // it publishes its failure
 		a.tell()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
+	})
+	return nil
 }
 
 // propose has the leader store the values that all members have.

@@ -20,7 +20,7 @@ func (v *values) documentsPart(context.Context) (part, error) {
 		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
 		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"),
 		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
-		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.group,
+		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.group, GuardedNow: v.clock.now,
 	})
 	v.documents = store
 	h := documentapi.New(store, documentapi.Options{

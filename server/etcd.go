@@ -52,7 +52,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	if err != nil {
 		return part{}, err
 	}
-	keys := revision.Options{History: c.History, Now: n.options.Now, Random: n.options.Random, Log: n.log}
+	keys := revision.Options{History: c.History, Group: v.group, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	o := etcd.Options{
 		Users: d, URL: c.AdvertiseURL, Disk: v.etcdDisk, Memory: v.base.memory.Use("etcd"),
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
@@ -64,7 +64,6 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	if v.base.common != nil {
 		cluster := v.base.common.Etcd()
 		o.Cluster = cluster
-		keys.Term = func() uint64 { return cluster.View().OwnTerm() }
 		d.peers = v.base.common.Door(etcd.Protocol)
 		address = cluster.Reachable(address)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -88,18 +89,12 @@ func (l *loans) change(ctx *fasthttp.RequestCtx, do func(name string) error) {
 }
 
 func (l *loans) run(ctx context.Context) error {
-	tick := time.NewTicker(loanLook)
-	defer tick.Stop()
-	for {
+	lead.Every(ctx, lead.Alone, loanLook, nil, func(context.Context) {
 		l.mu.Lock()
+		defer l.mu.Unlock()
 		l.expireLocked()
-		l.mu.Unlock()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
+	})
+	return nil
 }
 
 func (l *loans) expireLocked() {

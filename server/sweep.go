@@ -2,28 +2,31 @@ package server
 
 import (
 	"context"
-	"log/slog"
+	"sync"
 	"time"
 
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
-// sweep removes expired rows of the keyspaces: they are not returned any more, but take
-// space.
-type sweep struct {
-	spaces *kvapi.Handler
-	now    func() time.Time // that retention believed last: a clock that is ahead removes nothing
-	log    *slog.Logger
+// expiryClock is the time by which keys and documents expire. It goes on from the time that retention
+// believed last, so a wall clock that jumps ahead removes nothing.
+type expiryClock struct {
+	believed func() time.Time // It changes only with a step of retention.
 
-	last, seen time.Time // what now returned, and since when
+	mu         sync.Mutex
+	last, seen time.Time // what believed returned, and since when
 }
 
-// believed goes on from the time that retention believed, which it looks at rarely.
-func (s *sweep) believed() time.Time {
-	if now := s.now(); !now.Equal(s.last) || s.seen.IsZero() {
-		s.last, s.seen = now, time.Now()
+func (c *expiryClock) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	believed := c.believed()
+	if !believed.Equal(c.last) || c.seen.IsZero() {
+		c.last = believed
+		c.seen = time.Now()
 	}
-	return s.last.Add(time.Since(s.seen))
+	return c.last.Add(time.Since(c.seen))
 }
 
 const (
@@ -42,59 +45,38 @@ const (
 	sweepRests = 3
 )
 
-// run sweeps until ctx ends. Only the leader can.
-func (s *sweep) run(ctx context.Context) {
-	var due, all sweeper
-	due = sweeper{every: sweepEvery, step: func() (bool, error) {
-		did, err := s.spaces.SweepDue(ctx, s.believed(), sweepDueRows)
-		return !did.Round, err
-	}}
-	all = sweeper{every: sweepAllEvery, step: func() (bool, error) {
-		did, err := s.spaces.Sweep(ctx, s.believed(), sweepAllRows)
-		return did.Removed > 0, err
-	}}
-	trim := sweeper{every: trimEvery, step: func() (bool, error) {
-		return false, s.spaces.Records().TrimChanges(ctx, s.believed())
-	}}
-	for {
-		for _, one := range []*sweeper{&due, &all, &trim} {
-			if err := one.run(); err != nil && ctx.Err() == nil {
-				s.log.Warn("sweep of expired keys failed", "err", err)
+// sweeps are the leader's jobs that remove expired rows of the keyspaces. Reads do not return such
+// rows, but they take space.
+func (v *values) sweeps() []job {
+	return []job{
+		v.sweep("sweep", sweepEvery, func(ctx context.Context) (bool, error) {
+			did, err := v.keys.SweepDue(ctx, v.clock.now(), sweepDueRows)
+			return !did.Round, err
+		}),
+		v.sweep("sweep of all keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
+			did, err := v.keys.Sweep(ctx, v.clock.now(), sweepAllRows)
+			return did.Removed > 0, err
+		}),
+		v.sweep("sweep of changes", trimEvery, func(ctx context.Context) (bool, error) {
+			return false, v.keys.Records().TrimChanges(ctx, v.clock.now())
+		}),
+	}
+}
+
+// sweep takes a step at each interval, and further ones after a rest while there is more to do.
+func (v *values) sweep(name string, every time.Duration, step func(context.Context) (more bool, err error)) job {
+	steps := func(ctx context.Context) {
+		for again := true; again; {
+			began := time.Now()
+			more, err := step(ctx)
+			if err != nil && ctx.Err() == nil {
+				v.base.node.log.Warn("sweep of expired keys failed", "err", err)
 			}
-		}
-		next := time.NewTimer(time.Until(earlier(due.next, all.next)))
-		select {
-		case <-ctx.Done():
-			next.Stop()
-			return
-		case <-next.C:
+			again = more && err == nil && sleep.For(ctx, min(sweepRests*time.Since(began), every))
 		}
 	}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
-}
-
-// sweeper takes one kind of step at a time, and knows when the next one is due.
-type sweeper struct {
-	every time.Duration
-	step  func() (more bool, err error)
-	next  time.Time
-}
-
-func (s *sweeper) run() error {
-	begin := time.Now()
-	if begin.Before(s.next) {
+	return job{name, func(ctx context.Context) error {
+		lead.Every(ctx, v.group, every, nil, steps)
 		return nil
-	}
-	more, err := s.step()
-	s.next = time.Now().Add(s.every)
-	if more && err == nil {
-		s.next = time.Now().Add(min(sweepRests*time.Since(begin), s.every))
-	}
-	return err
+	}}
 }

@@ -1,21 +1,42 @@
 package server
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/server/config"
 )
 
 // TestSweepTimeGoesOn expects that keys expire between two steps of retention.
 func TestSweepTimeGoesOn(t *testing.T) {
 	believed := noon
-	s := &sweep{now: func() time.Time { return believed }}
-	first := s.believed()
+	s := &expiryClock{believed: func() time.Time { return believed }}
+	first := s.now()
 	time.Sleep(2 * time.Millisecond)
-	if passed := s.believed().Sub(first); first.Before(noon) || passed < 2*time.Millisecond || passed > time.Minute {
+	if passed := s.now().Sub(first); first.Before(noon) || passed < 2*time.Millisecond || passed > time.Minute {
 		t.Errorf("%s passed since %s", passed, first)
 	}
 	believed = noon.Add(-time.Hour)
-	if now := s.believed(); now.After(noon) {
+	if now := s.now(); now.After(noon) {
 		t.Errorf("%s is believed, not %s", now, believed)
 	}
+}
+
+func TestDocumentsDoNotExpireByAClockThatJumpsAhead(t *testing.T) {
+	var jump atomic.Int64
+	n := startFull(t, t.TempDir(), func(_ *config.Config, o *Options) {
+		o.Now = func() time.Time { return noon.Add(time.Duration(jump.Load())) }
+	})
+	for id, at := range map[string]time.Time{"old": noon.Add(-2 * time.Hour), "young": noon} {
+		if a := n.do("PUT", "/kv/docs/c/"+id, `{"at":{"$date":"`+at.UTC().Format(time.RFC3339)+`"}}`); a.code >= 300 {
+			t.Fatalf("%s: %d %s", id, a.code, a.body)
+		}
+	}
+	jump.Store(int64(365 * 24 * time.Hour))
+	if a := n.do("POST", "/kv/docs/c/_indexes", `{"key":{"at":1},"expireAfterSeconds":3600}`); a.code >= 300 {
+		t.Fatalf("the index: %d %s", a.code, a.body)
+	}
+	n.answered(404, "GET", "/kv/docs/c/old", "")
+	n.get("/kv/docs/c/young").want(t, "a document that has expired only by the wall clock", 200, "young")
 }

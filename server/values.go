@@ -18,8 +18,8 @@ import (
 // values is what the key-value parts of a node share. Each part has a file with its builder.
 type values struct {
 	base         *base
-	group        lead.Group       // the log of the keyspaces
-	believed     func() time.Time // the clock by which keys expire
+	group        lead.Group // the log of the keyspaces
+	clock        expiryClock
 	transactions *txn.Store
 	policies     *policy.Catalog
 	streams      *sse.Streams
@@ -36,7 +36,7 @@ type values struct {
 }
 
 func newValues(b *base, group lead.Group, believed func() time.Time) *values {
-	v := &values{base: b, group: group, believed: believed}
+	v := &values{base: b, group: group, clock: expiryClock{believed: believed}}
 	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
 	if b.common != nil {
 		v.agreement = &agreement{common: b.common, node: b.node, values: b.values, own: b.config}
@@ -73,13 +73,8 @@ func (v *values) keysPart(context.Context) (part, error) {
 		Get: v.hot.cache.Get, Admit: v.delay, Engine: keyspaces.NewEngine(v.keyspaces),
 		Retire: v.blobs.Retire, Large: v.large,
 	})
-	expired := &sweep{spaces: v.keys, now: v.believed, log: b.node.log}
 	return part{
-		name: "keys", routes: v.keys.Routes(v.admitKey),
-		jobs: []job{{"sweep", func(ctx context.Context) error {
-			lead.While(ctx, v.group, expired.run)
-			return nil
-		}}},
+		name: "keys", routes: v.keys.Routes(v.admitKey), jobs: v.sweeps(),
 		cancel: v.streams.Close, close: infallible(v.streams.Close),
 	}, nil
 }

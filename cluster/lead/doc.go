@@ -4,7 +4,8 @@
 // Below: nothing. cluster/log reports changes, and server/member puts them into a Source.
 //
 // A door calls Do for a request. The door keeps its transport, its wait, and its rule for what
-// may be sent twice. A job runs under While. A single node passes Alone.
+// may be sent twice. A job runs under While, and periodic work under Every. A single node passes
+// Alone, and so does work that every node does.
 //
 // A View is a hint: the leader may have changed a moment ago. Fences and barriers are the proof.
 //

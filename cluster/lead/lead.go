@@ -129,6 +129,23 @@ func While(ctx context.Context, g Group, job func(context.Context)) {
 	}
 }
 
+// Every calls step under While: when a period begins, at each interval, and when wake receives.
+// Wake may be nil.
+func Every(ctx context.Context, g Group, interval time.Duration, wake <-chan struct{}, step func(context.Context)) {
+	While(ctx, g, func(period context.Context) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for period.Err() == nil {
+			step(period)
+			select {
+			case <-period.Done():
+			case <-ticker.C:
+			case <-wake:
+			}
+		}
+	})
+}
+
 // Dial connects to the leader of v. It gives up when the view changes. The connection is closed
 // when that leader is lost. An error wraps ErrUnreached.
 func Dial(ctx context.Context, g Group, v View, protocol string) (net.Conn, error) {

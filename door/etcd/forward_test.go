@@ -54,13 +54,8 @@ func startPair(t *testing.T, u Users) *pair {
 	p := &pair{rows: newRows()}
 	p.elect(1)
 	for id := uint64(1); id <= 2; id++ {
-		term := func() uint64 {
-			if p.leader.Load() == id {
-				return id
-			}
-			return 0
-		}
-		p.nodes[id] = startOn(t, revision.New(p.rows, revision.Options{Term: term}), Options{Cluster: pairMember{p, id}, Users: u, URL: fmt.Sprint("http://", id)})
+		keys := revision.New(p.rows, revision.Options{Group: &p.groups[id]})
+		p.nodes[id] = startOn(t, keys, Options{Cluster: pairMember{p, id}, Users: u, URL: fmt.Sprint("http://", id)})
 	}
 	return p
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -34,27 +35,17 @@ func (s *Store) Run(ctx context.Context) error {
 
 // repeat calls collect at intervals and when it is woken, while this node leads.
 func (s *Store) repeat(ctx context.Context, wake <-chan struct{}, collect func() error) {
-	ticker := time.NewTicker(collectEvery)
-	defer ticker.Stop()
-	for {
-		if s.leads() {
-			if err := collect(); err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
-				s.options.Log.Warn("content of large values is not removed yet", "error", err)
-			}
+	lead.Every(ctx, s.options.Group, collectEvery, wake, func(context.Context) {
+		if err := collect(); err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
+			s.options.Log.Warn("content of large values is not removed yet", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		case <-wake:
-		}
-	}
+	})
 }
 
 // Collect does one round of Run: it removes what failed uploads and lost heads have left, and the
 // objects that are due. In a cluster only the leader does.
 func (s *Store) Collect(ctx context.Context) error {
-	if !s.leads() {
+	if s.options.Replicated != nil && !s.options.Replicated.Leads() {
 		return nil
 	}
 	return errors.Join(s.collectRows(), s.collectObjects(ctx, s.fence()))
@@ -63,8 +54,6 @@ func (s *Store) Collect(ctx context.Context) error {
 func (s *Store) collectRows() error {
 	return errors.Join(s.collectUploads(s.fence()), s.collectOrphans(s.fence()))
 }
-
-func (s *Store) leads() bool { return s.options.Replicated == nil || s.options.Replicated.Leads() }
 
 // note is a mark, or the row of a retired object.
 type note struct {

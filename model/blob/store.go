@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -42,6 +43,8 @@ type Options struct {
 	Disk Disk
 	// Replicated is that of the store in a cluster, and nil on a single node.
 	Replicated kv.Replicated
+	// Group tells Run when this node leads. The default is lead.Alone.
+	Group lead.Group
 	// Objects takes external values; without it they are refused.
 	Objects Objects
 	// KeepObjects is how long an object outlives its head, for readers on other nodes and for
@@ -61,6 +64,7 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	o.Group = cmp.Or(o.Group, lead.Alone)
 	o.KeepObjects = cmp.Or(o.KeepObjects, time.Hour)
 	o.ChunkBytes = min(cmp.Or(o.ChunkBytes, ChunkBytes), chunkBytesMax)
 	if o.Now == nil {

@@ -220,6 +220,22 @@ func TestExpressionsOfAMigrationShareOneLimit(t *testing.T) {
 	}
 }
 
+func TestExpiryTakesTheEarlierClock(t *testing.T) {
+	f := newFixture(t)
+	must(t, f.createIndex("{'key':{'at':1},'expireAfterSeconds':60}", true))
+	began := f.options.Now()
+	f.insert(parse("{'_id':1,'at':{'$date':'%s'}}", began.UTC().Format(time.RFC3339)))
+	left := func(wall, guarded time.Duration) int64 {
+		f.pass(began.Add(wall).Sub(f.options.Now()))
+		f.options.GuardedNow = func() time.Time { return began.Add(guarded) }
+		f.settle()
+		return f.count("")
+	}
+	wantEqual(t, "left after a jump ahead", left(time.Hour, 0), 1)
+	wantEqual(t, "left after the clock was set back", left(0, time.Hour), 1)
+	wantEqual(t, "left when both clocks agree", left(time.Hour, time.Hour), 0)
+}
+
 func TestExpiryGoesOnBehindWhatItHasDeleted(t *testing.T) {
 	f := newFixture(t)
 	must(t, f.createIndex("{'key':{'at':1},'expireAfterSeconds':60}", true))

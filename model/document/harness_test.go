@@ -235,6 +235,7 @@ func (f *fixture) verify() Verification {
 
 // settle does all background work.
 func (f *fixture) settle() {
+	f.analyzeOutdated(f.t.Context())
 	for _, name := range f.round(f.t.Context()) {
 		for more := true; more; {
 			more = f.step(f.t.Context(), name)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/value"
@@ -20,47 +21,33 @@ const droppedLogAge = time.Minute
 // builds indexes, rewrites migrated documents, deletes expired ones and trims change logs. All
 // progress is in rows, so the work goes on after a restart and on another leader.
 func (s *Store) Run(ctx context.Context) {
-	var expiring sync.WaitGroup
-	defer expiring.Wait()
-	expiring.Go(func() { s.spares.expire(ctx) })
-	ticker := time.NewTicker(s.options.Interval)
-	defer ticker.Stop()
-	view := s.options.Group.View()
-	always := make(chan struct{})
-	close(always)
-	var busy []string // collections with more work
-	for due := true; ctx.Err() == nil; {
-		if due {
-			busy = s.round(ctx)
-		}
-		// Collections take turns, one transaction each.
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() { s.spares.expire(ctx) })
+	others.Go(func() { lead.Every(ctx, lead.Alone, s.options.Interval, nil, s.analyzeOutdated) })
+	lead.Every(ctx, s.options.Group, s.options.Interval, s.work, s.takeTurns)
+}
+
+func (s *Store) analyzeOutdated(ctx context.Context) {
+	for _, name := range s.outdatedNames() {
+		s.report("analyze", name, s.Analyze(ctx, name))
+	}
+}
+
+// takeTurns lets the collections work in turn, one transaction each, until all are done or the
+// next round is due.
+func (s *Store) takeTurns(ctx context.Context) {
+	next := time.Now().Add(s.options.Interval)
+	for busy := s.round(ctx); len(busy) > 0 && ctx.Err() == nil; {
 		busy = slices.DeleteFunc(busy, func(name string) bool { return !s.step(ctx, name) })
-		var again <-chan struct{}
-		if len(busy) > 0 {
-			again = always
-		}
-		due = true
-		select {
-		case <-again:
-			due = false
-		case <-view.Changed:
-			view = s.options.Group.View()
-			due = view.Here
-		case <-ticker.C:
-		case <-s.work:
-		case <-ctx.Done():
+		if len(s.work) > 0 || !time.Now().Before(next) {
+			return
 		}
 	}
 }
 
-// round does the work that concerns no single collection, and returns those to look at.
+// round does the leader's work that concerns no single collection, and returns those to look at.
 func (s *Store) round(ctx context.Context) (names []string) {
-	for _, name := range s.outdatedNames() {
-		s.report("analyze", name, s.Analyze(ctx, name))
-	}
-	if !s.rows.Leads() {
-		return nil
-	}
 	s.report("remove dropped collections", "", s.removeDropped(ctx))
 	all, err := s.listRows(ctx, nameKey(""))
 	s.report("list collections", "", err)
@@ -125,7 +112,7 @@ func (w *Writer) continueWork(ctx context.Context) error {
 
 // expire deletes some of the documents whose time is over, and reports whether more may be left.
 func (s *Store) expire(ctx context.Context, name string, known *cache, x *index) (bool, error) {
-	sweep := known.takeSweep(x.ID, s.options.Now())
+	sweep := known.takeSweep(x.ID, s.expiryTime())
 	deadline := value.Date(sweep.began.UnixMilli() - *x.ExpireAfterSeconds*1000)
 	filter := value.Field(x.fields[0].Path.String(), value.Field("$lte", deadline))
 	if x.Partial != nil {
@@ -161,6 +148,12 @@ func (s *Store) expire(ctx context.Context, name string, known *cache, x *index)
 	}
 	s.metrics.expired.Add(float64(st.result.Deleted))
 	return more, err
+}
+
+// expiryTime follows a wall clock that is set back at once, and one that jumps ahead only as
+// GuardedNow does.
+func (s *Store) expiryTime() time.Time {
+	return slices.MinFunc([]time.Time{s.options.Now().Round(0), s.options.GuardedNow()}, time.Time.Compare)
 }
 
 // sameExpiry ends the deletions once the collection, the index or its time to live has changed.

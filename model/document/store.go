@@ -47,7 +47,10 @@ type Options struct {
 	ChangesBytes int64
 	// Interval is how often Run looks for work; the default is 10 s.
 	Interval time.Duration
-	// Group tells Run when this node begins to lead; the default is lead.Alone.
+	// GuardedNow is a clock that does not follow a jump ahead at once. No document expires before
+	// it says so. The default is Now.
+	GuardedNow func() time.Time
+	// Group tells Run when this node leads; the default is lead.Alone.
 	Group lead.Group
 }
 
@@ -74,6 +77,9 @@ type Store struct {
 func New(rows *txn.Store, options Options) *Store {
 	if options.Now == nil {
 		options.Now = time.Now
+	}
+	if options.GuardedNow == nil {
+		options.GuardedNow = options.Now
 	}
 	if options.Random == nil {
 		options.Random = rand.Float64

@@ -44,9 +44,6 @@ type compactor struct {
 // step sweeps what is due, and compacts what is older than Options.History.
 func (c *compactor) step(ctx context.Context) error {
 	s := c.store
-	if s.options.Term() == 0 {
-		return nil
-	}
 	var h head
 	if err := s.Read(ctx, func(v *View) error { h = v.head; return nil }); err != nil {
 		return err

@@ -204,14 +204,18 @@ func (w *Write) revoke(id int64) (done bool, err error) {
 
 // expire revokes the leases that are due.
 func (s *Store) expire(ctx context.Context) error {
-	switch term := s.options.Term(); {
-	case s.timers.belongTo(term):
-	case term == 0:
-		s.timers.reset(0, nil)
-	default:
+	if !s.timers.belongTo(s.options.Group.View().OwnTerm()) {
 		return s.updateLeases(ctx, func(*Write) error { return nil })
 	}
 	return s.revokeDue(ctx)
+}
+
+// dropTimersAfter frees the timers once this node has ceased to lead.
+func (s *Store) dropTimersAfter(leading context.Context) {
+	<-leading.Done()
+	if !s.options.Group.View().Here {
+		s.timers.reset(0, nil)
+	}
 }
 
 func (s *Store) revokeDue(ctx context.Context) error {
@@ -239,7 +243,7 @@ func (s *Store) revokeDue(ctx context.Context) error {
 // have renewed any lease just now, so a new term gives each its full lifetime.
 func (s *Store) updateLeases(ctx context.Context, write func(*Write) error) error {
 	return s.Update(ctx, func(w *Write) error {
-		term := s.options.Term()
+		term := s.options.Group.View().OwnTerm()
 		if term == 0 {
 			return kv.ErrNotLeader
 		}

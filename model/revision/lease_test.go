@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -57,9 +58,8 @@ func TestNewTermGivesFullLifetime(t *testing.T) {
 	for _, change := range []string{"restart", "deposed for a while", "deposed unnoticed"} {
 		t.Run(change, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				var term atomic.Uint64
-				term.Store(1)
-				rows, o := memkv.New(memkv.Options{}), Options{Term: term.Load}
+				var group leadtest.Group
+				rows, o := memkv.New(memkv.Options{}), Options{Group: group.Lead()}
 				s, stop := start(t, rows, o)
 				id := grant(t, s, 10)
 				put(t, s, "lock", "", id)
@@ -70,14 +70,17 @@ func TestNewTermGivesFullLifetime(t *testing.T) {
 					time.Sleep(time.Hour)
 					s, _ = start(t, rows, o)
 				case "deposed for a while":
-					term.Store(0)
+					group.Resign()
 					time.Sleep(time.Minute)
+					if leases := s.Stats().Leases; leases != 0 {
+						t.Errorf("a follower has %d timers", leases)
+					}
 					if _, err := s.Renew(t.Context(), id); !errors.Is(err, kv.ErrNotLeader) {
 						t.Fatalf("a follower renews: %v", err)
 					}
 					fallthrough
 				default:
-					term.Store(3)
+					group.Lead()
 				}
 				time.Sleep(10 * time.Second)
 				wantKeys(t, s, "lock ")

@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"cmp"
 	"context"
 	crand "crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
 )
@@ -29,9 +31,8 @@ type Options struct {
 	History time.Duration
 	// RevokeBytesMax bounds the keys that one revision deletes for a lease; default: 8 MiB.
 	RevokeBytesMax int
-	// Term returns a number that is new each time this node begins to lead, and zero while it
-	// does not lead.
-	Term   func() uint64
+	// Group says when this node leads, and in which term. The default is lead.Alone.
+	Group  lead.Group
 	Now    func() time.Time
 	Random func() uint64 // for the IDs of leases
 	Log    *slog.Logger
@@ -57,9 +58,7 @@ func New(rows *txn.Store, o Options) *Store {
 	if o.RevokeBytesMax == 0 {
 		o.RevokeBytesMax = 8 << 20
 	}
-	if o.Term == nil {
-		o.Term = func() uint64 { return 1 }
-	}
+	o.Group = cmp.Or(o.Group, lead.Alone)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -80,22 +79,17 @@ func (s *Store) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	jobs.Go(func() { s.repeat(ctx, "expire leases", expiryInterval, s.expire) })
 	jobs.Go(func() { s.repeat(ctx, "compact history", sweepInterval, (&compactor{store: s}).step) })
+	jobs.Go(func() { lead.While(ctx, s.options.Group, s.dropTimersAfter) })
 	s.followChanges(ctx)
 	jobs.Wait()
 }
 
 func (s *Store) repeat(ctx context.Context, name string, interval time.Duration, job func(context.Context) error) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for ctx.Err() == nil {
+	lead.Every(ctx, s.options.Group, interval, nil, func(context.Context) {
 		if err := job(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 			s.failureLog.Do(func() { s.options.Log.Warn("upkeep of etcd's keys failed", "job", name, "error", err) })
 		}
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		}
-	}
+	})
 }
 
 // Read calls read with this node's durable state. In a cluster that may be of the past.
