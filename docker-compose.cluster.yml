@@ -1,7 +1,7 @@
 # docker compose -f docker-compose.cluster.yml up: three nodes of Varve that keep
 # everything in common, on http://127.0.0.1:7480, 7481 and 7482. Each takes every
 # request, and any one of them may fail. The secret by which they know each other is
-# made at the first start. docs/CLUSTER.md has the rest, also for machines of their own.
+# made at the first start. docs/operating/CLUSTER.md has the rest, also for machines of their own.
 name: varve-cluster
 
 x-node: &node

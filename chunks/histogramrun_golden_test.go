@@ -71,7 +71,7 @@ func goldenRow(t testing.TB, samples []Sample) []byte {
 	return AppendChunk(nil, 0, list[0])
 }
 
-// The rows of the two, as docs/FORMAT.md shows the first.
+// The rows of the two, as docs/internals/FORMAT.md shows the first.
 const (
 	goldenCounterRow = "12 28 d00f d8b002 43" + // 40 samples from 1000 on, over 39,000 ms; 67 bytes
 		"08 ac02 02" + // integers, usually no reset; column 300 from 2 on
@@ -97,7 +97,7 @@ const (
 )
 
 func TestRunGolden(t *testing.T) {
-	text, err := os.ReadFile("../docs/FORMAT.md")
+	text, err := os.ReadFile("../docs/internals/FORMAT.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestRunGolden(t *testing.T) {
 		examples.WriteString(strings.ReplaceAll(example, " ", ""))
 	}
 	if !strings.Contains(examples.String(), strings.ReplaceAll(goldenCounterRow, " ", "")) {
-		t.Error("the example of a run is not in docs/FORMAT.md")
+		t.Error("the example of a run is not in docs/internals/FORMAT.md")
 	}
 	for name, c := range map[string]struct {
 		row     string

@@ -5,14 +5,14 @@
 # The log names the settings that need a restart instead.
 
 http:
-  # Only this machine can connect. Set up users or tokens (docs/SECURITY.md) before you
+  # Only this machine can connect. Set up users or tokens (docs/operating/SECURITY.md) before you
   # listen on ":7480".
   listen: 127.0.0.1:7480
 
 retention:
   time: 90d
 
-# Daily backups (docs/BACKUP.md). Keys for S3 go into /etc/varve/varve.env. The service can also
+# Daily backups (docs/operating/BACKUP.md). Keys for S3 go into /etc/varve/varve.env. The service can also
 # write to /var/lib/varve-backups: mount another disk there.
 # backup:
 #   to: s3://bucket/varve

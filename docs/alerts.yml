@@ -2,7 +2,7 @@
 # metrics as job varve, so that whatever evaluates rules against it can watch it.
 # VarveDown, VarveDiskFull and VarveSelfScrapeFails belong where somebody else scrapes
 # the node: it stores nothing then, its own metrics neither. A test evaluates every
-# expression and writes the table in MONITORING.md.
+# expression and writes the table in reference/METRICS.md.
 groups:
   - name: varve
     rules:

@@ -13,7 +13,7 @@ import (
 
 func TestTheDocumentedFirstAlert(t *testing.T) {
 	t.Parallel()
-	const page = "../docs/ALERTS.md"
+	const page = "../docs/metrics/ALERTS.md"
 	hook, folder := newWebhook(t), t.TempDir()
 	broken := newWebhook(t) // it drops the scraper's connections
 	saveFile(t, folder, "rules.yml", docfile.Read(t, page, "rules.yml", "2m", "0s"))
@@ -29,7 +29,7 @@ func TestTheDocumentedFirstAlert(t *testing.T) {
 // TestTheDocumentedExternalRules lets other programs alert on a series that only Varve has.
 func TestTheDocumentedExternalRules(t *testing.T) {
 	t.Parallel()
-	const page, documented = "../docs/EXTERNAL-RULES.md", "127.0.0.1:7480"
+	const page, documented = "../docs/metrics/EXTERNAL-RULES.md", "127.0.0.1:7480"
 	for name, arguments := range map[string]func(t *testing.T, address, rules string) []string{
 		"prometheus": func(t *testing.T, address, rules string) []string {
 			text := docfile.Read(t, page, "prometheus.yml", documented, address, "15s", "500ms", "rules.yml", rules) + docfile.Read(t, page, "remote-read.yml", documented, address)

@@ -29,7 +29,7 @@ func mockAlertmanager(t *testing.T) (*config.Config, <-chan string) {
 		}
 	}))
 	t.Cleanup(server.Close)
-	c, err := config.Load(docfile.Read(t, "../docs/ALERTS.md", "outside.yml", "127.0.0.1:9093", server.Listener.Addr().String()), Options{}.withDefaults().Log)
+	c, err := config.Load(docfile.Read(t, "../docs/metrics/ALERTS.md", "outside.yml", "127.0.0.1:9093", server.Listener.Addr().String()), Options{}.withDefaults().Log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,9 +25,9 @@ func Advice(err error) string {
 		return "a newer version wrote the data folder: start that version again, or restore a copy made before the upgrade"
 	case errors.Is(err, join.ErrNotSpared):
 		return "start the other nodes, then this one. If most nodes are damaged, stop all, run varve cluster reset on a sound one, " +
-			`and start the others with empty folders. That may lose the last writes: see "Most nodes do not start" in docs/DAMAGE.md`
+			`and start the others with empty folders. That may lose the last writes: see "Most nodes do not start" in docs/operating/DAMAGE.md`
 	case errors.Is(err, kv.ErrCorrupt):
-		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/DAMAGE.md)"
+		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/operating/DAMAGE.md)"
 	case platform.Is(err, syscall.EADDRINUSE):
 		return "another process has the port: stop it, or choose another with --http.listen"
 	case platform.Is(err, syscall.EADDRNOTAVAIL):

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +15,8 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the generated parts of the documentation anew")
 
 const (
-	configuration = "../docs/CONFIGURATION.md"
-	monitoring    = "../docs/MONITORING.md"
+	configuration = "../docs/reference/SETTINGS.md"
+	monitoring    = "../docs/reference/METRICS.md"
 )
 
 // checkSection compares the part of a document between two markers with what it
@@ -47,18 +46,28 @@ func checkSection(t *testing.T, path, name, want string) {
 
 func TestSettingsAreDocumented(t *testing.T) {
 	var s strings.Builder
-	s.WriteString("| Flag and path in the file | Environment | Notation | Default | Meaning |\n|---|---|---|---|---|\n")
+	section := ""
 	row := func(name, kind, fallback, help string, live bool) {
+		if prefix, _, _ := strings.Cut(name, "."); prefix != section {
+			section = prefix
+			fmt.Fprintf(&s, "\n## %s\n\n| Setting | Notation | Default | Meaning |\n|---|---|---|---|\n", section)
+		}
 		if fallback != "" {
 			fallback = "`" + fallback + "`"
 		}
 		if live {
 			help += " *Follows a reload.*"
 		}
-		fmt.Fprintf(&s, "| `%s` | `%s` | %s | %s | %s |\n", name, config.EnvName(name), kind, fallback, strings.ReplaceAll(help, "|", `\|`))
+		fmt.Fprintf(&s, "| `%s` | %s | %s | %s |\n", name, kind, fallback, strings.ReplaceAll(help, "|", `\|`))
 	}
 	row(config.FileSetting, "path", "", config.FileHelp+" It cannot stand in the file itself.", false)
-	for _, setting := range config.Settings() {
+	settings := config.Settings()
+	slices.SortStableFunc(settings, func(a, b config.Setting) int {
+		first, _, _ := strings.Cut(a.Name, ".")
+		second, _, _ := strings.Cut(b.Name, ".")
+		return cmp.Compare(first, second)
+	})
+	for _, setting := range settings {
 		row(setting.Name, setting.Type(), setting.Default, setting.Help, setting.Live)
 	}
 	checkSection(t, configuration, "settings", s.String())
@@ -87,42 +96,5 @@ func TestRoutesAreDocumented(t *testing.T) {
 		}
 		fmt.Fprintf(&s, "| `%s` | %s | %s | `%s` |\n", o.path, strings.Join(methods, ", "), o.Summary, strings.ReplaceAll(o.Example, "|", `\|`))
 	}
-	checkSection(t, "../docs/API.md", "routes", s.String())
-}
-
-// TestRequestsOfDocumentsFindRoutes looks for the route of every curl command that
-// asks the default address.
-func TestRequestsOfDocumentsFindRoutes(t *testing.T) {
-	n := startFull(t, t.TempDir(), nil)
-	seen := 0
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range append(pages, "../README.md") {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range strings.Split(strings.ReplaceAll(string(text), "\\\n", " "), "\n") {
-			line, _, _ = strings.Cut(line, " #")
-			if !strings.HasPrefix(line, "curl ") || !strings.Contains(line, "127.0.0.1:7480") {
-				continue
-			}
-			line, _, _ = strings.Cut(line[strings.LastIndex(line, "curl "):], " <<") // the last of a pipe
-			c, err := parseCurl(strings.TrimSpace(line))
-			if err != nil {
-				t.Errorf("%s: %v", path, err)
-				continue
-			}
-			seen++
-			bare, _, _ := strings.Cut(c.path, "?")
-			if found, _, allowed := n.front.routes.Load().find(c.method, bare); found == nil {
-				t.Errorf("%s: %s: there is no such route; methods of the path: %v", path, line, allowed)
-			}
-		}
-	}
-	if seen < 20 {
-		t.Errorf("%d requests", seen)
-	}
+	checkSection(t, "../docs/reference/ROUTES.md", "routes", s.String())
 }

@@ -1,4 +1,4 @@
-# The HTTP API in OpenAPI's notation; docs/API.md explains it in words. Served at
+# The HTTP API in OpenAPI's notation; docs/reference/API.md explains it in words. Served at
 # /api/v1/openapi.yaml. A test compares it with the routes and sends every x-example.
 #
 # x-route is the pattern by which the server knows a path, where it is another one.
@@ -768,7 +768,7 @@ paths:
       tags: [keyspaces]
       summary: Declares what a keyspace is
       x-example: 'curl -X PUT -d ''{"watch":true}'' http://127.0.0.1:7480/kv/spaces/config'
-      requestBody: {description: docs/KEYS.md lists the fields., content: {application/json: {schema: {type: object}, example: {engine: memory, max_memory: 256MiB, overflow: disk}}}}
+      requestBody: {description: docs/keys/KEYS.md lists the fields., content: {application/json: {schema: {type: object}, example: {engine: memory, max_memory: 256MiB, overflow: disk}}}}
       responses: {'200': {description: The policy was replaced.}, '201': {description: The keyspace had none.}, '400': {description: The fields cannot work together.}, '409': {description: The engine cannot change.}}
     delete:
       tags: [keyspaces]

@@ -97,7 +97,7 @@ const (
 	halve             // sent again in two parts
 )
 
-// sender has the rules of one program; docs/SENDERS.md names their sources.
+// sender has the rules of one program; docs/metrics/SENDING.md names their sources.
 type sender struct {
 	name, path string
 	headers    []string

@@ -34,7 +34,7 @@ func checkExpression(t *testing.T, n *testNode, where, expression string) {
 }
 
 // TestAlertsAreSound evaluates the expressions of alerts.yml and lists the alerts in
-// MONITORING.md.
+// METRICS.md.
 func TestAlertsAreSound(t *testing.T) {
 	text, err := os.ReadFile("../docs/alerts.yml")
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/varve-db/varve/tsdb/metadata"
 )
 
-// TestFormatDocument expects docs/FORMAT.md to show what is written.
+// TestFormatDocument expects docs/internals/FORMAT.md to show what is written.
 func TestFormatDocument(t *testing.T) {
-	text, err := os.ReadFile("../docs/FORMAT.md")
+	text, err := os.ReadFile("../docs/internals/FORMAT.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestFormatDocument(t *testing.T) {
 		"node":         hex.EncodeToString(nodeKey), "horizon": hex.EncodeToString(horizonKey), "width": hex.EncodeToString(widthKey),
 	} {
 		if !strings.Contains(plain.String(), golden) {
-			t.Errorf("the example of the %s, %s, is not in docs/FORMAT.md", name, golden)
+			t.Errorf("the example of the %s, %s, is not in docs/internals/FORMAT.md", name, golden)
 		}
 	}
 }

@@ -5,7 +5,7 @@
 // timestamps; a column of timestamps is stored once and shared by every series
 // scraped at those times. A Cell is one row's worth of value columns of
 // neighbouring series, each with the slice of a timestamp column it belongs to.
-// docs/FORMAT-COLUMN.md (or FORMAT.md) draws every byte.
+// docs/internals/FORMAT-COLUMN.md (or FORMAT.md) draws every byte.
 //
 // The encoder decodes what it wrote and compares it bit by bit before it hands
 // it out. The decoders trust nothing: every length is held against what the

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// formatExamples are the examples of docs/FORMAT-COLUMN.md: bytes written by
+// formatExamples are the examples of docs/internals/FORMAT-COLUMN.md: bytes written by
 // hand and the values that they stand for.
 var formatExamples = []struct {
 	name   string

@@ -23,7 +23,7 @@ const kvSpacesHelp = `List the keyspaces that are declared or have keys on disk,
 
 `
 
-const kvDeclareHelp = `Say what a keyspace is. The fields replace its whole policy; docs/KEYS.md lists them.
+const kvDeclareHelp = `Say what a keyspace is. The fields replace its whole policy; docs/keys/KEYS.md lists them.
 
   varve kv declare config watch=true
   varve kv declare sessions engine=memory max_memory=256MiB overflow=disk ttl=12h

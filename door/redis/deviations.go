@@ -2,7 +2,7 @@ package redis
 
 import "strings"
 
-// deviations say where a command of this package differs from Redis 7.0. docs/REDIS.md lists them.
+// deviations say where a command of this package differs from Redis 7.0. docs/reference/REDIS-COMMANDS.md lists them.
 var deviations = map[string]string{
 	"acl|getuser":      "Knows only the connection's own user, and shows no password.",
 	"acl|list":         "Shows only the connection's own user.",

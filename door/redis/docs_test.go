@@ -12,10 +12,10 @@ import (
 	"github.com/varve-db/varve/model/memory"
 )
 
-var rewrite = flags.Bool("rewrite", false, "write the generated part of docs/REDIS.md")
+var rewrite = flags.Bool("rewrite", false, "write the generated part of docs/reference/REDIS-COMMANDS.md")
 
 func TestCommandsAreDocumented(t *testing.T) {
-	const path, mark = "../../docs/REDIS.md", "<!-- The rest is generated: go test ./door/redis -run Documented -rewrite -->\n"
+	const path, mark = "../../docs/reference/REDIS-COMMANDS.md", "<!-- The rest is generated: go test ./door/redis -run Documented -rewrite -->\n"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -26,11 +26,15 @@ func TestCommandsAreDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if generated != want {
-		t.Error("docs/REDIS.md is out of date: go test ./door/redis -run Documented -rewrite")
+		t.Error("docs/reference/REDIS-COMMANDS.md is out of date: go test ./door/redis -run Documented -rewrite")
+	}
+	guide, err := os.ReadFile("../../docs/keys/REDIS.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	for i, name := range strings.Split(start(t, Options{}).dial().Do("CONFIG", "GET", "*"), `"`) {
-		if i%4 == 1 && !strings.Contains(written, "`"+name+"`") {
-			t.Errorf("docs/REDIS.md does not name the parameter %s", name)
+		if i%4 == 1 && !strings.Contains(string(guide), "`"+name+"`") {
+			t.Errorf("docs/keys/REDIS.md does not name the parameter %s", name)
 		}
 	}
 }

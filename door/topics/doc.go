@@ -1,5 +1,5 @@
 // Package topics is the HTTP door of topics: it translates requests below /kv/topics to calls of
-// model/pubsub. docs/TOPICS.md describes them.
+// model/pubsub. docs/keys/TOPICS.md describes them.
 //
 // Above: server, which finds the route and puts its named segments into the request.
 // Below: door, model/pubsub, model/memory, internal/sse.

@@ -14,5 +14,5 @@ func (s *Store) skip(key []byte, damage error) error {
 
 // incomplete is the error of a query that has met damaged documents.
 func (r *reading) incomplete(damage error) error {
-	return fmt.Errorf("documents of %s are damaged, so the result would be incomplete (see docs/DAMAGE.md): %w", r.collection.name, damage)
+	return fmt.Errorf("documents of %s are damaged, so the result would be incomplete (see docs/operating/DAMAGE.md): %w", r.collection.name, damage)
 }

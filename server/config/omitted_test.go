@@ -133,7 +133,7 @@ func FuzzPrune(f *testing.F) {
 }
 
 func TestTheDocumentedKubePrometheusFile(t *testing.T) {
-	c, err := load(docfile.Read(t, "../../docs/FROM-PROMETHEUS.md", "prometheus.yml"), nil, "--config.file=varve.yml")
+	c, err := load(docfile.Read(t, "../../docs/metrics/FROM-PROMETHEUS.md", "prometheus.yml"), nil, "--config.file=varve.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

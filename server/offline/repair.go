@@ -48,7 +48,7 @@ type repairReport struct {
 const (
 	adviceMember = "this folder belongs to a cluster. If the other nodes have a leader, start the node, which replaces what is damaged, " +
 		"or move the folder away and start it with an empty one. If most nodes are damaged, run varve cluster reset on a sound one " +
-		`(see "Most nodes do not start" in docs/DAMAGE.md). Only if none is sound, --accept-loss repairs the folder without the data, ` +
+		`(see "Most nodes do not start" in docs/operating/DAMAGE.md). Only if none is sound, --accept-loss repairs the folder without the data, ` +
 		"and varve cluster reset goes on with it"
 	adviceDisowned = "the repaired store differs from those of the other nodes, so it does not vote again: at its next start the node copies " +
 		"their data. If they are lost, run varve cluster reset to go on with this store"

@@ -61,10 +61,10 @@ var differences = []difference{
 	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted."},
 }
 
-var rewrite = flag.Bool("rewrite", false, "write the table of docs/DIFFERENCES.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the table of docs/metrics/DIFFERENCES.md anew")
 
 func TestDifferencesAreDocumented(t *testing.T) {
-	const page, begin, end = "../../docs/DIFFERENCES.md", "<!-- differences: generated -->\n", "<!-- differences: end -->"
+	const page, begin, end = "../../docs/metrics/DIFFERENCES.md", "<!-- differences: generated -->\n", "<!-- differences: end -->"
 	want := "| When | Prometheus | Varve |\n|---|---|---|\n"
 	for _, d := range differences {
 		want += fmt.Sprintf("| %s | %s | %s |\n", d.when, d.prometheus, d.varve)

@@ -6,7 +6,7 @@
 // flags, files and HTTP API. The other side is built from Prometheus's packages.
 //
 // The comparison is exact. An intended difference is an entry of differences_test.go, which
-// docs/DIFFERENCES.md prints. Most entries amend the reference, so that all that follows from
+// docs/metrics/DIFFERENCES.md prints. Most entries amend the reference, so that all that follows from
 // a difference is still compared.
 //
 //	go test ./server/twin                                   the short form

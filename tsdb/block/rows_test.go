@@ -303,9 +303,9 @@ func TestChunkRowGolden(t *testing.T) {
 	}
 }
 
-// TestFormatDocument expects docs/FORMAT.md to show what is written.
+// TestFormatDocument expects docs/internals/FORMAT.md to show what is written.
 func TestFormatDocument(t *testing.T) {
-	text, err := os.ReadFile("../../docs/FORMAT.md")
+	text, err := os.ReadFile("../../docs/internals/FORMAT.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -326,7 +326,7 @@ func TestFormatDocument(t *testing.T) {
 		"labels row": "0012085f5f6e616d655f5f027570036a6f620161" + "110162",
 	} {
 		if !strings.Contains(plain, golden) {
-			t.Errorf("the example of the %s, %s, is not in docs/FORMAT.md", name, golden)
+			t.Errorf("the example of the %s, %s, is not in docs/internals/FORMAT.md", name, golden)
 		}
 	}
 }

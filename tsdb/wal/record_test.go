@@ -91,9 +91,9 @@ func TestRecordGolden(t *testing.T) {
 	}
 }
 
-// TestFormatDocument expects docs/FORMAT.md to show what is written.
+// TestFormatDocument expects docs/internals/FORMAT.md to show what is written.
 func TestFormatDocument(t *testing.T) {
-	text, err := os.ReadFile("../../docs/FORMAT.md")
+	text, err := os.ReadFile("../../docs/internals/FORMAT.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestFormatDocument(t *testing.T) {
 		examples.WriteString(strings.ReplaceAll(example, " ", ""))
 	}
 	if !strings.Contains(examples.String(), goldenRecord) {
-		t.Errorf("the example of the log record, %s, is not in docs/FORMAT.md", goldenRecord)
+		t.Errorf("the example of the log record, %s, is not in docs/internals/FORMAT.md", goldenRecord)
 	}
 }
 

@@ -2,7 +2,7 @@
 // base, string, table, math and coroutine libraries, and no access to files.
 //
 // gopher-lua parses the source; this package compiles the tree to Go closures.
-// docs/adr/0017-lua-evaluator.md gives the reasons.
+// docs/internals/adr/0017-lua-evaluator.md gives the reasons.
 //
 // Above: door/redis/script. Below: gopher-lua's parser.
 // Concurrency: one goroutine at a time uses a State and what it compiled.

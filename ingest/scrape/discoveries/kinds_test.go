@@ -8,7 +8,7 @@ import (
 )
 
 func TestKindsAreListedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/CONFIGURATION.md")
+	page, err := os.ReadFile("../../../docs/operating/CONFIGURATION.md")
 	if err != nil {
 		t.Fatal(err)
 	}

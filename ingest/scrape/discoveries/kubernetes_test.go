@@ -82,7 +82,7 @@ func startScraper(t *testing.T, apiURL string) *scrape.Scraper {
 	if err := os.WriteFile(filepath.Join(folder, "token"), []byte("account"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	text := docfile.Read(t, "../../../docs/FROM-PROMETHEUS.md", "prometheus.yml",
+	text := docfile.Read(t, "../../../docs/metrics/FROM-PROMETHEUS.md", "prometheus.yml",
 		"\n  - role: endpoints", "\n  - role: endpoints\n    api_server: "+apiURL, "/var/run/secrets/kubernetes.io/serviceaccount/", "", "15s", "1s")
 	config, err := scrape.Parse([]byte(text), folder, nil)
 	if err != nil {

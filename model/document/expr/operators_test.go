@@ -76,7 +76,7 @@ func TestOperatorsTakeAnyArguments(t *testing.T) {
 }
 
 func TestOperatorsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/DOCUMENTS.md")
+	page, err := os.ReadFile("../../../docs/keys/DOCUMENTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
