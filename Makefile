@@ -10,11 +10,12 @@
 #   make lint      golangci-lint on code that is new or changed since .ci/lint/since;
 #                  the first time it is compiled, which takes minutes
 #   make types     the types of the pages' source; needs Node.js
-#   make test      every test, with the race detector if there is a C compiler
+#   make test      every test, long ones in their short form; RACE=1 adds the race
+#                  detector, which needs a C compiler, here and in check, lint and e2e
 #   make e2e       the built binary against real senders and clients, some minutes
 #   make clients   the client libraries of the protocols against the built binary
 #   make overload  ten times the admitted load for a minute
-#   make soak      long: end to end with kills, power losses, fuzzing
+#   make soak      long: every test whole, end to end with kills, power losses, fuzzing
 #   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
 #                  OLDER, and simulated clusters, SEEDS each; wants root
 #   make fuzz      every fuzz target for FUZZTIME
@@ -40,12 +41,12 @@ BINARY  := bin/varve
 TAGS    :=
 TARGETS :=
 
-# The race detector needs a C compiler; nothing else does. Checks and tests are
-# built with one set of flags, so that they share the build cache; the binary is
-# static.
-RACE := $(shell command -v $${CC:-cc} >/dev/null 2>&1 && echo -race)
+# Checks and tests are built with one set of flags, so that they share the build cache.
+# Without the race detector these are the flags of the static binary.
+RACE ?=
+DETECTOR := $(if $(filter-out 0,$(RACE)),-race)
 FLAGS := $(shell go env GOFLAGS) -trimpath
-TEST := CGO_ENABLED=$(if $(RACE),1,0) GOFLAGS="$(FLAGS)"
+TEST := CGO_ENABLED=$(if $(DETECTOR),1,0) GOFLAGS="$(FLAGS)"
 STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
 
 FUZZTIME ?= 20s
@@ -60,9 +61,13 @@ FIRST    := b9fae1b
 FUZZRUNS ?= 3400000x
 PROMQLTIME ?= 14400
 PACKAGES ?= ./...
+# Packages whose tests take longest: they start first.
+LONGEST := ./server ./tsdb ./query
+# Many tests wait for timers, so more packages run at once than there are cores.
+PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + 2)
 # Packages whose long tests of one goroutine skip the race detector: they run a
-# second time without it.
-SEQUENTIAL ?= ./tsdb ./query
+# second time, whole and without it.
+SEQUENTIAL ?= ./tsdb ./query ./query/exec/...
 BENCH    ?= .
 PEERS    ?= bin/peers
 
@@ -98,15 +103,15 @@ check:
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	# chunkenc.Iterator's Seek is not io.Seeker's, as stdmethods believes.
-	$(TEST) go vet $(RACE) -stdmethods=false ./...
-	$(TEST) go vet $(RACE) -tags e2e ./e2e/...
-	$(TEST) go run $(RACE) ./internal/repolint
+	$(TEST) go vet $(DETECTOR) -stdmethods=false ./...
+	$(TEST) go vet $(DETECTOR) -tags e2e ./e2e/...
+	$(TEST) go run $(DETECTOR) ./internal/repolint
 	go mod verify
 	go mod tidy -diff
 
 # With the flags of the tests, whose compiled packages it reads.
 lint:
-	$(TEST) GOFLAGS="$(FLAGS) $(RACE)" .ci/lint/run
+	$(TEST) GOFLAGS="$(FLAGS) $(DETECTOR)" .ci/lint/run
 
 types: web/ui/node_modules/.package-lock.json
 	cd web/ui && node_modules/.bin/tsc --noEmit
@@ -116,12 +121,12 @@ web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 
 # make check has vet.
 test:
-	$(TEST) go test $(RACE) -vet=off -timeout 20m $(PACKAGES)
-	$(if $(and $(RACE),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
+	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 20m $(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(PACKAGES)
+	$(if $(and $(DETECTOR),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
 
 # One package at a time: job queues would take the processor from scrapes with deadlines.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(RACE) -vet=off -tags e2e -p 1 -count=1 -timeout 15m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(DETECTOR) -vet=off -tags e2e -p 1 -count=1 -timeout 15m ./e2e/...
 	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -count=1 ./...
 
 overload: build
@@ -132,6 +137,7 @@ clients: build
 	cd e2e/clients && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -count=1 ./...
 
 soak: build
+	GOFLAGS="$(FLAGS)" go test -vet=off -count=1 -timeout 24h ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/...
 	VARVE_SEED=random VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
 		$(TEST) go test -timeout 24h -count=1 ./tsdb/...

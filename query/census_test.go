@@ -87,7 +87,7 @@ func censusQuery(r *rand.Rand) string {
 // to those of Prometheus's engine.
 func TestCensusEqualsListing(t *testing.T) {
 	worlds, queries := 40, 60
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		worlds = 3
 	}
 	counted := 0

@@ -59,7 +59,7 @@ func TestDifferential(t *testing.T) {
 func skipUnderRace(t *testing.T) {
 	t.Helper()
 	if raceEnabled {
-		t.Skip("make test runs it without the race detector")
+		t.Skip("make test RACE=1 runs it again without the race detector")
 	}
 }
 

@@ -139,8 +139,12 @@ func TestDownsampledAnswersAsRaw(t *testing.T) {
 	skipUnderRace(t)
 	d := newDownsampled(t)
 	start, end := thinnedFrom+2*hour, thinnedFrom+downsampledDays*day-7*hour
-	d.compare(t, "windows", over("1h"), start, end, hour)
-	d.compare(t, "windows", over("6h"), start, end, 3*hour)
+	step := int64(hour)
+	if testing.Short() {
+		step = 7 * hour
+	}
+	d.compare(t, "windows", over("1h"), start, end, step)
+	d.compare(t, "windows", over("6h"), start, end, 3*step)
 	d.compare(t, "histograms", nativeQueries, start, end, hour)
 	for _, at := range []int64{2*day + 5*hour, 5 * day, 10*day + hour} {
 		var ranges []string

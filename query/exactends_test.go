@@ -174,10 +174,14 @@ func TestAnswersAreExactOrSaySo(t *testing.T) {
 		return max(r.Int64N(below)/unit*unit+[]int64{0, 0, 0, -1, 1}[r.IntN(5)], 1)
 	}
 	exact, said := 0, 0
-	for range 1500 {
+	queries := 1500
+	if testing.Short() {
+		queries = 300
+	}
+	for range queries {
 		at, span := thinnedFrom+draw(downsampledDays*day-6*hour), draw([]int64{2 * hour, 2 * day, 8 * day}[r.IntN(3)])
-		queries := slices.DeleteFunc(over(fmt.Sprintf("%dms", span)), func(q string) bool { return strings.Contains(q, ":1h]") })
-		query := queries[r.IntN(len(queries))]
+		forms := slices.DeleteFunc(over(fmt.Sprintf("%dms", span)), func(q string) bool { return strings.Contains(q, ":1h]") })
+		query := forms[r.IntN(len(forms))]
 		start, step := at, int64(0)
 		if r.IntN(4) == 0 {
 			step = draw(6 * hour)
@@ -201,7 +205,7 @@ func TestAnswersAreExactOrSaySo(t *testing.T) {
 			exact++
 		}
 	}
-	if exact < 100 || said < 100 {
+	if exact < queries/15 || said < queries/15 {
 		t.Errorf("%d exact answers of windows, %d with a warning", exact, said)
 	}
 }

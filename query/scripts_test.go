@@ -76,12 +76,12 @@ func (q *scriptQuery) Close() {
 func (q *scriptQuery) Stats() *stats.Statistics { return q.Query.Stats() }
 
 // TestPrometheusScripts runs all of Prometheus's own test scripts on the columnar
-// executor, and on mixes in which it may take only a part of each expression. Under
-// the race detector a pass takes half a minute: there each script runs in one of the
-// states of storage, and without it in all.
+// executor, and on mixes in which it may take only a part of each expression. In the
+// short form and under the race detector each script runs in one of the states of
+// storage, and otherwise in all.
 func TestPrometheusScripts(t *testing.T) {
 	t.Run("columnar", func(t *testing.T) {
-		if raceEnabled {
+		if raceEnabled || testing.Short() {
 			runScripts(t, dealt(0), nil)
 			return
 		}
@@ -91,7 +91,7 @@ func TestPrometheusScripts(t *testing.T) {
 	})
 	t.Run("mixed", func(t *testing.T) {
 		mode := always("sealed")
-		if raceEnabled {
+		if raceEnabled || testing.Short() {
 			mode = dealt(2)
 		}
 		r := rand.New(rand.NewPCG(1, 2))

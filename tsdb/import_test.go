@@ -116,32 +116,34 @@ func TestLiveIsSealedAsEver(t *testing.T) {
 func TestImportOfDays(t *testing.T) {
 	Sequential(t)
 	const day = 24 * time.Hour
+	days := 10
+	if testing.Short() {
+		days = 3
+	}
+	span := time.Duration(days) * day
 	for _, c := range []struct {
 		name string
 		send func(p *importing, begin time.Time)
 	}{
 		{"day by day", func(p *importing, begin time.Time) {
-			for at := begin; at.Before(begin.Add(10 * day)); at = at.Add(day) {
+			for at := begin; at.Before(begin.Add(span)); at = at.Add(day) {
 				p.send(0, 8, at, day)
 				p.pass(2 * time.Second)
 			}
 		}},
 		{"series by series", func(p *importing, begin time.Time) {
 			for i := range 40 {
-				p.send(i, i+1, begin, 10*day)
+				p.send(i, i+1, begin, span)
 				p.pass(3 * time.Second)
 			}
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if testing.Short() {
-				t.Skip("it takes in millions of samples")
-			}
 			p := newImporting(t)
 			c.send(p, testNow.Truncate(day).Add(-11*day))
 			p.pass(time.Minute)
 			blocks, samples, times := p.sealed()
-			if blocks != 10 || samples != p.sent || times > 2 {
+			if blocks != days || samples != p.sent || times > 2 {
 				t.Errorf("%d sealed blocks with %d of %d samples, written %.2f times", blocks, samples, p.sent, times)
 			}
 		})

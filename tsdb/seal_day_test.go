@@ -34,9 +34,6 @@ const daySeries = 2000
 // they fall due, and counts what is written to the device for a sample.
 func TestDayOfWrites(t *testing.T) {
 	Sequential(t)
-	if testing.Short() {
-		t.Skip("it takes in eleven million samples")
-	}
 	bytes, sealed := day(t, daySeries, false)
 	total := 0.0
 	for _, part := range dayParts {
@@ -79,6 +76,10 @@ func day(t testing.TB, n int, compress bool) (bytes map[string]float64, sealed f
 	}
 	defer store.Close()
 	now := time.Date(2026, 1, 4, 0, 0, 0, 0, time.UTC)
+	end := now.Add(24 * time.Hour)
+	if testing.Short() {
+		now = end.Add(-4 * time.Hour)
+	}
 	registry := prometheus.NewRegistry()
 	db, err := Open(context.Background(), store, Options{Now: func() time.Time { return now }, Registerer: registry, CompressLog: compress})
 	if err != nil {
@@ -88,7 +89,7 @@ func day(t testing.TB, n int, compress bool) (bytes map[string]float64, sealed f
 	clear(counting.pages) // what an empty store takes
 	fleet := newDayFleet(n)
 	samples := 0
-	for end := now.Add(24 * time.Hour); now.Before(end.Add(30 * time.Minute)); now = now.Add(15 * time.Second) {
+	for ; now.Before(end.Add(30 * time.Minute)); now = now.Add(15 * time.Second) {
 		if now.Before(end) {
 			fleet.scrape(t, db, now.UnixMilli())
 			samples += n

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -95,7 +96,8 @@ func TestWaitForLockEndsAndLeavesNoKey(t *testing.T) {
 
 		limited, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := <-follower.askLock(limited, 2); status.Code(err) != codes.DeadlineExceeded {
+		// On virtual time the deadline passes for client and server at once, so either may report it.
+		if err := <-follower.askLock(limited, 2); status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, rpctypes.ErrGRPCTimeout) {
 			t.Fatalf("a wait with a deadline ends with %v", err)
 		}
 		leader.wantQueue("[l/1]")

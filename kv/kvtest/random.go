@@ -79,7 +79,11 @@ func testRandom(t *testing.T, s kv.Store) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	w := &walk{t: t, r: rand.New(rand.NewPCG(seed, 0)), store: s, model: model{}}
-	for w.step = range randomSteps {
+	steps := randomSteps
+	if testing.Short() {
+		steps /= 4
+	}
+	for w.step = range steps {
 		w.one()
 	}
 	for len(w.pins) > 0 {

@@ -105,6 +105,9 @@ var bucketSelectors = []string{
 func TestHistogramCallsEqualTheEngine(t *testing.T) {
 	l := bucketWorld(t)
 	grids := append(slices.Clone(callGrids[1:]), Grid{Start: 240_000, End: 1_140_000, Step: 24_000})
+	if testing.Short() {
+		grids = grids[len(grids)-1:]
+	}
 	for _, selector := range bucketSelectors {
 		for _, form := range []string{
 			"histogram_quantile(0.9, %s)", "histogram_quantile(0, %s)", "histogram_quantile(1, %s)", "histogram_quantile(2, %s)", "histogram_quantile(NaN, %s)",
