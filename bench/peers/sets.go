@@ -36,6 +36,7 @@ func scenarioNamed(name string) scenario {
 		"node":       measureNode,
 
 		// Scraping.
+		"scrape": measureScrape,
 
 		// Senders other than ordered remote write.
 		"senders": measureSenders,
