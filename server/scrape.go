@@ -36,6 +36,10 @@ func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, gr
 	return scrape.New(to, db.Queryable(series.DefaultTenant), c.Scrape.Jobs, scrape.Options{
 		LabelRules: labelRules(c), Stored: to.Stored, StartTimestamps: c.Scrape.StartTimestamps,
 		Log: n.log, Registerer: n.registry, Group: group, Recovered: db.Recovered, HTTP: n.options.clientOptions(),
+		Numbers: func() scrape.Numbers {
+			numbers, _ := db.Recognize(series.DefaultTenant).(scrape.Numbers)
+			return numbers
+		},
 	})
 }
 

@@ -1,5 +1,5 @@
 // Package scrape fetches samples from the targets that a configuration file
-// names, as Prometheus does and with its scraper: the same file, the same target
+// names, as Prometheus does: the same file, the same target
 // labels, the same series beside the scraped ones (up, scrape_...), the same
 // stale markers.
 //
@@ -9,12 +9,16 @@
 // that it changes.
 //
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
-// scrape and discovery, series for the batch; the storage is an Appender to
+// discovery, relabelling and parsers, series for the batch; the storage is an Appender to
 // write to and a Queryable to look for newer samples in.
 // Concurrency: the methods of a Scraper may be called together. Run has the one
 // goroutine that starts, changes and stops the session; each target has one of
-// its own, whose transaction nobody else sees. All share the table of newest
+// its own, whose cache and transaction nobody else changes. All share the table of newest
 // samples, whose lock is never held while the storage is called.
-// Read scraper.go first, then transaction.go and order.go. check.go judges a
-// configuration without running it, and failures.go a running one.
+// Read scraper.go first, then loop.go and pass.go, which outlines one scrape, then
+// transaction.go and order.go. session.go and job.go start and stop the loops.
+// check.go judges a configuration without running it, and failures.go a running one.
+//
+// FuzzLoopAgainstPrometheus holds the loop to Prometheus's own. VARVE_SCRAPE_SEEDS=1000
+// runs TestLoopsAgreeWithPrometheus for longer; do that when Prometheus is upgraded.
 package scrape

@@ -1,14 +1,11 @@
 package scrape
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/prometheus/discovery/targetgroup"
 )
 
 // Cause says which part of a job has failed.
@@ -30,22 +27,17 @@ type Failure struct {
 }
 
 // retryUpdates is after how many UpdateIntervals a job that could not be built is
-// tried again. It is also how long the scraper is given to act on an update.
+// tried again.
 const retryUpdates = 10
 
-// jobErrors holds what Prometheus's scraper has logged about the configured jobs.
+// jobErrors holds the errors of the configured jobs.
 type jobErrors struct {
 	mu     sync.Mutex
 	config Config
 	byJob  map[string]jobError
 }
 
-type jobError struct {
-	build, reload, target string
-	// doubted is when the first update of targets came after target was logged. The
-	// scraper logs an invalid target at each update, and nothing once it is valid.
-	doubted time.Time
-}
+type jobError struct{ build, reload, target string }
 
 // configure forgets the jobs that are gone, and the errors of the reload before.
 func (j *jobErrors) configure(c Config) {
@@ -60,34 +52,13 @@ func (j *jobErrors) configure(c Config) {
 	j.config, j.byJob = c, kept
 }
 
-// logged takes an error message of Prometheus's scraper.
-func (j *jobErrors) logged(job, message, text string) {
+// change changes the errors of a job, if it is configured.
+func (j *jobErrors) change(job string, do func(*jobError)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, configured := j.byJob[job]
-	if !configured {
-		return
-	}
-	switch message {
-	case "error creating new scrape pool":
-		e.build = "the job cannot be built and scrapes nothing: " + text
-	case "error reloading scrape pool":
-		e.reload = "the job keeps its earlier settings: " + text
-	case "Creating target failed":
-		e.target, e.doubted = "a target is invalid and is not scraped: "+adviseAddress(text), time.Time{}
-	}
-	j.byJob[job] = e
-}
-
-// updated notes that the scraper gets an update of all targets.
-func (j *jobErrors) updated(now time.Time) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for job, e := range j.byJob {
-		if e.doubted.IsZero() {
-			e.doubted = now
-			j.byJob[job] = e
-		}
+	if e, configured := j.byJob[job]; configured {
+		do(&e)
+		j.byJob[job] = e
 	}
 }
 
@@ -118,9 +89,7 @@ func (s *Scraper) Failures() (all []Failure) {
 		e := j.byJob[job.JobName]
 		add(CauseJob, e.build)
 		add(CauseJob, e.reload)
-		if e.doubted.IsZero() || time.Since(e.doubted) < retryUpdates*s.options.UpdateInterval {
-			add(CauseTarget, e.target)
-		}
+		add(CauseTarget, e.target)
 		add(CauseDiscovery, s.discoveryErrors.first(job.ServiceDiscoveryConfigs))
 		if err := s.files.Err(job.ServiceDiscoveryConfigs); err != nil {
 			add(CauseFile, "a target file cannot be read, its last targets stay: "+err.Error())
@@ -129,54 +98,16 @@ func (s *Scraper) Failures() (all []Failure) {
 	return all
 }
 
-// unbuilt forgets the errors of the jobs that were built after all, and reports
-// whether any is left.
-func (j *jobErrors) unbuilt(built []string) (left bool) {
+// unbuilt reports whether any job could not be built.
+func (j *jobErrors) unbuilt() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, job := range built {
-		if e := j.byJob[job]; e.build != "" {
-			e.build = ""
-			j.byJob[job] = e
-		}
-	}
 	for _, e := range j.byJob {
-		left = left || e.build != ""
-	}
-	return left
-}
-
-// targetSets are the discovered targets of each job.
-type targetSets = map[string][]*targetgroup.Group
-
-// forward passes discovered targets to the scraper until ctx ends. It repeats the last
-// ones while a job cannot be built: the scraper tries that only at an update, and a
-// certificate may have been mounted since.
-func (s *Scraper) forward(ctx context.Context, r *session, to chan<- targetSets) {
-	retry := time.NewTicker(retryUpdates * s.options.UpdateInterval)
-	defer retry.Stop()
-	var sets targetSets
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case update, open := <-r.found.SyncCh():
-			if !open {
-				return
-			}
-			sets = update
-		case <-retry.C:
-			if !s.jobErrors.unbuilt(r.targets.ScrapePools()) {
-				continue
-			}
-		}
-		s.jobErrors.updated(time.Now())
-		select {
-		case <-ctx.Done():
-			return
-		case to <- sets:
+		if e.build != "" {
+			return true
 		}
 	}
+	return false
 }
 
 func (s *Scraper) registerFailures() {

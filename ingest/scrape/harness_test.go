@@ -45,6 +45,7 @@ func start(t *testing.T, yaml string, change func(*Options)) *rig {
 	}
 	r := &rig{t: t, db: db, registry: prometheus.NewRegistry(), dir: t.TempDir()}
 	o := Options{UpdateInterval: 20 * time.Millisecond, Log: slog.New(slog.DiscardHandler), Registerer: r.registry}
+	o.Numbers = numbersOf(db)
 	if change != nil {
 		change(&o)
 	}
@@ -65,6 +66,15 @@ func start(t *testing.T, yaml string, change func(*Options)) *rig {
 		}
 	})
 	return r
+}
+
+func numbersOf(db *tsdb.DB) func() Numbers {
+	return func() Numbers {
+		if known := db.Recognize(series.DefaultTenant); known != nil {
+			return known.(Numbers)
+		}
+		return nil
+	}
 }
 
 func (r *rig) parse(yaml string) Config {

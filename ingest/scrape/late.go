@@ -72,7 +72,7 @@ type rowGroup struct {
 func (t *transaction) rowGroups() map[string]*rowGroup {
 	groups := map[string]*rowGroup{}
 	for _, row := range t.unknown {
-		ls, ok := t.scraper.options.Stored(t.batch.Labels(row))
+		ls, ok := t.scraper.options.Stored(t.rowLabels(row))
 		if !ok {
 			continue // it is not stored at all
 		}

@@ -29,32 +29,36 @@ type sample struct {
 	ref    storage.SeriesRef
 	at     int64
 	bits   uint64 // of the float, or the histogram's fingerprint
+	entry  int32  // index in the cache, for a row that has a number
 	marker bool   // a stale marker of the loop
 	unsure bool   // a marker about which the storage could not tell
 }
 
-// admit judges the sample of the row begun last, and gives it its reference.
+// admit judges the sample of the row begun last, and gives it its reference. With an
+// error it removes the row.
 func (t *transaction) admit(one sample) (storage.SeriesRef, error) {
 	table, row := t.scraper.newest, len(t.samples)
+	t.samples = append(t.samples, one)
 	s := table.find(one.ref)
 	if s == nil || one.at <= s.at.Load() {
 		var err error
-		if s, err = t.admitSlowly(s, &one); err != nil {
+		if s, err = t.admitSlowly(s, &t.samples[row]); err != nil {
+			t.samples = t.samples[:row]
+			t.batch.Rows = t.batch.Rows[:row]
 			return 0, err
 		}
 	}
 	if one.marker || s.at.Load() == never && one.at <= table.forgotten.Load() {
 		t.unknown = append(t.unknown, row)
 	}
-	t.samples = append(t.samples, one)
-	return one.ref, nil
+	return t.samples[row].ref, nil
 }
 
 // admitSlowly is for a series without a slot, or a sample that is not its newest.
 func (t *transaction) admitSlowly(s *slot, one *sample) (*slot, error) {
 	var stored series.Labels
 	if s == nil {
-		stored = t.storedLabels(len(t.samples))
+		stored = t.storedLabels(len(t.samples) - 1)
 	}
 	table := t.scraper.newest
 	table.mu.Lock()
@@ -84,10 +88,10 @@ func (t *transaction) admitSlowly(s *slot, one *sample) (*slot, error) {
 // storedLabels returns what identifies a row's series: write_relabel_configs can
 // make two series one.
 func (t *transaction) storedLabels(row int) series.Labels {
-	if ls, ok := t.scraper.options.Stored(t.batch.Labels(row)); ok {
+	if ls, ok := t.scraper.options.Stored(t.rowLabels(row)); ok {
 		return ls
 	}
-	return t.batch.Labels(row)
+	return t.rowLabels(row)
 }
 
 // judgeLocked returns why a series refuses a sample, or "". An exact repeat is
@@ -138,7 +142,7 @@ func (t *transaction) keepOrder(refused *series.Refusals) error {
 			continue
 		default:
 			refused.Add(reason, row.Samples.Len(), row.Histograms.Len(), 0, func() (string, string) {
-				return t.batch.Labels(i).String(), details[reason]
+				return t.rowLabels(i).String(), details[reason]
 			})
 			if row.Exemplars.Len() == 0 {
 				continue
@@ -147,6 +151,7 @@ func (t *transaction) keepOrder(refused *series.Refusals) error {
 			row.Histograms.End = row.Histograms.Start
 		}
 		t.batch.Rows[kept] = row
+		t.samples[kept] = *one
 		kept++
 	}
 	t.batch.Rows = t.batch.Rows[:kept]

@@ -30,30 +30,11 @@ type Refused struct {
 // the target has gone.
 type refusedByTarget struct {
 	mu        sync.Mutex
-	underWay  map[*scrape.Target]series.Refusals // of a scrape that has not ended
 	committed map[*scrape.Target]Refused
 }
 
 func newRefusedByTarget() *refusedByTarget {
-	return &refusedByTarget{underWay: map[*scrape.Target]series.Refusals{}, committed: map[*scrape.Target]Refused{}}
-}
-
-// count adds a sample that the target's loop left out of the scrape under way.
-func (r *refusedByTarget) count(target *scrape.Target, reason series.Reason, name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	list := r.underWay[target]
-	list.Add(reason, 1, 0, 0, func() (string, string) { return name, details[reason] })
-	r.underWay[target] = list
-}
-
-// take returns and forgets what count has added.
-func (r *refusedByTarget) take(target *scrape.Target) series.Refusals {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	list := r.underWay[target]
-	delete(r.underWay, target)
-	return list
+	return &refusedByTarget{committed: map[*scrape.Target]Refused{}}
 }
 
 // commit records the refusals of a stored scrape, which nobody may change afterwards.

@@ -12,11 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	commonconfig "github.com/prometheus/common/config"
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/discovery"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/util/logging"
+	"github.com/prometheus/prometheus/util/pool"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
@@ -40,6 +38,9 @@ type Options struct {
 	Stored func(ls series.Labels) (series.Labels, bool)
 	// Recovered returns once the storage can be read. The default is that it always can.
 	Recovered func(ctx context.Context) error
+	// Numbers returns what tells the numbers of the Tenant's series in the storage, or nil if
+	// nothing does at present. The default is nil: all batches have labels.
+	Numbers func() Numbers
 	// StartTimestamps stores when counters began, where targets tell, with their
 	// samples; OpenMetrics' series _created are left out then.
 	StartTimestamps bool
@@ -64,6 +65,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Recovered == nil {
 		o.Recovered = func(context.Context) error { return nil }
+	}
+	if o.Numbers == nil {
+		o.Numbers = func() Numbers { return nil }
 	}
 	if o.UpdateInterval == 0 {
 		o.UpdateInterval = time.Second
@@ -97,9 +101,17 @@ type Scraper struct {
 	initial Config
 	changes chan change
 	ended   chan struct{} // closed when Run has returned
-	live    atomic.Pointer[scrape.Manager]
+	live    atomic.Pointer[session]
 
-	transactions sync.Pool // *transaction
+	loops  atomic.Int64 // that scrape
+	memory *reused
+}
+
+// reused is the memory that the scrapes of all targets share.
+type reused struct {
+	shared       *shared
+	buffers      *pool.Pool // of pages, by size
+	transactions sync.Pool  // *transaction
 	// spare outlives garbage collections, which empty the pool between two scrapes.
 	spare atomic.Pointer[transaction]
 }
@@ -121,7 +133,8 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 	}
 	s.discoveryErrors.failed = map[*watched]string{}
 	s.registerFailures()
-	s.transactions.New = func() any { return &transaction{scraper: s} }
+	s.memory = &reused{shared: newShared(), buffers: pool.New(1e3, 100e6, 3, func(size int) any { return make([]byte, 0, size) })}
+	s.memory.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
 		discoveries.RouteLogs(o.Log) // before any discovery starts
 		metrics, err := discovery.CreateAndRegisterSDMetrics(o.Registerer)
@@ -162,30 +175,16 @@ func (s *Scraper) StoredChanged() { s.newest.forget(time.Now()) }
 // with the same series. It must be called once.
 func (s *Scraper) Run(ctx context.Context) error {
 	defer close(s.ended)
-	var running *session
 	group := cmp.Or(s.options.Group, lead.Alone)
 	view := group.View()
 	wanted := s.initial
 	active := view.Here
-	apply := func(c Config) (err error) {
+	apply := func(c Config) error {
 		wanted = c
-		s.lateWindow.Store(c.lateWindow().Milliseconds())
-		if !active {
-			c = Config{} // the node that is has its own
-		}
-		if running == nil {
-			if !c.scrapes() {
-				return nil
-			}
-			if running, err = s.begin(ctx); err != nil {
-				return err
-			}
-			s.live.Store(running.targets)
-		}
-		return running.apply(c)
+		return s.apply(ctx, c, active)
 	}
 	defer func() {
-		if running != nil {
+		if running := s.live.Load(); running != nil {
 			running.stop()
 		}
 	}()
@@ -194,10 +193,26 @@ func (s *Scraper) Run(ctx context.Context) error {
 	}
 	sweep := time.NewTicker(sweepEvery)
 	defer sweep.Stop()
+	retry := time.NewTicker(retryUpdates * s.options.UpdateInterval)
+	defer retry.Stop()
 	for {
+		var updates <-chan targetSets
+		running := s.live.Load()
+		if running != nil {
+			updates = running.found.SyncCh()
+		}
 		select {
 		case <-ctx.Done():
 			return nil
+		case sets, open := <-updates:
+			if !open { // ctx has ended
+				return nil
+			}
+			running.update(sets)
+		case <-retry.C:
+			if running != nil && s.jobErrors.unbuilt() { // a certificate may have been mounted since
+				running.update(running.sets)
+			}
 		case <-sweep.C:
 			s.sweep()
 		case <-view.Changed:
@@ -215,82 +230,29 @@ func (s *Scraper) Run(ctx context.Context) error {
 	}
 }
 
+// apply begins the session once there is something to scrape. active says that this node scrapes.
+func (s *Scraper) apply(ctx context.Context, c Config, active bool) (err error) {
+	s.lateWindow.Store(c.lateWindow().Milliseconds())
+	if !active {
+		c = Config{} // the node that is has its own
+	}
+	running := s.live.Load()
+	if running == nil {
+		if !c.scrapes() {
+			return nil
+		}
+		if running, err = s.begin(ctx); err != nil {
+			return err
+		}
+		s.live.Store(running)
+	}
+	return running.apply(c)
+}
+
 // sweep forgets the series and targets that are not scraped any more.
 func (s *Scraper) sweep() {
 	s.newest.sweep()
 	if m := s.live.Load(); m != nil {
 		s.refusals.sweep(m.TargetsActive())
 	}
-}
-
-// session is Prometheus's discovery and scraping at work.
-type session struct {
-	log             *slog.Logger
-	errors          *jobErrors
-	discoveryErrors *discoveryErrors
-	found           *discovery.Manager
-	targets         *scrape.Manager
-	cancel          context.CancelFunc // of discovery
-	running         sync.WaitGroup
-}
-
-func (s *Scraper) begin(ctx context.Context) (*session, error) {
-	o := s.options
-	sdMetrics, err := s.DiscoveryMetrics()
-	if err != nil {
-		return nil, err
-	}
-	targets, err := scrape.NewManager(&scrape.Options{
-		AppendMetadata: true, ParseST: o.StartTimestamps, DiscoveryReloadInterval: model.Duration(o.UpdateInterval),
-		EnableOpenMetrics2:    true, // without it the scrape of a target that answers so fails
-		PassMetadataInContext: true, // a transaction learns its target
-		HTTPClientOptions:     o.HTTP,
-	}, slog.New(events{next: o.Log.Handler(), scraper: s}), logging.NewJSONFileLogger, nil, s, o.Registerer)
-	if err != nil {
-		return nil, err
-	}
-	r := &session{log: o.Log, errors: &s.jobErrors, discoveryErrors: &s.discoveryErrors, targets: targets}
-	ctx, r.cancel = context.WithCancel(ctx)
-	r.found = discovery.NewManager(ctx, o.Log, o.Registerer, sdMetrics, discovery.Name("scrape"), discovery.Updatert(o.UpdateInterval))
-	if r.found == nil {
-		r.cancel()
-		return nil, errors.New("set up the discovery of targets")
-	}
-	r.running.Go(func() { _ = r.found.Run() }) // its error is that its context ended
-	sets := make(chan targetSets)
-	r.running.Go(func() { s.forward(ctx, r, sets) })
-	r.running.Go(func() { _ = targets.Run(sets) })
-	return r, nil
-}
-
-func (r *session) apply(c Config) error {
-	if c.loaded == nil {
-		var err error
-		if c, err = none(); err != nil {
-			return err
-		}
-	}
-	found, err := c.discoveries(r.discoveryErrors)
-	if err != nil {
-		return err
-	}
-	r.errors.configure(c)
-	err = r.targets.ApplyConfig(c.loaded.Config)
-	unchanged := r.errors.reloadErrors() // the other jobs have their new settings then
-	if err != nil && unchanged == nil {
-		return err
-	}
-	r.discoveryErrors.forgetUnbuilt()
-	if err := r.found.ApplyConfig(found); err != nil {
-		return err
-	}
-	r.log.Info("scrape configuration applied", "jobs", len(found))
-	return unchanged
-}
-
-// stop ends discovery first, so that no target comes while the loops end.
-func (r *session) stop() {
-	r.cancel()
-	r.targets.Stop()
-	r.running.Wait()
 }

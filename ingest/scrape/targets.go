@@ -39,7 +39,7 @@ func (s *Scraper) Pools() []string {
 	if m == nil {
 		return nil
 	}
-	names := m.ScrapePools()
+	names := slices.Collect(maps.Keys(m.allJobs()))
 	for _, f := range s.Failures() {
 		names = append(names, f.Job)
 	}
@@ -63,7 +63,11 @@ func (s *Scraper) Dropped() ([]Target, map[string]int) {
 	if m == nil {
 		return nil, map[string]int{}
 	}
-	return s.describe(m.TargetsDropped()), m.TargetsDroppedCounts()
+	kept, counts := map[string][]*scrape.Target{}, map[string]int{}
+	for name, job := range m.allJobs() {
+		kept[name], counts[name] = job.droppedTargets()
+	}
+	return s.describe(kept), counts
 }
 
 func (s *Scraper) describe(pools map[string][]*scrape.Target) []Target {
@@ -76,7 +80,7 @@ func (s *Scraper) describe(pools map[string][]*scrape.Target) []Target {
 				Pool: pool, Discovered: t.DiscoveredLabels(builder), Labels: t.Labels(builder), URL: t.URL().String(),
 				Health: string(t.Health()), LastScrape: t.LastScrape(), Took: t.LastScrapeDuration(),
 				Interval: t.GetValue(model.ScrapeIntervalLabel), Timeout: t.GetValue(model.ScrapeTimeoutLabel),
-				Families: func(metric string) []series.Metadata { return families(t, metric) },
+				Families: func(metric string) []series.Metadata { return listFamilies(t, metric) },
 				Refused:  s.refusals.get(t),
 			}
 			if err := t.LastError(); err != nil {
@@ -91,7 +95,7 @@ func (s *Scraper) describe(pools map[string][]*scrape.Target) []Target {
 	return all
 }
 
-func families(t *scrape.Target, metric string) []series.Metadata {
+func listFamilies(t *scrape.Target, metric string) []series.Metadata {
 	convert := func(m scrape.MetricMetadata) series.Metadata {
 		return series.Metadata{Metric: m.MetricFamily, Type: m.Type, Unit: m.Unit, Help: m.Help}
 	}

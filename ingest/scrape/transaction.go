@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -19,19 +20,29 @@ import (
 )
 
 // transaction gathers one scrape into one batch. It implements
-// storage.AppenderV2 for one scrape loop, and goes back to its Scraper's pool at
-// Commit or Rollback.
+// storage.AppenderV2, and goes back to its Scraper's pool at Commit or Rollback.
 type transaction struct {
 	scraper *Scraper
-	ctx     context.Context // of the loop, from AppenderV2 to Commit: the interface's way
+	ctx     context.Context // of the job, from AppenderV2 to Commit: the interface's way
 	batch   series.Batch
 	family  string // whose metadata the batch has already
-	target  *scrape.Target
+	cache   *cache // of the target; nil without a loop
+	refused series.Refusals
 	samples []sample // one for each row, until Commit
 	// unknown are the rows whose series may have stored samples that the table lacks.
 	unknown []int
 	// lateFrom is the time from which a sample may be older than its series' newest.
 	lateFrom int64
+	values   []lineValue // memory for a pass
+}
+
+// reading is a float or a histogram with its times.
+type reading struct {
+	start, at int64
+	v         float64
+	h         *histogram.Histogram
+	fh        *histogram.FloatHistogram
+	marker    bool // a stale marker of the loop
 }
 
 var _ storage.AppenderV2 = (*transaction)(nil)
@@ -39,14 +50,15 @@ var _ storage.AppenderV2 = (*transaction)(nil)
 // batchKept bounds the memory of the batches that are kept for reuse.
 const batchKept = 16 << 20
 
-// AppenderV2 implements storage.AppendableV2 for Prometheus's scraper.
-func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
-	t := s.spare.Swap(nil)
+// AppenderV2 implements storage.AppendableV2: it takes a scrape that has been parsed elsewhere.
+func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 { return s.newTransaction(ctx) }
+
+func (s *Scraper) newTransaction(ctx context.Context) *transaction {
+	t := s.memory.spare.Swap(nil)
 	if t == nil {
-		t = s.transactions.Get().(*transaction)
+		t = s.memory.transactions.Get().(*transaction)
 	}
 	t.ctx = ctx
-	t.target, _ = scrape.TargetFromContext(ctx)
 	t.lateFrom = math.MaxInt64
 	if window := s.lateWindow.Load(); window > 0 {
 		t.lateFrom = time.Now().UnixMilli() - window
@@ -57,29 +69,66 @@ func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
 // Append implements storage.AppenderV2. It refuses a sample that is older than its
 // series' newest, or has the same time and another value; order.go has the steps.
 func (t *transaction) Append(ref storage.SeriesRef, ls labels.Labels, st, at int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, opts storage.AOptions) (storage.SeriesRef, error) {
-	native, bits := series.Histogram{Timestamp: at, Start: st, Int: h, Float: fh}, math.Float64bits(v)
-	if h != nil || fh != nil {
-		if err := native.Check(); err != nil {
-			return 0, fmt.Errorf("series %s: %w", ls, err)
-		}
-		bits = histogramBits(h, fh)
-	}
-	t.batch.BeginLabelsFrom(ls)
-	if reason, detail := t.batch.BeginRow(t.scraper.options.LabelRules); reason != "" {
-		return 0, fmt.Errorf("series %s: %s", t.batch.PendingLabels(), detail)
-	}
-	ref, err := t.admit(sample{ref: ref, at: at, bits: bits, marker: opts.RejectOutOfOrder && value.IsStaleNaN(v)})
+	r := reading{start: st, at: at, v: v, h: h, fh: fh, marker: opts.RejectOutOfOrder && value.IsStaleNaN(v)}
+	ref, err := t.add(sample{ref: ref}, 0, ls, &r)
 	if err != nil {
-		t.batch.Rows = t.batch.Rows[:len(t.samples)]
 		return 0, err
 	}
-	if h != nil || fh != nil {
+	name, m := strings.TrimSuffix(opts.MetricFamilyName, reportSuffix), opts.Metadata
+	if name != t.family {
+		name = strings.Clone(name) // its bytes may be the page's
+		t.describe(series.Metadata{Metric: name, Type: cmp.Or(m.Type, model.MetricTypeUnknown), Unit: m.Unit, Help: m.Help})
+	}
+	return ref, t.addExemplars(opts.Exemplars)
+}
+
+// addEntry is Append for a sample of one of the cache's entries.
+func (t *transaction) addEntry(i int, r *reading) error {
+	e := &t.cache.entries[i]
+	var ls labels.Labels
+	if e.number == 0 {
+		ls = t.cache.keepLabels(e)
+	}
+	ref, err := t.add(sample{ref: e.ref, entry: int32(i)}, e.number, ls, r)
+	if err == nil {
+		e.ref = ref
+	}
+	return err
+}
+
+// add adds a row with one sample, for the series with that number or else with those labels.
+func (t *transaction) add(one sample, number uint32, ls labels.Labels, r *reading) (storage.SeriesRef, error) {
+	one.at = r.at
+	one.bits = math.Float64bits(r.v)
+	one.marker = r.marker
+	native, isNative := series.Histogram{Timestamp: r.at, Start: r.start, Int: r.h, Float: r.fh}, r.h != nil || r.fh != nil
+	if isNative {
+		if err := native.Check(); err != nil {
+			if number != 0 {
+				ls = t.cache.relabel(t.cache.entries[one.entry].line.exposed)
+			}
+			return 0, fmt.Errorf("series %s: %w", ls, err)
+		}
+		one.bits = histogramBits(r.h, r.fh)
+	}
+	if number != 0 {
+		t.batch.AddKnownRow(number)
+	} else {
+		t.batch.BeginLabelsFrom(ls)
+		if reason, detail := t.batch.BeginRow(t.scraper.options.LabelRules); reason != "" {
+			return 0, fmt.Errorf("series %s: %s", t.batch.PendingLabels(), detail)
+		}
+	}
+	ref, err := t.admit(one)
+	if err != nil {
+		return 0, err
+	}
+	if isNative {
 		t.batch.AddHistogram(native)
 	} else {
-		t.batch.AddSample(at, st, v)
+		t.batch.AddSample(r.at, r.start, r.v)
 	}
-	t.describe(opts)
-	return ref, t.addExemplars(opts.Exemplars)
+	return ref, nil
 }
 
 // addExemplars adds exemplars to the row begun last. What breaks a rule is left
@@ -98,22 +147,17 @@ func (t *transaction) addExemplars(list []exemplar.Exemplar) error {
 	return partial.ToError()
 }
 
-// reportSuffix ends the names under which the loop keeps its own series, which no
+// reportSuffix ends the names under which Prometheus's loop keeps its own series, which no
 // scraped name can end in; the family is the name without it.
 const reportSuffix = "\xff"
 
 // describe adds the metadata of a sample's family, once a family.
-func (t *transaction) describe(opts storage.AOptions) {
-	name := strings.TrimSuffix(opts.MetricFamilyName, reportSuffix)
-	if name == "" || name == t.family || opts.Metadata.IsEmpty() {
+func (t *transaction) describe(m series.Metadata) {
+	if m.Metric == "" || m.Metric == t.family || m.Type == model.MetricTypeUnknown && m.Unit == "" && m.Help == "" {
 		return
 	}
-	t.family = strings.Clone(name) // its bytes are the body's
-	kind := opts.Metadata.Type
-	if kind == "" {
-		kind = model.MetricTypeUnknown
-	}
-	t.batch.Metadata = append(t.batch.Metadata, series.Metadata{Metric: t.family, Type: kind, Unit: opts.Metadata.Unit, Help: opts.Metadata.Help})
+	t.family = m.Metric
+	t.batch.Metadata = append(t.batch.Metadata, m)
 }
 
 // Commit implements storage.AppenderV2: it stores everything in one Append. What
@@ -121,7 +165,7 @@ func (t *transaction) describe(opts storage.AOptions) {
 func (t *transaction) Commit() error {
 	defer t.release()
 	s := t.scraper
-	refused := s.refusals.take(t.target)
+	refused := t.refused
 	if len(t.batch.Rows) == 0 && refused.Empty() {
 		return nil
 	}
@@ -140,9 +184,13 @@ func (t *transaction) Commit() error {
 		s.metrics.refused.WithLabelValues(string(r.Reason)).Add(float64(r.Samples + r.Histograms + r.Exemplars))
 	}
 	now := time.Now()
-	s.refusals.commit(t.target, refused, now)
+	var target *scrape.Target
+	if t.cache != nil {
+		target = t.cache.target
+	}
+	s.refusals.commit(target, refused, now)
 	if s.refused.due(now) {
-		s.options.Log.Warn("scraped samples refused", "target", t.target, "refused", refused.String())
+		s.options.Log.Warn("scraped samples refused", "target", target, "refused", refused.String())
 	}
 	return nil
 }
@@ -155,21 +203,22 @@ func (t *transaction) store(refused *series.Refusals) (series.Outcome, error) {
 	if len(t.batch.Rows) == 0 && len(t.batch.Metadata) == 0 {
 		return series.Outcome{}, nil
 	}
+	t.confirmNumbers()
 	return t.scraper.to.Append(t.ctx, t.scraper.options.Tenant, &t.batch)
 }
 
 // Rollback implements storage.AppenderV2.
 func (t *transaction) Rollback() error {
-	t.scraper.refusals.take(t.target) // the whole scrape fails, and its error says why
 	t.release()
 	return nil
 }
 
 func (t *transaction) release() {
-	t.ctx, t.family, t.target = nil, "", nil
+	t.ctx, t.family, t.cache = nil, "", nil
+	t.refused = series.Refusals{}
 	t.samples, t.unknown = t.samples[:0], t.unknown[:0]
 	t.batch.Reset()
-	if t.batch.MemoryBytes() <= batchKept && !t.scraper.spare.CompareAndSwap(nil, t) {
-		t.scraper.transactions.Put(t)
+	if t.batch.MemoryBytes() <= batchKept && !t.scraper.memory.spare.CompareAndSwap(nil, t) {
+		t.scraper.memory.transactions.Put(t)
 	}
 }

@@ -153,3 +153,13 @@ func (e refreshEvents) WithAttrs(attrs []slog.Attr) slog.Handler {
 func (e refreshEvents) WithGroup(name string) slog.Handler {
 	return refreshEvents{e.next.WithGroup(name), e.discovery}
 }
+
+func attribute(r slog.Record, key string) (text string) {
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Key == key {
+			text = a.Value.String()
+		}
+		return a.Key != key
+	})
+	return text
+}

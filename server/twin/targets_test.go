@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/klauspost/compress/gzip"
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +18,7 @@ type page struct {
 	bytes.Buffer
 	contentType   string
 	fails, stalls bool
+	gzipped       bool
 }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
@@ -27,6 +29,12 @@ func (p page) serve(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	case p.fails:
 		w.WriteHeader(http.StatusServiceUnavailable)
+	case p.gzipped:
+		w.Header().Set("Content-Type", p.contentType)
+		w.Header().Set("Content-Encoding", "gzip")
+		z, _ := gzip.NewWriterLevel(w, gzip.StatelessCompression) // the level is valid
+		_, _ = z.Write(p.Bytes())
+		z.Close()
 	default:
 		w.Header().Set("Content-Type", p.contentType)
 		_, _ = w.Write(p.Bytes()) // a lost page shows as a difference
@@ -111,6 +119,7 @@ func (w *twins) renderPages() {
 		for _, t := range j.targets {
 			p := page{contentType: "text/plain; version=0.0.4"}
 			t.counter += w.noise.IntN(60)
+			p.gzipped = t.counter%4 == 0
 			j.write(w, &p, t)
 			for _, q := range quirks {
 				if t.quirks[q.name] {

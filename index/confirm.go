@@ -1,0 +1,20 @@
+package index
+
+// Freed is Table.Freed. A caller that keeps numbers from one walk to the next keeps
+// this count with them.
+func (w *Walk) Freed() uint64 { return w.table.Freed() }
+
+// Confirm reports whether a number still stands for the series for which an earlier
+// walk returned it. freed is what Freed said during that walk.
+func (w *Walk) Confirm(number uint32, freed uint64) bool {
+	w.hold()
+	if w.table.Freed() != freed {
+		return false
+	}
+	e := w.table.entry(Ref(number))
+	if !e.live {
+		return false
+	}
+	e.see(w.epoch)
+	return true
+}

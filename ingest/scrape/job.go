@@ -1,0 +1,221 @@
+package scrape
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	commonconfig "github.com/prometheus/common/config"
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/util/logging"
+)
+
+// jobKey is the attribute that names a job in the log.
+const jobKey = "scrape_pool"
+
+// scrapeJob keeps one loop running for each target of a job. One goroutine at a time
+// calls update, reload and stop.
+type scrapeJob struct {
+	session *session
+	name    string
+	log     *slog.Logger
+	seed    uint64
+	// ctx ends after the last scrape of the job. Loops that wait to write stale markers give up then.
+	ctx      context.Context
+	cancel   context.CancelFunc
+	settings *jobSettings
+
+	failureLog atomic.Pointer[logging.JSONFileLogger]
+	// overLimit is the error with which all scrapes fail while there are too many targets.
+	overLimit atomic.Pointer[error]
+
+	mu           sync.Mutex // for writes, and for reads by other goroutines
+	loops        map[uint64]*loop
+	dropped      []*scrape.Target // at most keep_dropped_targets
+	droppedCount int
+}
+
+func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
+	settings, err := newJobSettings(c, r.scraper.options.HTTP)
+	if err != nil {
+		return nil, err
+	}
+	j := &scrapeJob{session: r, name: c.JobName, log: r.scraper.options.Log.With(jobKey, c.JobName), seed: r.seed, settings: settings}
+	j.ctx, j.cancel = context.WithCancel(context.Background())
+	j.failureLog.Store(r.failureLogs[c.ScrapeFailureLogFile])
+	r.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
+	return j, nil
+}
+
+// update starts loops for new targets and stops those of targets that are gone. It returns
+// when these have ended their last scrape, so that a target that comes back cannot overtake it.
+func (j *scrapeJob) update(groups []*targetgroup.Group) {
+	began := time.Now()
+	wanted := j.relabel(groups)
+	j.checkLimit(len(wanted))
+	loops := make(map[uint64]*loop, len(wanted))
+	for key, target := range wanted {
+		l := j.loops[key]
+		if l == nil {
+			l = j.start(key, target.Target, nil, nil)
+		}
+		l.target.SetScrapeConfig(j.settings.config, target.own, target.group)
+		loops[key] = l
+	}
+	j.replace(loops)
+	j.settings.keepSockets(loops)
+	j.session.metrics.jobs.synced(j.name, len(loops), time.Since(began))
+}
+
+// discovered is a target with the labels that discovery gave it and its group.
+type discovered struct {
+	*scrape.Target
+	own, group model.LabelSet
+}
+
+// relabel returns the targets to scrape by their keys, and records the dropped and invalid ones.
+func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
+	c, builder := j.settings.config, labels.NewBuilder(labels.EmptyLabels())
+	wanted, invalid := map[uint64]discovered{}, ""
+	failed := j.session.metrics.jobs.syncFailed.WithLabelValues(j.name)
+	var dropped []*scrape.Target
+	droppedCount := 0
+	for _, group := range groups {
+		for i, own := range group.Targets {
+			ls, err := scrape.PopulateLabels(builder, c, own, group.Labels)
+			if err != nil {
+				err = fmt.Errorf("instance %d in group %s: %w", i, group, err)
+				failed.Inc()
+				j.log.Error("scrape target is invalid", "err", err)
+				invalid = "a target is invalid and is not scraped: " + adviseAddress(err.Error())
+				continue
+			}
+			target := scrape.NewTarget(ls, c, own, group.Labels)
+			if !ls.IsEmpty() {
+				wanted[hashText(fmt.Sprintf("%016d%s", ls.Hash(), target.URL()))] = discovered{target, own, group.Labels}
+				continue
+			}
+			droppedCount++
+			if c.KeepDroppedTargets == 0 || uint(droppedCount) <= c.KeepDroppedTargets {
+				dropped = append(dropped, target)
+			}
+		}
+	}
+	j.session.scraper.jobErrors.change(j.name, func(e *jobError) { e.target = invalid })
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.dropped = dropped
+	j.droppedCount = droppedCount
+	return wanted
+}
+
+// reload restarts all loops with another configuration. If it fails, they go on as they are.
+func (j *scrapeJob) reload(c *config.ScrapeConfig) error {
+	began, old := time.Now(), j.settings
+	settings, err := newJobSettings(c, j.session.scraper.options.HTTP)
+	if err != nil {
+		return err
+	}
+	j.settings = settings
+	j.session.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
+	j.checkLimit(len(j.loops))
+	same := sameSeries(*old.config, *c)
+	loops := make(map[uint64]*loop, len(j.loops))
+	for key, before := range j.loops {
+		var kept *cache
+		if same {
+			kept = before.cache
+			before.succeeded.Store(true)
+		}
+		loops[key] = j.start(key, before.target, kept, before.stopped)
+	}
+	j.replace(loops)
+	old.closeConnections()
+	j.session.metrics.reloadSeconds.WithLabelValues(time.Duration(c.ScrapeInterval).String()).Observe(time.Since(began).Seconds())
+	return nil
+}
+
+// sameSeries reports whether two configurations differ only in what cannot change a series.
+func sameSeries(a, b config.ScrapeConfig) bool {
+	for _, c := range []*config.ScrapeConfig{&a, &b} {
+		c.ScrapeInterval = 0
+		c.ScrapeTimeout = 0
+		c.SampleLimit = 0
+		c.HTTPClientConfig = commonconfig.HTTPClientConfig{}
+	}
+	return reflect.DeepEqual(a, b)
+}
+
+func (j *scrapeJob) checkLimit(targets int) {
+	limit := int(j.settings.config.TargetLimit)
+	if limit == 0 || targets <= limit {
+		j.overLimit.Store(nil)
+		return
+	}
+	j.session.metrics.overTargetLimit.Inc()
+	err := fmt.Errorf("target_limit exceeded (number of targets: %d, limit: %d)", targets, limit)
+	j.overLimit.Store(&err)
+}
+
+// start runs a loop once after is closed, unless that is nil. kept is the cache of the
+// loop before it, or nil.
+func (j *scrapeJob) start(key uint64, target *scrape.Target, kept *cache, after <-chan struct{}) *loop {
+	l := newLoop(j, target, kept)
+	j.session.running.Go(func() {
+		if after != nil {
+			<-after
+		}
+		l.run(key ^ j.seed)
+	})
+	return l
+}
+
+// replace makes loops those of the job. It stops the others and waits for their last scrapes.
+func (j *scrapeJob) replace(loops map[uint64]*loop) {
+	j.mu.Lock()
+	old := j.loops
+	j.loops = loops
+	j.mu.Unlock()
+	var ending []*loop
+	for key, l := range old {
+		if loops[key] != l {
+			close(l.stop)
+			ending = append(ending, l)
+		}
+	}
+	for _, l := range ending {
+		<-l.stopped
+	}
+}
+
+// stop ends all loops without stale markers.
+func (j *scrapeJob) stop() {
+	j.replace(nil)
+	j.cancel()
+	j.settings.closeConnections()
+	j.session.metrics.jobs.forget(j.name)
+}
+
+func (j *scrapeJob) active() []*scrape.Target {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	targets := make([]*scrape.Target, 0, len(j.loops))
+	for _, l := range j.loops {
+		targets = append(targets, l.target)
+	}
+	return targets
+}
+
+func (j *scrapeJob) droppedTargets() (kept []*scrape.Target, count int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.dropped, j.droppedCount
+}

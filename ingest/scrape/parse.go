@@ -1,0 +1,264 @@
+package scrape
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/exemplar"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/textparse"
+
+	"github.com/varve-db/varve/series"
+)
+
+// parsing is a pass through Prometheus's parser.
+type parsing struct {
+	*pass
+	parser     textparse.Parser
+	findEntry  finder
+	findFamily finder
+	family     *series.Metadata // which the next sample may belong to; nil: none
+	exemplars  []exemplar.Exemplar
+	learner    learner
+}
+
+// parse takes any page, and learns its layout if it has one.
+func (p *pass) parse(body []byte, contentType string) error {
+	c, o := p.cache, p.loop.scraper.options
+	c.layout = layout{}
+	c.families.unlist()
+	p.order = make([]int32, 0, len(c.entries))
+	enabled := func(label string, otherwise bool) bool {
+		on, err := strconv.ParseBool(c.target.GetValue(label))
+		return on || err != nil && otherwise
+	}
+	convert := enabled("__convert_classic_histograms_to_nhcb__", c.config.ConvertClassicHistogramsToNHCBEnabled())
+	classic := enabled("__always_scrape_classic_histograms__", c.config.AlwaysScrapeClassicHistogramsEnabled())
+	parser, err := textparse.New(body, contentType, nil, textparse.ParserOptions{
+		IgnoreNativeHistograms:                  !enabled("__scrape_native_histograms__", c.config.ScrapeNativeHistogramsEnabled()),
+		ConvertClassicHistogramsToNHCB:          convert,
+		KeepClassicOnClassicAndNativeHistograms: classic,
+		OpenMetricsSkipSTSeries:                 o.StartTimestamps,
+		EnableOpenMetrics2:                      true, // without it the scrape of a target that answers so fails
+		FallbackContentType:                     c.config.ScrapeFallbackProtocol.HeaderMediaType(),
+	})
+	if parser == nil { // with a parser, an error only says that it is the fallback's
+		p.loop.job.log.Error("scraped page has an unknown content type", "target", c.target, "err", err)
+		return err
+	}
+	s := &parsing{pass: p, parser: parser, learner: newLearner(parser, body, o.StartTimestamps)}
+	s.exemplars = make([]exemplar.Exemplar, 0, 1)
+	for {
+		kind, err := parser.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err == nil {
+			err = s.take(kind)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	c.layout = s.learner.layout(contentType, p.loop.scraper.memory.shared)
+	if len(p.order) == len(c.entries) && len(c.entries) == cap(c.entries) && slices.IsSorted(p.order) {
+		p.order = nil
+	}
+	return nil
+}
+
+func (s *parsing) take(kind textparse.Entry) error {
+	var r reading
+	var text []byte
+	var at *int64
+	switch kind {
+	case textparse.EntrySeries:
+		text, at, r.v = s.parser.Series()
+	case textparse.EntryHistogram:
+		text, at, r.h, r.fh = s.parser.Histogram()
+	case textparse.EntryType, textparse.EntryHelp, textparse.EntryUnit:
+		s.takeMetadata(kind)
+		return nil
+	default:
+		return nil
+	}
+	s.scraped++
+	r.at = s.at
+	ownTime := at != nil && s.cache.config.HonorTimestamps
+	if ownTime {
+		r.at = *at
+	}
+	c := s.cache
+	i := s.findEntry.find(text, len(c.entries), func(i int) string { return c.entries[i].line.text })
+	isNew := i < 0
+	if isNew {
+		i = len(c.entries)
+		if err := s.appendEntry(text); err != nil {
+			return err
+		}
+	}
+	e := &c.entries[i]
+	again := e.seen
+	s.learner.sample(text, e, s.loop.scraper.memory.shared)
+	accepted, err := s.takeSample(i, &r, ownTime, again)
+	if again || !accepted {
+		s.learner.giveUp() // the entries are not the page's lines, or its metadata is not all sent
+	}
+	if isNew && !accepted {
+		c.entries = slices.Delete(c.entries, i, i+1)
+		return err
+	}
+	if isNew && e.line.name != "" && !s.overSamples && !s.overBuckets {
+		s.added++
+	}
+	if !again {
+		e.seen = true
+		s.order = append(s.order, int32(i))
+	}
+	return err
+}
+
+// takeSample reports whether the sample was accepted, or dropped by relabelling. again says
+// that the page has named its entry before.
+func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, error) {
+	e := &s.cache.entries[i]
+	if e.line.name == "" {
+		return true, nil
+	}
+	if again && !ownTime {
+		s.refuse(e, reasonDuplicate)
+		s.kept++
+		return false, nil
+	}
+	if s.loop.scraper.options.StartTimestamps {
+		r.start = s.parser.StartTimestamp()
+	}
+	s.readExemplars(r)
+	if s.family != nil && !belongs(e.line.name, s.family) {
+		s.family = nil
+	}
+	accepted, err := s.add(i, r, ownTime)
+	if err != nil {
+		return false, err
+	}
+	s.kept++
+	if accepted {
+		if s.family != nil {
+			s.to.describe(*s.family)
+		}
+		_ = s.to.addExemplars(s.exemplars) // one that breaks a rule does not fail the scrape
+	}
+	return accepted, nil
+}
+
+func (s *parsing) readExemplars(r *reading) {
+	s.exemplars = s.exemplars[:0]
+	for {
+		n := len(s.exemplars)
+		x := &append(s.exemplars, exemplar.Exemplar{})[n] // a variable would be allocated for each sample
+		if !s.parser.Exemplar(x) {
+			break
+		}
+		if !x.HasTs {
+			if r.h != nil || r.fh != nil {
+				continue // it could not be told from its repeats
+			}
+			x.Ts = r.at
+		}
+		s.exemplars = slices.Grow(append(s.exemplars, *x), 1)
+	}
+	slices.SortFunc(s.exemplars, exemplar.Compare)
+}
+
+// appendEntry adds an entry for the series at which the parser stands.
+func (s *parsing) appendEntry(text []byte) error {
+	c, l := s.cache, line{text: string(text)}
+	s.parser.Labels(&l.exposed)
+	var e entry
+	if ls := c.relabel(l.exposed); !ls.IsEmpty() {
+		if !ls.Has(series.MetricName) {
+			return fmt.Errorf("missing metric name (%s label)", series.MetricName)
+		}
+		if !ls.IsValid(c.config.MetricNameValidationScheme) {
+			return fmt.Errorf("invalid metric name or label names: %s", ls)
+		}
+		if err := checkLabelLimits(ls, c.config); err != nil {
+			s.loop.metrics.overLabelLimits.Inc()
+			return err
+		}
+		e.labels = &ls
+		l.name = l.exposed.Get(series.MetricName) // in these bytes it keeps no other labels alive
+		if name := ls.Get(series.MetricName); name != l.name {
+			l.name = name
+		}
+	}
+	e.line = s.loop.scraper.memory.shared.lines.intern(l, len(text))
+	c.entries = append(c.entries, e)
+	return nil
+}
+
+// checkLabelLimits returns Prometheus's errors.
+func checkLabelLimits(ls labels.Labels, c *config.ScrapeConfig) error {
+	over := func(n int, limit uint) bool { return limit > 0 && uint(n) > limit }
+	metric := ls.Get(series.MetricName)
+	if over(ls.Len(), c.LabelLimit) {
+		return fmt.Errorf("label_limit exceeded (metric: %.50s, number of labels: %d, limit: %d)", metric, ls.Len(), c.LabelLimit)
+	}
+	return ls.Validate(func(l labels.Label) error {
+		switch {
+		case over(len(l.Name), c.LabelNameLengthLimit):
+			return fmt.Errorf("label_name_length_limit exceeded (metric: %.50s, label name: %.50s, length: %d, limit: %d)",
+				metric, l.Name, len(l.Name), c.LabelNameLengthLimit)
+		case over(len(l.Value), c.LabelValueLengthLimit):
+			return fmt.Errorf("label_value_length_limit exceeded (metric: %.50s, label name: %.50s, value: %.50q, length: %d, limit: %d)",
+				metric, l.Name, l.Value, len(l.Value), c.LabelValueLengthLimit)
+		}
+		return nil
+	})
+}
+
+// takeMetadata takes a comment of type, help or unit.
+func (s *parsing) takeMetadata(comment textparse.Entry) {
+	var name, text []byte
+	var kind model.MetricType
+	switch comment {
+	case textparse.EntryType:
+		name, kind = s.parser.Type()
+	case textparse.EntryHelp:
+		name, text = s.parser.Help()
+	default:
+		name, text = s.parser.Unit()
+	}
+	list := s.cache.families.list
+	i := s.findFamily.next - 1 // a family's comments follow one another
+	if i < 0 || list[i].Metric != string(name) {
+		i = s.findFamily.find(name, len(list), func(i int) string { return list[i].Metric })
+	}
+	var m series.Metadata
+	if i < 0 {
+		i = len(list)
+		s.family = nil
+		m = series.Metadata{Metric: string(name), Type: model.MetricTypeUnknown}
+	} else {
+		s.family = list[i].Metadata
+		m = *s.family
+	}
+	switch {
+	case comment == textparse.EntryType:
+		m.Type = kind
+	case comment == textparse.EntryHelp && m.Help != string(text):
+		m.Help = string(text)
+	case comment == textparse.EntryUnit && m.Unit != string(text):
+		m.Unit = string(text)
+	}
+	if s.family == nil || m != *s.family {
+		s.family = s.loop.scraper.memory.shared.metadata.intern(m, len(m.Metric)+len(m.Help)+len(m.Unit))
+		s.learner.giveUp() // samples before this comment get other metadata from the same page next time
+	}
+	s.cache.families.set(i, s.family)
+}
