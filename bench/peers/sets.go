@@ -29,6 +29,7 @@ func scenarioNamed(name string) scenario {
 		"wide": measureWide,
 
 		// Native histograms.
+		"native": measureNative,
 
 		// Export, regressions and real dashboards.
 		"export":     measureExport,
