@@ -76,7 +76,7 @@ type Row struct {
 }
 
 // Histogram is a native histogram sample; exactly one of Int and Float is set.
-// The histograms belong to the batch's user from then on and are not mutated.
+// Nobody changes the histograms. They are valid as long as the batch's rows are.
 type Histogram struct {
 	Timestamp, Start int64 // milliseconds
 	Int              *histogram.Histogram

@@ -11,7 +11,8 @@ import (
 )
 
 // Decoder decodes requests one after another and keeps its tables, and the
-// strings of recent metadata, for the next one. The zero value is ready.
+// strings of recent metadata, for the next one. It reuses the memory of histograms
+// when it gets the same batch again, emptied. The zero value is ready.
 type Decoder struct {
 	// MemoryBytesMax bounds what a batch takes; 0 means 512 MiB. Below it, the
 	// bound is a multiple of the body's length that honest requests stay under.
@@ -30,6 +31,7 @@ type Decoder struct {
 	refs       []uint32
 	seen       []metadataRefs // what the request said last, by the symbol of the metric's name
 	strings    interned
+	histograms histogramMemory
 }
 
 // DecodeV1 decodes body, a prometheus.WriteRequest, into dst, which should be
@@ -50,7 +52,7 @@ func DecodeV2(dst *series.Batch, body []byte, rules series.LabelRules) error {
 func (d *Decoder) MemoryBytes() int {
 	return int(unsafe.Sizeof(series.Place{}))*cap(d.symbols.Places) +
 		int(unsafe.Sizeof(series.SymbolPair{}))*cap(d.symbols.Pairs) + 4*cap(d.refs) +
-		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes + cap(d.ahead.text)
+		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes + cap(d.ahead.text) + d.histograms.bytes()
 }
 
 // How many bytes of batch a byte of body may become. In 1.0 a label is sent as
@@ -75,6 +77,11 @@ const (
 func (d *Decoder) begin(dst *series.Batch, body []byte, rules series.LabelRules, growth int) error {
 	if uint64(len(body)) > math.MaxUint32 {
 		return fmt.Errorf("%w: the body has %d bytes", ErrTooLarge, len(body))
+	}
+	if dst == d.dst && len(dst.Histograms) == 0 {
+		d.histograms.reset()
+	} else {
+		d.histograms = histogramMemory{} // a batch may still refer to it
 	}
 	d.dst, d.rules, d.discard = dst, rules.WithDefaults(), false
 	limit := d.MemoryBytesMax

@@ -1,7 +1,9 @@
 package remotewrite
 
 import (
+	"encoding/binary"
 	"math"
+	mathbits "math/bits"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
@@ -54,9 +56,9 @@ func (d *Decoder) histogram(b []byte, i int, hasStart bool) error {
 	}
 	h := series.Histogram{Timestamp: m.timestamp, Start: m.start}
 	if m.isFloat {
-		h.Float = m.float(b, i)
+		h.Float = m.float(b, i, &d.histograms)
 	} else {
-		h.Int = m.int(b, i)
+		h.Int = m.int(b, i, &d.histograms)
 	}
 	if reason, detail := d.dst.AddHistogram(h); reason != "" {
 		d.dst.Refused.Add(reason, 0, 1, 0, func() (string, string) { return d.rowText(), detail })
@@ -188,12 +190,31 @@ func repeatedCount(b []byte, i int, t tag, varints bool) (n, end int) {
 		}
 		return (to - from) / 8, to
 	}
-	for packed := b[:to]; from < to; n++ {
-		if _, from = uvarint(packed, from); from < 0 {
-			return 0, -1
-		}
+	n = varintCount(b[:to], from)
+	if n < 0 {
+		return 0, -1
 	}
 	return n, to
+}
+
+// varintCount returns how many varints b[i:] holds, or -1 when one is malformed.
+func varintCount(b []byte, i int) (n int) {
+	for i < len(b) {
+		if i+8 <= len(b) {
+			const high = 0x8080808080808080
+			ends := ^binary.LittleEndian.Uint64(b[i:]) & high
+			if ends != 0 {
+				n += mathbits.OnesCount64(ends)
+				i += mathbits.Len64(ends) / 8
+				continue
+			}
+		}
+		if _, i = uvarint(b, i); i < 0 {
+			return -1
+		}
+		n++
+	}
+	return n
 }
 
 // values returns how many bucket values the kind of histogram at hand has.
@@ -212,10 +233,11 @@ func (m *histogramMessage) hint() histogram.CounterResetHint {
 }
 
 // int makes an integer histogram of the scanned message b[i:].
-func (m *histogramMessage) int(b []byte, i int) *histogram.Histogram {
-	spans := m.spansOf(b, i)
-	deltas := split[int64](m.deltas)
-	h := &histogram.Histogram{
+func (m *histogramMessage) int(b []byte, i int, memory *histogramMemory) *histogram.Histogram {
+	spans := memory.spans.split(m.spans)
+	deltas := memory.deltas.split(m.deltas)
+	h := &memory.ints.take(1)[0]
+	*h = histogram.Histogram{
 		CounterResetHint: m.hint(),
 		Schema:           m.schema,
 		ZeroThreshold:    m.zeroThreshold,
@@ -226,23 +248,25 @@ func (m *histogramMessage) int(b []byte, i int) *histogram.Histogram {
 		h.ZeroCount = m.zero
 	}
 	eachField(b, i, func(t tag, at int) {
-		switch t.field() {
+		switch s := side(t.field()); t.field() {
+		case fieldNegativeSpans, fieldPositiveSpans:
+			spans[s] = appendSpan(spans[s], b, at)
 		case fieldNegativeDeltas, fieldPositiveDeltas:
-			s := side(t.field())
 			deltas[s] = appendVarints(deltas[s], b, at, t)
 		}
 	})
 	h.NegativeSpans, h.PositiveSpans = spans[negative], spans[positive]
 	h.NegativeBuckets, h.PositiveBuckets = deltas[negative], deltas[positive]
-	h.CustomValues = m.customOf(b, i)
+	h.CustomValues = m.customOf(b, i, memory)
 	return h
 }
 
 // float makes a float histogram of the scanned message b[i:].
-func (m *histogramMessage) float(b []byte, i int) *histogram.FloatHistogram {
-	spans := m.spansOf(b, i)
-	counts := split[float64](m.counts)
-	h := &histogram.FloatHistogram{
+func (m *histogramMessage) float(b []byte, i int, memory *histogramMemory) *histogram.FloatHistogram {
+	spans := memory.spans.split(m.spans)
+	counts := memory.counts.split(m.counts)
+	h := &memory.floats.take(1)[0]
+	*h = histogram.FloatHistogram{
 		CounterResetHint: m.hint(),
 		Schema:           m.schema,
 		ZeroThreshold:    m.zeroThreshold,
@@ -253,55 +277,75 @@ func (m *histogramMessage) float(b []byte, i int) *histogram.FloatHistogram {
 		h.ZeroCount = math.Float64frombits(m.zero)
 	}
 	eachField(b, i, func(t tag, at int) {
-		switch t.field() {
+		switch s := side(t.field()); t.field() {
+		case fieldNegativeSpans, fieldPositiveSpans:
+			spans[s] = appendSpan(spans[s], b, at)
 		case fieldNegativeCounts, fieldPositiveCounts:
-			s := side(t.field())
 			counts[s] = appendFloats(counts[s], b, at, t)
 		}
 	})
 	h.NegativeSpans, h.PositiveSpans = spans[negative], spans[positive]
 	h.NegativeBuckets, h.PositiveBuckets = counts[negative], counts[positive]
-	h.CustomValues = m.customOf(b, i)
+	h.CustomValues = m.customOf(b, i, memory)
 	return h
 }
 
-// split returns two empty slices with room for n, of one allocation; nil where
-// nothing comes.
-func split[T any](n [2]int) (s [2][]T) {
-	if n[0]+n[1] == 0 {
-		return s
-	}
-	all := make([]T, n[0]+n[1])
-	if n[0] > 0 {
-		s[0] = all[:0:n[0]]
-	}
-	if n[1] > 0 {
-		s[1] = all[n[0]:n[0]:len(all)]
-	}
-	return s
+// histogramMemory holds the histograms of a request.
+type histogramMemory struct {
+	ints   slab[histogram.Histogram]
+	floats slab[histogram.FloatHistogram]
+	spans  slab[histogram.Span]
+	deltas slab[int64]
+	counts slab[float64] // and custom bounds
 }
 
-func (m *histogramMessage) spansOf(b []byte, i int) [2][]histogram.Span {
-	spans := split[histogram.Span](m.spans)
-	if m.spans[0]+m.spans[1] == 0 {
-		return spans
+func (m *histogramMemory) reset() {
+	clear(m.ints) // they may point to blocks that were full
+	clear(m.floats)
+	*m = histogramMemory{m.ints[:0], m.floats[:0], m.spans[:0], m.deltas[:0], m.counts[:0]}
+}
+
+func (m *histogramMemory) bytes() int {
+	return histogramBytes*(cap(m.ints)+cap(m.floats)) + spanBytes*cap(m.spans) + 8*(cap(m.deltas)+cap(m.counts))
+}
+
+// slab is a block of which slices are handed out.
+type slab[T any] []T
+
+// slabMax is the length to which blocks grow. A full one lives on in what was taken of it.
+const slabMax = 1 << 17
+
+// take returns n elements with undefined contents.
+func (s *slab[T]) take(n int) []T {
+	if n > cap(*s)-len(*s) {
+		*s = make([]T, 0, max(n, min(2*cap(*s), slabMax)))
 	}
-	eachField(b, i, func(t tag, at int) {
-		if t.field() == fieldNegativeSpans || t.field() == fieldPositiveSpans {
-			from, to := span(b, at)
-			one, _ := bucketSpanOf(b[:to], from)
-			s := side(t.field())
-			spans[s] = append(spans[s], one)
+	at := len(*s)
+	*s = (*s)[:at+n]
+	return (*s)[at : at+n : at+n]
+}
+
+// split returns two empty slices with room for n; nil where nothing comes.
+func (s *slab[T]) split(n [2]int) (sides [2][]T) {
+	for k := range sides {
+		if n[k] > 0 {
+			sides[k] = s.take(n[k])[:0]
 		}
-	})
-	return spans
+	}
+	return sides
 }
 
-func (m *histogramMessage) customOf(b []byte, i int) []float64 {
+func appendSpan(dst []histogram.Span, b []byte, i int) []histogram.Span {
+	from, to := span(b, i)
+	one, _ := bucketSpanOf(b[:to], from)
+	return append(dst, one)
+}
+
+func (m *histogramMessage) customOf(b []byte, i int, memory *histogramMemory) []float64 {
 	if m.customValues == 0 {
 		return nil
 	}
-	values := make([]float64, 0, m.customValues)
+	values := memory.counts.take(m.customValues)[:0]
 	eachField(b, i, func(t tag, at int) {
 		if t.field() == fieldCustomValues {
 			values = appendFloats(values, b, at, t)
@@ -326,6 +370,15 @@ func appendVarints(dst []int64, b []byte, i int, t tag) []int64 {
 		i, end = span(b, i)
 	}
 	for i < end {
+		if i+2 <= len(b) { // no branch depends on whether it has one byte or two
+			pair := uint64(binary.LittleEndian.Uint16(b[i:]))
+			if pair&0x8080 != 0x8080 {
+				long := pair >> 7 & 1
+				dst = append(dst, zigzag(pair&0x7f|pair>>8<<7&-long))
+				i += 1 + int(long)
+				continue
+			}
+		}
 		var v uint64
 		v, i = uvarint(b, i)
 		dst = append(dst, zigzag(v))
