@@ -21,6 +21,9 @@ type Columns struct {
 	// Starts is as long as Times, or empty if no float has a start timestamp.
 	Starts     []int64
 	Histograms []Sample
+	// Counters, if they are not nil, have all samples but stale markers, in place of the
+	// fields above. A reader gives them only to those who ask for them.
+	Counters *Counters
 
 	// Conflicts counts the timestamps at which different versions met.
 	Conflicts int
@@ -32,6 +35,7 @@ type Columns struct {
 func (c *Columns) Reset() {
 	c.Times, c.Values, c.Starts, c.Histograms = c.Times[:0], c.Values[:0], c.Starts[:0], c.Histograms[:0]
 	c.Rhythm, c.Alike, c.Known, c.Conflicts = column.Rhythm{}, 0, column.Facts{}, 0
+	c.Counters = nil
 }
 
 // Within returns the range of the floats with times in [mint, maxt].

@@ -6,11 +6,13 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/varve-db/varve/internal/fields"
+	"github.com/varve-db/varve/series"
 )
 
 // A native histogram in the log and in the head is a self-contained record:
@@ -31,6 +33,14 @@ const (
 	histogramHintShift = 1
 	histogramHintMask  = 3 << histogramHintShift
 )
+
+// AppendRecord appends the record of a histogram of a batch to dst.
+func AppendRecord(dst []byte, h *series.Histogram) []byte {
+	if h.Int != nil {
+		return AppendHistogram(dst, h.Int)
+	}
+	return AppendFloatHistogram(dst, h.Float)
+}
 
 // AppendHistogram appends the record of h to dst.
 func AppendHistogram(dst []byte, h *histogram.Histogram) []byte {
@@ -87,6 +97,11 @@ func appendSpans(dst []byte, spans []histogram.Span) []byte {
 	return dst
 }
 
+// hintOf returns the counter reset hint in the flags of a record.
+func hintOf(flags byte) histogram.CounterResetHint {
+	return histogram.CounterResetHint(flags & histogramHintMask >> histogramHintShift)
+}
+
 // IsFloatHistogram reports whether record holds float counts.
 func IsFloatHistogram(record []byte) bool { return record[0]&histogramFloat != 0 }
 
@@ -95,7 +110,7 @@ func IsFloatHistogram(record []byte) bool { return record[0]&histogramFloat != 0
 func DecodeHistogram(record []byte) (*histogram.Histogram, *histogram.FloatHistogram, error) {
 	r := recordReader{fields.New(record)}
 	flags := r.Byte()
-	hint := histogram.CounterResetHint(flags & histogramHintMask >> histogramHintShift)
+	hint := hintOf(flags)
 	schema := int32(r.Varint())
 	threshold := r.Float()
 	if threshold != threshold { // with which Prometheus would add histograms up for ever
@@ -175,7 +190,7 @@ func histogramCount(record []byte) float64 {
 // withUnknownReset returns record with its counter reset hint taken back.
 // Gauge histograms keep theirs. The input is not changed.
 func withUnknownReset(record []byte) []byte {
-	hint := histogram.CounterResetHint(record[0] & histogramHintMask >> histogramHintShift)
+	hint := hintOf(record[0])
 	if hint == histogram.GaugeType || hint == histogram.UnknownCounterReset {
 		return record
 	}
@@ -186,7 +201,7 @@ func withUnknownReset(record []byte) []byte {
 
 // forgetReset does that in place.
 func forgetReset(record []byte) {
-	if histogram.CounterResetHint(record[0]&histogramHintMask>>histogramHintShift) != histogram.GaugeType {
+	if hintOf(record[0]) != histogram.GaugeType {
 		record[0] &^= histogramHintMask
 	}
 }
@@ -201,7 +216,11 @@ func (r *recordReader) spans() []histogram.Span {
 	if n == 0 {
 		return nil
 	}
-	spans := make([]histogram.Span, 0, n)
+	return r.appendSpans(make([]histogram.Span, 0, n), n)
+}
+
+// appendSpans reads n spans as spans does.
+func (r *recordReader) appendSpans(spans []histogram.Span, n int) []histogram.Span {
 	offset := int32(0)
 	for range n {
 		offset += int32(r.Varint())
@@ -218,11 +237,31 @@ func (r *recordReader) varints() []int64 {
 	if n == 0 {
 		return nil
 	}
-	out := make([]int64, n)
+	return r.appendVarints(nil, n)
+}
+
+// appendVarints reads n varints. No branch depends on whether one has one byte or two.
+func (r *recordReader) appendVarints(dst []int64, n int) []int64 {
+	dst = slices.Grow(dst, n)
+	out := dst[len(dst):][:n]
+	src, at := r.Rest(), 0
 	for i := range out {
+		if at+2 <= len(src) {
+			pair := uint64(binary.LittleEndian.Uint16(src[at:]))
+			if pair&0x8080 != 0x8080 {
+				long := pair >> 7 & 1
+				u := pair&0x7f | pair>>8<<7&-long
+				out[i] = int64(u>>1) ^ -int64(u&1)
+				at += 1 + int(long)
+				continue
+			}
+		}
+		r.Take(uint64(at))
 		out[i] = r.Varint()
+		src, at = r.Rest(), 0
 	}
-	return out
+	r.Take(uint64(at))
+	return dst[:len(dst)+n]
 }
 
 func (r *recordReader) floats() []float64 {

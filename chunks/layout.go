@@ -1,8 +1,10 @@
 package chunks
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
@@ -53,7 +55,7 @@ func OpenPrometheus(e chunkenc.Encoding, data []byte) (chunkenc.Chunk, error) {
 // least bucketBits for each bucket.
 func checkLayout(data []byte, bucketBits, samples int) error {
 	b := bitReader{data: data}
-	if b.take(8) == 255 {
+	if b.take(8) == thresholdInBits {
 		b.take(64) // the zero threshold is no power of two
 	}
 	schema := int32(b.signed())
@@ -101,6 +103,12 @@ func (b *bitReader) take(n int) (v uint64) {
 		b.bad = true
 		return 0
 	}
+	i := b.at / 8
+	if n <= 56 && i+8 <= len(b.data) {
+		v = binary.BigEndian.Uint64(b.data[i:]) << (b.at % 8) >> (64 - n)
+		b.at += n
+		return v
+	}
 	for n > 0 {
 		used := b.at % 8
 		k := min(n, 8-used)
@@ -117,8 +125,14 @@ var varbitWidths = [9]int{0, 3, 6, 9, 12, 18, 25, 56, 64}
 // number reads a number and its width.
 func (b *bitReader) number() (v uint64, width int) {
 	ones := 0
-	for ones < 8 && b.take(1) == 1 {
-		ones++
+	i := b.at / 8
+	if i+2 <= len(b.data) {
+		ones = min(bits.LeadingZeros16(^(binary.BigEndian.Uint16(b.data[i:]) << (b.at % 8))), 8)
+		b.at += min(ones+1, 8)
+	} else {
+		for ones < 8 && b.take(1) == 1 {
+			ones++
+		}
 	}
 	width = varbitWidths[ones]
 	return b.take(width), width

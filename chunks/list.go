@@ -22,6 +22,8 @@ const (
 	EncColumns Encoding = 17
 	// EncHistogramColumns is a long run of histograms as columns, see histogramrun.go.
 	EncHistogramColumns Encoding = 18
+	// EncRecords stands for histograms in memory, which Counters alone reads. It is never stored.
+	EncRecords Encoding = 19
 )
 
 // String names the encoding.

@@ -46,6 +46,8 @@ func Encode(list []Chunk, samples []Sample) ([]Chunk, error) {
 		var err error
 		if kind == EncFloat {
 			list = append(list, encodeFloats(samples[:n]))
+		} else if grown, ok := encodeCounters(list, kind, samples[:n]); ok {
+			list = grown
 		} else {
 			list, err = encodePrometheus(list, chunkenc.Encoding(kind), samples[:n])
 		}
@@ -140,13 +142,7 @@ func (s Sample) appendTo(app, previous chunkenc.Appender) (chunkenc.Chunk, bool,
 
 // HistogramSample returns the sample for a histogram of a batch.
 func HistogramSample(h series.Histogram) Sample {
-	s := Sample{Time: h.Timestamp, Start: h.Start}
-	if h.Int != nil {
-		s.Histogram = AppendHistogram(nil, h.Int)
-	} else {
-		s.Histogram = AppendFloatHistogram(nil, h.Float)
-	}
-	return s
+	return Sample{Time: h.Timestamp, Start: h.Start, Histogram: AppendRecord(nil, &h)}
 }
 
 // unknownReset returns a copy of h's hint rule: counters read out of context
