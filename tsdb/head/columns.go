@@ -3,6 +3,7 @@ package head
 import (
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
@@ -14,7 +15,11 @@ type Span struct{ Min, Max int64 }
 // Scratch is memory that a reader lends to AppendChunks; the zero value is ready.
 // Reset makes it available again.
 type Scratch struct {
-	bytes  []byte // of open chunks
+	// Records lets AppendChunks give histograms as a chunk of chunks.EncRecords, which saves
+	// encoding them. GaveRecords says that it has done so since Reset.
+	Records, GaveRecords bool
+
+	bytes  []byte // of open chunks and records
 	times  []int64
 	values []float64
 	starts []int64
@@ -23,6 +28,7 @@ type Scratch struct {
 // Reset ends the use of the chunks read so far.
 func (s *Scratch) Reset() {
 	s.bytes, s.times, s.values, s.starts = s.bytes[:0], s.times[:0], s.values[:0], s.starts[:0]
+	s.GaveRecords = false
 }
 
 // AppendChunks is Chunks in the memory of scratch, with the floats among the extra
@@ -57,6 +63,12 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 		s.mu.Unlock()
 		return append(list, floats.WithList(number+1, 0)), nil
 	}
+	if scratch.Records {
+		if list, ok := scratch.appendRecords(list, samples, span); ok {
+			s.mu.Unlock()
+			return list, nil
+		}
+	}
 	samples = slices.Clone(samples)
 	s.mu.Unlock()
 	encoded, err := chunks.Encode(nil, samples)
@@ -64,6 +76,22 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 		list = append(list, c.WithList(number+1, i))
 	}
 	return list, err
+}
+
+// appendRecords appends a chunk of the samples in span, if they are all histograms.
+func (s *Scratch) appendRecords(list []chunks.Chunk, samples []chunks.Sample, span Span) ([]chunks.Chunk, bool) {
+	samples = samples[sort.Search(len(samples), func(i int) bool { return samples[i].Time >= span.Min }):]
+	samples = samples[:sort.Search(len(samples), func(i int) bool { return samples[i].Time > span.Max })]
+	if len(samples) == 0 {
+		s.GaveRecords = true // the chunks that are left out may overlap others
+		return list, true
+	}
+	chunk, bytes, ok := chunks.FromRecords(s.bytes, samples)
+	if !ok {
+		return list, false
+	}
+	s.bytes, s.GaveRecords = bytes, true
+	return append(list, chunk), true
 }
 
 // floats returns samples as columns, if there is no histogram among them.

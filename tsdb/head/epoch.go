@@ -162,9 +162,10 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 			e.addExtra(s, position, chunks.Sample{Time: t, Start: start, Bits: bits})
 			added++
 		}
-		for _, h := range batch.Histograms[row.Histograms.Start:row.Histograms.End] {
+		for i := row.Histograms.Start; i < row.Histograms.End; i++ {
+			h := &batch.Histograms[i]
 			minTime, maxTime = min(minTime, h.Timestamp), max(maxTime, h.Timestamp)
-			e.addExtra(s, position, chunks.HistogramSample(h))
+			e.addExtra(s, position, chunks.Sample{Time: h.Timestamp, Start: h.Start, Histogram: s.keepRecord(e, h)})
 			added++
 		}
 		for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
@@ -190,7 +191,7 @@ const extraSpare = 256
 func (e *Epoch) addExtra(s *stripe, position uint32, sample chunks.Sample) {
 	x := s.extraOf(position)
 	x.samples = append(x.samples, sample)
-	e.extraBytes.Add(extraSampleBytes + int64(len(sample.Histogram)))
+	e.extraBytes.Add(extraSampleBytes)
 	if len(x.samples) > 2*x.sorted+extraSpare {
 		x.joined(e)
 	}

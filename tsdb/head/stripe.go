@@ -1,10 +1,12 @@
 package head
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
 )
 
 // stripe is the state of index.PageRefs neighbouring series under one lock.
@@ -14,6 +16,24 @@ type stripe struct {
 	extra  map[uint16]*extra
 	unused uint32 // units taken from the epoch's and not used yet: [unused, end)
 	end    uint32
+
+	records []byte // the block that takes the next histograms; samples keep the full ones alive
+}
+
+// recordBlockMax is the size to which a stripe's blocks of records grow.
+const recordBlockMax = 32 << 10
+
+// keepRecord returns the record of h in the stripe's memory. The caller holds mu.
+func (s *stripe) keepRecord(e *Epoch, h *series.Histogram) []byte {
+	record := chunks.AppendRecord(s.records[len(s.records):], h)
+	n := len(record)
+	if n <= cap(s.records)-len(s.records) {
+		s.records = s.records[:len(s.records)+n]
+		return record[:n:n]
+	}
+	s.records = append(make([]byte, 0, max(n, min(2*cap(s.records), recordBlockMax))), record...)
+	e.extraBytes.Add(int64(cap(s.records)))
+	return slices.Clip(s.records)
 }
 
 // newStripe writes to each page of the stripe's memory: a fresh page that is read first

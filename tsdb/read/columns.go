@@ -114,7 +114,7 @@ type columnMemory struct {
 
 	values     []float64
 	starts     []int64
-	histograms []chunks.Sample
+	histograms histogramMemory
 }
 
 var columnMemories = sync.Pool{New: func() any {
@@ -155,10 +155,18 @@ func (r *ColumnReader) Read(ctx context.Context, i int) (*chunks.Columns, error)
 	if err := r.collect(ctx, i); err != nil {
 		return nil, err
 	}
+	if r.head.GaveRecords || r.head.Records && len(r.sources) > 0 && r.sources[0].Encoding.HoldsHistograms() {
+		if ok, err := r.decodeCounters(ctx, i); ok || err != nil {
+			return &r.out, err
+		}
+	}
 	r.gatherer.Begin()
 	for {
 		bad, err := r.decode()
 		if err == nil {
+			if len(r.out.Histograms) > 0 && r.head.Records {
+				r.makeCounters()
+			}
 			return &r.out, nil
 		}
 		if bad, err = r.blame(bad, err); err != nil {
@@ -177,7 +185,7 @@ func (r *ColumnReader) Sieve(pick func(times *chunks.Columns) column.Sieve) { r.
 // tick looks at the context once in a while.
 func (r *ColumnReader) tick(ctx context.Context) error {
 	if r.reads == 0 {
-		r.out.Histograms = r.histograms
+		r.out.Histograms = r.histograms.samples
 	}
 	r.reads++
 	if r.reads%ctxReads != 1 {
@@ -202,13 +210,14 @@ func (r *ColumnReader) Close() {
 	}
 	m := r.columnMemory
 	r.columnMemory = nil
-	if cap(m.values) > columnMemoryMax || cap(m.arena) > 8*columnMemoryMax {
+	if cap(m.values) > columnMemoryMax || cap(m.arena) > 8*columnMemoryMax || m.histograms.counters.Cap() > columnMemoryMax {
 		return
 	}
+	m.head.Records, m.head.GaveRecords = false, false
 	m.loaded, m.timeline.sealed, m.spelledLine.sealed = -1, nil, nil
 	m.sealed.Reset()
 	m.scratch.Reset()
-	m.histograms = r.out.Histograms[:0]
+	m.histograms.samples = r.out.Histograms[:0]
 	columnMemories.Put(m)
 }
 

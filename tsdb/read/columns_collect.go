@@ -25,6 +25,14 @@ type rowBlock struct {
 // collect finds the chunks of series i, in the order in which they are walked,
 // and charges for them.
 func (r *ColumnReader) collect(ctx context.Context, i int) error {
+	if err := r.findSources(ctx, i); err != nil {
+		return err
+	}
+	return r.charge()
+}
+
+// findSources is collect without the charge.
+func (r *ColumnReader) findSources(ctx context.Context, i int) error {
 	if err := r.collectRows(ctx, i); err != nil {
 		return err
 	}
@@ -40,7 +48,7 @@ func (r *ColumnReader) collect(ctx context.Context, i int) error {
 			break
 		}
 	}
-	return r.charge()
+	return nil
 }
 
 // collectRows finds what is stored of series i.

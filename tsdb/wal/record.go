@@ -228,11 +228,7 @@ func (w *Encoder) appendHistograms(dst []byte, batch *series.Batch, refs []index
 			} else {
 				dst = binary.AppendVarint(append(dst, 1), h.Timestamp-h.Start)
 			}
-			if h.Int != nil {
-				w.histogram = chunks.AppendHistogram(w.histogram[:0], h.Int)
-			} else {
-				w.histogram = chunks.AppendFloatHistogram(w.histogram[:0], h.Float)
-			}
+			w.histogram = chunks.AppendRecord(w.histogram[:0], &h)
 			dst = binary.AppendUvarint(dst, uint64(len(w.histogram)))
 			dst = append(dst, w.histogram...)
 			lastRef, lastTime = refs[r], h.Timestamp
