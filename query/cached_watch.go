@@ -81,7 +81,7 @@ type watchedReader struct {
 // Read implements exec.Reader.
 func (r watchedReader) Read(ctx context.Context, i int) (*chunks.Columns, error) {
 	c, err := r.Reader.Read(ctx, i)
-	if err == nil && len(c.Histograms) > 0 {
+	if err == nil && (len(c.Histograms) > 0 || c.Counters != nil) {
 		r.watched.dependent.Store(true)
 	}
 	return c, err
@@ -91,6 +91,13 @@ func (r watchedReader) Read(ctx context.Context, i int) (*chunks.Columns, error)
 func (r watchedReader) Sieve(pick func(times *chunks.Columns) column.Sieve) {
 	if sieving, ok := r.Reader.(exec.SievingReader); ok {
 		sieving.Sieve(pick)
+	}
+}
+
+// AcceptCounters implements exec.CounterReader: it is a permission.
+func (r watchedReader) AcceptCounters(totalsOnly bool) {
+	if counting, ok := r.Reader.(exec.CounterReader); ok {
+		counting.AcceptCounters(totalsOnly)
 	}
 }
 

@@ -68,6 +68,9 @@ func (a *aggregate) Series(ctx context.Context) ([]Series, error) {
 		a.warnQuantile()
 	}
 	drops := newDropNames(a)
+	if _, ok := a.fold.(*sums); ok && !drops.tracks {
+		a.child = withDense(a.child)
+	}
 	err := a.run(ctx, func(group, i int, row *Row, s shape) error {
 		if drops.tracks {
 			drops.add(group, i, row)

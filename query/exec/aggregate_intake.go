@@ -181,6 +181,9 @@ func shapeOf(row *Row) shape {
 		from++
 	}
 	if from == len(row.Floats) {
+		if row.dense != nil {
+			return shape{kind: shapeMixed}
+		}
 		return shape{}
 	}
 	to := from + tameRun(row.Floats[from:])

@@ -29,6 +29,7 @@ type sumGroup struct {
 	// with an eye to what was there.
 	slow       bool
 	histograms []histogramSum // nil, or one for each step
+	dense      *denseSums     // in place of histograms, while all rows are dense and alike
 	// single says that the group has one series, whose points are the sum, and last
 	// where the last of them is.
 	single bool
@@ -68,6 +69,9 @@ func (s *sums) add(group, i int, row *Row, sh shape) error {
 	if g.slow || sh.kind > shapeGaps {
 		s.settle(group)
 		g.slow = true
+		if ok, err := s.addDense(group, i, row); ok {
+			return err
+		}
 		return s.addSlow(group, i, row)
 	}
 	sum, comp := s.sum.of(group), s.comp.of(group)
@@ -310,6 +314,7 @@ func (s *sums) finish(group int) (last int, err error) {
 		return g.last, nil
 	}
 	s.settle(group)
+	s.groups[group].leaveDense()
 	g, sum, comp, flags := &s.groups[group], s.sum.of(group), s.comp.of(group), s.flags.of(group)
 	var count []float64
 	if s.mean {

@@ -42,7 +42,15 @@ func (m *mapping) Run(ctx context.Context, each Each, sink Sink) error {
 		return err
 	}
 	grid := m.Grid()
+	total := totals[m.call.Func.Name]
+	if total != nil {
+		m.child = withDense(m.child)
+	}
 	err = m.child.Run(ctx, chain(func(_ *Worker, _ int, row *Row) error {
+		if row.dense != nil {
+			row.mapDense(total)
+			return nil
+		}
 		m.apply(row, grid, args)
 		return nil
 	}, each), sink)

@@ -10,5 +10,6 @@
 // Query.Workers more while an operator runs and waits for them.
 // Invariants: rows reach a sink in the order of Series, from one goroutine at a
 // time, whatever the number of workers, so that sums do not depend on it.
-// Read operator.go first, then blocks.go, selector.go and build.go.
+// Read operator.go first, then blocks.go, selector.go and build.go; dense.go for native
+// histograms.
 package exec

@@ -34,6 +34,9 @@ type Row struct {
 	// point is a histogram, and the float is Absent. Histograms may be shared:
 	// they are copied before they are changed.
 	Histograms []*histogram.FloatHistogram
+	// dense has the histograms in place of Histograms, only for an operator that has
+	// called withDense.
+	dense *denseRow
 }
 
 // Has reports whether the row has a point at a step.

@@ -70,7 +70,8 @@ type rangeScratch struct {
 	matrix   promql.Matrix
 	hBounds  window.Bounds
 	hTimes   []int64
-	noted    string // the metric that was taken for no counter last
+	hPoints  []int64 // what the histograms before each count for
+	noted    string  // the metric that was taken for no counter last
 	starts   promql.StartTimestamps
 	compress struct {
 		times  []int64
@@ -439,19 +440,38 @@ func (s *overSelector) begin(ctx context.Context) ([]Series, error) {
 }
 
 func (s *overSelector) Run(ctx context.Context, each Each, sink Sink) error {
+	return s.run(ctx, s.fill, each, sink)
+}
+
+func (s *overSelector) run(ctx context.Context, fill compute, each Each, sink Sink) error {
 	defer s.close()
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	return s.selection.query.runRows(ctx, rowsOf{s.set.Len(), s.Grid().Count(), s.fill}, each, sink)
+	return s.selection.query.runRows(ctx, rowsOf{s.set.Len(), s.Grid().Count(), fill}, each, sink)
 }
 
 func (s *overSelector) fill(w *Worker, i int, row *Row) error {
+	err := s.fillDense(w, i, row)
+	if row.dense != nil {
+		row.leaveDense()
+	}
+	return err
+}
+
+// fillDense is fill that leaves histograms in dense form.
+func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
+	if *s.reader.of(w) == nil {
+		s.acceptCounters(s.readerOf(w))
+	}
 	c, err := s.read(w, i)
 	if err != nil {
 		return err
 	}
 	sc := s.scratchOf(w)
+	if c.Counters != nil {
+		return s.fillCounters(w, sc, c.Counters, row)
+	}
 	clean, err := s.clean(sc, &s.selection, c)
 	if err != nil {
 		return err

@@ -45,6 +45,14 @@ type LastReader interface {
 	Last(ctx context.Context, i int, from, to int64) (t int64, v float64, h []byte, ok bool, err error)
 }
 
+// CounterReader is a Reader that can give histograms in dense form.
+type CounterReader interface {
+	Reader
+	// AcceptCounters lets Read give Counters in place of the samples of a series. With
+	// totalsOnly they may lack buckets. Last must not be called afterwards.
+	AcceptCounters(totalsOnly bool)
+}
+
 // SievingReader is a Reader that can leave out values at which nobody looks.
 type SievingReader interface {
 	Reader
