@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -46,6 +47,7 @@ type denseLayout struct {
 	spans   [2][]histogram.Span
 	buckets [2]int
 	extents [2]Extent
+	record  []byte // the spans as the last record has them; empty if they come from elsewhere
 }
 
 // Begin starts another series, of which the samples in [mint, maxt] are wanted. With
@@ -56,6 +58,7 @@ func (c *Counters) Begin(mint, maxt int64, totalsOnly bool) {
 	c.mostFilled = 0
 	c.read = math.MinInt64
 	c.mint, c.maxt, c.totalsOnly = mint, maxt, totalsOnly
+	c.layout.record = c.layout.record[:0]
 	c.slab.Reset()
 }
 
@@ -78,6 +81,7 @@ func (c *Counters) AddChunk(chunk *Chunk) bool {
 		return false
 	}
 	c.read = chunk.MaxTime
+	c.layout.record = c.layout.record[:0]
 	switch chunk.Encoding {
 	case EncRecords:
 		return c.addRecords(chunk.Data)
@@ -144,11 +148,18 @@ func (c *Counters) addRecord(t int64, record []byte) bool {
 	if value.IsStaleNaN(sum) {
 		return true
 	}
-	l := &c.layout
-	for k := range l.spans {
-		l.spans[k] = r.appendSpans(l.spans[k][:0], r.Count(2))
+	l, spans := &c.layout, r.Rest()
+	known := len(l.record) > 0 && bytes.HasPrefix(spans, l.record)
+	if known {
+		r.Take(uint64(len(l.record)))
+	} else {
+		for k := range l.spans {
+			l.spans[k] = r.appendSpans(l.spans[k][:0], r.Count(2))
+		}
 	}
+	spans = spans[:len(spans)-r.Len()]
 	c.deltas = c.deltas[:0]
+	buckets := l.buckets
 	for k := range l.buckets {
 		l.buckets[k] = r.Count(1)
 		c.deltas = r.appendVarints(c.deltas, l.buckets[k])
@@ -158,8 +169,16 @@ func (c *Counters) addRecord(t int64, record []byte) bool {
 		c.custom = append(c.custom, r.Float())
 	}
 	class.custom = c.custom
-	return hintOf(flags) != histogram.GaugeType && !r.Bad() && r.Len() == 0 &&
-		c.takeClass(&class) && c.takeLayout() && c.add(t, count, zero, sum) && c.spread() && c.compare()
+	if hintOf(flags) == histogram.GaugeType || r.Bad() || r.Len() > 0 || !c.takeClass(&class) {
+		return false
+	}
+	if !known || buckets != l.buckets {
+		if !c.takeLayout() {
+			return false
+		}
+		l.record = append(l.record, spans...)
+	}
+	return c.add(t, count, zero, sum) && c.spread() && c.compare()
 }
 
 // takeClass reports whether samples of a class may be added.
@@ -194,6 +213,7 @@ func isModerate(v float64) bool {
 // and reports whether samples with it may be added.
 func (c *Counters) takeLayout() bool {
 	l := &c.layout
+	l.record = l.record[:0]
 	for k, spans := range l.spans {
 		end, buckets := 0, 0
 		for i, s := range spans {

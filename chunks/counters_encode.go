@@ -149,6 +149,19 @@ func (e *counterEncoder) writeLayout() {
 	}
 }
 
+// shortZero is where shortCodes have 0.
+const shortZero = 255
+
+// shortCodes are what bitStream.signed writes for the usual numbers.
+var shortCodes = func() (codes [512]struct{ bits, length uint16 }) {
+	for i := range codes {
+		var w bitStream
+		w.signed(int64(i - shortZero))
+		codes[i].bits, codes[i].length = uint16(w.pending), uint16(w.n)
+	}
+	return codes
+}()
+
 // writeBuckets writes the second differences in time of the deltas between d's buckets.
 func (e *counterEncoder) writeBuckets(d *Dense) {
 	at := 0
@@ -160,7 +173,12 @@ func (e *counterEncoder) writeBuckets(d *Dense) {
 			for i := range deltas {
 				count := int64(side.at(index + i))
 				step := count - before - deltas[i]
-				e.out.signed(step - steps[i])
+				short := uint64(step - steps[i] + shortZero)
+				if short < uint64(len(shortCodes)) {
+					e.out.put(uint64(shortCodes[short].bits), uint(shortCodes[short].length))
+				} else {
+					e.out.signed(step - steps[i])
+				}
 				deltas[i] += step
 				steps[i] = step
 				before = count

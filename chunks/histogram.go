@@ -54,11 +54,24 @@ func AppendHistogram(dst []byte, h *histogram.Histogram) []byte {
 	dst = appendSpans(dst, h.NegativeSpans)
 	for _, buckets := range [][]int64{h.PositiveBuckets, h.NegativeBuckets} {
 		dst = binary.AppendUvarint(dst, uint64(len(buckets)))
-		for _, delta := range buckets {
-			dst = binary.AppendVarint(dst, delta)
-		}
+		dst = appendVarints(dst, buckets)
 	}
 	return appendFloats64(dst, h.CustomValues)
+}
+
+// appendVarints appends numbers. No branch depends on whether one has one byte or two.
+func appendVarints(dst []byte, numbers []int64) []byte {
+	for _, v := range numbers {
+		u, at := uint64(v<<1)^uint64(v>>63), len(dst)
+		if u >= 1<<14 || at+2 > cap(dst) {
+			dst = binary.AppendUvarint(dst, u)
+			continue
+		}
+		long := (0x7f - u) >> 63
+		binary.LittleEndian.PutUint16(dst[at:at+2], uint16(u&0x7f|long<<7|u>>7<<8))
+		dst = dst[:at+1+int(long)]
+	}
+	return dst
 }
 
 // AppendFloatHistogram appends the record of h to dst.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
@@ -134,6 +135,7 @@ func unite(a, b []int64) []int64 {
 // placesIn appends where the numbers of part lie in all, which has them, plus
 // shift.
 func placesIn(dst []int32, all, part []int64, shift int) []int32 {
+	dst = slices.Grow(dst, len(part))
 	at := 0
 	for _, v := range part {
 		for all[at] != v {
@@ -182,13 +184,16 @@ func InlineTimes(dst, row []byte, base int64, times func(column.Slice) ([]int64,
 	if !refers {
 		return row, nil
 	}
-	var data []byte
 	for rest := row; len(rest) > 0; {
 		var c Chunk
 		after, err := c.Cut(rest, base, 0, 0)
 		if err == nil && c.refersToTimes() {
-			data, err = c.inlineTimes(data[:0], times)
-			c.Data = data
+			// The data is put together behind room for its header, and moves up to that.
+			const headerMax = 1 + 4*binary.MaxVarintLen64
+			at := len(dst)
+			dst, err = c.inlineTimes(append(dst, make([]byte, headerMax)...), times)
+			c.Data = dst[at+headerMax:]
+			dst = dst[:at]
 		}
 		if err != nil {
 			return nil, err

@@ -95,7 +95,7 @@ func newNativeWorld(seed uint64) *world {
 	usual := &growing{worldMaker: g}
 	usual.reset()
 	threshold := pick(g.Rand, []float64{0, 0x1p-128, 0.001})
-	for i := range pick(g.Rand, []int{3, 6, 6, 20}) {
+	for i := range pick(g.Rand, []int{3, 6, 10, 40}) {
 		ls := labels.FromStrings("__name__", pick(g.Rand, []string{"latency", "latency", "latency", "size"}),
 			"job", pick(g.Rand, []string{"api", "db"}), "instance", strconv.Itoa(i))
 		if g.chance(0.05) {

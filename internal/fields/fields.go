@@ -102,7 +102,8 @@ func (r *Reader) Take(n uint64) []byte {
 // damaged number cannot ask for more memory than the row warrants.
 func (r *Reader) Count(size int) int {
 	n := r.Uvarint()
-	if n > uint64((len(r.src)-r.at)/size) {
+	left := uint64(len(r.src) - r.at)
+	if n > left || n*uint64(size) > left { // a division would take longer than all the rest
 		r.Fail()
 		return 0
 	}

@@ -264,6 +264,29 @@ func (r *run) compute(w *Worker, from int) error {
 				return err
 			}
 		}
+		if row.dense != nil {
+			if err := r.giveEarly(from, w.rows[:k+1]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// giveEarly gives the sink the first rows of a block if it is the block's turn, and empties
+// them. A whole block of histograms would not fit the processor's caches.
+func (r *run) giveEarly(from int, rows []Row) error {
+	r.mu.Lock()
+	due := r.due*r.rows == from && r.err == nil // nobody else calls sink until the block is delivered
+	r.mu.Unlock()
+	for k := 0; due && k < len(rows); k++ {
+		if rows[k].Floats == nil {
+			continue
+		}
+		if err := r.sink(from+k, &rows[k]); err != nil {
+			return err
+		}
+		rows[k] = Row{}
 	}
 	return nil
 }

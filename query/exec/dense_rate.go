@@ -38,6 +38,10 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 	if f.vs.SkipHistogramBuckets {
 		out.class, out.extents = c.Class.SchemaOnly(), [2]chunks.Extent{}
 	}
+	expected := min(n, len(c.Times))
+	out.points = slices.Grow(out.points, expected)
+	out.slab.Take(expected * (out.extents[0].Len() + out.extents[1].Len())) // in one allocation
+	out.slab.Reset()
 	s.countCounters(w, sc, c, &out.class)
 	seconds := 1.0
 	if f.call.Func.Name == "rate" {

@@ -13,11 +13,15 @@ type denseSums struct {
 // denseSum is a compensated sum; value and comp have the same extents.
 type denseSum struct{ value, comp chunks.Dense }
 
+// denseGroupMin is how many series a group needs for dense sums, which take more memory than
+// objects do.
+const denseGroupMin = 3
+
 // addDense adds a row in dense form if the group's sums take it. Otherwise it turns the row
 // and the sums into objects, and leaves the row to addSlow.
 func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 	g, d := &s.groups[group], row.dense
-	if d != nil && int(s.in.first[group]) == i {
+	if d != nil && int(s.in.first[group]) == i && s.in.sizes[s.in.groupOf(i)] >= denseGroupMin {
 		g.dense = &denseSums{class: d.class, steps: make([]*denseSum, s.in.steps)}
 	}
 	if d == nil || g.dense == nil || !g.dense.takes(d) {
@@ -78,9 +82,9 @@ func (s *denseSum) add(d *chunks.Dense, all *[2]chunks.Extent) {
 	}
 }
 
-// widen gives two sides the buckets of e, and a few more for the rows to come.
+// widen gives two sides the buckets of e, and some more for the rows to come.
 func widen(value, comp *chunks.Side, e chunks.Extent) {
-	const spare = 4
+	spare := e.Len() / 4
 	n := e.Len() + 2*spare
 	counts := make([]float64, 2*n)
 	for _, side := range [2]*chunks.Side{value, comp} {
