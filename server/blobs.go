@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/s3client"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/blob/s3"
@@ -28,7 +28,7 @@ func (v *values) blobsPart(context.Context) (part, error) {
 		options.Disk = v.base.store
 	}
 	v.blobs = blob.New(v.base.values, options)
-	v.large = kvapi.NewLargeValues(v.blobs, v.base.memory, v.base.config.HTTP.ReadTimeout, v.base.config.HTTP.WriteTimeout)
+	v.large = keys.NewLargeValues(v.blobs, v.base.memory, v.base.config.HTTP.ReadTimeout, v.base.config.HTTP.WriteTimeout)
 	v.uploads = part{name: "uploads", close: infallible(func() {
 		v.blobs.Wait()
 		client.Close()

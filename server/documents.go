@@ -5,7 +5,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	documentapi "github.com/varve-db/varve/door/documents"
+	"github.com/varve-db/varve/door/documents"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/config"
 )
@@ -23,7 +23,7 @@ func (v *values) documentsPart(context.Context) (part, error) {
 		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.group, GuardedNow: v.clock.now,
 	})
 	v.documents = store
-	h := documentapi.New(store, documentapi.Options{
+	h := documents.New(store, documents.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes,
 	})

@@ -6,7 +6,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
-	kvapi "github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/blob"
@@ -27,11 +27,11 @@ type values struct {
 	// A builder sets these for the builders after it.
 	hot       hotState
 	blobs     *blob.Store
-	large     kvapi.LargeValues
+	large     keys.LargeValues
 	uploads   part // It ends the large values after the store is closed.
 	keyspaces *keyspaces.Service
 	documents *document.Store
-	keys      *kvapi.Handler
+	keys      *keys.Handler
 	agreement *agreement // nil: the node is alone
 }
 
@@ -66,7 +66,7 @@ func (v *values) parts(ctx context.Context) (all parts, err error) {
 func (v *values) keysPart(context.Context) (part, error) {
 	b := v.base
 	c := b.config
-	v.keys = kvapi.New(v.transactions.Rows(), kvapi.Options{
+	v.keys = keys.New(v.transactions.Rows(), keys.Options{
 		WriteWait: b.writeWait, Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
 		Memory: b.memory, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
 		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, OldNodes: b.common.hasOldNodes, MayRead: mayRead,
