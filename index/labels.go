@@ -49,10 +49,49 @@ func (b *labelBatch) read(t *Table, refs []Ref) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for i, ref := range refs {
+		if i%findRun == 0 && len(t.pages) > scatteredPages && isScattered(refs[i:]) {
+			t.touchLabels(refs[i:min(i+findRun, len(refs))])
+		}
 		e := t.entry(ref)
 		for _, id := range t.lists.get(e.labels, int(e.count)) {
 			b.text = append(b.text, t.pairs.segment(id)...)
 		}
 		b.ends[i] = len(b.text)
 	}
+}
+
+// scatteredPages is above how many pages of series the labels do not fit into the processor's caches.
+const scatteredPages = 32
+
+// isScattered reports whether the first two of refs lie far apart.
+func isScattered(refs []Ref) bool { return len(refs) > 1 && refs[1]-refs[0] > findRun }
+
+// touchLabels loads the labels of at most findRun series into the processor's caches, each step for
+// all of them before the next. The result only keeps the compiler from dropping the loads.
+//
+//go:noinline
+func (t *Table) touchLabels(refs []Ref) (sum byte) {
+	var sets [findRun][]pairID
+	for i, ref := range refs {
+		e := t.entry(ref)
+		sets[i] = t.lists.get(e.labels, int(e.count))
+	}
+	var newest [findRun]pairID // a pair that few series share mostly came last
+	for i, ids := range sets[:len(refs)] {
+		for _, id := range ids {
+			newest[i] = max(newest[i], id)
+		}
+	}
+	var segments [findRun][]byte
+	for i, ids := range sets[:len(refs)] {
+		if len(ids) > 0 {
+			segments[i] = t.pairs.segment(newest[i])
+		}
+	}
+	for _, segment := range segments {
+		if len(segment) > 0 {
+			sum += segment[0] + segment[len(segment)-1]
+		}
+	}
+	return sum
 }

@@ -184,15 +184,16 @@ func (c *class) only() (char byte) {
 
 // rejects reports whether value is in ASCII and lacks the characters. It passes short values.
 func (p *probe) rejects(value []byte) bool {
-	last := len(value) - p.distance - 8
+	first, second, distance := p.first, p.second, p.distance
+	last := len(value) - distance - 8
 	if last < 0 {
 		return false
 	}
 	var found uint64
 	for at := 0; at < last+8; at += 8 {
-		rest := value[min(at, last):]
-		a, b := binary.LittleEndian.Uint64(rest), binary.LittleEndian.Uint64(rest[p.distance:])
-		differ := ((a | lowerCase) ^ p.first) | ((b | lowerCase) ^ p.second)
+		i := min(at, last)
+		a, b := binary.LittleEndian.Uint64(value[i:i+8]), binary.LittleEndian.Uint64(value[i+distance:i+distance+8])
+		differ := ((a | lowerCase) ^ first) | ((b | lowerCase) ^ second)
 		found |= (differ - eachByte) | a | b // a high bit is set by a zero in differ, or beyond ASCII
 	}
 	return found&highBits == 0

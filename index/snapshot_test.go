@@ -190,7 +190,7 @@ func TestSortByLabels(t *testing.T) {
 	for range 3000 {
 		m := map[string]string{"__name__": "m"}
 		for i := range r.IntN(2) * 20 {
-			m[fmt.Sprint("_a", i)] = "same"
+			m[fmt.Sprint("_a", i)] = fmt.Sprint(i / 19 * r.IntN(2))
 		}
 		for range r.IntN(4) {
 			m[text()] = text()

@@ -3,6 +3,7 @@ package index
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
 	"math/bits"
 	"slices"
 
@@ -26,12 +27,12 @@ func (t *Table) SortByLabels(refs []Ref) {
 		return
 	}
 	var room sortRoom
-	ranks, used := s.rank(refs, &room)
+	ranks, _ := s.rank(refs, &room)
 	list, spare := room.take(len(refs))
 	for i, ref := range refs {
 		list[i].id = uint32(ref)
 	}
-	s.sortRanked(list, spare, ranks, bits.Len(uint(len(used))), 0)
+	s.sortRanked(list, spare, ranks, s.rankSpans(refs, ranks), 0)
 	for i, k := range list {
 		refs[i] = Ref(k.id)
 	}
@@ -132,33 +133,60 @@ func (s *snapshot) rank(refs []Ref, room *sortRoom) (ranks []uint32, used []pair
 // keyRun is how many keys are made side by side, step by step, so that their cache misses overlap.
 const keyRun = 32
 
+// rankSpan covers the ranks that some series have at one position of their labels. Less below,
+// they are at least 1 and fit into width bits.
+type rankSpan struct {
+	below uint32
+	width int
+}
+
+// rankSpans returns a span for each position. Most are narrow, so that one key holds many ranks.
+func (s *snapshot) rankSpans(refs []Ref, ranks []uint32) []rankSpan {
+	var low, high []uint32
+	for _, ref := range refs {
+		ids := s.labels(s.entry(ref))
+		for len(low) < len(ids) {
+			low, high = append(low, math.MaxUint32), append(high, 0)
+		}
+		for i, id := range ids {
+			low[i], high[i] = min(low[i], ranks[id]), max(high[i], ranks[id])
+		}
+	}
+	spans := make([]rankSpan, len(low))
+	for i := range spans {
+		spans[i] = rankSpan{below: low[i] - 1, width: bits.Len32(high[i] - low[i] + 1)}
+	}
+	return spans
+}
+
 // sortRanked sorts series whose labels before the from-th are equal. A key holds as many ranks
-// of width bits as fit; absent labels, of rank 0, come first.
-func (s *snapshot) sortRanked(list, spare []keyed, ranks []uint32, width, from int) {
-	to, more := from+64/max(width, 1), false
+// as fit; absent labels count as 0, and come first.
+func (s *snapshot) sortRanked(list, spare []keyed, ranks []uint32, spans []rankSpan, from int) {
+	to := from
+	for width := 0; to < len(spans) && width+spans[to].width <= 64; to++ {
+		width += spans[to].width
+	}
 	var sets [keyRun][]pairID
+	more := false
 	for run := range slices.Chunk(list, keyRun) {
 		for i, k := range run {
-			ids := s.labels(s.entry(Ref(k.id)))
-			sets[i] = ids[min(from, len(ids)):]
-		}
-		for i, ids := range sets[:len(run)] {
-			if len(ids) > 0 {
-				run[i].key = uint64(ids[0]) // only loads them
-			}
+			sets[i] = s.labels(s.entry(Ref(k.id)))
 		}
 		for i, ids := range sets[:len(run)] {
 			key := uint64(0)
-			for _, id := range ids[:min(len(ids), to-from)] {
-				key = key<<width | uint64(ranks[id])
+			for at := from; at < to; at++ {
+				key <<= spans[at].width
+				if at < len(ids) {
+					key |= uint64(ranks[ids[at]] - spans[at].below)
+				}
 			}
-			run[i].key = key << (width * max(to-from-len(ids), 0))
-			more = more || len(ids) > to-from
+			run[i].key = key
+			more = more || len(ids) > to
 		}
 	}
 	sortKeyed(list, spare)
 	if more {
-		eachTie(list, func(tie []keyed) { s.sortRanked(tie, spare, ranks, width, to) })
+		eachTie(list, func(tie []keyed) { s.sortRanked(tie, spare, ranks, spans, to) })
 	}
 }
 

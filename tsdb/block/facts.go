@@ -370,6 +370,11 @@ type Selected struct {
 	among uint32
 }
 
+// SharesLabels reports whether Keep has found that s has the same series as other, which may be nil.
+func (s *Selected) SharesLabels(other *Selected) bool {
+	return other != nil && len(s.Labels) > 0 && len(other.Labels) > 0 && &s.Labels[0] == &other.Labels[0]
+}
+
 // NewestAt returns what is known of the newest sample of series i; nil if that may change.
 func (s *Selected) NewestAt(i int) *Newest {
 	if s.Newest == nil {
@@ -428,15 +433,22 @@ func (r *Reader) Selected(text string) *Selected {
 func (r *Reader) Keeps(n int) bool { return r.selections != nil && r.selections.KeepsSelection(n) }
 
 // Keep keeps what matchers have selected, in place of what they had before: copies of the
-// labels, and the ordinals. It returns what is kept.
-func (r *Reader) Keep(text string, s *Selected) *Selected {
+// labels, and the ordinals. It returns what is kept. If like has the same labels, both share
+// them; it may be nil.
+func (r *Reader) Keep(text string, s, like *Selected) *Selected {
 	if s.among = r.ordinals; r.Sealed() {
 		s.Newest = make([]Newest, len(s.Ordinals))
 	}
 	bytes := int(unsafe.Sizeof(Newest{})) * len(s.Newest)
-	s.Labels = slices.Clone(s.Labels)
-	for i, ls := range s.Labels {
-		s.Labels[i] = ls.Copy()
+	if like != nil && slices.EqualFunc(s.Labels, like.Labels, labels.Equal) {
+		s.Labels = like.Labels
+	} else {
+		s.Labels = slices.Clone(s.Labels)
+		for i, ls := range s.Labels {
+			s.Labels[i] = ls.Copy()
+		}
+	}
+	for _, ls := range s.Labels {
 		bytes += int(unsafe.Sizeof(ls)) + 4 + int(ls.ByteSize())
 	}
 	r.selections.replace(factKey{r.generation.ID, factSelection, text}, s, bytes)

@@ -226,7 +226,7 @@ func TestFactsTogether(t *testing.T) {
 				ordinal := uint32(i*7+worker) % r.Series()
 				r.Ends().Learn(ordinal, g.Flushes[0].MaxTime, g.Flushes[0].MaxTime, false)
 				if text := fmt.Sprint(i % 9); r.Selected(text) == nil && r.Keeps(1) {
-					r.Keep(text, &Selected{Ordinals: []uint32{ordinal}, Labels: []labels.Labels{labels.FromStrings("a", "b")}})
+					r.Keep(text, &Selected{Ordinals: []uint32{ordinal}, Labels: []labels.Labels{labels.FromStrings("a", "b")}}, nil)
 				}
 			}
 		})

@@ -86,14 +86,6 @@ func (m *matching) intersect(set *roaring.Bitmap) {
 
 // apply evaluates a matcher over all values of its label.
 func (m *matching) apply(matcher index.Matcher) error {
-	column, err := m.reader.column(matcher.Name)
-	if err != nil {
-		return err
-	}
-	if column != nil {
-		m.intersect(column.wanted(matcher.Matches).bitmap())
-		return nil
-	}
 	// A series without the label is accepted if the matcher accepts the empty
 	// value: then those with a rejected value are taken away.
 	set, err := m.differing(matcher)
@@ -111,36 +103,48 @@ func (m *matching) apply(matcher index.Matcher) error {
 	return nil
 }
 
-// matchedMin is from how many values on the result of a matcher is kept.
+// matchedMin is from how many series on a generation keeps the results of matchers.
 const matchedMin = 1024
 
 // differing returns the series with a value that the matcher treats otherwise than the empty one.
 func (m *matching) differing(matcher index.Matcher) (*roaring.Bitmap, error) {
 	r := m.reader
-	key := factKey{r.generation.ID, factMatched, strconv.Itoa(int(r.lastFlush)) + " " + matcher.String()}
-	if r.selections != nil {
-		if kept, ok := r.selections.get(key).(*roaring.Bitmap); ok {
-			return kept.Clone(), nil
-		}
+	if r.selections == nil || r.ordinals < matchedMin {
+		return m.findDiffering(matcher)
 	}
-	dense := newOrdinalSet(r.ordinals)
+	key := factKey{r.generation.ID, factMatched, strconv.Itoa(int(r.lastFlush)) + " " + matcher.String()}
+	if kept, ok := r.selections.get(key).(*roaring.Bitmap); ok {
+		return kept.Clone(), nil
+	}
+	set, err := m.findDiffering(matcher)
+	if err != nil {
+		return nil, err
+	}
+	set.RunOptimize()
+	if size := int(set.GetSizeInBytes()); r.selections.admits(size) {
+		r.selections.put(key, set.Clone(), size)
+	}
+	return set, nil
+}
+
+func (m *matching) findDiffering(matcher index.Matcher) (*roaring.Bitmap, error) {
+	column, err := m.reader.column(matcher.Name)
+	if err != nil {
+		return nil, err
+	}
+	if column != nil {
+		return column.wanted(func(value string) bool { return matcher.Matches(value) != matcher.Empty }).bitmap(), nil
+	}
+	dense := newOrdinalSet(m.reader.ordinals)
 	prefix := ""
 	if !matcher.Empty && !matcher.Negated() {
 		prefix = matcher.Prefix()
 	}
-	tester, tested := matcher.Tester(), 0
-	err := m.values(matcher.Name, prefix, func(value []byte) bool {
-		tested++
+	tester := matcher.Tester()
+	err = m.values(matcher.Name, prefix, func(value []byte) bool {
 		return (matcher.Any || tester.Matches(value)) != matcher.Empty
-	}, func(row []byte) error { return dense.add(row, r.ordinals) })
-	if err != nil {
-		return nil, err
-	}
-	set := dense.bitmap()
-	if size := int(set.GetSizeInBytes()); tested >= matchedMin && r.selections != nil && r.selections.admits(size) {
-		r.selections.put(key, set.Clone(), size)
-	}
-	return set, nil
+	}, func(row []byte) error { return dense.add(row, m.reader.ordinals) })
+	return dense.bitmap(), err
 }
 
 // addValue adds the series that have the label to set.

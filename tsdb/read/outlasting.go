@@ -48,11 +48,10 @@ func (q *Querier) outlasting() (all []*Querier) {
 	return all
 }
 
-// addOutlasting adds to a selection the series of which only windows are left, up to a limit
-// as that of selectFirst.
-func (q *Querier) addOutlasting(ctx context.Context, s *selection, ms []*labels.Matcher, limit int) error {
+// addOutlasting adds to a selection the series of which only windows are left.
+func (q *Querier) addOutlasting(ctx context.Context, s *selection, ms []*labels.Matcher, want listing) error {
 	for _, w := range q.outlasting() {
-		found, err := w.selectFirst(ctx, w.mint, w.maxt, ms, limit)
+		found, err := w.selectFirst(ctx, w.mint, w.maxt, ms, want)
 		if err != nil {
 			return err
 		}

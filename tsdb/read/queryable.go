@@ -71,16 +71,16 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 		}
 		limit = max(hints.Limit, 0)
 	}
-	needed := limit
+	want := listing{limit: limit, labelsOnly: hints != nil && hints.Func == "series"}
 	if hints != nil && hints.ShardCount > 0 { // the limit counts the shard's series
-		needed = 0
+		want.limit = 0
 	}
-	s, err := q.selectFirst(ctx, mint, maxt, ms, needed)
+	s, err := q.selectFirst(ctx, mint, maxt, ms, want)
 	if err != nil {
 		return storage.ErrSeriesSet(err)
 	}
-	if hints != nil && hints.Func == "series" { // no samples are needed
-		if err := q.addOutlasting(ctx, s, ms, needed); err != nil {
+	if want.labelsOnly {
+		if err := q.addOutlasting(ctx, s, ms, want); err != nil {
 			return storage.ErrSeriesSet(err)
 		}
 	}

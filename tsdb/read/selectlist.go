@@ -26,7 +26,10 @@ type selectionBuilder struct {
 
 	activity *block.Activity // of the generation being added; nil: all its series count
 
-	limit int                         // how many of the first series are wanted; 0 means all
+	whole *block.Selected // has exactly the series of list; may be nil
+	last  *block.Selected // has exactly the series of the last of lists; may be nil
+
+	want  listing
 	lasts func(ls series.Labels) bool // see Querier.lasting
 }
 
@@ -80,6 +83,7 @@ func (b *selectionBuilder) endList() {
 	}
 	b.addAgain()
 	b.lists = append(b.lists, list)
+	b.last, b.whole = b.whole, nil
 }
 
 // order puts a list in the order of its labels, and reports whether it was not, or

@@ -18,9 +18,9 @@ const rankedMin = 8192
 // samples in [mint, maxt].
 func (b *selectionBuilder) selectMemory(mint, maxt int64, ms []*labels.Matcher, text string) error {
 	epochs := b.q.memory(mint, maxt)
-	if b.limit > 0 && len(epochs) > 0 {
+	if b.want.limit > 0 && len(epochs) > 0 {
 		query := b.q.memoryQuery(epochs, mint, maxt, ms)
-		query.Limit = b.limit
+		query.Limit = b.want.limit
 		if b.lasts != nil {
 			query.InRange = b.lastingOnly(query.InRange)
 		}
@@ -57,7 +57,7 @@ func (b *selectionBuilder) lastingOnly(mark func([]index.Ref, []bool)) func([]in
 // addSorted adds series in memory that are in label order.
 func (b *selectionBuilder) addSorted(refs []index.Ref) error {
 	if b.lasts == nil {
-		refs = firstOf(refs, b.limit)
+		refs = firstOf(refs, b.want.limit)
 	}
 	b.list = make([]entry, 0, len(refs))
 	b.ordered = true

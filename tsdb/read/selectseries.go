@@ -14,13 +14,19 @@ import (
 // selectSeries finds the series that satisfy ms and may have samples in
 // [mint, maxt].
 func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (*selection, error) {
-	return q.selectFirst(ctx, mint, maxt, ms, 0)
+	return q.selectFirst(ctx, mint, maxt, ms, listing{})
 }
 
-// selectFirst is selectSeries for the first limit series in label order; 0 means all. Each place
-// gives its own first series, so the answer does not depend on where the samples lie.
-func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, limit int) (*selection, error) {
-	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), limit: limit, lasts: q.lasting(mint, maxt)}
+// listing says how much of a selection is needed.
+type listing struct {
+	limit      int  // how many of the first series in label order; 0 means all
+	labelsOnly bool // no samples will be read
+}
+
+// selectFirst is selectSeries for a listing. Each place gives its own first series, so the
+// answer does not depend on where the samples lie.
+func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, want listing) (*selection, error) {
+	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), want: want, lasts: q.lasting(mint, maxt)}
 	prepared, text := index.Prepare(ms), index.MatchersText(ms)
 	for i := range q.readers {
 		if !slices.ContainsFunc(q.readers[i].flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint }) {
@@ -43,7 +49,7 @@ func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*label
 	if err != nil {
 		return nil, err
 	}
-	return &selection{entries: firstOf(q.expire(entries, mint, maxt), limit)}, nil
+	return &selection{entries: firstOf(q.expire(entries, mint, maxt), want.limit)}, nil
 }
 
 // chargeSeries is after how many series the budget and the context are looked at.

@@ -36,9 +36,8 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 		return err
 	}
 	if b.exceedsLimit(int(found.GetCardinality())) {
-		ordinals, err := r.First(b.ctx, block.FirstQuery{Among: found, Activity: b.activity, Limit: b.limit, Accept: func(ls series.Labels) bool {
-			return block.Accepts(pending, ls) && (b.lasts == nil || b.lasts(ls))
-		}})
+		accept := func(ls series.Labels) bool { return block.Accepts(pending, ls) && (b.lasts == nil || b.lasts(ls)) }
+		ordinals, err := r.First(b.ctx, block.FirstQuery{Among: found, Activity: b.activity, Accept: accept, Limit: b.want.limit})
 		if err == nil {
 			return b.addFirst(reader, ordinals, text)
 		}
@@ -65,20 +64,20 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 }
 
 // exceedsLimit reports whether it pays to look for the first of n series rather than to list all.
-func (b *selectionBuilder) exceedsLimit(n int) bool { return b.limit > 0 && n/4 > b.limit }
+func (b *selectionBuilder) exceedsLimit(n int) bool { return b.want.limit > 0 && n/4 > b.want.limit }
 
 // firstName returns the name under which the first series of the generation that is being added
 // are kept. It is empty if they depend on the time.
 func (b *selectionBuilder) firstName(text string) string {
-	if b.limit == 0 || b.activity != nil || b.lasts != nil {
+	if b.want.limit == 0 || b.activity != nil || b.lasts != nil {
 		return ""
 	}
-	return text + "\x01" + strconv.Itoa(b.limit)
+	return text + "\x01" + strconv.Itoa(b.want.limit)
 }
 
 // keptFirst returns what addFirst has kept, or nil.
 func (b *selectionBuilder) keptFirst(reader int, text string) *block.Selected {
-	if b.limit > block.SelectedFew || b.firstName(text) == "" {
+	if b.want.limit > block.SelectedFew || b.firstName(text) == "" {
 		return nil
 	}
 	return b.q.readers[reader].Selected(b.firstName(text))
@@ -131,7 +130,7 @@ func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.M
 	for i, e := range all.list {
 		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
 	}
-	return b.addKept(reader, b.q.readers[reader].Keep(text, s), b.activity)
+	return b.addKept(reader, b.q.readers[reader].Keep(text, s, b.last), b.activity)
 }
 
 // addKept adds the active series of a kept selection.
@@ -146,9 +145,15 @@ func (b *selectionBuilder) addKept(reader int, kept *block.Selected, activity *b
 	}
 	all := count == len(kept.Ordinals)
 	same := func(e entry, ls labels.Labels) bool { return labels.Equal(e.labels, ls) }
-	if n := len(b.lists); all && n > 0 && slices.EqualFunc(b.lists[n-1], kept.Labels, same) {
-		b.again = append(b.again, keptPlaces{int32(reader), kept})
+	if n := len(b.lists); all && n > 0 && (kept.SharesLabels(b.last) || slices.EqualFunc(b.lists[n-1], kept.Labels, same)) {
+		b.last = kept
+		if !b.want.labelsOnly {
+			b.again = append(b.again, keptPlaces{int32(reader), kept})
+		}
 		return nil
+	}
+	if all && count > 0 && b.q.readers[reader].Sealed() {
+		b.whole = kept
 	}
 	b.list, b.ordered = make([]entry, 0, count), b.q.readers[reader].Sealed()
 	places := make([]rowPlace, count)
