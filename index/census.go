@@ -57,7 +57,7 @@ func (t *Table) Census(c Census) ([]CensusGroup, error) {
 // counting is a census being taken.
 type counting struct {
 	Census
-	search
+	search search
 	refs   []Ref  // candidates, ascending, which satisfy the base; if there is none: all
 	parts  int    // of PageRefs candidates
 	all    refSet // if there is no base
@@ -84,24 +84,24 @@ func (n *counting) number() {
 	if len(n.Names) == 0 {
 		return
 	}
-	n.notes, n.values = make([]pairNote, len(n.pairs)), make([]pairID, 1)
+	n.notes, n.values = make([]pairNote, len(n.search.pairs)), make([]pairID, 1)
 	for i, name := range n.Names {
 		if slices.Contains(n.Names[:i], name) {
 			continue
 		}
-		for _, id := range n.pairsOf(name) {
+		for _, id := range n.search.pairsOf(name) {
 			if int(id) < len(n.notes) { // else it came after the snapshot
 				n.notes[id].value = uint32(len(n.values))
 				n.values = append(n.values, id)
 			}
 		}
 	}
-	ids := n.pairsOf(series.MetricName)
+	ids := n.search.pairsOf(series.MetricName)
 	if len(ids) > rankedMax {
 		return
 	}
 	ids = slices.Clone(ids)
-	n.sortPairs(ids, new(sortRoom))
+	n.search.sortPairs(ids, new(sortRoom))
 	for i, id := range ids {
 		if int(id) < len(n.notes) {
 			n.notes[id].rank = uint32(i + 1)
@@ -113,13 +113,13 @@ func (n *counting) number() {
 // faster for each than jumping to those in postings.
 func (n *counting) choose() {
 	const faster = 8
-	if n.base < 0 || n.conditions[n.base].total >= int(n.start.top)/faster {
-		n.all = n.assigned()
-		n.base, n.parts = -1, n.all.pages()
+	if n.search.base < 0 || n.search.conditions[n.search.base].total >= int(n.search.start.top)/faster {
+		n.all = n.search.assigned()
+		n.search.base, n.parts = -1, n.all.pages()
 		return
 	}
-	n.refs = make([]Ref, 0, n.conditions[n.base].total)
-	n.each(func(candidates []Ref) { n.refs = append(n.refs, candidates...) })
+	n.refs = make([]Ref, 0, n.search.conditions[n.search.base].total)
+	n.search.each(func(candidates []Ref) { n.refs = append(n.refs, candidates...) })
 	slices.Sort(n.refs)
 	n.parts = (len(n.refs) + PageRefs - 1) / PageRefs
 }
@@ -200,7 +200,7 @@ func (y *tally) take(part int) error {
 // candidates returns those of a part that satisfy the matchers.
 func (y *tally) candidates(part int) []Ref {
 	out := y.refs[:0]
-	if y.base >= 0 {
+	if y.search.base >= 0 {
 		from := part * PageRefs
 		for _, ref := range y.counting.refs[from:min(from+PageRefs, len(y.counting.refs))] {
 			out = y.appendIf(out, ref)
@@ -214,7 +214,7 @@ func (y *tally) candidates(part int) []Ref {
 }
 
 func (y *tally) appendIf(dst []Ref, ref Ref) []Ref {
-	if e := y.entry(ref); y.has(e) && y.accepts(y.labels(e)) {
+	if e := y.search.entry(ref); y.search.has(e) && y.search.accepts(y.search.labels(e)) {
 		return append(dst, ref)
 	}
 	return dst
@@ -222,8 +222,8 @@ func (y *tally) appendIf(dst []Ref, ref Ref) []Ref {
 
 // count counts a series in its group.
 func (y *tally) count(ref Ref) {
-	e := y.entry(ref)
-	ids := y.labels(e)
+	e := y.search.entry(ref)
+	ids := y.search.labels(e)
 	group, missing := uint32(0), len(y.Names)
 	for _, id := range ids {
 		if v := y.notes[id].value; v != 0 {
@@ -280,7 +280,7 @@ func (y *tally) grow(key nodeKey) uint32 {
 
 // compare compares the labels of two series.
 func (n *counting) compare(a, b Ref) int {
-	la, lb := n.labels(n.entry(a)), n.labels(n.entry(b))
+	la, lb := n.search.labels(n.search.entry(a)), n.search.labels(n.search.entry(b))
 	for i := 0; i < len(la) && i < len(lb); i++ {
 		if la[i] == lb[i] {
 			continue
@@ -289,7 +289,7 @@ func (n *counting) compare(a, b Ref) int {
 		if x != 0 && y != 0 {
 			return cmp.Compare(x, y)
 		}
-		return series.Compare(n.segment(la[i]), n.segment(lb[i]))
+		return series.Compare(n.search.segment(la[i]), n.search.segment(lb[i]))
 	}
 	return cmp.Compare(len(la), len(lb))
 }
@@ -332,10 +332,10 @@ func (n *counting) groups() []CensusGroup {
 			path = append(path, y.nodes[at].value)
 		}
 		for _, value := range slices.Backward(path) {
-			g.Labels = append(g.Labels, n.segment(n.values[value])...)
+			g.Labels = append(g.Labels, n.search.segment(n.values[value])...)
 		}
 		if node.first != 0 {
-			g.First = n.appendLabels(nil, node.first)
+			g.First = n.search.appendLabels(nil, node.first)
 		}
 		out = append(out, g)
 	}

@@ -172,9 +172,9 @@ func (s *snapshot) appendName(names []string, known map[string]bool, id pairID) 
 //  3. Ask which of them are in the range.
 //  4. Close the names or values that have such a series (confirm). Repeat from 2 with more.
 type labelSearch struct {
-	*search
-	query LabelQuery
-	named map[string]bool // the names that were found; nil when values are wanted
+	search *search
+	query  LabelQuery
+	named  map[string]bool // the names that were found; nil when values are wanted
 
 	untried refSet // each series is proposed once
 	open    []postingsCursor
@@ -235,7 +235,7 @@ func (s *search) searchValues(q LabelQuery, pairs []pairID) []pairID {
 }
 
 func (s *labelSearch) run() {
-	s.untried = s.refSet()
+	s.untried = s.search.refSet()
 	var marked []bool
 	for each := 1; len(s.open) > 0; each = min(2*each, proposedMax) {
 		s.propose(each)
@@ -252,8 +252,8 @@ func (s *labelSearch) run() {
 
 // propose takes up to each series from every open cursor.
 func (s *labelSearch) propose(each int) {
-	s.lock()
-	defer s.unlock()
+	s.search.lock()
+	defer s.search.unlock()
 	s.refs, s.owners = s.refs[:0], s.owners[:0]
 	for i := 0; i < len(s.open) && len(s.refs) < proposedMax; i++ {
 		s.advanceLocked(&s.open[i], len(s.refs)+each)
@@ -267,11 +267,11 @@ func (s *labelSearch) propose(each int) {
 func (s *labelSearch) advanceLocked(c *postingsCursor, limit int) {
 	var one [1]Ref
 	for c.pair >= c.first {
-		list := s.postingsLocked(c.name.pairs[c.pair], &one)
+		list := s.search.postingsLocked(c.name.pairs[c.pair], &one)
 		if c.stride == 0 {
 			c.left, c.stride = int32(len(list)), int32(len(list)/searchProbes|1)
 		}
-		s.spendLocked(1 + int(c.left/c.stride))
+		s.search.spendLocked(1 + int(c.left/c.stride))
 		untried, stride := s.untried, int(c.stride)
 		for at := int(c.left) - 1; at >= 0; at -= stride {
 			if ref := list[at]; untried.has(ref) {
@@ -297,14 +297,14 @@ func (s *labelSearch) confirm(marked []bool) {
 		if !marked[i] || c.found {
 			continue
 		}
-		switch e := s.entry(ref); {
-		case !s.has(e) || !e.seenSince(s.query.Since):
+		switch e := s.search.entry(ref); {
+		case !s.search.has(e) || !e.seenSince(s.query.Since):
 		case s.named == nil:
 			c.found = true
 			s.foundPairs = append(s.foundPairs, c.name.pairs[c.first])
 		default: // no other cursor will propose the series, so all its names count now
-			for _, id := range s.labels(e) {
-				s.foundNames = s.appendName(s.foundNames, s.named, id)
+			for _, id := range s.search.labels(e) {
+				s.foundNames = s.search.appendName(s.foundNames, s.named, id)
 			}
 		}
 	}
