@@ -115,16 +115,22 @@ type exported struct {
 	done       bool
 }
 
-// next implements source: it appends lines until they make a block.
+// next implements source: it appends lines until they make a block. A block also ends where the
+// body becomes too long to be sent whole, and behind histograms, which take time and add nothing.
 func (e *exported) next(dst []byte) (_ []byte, done bool, err error) {
 	const (
-		linesMax = 256            // bounds the time of a block whose series have no floats
-		bytesMin = 4 * blockBytes // each block costs system calls
+		linesMax = 256            // bounds the time of a block whose series have no samples
+		bytesMax = 4 * blockBytes // each block costs system calls
 	)
-	err = e.ended()
-	limit := len(dst) + bytesMin
-	for lines := 0; lines < linesMax && len(dst) < limit && !done && err == nil; lines++ {
+	if err := e.ended(); err != nil {
+		return dst, false, err
+	}
+	limit, skipped := min(len(dst)+bytesMax, wholeBytesMax), e.skipped
+	for range linesMax {
 		dst, done, err = e.line(dst)
+		if done || err != nil || len(dst) > limit || e.skipped > skipped {
+			break
+		}
 	}
 	return dst, done, err
 }
