@@ -28,7 +28,7 @@ const (
 	adviceSplit = "Two clusters would take different writes. To rejoin the old one, start this node with an empty folder. " +
 		"To go on with this data, stop the old nodes, or take them out of cluster.join"
 	adviceDiverged = "has acknowledged writes that the cluster lacks, probably because another node was restored from a disk snapshot. " +
-		`It keeps its store and takes no part. Do not empty its folder: see "Snapshots of disks and machines" in docs/operating/CLUSTER.md`
+		`It keeps its store and takes no part. Do not empty its folder: see docs/operating/CLUSTER-FAILURES.md#a-node-has-writes-that-the-cluster-lacks`
 )
 
 // rival returns the name of a node that leads another cluster, and whether any member of

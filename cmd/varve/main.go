@@ -133,7 +133,7 @@ func rootHelp(commands []*cobra.Command) string {
 Examples:
   varve serve                                  data in ./data, HTTP on 127.0.0.1:7480
   varve serve --storage.path=/var/lib/varve --retention.time=180d
-  varve serve --config.file=/etc/varve.yml     the same settings in a file
+  varve serve --config.file=varve.yml          the same settings in a file
   VARVE_RETENTION_SIZE=200GiB varve serve      the same settings in the environment
   varve query 'sum by (job) (rate(http_requests_total[5m]))'
   varve health --url=http://127.0.0.1:7480     for a container's health check

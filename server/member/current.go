@@ -11,7 +11,7 @@ import (
 
 // ErrDiverged means that this node may have the only copy of some writes.
 var ErrDiverged = errors.New("this node has acknowledged writes that the cluster lacks, so it takes no part. " +
-	`Do not empty its folder: see "Snapshots of disks and machines" in docs/operating/CLUSTER.md`)
+	`Do not empty its folder: see docs/operating/CLUSTER-FAILURES.md#a-node-has-writes-that-the-cluster-lacks`)
 
 const problemDiverged = "diverged"
 

@@ -2,7 +2,7 @@
 replicas: 1
 
 image:
-  # Push the image to a registry of yours and name it here (docs/start/INSTALL.md).
+  # Push the image to a registry of yours and name it here (docs/operating/KUBERNETES.md).
   repository: varve
   tag: "" # default: the chart's appVersion
   pullPolicy: IfNotPresent
@@ -70,7 +70,7 @@ backup:
   # A PersistentVolumeClaim that is mounted at /backups. A cluster needs ReadWriteMany.
   existingClaim: ""
   # The name of a backup in backup.to. It is restored before the start if the volume is
-  # empty. Needs replicas: 1 (docs/operating/BACKUP.md has the steps).
+  # empty. Needs replicas: 1 (docs/operating/KUBERNETES.md#restore-a-backup has the steps).
   restore: ""
 
 rbac:
