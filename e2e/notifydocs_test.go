@@ -17,11 +17,11 @@ func TestTheDocumentedFirstAlert(t *testing.T) {
 	hook, folder := newWebhook(t), t.TempDir()
 	broken := newWebhook(t) // it drops the scraper's connections
 	saveFile(t, folder, "rules.yml", docfile.Read(t, page, "rules.yml", "2m", "0s"))
-	main := docfile.Read(t, page, "varve.yml", "15s", "200ms\n  scrape_interval: 200ms", "127.0.0.1:9100", broken.address)
+	main := docfile.Read(t, page, "varve.yml", "2s", "200ms\n  scrape_interval: 200ms", "127.0.0.1:9100", broken.address)
 	routes := docfile.Read(t, page, "alertmanager.yml", "127.0.0.1:5001", hook.address, "route:", "route:\n  group_wait: 0s")
 	newNode(t, "--config.strict", "--config.file="+saveFile(t, folder, "varve.yml", main), "--alertmanager.config.file="+saveFile(t, folder, "alertmanager.yml", routes))
 	hook.await("firing", "Watchdog")
-	if got := hook.await("firing", "TargetDown").Annotations["summary"]; got != broken.address+" does not answer" {
+	if got := hook.await("firing", "TargetDown").Annotations["summary"]; got != broken.address+" is down" {
 		t.Error(got)
 	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // A sender decides by the status alone whether it sends a request again or gives it up,
-// each kind of sender by rules of its own: docs/metrics/SENDING.md lists them, with their
-// sources. The functions here turn the status that an answer should have into the one
+// each kind of sender by rules of its own: docs/metrics/SENDING.md lists them.
+// The functions here turn the status that an answer should have into the one
 // on which the senders of a door do what it means.
 
 // headerVersion is set by all that send remote write as its specification asks.

@@ -97,7 +97,11 @@ const (
 	halve             // sent again in two parts
 )
 
-// sender has the rules of one program; docs/metrics/SENDING.md names their sources.
+// sender has the rules of one program; docs/metrics/SENDING.md lists them. Their sources are
+// Prometheus's storage/remote/client.go (Store), which Alloy uses too; VictoriaMetrics's
+// app/vmagent/remotewrite/client.go (sendBlockHTTP); Telegraf's plugins/outputs/influxdb/http.go and
+// influxdb_v2/http.go (writeBatch); the Collector's exporter/otlphttpexporter/otlp.go
+// (isRetryableStatusCode); and Vector's src/sinks/util/http.rs (HttpStatusRetryLogic).
 type sender struct {
 	name, path string
 	headers    []string

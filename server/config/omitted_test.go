@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/varve-db/varve/internal/docfile"
 )
 
 const prometheusFile = `global:
@@ -132,8 +130,12 @@ func FuzzPrune(f *testing.F) {
 	})
 }
 
-func TestTheDocumentedKubePrometheusFile(t *testing.T) {
-	c, err := load(docfile.Read(t, "../../docs/metrics/FROM-PROMETHEUS.md", "prometheus.yml"), nil, "--config.file=varve.yml")
+func TestKubePrometheusFile(t *testing.T) {
+	file, err := os.ReadFile("../../ingest/scrape/discoveries/testdata/kube-prometheus.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := load(string(file), nil, "--config.file=varve.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,13 +8,13 @@ import (
 )
 
 func TestKindsAreListedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operating/CONFIGURATION.md")
+	page, err := os.ReadFile("../../../docs/metrics/SCRAPING.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range slices.Concat(Linked(), All()) {
 		if !slices.Contains(All(), kind) || !strings.Contains(string(page), "`"+strings.TrimSuffix(kind, Suffix)+"`") {
-			t.Errorf("All or CONFIGURATION.md lacks %s", kind)
+			t.Errorf("All or SCRAPING.md lacks %s", kind)
 		}
 	}
 }

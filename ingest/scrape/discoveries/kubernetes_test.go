@@ -18,7 +18,6 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/ingest/scrape"
-	"github.com/varve-db/varve/internal/docfile"
 	"github.com/varve-db/varve/series"
 )
 
@@ -82,8 +81,12 @@ func startScraper(t *testing.T, apiURL string) *scrape.Scraper {
 	if err := os.WriteFile(filepath.Join(folder, "token"), []byte("account"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	text := docfile.Read(t, "../../../docs/metrics/FROM-PROMETHEUS.md", "prometheus.yml",
-		"\n  - role: endpoints", "\n  - role: endpoints\n    api_server: "+apiURL, "/var/run/secrets/kubernetes.io/serviceaccount/", "", "15s", "1s")
+	file, err := os.ReadFile("testdata/kube-prometheus.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.NewReplacer("\n  - role: endpoints", "\n  - role: endpoints\n    api_server: "+apiURL,
+		"/var/run/secrets/kubernetes.io/serviceaccount/", "", "15s", "1s").Replace(string(file))
 	config, err := scrape.Parse([]byte(text), folder, nil)
 	if err != nil {
 		t.Fatal(err)
