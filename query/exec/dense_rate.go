@@ -16,6 +16,26 @@ type counterWindow struct {
 	resets  []int32 // the positions in (from, last] that follow a reset
 }
 
+// fillDense is fill that leaves histograms in dense form.
+func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
+	if *s.reader.of(w) == nil {
+		s.acceptCounters(s.readerOf(w))
+	}
+	c, err := s.read(w, i)
+	if err != nil {
+		return err
+	}
+	sc := s.scratchOf(w)
+	if c.Counters != nil {
+		return s.fillCounters(w, sc, c.Counters, row)
+	}
+	clean, err := s.clean(sc, &s.selection, c)
+	if err != nil {
+		return err
+	}
+	return s.row(w, sc, i, clean, row)
+}
+
 // acceptCounters lets a new reader give histograms in dense form, if fillCounters computes the
 // function. Under an @ modifier the steps of Prometheus's function differ from the windows.
 func (s *overSelector) acceptCounters(r Reader) {

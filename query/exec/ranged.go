@@ -459,26 +459,6 @@ func (s *overSelector) fill(w *Worker, i int, row *Row) error {
 	return err
 }
 
-// fillDense is fill that leaves histograms in dense form.
-func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
-	if *s.reader.of(w) == nil {
-		s.acceptCounters(s.readerOf(w))
-	}
-	c, err := s.read(w, i)
-	if err != nil {
-		return err
-	}
-	sc := s.scratchOf(w)
-	if c.Counters != nil {
-		return s.fillCounters(w, sc, c.Counters, row)
-	}
-	clean, err := s.clean(sc, &s.selection, c)
-	if err != nil {
-		return err
-	}
-	return s.row(w, sc, i, clean, row)
-}
-
 // overSubquery is a range function over the steps of another operator.
 type overSubquery struct {
 	*rangeFunction
