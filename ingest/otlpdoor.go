@@ -3,8 +3,10 @@ package ingest
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 	"mime"
 	"unicode/utf8"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/otlp"
+	"github.com/varve-db/varve/internal/inflate"
 )
 
 const jsonType = "application/json"
@@ -81,7 +84,7 @@ func otlpCode(status int) int {
 func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) error {
 	buf := h.buffers.Get().(*[]byte)
 	defer h.putBuffer(buf)
-	held, err := h.readWhole(ctx, buf)
+	held, err := h.readWhole(ctx, asJSON, buf)
 	defer func() { h.received.leave(held) }()
 	if err != nil {
 		return err
@@ -132,12 +135,15 @@ const usualRatio = 8
 // readWhole reads into buf a body that can only be decoded as a whole, without
 // its compression. It returns the bytes that it holds of the gate received, also
 // with an error.
-func (h *Handler) readWhole(ctx *fasthttp.RequestCtx, buf *[]byte) (held int64, err error) {
+func (h *Handler) readWhole(ctx *fasthttp.RequestCtx, asJSON bool, buf *[]byte) (held int64, err error) {
 	announced := ctx.Request.Header.ContentLength()
 	if limit := h.options.otlpBodyBytesMax(); announced > limit {
 		return 0, tooLarge("the body has %d bytes, the limit is %d", announced, limit)
 	}
 	body := sentBody(ctx)
+	if !asJSON && announced > 0 && announced < heldAtFirst && isEncoding(&ctx.Request.Header, "gzip") {
+		return h.readGzip(ctx, body, buf)
+	}
 	if bytes.EqualFold(ctx.Request.Header.ContentEncoding(), []byte("snappy")) {
 		seen := bufio.NewReader(body)
 		start, err := seen.Peek(len(snappyFrames))
@@ -161,11 +167,56 @@ func (h *Handler) readWhole(ctx *fasthttp.RequestCtx, buf *[]byte) (held int64, 
 	if held, err = h.received.pass(ctx, int64(min(expected, heldAtFirst)+1)); err != nil {
 		return 0, err
 	}
+	return h.readUnpacked(ctx, r, buf, held)
+}
+
+// readUnpacked ends readWhole: r has the body without its compression.
+func (h *Handler) readUnpacked(ctx *fasthttp.RequestCtx, r io.Reader, buf *[]byte, held int64) (_ int64, err error) {
 	*buf, held, err = h.read(ctx, r, *buf, held, h.options.DecodedBytesMax)
 	if err == errLong {
 		err = tooLarge("the body has more than %d bytes without its compression", h.options.DecodedBytesMax)
 	}
 	return held, err
+}
+
+// trustedRatio bounds the room that is made for a body on its own word, in times its size.
+const trustedRatio = 64
+
+// readGzip is readWhole for a small body in gzip, which is unpacked faster in one piece. What
+// inflate declines is unpacked as a stream.
+func (h *Handler) readGzip(ctx *fasthttp.RequestCtx, body io.Reader, buf *[]byte) (held int64, err error) {
+	raw := h.buffers.Get().(*[]byte)
+	defer h.putBuffer(raw)
+	if held, err = h.received.pass(ctx, int64(ctx.Request.Header.ContentLength())+1); err != nil {
+		return 0, err
+	}
+	if *raw, held, err = h.read(ctx, body, *raw, held, h.options.otlpBodyBytesMax()); err != nil {
+		if err == errLong {
+			err = tooLarge("the body has more than %d bytes", h.options.otlpBodyBytesMax())
+		}
+		return held, err
+	}
+	size := int64(math.MaxInt64)
+	if n := len(*raw); n >= 4 {
+		size = int64(binary.LittleEndian.Uint32((*raw)[n-4:])) // gzip ends with it
+	}
+	if size <= min(trustedRatio*int64(len(*raw)), h.received.limit-held) {
+		more, err := h.received.pass(ctx, size)
+		if err != nil {
+			return held, err
+		}
+		held += more
+		if plain, ok := inflate.Gzip(*buf, *raw, h.options.DecodedBytesMax); ok {
+			*buf = plain
+			return held, nil
+		}
+	}
+	r, giveBack, err := h.unpackers.open(ctx, bytes.NewReader(*raw))
+	if err != nil {
+		return held, err
+	}
+	defer giveBack()
+	return h.readUnpacked(ctx, r, buf, held)
 }
 
 // snappyFrames is how snappy's framing format begins. Collectors of OpenTelemetry

@@ -52,6 +52,32 @@ func TestBodiesGrowWithinWhatMayBeInFlight(t *testing.T) {
 	}
 }
 
+// TestOTLPInGzip sends protobuf that is unpacked in one piece, and what is left to the stream.
+func TestOTLPInGzip(t *testing.T) {
+	whole := packed(t, otlpProtobuf)["gzip"]
+	damaged := bytes.Clone(whole)
+	damaged[len(damaged)-5]++ // the checksum
+	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
+		for name, c := range map[string]struct {
+			body            []byte
+			status, samples int
+		}{
+			"one member":  {whole, 200, 1},
+			"two members": {bytes.Repeat(whole, 2), 200, 2},
+			"damaged":     {damaged, 400, 0},
+			"cut short":   {whole[:3], 400, 0},
+		} {
+			resp := d.ask(t, "POST", "/api/v1/otlp/v1/metrics", c.body, "Content-Type", mediaType, "Content-Encoding", "gzip")
+			if got := d.stored(); resp.StatusCode() != c.status || got != strings.Repeat("{__name__=\"g\"} 1 1\n", c.samples) {
+				t.Errorf("%s: stored %q: %v", name, got, resp)
+			}
+			if used, _ := d.handler.received.load(); used != 0 {
+				t.Errorf("%s: %d bytes are held at the end", name, used)
+			}
+		}
+	})
+}
+
 func TestOTLP(t *testing.T) {
 	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		const uri = "/api/v1/otlp/v1/metrics"
