@@ -92,6 +92,8 @@ func (k senderKind) measure(ctx context.Context, s running, bodies [][][]byte, e
 	for i := range clients {
 		clients[i].TLSConfig = &tls.Config{RootCAs: senderRoots}
 		clients[i].MaxIdleConnDuration = minute
+		// A server on a busy machine closes connections whose handshake is late.
+		clients[i].RetryIfErr = func(*fasthttp.Request, int, error) (resetTimeout, retry bool) { return false, true }
 		defer clients[i].CloseIdleConnections()
 	}
 	send := func(scrapes [][][]byte) error {
