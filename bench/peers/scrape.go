@@ -87,10 +87,15 @@ func printScraping(ctx context.Context, servers []*running, micros []float64, wa
 			peer = micros[i]
 		}
 	}
-	fmt.Println("| server | CPU time per sample, us | to the faster peer | peak resident MiB | series found |\n|---|---:|---:|---:|---:|")
+	fmt.Println("| server | CPU time per sample, us | to the faster peer | peak resident MiB | mapped files, MiB | series found |")
+	fmt.Println("|---|---:|---:|---:|---:|---:|")
 	var missing error
 	for i, s := range servers {
 		resident, err := bench.PeakMemory(s.process.pid())
+		if err != nil {
+			return err
+		}
+		mapped, err := residentFiles(s.process.pid())
 		if err != nil {
 			return err
 		}
@@ -101,10 +106,22 @@ func printScraping(ctx context.Context, servers []*running, micros []float64, wa
 		if found != wanted {
 			missing = fmt.Errorf("%s has %d of %d series: %w", s.name, found, wanted, errAnswers)
 		}
-		fmt.Printf("| %s | %.2f | %.2f | %d | %d |\n", s.name, micros[i], micros[i]/peer, resident>>20, found)
+		fmt.Printf("| %s | %.2f | %.2f | %d | %d | %d |\n", s.name, micros[i], micros[i]/peer, resident>>20, mapped>>20, found)
 	}
 	fmt.Println()
 	return missing
+}
+
+// residentFiles returns how many resident bytes of a process are pages of files, mostly its binary.
+func residentFiles(pid int) (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(status), "RssFile:")
+	var kibibytes int64
+	_, err = fmt.Sscan(rest, &kibibytes)
+	return kibibytes << 10, err
 }
 
 // openScraping starts the server with one job. Its number is the path that it asks for.
