@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are this package's own; Prometheus's scraper and discovery add theirs
+// metrics are this package's own; targetMetrics and those of discovery are added
 // once there is something to scrape.
 type metrics struct {
 	commits *prometheus.CounterVec

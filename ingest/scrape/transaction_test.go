@@ -126,7 +126,7 @@ func (nowhere) Append(_ context.Context, _ series.TenantID, b *series.Batch) (se
 }
 
 // BenchmarkTransactionAddsLittle puts a scrape of 2,000 series with ten labels
-// into a batch: what lies between Prometheus's scraper and the storage. ns/sample
+// into a batch: what lies between a parser and the storage. ns/sample
 // is processor time.
 func BenchmarkTransactionAddsLittle(b *testing.B) {
 	var sets []labels.Labels
