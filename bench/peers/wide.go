@@ -110,7 +110,11 @@ func askWide(ctx context.Context, title string, questions []question, servers []
 		}
 		compareAll(servers, results, answers)
 		o := newOutcome(q, title, results)
-		fmt.Printf(" %.2f |\n", o.CPURatio)
+		if o.Peer == "" {
+			fmt.Println(" - |")
+		} else {
+			fmt.Printf(" %.2f |\n", o.CPURatio)
+		}
 		if err := judge([]setReport{{Outcomes: []outcome{o}}}); err != nil {
 			return err
 		}
