@@ -305,6 +305,46 @@ func bounds(runs []answer, i int) (low, high float64) {
 	return low, high
 }
 
+// sumsOperation reports whether r is a range query for the sum or mean of a binary operation.
+// Prometheus's engine takes the series of such a sum out of a map.
+func sumsOperation(p parser.Parser, r Request) bool {
+	expr, _ := p.ParseExpr(r.Query)
+	sum, ok := expr.(*parser.AggregateExpr)
+	if !ok || r.Step == 0 || sum.Op != parser.SUM && sum.Op != parser.AVG {
+		return false
+	}
+	_, ok = sum.Expr.(*parser.BinaryExpr)
+	return ok
+}
+
+// sameStepwise reports whether got differs from want only in histograms that the reference
+// gives, bit for bit, to an instant query at their step, where it uses no map. Asking again
+// does not always find them: a small map gives its entries in the order of their first points
+// from a random one on, which is never the order of labels if a series in the middle starts late.
+func sameStepwise(r Request, want, got answer, reference func(Request) answer) bool {
+	if !sameShape(want, got) {
+		return false
+	}
+	at := func(t time.Time) string { return fmt.Sprintf("@ %.3f", float64(t.UnixMilli())/1000) }
+	instant := r
+	instant.Query = strings.NewReplacer("@ start()", at(r.Start), "@ end()", at(r.End)).Replace(r.Query)
+	instant.Step = 0
+	for i, p := range got.points {
+		if samePoint(want.points[i], p) {
+			continue
+		}
+		if p.hist == nil || p.hist.CounterResetHint != want.points[i].hist.CounterResetHint {
+			return false
+		}
+		instant.Start = time.UnixMilli(p.time)
+		instant.End = instant.Start
+		if !slices.ContainsFunc(reference(instant).points, func(q answerPoint) bool { return samePoint(p, q) }) {
+			return false
+		}
+	}
+	return true
+}
+
 // misplaced reports whether Prometheus's engine looks at the wrong times: it does
 // not reckon anew where the @ modifiers inside of a subquery point to if the
 // subquery starts, by chance, at the very time at which it is evaluated, nor where

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -60,6 +61,55 @@ func TestDifferentialOfNativeRates(t *testing.T) {
 	}
 }
 
+// TestSumOfHistogramsKeepsTheOrderOfLabels adds a histogram with a bucket inside its zero bucket.
+// Prometheus's addition drops that bucket or counts it as zero, depending on what it has added
+// before. Its range queries add in the order of a map, and its instant queries in that of labels.
+func TestSumOfHistogramsKeepsTheOrderOfLabels(t *testing.T) {
+	w := &world{to: 120_000, width: 2 * time.Hour, batches: []afterBatch{thenNothing}}
+	for i, s := range []struct {
+		from      int64
+		bucket    int32
+		threshold float64
+	}{{0, 3, 0}, {60_000, 0, 1.1}, {0, 1, 0}} {
+		h := &histogram.Histogram{
+			Count: 1, Sum: 1, ZeroThreshold: s.threshold, CounterResetHint: histogram.GaugeType,
+			PositiveSpans: []histogram.Span{{Offset: s.bucket, Length: 1}}, PositiveBuckets: []int64{1},
+		}
+		ls := labels.FromStrings("__name__", "h", "instance", strconv.Itoa(i))
+		w.series = append(w.series, &worldSeries{labels: ls, samples: []worldSample{{time: s.from, int: h}}})
+	}
+	db := w.load(t)
+	defer func() { _ = db.Close() }()
+	d := newDuel()
+	p, from := d.pairs[0], d.from(db)
+	reference := func(r Request) answer { return ask(t.Context(), p.reference, from, r) }
+	r := Request{Query: "sum(h * 2)", Start: time.UnixMilli(60_000), End: time.UnixMilli(w.to), Step: time.Minute}
+	first, varies := reference(r), false
+	for n := 0; n < patientRuns && !varies; n++ {
+		varies = difference(first, reference(r)) != ""
+	}
+	if !varies {
+		t.Error("Prometheus's engine always gives the same sum: sameStepwise has no reason")
+	}
+
+	r.Start = time.UnixMilli(0) // the second series enters the map last
+	want := reference(Request{Query: r.Query, Start: r.End, End: r.End})
+	for _, c := range p.contenders(0) {
+		got := ask(t.Context(), c.engine, from, r)
+		if len(got.points) != 3 || len(want.points) != 1 || !samePoint(got.points[2], want.points[0]) {
+			t.Fatalf("%s: %sPrometheus at the last step: %s", c.name, got, want)
+		}
+		got.points[2].hist.ZeroCount++
+		if sameStepwise(r, reference(r), got, reference) {
+			t.Error("a wrong sum passes step by step")
+		}
+	}
+	if how, by := d.compare(t.Context(), db, p, r, 0); how != "" {
+		t.Errorf("%s: %s", by.name, how)
+	}
+	t.Log(d)
+}
+
 // counted returns what a query counts against its limits and for its statistics.
 func counted(t *testing.T, e *Engine, from Columnar, r Request) string {
 	result, err := e.Run(t.Context(), from, r)
@@ -79,7 +129,7 @@ func nativeQuery(r *rand.Rand, w *world) string {
 		return fmt.Sprintf("%s(%s[%dms]%s)", pick(r, []string{"rate", "increase"}), metric, span, at)
 	}
 	return strings.ReplaceAll(pick(r, []string{
-		"$", "sum($)", "sum by (job) ($)", "avg by (job) ($)", "sum without (job) ($)", "count($)", "$ * 2",
+		"$", "sum($)", "sum by (job) ($)", "avg by (job) ($)", "sum without (job) ($)", "count($)", "$ * 2", "sum($ * 2)",
 		"histogram_quantile(0.9, sum by (job) ($))", "histogram_fraction(0, 1.5, $)", "histogram_stddev(avg($))",
 		"histogram_count($)", "sum(histogram_sum($))", "histogram_avg(sum by (job) ($))", "histogram_sum($) / histogram_count($)",
 		"sum($) - sum by () ($)", "histogram_count(sum_over_time(sum($)[5m:1m]))",

@@ -94,7 +94,7 @@ type duel struct {
 
 	asked, empty, failed, errors  int
 	found, near, erratic, timeout int
-	overlooked                    int
+	overlooked, stepwise          int
 }
 
 // pair is engines with the same options.
@@ -133,7 +133,8 @@ func (p *pair) claims(expr parser.Expr) bool {
 
 func (d *duel) String() string {
 	return fmt.Sprintf("%d queries, %d without an answer, %d errors, %d differences; the reference differs from itself: %d equal to a later run, %d close, %d not comparable; %d overlooked, %d timeouts",
-		d.asked, d.empty, d.errors, d.failed, d.found, d.near, d.erratic, d.overlooked, d.timeout)
+		d.asked, d.empty, d.errors, d.failed, d.found, d.near, d.erratic, d.overlooked, d.timeout) +
+		fmt.Sprintf(", %d equal step by step", d.stepwise)
 }
 
 // world asks queries of one world.
@@ -233,6 +234,10 @@ func (d *duel) differs(ctx context.Context, from Columnar, p *pair, c contender,
 	}
 	if samePlaces(p.reference.parser, r, want, got) || misplaced(p.reference.parser, r) || parts && dependsOnWhole(r) {
 		d.overlooked++
+		return ""
+	}
+	if sumsOperation(p.reference.parser, r) && sameStepwise(r, want, got, func(r Request) answer { return askFor(p.reference, r) }) {
+		d.stepwise++
 		return ""
 	}
 	runs := []answer{want}
