@@ -149,6 +149,8 @@ soak: build
 	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(TEST) go test -timeout 24h -count=1 ./model/space
 	VARVE_FILTERS=50000 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
+	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
+	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...
