@@ -1,6 +1,6 @@
 # docker compose up: Varve, a Prometheus that scrapes and sends to it, a node
 # exporter, and Grafana with both dashboards on http://127.0.0.1:3000.
-# Everything listens on this machine only, and nothing asks for a password.
+# Everything listens on this machine only, and nothing requires a password.
 name: varve
 
 services:

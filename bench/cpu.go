@@ -28,7 +28,7 @@ func cpuTime(proc string, pid int) (time.Duration, error) {
 		first, _, _ := strings.Cut(string(text), " ")
 		n, err := strconv.ParseInt(first, 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("read processor time of process %d: %w", pid, err)
+			return 0, fmt.Errorf("read CPU time of process %d: %w", pid, err)
 		}
 		total += time.Duration(n)
 	}

@@ -35,7 +35,7 @@ func readUsage(proc string, pid int) (usage, error) {
 	user, userErr := strconv.ParseInt(fields[11], 10, 64)
 	system, systemErr := strconv.ParseInt(fields[12], 10, 64)
 	if userErr != nil || systemErr != nil {
-		return usage{}, fmt.Errorf("read usage of process %d: no processor times in stat", pid)
+		return usage{}, fmt.Errorf("read usage of process %d: no CPU times in stat", pid)
 	}
 	u := usage{cpuSeconds: float64(user+system) / clockTicks}
 	u.peakBytes, err = readField(filepath.Join(dir, "status"), "VmHWM:")

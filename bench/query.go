@@ -75,7 +75,7 @@ func Query(ctx context.Context, o QueryOptions) ([]QueryResult, error) {
 	for _, q := range o.Queries {
 		r, err := ask(ctx, q, o)
 		if err != nil {
-			return results, fmt.Errorf("ask %q: %w", q, err)
+			return results, fmt.Errorf("query %q: %w", q, err)
 		}
 		results = append(results, r)
 	}

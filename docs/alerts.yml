@@ -12,13 +12,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node reports
-          action: Start it; the last line of its log says why it ended. See OPERATIONS, *Failures*.
+          action: Start it; the last line of its log says why it ended. See TROUBLESHOOTING, *The server does not start*.
       - alert: VarveDiskFull
         expr: rate(varve_kv_full_refusals_total[5m]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The disk reserve is reached and writes are answered 503
+          summary: The disk reserve is reached and writes get 503
           action: Make space, or lower `retention.size`; senders keep their samples, and writing goes on by itself.
       - alert: VarveDiskFillsSoon
         expr: predict_linear(varve_kv_free_bytes[6h], 86400) < varve_kv_reserve_bytes and varve_kv_free_bytes >= 0
@@ -46,7 +46,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Checkpoints of Redis keys fail, and writes are refused once their log is full
-          action: The server's log says why; see KEYSPACES.
+          action: The server's log says why; see IN-MEMORY.
       - alert: VarveBackupOverdue
         expr: varve_backup_overdue_seconds > 0
         for: 2h
@@ -72,8 +72,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Requests are answered 5xx
-          action: The answers and the log say why; 503 is overload, a deadline, a full disk or a start.
+          summary: Requests fail with 5xx
+          action: The responses and the log say why; 503 is overload, a deadline, a full disk or a start.
       - alert: VarvePanics
         expr: increase(varve_server_panics_total[1h]) > 0 or increase(varve_query_panics_total[1h]) > 0
         labels: {severity: warning}
@@ -86,14 +86,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Samples break a rule and are refused
-          action: Mend the sender, or raise the limit that the answer and the log name.
+          action: Fix the sender, or raise the limit that the response and the log name.
       - alert: VarveOverloaded
         expr: rate(varve_ingest_overloaded_total[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Write requests are turned away because too much is in flight
-          action: Look at the duration of fsyncs and at the processor; senders repeat what was turned away.
+          action: Look at the duration of fsyncs and at CPU usage; senders retry refused requests.
       - alert: VarveScrapesLost
         expr: rate(varve_scrape_commits_total{outcome="failure"}[5m]) > 0
         for: 5m
@@ -113,8 +113,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Flushes do not keep up; beyond 4 waiting epochs writes are answered 503
-          action: The disk or the processor is too slow for what comes in; look for flush failures in the log.
+          summary: Flushes do not keep up; beyond 4 waiting epochs writes get 503
+          action: The disk or the CPU is too slow for the ingestion rate; look for flush failures in the log.
       - alert: VarveSealsFail
         expr: increase(varve_tsdb_seal_failures_total[3h]) > 0
         labels: {severity: warning}
@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock jumped ahead, and retention waits
-          action: Mend the clock within a day; a clock that is right now needs nothing.
+          action: Fix the clock within a day; a clock that is right now needs nothing.
       - alert: VarveMemory
         expr: process_resident_memory_bytes / on (instance, job) varve_server_memory_limit_bytes > 0.95
         for: 10m
@@ -195,7 +195,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A receiver does not take notifications
-          action: The log names the receiver and its answer. Route this alert to a second receiver.
+          action: The log names the receiver and its response. Route this alert to a second receiver.
       - alert: VarveAlertsNotDelivered
         expr: increase(prometheus_notifications_dropped_total[5m]) > 0 or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
         for: 10m
@@ -210,8 +210,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No majority of the nodes reach each other, and writes are answered 503
-          action: Start the nodes that are down, or mend the network between them; `varve cluster status` names them. See CLUSTER, *What failures do*.
+          summary: No majority of the nodes reach each other, and writes get 503
+          action: Start the nodes that are down, or repair the network between them; `varve cluster status` names them. See CLUSTER-FAILURES, *A node is down*.
       - alert: VarveNodeDown
         expr: max(varve_cluster_members{state="down"}) > 0
         for: 2m
@@ -224,8 +224,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A node lacks what the others have, and does not catch up
-          action: Look at its log, its disk and its processor.
+          summary: A replica lags behind the leader and does not catch up
+          action: Look at its log, its disk and its CPU.
       - alert: VarveNodeStopped
         expr: max by (instance, group) (varve_log_failed) > 0
         labels: {severity: critical}
@@ -238,13 +238,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A node of the cluster has other samples or keys than the others
-          action: A node that is outvoted repairs itself; without a majority nothing changes. See CLUSTER, *Nodes have different samples* and *Nodes have different keys*.
+          action: A node that is outvoted repairs itself; without a majority nothing changes. See CLUSTER-FAILURES, *Nodes have different data*.
       - alert: VarveSettingsOverruled
         expr: varve_server_overruled_settings > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: A node was told to keep something else than its cluster does
+          summary: A node is configured to keep other data than its cluster does
           action: Look at `varve cluster settings`, and correct the node's flags or apply them to all.
       - alert: VarveSettingsDiffer
         expr: max by (node) (varve_cluster_problem{kind="settings"}) > 0
@@ -252,7 +252,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node has other settings, rules or users than its cluster
-          action: Look at `varve cluster settings`, and make the nodes equal before that one leads. See CLUSTER, *Settings that differ*.
+          action: Look at `varve cluster settings`, and make the nodes equal before that one becomes the leader. See CLUSTER-CHANGES, *Settings that differ*.
       - alert: VarveNodeNotReady
         expr: max by (node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
         for: 15m

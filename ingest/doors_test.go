@@ -407,7 +407,7 @@ func TestDoorsAreMeasured(t *testing.T) {
 # HELP varve_ingest_unreadable_lines_total Lines that could not be read and were left out.
 # TYPE varve_ingest_unreadable_lines_total counter
 varve_ingest_unreadable_lines_total{protocol="influx"} 3
-# HELP varve_ingest_requests_total Requests answered.
+# HELP varve_ingest_requests_total Requests handled.
 # TYPE varve_ingest_requests_total counter
 varve_ingest_requests_total{code="2xx",protocol="text"} 1
 varve_ingest_requests_total{code="4xx",protocol="influx"} 1

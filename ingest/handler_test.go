@@ -398,7 +398,7 @@ func TestMetrics(t *testing.T) {
 # HELP varve_ingest_refused_total What was refused, by reason and kind.
 # TYPE varve_ingest_refused_total counter
 varve_ingest_refused_total{kind="sample",reason="too_old"} 1
-# HELP varve_ingest_requests_total Requests answered.
+# HELP varve_ingest_requests_total Requests handled.
 # TYPE varve_ingest_requests_total counter
 varve_ingest_requests_total{code="2xx",protocol="remote_write_1"} 1
 varve_ingest_requests_total{code="4xx",protocol="remote_write_2"} 1

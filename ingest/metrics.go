@@ -25,7 +25,7 @@ func newMetrics(reg prometheus.Registerer, received, decoded *gate) *metrics {
 	histograms := counters("histograms_total", "Native histogram samples stored.", "protocol")
 	exemplars := counters("exemplars_total", "Exemplars stored.", "protocol")
 	m := &metrics{
-		requests: counters("requests_total", "Requests answered.", "protocol", "code"),
+		requests: counters("requests_total", "Requests handled.", "protocol", "code"),
 		refused:  counters("refused_total", "What was refused, by reason and kind.", "reason", "kind"),
 		lines:    counters("unreadable_lines_total", "Lines that could not be read and were left out.", "protocol"),
 		overloaded: prometheus.NewCounter(prometheus.CounterOpts{

@@ -16,7 +16,7 @@ func newResultMetrics(registerer prometheus.Registerer, c *cache.Cache) *resultM
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "varve_query_cache_" + name, Help: help})
 	}
 	m := &resultMetrics{
-		hits:     counter("hits_total", "Range queries answered from kept results, in whole or in part."),
+		hits:     counter("hits_total", "Range queries served from cached results, in whole or in part."),
 		misses:   counter("misses_total", "Range queries of which no kept result was of use."),
 		unsuited: counter("unsuited_total", "Range queries whose results are not kept, as a step's result may depend on the other steps."),
 		reused:   counter("reused_steps_total", "Steps of range queries that were taken from kept results."),

@@ -106,7 +106,7 @@ func TestLastStepOfAGraphIsExact(t *testing.T) {
 	const now = thinnedFrom + 3*day + hour + 34*60_000
 	from := Local(openNewest(t, now), series.DefaultTenant)
 	engine := New(Options{CacheBytes: 8 << 20, CacheCostMin: -1})
-	const warning = "PromQL warning: max_over_time is approximate, as its steps lie between the ends of windows of 1h for 2023-12-09..2023-12-12; " +
+	const warning = "PromQL warning: max_over_time is approximate, as its steps fall between the ends of windows of 1h for 2023-12-09..2023-12-12; " +
 		"start at a multiple of 1h, or set max_source_resolution=raw"
 	for _, end := range []int64{now + hour, now, now} {
 		got := askThinned(t, engine, from, `max_over_time(temp[1d])`, now-2*day, end, hour, 0)
@@ -155,7 +155,7 @@ func TestReferenceWarnsBelowASubquery(t *testing.T) {
 	from := newThinned(t, dayOf(0, false, hour), dayOf(1, true), dayOf(2, true))
 	const at = thinnedFrom + day + 6*hour
 	got := askThinned(t, New(Options{ReferenceOnly: true}), from, `max_over_time(count_over_time(gauge[1h] offset 1d)[4h:1h])`, at, at, 0, 0)
-	want := []string{"PromQL warning: count_over_time cannot be answered in full: samples are gone for 2023-12-09..2023-12-10"}
+	want := []string{"PromQL warning: count_over_time cannot be computed in full: samples are gone for 2023-12-09..2023-12-10"}
 	if !slices.Equal(got.warnings, want) {
 		t.Errorf("warnings %q, want %q", got.warnings, want)
 	}

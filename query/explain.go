@@ -85,9 +85,9 @@ func (e *Engine) explain(ctx context.Context, from storage.Queryable, r Request,
 func (e *Engine) unplanned(columns bool, r Request, expr parser.Expr) string {
 	switch {
 	case r.Reference:
-		return "the request asks for it"
+		return "the request selects it"
 	case e.options.ReferenceOnly:
-		return "the engine's options ask for it"
+		return "the engine's options select it"
 	case !columns:
 		return "the storage has no columns"
 	case expr.Type() == parser.ValueTypeMatrix || expr.Type() == parser.ValueTypeString:

@@ -182,7 +182,7 @@ func TestExplain(t *testing.T) {
 	}
 	asked := r
 	asked.Reference = true
-	if got := counts(plain, asked); got != `sum by (h) (rate(m{dc="1"}[2m])) + n is left: the request asks for it; m has 3; n has 2` {
+	if got := counts(plain, asked); got != `sum by (h) (rate(m{dc="1"}[2m])) + n is left: the request selects it; m has 3; n has 2` {
 		t.Error(got)
 	}
 	matrix := Request{Query: `m[1m]`, Start: time.Unix(300, 0), End: time.Unix(300, 0)}

@@ -215,10 +215,10 @@ func TestWhatWindowsDoNotAnswer(t *testing.T) {
 		coarsest plan.Coarsest
 		lacks    string
 	}{
-		{`quantile_over_time(0.9, level[1h])`, hour, 0, "PromQL warning: quantile_over_time cannot be answered in full: samples are gone for 2023-12-09..2023-12-10"},
-		{`changes(gauge[1h])`, hour, 0, "PromQL warning: changes cannot be answered in full: samples are gone for 2023-12-09..2023-12-10"},
-		{`rate(steady_total[10m])`, 7 * 60_000, 0, "PromQL warning: rate is answered from windows of 1h, which do not divide its step, range and offset: samples are gone for 2023-12-09..2023-12-10"},
-		{`rate(steady_total[1h])`, hour, plan.RawOnly, "PromQL warning: rate is answered from windows of 1h, although max_source_resolution is raw: samples are gone for 2023-12-09..2023-12-10"},
+		{`quantile_over_time(0.9, level[1h])`, hour, 0, "PromQL warning: quantile_over_time cannot be computed in full: samples are gone for 2023-12-09..2023-12-10"},
+		{`changes(gauge[1h])`, hour, 0, "PromQL warning: changes cannot be computed in full: samples are gone for 2023-12-09..2023-12-10"},
+		{`rate(steady_total[10m])`, 7 * 60_000, 0, "PromQL warning: rate is computed from windows of 1h, which do not divide its step, range and offset: samples are gone for 2023-12-09..2023-12-10"},
+		{`rate(steady_total[1h])`, hour, plan.RawOnly, "PromQL warning: rate is computed from windows of 1h, although max_source_resolution is raw: samples are gone for 2023-12-09..2023-12-10"},
 	} {
 		want := askThinned(t, engine, raw, of.query, start, end, of.step, 0)
 		got := askThinned(t, engine, both, of.query, start, end, of.step, of.coarsest)

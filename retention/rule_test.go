@@ -52,7 +52,7 @@ func TestRulesThatAreRefused(t *testing.T) {
 		{`- {keep: 1d, match: '{a="b"'}`, "match: "},
 		{`- {keep: 1d, match: '{a="b",a!="b"}'}`, "exclude each other"},
 		{`- {keep: 1d, match: '{a="b",a=~"c|d"}'}`, "exclude each other"},
-		{"- {keep: 1d}\n- {keep: 2d}", "policies:2: contradicts the retention policy of line 1, which is about the same series and keeps them 1d"},
+		{"- {keep: 1d}\n- {keep: 2d}", "policies:2: contradicts the retention policy of line 1, which matches the same series and keeps them 1d"},
 		{"- {keep: 1d, match: 'up'}\n- {keep: 2d, match: 'up'}", "policies:2: contradicts"},
 		{"- {keep: 1d}\n- {keep: 1d}", "policies:2: this retention policy is never reached"},
 		{"- {keep: 1d}\n- {tenant: a, keep: 2d}", "never reached: the one of line 1"},

@@ -120,7 +120,7 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	case who.Tenants != nil && !slices.Contains(who.Tenants, c.name):
 		return a.deny(deniedTenant, who.Name+" may not name the tenant "+c.name+" (header "+tenantHeader+")")
 	case r.Shared && c.name != tenant.Default:
-		return a.deny(deniedTenant, "this is of the whole node, and only for the tenant "+tenant.Default)
+		return a.deny(deniedTenant, "this endpoint covers the whole node, so it is open only to the tenant "+tenant.Default)
 	}
 	if known := a.tenants.Load(); known != nil {
 		c.tenant, _ = known.Find(c.name)

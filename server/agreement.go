@@ -132,7 +132,7 @@ func (a *agreement) judgeLocked(failure error, reason string) {
 	}
 	switch {
 	case reason != "" && a.withdraw == nil:
-		a.node.log.Warn("this node leaves the lead to others", "reason", reason)
+		a.node.log.Warn("this node declines leadership", "reason", reason)
 		a.withdraw = a.common.Abstain(reason)
 	case reason == "" && a.withdraw != nil:
 		a.withdraw()

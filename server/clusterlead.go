@@ -140,8 +140,8 @@ func (c *clustered) soundKeys(log uint16, here fasthttp.RequestHandler) fasthttp
 			here(ctx)
 			if ctx.Response.IsBodyStream() { // the node between would hold all of it in memory
 				ctx.Response.Reset()
-				comeAgain(ctx, "this node's copy of the keys needs a repair, and the answer is too large to pass on: "+
-					"try again or ask another node")
+				comeAgain(ctx, "this node's copy of the keys needs a repair, and the response is too large to pass on: "+
+					"try again or use another node")
 			}
 		case ctx.IsGet() || ctx.IsHead():
 			here(ctx)

@@ -192,7 +192,7 @@ func TestNoEmptyPanelOnACluster(t *testing.T) {
 		withRedis(c, o)
 		c.SelfScrape.Interval = dashboardScrapeInterval
 	}).nodes[1]
-	wantNoEmptyPanel(t, n, "cluster", 3, "Entries that members lack", "Fsync, p99", "Queries")
+	wantNoEmptyPanel(t, n, "cluster", 3, "Replication lag in entries", "Fsync, p99", "Queries")
 	for _, name := range []string{"varve", "rules", "keyspaces"} {
 		wantNoEmptyPanel(t, n, name, 3)
 	}

@@ -38,7 +38,7 @@ func TestHotKeysAreShownCachedAndLimited(t *testing.T) {
 	}
 	n.get("/kv/v1/a/k").want(t, "the first request", 404, "")
 	refused := n.do("PUT", "/kv/v1/%61/k", "v")
-	if refused.want(t, "the second", 429, "keyspace a takes 0.001 a second"); len(refused.header.Get("Retry-After")) < 3 {
+	if refused.want(t, "the second", 429, "keyspace a accepts 0.001 per second"); len(refused.header.Get("Retry-After")) < 3 {
 		t.Errorf("Retry-After: %q", refused.header.Get("Retry-After"))
 	}
 	n.get("/kv/v1/b/k").want(t, "another keyspace", 404, "")

@@ -62,10 +62,10 @@ func (v *values) tellHotKeys(ctx *fasthttp.RequestCtx) {
 
 var (
 	hotKeyMetric = prometheus.NewDesc("varve_kv_hot_key_requests_per_second",
-		"Estimated requests a second for each of the ten hottest keys of this node. Rank 1 is the hottest of its keyspace; GET /kv/hot names the keys.",
+		"Estimated requests per second for each of the ten hottest keys of this node. Rank 1 is the hottest of its keyspace; GET /kv/hot names the keys.",
 		[]string{"keyspace", "rank"}, nil)
 	pointReadsMetric = prometheus.NewDesc("varve_kv_point_reads_total",
-		"Reads of single keys on disk, by what answered: cache, shared (the read of another request) or store.", []string{"source"}, nil)
+		"Reads of single keys on disk, by source: cache, shared (the read of another request) or store.", []string{"source"}, nil)
 	hotCacheMetric = prometheus.NewDesc("varve_kv_hot_cache_bytes", "Bytes of the values in the cache of hot keys.", nil, nil)
 )
 

@@ -59,7 +59,7 @@ func TestLimitsAreHeld(t *testing.T) {
 
 	n.as("paced", "POST", path, manySeries(t, "m", 20, noon)).want(t, "burst", 204, "")
 	got = n.as("paced", "POST", path, manySeries(t, "m", 20, noon))
-	got.want(t, "too fast", 429, "tenant paced may write 10 samples a second (samples-per-second)")
+	got.want(t, "too fast", 429, "tenant paced may write 10 samples per second (samples-per-second)")
 	if got.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}

@@ -36,7 +36,7 @@ const (
 	deniedStranger = "credentials are"
 	deniedByScope  = "this needs the scope"
 	deniedByTenant = "may not name the tenant"
-	deniedByNode   = "this is of the whole node"
+	deniedByNode   = "this endpoint covers the whole node"
 	deniedBySite   = "pages of other sites cannot change anything here"
 )
 

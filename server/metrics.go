@@ -37,7 +37,7 @@ const (
 func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_server_requests_total", Help: "HTTP requests answered, by route and status code.",
+			Name: "varve_server_requests_total", Help: "HTTP requests handled, by route and status code.",
 		}, []string{"route", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "varve_server_request_seconds", Help: "Time until a request's handler returned; streamed bodies follow.",
@@ -47,10 +47,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "varve_server_requests_in_flight", Help: "HTTP requests being handled.",
 		}),
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_server_panics_total", Help: "Handlers that panicked; their requests were answered 500.",
+			Name: "varve_server_panics_total", Help: "Handlers that panicked; their requests got 500.",
 		}),
 		denied: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_server_denied_requests_total", Help: "Requests answered 401, 403, 413 or 503 because of who sent them, by reason.",
+			Name: "varve_server_denied_requests_total", Help: "Requests refused with 401, 403, 413 or 503 because of who sent them, by reason.",
 		}, []string{"reason"}),
 		crowded: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "varve_server_refused_connections_total", Help: "Connections refused because their address had too many.",
@@ -91,7 +91,7 @@ func newRegistry(build Build, r Resources) *prometheus.Registry {
 	})
 	memory.Set(float64(r.Memory))
 	cores := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "varve_server_cores", Help: "Processor cores that the machine or the container allows.",
+		Name: "varve_server_cores", Help: "CPU cores that the machine or the container allows.",
 	})
 	cores.Set(float64(r.Cores))
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info, memory, cores)

@@ -9,9 +9,9 @@ info:
   license: {name: Apache-2.0, url: https://www.apache.org/licenses/LICENSE-2.0}
   description: |
     Everything is served at the root, under /prometheus, and under the route prefix.
-    Paths with GET answer HEAD too, those for browsers of other origins OPTIONS.
+    Endpoints with GET accept HEAD too. Those that allow cross-origin requests accept OPTIONS.
     Queries and deletions of series take the parameters of POST in the address or in a form.
-    Varve's own routes answer 400 to unknown parameters and fields, to empty conditions and to
+    Varve's own endpoints return 400 for unknown parameters and fields, for empty conditions and for
     Content-Range. All take stale, and any parameter that begins with _.
 servers: [{url: http://127.0.0.1:7480}]
 security: [{}, {basic: []}, {bearer: []}]
@@ -23,7 +23,7 @@ tags:
   - {name: alertmanager, description: 'the embedded Alertmanager, with the parameters and bodies of Alertmanager''s API v2'}
   - {name: keyspaces, description: values of any bytes under keys of any bytes}
   - {name: admin, description: changes of the whole node}
-  - {name: pages, description: the web application}
+  - {name: pages, description: the web UI}
 paths:
   /api/v1/write:
     post: &remotewrite
@@ -61,7 +61,7 @@ paths:
   /ping:
     get: &ping
       tags: [write]
-      summary: Whether there is a server, as senders of the line protocol ask
+      summary: The health check that senders of the line protocol use
       x-example: 'curl http://127.0.0.1:7480/ping'
       responses: {'204': {description: There is.}}
   /influx/ping: {get: *ping}
@@ -75,7 +75,7 @@ paths:
   /query:
     get: &influxquery
       tags: [write]
-      summary: What senders of the line protocol ask before they write; CREATE DATABASE does nothing
+      summary: Queries that senders of the line protocol run before they write; CREATE DATABASE does nothing
       x-example: 'curl ''http://127.0.0.1:7480/query?q=CREATE+DATABASE+telegraf'''
       parameters: [{name: q, in: query, schema: {type: string}}]
       responses: {'200': {description: What they want to hear., content: {application/json: {schema: {type: object}, example: {results: []}}}}}
@@ -125,7 +125,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}]
       requestBody: {required: true, content: {application/x-protobuf: {schema: {type: string, format: binary}}, application/json: {schema: {type: object}, example: {resourceMetrics: []}}}}
       responses:
-        '200': {description: 'Stored; partialSuccess tells what was rejected.', content: {application/json: {schema: {type: object}, example: {}}}}
+        '200': {description: 'Stored; partialSuccess reports what was rejected.', content: {application/json: {schema: {type: object}, example: {}}}}
         '400': {$ref: '#/components/responses/Refused'}
         '429': {$ref: '#/components/responses/Later'}
         '503': {$ref: '#/components/responses/Later'}
@@ -192,7 +192,7 @@ paths:
         - {$ref: '#/components/parameters/executor'}
         - {$ref: '#/components/parameters/resolution'}
       responses: &object
-        '200': {description: The answer., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {}}}}}
+        '200': {description: The result., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {}}}}}
         default: {$ref: '#/components/responses/Error'}
     post: *explain
   /api/v1/query_exemplars:
@@ -298,7 +298,7 @@ paths:
         - {name: max_rows_per_line, in: query, schema: {type: integer, default: 100000, maximum: 1000000}}
         - {$ref: '#/components/parameters/denyPartial'}
       responses:
-        '200': {description: Lines; native histograms are left out and counted in the trailer X-Varve-Histograms-Skipped. X-Varve-Samples-Gone and X-Varve-Damaged name what else they lack., content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/Line'}, example: {metric: {__name__: up, job: node}, values: [1], timestamps: [1767225600000]}}}}
+        '200': {description: Lines; native histograms are left out and counted in the trailer X-Varve-Histograms-Skipped. X-Varve-Samples-Gone and X-Varve-Damaged name what else is missing., content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/Line'}, example: {metric: {__name__: up, job: node}, values: [1], timestamps: [1767225600000]}}}}
         default: {$ref: '#/components/responses/Error'}
     post: *export
   /federate:
@@ -379,14 +379,14 @@ paths:
   /alertmanager:
     get:
       tags: [alertmanager]
-      summary: Leads to the Alerts page
+      summary: Redirects to the Alerts page
       x-example: 'curl http://127.0.0.1:7480/alertmanager'
       x-answer: 302
       responses: {'302': {description: Notifications link here.}}
   /alertmanager/:
     get:
       tags: [alertmanager]
-      summary: Leads to the Alerts page
+      summary: Redirects to the Alerts page
       x-example: 'curl http://127.0.0.1:7480/alertmanager/'
       x-answer: 302
       responses: {'302': {description: Notifications link here.}}
@@ -397,12 +397,12 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/alertmanager/api/v2/status'
       x-answer: 404
       responses: &embedded
-        '200': {description: As Alertmanager answers. A change is on disk.}
+        '200': {description: The same response as Alertmanager's. A change is on disk.}
         '400': {description: The request is wrong.}
         '404': {description: 'The embedded Alertmanager is off, or the silence is unknown.'}
         '422': {description: A field is missing or has the wrong type.}
         '500': {description: An alert is above a limit. The others are taken.}
-        '503': {description: 'No node leads, or a change is not stored yet.'}
+        '503': {description: 'There is no leader, or a change is not stored yet.'}
   /alertmanager/api/v2/receivers:
     get:
       tags: [alertmanager]
@@ -472,10 +472,10 @@ paths:
   /api/v1/status/flags: {get: {tags: [status], summary: Settings in force, x-example: 'curl http://127.0.0.1:7480/api/v1/status/flags', responses: *object}}
   /api/v1/status/config: {get: {tags: [status], summary: 'The configuration as a file, its passwords, tokens and keys hidden', x-example: 'curl http://127.0.0.1:7480/api/v1/status/config', responses: *object}}
   /api/v1/status/omitted: {get: {tags: [status], summary: Jobs and sections of the configuration that are left out, x-example: 'curl http://127.0.0.1:7480/api/v1/status/omitted', responses: *object}}
-  /api/v1/status/access: {get: {tags: [status], summary: 'Who asks, for which tenant, and what they may', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
+  /api/v1/status/access: {get: {tags: [status], summary: 'The user, tenant and permissions of the caller', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
   /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
   /api/v1/status/keyspaces: {get: {tags: [status], summary: 'Memory, hits, largest and hottest keys and slow commands of the Redis keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/keyspaces', responses: *object}}
-  /api/v1/status/cluster: {get: {tags: [status], summary: 'Nodes of the cluster, who leads, and how far each is', x-example: 'curl http://127.0.0.1:7480/api/v1/status/cluster', responses: *object}}
+  /api/v1/status/cluster: {get: {tags: [status], summary: 'The leader of the cluster, and the state and lag of each node', x-example: 'curl http://127.0.0.1:7480/api/v1/status/cluster', responses: *object}}
   /api/v1/status/tsdb:
     get:
       tags: [status]
@@ -540,7 +540,7 @@ paths:
         - {name: stale, in: query, schema: {type: string}, description: How old the data may be if a node of a cluster cannot catch up., example: 1h}
         - {name: damaged, in: query, schema: {type: boolean}, description: Accepts a node of a cluster that has damaged data., example: true}
       responses:
-        '200': {description: 'The name of the folder, with stale and warnings if the snapshot lacks something.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {name: 20300102T030405Z-1f0e3dad99908345}}}}}
+        '200': {description: 'The name of the folder, with stale and warnings if the snapshot is incomplete.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {name: 20300102T030405Z-1f0e3dad99908345}}}}}
         '503': {description: 'The admin API is disabled; or the node of a cluster cannot catch up, or has damaged data.'}
     put: *snapshot
   /api/v1/admin/backup:
@@ -553,7 +553,7 @@ paths:
         - {name: stale, in: query, schema: {type: string}, description: How old the data may be if a node of a cluster cannot catch up., example: 1h}
         - {name: damaged, in: query, schema: {type: boolean}, description: Accepts a node of a cluster that has damaged data., example: true}
       responses:
-        '200': {description: 'The backup is complete. Its name and size, with warnings if it lacks something.'}
+        '200': {description: 'The backup is complete. Its name and size, with warnings if data is missing from it.'}
         '400': {description: The server has no backup.to.}
         '503': {description: 'A backup is running; or the node stops, cannot catch up, or has damaged data.'}
   /api/v1/admin/backup/snapshots:
@@ -563,7 +563,7 @@ paths:
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/backup/snapshots'
       parameters: *tolerance
       responses:
-        '200': {description: 'The name and the path of the folder, with stale and warnings if the snapshot lacks something.'}
+        '200': {description: 'The name and the path of the folder, with stale and warnings if the snapshot is incomplete.'}
         '503': {description: 'Four snapshots are lent; or the node cannot catch up, or has damaged data.'}
   /api/v1/admin/backup/snapshots/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}}]
@@ -1189,7 +1189,7 @@ paths:
       parameters: [{name: after, in: query, schema: {type: string}}, {name: filter, in: query, schema: {type: string}}, {name: lookup, in: query, schema: {type: boolean}}]
       responses: {'200': {description: 'Events.'}, '400': {description: 'after is no id of an event.'}, '410': {description: 'The changes after it are not kept.'}}
   /-/healthy: {get: {tags: [status], summary: 200 as long as the process lives, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/healthy', responses: {'200': {description: Alive.}}}}
-  /-/ready: {get: {tags: [status], summary: 200 when it can be asked; it can be written to before, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', parameters: [{name: strict, in: query, schema: {type: boolean}, description: A node of a cluster that gives only stale answers is not ready., example: true}], responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops, or cannot serve in its cluster; the text says why.'}}}}
+  /-/ready: {get: {tags: [status], summary: 200 when the node serves queries; it accepts writes earlier, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', parameters: [{name: strict, in: query, schema: {type: boolean}, description: A node of a cluster that serves only stale reads is not ready., example: true}], responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops, or cannot serve in its cluster; the text says why.'}}}}
   /-/reload:
     post: &reload {tags: [admin], summary: Reads the configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/-/reload', responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '500': {description: 'The configuration has a mistake, and nothing has changed; or a rule file has one, and everything else is in force.'}}}
     put: *reload
@@ -1211,11 +1211,11 @@ paths:
     parameters: [{name: profile, in: path, required: true, schema: {type: string}, example: heap}]
     get: &profile {tags: [admin], summary: 'A profile, with --web.enable-pprof', x-example: 'curl -o heap.pprof http://127.0.0.1:7480/debug/pprof/heap', responses: {'200': {description: For go tool pprof., content: {application/octet-stream: {schema: {type: string, format: binary}}}}}}
     post: *profile
-  /: {get: {tags: [pages], summary: The web application, x-example: 'curl http://127.0.0.1:7480/', responses: {'200': {description: Its page., content: {text/html: {schema: {type: string}}}}}}}
-  /graph: {get: {tags: [pages], summary: 'The Query page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/graph', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
-  /alerts: {get: {tags: [pages], summary: 'The Alerts page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/alerts', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
-  /rules: {get: {tags: [pages], summary: 'The Rules page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/rules', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
-  /targets: {get: {tags: [pages], summary: 'The Targets page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/targets', responses: {'200': {description: The web application., content: {text/html: {schema: {type: string}}}}}}}
+  /: {get: {tags: [pages], summary: The web UI, x-example: 'curl http://127.0.0.1:7480/', responses: {'200': {description: Its page., content: {text/html: {schema: {type: string}}}}}}}
+  /graph: {get: {tags: [pages], summary: 'The Query page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/graph', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /alerts: {get: {tags: [pages], summary: 'The Alerts page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/alerts', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /rules: {get: {tags: [pages], summary: 'The Rules page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/rules', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /targets: {get: {tags: [pages], summary: 'The Targets page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/targets', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
   /assets/{file}:
     x-route: /assets/*
     parameters: [{name: file, in: path, required: true, schema: {type: string}, description: 'As the page names it, with a checksum.', example: nothing.js}]
@@ -1225,7 +1225,7 @@ components:
     basic: {type: http, scheme: basic}
     bearer: {type: http, scheme: bearer}
   parameters:
-    denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Answer 422 where samples are gone or damaged.}
+    denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: The tenant.}
     extraLabel: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: a label of every series of the request.', example: [job=node]}
     query: {name: query, in: query, required: true, schema: {type: string}, description: PromQL., example: sum by (job) (up)}
@@ -1235,8 +1235,8 @@ components:
     timeout: {name: timeout, in: query, schema: {type: string}, description: 'Less than query.timeout, if at all.', example: 10s}
     lookback: {name: lookback_delta, in: query, schema: {type: string}, example: 5m}
     limit: {name: limit, in: query, schema: {type: integer}, description: At most so many., example: 100}
-    stats: {name: stats, in: query, schema: {type: string, enum: ['true', all]}, description: What the query took; all tells it by step and operator.}
-    executor: {name: executor, in: query, schema: {type: string, enum: [reference]}, description: Asks Prometheus's engine.}
+    stats: {name: stats, in: query, schema: {type: string, enum: ['true', all]}, description: What the query took; all reports it by step and operator.}
+    executor: {name: executor, in: query, schema: {type: string, enum: [reference]}, description: Uses Prometheus's engine.}
     resolution: {name: max_source_resolution, in: query, schema: {type: string}, description: 'The coarsest windows that are read in place of samples: auto, raw, or a width.', example: 5m}
     match: {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, explode: true, description: Series selectors; several are alternatives., example: ['up{job="node"}']}
     metric: {name: metric, in: query, schema: {type: string}, example: up}
@@ -1244,7 +1244,7 @@ components:
     ifNoneMatch: {name: If-None-Match, in: header, schema: {type: string}}
   responses:
     Error:
-      description: 400 what was asked makes no sense, 422 it cannot be evaluated or is over a limit, 503 it took too long, too much waits, or the node starts.
+      description: 400 the request is invalid, 422 it cannot be evaluated or is over a limit, 503 it took too long, too much waits, or the node starts.
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}, example: {status: error, errorType: bad_data, error: 'invalid parameter "query": 1:3: parse error: unexpected end of input'}}}
     Refused:
       description: Samples break a rule, or the body cannot be read; what is valid is stored. Sending it again is no use.

@@ -31,7 +31,7 @@ type room struct {
 }
 
 // errQuit ends a start, as the node was asked to quit.
-var errQuit = errors.New("asked to quit")
+var errQuit = errors.New("shutdown requested")
 
 func openWithRoom(ctx context.Context, n *Node, c config.Config) (*pebblekv.Store, error) {
 	r := &room{node: n, path: c.Storage.Path, open: func() (*pebblekv.Store, error) { return openStore(n, c) }}

@@ -97,6 +97,6 @@ func (n *Node) reload(ctx *fasthttp.RequestCtx) {
 func (n *Node) quitByRequest(ctx *fasthttp.RequestCtx) {
 	ctx.SetContentType("text/plain; charset=utf-8")
 	ctx.SetBodyString("Requesting termination... Goodbye!\n")
-	n.log.Info("asked to quit by a request")
+	n.log.Info("shutdown requested over HTTP")
 	n.Quit()
 }

@@ -267,6 +267,6 @@ func TestDoorsWordRefusals(t *testing.T) {
 		t.Errorf("OTLP in protobuf: %v", a.header)
 	}
 	writer := []string{"Authorization", "Bearer " + tokenOf("write"), tenantHeader, "a|b"}
-	n.do("POST", "/api/v1/write", "", append(writer, "Content-Encoding", "zstd")...).want(t, "a wrong tenant", 409, "ask them one by one")
+	n.do("POST", "/api/v1/write", "", append(writer, "Content-Encoding", "zstd")...).want(t, "a wrong tenant", 409, "send one request per tenant")
 	n.get("/health").want(t, "health", 200, `"status":"pass"`)
 }

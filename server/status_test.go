@@ -65,5 +65,5 @@ func TestStatusTellsWhoHoldsMemory(t *testing.T) {
 	}
 	n.get("/api/v1/status/memory").want(t, "status", 200,
 		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"blocks of tables","bytes":5}]}`)
-	n.do("GET", "/api/v1/status/memory", "", tenantHeader, "blue").want(t, "status for a tenant", 403, "of the whole node")
+	n.do("GET", "/api/v1/status/memory", "", tenantHeader, "blue").want(t, "status for a tenant", 403, "covers the whole node")
 }

@@ -232,8 +232,8 @@ func TestKeyspacesAreOfTheDefaultTenant(t *testing.T) {
 	n := startFull(t, t.TempDir(), nil)
 	n.do("PUT", "/kv/v1/s/key", "value").want(t, "put", 201, "")
 	n.do("GET", "/kv/v1/s/key", "").want(t, "get", 200, "value")
-	n.do("GET", "/kv/v1/s/key", "", tenantHeader, "blue").want(t, "get of another tenant", 403, "of the whole node")
-	n.do("PUT", "/kv/v1/s/key", "x", tenantHeader, "blue").want(t, "put of another tenant", 403, "of the whole node")
+	n.do("GET", "/kv/v1/s/key", "", tenantHeader, "blue").want(t, "get of another tenant", 403, "covers the whole node")
+	n.do("PUT", "/kv/v1/s/key", "x", tenantHeader, "blue").want(t, "put of another tenant", 403, "covers the whole node")
 }
 
 // TestEveryDoorKnowsTheTenant writes by each format for a tenant that is new.

@@ -111,7 +111,7 @@ func (t *Tenant) Enforce(b *series.Batch, now time.Time, begun bool) (series.Ref
 		n := len(b.Timestamps) + len(b.Histograms)
 		if n > 0 && !t.pace.take(n, l.SamplesPerSecond, l.SamplesBurst, now, begun) {
 			t.Usage.Throttled.Add(uint64(n))
-			return series.Refusals{}, fmt.Errorf("%w: tenant %s may write %d samples a second (samples-per-second)", ErrTooFast, t.Name, l.SamplesPerSecond)
+			return series.Refusals{}, fmt.Errorf("%w: tenant %s may write %d samples per second (samples-per-second)", ErrTooFast, t.Name, l.SamplesPerSecond)
 		}
 	}
 	if !l.filters() {

@@ -52,7 +52,7 @@ func TestRate(t *testing.T) {
 	if got := a.Usage.Throttled.Load(); got != 180 {
 		t.Errorf("%d samples throttled", got)
 	}
-	if err := send(a, 1); err == nil || !strings.Contains(err.Error(), "tenant team-a may write 100 samples a second (samples-per-second)") {
+	if err := send(a, 1); err == nil || !strings.Contains(err.Error(), "tenant team-a may write 100 samples per second (samples-per-second)") {
 		t.Errorf("got %v", err)
 	}
 	now = now.Add(time.Second) // 70 are owed: 30 are left

@@ -27,7 +27,7 @@ func CheckName(name string) error {
 	case name == "." || name == "..":
 		return fmt.Errorf("a tenant cannot be called %q", name)
 	case strings.Contains(name, "|"):
-		return fmt.Errorf("%q names several tenants: ask them one by one", name)
+		return fmt.Errorf("%q names several tenants: send one request per tenant", name)
 	}
 	for i := range len(name) {
 		if !allowed(name[i]) {

@@ -21,6 +21,9 @@ const joinedMax = 1 << 20
 // common, so that Warnings can tell whether they continue the stored ones.
 type Relabelled struct {
 	Source
+	// NoExternalLabels says that the source's format has none, so shared labels get no warning.
+	NoExternalLabels bool
+
 	drops   []drop
 	scratch series.Labels
 

@@ -109,13 +109,13 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 func statusError(reply *http.Response) error {
 	const shown = 1 << 10
 	text, _ := io.ReadAll(io.LimitReader(reply.Body, shown)) // what there is of it
-	return fmt.Errorf("the server answered %s: %s", reply.Status, strings.TrimSpace(string(text)))
+	return fmt.Errorf("the server returned %s: %s", reply.Status, strings.TrimSpace(string(text)))
 }
 
 // answerBytesMax bounds a frame of a streamed answer, and an answer that is not.
 const answerBytesMax = 256 << 20
 
-var errTooLong = errors.New("the answer is too long; ask for less with a selector")
+var errTooLong = errors.New("the response is too long; select fewer series with a selector")
 
 // readFrames reads a streamed answer; see query/api for what a frame is.
 func readFrames(from io.Reader, part Part, pack *packer) error {

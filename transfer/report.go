@@ -24,6 +24,7 @@ type Report struct {
 	Requests, Retries              int
 	Bytes                          int64 // sent
 	Took                           time.Duration
+	Stopped                        bool `json:"-"` // by an error, so Lost is not all that is missing
 }
 
 // LostTotal returns how much was lost.
@@ -50,7 +51,9 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintf(&s, "\n  requests    %d, %.1f MiB, %d sent again\n", r.Requests, float64(r.Bytes)/(1<<20), r.Retries)
 	fmt.Fprintf(&s, "  took        %s, %.0f samples/s\n", r.Took.Round(time.Millisecond), float64(r.Samples+r.Histograms)/max(r.Took.Seconds(), 1e-3))
-	if len(r.Lost) == 0 {
+	if r.Stopped {
+		s.WriteString("  stopped     by an error, so the import is incomplete\n")
+	} else if len(r.Lost) == 0 {
 		s.WriteString("  lost        nothing\n")
 	}
 	for _, l := range r.Lost {

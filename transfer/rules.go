@@ -229,7 +229,7 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]re
 		Warnings []string
 	}
 	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	for _, warning := range answer.Warnings {
 		if !aboutExpression.MatchString(warning) { // an unknown one counts too: results stay for long

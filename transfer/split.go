@@ -46,6 +46,9 @@ func (r *Relabelled) Warnings(ctx context.Context, to *Target, storedBefore []st
 	if r.joined != "" {
 		all = append(all, "--drop-label has made one series of several, and their samples are mixed; the first is "+r.joined)
 	}
+	if r.NoExternalLabels {
+		return all
+	}
 	// A lead of 8 in 10 means that at least 9 in 10 rows have the value.
 	shared := slices.DeleteFunc(slices.Clone(r.shared), func(l sharedLabel) bool { return l.lead*10 < r.rows*8 })
 	for _, l := range shared {
@@ -108,7 +111,7 @@ func (t *Target) ask(ctx context.Context, route string, form url.Values, data an
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("/api/v1/%s answers %s", route, reply.Status)
+		return fmt.Errorf("/api/v1/%s returned %s", route, reply.Status)
 	}
 	return json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{data})
 }

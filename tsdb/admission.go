@@ -303,7 +303,7 @@ func (a *admission) describe(reason series.Reason, row int, t int64) string {
 		return fmt.Sprintf("%s, the oldest that is kept is %s (retention)", at, formatTime(a.oldest(row)))
 	}
 	if reason == series.ReasonDownsampled {
-		return at + ", and only a window is left of the series' samples of that time, so a new sample cannot be told from a repeated one; " +
+		return at + ", and only a window is left of the series' samples of that time, so a new sample cannot be distinguished from a repeated one; " +
 			"to replace the window, delete that time of the series first"
 	}
 	return fmt.Sprintf("%s, the limit is %s ahead of the clock, which reads %s",

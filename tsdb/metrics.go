@@ -42,7 +42,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.flushBytes = counter("flushed_chunk_bytes_total", "Bytes of chunks written out.")
 	m.flushSeries = counter("flushed_new_series_total", "Series whose labels were written into a generation.")
 	m.dropped = counter("dropped_generations_total", "Generations dropped by retention.")
-	m.damaged = counter("damaged_rows_total", "Flushes and indexes found damaged and left out of answers.")
+	m.damaged = counter("damaged_rows_total", "Flushes and indexes found damaged and left out of query results.")
 	m.seals.incomplete = counter("incomplete_seals_total", "Generations that were sealed without rows that cannot be read, whose files are kept.")
 	m.seals.failures = counter("seal_failures_total", "Seals that failed.")
 	m.seals.samples = counter("sealed_samples_total", "Samples written into sealed generations.")

@@ -14,7 +14,7 @@ import (
 var ErrTurned = errors.New("the record's epoch has ended")
 
 // ErrFollowing means that another replica leads, which alone takes appends and ends epochs.
-var ErrFollowing = errors.New("another replica leads")
+var ErrFollowing = errors.New("another replica is the leader")
 
 // SharedLog keeps records in one order on all replicas. With it in the Options a DB appends
 // only what comes back through Follow, and begins epochs only through Turn.

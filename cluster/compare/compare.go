@@ -173,7 +173,7 @@ func (c *Comparer) Compare(ctx context.Context) (Report, error) {
 		peers = slices.DeleteFunc(peers, func(p Peer) bool {
 			found, err := c.ask(ctx, p.Address, question{After: after})
 			if err != nil {
-				c.o.Log.Warn("a node does not tell what it has", "node", p.Name, "error", err)
+				c.o.Log.Warn("a node did not report its data for the comparison", "node", p.Name, "error", err)
 				r.Missing = append(r.Missing, p.Name)
 				return true
 			}
@@ -236,7 +236,7 @@ func (c *Comparer) followUp(ctx context.Context, r Report, peers []Peer) {
 			continue
 		}
 		if _, err := c.ask(ctx, p.Address, question{Outvoted: true}); err != nil {
-			c.o.Log.Warn("a node is not told that it is outvoted", "node", p.Name, "error", err)
+			c.o.Log.Warn("could not notify a node that its data differs from the majority's", "node", p.Name, "error", err)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type answer struct {
 // Serve answers other nodes until ctx ends.
 func (c *Comparer) Serve(ctx context.Context, l net.Listener) error {
 	if err := wire.Serve(ctx, l, answersMax, func(conn net.Conn, _ func()) { c.answer(conn) }); err != nil {
-		return fmt.Errorf("answer what this node has: %w", err)
+		return fmt.Errorf("report this node's data: %w", err)
 	}
 	return nil
 }

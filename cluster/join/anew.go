@@ -147,7 +147,7 @@ func (n *Node) askTurn(ctx context.Context) ([]answer, error) {
 	for _, a := range answers {
 		switch {
 		case a.err != nil:
-			return nil, fmt.Errorf("%w: the node at %s does not answer: %w", ErrNotNow, a.named, a.err)
+			return nil, fmt.Errorf("%w: the node at %s does not respond: %w", ErrNotNow, a.named, a.err)
 		case !a.hello.Open || a.hello.Cluster != own.Cluster:
 			return nil, fmt.Errorf("%w: %s is not ready", ErrNotNow, a.hello.Name)
 		case a.hello.Objection != "":

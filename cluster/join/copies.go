@@ -70,7 +70,7 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 	}
 	parts, err := n.open()
 	if err == nil && !n.hello().Open {
-		err = errors.New("this node lacks a leader, or entries")
+		err = errors.New("this node has no leader, or lags behind it")
 	}
 	if err == nil {
 		request.Damaged, err = n.withhold(r.Context(), request)

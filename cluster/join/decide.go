@@ -46,7 +46,7 @@ func decide(self hello, answers []answer) decision {
 			}
 		}
 	}
-	waiting := "answers of " + strings.Join(silent, ", ")
+	waiting := "responses from " + strings.Join(silent, ", ")
 	switch {
 	case len(members) > 0:
 		return decision{join: members}

@@ -89,7 +89,7 @@ func (a *admission) check(cluster string) error {
 		return fmt.Errorf("this node belongs to cluster %s, not %.*q", cluster, wire.ClusterBytesMax, a.Cluster)
 	}
 	if m := a.Member; m.ID == 0 || m.Name == "" || len(m.Name) > nameBytesMax || m.Address == "" || len(m.Address) > addressMax {
-		return errors.New("the member lacks an id, a name or an address, or has too long a one")
+		return errors.New("the member's id, name or address is missing or too long")
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (n *Node) call(ctx context.Context, address, path string, body any) (io.Rea
 	}
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, content)
 	if err != nil {
-		return nil, fmt.Errorf("ask node %s: %w", address, err)
+		return nil, fmt.Errorf("request to node %s: %w", address, err)
 	}
 	answer, err := n.client.Do(request)
 	if err != nil {
@@ -151,7 +151,7 @@ func (n *Node) call(ctx context.Context, address, path string, body any) (io.Rea
 	if err := json.NewDecoder(io.LimitReader(answer.Body, messageMax)).Decode(&f); err != nil || f.Error == "" {
 		f.Error = answer.Status
 	}
-	return nil, fmt.Errorf("ask node %s: %w", address, &refusedError{answer.StatusCode, f.Error})
+	return nil, fmt.Errorf("request to node %s: %w", address, &refusedError{answer.StatusCode, f.Error})
 }
 
 // ask sends a request and decodes the answer, if one is wanted.
@@ -165,7 +165,7 @@ func (n *Node) ask(ctx context.Context, address, path string, body, answer any) 
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(found, messageMax)).Decode(answer); err != nil {
-		return fmt.Errorf("ask node %s: %w", address, err)
+		return fmt.Errorf("request to node %s: %w", address, err)
 	}
 	return nil
 }

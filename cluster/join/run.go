@@ -147,7 +147,7 @@ func (w *watcher) look(ctx context.Context) error {
 	for id, g := range w.parts.Groups {
 		s := g.Status()
 		if s.Behind {
-			return n.Renounce(fmt.Sprintf("it was away for so long that the log of group %d no longer has what it lacks", id))
+			return n.Renounce(fmt.Sprintf("it was away for so long that the log of group %d no longer has the entries that it needs", id))
 		}
 		if errors.Is(s.Err, log.ErrForgotten) {
 			return n.Renounce(s.Err.Error())
@@ -274,7 +274,7 @@ func (w *watcher) move(ctx context.Context, own log.Member) {
 	defer cancel()
 	err := n.admitTo(ctx, admission{Cluster: n.Cluster(), Member: own, Level: n.o.Level})
 	if err != nil && ctx.Err() == nil {
-		n.o.Log.Warn("members not told of this node's address", "address", own.Address, "error", err)
+		n.o.Log.Warn("could not send this node's address to the members", "address", own.Address, "error", err)
 	}
 }
 

@@ -120,7 +120,7 @@ func (n *Node) lacks(id uint64) bool {
 	return false
 }
 
-var errNotOpen = errors.New("the node is starting, ask again")
+var errNotOpen = errors.New("the node is starting, try again")
 
 // open returns the parts of a node that runs.
 func (n *Node) open() (Parts, error) {

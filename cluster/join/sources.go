@@ -101,7 +101,7 @@ func (c *copying) verify(ctx context.Context, cluster string, from answer) error
 	ctx, cancel := context.WithTimeout(ctx, helloMax)
 	defer cancel()
 	if untold := n.ask(ctx, from.named, pathSuspect, suspicion{cluster, err.Error()}, nil); untold != nil {
-		n.o.Log.Warn("node not told that its store is damaged: run varve check there", "node", from.hello.Name, "error", untold)
+		n.o.Log.Warn("could not notify a node that its store is damaged: run varve check there", "node", from.hello.Name, "error", untold)
 	}
 	// The damage is not this node's, so the error does not wrap it.
 	return errors.Join(fmt.Errorf("the copy of %s is damaged: %v", from.hello.Name, err), os.RemoveAll(folder))

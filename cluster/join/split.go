@@ -75,7 +75,7 @@ func (n *Node) watchSplit(ctx context.Context) {
 			n.o.Problem(problemSplit, "")
 		case !said:
 			n.o.Log.Error("the old cluster of this node has a leader again", "leader", leader, "advice", adviceSplit)
-			n.o.Problem(problemSplit, fmt.Sprintf("was reset, and %s leads its old cluster again. %s", leader, adviceSplit))
+			n.o.Problem(problemSplit, fmt.Sprintf("was reset, and %s is the leader of its old cluster again. %s", leader, adviceSplit))
 		}
 		said = leader != ""
 	}

@@ -51,7 +51,7 @@ func TestResetBesideALivingMajority(t *testing.T) {
 		write(t, running[:1], "beside a minority")
 
 		all[2].start()
-		all[0].publishes("split", "leads its old cluster again")
+		all[0].publishes("split", "is the leader of its old cluster again")
 	})
 }
 

@@ -16,7 +16,7 @@ var (
 	// ErrIncomplete means that a new cluster waits for its nodes.
 	ErrIncomplete = errors.New("the new cluster takes writes once all nodes of cluster.join are there")
 	// ErrUnreached means that no connection to the leader could be opened, so nothing was sent.
-	ErrUnreached = errors.New("the node that leads cannot be reached")
+	ErrUnreached = errors.New("the leader cannot be reached")
 	// ErrNoDoor means that the other node answers, but does not serve the protocol.
 	ErrNoDoor = errors.New("the other node does not take such connections now")
 )

@@ -6,7 +6,7 @@ import "errors"
 var (
 	// ErrNotLeader means that another member leads, or none. What was proposed is
 	// surely not in the log.
-	ErrNotLeader = errors.New("this node does not lead the group")
+	ErrNotLeader = errors.New("this node is not the leader of the group")
 	// ErrUnknown means that nobody waits any more for the entry, which may be committed
 	// or not, now or later.
 	ErrUnknown = errors.New("it is not known whether the entry is committed")
@@ -16,5 +16,5 @@ var (
 	ErrClosed = errors.New("log is closed")
 	// ErrForgotten means that the store lacks what this member had confirmed to others:
 	// it is an older copy. It may come back with another id only.
-	ErrForgotten = errors.New("the store lacks entries that this member had confirmed")
+	ErrForgotten = errors.New("the store is missing entries that this member had confirmed")
 )

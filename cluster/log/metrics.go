@@ -18,15 +18,15 @@ var figures = []struct {
 	kind       prometheus.ValueType
 }{
 	{"term", "Term of the group.", prometheus.GaugeValue},
-	{"leader", "1 where this node leads the group.", prometheus.GaugeValue},
+	{"leader", "1 if this node is the leader of the group.", prometheus.GaugeValue},
 	{"applied_index", "Last entry that this node has applied.", prometheus.GaugeValue},
 	{"committed_index", "Last entry that this node knows to be on a majority.", prometheus.GaugeValue},
 	{"waiting_entries", "Committed entries that this node has not applied yet.", prometheus.GaugeValue},
 	{"kept_bytes", "Bytes of the entries that are kept, roughly.", prometheus.GaugeValue},
 	{"elections_total", "Leaders that this node has seen come.", prometheus.CounterValue},
 	{"failed", "1 where the group has ended on this node.", prometheus.GaugeValue},
-	{"disk_full", "1 where the disk space reserve keeps this node from leading.", prometheus.GaugeValue},
-	{"refusing", "1 where this node leads and writes only what frees disk space.", prometheus.GaugeValue},
+	{"disk_full", "1 if the disk space reserve keeps this node from being the leader.", prometheus.GaugeValue},
+	{"refusing", "1 if this node is the leader and accepts only writes that free disk space.", prometheus.GaugeValue},
 }
 
 func newMetrics(h *Host) *metrics {

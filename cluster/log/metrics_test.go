@@ -21,7 +21,7 @@ func TestMetrics(t *testing.T) {
 # HELP varve_log_committed_index Last entry that this node knows to be on a majority.
 # TYPE varve_log_committed_index gauge
 varve_log_committed_index{group="1"} 100
-# HELP varve_log_leader 1 where this node leads the group.
+# HELP varve_log_leader 1 if this node is the leader of the group.
 # TYPE varve_log_leader gauge
 varve_log_leader{group="1"} 0
 # HELP varve_log_term Term of the group.

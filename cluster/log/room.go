@@ -43,7 +43,7 @@ type fullError string
 
 const (
 	errMajorityFull fullError = "(too few nodes have disk space)"
-	errLeaderFull   fullError = "on the node that leads"
+	errLeaderFull   fullError = "on the leader"
 )
 
 func (e fullError) Error() string { return kv.ErrFull.Error() + " " + string(e) }
@@ -58,9 +58,9 @@ func (h *Host) look() {
 	now := h.options.Store.Disk().Room()
 	if was := kv.Room(h.room.Swap(int32(now))); (was == kv.Plenty) != (now == kv.Plenty) {
 		if now == kv.Plenty {
-			h.options.Logger.Info("there is disk space again: this node may lead")
+			h.options.Logger.Info("there is disk space again: this node may become the leader")
 		} else {
-			h.options.Logger.Warn("disk space reserve reached: this node leaves it to others to lead, while they have space")
+			h.options.Logger.Warn("disk space reserve reached: this node will not be the leader while others have space")
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (h handicap) String() string {
 	case h >= slowDisk:
 		return "this node's disk is much slower than those of a majority"
 	}
-	return "one node is to lead both logs"
+	return "both logs should have the same leader"
 }
 
 // report is what a member tells of itself.

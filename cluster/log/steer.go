@@ -183,7 +183,7 @@ func (g *Group) handOver(now time.Time) {
 		s.asked = true
 		g.raw.TransferLeader(s.heir)
 	case s.asked && status.RaftState == raft.StateLeader && status.LeadTransferee == 0:
-		g.host.options.Logger.Warn("the other node did not take the lead, this one goes on", "group", g.id, "raft_id", s.heir)
+		g.host.options.Logger.Warn("leadership transfer failed, this node stays the leader", "group", g.id, "raft_id", s.heir)
 		s.shunned[s.heir] = now
 		s.heir = 0
 	}
@@ -206,7 +206,7 @@ func (g *Group) beginHandOver(now time.Time) {
 	s.heir = heir
 	s.waited = 0
 	s.asked = false
-	g.host.options.Logger.Info("handing over the lead", "group", g.id, "raft_id", heir, "reason", why.String())
+	g.host.options.Logger.Info("transferring leadership", "group", g.id, "raft_id", heir, "reason", why.String())
 }
 
 // chooseHeir returns the voter that should lead in this node's place, or 0. Why is what that

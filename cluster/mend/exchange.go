@@ -133,7 +133,7 @@ func (f *framer) receive(begin func(tsdb.Manifest) error, row func(key, value []
 		kind, first, second, err := f.read()
 		switch {
 		case err != nil:
-			return fmt.Errorf("%w: the answer was cut: %w", errSource, err)
+			return fmt.Errorf("%w: the response was truncated: %w", errSource, err)
 		case kind == frameRefusal:
 			return fmt.Errorf("%w: %s", errSource, first)
 		case kind == frameIncomplete:

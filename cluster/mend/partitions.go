@@ -170,7 +170,7 @@ func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string
 		return "", err
 	}
 	if size, err := r.o.Store.Disk().Usage(d.Lower, d.Upper); err == nil && size > rewriteBytesMax {
-		return "", fmt.Errorf("%w: the table lies over %d bytes of rows, more than %d", ErrWholeStore, size, rewriteBytesMax)
+		return "", fmt.Errorf("%w: the table overlaps %d bytes of rows, more than %d", ErrWholeStore, size, rewriteBytesMax)
 	}
 	if err := r.o.DB.Recovered(ctx); err != nil {
 		return "", err

@@ -81,7 +81,7 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) {
 			q.succeeded(p, before.version, source)
 		case errors.Is(err, errLost):
 			q.forget(&before)
-			q.o.Log.Error("no replica can give the lost data, and answers say that they lack it", "what", before.Name)
+			q.o.Log.Error("no replica has the lost data, so queries warn that it is missing", "what", before.Name)
 		case ctx.Err() == nil:
 			q.failed(p, err)
 		}

@@ -45,7 +45,7 @@ func (s *Store) ProposeDigest(ctx context.Context, spans []Span) (index uint64, 
 	}
 	result, err := s.group.Propose(ctx, data, nil)
 	if err != nil {
-		return 0, fmt.Errorf("ask for digests: %w", err)
+		return 0, fmt.Errorf("request digests: %w", err)
 	}
 	index, _ = result.(uint64)
 	return index, nil

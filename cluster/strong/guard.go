@@ -42,7 +42,7 @@ type DamagedError struct{ why string }
 
 // Error implements error.
 func (e *DamagedError) Error() string {
-	return "this node's copy of the keys needs a repair, so try again or ask another node: " + e.why
+	return "this node's copy of the keys needs a repair, so try again or use another node: " + e.why
 }
 
 // Unwrap returns kv.ErrNotLeader.

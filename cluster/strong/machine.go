@@ -92,7 +92,7 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 	}
 	m.gate.enter(e.Index)
 	leads := m.leads.Load()
-	invariant.Check(e.Mine == (leads == e.Term), "a node hands out the fence of a term only if it leads that term", leads, e.Term)
+	invariant.Check(e.Mine == (leads == e.Term), "a node hands out the fence of a term only if it is the leader in that term", leads, e.Term)
 	old := m.replaced(e)
 	e.Mark(&m.batch)
 	if err := m.write(); err != nil {

@@ -32,7 +32,7 @@ const benchIngestHelp = `Send samples to a server and report what it took.
 
 `
 
-const benchQueryHelp = `Ask a server again and again and report how long it took.
+const benchQueryHelp = `Send queries to a server repeatedly and report their latency.
 
   varve bench query up --concurrency=4 --count=100
   varve bench query --file=queries.txt --start=-6h --step=60s
@@ -83,14 +83,14 @@ func benchIngestCommand(stdout io.Writer) *cobra.Command {
 
 	set.IntVar(&f.fleet.SamplesPerRequest, "samples-per-request", 2000, "samples in a request")
 	set.IntVar(&f.fleet.Connections, "connections", 2, "connections; the series of a target stay on one")
-	set.Float64Var(&f.to.Rate, "rate", 0, "samples a second; 0 for as many as the server takes")
+	set.Float64Var(&f.to.Rate, "rate", 0, "samples per second; 0 for as many as the server takes")
 	set.Float64Var(&f.to.Speed, "speed", 0, "sample time over wall time: 1 is real time, 0 no limit")
 	set.IntVar(&f.to.Samples, "samples", 0, "stop after so many samples")
 	bindDuration(set, &f.to.Duration, "duration", 0, "stop after this time (default 30s unless --samples or --file is set)")
-	bindDuration(set, &f.to.Timeout, "timeout", 30*time.Second, "time for the server to answer a request")
-	set.IntVar(&f.to.Retries, "retries", 10, "attempts to send a request again after 429, 5xx or no answer")
+	bindDuration(set, &f.to.Timeout, "timeout", 30*time.Second, "timeout of a request")
+	set.IntVar(&f.to.Retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
 
-	set.IntVar(&f.to.PID, "pid", 0, "the server's process: its processor time, memory and writes are reported")
+	set.IntVar(&f.to.PID, "pid", 0, "the server's process: its CPU time, memory and writes are reported")
 	set.IntSliceVar(&f.to.Beside, "beside-pid", nil, "further processes of the server, such as other nodes of its cluster: what they use is added")
 	bindDuration(set, &f.to.Settle, "settle", 0, "go on watching the process so long after the last reply")
 	set.BoolVar(&f.json, "json", false, "report in JSON")
@@ -250,12 +250,12 @@ func benchQueryCommand(stdout io.Writer) *cobra.Command {
 	set.StringVar(&f.file, "file", "", "file with a query a line, besides those given as arguments")
 	set.StringVar(&f.start, "start", "-1h", "start of range queries")
 	set.StringVar(&f.end, "end", "now", "end of range queries, time of instant ones")
-	set.StringVar(&f.step, "step", "0", "step of range queries; 0 asks instant queries")
+	set.StringVar(&f.step, "step", "0", "step of range queries; 0 sends instant queries")
 	set.IntVar(&f.options.Concurrency, "concurrency", 1, "requests under way at once")
 	set.IntVar(&f.options.Count, "count", 20, "requests a query; 0 for as many as --duration allows")
-	bindDuration(set, &f.options.Duration, "duration", 0, "time a query is asked at most")
+	bindDuration(set, &f.options.Duration, "duration", 0, "longest time for which a query is repeated")
 	set.IntVar(&f.options.Warmup, "warmup", 2, "requests a query that are not measured")
-	set.IntVar(&f.options.PID, "pid", 0, "the server's process: its processor time and memory are reported")
+	set.IntVar(&f.options.PID, "pid", 0, "the server's process: its CPU time and memory are reported")
 	set.StringArrayVar(&f.headers, "header", nil, "HTTP header of every request, as 'Name: value'")
 	set.StringArrayVar(&f.params, "param", nil, "further parameter of every request, as name=value")
 	set.BoolVar(&f.json, "json", false, "report in JSON")

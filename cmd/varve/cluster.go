@@ -33,16 +33,16 @@ const clusterHelp = `See and change the nodes of a cluster.
 Say varve cluster status --help, and so on, for the flags.
 `
 
-const clusterStatusHelp = `Show the nodes of a cluster: who leads, who is there, and how far each one is.
+const clusterStatusHelp = `Show the leader of a cluster, and the state and lag of each node.
 
   varve cluster status
   varve cluster status --url=http://n2:7480 --json
 
-Every node answers, also one that still waits for others. The exit code says
+Every node responds, even one that still waits for others. The exit code says
 whether an upgrade may go on:
 
-  0  all nodes are up and ready, and lack nothing
-  1  the node could not be asked
+  0  all nodes are up and ready, and have no lag
+  1  the request to the node failed
   3  the node serves, but another failure may stop the cluster
   4  requests do not work on the node
 
@@ -72,7 +72,7 @@ is that of a single node again.
 
 This is for a node that leaves its cluster, and for a cluster that has lost most of
 its nodes for good. What the others took and this one did not get is not in it.
-The node refuses to start while a node of --cluster.join still leads the old cluster.
+The node refuses to start while a node of --cluster.join is still the old cluster's leader.
 
 `
 
@@ -91,7 +91,7 @@ type clusterStatus struct {
 
 func (p *program) clusterStatusCommand() *cobra.Command {
 	var c clusterStatus
-	cmd := newCommand("status", "show who leads, and how far each node is", clusterStatusHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("status", "show the leader and each node's lag", clusterStatusHelp, func(ctx context.Context, _ []string) error {
 		return p.clusterStatus(ctx, &c)
 	})
 	set := cmd.Flags()
@@ -181,7 +181,7 @@ func (c *clusterRemove) votersLeft(ctx context.Context, removed string) ([]strin
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return nil, errors.New("the node that was asked has not learned of the removal yet")
+	return nil, errors.New("the node that took the request has not applied the removal yet")
 }
 
 // safetyOf says what a cluster with these voters promises.
@@ -208,7 +208,7 @@ func callNode(ctx context.Context, reach *connect.Options, method, node, path st
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", node, err)
+		return nil, fmt.Errorf("request to %s: %w", node, err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusNoContent {
@@ -220,10 +220,10 @@ func callNode(ctx context.Context, reach *connect.Options, method, node, path st
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, 16<<20))
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", node, err)
+		return nil, fmt.Errorf("request to %s: %w", node, err)
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, fmt.Errorf("ask %s: answered %s: %.200s", node, response.Status, text)
+		return nil, fmt.Errorf("request to %s: status %s: %.200s", node, response.Status, text)
 	}
 	if answer.Status != "success" {
 		return nil, fmt.Errorf("%s says: %s", node, answer.Error)

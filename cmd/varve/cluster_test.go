@@ -127,7 +127,7 @@ func TestLifeOfACluster(t *testing.T) {
 	startOne := func() { one.start(join, "--cluster.listen="+one.others, "--cluster.name=one") }
 	startTwo := func() { two.start(join, "--cluster.listen="+two.others, "--cluster.name=two") }
 	startTwo()
-	two.says("two waits for answers of "+one.others, "cluster", "status")
+	two.says("two waits for responses from "+one.others, "cluster", "status")
 	startOne()
 	two.says("samples, keyspaces", "cluster", "status")
 	two.write("during value=2")
@@ -200,13 +200,13 @@ func TestClusterTable(t *testing.T) {
 	}))
 	defer s.Close()
 	want := `cluster c1
-nobody leads samples: they cannot be written, nor read with what came last
+no leader of samples: writes and up-to-date reads fail
 n2 has stopped to take samples: disk on fire
 n2 has reached its disk space reserve
-NODE        STATE    ROLE     LEADS      LACKS       HTTP     VERSION
-n1          up       voter    keyspaces  nothing     n1:7480  1.2.3
-n2 (asked)  up       voter    -          4 entries   -        -
-n3          unknown  learner  -          copies all  -        -
+NODE       STATE    ROLE     LEADS      LAG         HTTP     VERSION
+n1         up       voter    keyspaces  none        n1:7480  1.2.3
+n2 (this)  up       voter    -          4 entries   -        -
+n3         unknown  learner  -          copies all  -        -
 `
 	if code, out, errs := ask(t, "cluster", "status", "--url="+s.URL); code != exitNotServing || out != want {
 		t.Errorf("exit %d, %s\n%s", code, errs, out)

@@ -28,11 +28,11 @@ func writeCluster(w io.Writer, data []byte) error {
 		fmt.Fprintln(w, line)
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tSTATE\tROLE\tLEADS\tLACKS\tHTTP\tVERSION")
+	fmt.Fprintln(table, "NODE\tSTATE\tROLE\tLEADS\tLAG\tHTTP\tVERSION")
 	for _, n := range s.Nodes {
 		self := ""
 		if n.Self {
-			self = " (asked)"
+			self = " (this)"
 		}
 		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, self, n.State, n.Role, orDash(strings.Join(n.Leads, ", ")), lacks(&n), orDash(n.HTTP), orDash(n.Version))
 	}
@@ -61,7 +61,7 @@ func clusterNews(s *member.Status) (lines []string) {
 	}
 	for _, g := range s.Groups {
 		if g.Leader == "" {
-			lines = append(lines, "nobody leads "+g.Name+": they cannot be written, nor read with what came last")
+			lines = append(lines, "no leader of "+g.Name+": writes and up-to-date reads fail")
 		}
 		if g.Error != "" {
 			lines = append(lines, s.Node+" has stopped to take "+g.Name+": "+g.Error)
@@ -97,7 +97,7 @@ func lacks(n *member.NodeStatus) string {
 		most = max(most, lag)
 	}
 	if most == 0 {
-		return "nothing"
+		return "none"
 	}
 	return fmt.Sprintf("%d entries", most)
 }

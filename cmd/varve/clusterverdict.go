@@ -73,7 +73,7 @@ func nodeFault(n *member.NodeStatus, now time.Time) string {
 		return "is " + n.State
 	case n.Heard != nil && now.Sub(*n.Heard) > silenceMax:
 		return "is silent"
-	case lacks(n) != "nothing":
+	case lacks(n) != "none":
 		return "is not known to have all data"
 	case n.Full:
 		return "has a full disk"

@@ -38,7 +38,7 @@ type clusterCompare struct {
 
 func (p *program) clusterCompareCommand() *cobra.Command {
 	var c clusterCompare
-	cmd := newCommand("compare", "tell whether all nodes have the same data", clusterCompareHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("compare", "report whether all nodes have the same data", clusterCompareHelp, func(ctx context.Context, _ []string) error {
 		return p.clusterCompare(ctx, &c)
 	})
 	set := cmd.Flags()
@@ -84,7 +84,7 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
 	}
 	var found comparison
 	if err := json.Unmarshal(data, &found); err != nil {
-		return fmt.Errorf("read the answer: %w", err)
+		return fmt.Errorf("read the response: %w", err)
 	}
 	if c.json {
 		_, err = fmt.Fprintf(p.stdout, "%s\n", data)
@@ -109,7 +109,7 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
 func (c *comparison) write(w io.Writer) error {
 	fmt.Fprintf(w, "compared with %s: %d partitions, %d more cannot be compared yet\n", orDash(strings.Join(c.Nodes, ", ")), c.Compared, c.Waiting)
 	if len(c.Missing) > 0 {
-		fmt.Fprintf(w, "no answer from %s\n", strings.Join(c.Missing, ", "))
+		fmt.Fprintf(w, "no response from %s\n", strings.Join(c.Missing, ", "))
 	}
 	for _, d := range c.Differences {
 		who := "and no majority has the same samples"

@@ -14,13 +14,13 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const healthHelp = `Ask a server whether it is ready, for the health check of a container.
+const healthHelp = `Check whether a server is ready, for the health check of a container.
 
   varve health
   varve health --url=https://varve:7480 --tls.ca-file=ca.crt --timeout=1s
 
 Exits with 0 if it is, else with 1. A node of a cluster is ready while requests work on
-it, or while cluster.stale-reads lets it answer queries. --strict does not count those.
+it, or while cluster.stale-reads lets it serve queries. --strict does not count those.
 
 `
 
@@ -39,8 +39,8 @@ func (p *program) healthCommand() *cobra.Command {
 	})
 	set := cmd.Flags()
 	bindAddress(set, &a.url, "address of the server")
-	bindDuration(set, &a.timeout, "timeout", 3*time.Second, "how long to wait for its answer")
-	set.BoolVar(&a.strict, "strict", false, "a node that gives only stale answers is not ready")
+	bindDuration(set, &a.timeout, "timeout", 3*time.Second, "how long to wait for its response")
+	set.BoolVar(&a.strict, "strict", false, "a node that serves only stale reads is not ready")
 	bindReach(set, &a.reach)
 	return cmd
 }
@@ -62,12 +62,12 @@ func (p *program) health(ctx context.Context, a *asked) error {
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", a.url, err)
+		return fmt.Errorf("request to %s: %w", a.url, err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(response.Body, 1<<10))
 	if err != nil {
-		return fmt.Errorf("read the server's answer: %w", err)
+		return fmt.Errorf("read the server's response: %w", err)
 	}
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s says %s: %s", a.url, response.Status, terminal.Text(strings.TrimSpace(string(text))))

@@ -102,7 +102,7 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 	set.StringSliceVar(&i.dropLabels, "drop-label", nil, "label to remove from every series, as NAME or NAME=VALUE; several with commas")
 	set.StringVar(&i.options.State, "state", "", "file that keeps what is done")
 	set.IntVar(&i.options.Connections, "connections", 2, "requests under way together")
-	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no answer")
+	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
 	set.BoolVar(&i.json, "json", false, "report in JSON")
 	bindReach(set, &i.reach)
 }
@@ -115,11 +115,11 @@ func (i *importer) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return i.send(ctx, from)
+	return i.send(ctx, from, args[0] != "influx")
 }
 
 // send sends all of a source and reports what came of it.
-func (i *importer) send(ctx context.Context, from transfer.Source) error {
+func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExternalLabels bool) error {
 	defer from.Close()
 	client, err := i.reach.Client(i.options.Connections)
 	if err != nil {
@@ -131,9 +131,11 @@ func (i *importer) send(ctx context.Context, from transfer.Source) error {
 	if err != nil {
 		return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
 	}
+	relabelled.NoExternalLabels = !mayHaveExternalLabels
 	stored := to.StoredLabels(ctx)
 	var report importReport
 	report.Report, err = transfer.Import(ctx, relabelled, to, i.options)
+	report.Stopped = err != nil
 	if report.Samples+report.Histograms > 0 {
 		report.Warnings = relabelled.Warnings(ctx, to, stored)
 	}

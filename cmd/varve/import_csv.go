@@ -114,7 +114,7 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		err = t.send(ctx, from)
+		err = t.send(ctx, from, false)
 		if count := unmarked.Load(); count > 0 {
 			fmt.Fprintf(t.stdout, "%s: %d labels are stored without the ' that marks text for spreadsheets; --exact keeps it\n", path, count)
 		}

@@ -3,6 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -67,5 +70,32 @@ func TestImportDropsLabelsAndWarnsOfSplitSeries(t *testing.T) {
 		if _, err := importInto(t, "", "text", "-", "--url="+url, "--drop-label="+label); !errors.Is(err, errUsage) {
 			t.Errorf("--drop-label=%s: %v", label, err)
 		}
+	}
+}
+
+func TestImportOfOtherFormatsDoesNotWarnOfExternalLabels(t *testing.T) {
+	url := "--url=" + serveVarve(t)
+	if out, err := importInto(t, "up 1\n", "text", "-", url); err != nil {
+		t.Fatalf("%s, %v", out, err)
+	}
+	if out, err := importInto(t, "air,floor=first degrees=21\n", "influx", "-", url); err != nil || strings.Contains(out, "warning") {
+		t.Errorf("influx: %s, %v", out, err)
+	}
+	file := filepath.Join(t.TempDir(), "air.csv")
+	table := "time,room,degrees\n" + time.Now().Add(-time.Hour).Format(time.RFC3339) + ",kitchen,21\n"
+	if err := os.WriteFile(file, []byte(table), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, errs := ask(t, "import", "csv", file, url); code != exitOK || strings.Contains(out, "warning") {
+		t.Errorf("csv: exit %d, %s%s", code, out, errs)
+	}
+}
+
+func TestImportThatFailsDoesNotClaimToHaveLostNothing(t *testing.T) {
+	source := httptest.NewServer(http.NotFoundHandler())
+	defer source.Close()
+	out, err := importInto(t, "", "remote-read", source.URL+"/api/v1/read", "--start=-1h", "--url="+serveVarve(t))
+	if err == nil || strings.Contains(out, "nothing") || !strings.Contains(out, "incomplete") {
+		t.Errorf("%s, %v", out, err)
 	}
 }

@@ -21,7 +21,7 @@ func TestCommandsFailOnIncompleteAnswers(t *testing.T) {
 		t.Errorf("export: exit code %d: %s%s", code, stdout, stderr)
 	}
 	for warning, want := range map[string]int{
-		"PromQL warning: g cannot be answered in full: samples are gone for " + gone:                    1,
+		"PromQL warning: g cannot be computed in full: samples are gone for " + gone:                    1,
 		"incomplete answer: a day is damaged and left out":                                              1,
 		"no majority of the cluster's nodes can be reached: this answer may lack what came in the last": 1,
 		"PromQL warning: quantile value should be between 0 and 1, got 2 (1:10)":                        0,

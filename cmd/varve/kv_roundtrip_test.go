@@ -31,13 +31,13 @@ func TestKVRoundTripKeepsOrCounts(t *testing.T) {
 		t.Errorf("%d keys expire without --ttl and %d with it, want 2 and 1", before, after)
 	}
 
-	k.want(exitFailed, "import redis:0 "+k.file(`{"key":"k","value":"v","content_type":"a/b"}`), "1 keys stored", "1 keys were stored without their content type")
-	k.want(exitOK, "export redis:0", "1 keys exported")
+	k.want(exitFailed, "import redis:0 "+k.file(`{"key":"k","value":"v","content_type":"a/b"}`), "1 key stored", "1 keys were stored without their content type")
+	k.want(exitOK, "export redis:0", "1 key exported")
 	response, err := http.Post(k.url+"/kv/topics/orders/messages", "text/plain", strings.NewReader("a stream is no string"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	response.Body.Close()
-	k.want(exitFailed, "export redis:0", `"key":"k"`, "1 keys exported", "1 keys were left out")
+	k.want(exitFailed, "export redis:0", `"key":"k"`, "1 key exported", "1 keys were left out")
 	k.want(exitOK, "scan redis:0", "1 keys are not listed")
 }

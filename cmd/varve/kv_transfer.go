@@ -72,7 +72,7 @@ func (p *program) kvImportCommand() *cobra.Command {
 
 // reportImport prints what became of the lines. Its error names what was left out.
 func (p *program) reportImport(counts keys.Counts) error {
-	fmt.Fprintf(p.stdout, "%d keys stored, %d expired, %d lines refused\n", counts.Stored, counts.Expired, counts.Refused)
+	fmt.Fprintf(p.stdout, "%s stored, %d expired, %d lines refused\n", keyCount(counts.Stored), counts.Expired, counts.Refused)
 	if counts.Defaulted > 0 {
 		fmt.Fprintf(p.stdout, "%d keys named no lifetime and expire after the keyspace's ttl of %s; import with --ttl=never to keep them\n",
 			counts.Defaulted, counts.DefaultTTL)
@@ -90,10 +90,18 @@ func (p *program) reportImport(counts keys.Counts) error {
 func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		count, omitted, err := c.Export(ctx, optional(args, 0), p.stdout)
-		fmt.Fprintf(p.stderr, "%d keys exported\n", count)
+		fmt.Fprintf(p.stderr, "%s exported\n", keyCount(count))
 		if err == nil && omitted > 0 {
 			err = fmt.Errorf("%d keys were left out: %s; a backup has all types", omitted, whyOmitted)
 		}
 		return err
 	})
+}
+
+// keyCount returns "1 key" or "n keys".
+func keyCount(n int) string {
+	if n == 1 {
+		return "1 key"
+	}
+	return fmt.Sprintf("%d keys", n)
 }

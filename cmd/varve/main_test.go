@@ -34,7 +34,7 @@ func TestExitCodesAndHelp(t *testing.T) {
 		{[]string{"--help"}, nil, exitOK, "varve health", ""},
 		{[]string{"-h"}, nil, exitOK, "varve version", ""},
 		{[]string{"srve"}, nil, exitUsage, "", `unknown command "srve" (did you mean serve?)`},
-		{[]string{"help", "health"}, nil, exitOK, "Ask a server whether it is ready", ""},
+		{[]string{"help", "health"}, nil, exitOK, "Check whether a server is ready", ""},
 		{[]string{"--help", "serve"}, nil, exitOK, "--storage.path", ""},
 		{[]string{"help", "bench", "query"}, nil, exitOK, "", ""},
 		{[]string{"help", "qury"}, nil, exitUsage, "", "did you mean query?"},

@@ -21,7 +21,7 @@ SCRAM-SHA-256 verifier with which MongoDB's clients log in.
   varve password alice
   varve password alice --password-file=alice.txt > web.yml
 
-Without a file it asks at the terminal, or reads the standard input.
+Without a file it prompts at the terminal, or reads the standard input.
 
 `
 

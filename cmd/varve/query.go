@@ -42,7 +42,7 @@ type questioner struct {
 	reach                                connect.Options
 }
 
-const queryHelp = `Ask a server in PromQL.
+const queryHelp = `Run a PromQL query on a server.
 
   varve query up
   varve query 'sum by (job) (rate(http_requests_total[5m]))' --start=-6h
@@ -56,12 +56,12 @@ such as 2026-01-31, 2026-01 and 2026-01-31T12:00:05+01:00, local unless they nam
 In CSV a label that a spreadsheet would take for a formula has a ' in front of it,
 unless --exact is given.
 
-An answer that is incomplete or approximate is printed with a warning, and the exit code is 1.
+A result that is incomplete or approximate is printed with a warning, and the exit code is 1.
 
 `
 
 func (c *questioner) command() *cobra.Command {
-	cmd := newCommand("query QUERY", "ask a running server in PromQL", queryHelp, c.run)
+	cmd := newCommand("query QUERY", "run a PromQL query on a server", queryHelp, c.run)
 	cmd.Args, cmd.ValidArgsFunction = c.checkArguments, cobra.NoFileCompletions
 	set := cmd.Flags()
 	bindAddress(set, &c.server, "address of the server")
@@ -119,7 +119,7 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 		return err
 	}
 	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) {
-		return errors.New("the answer is incomplete or approximate, as the warnings say")
+		return errors.New("the result is incomplete or approximate, as the warnings say")
 	}
 	return nil
 }

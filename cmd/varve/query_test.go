@@ -109,7 +109,7 @@ func TestQueryErrors(t *testing.T) {
 		want  string
 	}{
 		{"up(", false, "bad_data: 1:3: parse error: unexpected end of input"},
-		{"up --server=http://127.0.0.1:1", false, "ask http://127.0.0.1:1"},
+		{"up --server=http://127.0.0.1:1", false, "request to http://127.0.0.1:1"},
 		{"", true, "0 arguments were given"},
 		{"up down", true, "2 arguments were given"},
 		{"up --format=xml", true, `--format is "xml"`},

@@ -19,7 +19,7 @@ import (
 	"github.com/varve-db/varve/server/retain"
 )
 
-const retentionHelp = `Tell what retention would remove now, by policy. Nothing is removed.
+const retentionHelp = `Report what retention would remove now, by policy. Nothing is removed.
 What waits for the end of retention.grace is named below the table.
 
   varve retention --dry-run                                  by the policies of the server at 127.0.0.1:7480
@@ -68,9 +68,9 @@ func (r *retainer) run(ctx context.Context, _ []string) error {
 
 func (p *program) retentionCommand() *cobra.Command {
 	r := retainer{stdout: p.stdout, env: p.env, readConfiguredFile: p.readFile}
-	cmd := newCommand("retention", "tell what retention would remove", retentionHelp, r.run)
+	cmd := newCommand("retention", "report what retention would remove", retentionHelp, r.run)
 	set := cmd.Flags()
-	set.BoolVar(&r.dryRun, "dry-run", false, "tell what would go")
+	set.BoolVar(&r.dryRun, "dry-run", false, "report what would be removed")
 	bindAddress(set, &r.url, "address of the server")
 	set.StringVar(&r.path, "storage.path", "", "data folder that no server uses, instead of a server")
 	set.StringVar(&r.file, "config.file", "", "file whose retention policies count instead of the server's")
@@ -91,7 +91,7 @@ func (r *retainer) ask(ctx context.Context, policies string) error {
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", r.url, err)
+		return fmt.Errorf("request to %s: %w", r.url, err)
 	}
 	defer response.Body.Close()
 	var answer struct {
@@ -99,7 +99,7 @@ func (r *retainer) ask(ctx context.Context, policies string) error {
 		Data          json.RawMessage
 	}
 	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
-		return fmt.Errorf("ask %s: answered %s: %w", r.url, response.Status, err)
+		return fmt.Errorf("request to %s: status %s: %w", r.url, response.Status, err)
 	}
 	if answer.Status != "success" {
 		return errors.New(terminal.Text(answer.Error))

@@ -146,5 +146,5 @@ func (i *importer) backfill(ctx context.Context, paths []string, interval time.D
 	if err != nil {
 		return err
 	}
-	return i.send(ctx, from)
+	return i.send(ctx, from, true)
 }

@@ -93,7 +93,7 @@ func (p *program) scrub(ctx context.Context, s *scrub) error {
 		misses = 0
 		var found damageReport
 		if err := json.Unmarshal(data, &found); err != nil {
-			return fmt.Errorf("read the answer: %w", err)
+			return fmt.Errorf("read the response: %w", err)
 		}
 		if found.Scrub.Error != "" {
 			return fmt.Errorf("the check is held up, and the node tries again: %s", terminal.Text(found.Scrub.Error))

@@ -86,7 +86,7 @@ func (p *program) tellWaiting(ctx context.Context, c *clusterSettings) {
 		err = json.Unmarshal(data, &status)
 	}
 	if err != nil {
-		fmt.Fprintf(p.stderr, "the node did not tell what these settings give up: %s\n", terminal.Text(err.Error()))
+		fmt.Fprintf(p.stderr, "the node did not report what these settings would remove: %s\n", terminal.Text(err.Error()))
 	}
 	for _, waiting := range status.Grace {
 		fmt.Fprintln(p.stdout, terminal.Text(waiting.Text))
@@ -107,7 +107,7 @@ func writeSettings(w io.Writer, data json.RawMessage) error {
 		Nodes    []agree.Difference
 	}
 	if err := json.Unmarshal(data, &shown); err != nil {
-		return fmt.Errorf("read the answer: %w", err)
+		return fmt.Errorf("read the response: %w", err)
 	}
 	if shown.Alone {
 		fmt.Fprintln(w, "this node is of no cluster; its own settings count")

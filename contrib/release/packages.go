@@ -41,7 +41,7 @@ func (b *bundle) writePackage(w io.Writer, d distribution) error {
 	info := &nfpm.Info{
 		Name: "varve", Version: b.version, Release: "1", Platform: b.target.os, Arch: b.target.arch,
 		Section: "database", Priority: "optional", Maintainer: b.maintainer, License: license, MTime: b.date,
-		Description: summary + "\nOne static binary stores samples, answers PromQL and serves its own pages.",
+		Description: summary + "\nOne static binary stores samples, runs PromQL queries and serves a web UI.",
 	}
 	info.Depends, info.Recommends = []string{d.useradd, d.kill}, []string{"ca-certificates"}
 	info.Scripts = nfpm.Scripts{PostInstall: "scripts/postinstall", PreRemove: "scripts/preremove", PostRemove: "scripts/postremove"}

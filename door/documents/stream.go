@@ -108,7 +108,7 @@ func (r *results) Read(p []byte) (int, error) {
 		defer cancel()
 		r.piece, r.sent = r.piece[:0], 0
 		if r.fill(ctx); r.err != nil && r.err != io.EOF {
-			r.h.options.Logger.Warn("answer cut off", "documents", r.documents, "error", r.err)
+			r.h.options.Logger.Warn("response truncated", "documents", r.documents, "error", r.err)
 		}
 	}
 	if r.sent == len(r.piece) {

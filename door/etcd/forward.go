@@ -43,9 +43,9 @@ func (e unreachedError) Error() string { return e.GRPCStatus().Err().Error() }
 // GRPCStatus is what the client gets.
 func (e unreachedError) GRPCStatus() *status.Status {
 	if e.cause == nil || errors.Is(e.cause, lead.ErrNoDoor) {
-		return status.New(codes.Unavailable, "etcdserver: the node that leads cannot be reached (etcd.listen has to be set on all nodes)")
+		return status.New(codes.Unavailable, "etcdserver: the leader cannot be reached (etcd.listen has to be set on all nodes)")
 	}
-	return status.Newf(codes.Unavailable, "etcdserver: the node that leads cannot be reached at %s: %v", e.address, e.cause)
+	return status.Newf(codes.Unavailable, "etcdserver: the leader cannot be reached at %s: %v", e.address, e.cause)
 }
 
 // read runs visit on this node's rows. Unless serializable, they have all acknowledged writes.

@@ -147,6 +147,6 @@ func TestMemberListRemembersStoppedNode(t *testing.T) {
 			}
 			p.nodes[1].stop()
 		}
-		p.nodes[2].script(`KV/Put key:"k"`, "error Unavailable: etcdserver: the node that leads cannot be reached (etcd.listen has to be set on all nodes)")
+		p.nodes[2].script(`KV/Put key:"k"`, "error Unavailable: etcdserver: the leader cannot be reached (etcd.listen has to be set on all nodes)")
 	})
 }

@@ -26,7 +26,7 @@ func newMetrics(registerer prometheus.Registerer, store *revision.Store) *metric
 	}
 	gauge("varve_etcd_revision", "Newest revision of etcd's keys on this node.", func(s revision.Stats) int64 { return s.Revision })
 	gauge("varve_etcd_watchers", "Watchers on this node.", func(s revision.Stats) int64 { return int64(s.Watchers) })
-	gauge("varve_etcd_leases", "Leases, on the node that leads.", func(s revision.Stats) int64 { return int64(s.Leases) })
+	gauge("varve_etcd_leases", "Leases, on the leader.", func(s revision.Stats) int64 { return int64(s.Leases) })
 	counter("varve_etcd_expired_leases_total", "Leases that this node has expired.", func(s revision.Stats) int64 { return s.Expired })
 	counter("varve_etcd_damaged_rows_total", "Times that a damaged row was skipped.", func(s revision.Stats) int64 { return s.DamagedRows })
 	return &metrics{

@@ -169,7 +169,7 @@ func parseReceipt(row []byte) (number int64, o outcome, err error) {
 		upserted: a.objects("upserted"), failures: a.objects("failures"), failureBytes: len(a.get("failures").Data), document: a.object("document"),
 	}
 	if a.err != nil {
-		return 0, o, fmt.Errorf("%w: the session's receipt lacks a field", kv.ErrCorrupt)
+		return 0, o, fmt.Errorf("%w: a field of the session's receipt is missing", kv.ErrCorrupt)
 	}
 	return number, o, nil
 }

@@ -183,7 +183,7 @@ func (r *request) checkConcerns() {
 	write := r.nested("writeConcern")
 	write.allow("w j fsync wtimeout provenance")
 	if w := write.get("w"); value.IsNumber(w) && write.count("w") > 1 {
-		r.fail(errorf(unsatisfiableConcern, `w is %s: Varve acknowledges a write when a majority has it; ask for "majority"`, value.Brief(w)))
+		r.fail(errorf(unsatisfiableConcern, `w is %s: Varve acknowledges a write when a majority has it; use "majority"`, value.Brief(w)))
 	} else if write.has("w") && !value.IsNumber(w) && value.Text(w) != "majority" {
 		r.fail(errorf(unknownConcern, `w is %s: the only mode is "majority"`, value.Brief(w)))
 	}

@@ -30,7 +30,7 @@ func TestRatesLimitDataCommandsOfADatabase(t *testing.T) {
 	c, other := f.dial(), f.dial()
 	c.Do("SELECT", "1")
 	c.Expect(":3", "EVAL", "redis.call('incr','n') redis.call('incr','n') return redis.call('incr','n')", "0")
-	c.Expect("-BUSY too many requests: keyspace redis:1 takes 0.001 a second from each client (client_rate)", "INCR", "n")
+	c.Expect("-BUSY too many requests: keyspace redis:1 accepts 0.001 per second from each client (client_rate)", "INCR", "n")
 	c.Expect("+PONG", "PING")
 	c.Expect(":0", "XACK", "s", "g", "1-0")
 	other.Expect("$nil", "GET", "n")

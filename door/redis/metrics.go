@@ -59,7 +59,7 @@ var (
 	limitedMetric      = describeMetric("varve_redis_rate_limited_total", "Redis commands refused because of a database's rate or client_rate.")
 	slowMetric         = describeMetric("varve_redis_slow_commands_total", "Redis commands that entered the slow log.")
 	commandsMetric     = describeMetric("varve_redis_commands_total", "Redis commands, those of scripts and refused ones included.", "command")
-	errorsMetric       = describeMetric("varve_redis_command_errors_total", "Redis commands answered with an error.", "command")
+	errorsMetric       = describeMetric("varve_redis_command_errors_total", "Redis commands that returned an error.", "command")
 	secondsMetric      = describeMetric("varve_redis_command_seconds_total", "Time in Redis commands, without waiting for keys or the log.", "command")
 )
 

@@ -64,7 +64,7 @@ func New(broker *pubsub.Broker, streams *sse.Streams, options Options) *Handler 
 	h := &Handler{broker: broker, streams: streams, options: options}
 	h.life, h.stop = context.WithCancel(context.Background())
 	messages := promauto.With(options.Registerer).NewCounterVec(prometheus.CounterOpts{
-		Name: "varve_topics_messages_total", Help: "Messages of topics that passed the HTTP door, by event.",
+		Name: "varve_topics_messages_total", Help: "Messages of topics that passed through the HTTP API, by event.",
 	}, []string{"event"})
 	h.published, h.delivered = messages.WithLabelValues("published"), messages.WithLabelValues("delivered")
 	h.redelivered, h.acked = messages.WithLabelValues("redelivered"), messages.WithLabelValues("acked")

@@ -71,7 +71,7 @@ func copyEvents(out *sse.Stream, from io.Reader) error {
 		}
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
-			return fmt.Errorf("the node that leads has ended the stream: %w", err)
+			return fmt.Errorf("the leader has ended the stream: %w", err)
 		}
 		switch field, value, _ := bytes.Cut(line[:len(line)-1], []byte(": ")); string(field) {
 		case "id":

@@ -19,7 +19,7 @@ import (
 // What Survey cannot find out.
 var (
 	// ErrUnknown means that a file does not look like a table of samples.
-	ErrUnknown = errors.New("the columns cannot be told")
+	ErrUnknown = errors.New("the columns cannot be detected")
 	// ErrEncoding means that a text is not in UTF-8.
 	ErrEncoding = errors.New("the text is not in UTF-8")
 )

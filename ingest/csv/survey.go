@@ -30,7 +30,7 @@ type Ambiguity struct {
 
 // Error says which meanings there are.
 func (a *Ambiguity) Error() string {
-	return "line " + itoa(a.Line) + ": " + quote(a.Cell) + " may be " + a.Readings[0] + " or " + a.Readings[1] + ", and no other line tells"
+	return "line " + itoa(a.Line) + ": " + quote(a.Cell) + " may be " + a.Readings[0] + " or " + a.Readings[1] + ", and no line resolves it"
 }
 
 // add takes note of a cell.

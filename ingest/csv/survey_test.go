@@ -51,11 +51,11 @@ func TestWhatHasTwoMeaningsIsNotGuessed(t *testing.T) {
 		hints Hints
 		want  string
 	}{
-		{dates, Hints{}, `line 2: "01/02/2024 10:00" may be 2024-02-01 or 2024-01-02, and no other line tells`},
+		{dates, Hints{}, `line 2: "01/02/2024 10:00" may be 2024-02-01 or 2024-01-02, and no line resolves it`},
 		{dates, Hints{Dates: DayFirst}, "{__name__=\"v\"} 1706781600000 1\n{__name__=\"v\"} 1706868000000 2\n"},
 		{dates, Hints{Dates: MonthFirst}, "{__name__=\"v\"} 1704189600000 1\n{__name__=\"v\"} 1706868000000 2\n"},
 		{dates + "13/02/2024 10:00,3\n", Hints{}, "{__name__=\"v\"} 1706781600000 1\n{__name__=\"v\"} 1706868000000 2\n{__name__=\"v\"} 1707818400000 3\n"},
-		{numbers, Hints{}, `line 3: "1.234" may be 1.234 or 1234, and no other line tells`},
+		{numbers, Hints{}, `line 3: "1.234" may be 1.234 or 1234, and no line resolves it`},
 		{numbers, Hints{Decimal: ','}, "{__name__=\"v\"} 1706781600000 5\n{__name__=\"v\"} 1706781660000 1234\n"},
 		{numbers, Hints{Decimal: '.'}, "{__name__=\"v\"} 1706781600000 5\n{__name__=\"v\"} 1706781660000 1.234\n"},
 		{numbers + "2024-02-01 10:02;0.5\n", Hints{}, "{__name__=\"v\"} 1706781600000 5\n{__name__=\"v\"} 1706781660000 1.234\n{__name__=\"v\"} 1706781720000 0.5\n"},

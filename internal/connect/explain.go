@@ -29,7 +29,7 @@ func (e explained) RoundTrip(r *http.Request) (*http.Response, error) {
 	case string(noTLS.RecordHeader[:]) == "HTTP/":
 		advice = fmt.Sprintf("the port speaks HTTP without TLS: write http://%s", r.URL.Host)
 	case r.URL.Scheme == "http" && (errors.Is(err, io.EOF) || strings.Contains(err.Error(), "malformed HTTP")):
-		advice = fmt.Sprintf("the server ended the connection without an answer: if the port speaks HTTPS, write https://%s", r.URL.Host)
+		advice = fmt.Sprintf("the server closed the connection without a response: if the port speaks HTTPS, write https://%s", r.URL.Host)
 	case unknown:
 		advice = "name the certificate of its authority with --tls.ca-file"
 	case platform.Is(err, syscall.ECONNREFUSED):

@@ -68,7 +68,7 @@ type ServerError struct {
 // Error implements error. The text is safe to show.
 func (e *ServerError) Error() string {
 	if e.Type == "" {
-		return fmt.Sprintf("the server answered %d: %s", e.Status, Text(e.Message))
+		return fmt.Sprintf("the server returned %d: %s", e.Status, Text(e.Message))
 	}
 	return Text(e.Type + ": " + e.Message)
 }
@@ -84,7 +84,7 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	address := strings.TrimSuffix(c.Server, "/") + "/api/v1/" + path
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
 	if err != nil {
-		return Answer{}, fmt.Errorf("ask %s: %w", c.Server, err)
+		return Answer{}, fmt.Errorf("request to %s: %w", c.Server, err)
 	}
 	for name, values := range c.Header {
 		request.Header[name] = values
@@ -92,15 +92,15 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	reply, err := c.HTTP.Do(request)
 	if err != nil {
-		return Answer{}, fmt.Errorf("ask %s: %w", c.Server, err)
+		return Answer{}, fmt.Errorf("request to %s: %w", c.Server, err)
 	}
 	defer reply.Body.Close()
 	raw, err := io.ReadAll(io.LimitReader(reply.Body, replyBytesMax+1))
 	if err != nil {
-		return Answer{}, fmt.Errorf("read the answer of %s: %w", c.Server, err)
+		return Answer{}, fmt.Errorf("read the response of %s: %w", c.Server, err)
 	}
 	if len(raw) > replyBytesMax {
-		return Answer{}, fmt.Errorf("read the answer of %s: it is longer than %d MiB; ask for fewer series or a longer step", c.Server, replyBytesMax>>20)
+		return Answer{}, fmt.Errorf("read the response of %s: it is longer than %d MiB; select fewer series or use a longer step", c.Server, replyBytesMax>>20)
 	}
 	return parseReply(reply.StatusCode, raw)
 }

@@ -176,8 +176,8 @@ func TestRepliesThatAreNoAnswer(t *testing.T) {
 		want   string
 	}{
 		{400, `{"status":"error","errorType":"bad_data","error":"1:3: parse error: no closing parenthesis"}`, "bad_data: 1:3: parse error: no closing parenthesis"},
-		{404, "404 page not found\nmore", "the server answered 404: 404 page not found"},
-		{502, "", "the server answered 502: (nothing more)"},
+		{404, "404 page not found\nmore", "the server returned 404: 404 page not found"},
+		{502, "", "the server returned 502: (nothing more)"},
 		{200, "<html>", "not that of a Prometheus API"},
 		{200, `{"status":"other"}`, "not that of a Prometheus API"},
 		{200, `{"status":"success","data":{"resultType":"streams","result":[]}}`, "unknown result type"},
@@ -239,7 +239,7 @@ func TestAskSendsWhatTheQuestionSays(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	server.Close()
-	if _, err := c.Ask(t.Context(), Question{Query: "up"}); err == nil || !strings.Contains(err.Error(), "ask http://127.0.0.1") {
+	if _, err := c.Ask(t.Context(), Question{Query: "up"}); err == nil || !strings.Contains(err.Error(), "request to http://127.0.0.1") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -98,7 +98,7 @@ var stateRows = []plainRow{
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Compact.EstimatedDebt) }},
 	{"l0_files", "Tables in the first level.", prometheus.GaugeValue,
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Levels[0].TablesCount) }},
-	{"l0_sublevels", "Tables of the first level that one read may have to ask.", prometheus.GaugeValue,
+	{"l0_sublevels", "Tables of the first level that one read may have to search.", prometheus.GaugeValue,
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Levels[0].Sublevels) }},
 	{"set_aside_bytes", "Bytes of damaged tables that are kept in the folder damaged.", prometheus.GaugeValue,
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.SetAsideBytes()) }},
@@ -106,7 +106,7 @@ var stateRows = []plainRow{
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.WAL.Size) }},
 	{"disk_bytes", "Bytes that the store takes on disk.", prometheus.GaugeValue,
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) }},
-	{"free_bytes", "Free bytes of the disk, or -1 if it does not tell.", prometheus.GaugeValue,
+	{"free_bytes", "Free bytes of the disk, or -1 if the file system does not report them.", prometheus.GaugeValue,
 		func(s *Store, _ *pebble.Metrics) float64 {
 			if free, known := s.space.left(0); known {
 				return float64(free)

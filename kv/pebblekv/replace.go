@@ -30,7 +30,7 @@ func (s *Store) Replace(ctx context.Context, lower, upper []byte, tables []kv.Ta
 	}
 	defer s.leave()
 	if len(lower) == 0 || bytes.Compare(lower, upper) >= 0 {
-		return errors.New("replace: the span is empty or lacks a bound")
+		return errors.New("replace: the span is empty or has no bound")
 	}
 	paths, spans, err := s.finished(tables)
 	if err != nil {

@@ -9,7 +9,7 @@ var (
 	// ErrBody means that a body could not be read to its end.
 	ErrBody = errors.New("the body cannot be read")
 	// ErrCollected means that an upload was removed before its commit, by another leader.
-	ErrCollected = errors.New("the upload was given up when another node led")
+	ErrCollected = errors.New("the upload was aborted because the leader changed")
 	// ErrObjectStore means that the object store failed. The same request may succeed later.
 	ErrObjectStore = errors.New("the object store failed")
 	// ErrNoObject means that the object store does not have an object.

@@ -33,7 +33,7 @@ func (r *Refusal) Error() string {
 	if r.ByClient {
 		whom, field = "each client", "client_rate"
 	}
-	return fmt.Sprintf("too many requests: keyspace %s takes %g a second from %s (%s); retry in %d ms",
+	return fmt.Sprintf("too many requests: keyspace %s accepts %g per second from %s (%s); retry in %d ms",
 		r.Keyspace, r.Rate, whom, field, r.RetryAfter.Milliseconds()+1)
 }
 

@@ -151,11 +151,11 @@ func (p Policy) checkRanges() error {
 		refuseIf(p.ValueMax < 0 || p.ValueMax > DiskValueBytesMax, "value_max is %s: use up to 5GiB", p.ValueMax),
 		refuseIf(p.WatchAge < 0 || time.Duration(p.WatchAge) > ttlMax, "watch_age is %s: use 1ms to 100y", p.WatchAge),
 		refuseIf(p.WatchBytes != 0 && (p.WatchBytes < 1<<20 || p.WatchBytes > 1<<40), "watch_bytes is %s: use 1MiB to 1TiB", p.WatchBytes),
-		refuseIf(p.Rate < 0 || p.ClientRate < 0, "rate and client_rate are requests a second: use 0 or more"),
+		refuseIf(p.Rate < 0 || p.ClientRate < 0, "rate and client_rate are requests per second: use 0 or more"),
 		refuseIf(p.ExternalAbove < 0, "external_above is %s: use 0 or more", p.ExternalAbove),
 		refuseIf(p.External != "" && (err != nil || bucket.Scheme != "s3" || bucket.Host == "" || bucket.User != nil || len(p.External) > 1024),
 			"external is not of the form s3://bucket/prefix"),
-		refuseIf(err == nil && hasDotSegment(bucket.Path), "external has a segment . or ..: S3 servers and proxies disagree on where that leads"),
+		refuseIf(err == nil && hasDotSegment(bucket.Path), "external has a segment . or ..: S3 servers and proxies resolve such paths differently"),
 	)
 }
 

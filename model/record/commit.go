@@ -84,7 +84,7 @@ func (s *Store) commit(ctx context.Context, w *write, durability kv.Durability) 
 	select {
 	case s.slots <- struct{}{}:
 	default:
-		return fmt.Errorf("%w: the store has not answered %d others", ErrBusy, cap(s.slots))
+		return fmt.Errorf("%w: %d others still wait for the store", ErrBusy, cap(s.slots))
 	}
 	unlock := w.unlock
 	w.unlock = nil

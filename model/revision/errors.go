@@ -17,5 +17,5 @@ var (
 	// ErrTooMany means that there are too many leases or watchers.
 	ErrTooMany = errors.New("a limit is reached")
 	// ErrTooLarge means that the events of one revision, or the keys of a lease, exceed AnswerBytesMax.
-	ErrTooLarge = errors.New("the answer is too large")
+	ErrTooLarge = errors.New("the response is too large")
 )

@@ -61,7 +61,7 @@ func TestExplain(t *testing.T) {
 				`"from":300.001,"to":600,"resolution":"raw","series":1}}]}}`},
 		{"query=info(m_total)&time=600&executor=reference",
 			`{"expr":"info(m_total)","executor":"reference","rules":[],"plan":` +
-				`{"operator":"call","expr":"info(m_total)","executor":"reference","reason":"the request asks for it",` + once + `,"children":[` +
+				`{"operator":"call","expr":"info(m_total)","executor":"reference","reason":"the request selects it",` + once + `,"children":[` +
 				`{"operator":"selector","expr":"m_total","executor":"reference",` + once + `,"selector":{` +
 				`"matchers":[{"name":"__name__","type":"=","value":"m_total"}],` +
 				`"from":300.001,"to":600,"resolution":"raw","series":3}}]}}`},

@@ -19,7 +19,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			Name: "varve_query_requests_total", Help: "Requests to the read API, by handler and status code.",
 		}, []string{"handler", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "varve_query_request_seconds", Help: "Time until the answer began to be written, by handler.",
+			Name: "varve_query_request_seconds", Help: "Time until the first byte of the response, by handler.",
 			Buckets: []float64{0.001, 0.005, 0.02, 0.1, 0.5, 2, 10, 60},
 		}, []string{"handler"}),
 		panics: prometheus.NewCounter(prometheus.CounterOpts{

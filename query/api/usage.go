@@ -108,7 +108,7 @@ func (a *API) storedDays(_ context.Context, c *call) (answer, error) {
 func marshalledAnswer(value any, warnings annotations.Annotations) (answer, error) {
 	encoded, err := json.Marshal(value)
 	if err != nil {
-		return answer{}, fmt.Errorf("encode answer: %w", err)
+		return answer{}, fmt.Errorf("encode response: %w", err)
 	}
 	return answer{data: text(func(dst []byte) []byte { return append(dst, encoded...) }), warnings: warnings}, nil
 }

@@ -35,7 +35,7 @@ func (d *reading) allows(width int64) bool { return Coarsest(width) <= d.coarses
 
 // tooWide says that windows are read which the request does not allow.
 func (d *reading) tooWide(width int64) string {
-	return fmt.Sprintf("%s is answered from windows of %s, although max_source_resolution is %s", d.what, widthText(width), d.coarsest)
+	return fmt.Sprintf("%s is computed from windows of %s, although max_source_resolution is %s", d.what, widthText(width), d.coarsest)
 }
 
 // divides reports whether a width divides the step, the range and the offset.

@@ -96,9 +96,9 @@ func (r *resolver) resolve(n *Node, function string) {
 		switch {
 		case c.hasSamples(s.Mint):
 		case !d.able || len(c.Widths) == 0:
-			r.lack(d.what+" cannot be answered in full", c)
+			r.lack(d.what+" cannot be computed in full", c)
 		case c.Incomplete:
-			r.lack(d.what+" is answered from windows that lack some series or samples", c)
+			r.lack(d.what+" is computed from windows that lack some series or samples", c)
 		}
 	}
 	if d.able {
@@ -144,13 +144,13 @@ func (r *resolver) pieces(d *reading) (pieces []Piece) {
 func (r *resolver) judgeRun(d *reading, p *Piece) {
 	for _, from := range p.From {
 		width := widthText(from.Width)
-		between := fmt.Sprintf("%s is approximate, as its steps lie between the ends of windows of %s", d.what, width)
+		between := fmt.Sprintf("%s is approximate, as its steps fall between the ends of windows of %s", d.what, width)
 		for _, c := range within(d.parts, from.Min, from.Max) {
 			switch {
 			case !d.allows(from.Width):
 				r.lack(d.tooWide(from.Width), c)
 			case !d.divides(from.Width):
-				r.lack(fmt.Sprintf("%s is answered from windows of %s, which do not divide its step, range and offset", d.what, width), c)
+				r.lack(fmt.Sprintf("%s is computed from windows of %s, which do not divide its step, range and offset", d.what, width), c)
 			case d.aligned(from.Width):
 			case c.hasSamples(p.Mint):
 				r.warn(warning{between + " for ", "; start at a multiple of " + width + ", or set max_source_resolution=raw"}, c)

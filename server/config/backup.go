@@ -32,7 +32,7 @@ func (b *Backup) settings() []Setting {
 			value: countValue{&b.Keep}},
 		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty is Amazon's.",
 			value: textValue{&b.S3.Endpoint}},
-		{Name: "backup.s3.region", Help: "Region of the bucket for backups; empty asks the server.",
+		{Name: "backup.s3.region", Help: "Region of the bucket for backups; if empty, it is requested from the S3 server.",
 			value: textValue{&b.S3.Region}},
 		{Name: "backup.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server for backups.",
 			value: boolValue{&b.S3.Insecure}},
@@ -49,7 +49,7 @@ func (b *Backup) validate(c *Config) error {
 	bucket, _, _ := strings.Cut(rest, "/")
 	return errors.Join(
 		check(!remote || scheme == "s3" && bucket != "" && !strings.ContainsAny(bucket, ":@"), "backup.to is neither a folder nor of the form s3://bucket/path"),
-		check(remote || b.To == "" || !inside(b.To, c.Storage.Path), "backup.to lies in storage.path, so the backups would be lost with the data: use another folder"),
+		check(remote || b.To == "" || !inside(b.To, c.Storage.Path), "backup.to is inside storage.path, so the backups would be lost with the data: use another folder"),
 		check(b.Keep >= 0, "backup.keep is %d: use 1 or more, or 0 to keep all", b.Keep),
 		b.S3.validate("backup"),
 	)

@@ -11,7 +11,7 @@ func TestWrongBackupSettingsAreRefused(t *testing.T) {
 		"--backup.to=s3:/bucket/v":                   "s3://bucket/path",
 		"--backup.to=~/backups":                      "only a shell expands",
 		"--backup.to=s3://":                          "s3://bucket/path",
-		"--backup.to=data/backups":                   "lies in storage.path",
+		"--backup.to=data/backups":                   "is inside storage.path",
 		"--backup.schedule=daily":                    "is no schedule",
 		"--backup.keep=-1":                           "backup.keep",
 		"--backup.s3.endpoint=https://minio.example": "more than a host",

@@ -29,7 +29,7 @@ func (c *Cluster) settings() []Setting {
 			value: textValue{&c.Listen}},
 		{Name: "cluster.name", Default: "", Help: "This node's name, which no other node has; default: that of the machine.",
 			value: textValue{&c.Name}},
-		{Name: "cluster.address", Default: "", Help: "Address at which the other nodes reach this one; default: the one in cluster.join that leads here, or else that of the machine on the way to the others.",
+		{Name: "cluster.address", Default: "", Help: "Address at which the other nodes reach this one; default: this node's entry in cluster.join, or else the address of the interface that reaches the others.",
 			value: textValue{&c.Address}},
 		{Name: "cluster.secret-file", Default: "", Help: "File with a secret of at least 16 bytes, the same on all nodes. By it they know each other, and from it they make the certificates of their connections.",
 			value: textValue{&c.SecretFile}},
@@ -37,9 +37,9 @@ func (c *Cluster) settings() []Setting {
 			value: textValue{&c.CertFile}},
 		{Name: "cluster.key-file", Default: "", Help: "Key of cluster.cert-file.", value: textValue{&c.KeyFile}},
 		{Name: "cluster.ca-file", Default: "", Help: "Authority that signs the certificates of all nodes, and of nobody else.", value: textValue{&c.CAFile}},
-		{Name: "cluster.stale-reads", Default: "0s", Help: "How old answers may be while no majority of the nodes can be reached; they are marked then. 0: such queries are answered 503. The parameter stale of a request says it for that one.",
+		{Name: "cluster.stale-reads", Default: "0s", Help: "How stale reads may be while no majority of the nodes can be reached. Such responses are marked. 0: such queries get 503. The parameter stale overrides it for one request.",
 			value: durationValue{&c.StaleReads}},
-		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Bytes a second that this node sends to those that copy its data, all together; 0: no limit.",
+		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Bytes per second that this node sends to those that copy its data, all together; 0: no limit.",
 			value: sizeValue{&c.CopyRate}},
 	}
 }

@@ -19,7 +19,7 @@ func (m *Mongo) settings() []Setting {
 	return []Setting{
 		{Name: "mongo.listen", Default: "", Help: "Address for MongoDB clients, such as 127.0.0.1:27017. Users and TLS come from the web configuration. Empty: off.",
 			value: textValue{&m.Listen}},
-		{Name: "mongo.protected-mode", Default: "true", Help: "Refuse MongoDB clients of other machines while the web configuration asks for no credentials.",
+		{Name: "mongo.protected-mode", Default: "true", Help: "Refuse MongoDB clients of other machines while the web configuration requires no credentials.",
 			value: boolValue{&m.ProtectedMode}},
 		{Name: "mongo.max-clients", Default: "10000", Help: "Connections of MongoDB clients that may be open at a time.",
 			value: countValue{&m.ClientsMax}},

@@ -30,7 +30,7 @@ func (r *Redis) settings() []Setting {
 	return []Setting{
 		{Name: "redis.listen", Default: "", Help: "Address for Redis clients, such as 127.0.0.1:6379. Users and TLS come from the web configuration. Empty: off.",
 			value: textValue{&r.Listen}},
-		{Name: "redis.protected-mode", Default: "true", Help: "Refuse Redis clients of other machines while the web configuration asks for no credentials.",
+		{Name: "redis.protected-mode", Default: "true", Help: "Refuse Redis clients of other machines while the web configuration requires no credentials.",
 			value: boolValue{&r.ProtectedMode}},
 		{Name: "redis.databases", Default: "16", Help: "Number of databases that SELECT can choose from.",
 			value: countValue{&r.Databases}},
@@ -46,7 +46,7 @@ func (r *Redis) settings() []Setting {
 			value: countValue{&r.ClientsMax}},
 		{Name: "redis.slower-than", Default: "10ms", Help: "Commands that take longer enter the slow log.",
 			value: durationValue{&r.SlowerThan}},
-		{Name: "redis.script-time", Default: "5s", Help: "How long a script may run before other clients are answered BUSY.",
+		{Name: "redis.script-time", Default: "5s", Help: "How long a script may run before other clients get BUSY.",
 			value: durationValue{&r.ScriptTime}},
 	}
 }

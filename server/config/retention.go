@@ -59,7 +59,7 @@ func (c Config) StrictRetention() error {
 
 func (r *Retention) settings() []Setting {
 	return []Setting{
-		{Name: "retention.time", Default: "90d", Live: true, Help: "How long samples are kept that no policy is about; 0 keeps them for ever.",
+		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever.",
 			value: durationValue{&r.Time}},
 		{Name: "retention.size", Default: "0", Live: true, Help: "Space that all partitions together may take; the oldest are dropped above it. 0 sets no bound.",
 			value: sizeValue{&r.Size}},

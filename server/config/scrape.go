@@ -33,7 +33,7 @@ type Scrape struct {
 
 func (s *Scrape) settings() []Setting {
 	return []Setting{
-		{Name: "scrape.start-timestamps", Default: "false", Help: "Store when counters began, where scraped targets tell, with their samples. Series _created of OpenMetrics are left out then.",
+		{Name: "scrape.start-timestamps", Default: "false", Help: "Store the start times of counters with their samples, if scraped targets report them. Series _created of OpenMetrics are left out then.",
 			value: boolValue{&s.StartTimestamps}},
 		{Name: lateWindowSetting, Default: "0", Live: true, Help: "How old a scraped sample may be that is older than its series' newest; 0 refuses all such samples. Prometheus's storage.tsdb.out_of_order_time_window sets it too.",
 			value: durationValue{&s.LateWindow}},

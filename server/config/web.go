@@ -28,7 +28,7 @@ func (w *Web) settings() []Setting {
 			value: textValue{&w.ExternalURL}},
 		{Name: "web.cors-origin", Default: ".*", Help: "Regular expression of the origins whose pages may read the query API; it is anchored.",
 			value: textValue{&w.CORSOrigin}},
-		{Name: "web.enable-admin-api", Default: "false", Help: "Serve /api/v1/admin/tsdb/*: snapshots and flushes on request.",
+		{Name: "web.enable-admin-api", Default: "false", Help: "Allow snapshots, flushes, deleting series, cancelling queries, removing nodes and applying cluster settings.",
 			value: boolValue{&w.EnableAdminAPI}},
 		{Name: "web.enable-pprof", Default: "false", Help: "Serve profiles under /debug/pprof.",
 			value: boolValue{&w.EnablePprof}},

@@ -18,7 +18,7 @@ func newCollector(s *Service) *collector {
 	describe := func(name, help string, labels ...string) {
 		c.metrics[name] = prometheus.NewDesc("varve_space_"+name, help, labels, nil)
 	}
-	describe("serving", "1 if this node has the keys in memory and answers commands.")
+	describe("serving", "1 if this node has the keys in memory and serves commands.")
 	describe("loading", "1 while stored keys are still loaded in the background.")
 	describe("relayed_connections", "Redis clients that this node relays to the leader.")
 	describe("log_bytes", "Bytes of the log that wait for a checkpoint.")

@@ -37,7 +37,7 @@ func (m *Member) ReadSound(ctx *fasthttp.RequestCtx, passed bool, who func() Cal
 	case damage.Has(mend.Store) && passed:
 		return mend.ErrDamaged
 	case damage.Has(mend.Store):
-		ctx.SetUserValue(api.Note{}, fmt.Errorf("%w, and no other replica answers: this answer may lack samples", mend.ErrDamaged))
+		ctx.SetUserValue(api.Note{}, fmt.Errorf("%w, and no other replica responds: this answer may lack samples", mend.ErrDamaged))
 	}
 	before := m.mending.db.IncompleteAnswers()
 	ctx.SetUserValue(api.CutAtDamage{}, true)
@@ -66,7 +66,7 @@ func (m *Member) askOthers(ctx *fasthttp.RequestCtx, c Caller, body []byte) (ans
 	for _, peer := range peers {
 		response, err := m.askOther(ctx, peer.Address, c, body)
 		if err != nil {
-			m.options.Log.Debug("another replica does not answer a read", "node", peer.Name, "error", err)
+			m.options.Log.Debug("another replica did not respond to a read", "node", peer.Name, "error", err)
 			continue
 		}
 		relay(response, &ctx.Response)
@@ -105,7 +105,7 @@ func (m *Member) askOther(ctx *fasthttp.RequestCtx, address string, c Caller, bo
 		return nil, err
 	}
 	if response.StatusCode >= http.StatusInternalServerError || response.Header.Get(headerDamaged) != "" {
-		return nil, errors.Join(fmt.Errorf("its answer, %s, is not whole", response.Status), response.Body.Close())
+		return nil, errors.Join(fmt.Errorf("its response, %s, is incomplete", response.Status), response.Body.Close())
 	}
 	return response, nil
 }
@@ -146,7 +146,7 @@ func (r relayed) Read(p []byte) (int, error) {
 	n, err := r.from.Body.Read(p)
 	if !errors.Is(err, io.EOF) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = errors.New("the other replica has cut its answer") // no writer may take it for the end
+			err = errors.New("the other replica truncated its response") // no writer may take it for the end
 		}
 		return n, err
 	}

@@ -20,14 +20,14 @@ var (
 	ErrIncomplete = lead.ErrIncomplete
 	ErrUnreached  = lead.ErrUnreached
 	// ErrUnanswered means that the leader may have carried out a request or not.
-	ErrUnanswered = errors.New("the node that leads did not answer, so it is not known whether the request was carried out")
+	ErrUnanswered = errors.New("the leader did not respond, so it is not known whether the request was carried out")
 	// ErrBehind means that there is a leader, and that this node lacks entries of its log.
 	ErrBehind = errors.New("this node is behind")
 )
 
 var (
-	errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or ask another node", ErrBehind)
-	errMoved      = errors.New("another node has just begun to lead")
+	errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or use another node", ErrBehind)
+	errMoved      = errors.New("the leader has just changed")
 )
 
 // leaderWait is how long a request waits for a leader.

@@ -280,7 +280,7 @@ func (m *Member) report(ctx context.Context) error {
 		}
 		m.running.Load().note(m.committed())
 		if err := m.members.Report(figures); err != nil {
-			m.options.Log.Warn("figures not told to other nodes", "error", err)
+			m.options.Log.Warn("could not send statistics to other nodes", "error", err)
 		}
 	}
 }

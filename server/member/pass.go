@@ -228,10 +228,10 @@ func (m *Member) ask(ctx context.Context, path string, request *fasthttp.Request
 		until = m.options.Now().Add(askMax)
 	}
 	if err := g.to(v).client.DoDeadline(request, response, until); err != nil {
-		return fmt.Errorf("ask the node that leads: %w", err)
+		return fmt.Errorf("request to the leader: %w", err)
 	}
 	if status := response.StatusCode(); status/100 != 2 {
-		return fmt.Errorf("the node that leads answered %d: %.200s", status, response.Body())
+		return fmt.Errorf("the leader returned %d: %.200s", status, response.Body())
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func (m *Member) confirm(ctx context.Context) error {
 // withdrawn. It hands over, is no heir, and lets others win elections. It still leads if no
 // fitter node can, so that a cluster with damage on all nodes has a leader.
 func (m *Member) Abstain(reason string) (withdraw func()) {
-	m.options.Log.Warn("this node leaves the lead to others", "reason", reason)
+	m.options.Log.Warn("this node declines leadership", "reason", reason)
 	m.leading.changeReasons(func(all []*string) []*string { return append(all, &reason) })
 	return func() {
 		m.leading.changeReasons(func(all []*string) []*string {

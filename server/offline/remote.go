@@ -134,7 +134,7 @@ type snapshotReply struct {
 // check refuses a name that could lead to another folder than a snapshot's.
 func (r snapshotReply) check(prefix string) error {
 	if !fs.ValidPath(r.Name) || r.Name == "." || strings.ContainsAny(r.Name, `/\`) || !strings.HasPrefix(r.Name, prefix) {
-		return fmt.Errorf("the server answers with %q instead of the name of a snapshot: is it a Varve?", r.Name)
+		return fmt.Errorf("the server returned %q instead of the name of a snapshot: is it a Varve?", r.Name)
 	}
 	return nil
 }
@@ -169,9 +169,9 @@ func (b Backup) ask(ctx context.Context, method, route string, data any) error {
 	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&reply)
 	switch {
 	case response.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("%s answers %w", at, errNoRoute)
+		return fmt.Errorf("%s returned %w", at, errNoRoute)
 	case response.StatusCode/100 != 2, data != nil && err != nil:
-		return fmt.Errorf("%s answers %s: %s", at, response.Status, reply.Error)
+		return fmt.Errorf("%s returned %s: %s", at, response.Status, reply.Error)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (r *Relay) Connections() int64 { return r.open.Load() }
 func (r *Relay) Forward(ctx context.Context, client net.Conn, v lead.View) error {
 	leader, err := r.greet(ctx, v, client)
 	if err != nil {
-		return fmt.Errorf("the node at %s leads the keyspaces and does not take this client: %w", v.Address, err)
+		return fmt.Errorf("the node at %s is the leader of the keyspaces and refuses this client: %w", v.Address, err)
 	}
 	r.open.Add(1)
 	defer r.open.Add(-1)

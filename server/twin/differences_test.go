@@ -54,9 +54,9 @@ var differences = []difference{
 		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
-		"Windows are added. The test allows a relative difference of 1e-12."},
+		"Windows are added. Results may differ by a relative 1e-12."},
 	// compareQuery
-	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The answer warns that the others are approximate."},
+	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The response warns that the others are approximate."},
 	// expiredCount
 	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted."},
 }

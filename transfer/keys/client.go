@@ -127,7 +127,7 @@ func (c *Client) Call(ctx context.Context, method, path string, body io.Reader, 
 		err = json.NewDecoder(response.Body).Decode(answer)
 	}
 	if err != nil {
-		return fmt.Errorf("read the answer of %s: %w", c.Server, err)
+		return fmt.Errorf("read the response of %s: %w", c.Server, err)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, pr
 	}
 	response, err := c.HTTP.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", c.Server, err)
+		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
 	}
 	if response.StatusCode/100 == 2 {
 		return response, nil

@@ -68,7 +68,7 @@ func (c *Client) exportLarge(ctx context.Context, row Row, write func(Row) error
 	defer response.Body.Close()
 	row.Size, row.Expires, row.ContentType = response.ContentLength, response.Header.Get("Varve-Expires"), response.Header.Get("Content-Type")
 	if row.Size < 0 {
-		return errors.New("the answer does not tell the value's size")
+		return errors.New("the response does not give the value's size")
 	}
 	if row.Size == 0 { // it was replaced meanwhile
 		row.Value = new("")

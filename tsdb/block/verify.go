@@ -339,7 +339,7 @@ func (v *verifier) compareTotals() {
 		return // the figures are bound to differ
 	}
 	if n := uint32(len(v.series)); n != v.known {
-		v.note(v.keyOf(familyLabels), "there are labels of %d series, the summaries tell of %d", n, v.known)
+		v.note(v.keyOf(familyLabels), "there are labels of %d series, the summaries record %d", n, v.known)
 	}
 	for _, flush := range v.order {
 		f := v.flushes[flush]
@@ -352,11 +352,11 @@ func (v *verifier) compareTotals() {
 			{"bytes of chunks", f.found.ChunkBytes, f.ChunkBytes},
 		} {
 			if c.got != c.want {
-				v.note(key, "the summary tells of %d %s, there are %d", c.want, c.what, c.got)
+				v.note(key, "the summary records %d %s, there are %d", c.want, c.what, c.got)
 			}
 		}
 		if f.Samples+f.Exemplars > 0 && (f.found.MinTime != f.MinTime || f.found.MaxTime != f.MaxTime) {
-			v.note(key, "the summary tells of times %d to %d, they are %d to %d", f.MinTime, f.MaxTime, f.found.MinTime, f.found.MaxTime)
+			v.note(key, "the summary records times %d to %d, they are %d to %d", f.MinTime, f.MaxTime, f.found.MinTime, f.found.MaxTime)
 		}
 	}
 	if v.sealed != nil && !slices.Equal(v.out.Digests, v.sealed.Digests) {

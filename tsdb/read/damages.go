@@ -61,7 +61,7 @@ func (d *Damages) Note(what Damage, err error) {
 	d.mu.Unlock()
 	if !known {
 		d.met()
-		d.log.Error("damaged rows left out of answers", "generation", what.ID.String(), "flush", what.Flush, "error", err)
+		d.log.Error("damaged rows left out of query results", "generation", what.ID.String(), "flush", what.Flush, "error", err)
 		tell(what, err)
 	}
 }

@@ -67,7 +67,7 @@ func (k *Keeper) Compare(ctx context.Context) (Report, error) {
 		}
 		return a.Report, nil
 	}
-	return Report{}, errors.New("compare keys: no node leads")
+	return Report{}, errors.New("compare keys: there is no leader")
 }
 
 // compareFor compares for another node, and keeps its connection alive meanwhile.
@@ -210,7 +210,7 @@ func (k *Keeper) announce(ctx context.Context, members []Peer, r Report) {
 		default:
 			telling.Go(func() {
 				if _, err := k.call(ctx, p, question{Verdict: &v}); err != nil {
-					k.o.Log.Warn("a node was not told how its keys compare", "node", p.Name, "error", err)
+					k.o.Log.Warn("could not send a node the result of comparing its keys", "node", p.Name, "error", err)
 				}
 			})
 		}

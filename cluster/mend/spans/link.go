@@ -103,7 +103,7 @@ func readFrame(r io.Reader, allow func(size int)) (kind byte, body []byte, err e
 		var head [frameHeadBytes]byte
 		allow(0)
 		if _, err := io.ReadFull(r, head[:]); err != nil {
-			return 0, nil, fmt.Errorf("the answer is not complete: %w", err)
+			return 0, nil, fmt.Errorf("the response is incomplete: %w", err)
 		}
 		size := binary.BigEndian.Uint32(head[1:])
 		if size > frameBytesMax {
@@ -112,7 +112,7 @@ func readFrame(r io.Reader, allow func(size int)) (kind byte, body []byte, err e
 		allow(int(size))
 		var content bytes.Buffer // it grows only as bytes come
 		if _, err := io.CopyN(&content, r, int64(size)); err != nil {
-			return 0, nil, fmt.Errorf("the answer is not complete: %w", err)
+			return 0, nil, fmt.Errorf("the response is incomplete: %w", err)
 		}
 		if head[0] == frameFailure {
 			return 0, nil, errors.New(content.String())

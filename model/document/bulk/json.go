@@ -100,7 +100,7 @@ func (r *jsonReader) skipDocument(wrong *extjson.SyntaxError) error {
 		return err
 	}
 	if r.inArray && indent < 0 && !spansLines {
-		return &FatalError{malformed("line %d: %v; the documents behind it cannot be told apart", r.line, err)}
+		return &FatalError{malformed("line %d: %v; the documents after it cannot be separated", r.line, err)}
 	}
 	for r.skipLine(); spansLines && len(r.rest) > 0; r.skipLine() {
 		at := indentation(r.rest)

@@ -77,11 +77,11 @@ func substringBytes(args []value.Value) (value.Value, error) {
 	}
 	text = text[min(start, int64(len(text))):]
 	if text != "" && !utf8.RuneStart(text[0]) {
-		return value.Missing, failure(28656, "the start lies inside a character; use $substrCP")
+		return value.Missing, failure(28656, "the start is inside a character; use $substrCP")
 	}
 	if count >= 0 && count < int64(len(text)) {
 		if !utf8.RuneStart(text[count]) {
-			return value.Missing, failure(28657, "the end lies inside a character; use $substrCP")
+			return value.Missing, failure(28657, "the end is inside a character; use $substrCP")
 		}
 		text = text[:count]
 	}

@@ -87,7 +87,7 @@ func (o Options) bucket(operand value.Value, place string) (stage, error) {
 	}
 	fallback, outputs := specs[2], specs[3]
 	if value.Compare(fallback, bounds[0]) >= 0 && value.Compare(fallback, bounds[len(bounds)-1]) < 0 {
-		return stage{}, value.Errorf(40199, place+".default", "must lie outside the boundaries")
+		return stage{}, value.Errorf(40199, place+".default", "must be outside the boundaries")
 	}
 	if outputs.Type == value.TypeMissing {
 		outputs = countOutput

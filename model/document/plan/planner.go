@@ -98,7 +98,7 @@ func New(reader kv.Reader, indexes []Index, query Query) *Planner {
 		p.filter = newConjunction(query.Filter.Root.Children)
 	}
 	if query.Natural != 0 {
-		p.plans = []*Plan{p.CollectionScan(query.Natural < 0, "the hint asks for it")}
+		p.plans = []*Plan{p.CollectionScan(query.Natural < 0, "the hint requests it")}
 		return p
 	}
 	for i := range indexes {
@@ -117,9 +117,9 @@ func (p *Planner) Choose(ctx context.Context) (*Plan, error) {
 	case len(p.plans) == 0 && p.query.Hint.Unusable != "":
 		return p.CollectionScan(false, "the hinted index cannot be used now"), nil
 	case len(p.plans) == 0:
-		return nil, value.Errorf(value.BadValue, "hint", "the index %s cannot answer this query: %s", p.query.Hint.Name, p.refusals[0].reason)
+		return nil, value.Errorf(value.BadValue, "hint", "the index %s cannot serve this query: %s", p.query.Hint.Name, p.refusals[0].reason)
 	case len(p.plans) == 1 && p.query.Hint != nil:
-		p.plans[0].forced = "the hint asks for it"
+		p.plans[0].forced = "the hint requests it"
 	case len(p.plans) == 1 && p.plans[0].forced == "":
 		p.plans[0].forced = "no other plan is possible"
 	}

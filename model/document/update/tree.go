@@ -120,7 +120,7 @@ func (n *node) array(array value.Value) (value.Value, error) {
 		case !ok:
 			return value.Missing, notViable(child.change.place, name, array)
 		case index-b.Len() > paddingMax:
-			return value.Missing, value.Errorf(34, child.change.place, "the index lies more than %d items beyond the array", paddingMax)
+			return value.Missing, value.Errorf(34, child.change.place, "the index is more than %d items beyond the array", paddingMax)
 		}
 		for b.Len() < index {
 			b.Push(value.Null)

@@ -183,7 +183,7 @@ func (u *Update) seed(root *node, n *match.Node) error {
 		return nil
 	}
 	if root.insert(n.Path, &change{modify: set(v)}) != nil {
-		return value.Errorf(value.NotSingleValueField, "filter."+n.Path.String(), "an upsert cannot tell the value of a path that the filter names twice")
+		return value.Errorf(value.NotSingleValueField, "filter."+n.Path.String(), "an upsert cannot determine the value of a path that the filter names twice")
 	}
 	return nil
 }

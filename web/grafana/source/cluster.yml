@@ -6,7 +6,7 @@ instances: varve_cluster_members
 
 stats:
   - title: Members up
-    about: Members that answer, as the node that sees the most counts them.
+    about: Members that respond, as the node that sees the most counts them.
     queries:
       - ['', 'max(varve_cluster_members{$i,state="up"})']
   - title: Members down
@@ -42,8 +42,8 @@ rows:
         about: Members by state. A member is down after half a minute of silence.
         queries:
           - ['{{state}}', 'max by (state) (varve_cluster_members{$i})']
-      - title: Who leads
-        about: Logs that each node leads. A log without a leader takes no writes.
+      - title: Leaders
+        about: Logs of which each node is the leader. A log without a leader takes no writes.
         queries:
           - ['{{instance}}', 'sum by (instance) (varve_log_leader{$i})']
           - ['logs without a leader', 'max(varve_cluster_leaderless_groups{$i})']
@@ -56,8 +56,8 @@ rows:
       - title: Entries committed
         about: Entries stored on a majority per second. Group 1 holds samples, the others hold keys.
         queries:
-          - ['group {{group}}, a second', 'max by (group) (rate(varve_log_committed_index{$i}[$r]))']
-      - title: Entries that members lack
+          - ['group {{group}}, per second', 'max by (group) (rate(varve_log_committed_index{$i}[$r]))']
+      - title: Replication lag in entries
         about: Entries that a member should have applied and has not. It should return to zero within seconds.
         queries:
           - ['{{node}}', 'max by (node) (varve_cluster_lag_entries{$i}) or idle']
@@ -95,11 +95,11 @@ rows:
         queries:
           - ['{{instance}}', 'histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket{$i}[$r]))) or idle']
       - title: Disk space above the reserve
-        about: At zero a node stops leading. Writes stop when a majority is there.
+        about: At zero a node gives up leadership. Writes stop when a majority is there.
         unit: bytes
         queries:
           - ['{{instance}}', 'clamp_min((varve_kv_free_bytes{$i} >= 0) - varve_kv_reserve_bytes, 0)']
-      - title: Processor
+      - title: CPU
         about: Cores that each node uses. The leader also decodes writes and scrapes targets.
         queries:
           - ['{{instance}}', 'sum by (instance) (rate(process_cpu_seconds_total{$i}[$r]))']
@@ -109,7 +109,7 @@ rows:
         queries:
           - ['{{instance}}', 'sum by (instance) (process_resident_memory_bytes{$i})']
       - title: Queries
-        about: Requests to the read API at each node. Any node can answer them.
+        about: Requests to the read API at each node. Any node can serve them.
         unit: reqps
         queries:
           - ['{{instance}}', 'sum by (instance) (rate(varve_query_requests_total{$i}[$r])) or idle']

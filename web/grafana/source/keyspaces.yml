@@ -24,7 +24,7 @@ stats:
     queries:
       - ['', 'sum(varve_redis_clients{$i})']
   - title: Serving nodes
-    about: Nodes that answer commands. A single node and a cluster each have exactly one.
+    about: Nodes that serve commands. A single node and a cluster each have exactly one.
     queries:
       - ['', 'sum(varve_space_serving{$i})']
   - title: Damaged rows

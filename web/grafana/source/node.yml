@@ -1,12 +1,12 @@
 uid: varve-node
 title: Node
-about: Processor, memory, disks and network of machines that run node exporter.
+about: CPU, memory, disks and network of machines that run node exporter.
 tag: node-exporter
 instances: node_uname_info
 
 stats:
-  - title: Processors busy
-    about: Share of processor time that is not idle, averaged over all cores.
+  - title: CPU busy
+    about: Share of CPU time that is not idle, averaged over all cores.
     unit: percentunit
     queries:
       - ['', '1 - avg(rate(node_cpu_seconds_total{$i,mode="idle"}[$r]))']
@@ -31,9 +31,9 @@ stats:
       - ['', 'min(time() - node_boot_time_seconds{$i})']
 
 rows:
-  - title: Processor
+  - title: CPU
     panels:
-      - title: Processor time by mode
+      - title: CPU time by mode
         about: Cores in use by mode. iowait points to slow disks, steal to a busy hypervisor.
         queries:
           - ['{{mode}}', 'sum by (mode) (rate(node_cpu_seconds_total{$i,mode!="idle"}[$r]))']

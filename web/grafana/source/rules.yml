@@ -68,7 +68,7 @@ rows:
   - title: Alerts and outside Alertmanagers
     panels:
       - title: Alerts by state
-        about: An alert is pending until its condition has held for the time that its rule asks.
+        about: An alert is pending until its condition has held for the time that its rule sets.
         queries:
           - ['{{state}}', 'sum by (state) (varve_rules_alerts{$i}) or idle']
       - title: Alerts sent
@@ -94,6 +94,6 @@ rows:
         queries:
           - ['{{integration}}', 'sum by (integration) (increase(alertmanager_notifications_total{$i}[$r])) > 0 or idle']
       - title: Failed notifications
-        about: Notifications that did not reach their receiver. The log has its answer.
+        about: Notifications that did not reach their receiver. The log has its response.
         queries:
           - ['{{integration}}', 'sum by (integration) (increase(alertmanager_notifications_failed_total{$i}[$r])) > 0 or idle']

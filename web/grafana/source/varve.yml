@@ -45,12 +45,12 @@ rows:
           - ['{{protocol}}', 'sum by (protocol) (rate(varve_ingest_samples_total{$i}[$r])) or idle']
           - ['scraped', 'sum(rate(varve_scrape_samples_total{$i}[$r]))']
       - title: Write requests by code
-        about: Answers to write requests. 4xx is a fault of the sender. Senders repeat a request after 503.
+        about: Responses to write requests. 4xx is a fault of the sender. Senders repeat a request after 503.
         unit: reqps
         queries:
           - ['{{code}}', 'sum by (code) (rate(varve_ingest_requests_total{$i}[$r])) or idle']
       - title: Refused, by reason
-        about: Samples, histograms and exemplars that broke a rule, and requests turned away under overload. The answer tells the sender why.
+        about: Samples, histograms and exemplars that broke a rule, and requests turned away under overload. The response gives the reason.
         unit: wps
         queries:
           - ['{{reason}}', 'sum by (reason) (rate(varve_ingest_refused_total{$i}[$r])) or idle']
@@ -80,7 +80,7 @@ rows:
         queries:
           - ['{{handler}}', 'sum by (handler) (rate(varve_query_requests_total{$i}[$r])) or idle']
       - title: Time to the first byte
-        about: Time until an answer begins, with the wait for a slot. Zero while nothing is asked.
+        about: Time until a response begins, including the wait for a slot. Zero while there are no queries.
         unit: s
         queries:
           - ['p50 {{handler}}', 'histogram_quantile(0.5, sum by (le, handler) (rate(varve_query_request_seconds_bucket{$i}[$r]))) or idle']
@@ -181,7 +181,7 @@ rows:
           - ['damaged rows', 'sum(increase(varve_tsdb_damaged_rows_total{$i}[$r]))']
   - title: Process
     panels:
-      - title: Processor
+      - title: CPU
         about: Cores in use, and cores that the machine or container allows.
         queries:
           - ['cores used', 'sum(rate(process_cpu_seconds_total{$i}[$r]))']

@@ -138,9 +138,9 @@ async function read<T>(response: Response): Promise<Reply<T>> {
   try {
     body = JSON.parse(text)
   } catch {
-    throw new ApiError(text.slice(0, 300) || `the server answered ${response.status}`, 'unreadable', response.status)
+    throw new ApiError(text.slice(0, 300) || `the server returned ${response.status}`, 'unreadable', response.status)
   }
-  if (body.status !== 'success') throw new ApiError(body.error ?? `the server answered ${response.status}`, body.errorType ?? 'unknown', response.status)
+  if (body.status !== 'success') throw new ApiError(body.error ?? `the server returned ${response.status}`, body.errorType ?? 'unknown', response.status)
   return { data: body.data as T, warnings: body.warnings, infos: body.infos }
 }
 

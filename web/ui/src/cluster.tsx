@@ -32,8 +32,8 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
   const nodes = c.groups?.length ? present(c.nodes ?? [], trail) : []
   const others = list(nodes.filter((n) => !n.self).map((n) => n.http))
   const { state, text, reasons }: Verdict = error ? {
-    state: 'bad', text: `This node has told nothing since ${when(trail.at(-1)!.at)}: what follows was true then.`,
-    reasons: [`${visible(error.message)}.`, ...(others ? [`Other nodes may answer: ${others}.`] : [])],
+    state: 'bad', text: `This node has not responded since ${when(trail.at(-1)!.at)}: what follows was true then.`,
+    reasons: [`${visible(error.message)}.`, ...(others ? [`Other nodes may respond: ${others}.`] : [])],
   } : judge(c, trail, when)
   const now = nodes.find((n) => n.self)?.heard ?? ''
   return (
@@ -45,7 +45,7 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
       {c.copy && <Copy from={c.copy.from} done={c.copy.done} total={c.copy.total} />}
       {nodes.length > 0 && <Facts rows={[
         ['Nodes up', `${nodes.filter((n) => n.state === 'up').length} of ${nodes.length}`],
-        ...(c.groups ?? []).map((g): [string, string] => [`Leads ${visible(g.name)}`, visible(g.leader) || 'nobody']),
+        ...(c.groups ?? []).map((g): [string, string] => [`Leader of ${visible(g.name)}`, visible(g.leader) || 'none']),
         ['This node', visible(c.node ?? '')],
       ]} />}
       <div class="columns even">
@@ -79,8 +79,8 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
   const ago = now && n.heard ? (Date.parse(now) - Date.parse(n.heard)) / 1000 : 0
   const rows: [string, ComponentChildren][] = [
     ...(n.state === 'up' ? [] : [['Heard', n.heard ? `${when(n.heard)}, ${formatNumber(ago, 'seconds', 2)} ago` : 'not yet'] as [string, string]]),
-    ['Role', (n.role === 'voter' ? 'votes' : 'keeps a copy, has no vote') + (n.leads.length ? `, leads ${list(n.leads)}` : '')],
-    ['Lacks', behind.length > 0 ? lagText(behind) : lacks[wrong] ?? 'nothing'],
+    ['Role', (n.role === 'voter' ? 'votes' : 'keeps a copy, has no vote') + (n.leads.length ? `, leader of ${list(n.leads)}` : '')],
+    ['Lag', behind.length > 0 ? lagText(behind) : lacks[wrong] ?? 'none'],
     ['Version', visible(n.version)], ['Address', <code>{visible(n.http || n.address)}</code>],
   ]
   return (
@@ -91,7 +91,7 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
   )
 }
 
-const lacks: Partial<Record<Trouble, string>> = { copying: 'what it copies', outrun: 'more than the log has', down: 'nothing that is known', silent: 'nothing that is known' }
+const lacks: Partial<Record<Trouble, string>> = { copying: 'until the copy ends', outrun: 'more than the log has', down: 'unknown', silent: 'unknown' }
 const states: Record<string, string> = { suspect: 'silent', unknown: 'not heard' }
 
 // Manual leads to a section of the manual. Write `to` as a literal, so that the test of the manual follows it.
@@ -105,14 +105,14 @@ function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused:
       <>Start it again, or another one that is down. Requests are served as soon as enough nodes vote.</>,
       <>If most nodes are lost for good, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" part="Most nodes are lost" /> first.</>,
     ] : [
-      <>Start it again. It fetches what it lacks by itself, however long it was away.</>,
+      <>Start it again. It catches up by itself, however long it was away.</>,
       <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty folder. It copies the data and takes the place.</>,
       <>If it is not to come back, take it out of the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" part="A node is down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
     outrun: [<>Nothing. If it takes long, its log says why.</>],
     copying: [<>Nothing: it takes part again once it has everything.</>],
-    late: [<>Wait. If it lacks more and more, its disk, processor or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" part="A node is behind" /> has more.</>],
+    late: [<>Wait. If its lag keeps growing, its disk, CPU or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" part="A node is behind" /> has more.</>],
     '': [],
   }[wrong]
   return <><h3>What to do</h3><ol class="steps">{steps.map((step, i) => <li key={i}>{step}</li>)}</ol></>

@@ -15,7 +15,7 @@ export function damaged(m: Metrics): string[] {
   if (v('mend_repairs_total') > 0 && v('mend_pending') === 0 && v('kv_set_aside_bytes') === 0) return all
   const say = (n: number, noun: string, rest: string) => { if (n > 0) all.push(`${counted(n, noun)} ${rest}`) }
   say(v('mend_pending'), 'damaged place', 'not repaired.')
-  say(v('tsdb_damaged_rows_total'), 'damaged row', 'left out of answers.')
+  say(v('tsdb_damaged_rows_total'), 'damaged row', 'left out of query results.')
   say(v('kv_corrupt_tables_total'), 'damaged file', 'in the store.')
   say(v('kv_corrupt_blocks_total'), 'damaged block', 'in files of the store.')
   say(v('tsdb_damaged_log_places_total'), 'place', 'of the log left out at the start: what was written last may be missing.')
@@ -41,12 +41,12 @@ export function Damaged({ since, utc }: { since: string; utc: boolean }) {
   return (
     <Card title="Damaged data" class="alarm">
       <ul class="remarks">{found.map((text) => <li key={text} class="bad">{text}</li>)}</ul>
-      <p class="note">Counted since the node started, {since}. Damaged data is never part of an answer; queries that lack some of it say so.</p>
+      <p class="note">Counted since the node started, {since}. Damaged data is never part of a result. Queries warn when some of it is missing.</p>
       <Problem error={more.error} />
       {parts.length > 0 && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Damaged partitions">
           <table class="result">
-            <thead><tr><th>Partition that begins</th><th>Resolution</th><th>Answers lack</th></tr></thead>
+            <thead><tr><th>Partition that begins</th><th>Resolution</th><th>Missing from results</th></tr></thead>
             <tbody>
               {parts.slice(0, partsShown).map((p) => (
                 <tr key={`${p.tenant} ${p.generation} ${p.resolution} ${p.start} ${p.part}`}><td class="when">{formatTime(p.start, utc)}</td><td>{p.resolution}</td><td>{missing(p.part)}</td></tr>

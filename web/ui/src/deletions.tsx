@@ -75,7 +75,7 @@ export function Deletions() {
       {(data?.deletions.length ?? 0) > 0 && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Deletions">
           <table class="result stacked-rows">
-            <thead><tr><th>Asked</th><th>Series</th><th>State</th><th class="number">Samples</th><th class="number">Freed</th><th class="number">Took</th></tr></thead>
+            <thead><tr><th>Requested</th><th>Series</th><th>State</th><th class="number">Samples</th><th class="number">Freed</th><th class="number">Took</th></tr></thead>
             <tbody>
               {data!.deletions.toReversed().map((d) => (
                 <tr key={d.asked + d.selectors.join()}>

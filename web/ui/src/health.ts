@@ -17,16 +17,16 @@ export function remarks(m: Metrics): Remark[] {
   const say = (state: Remark['state'], text: string) => all.push({ state, text })
   const [free, reserve] = [v('kv_free_bytes'), v('kv_reserve_bytes')]
   const [freeText, reserveText] = [formatNumber(free, 'bytes'), formatNumber(reserve, 'bytes')]
-  if (free < 0) say('warn', 'The file system does not tell how much space is free.')
+  if (free < 0) say('warn', 'The file system does not report how much space is free.')
   else if (free < reserve) say('bad', `Only ${freeText} of the disk are free: writes are refused until there are ${reserveText}.`)
   else if (free < 2 * reserve) say('warn', `${freeText} of the disk are free; below ${reserveText} writes are refused.`)
   else say('good', `${freeText} of the disk are free; writes stop below ${reserveText}.`)
 
-  if (damaged(m).length > 0) say('bad', 'Some of the stored data is damaged and left out of answers: the status page says what, and what to do.')
+  if (damaged(m).length > 0) say('bad', 'Some of the stored data is damaged and left out of query results: the status page says what, and what to do.')
   else say('good', 'No damage is known.')
 
   const waiting = v('tsdb_frozen_epochs')
-  if (waiting > 4) say('bad', `${waiting} epochs wait to be flushed: writes are answered 503.`)
+  if (waiting > 4) say('bad', `${waiting} epochs wait to be flushed: writes get 503.`)
   else if (waiting > 2) say('warn', `${waiting} epochs wait to be flushed: flushes do not keep up.`)
   else say('good', `${count(v('tsdb_head_samples'))} samples are in memory and in the log, the oldest for ${about(v('tsdb_epoch_age_seconds'), 'seconds')}: they wait to be flushed.`)
 

@@ -38,13 +38,13 @@ export function History({ onPick, onClose }: Props) {
   return (
     <div class="past" ref={list} role="region" aria-label="History" onKeyDown={walk}>
       <div class="toolbar slim">
-        <input type="search" class="wide" aria-label="Search the history" placeholder="Search what was asked and kept" value={text}
+        <input type="search" class="wide" aria-label="Search the history" placeholder="Search the history and favourites" value={text}
           ref={field} onInput={(e) => setText(e.currentTarget.value)} />
         {others.length > 0 && <button type="button" onClick={() => forget()}>Clear history</button>}
       </div>
       {kept.length > 0 && <><h3>Favourites</h3><ul>{kept.map((e) => row(e, true))}</ul></>}
-      {asked.length > 0 && <><h3>Asked before</h3><ul>{asked.map((e) => row(e, false))}</ul></>}
-      {kept.length + asked.length === 0 && <p class="empty">{text ? 'Nothing that was asked is like that.' : 'Nothing has been asked yet.'}</p>}
+      {asked.length > 0 && <><h3>Recent queries</h3><ul>{asked.map((e) => row(e, false))}</ul></>}
+      {kept.length + asked.length === 0 && <p class="empty">{text ? 'No query matches.' : 'No query has been run yet.'}</p>}
     </div>
   )
 }

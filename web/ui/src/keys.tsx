@@ -12,9 +12,9 @@ export function HotKeys() {
   return (
     <Card title="Hot keys" aside={<span class="note">estimated over the last 20 seconds</span>}>
       <Problem error={error} />
-      {data && data.unreached.length > 0 && <p class="warning" role="status">These nodes did not answer: {visible(data.unreached.join(', '))}.</p>}
+      {data && data.unreached.length > 0 && <p class="warning" role="status">These nodes did not respond: {visible(data.unreached.join(', '))}.</p>}
       {data && (data.keys.length === 0 ? <p class="empty">No key stands out.</p> : (
-        <Bars unit="requests a second" rows={data.keys.map((k) => ({
+        <Bars unit="requests per second" rows={data.keys.map((k) => ({
           name: `${k.keyspace}/${k.key ?? `base64:${k.key64 ?? ''}`}${k.cut ? '…' : ''}`, value: k.per_second,
           text: `${formatNumber(k.per_second, 'persecond', 3)} · ${formatNumber(k.share, 'ratio', 2)}`,
         }))} />

@@ -106,7 +106,7 @@ function Details({ keyspace: k }: { keyspace: Keyspace }) {
         <Bars unit="bytes" rows={k.largest.map((l) => ({ name: l.key || '""', value: l.bytes, text: `${l.type}${l.type === 'string' ? '' : ` of ${count(l.elements)}`} · ${bytes(l.bytes)}` }))} />
       </Card>
       <Card title={`Hottest keys in ${k.name}`} aside={<span class="note">estimated</span>}>
-        <Bars unit="commands a second" rows={k.hottest.map((h) => ({ name: h.key || '""', value: h.perSecond, text: formatNumber(h.perSecond, 'persecond', 3) }))} />
+        <Bars unit="commands per second" rows={k.hottest.map((h) => ({ name: h.key || '""', value: h.perSecond, text: formatNumber(h.perSecond, 'persecond', 3) }))} />
       </Card>
     </div>
   )

@@ -67,7 +67,7 @@ function full(n: ClusterNode, wrong: Trouble, when: (time: string) => string): s
     case 'copying':
       return `${name} takes part again once it has everything.`
     default:
-      return `${name} lacks some of what was written last.`
+      return `${name} lags behind the leader.`
   }
 }
 
@@ -103,7 +103,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   // Who is heard is one matter, whether there is a majority another: the leaders tell.
   const leaderless = groups.filter((g) => !g.leader).map((g) => g.name)
   if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes can be heard, and ${needed} are needed.`)
-  if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have chosen who leads the ${list(leaderless)}.`)
+  if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have elected a leader of the ${list(leaderless)}.`)
   if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
 
   if (c.notReady) return verdict('bad', 'Requests do not work on this node.')

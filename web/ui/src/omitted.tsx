@@ -11,7 +11,7 @@ const useOmitted = () => useData('omitted', (signal) => get<{ jobs: Omission[]; 
 
 export function OmittedJobs() {
   const { data, error } = useOmitted()
-  return <Omissions title="Jobs that lack targets" list={data?.jobs ?? []} error={error} note="The missing targets are not scraped and have no series up. All other targets are scraped." />
+  return <Omissions title="Jobs with missing targets" list={data?.jobs ?? []} error={error} note="The missing targets are not scraped and have no series up. All other targets are scraped." />
 }
 
 export function OmittedConfiguration() {

@@ -84,7 +84,7 @@ export function PanelView(p: Props) {
       <Problem error={exportError} />
       {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
-      {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Asking…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
+      {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Loading…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
     </section>
   )

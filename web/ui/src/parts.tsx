@@ -37,7 +37,7 @@ export function useData<T>(key: string | undefined, load: (signal: AbortSignal) 
 // kinds are the API's types of errors in words.
 const kinds: Record<string, string> = {
   bad_data: 'The server does not understand this', execution: 'This cannot be evaluated', canceled: 'The query was ended', timeout: 'This took too long',
-  unavailable: 'The server cannot answer now', not_found: 'There is nothing like that', internal: 'The server has failed', network: 'No answer',
+  unavailable: 'The server is unavailable', not_found: 'There is nothing like that', internal: 'The server has failed', network: 'No response',
 }
 
 export function Problem({ error }: { error?: Error }) {

@@ -5,7 +5,7 @@ import { about, count } from './format'
 import { Long } from './parts'
 
 export function Plan({ explanation, stats }: { explanation: Explanation | null; stats?: Stats }) {
-  if (!explanation) return <p class="empty">The plan comes with the answer.</p>
+  if (!explanation) return <p class="empty">The plan comes with the result.</p>
   const operators = stats?.operators
   const total = Math.max(1e-9, ...flat(operators).map((o) => o.execution?.busySeconds ?? 0))
   return (

@@ -24,7 +24,7 @@ export function Preview({ expr, onZoom }: { expr: string; onZoom(from: number, t
     return { times, lines: graphLines([data], times) }
   }, [data])
   if (error) return <Problem error={error} />
-  if (!drawn || !chart) return <p class="empty coming">Asking…</p>
+  if (!drawn || !chart) return <p class="empty coming">Loading…</p>
   if (drawn.lines.length === 0) return <p class="empty">It had no values in the last hour.</p>
   return (
     <>

@@ -6,7 +6,7 @@ import { get, remove, type ActiveQuery, type LedgerEntry } from './api'
 import { count, formatNumber, visible } from './format'
 import { Card, Long, Problem, useData } from './parts'
 
-const orders = { cpuSeconds: 'processor time', seconds: 'time', samples: 'samples', bytes: 'bytes', count: 'times asked' } as const
+const orders = { cpuSeconds: 'CPU time', seconds: 'time', samples: 'samples', bytes: 'bytes', count: 'number of runs' } as const
 type Order = keyof typeof orders
 
 export function QueriesPage() {
@@ -47,15 +47,15 @@ export function QueriesPage() {
         {entries.length > 0 && (
           <div class="scroll" tabIndex={0} role="region" aria-label="Ledger">
             <table class="result cards">
-              <thead><tr><th>Query</th><th>Asked by</th><th class="number">Times</th><th class="number">Errors</th><th class="number">Processor</th><th class="number">Time</th><th class="number">Longest</th><th class="number">Samples</th><th class="number">Read</th></tr></thead>
+              <thead><tr><th>Query</th><th>Client</th><th class="number">Times</th><th class="number">Errors</th><th class="number">CPU time</th><th class="number">Time</th><th class="number">Longest</th><th class="number">Samples</th><th class="number">Read</th></tr></thead>
               <tbody>
                 {entries.map((e) => (
                   <tr key={e.query + (e.dashboard ?? '') + (e.panel ?? '') + (e.rule ?? '')}>
-                    <td><Long text={e.lastQuery} title={`Asked with any numbers in place of these: ${e.query}`} /></td>
+                    <td><Long text={e.lastQuery} title={`Run with any numbers in place of these: ${e.query}`} /></td>
                     <td>{visible([e.dashboard && `dashboard ${e.dashboard}`, e.panel && `panel ${e.panel}`, e.rule && `rule ${e.rule}`].filter(Boolean).join(', '))}</td>
                     <td class="number" data-name="Times">{count(e.count)}</td>
                     <td class="number" data-name="Errors">{e.errors > 0 ? count(e.errors) : ''}</td>
-                    <td class="number" data-name="Processor">{formatNumber(e.cpuSeconds, 'seconds')}</td>
+                    <td class="number" data-name="CPU time">{formatNumber(e.cpuSeconds, 'seconds')}</td>
                     <td class="number" data-name="Time">{formatNumber(e.seconds, 'seconds')}</td>
                     <td class="number" data-name="Longest">{formatNumber(e.maxSeconds, 'seconds')}</td>
                     <td class="number" data-name="Samples">{formatNumber(e.samples, 'short')}</td>

@@ -31,10 +31,10 @@ describe('a cluster', () => {
     const rest = [a, node('b', down), node('c', down)]
     expect(said(cluster(rest, { groups: [{ ...group, leader: '' }] }))).toMatchObject({ state: 'bad', text: expect.stringContaining('refused: 1 of 3 voting nodes') })
     expect(said(cluster(rest)).state).toBe('warn') // somebody leads: only the heartbeats are missing
-    expect(said(cluster([a, b, c], { groups: [{ ...group, leader: '' }] })).text).toContain('have chosen who leads the samples')
+    expect(said(cluster([a, b, c], { groups: [{ ...group, leader: '' }] })).text).toContain('have elected a leader of the samples')
   })
   it('says what a node on its way waits for', () => {
-    expect(said(cluster([], { groups: [], waiting: 'answers of b' }))).toMatchObject({ state: 'warn', reasons: ['It waits for this: answers of b.'] })
+    expect(said(cluster([], { groups: [], waiting: 'responses from b' }))).toMatchObject({ state: 'warn', reasons: ['It waits for this: responses from b.'] })
     expect(said(cluster([], { groups: [], copy: { from: 'b:7481', done: 1, total: 2 } })).text).toContain('copies the data of b:7481')
     expect(said(cluster([a, b], { complete: false })).text).toContain('takes writes once all')
   })

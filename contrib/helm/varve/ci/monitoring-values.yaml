@@ -25,7 +25,7 @@ rules:
             expr: up == 0
             for: 5m
             annotations:
-              summary: "{{ $labels.pod }} does not answer"
+              summary: "{{ $labels.pod }} does not respond"
 alertmanager:
   config:
     route: {receiver: pager}

@@ -14,7 +14,7 @@ async function call(path: string, options: RequestInit): Promise<Response> {
   const response = await fetch('./alertmanager/api/v2/' + path, options)
   if (response.ok) return response
   const text = await response.text()
-  throw new ApiError(reason(text) || `the server answered ${response.status}`, response.status < 500 ? 'bad_data' : 'unavailable', response.status)
+  throw new ApiError(reason(text) || `the server returned ${response.status}`, response.status < 500 ? 'bad_data' : 'unavailable', response.status)
 }
 
 function reason(text: string): string {

@@ -27,7 +27,7 @@ export function AlertsPage({ route }: { route: Route }) {
   const listed = useMemo(() => listAlerts(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 40, 'rules')
   const context: Context = { alerts, managers, mayWrite: access?.scopes.includes('write') ?? false, onChanged: again }
-  if (!data) return error ? <Problem error={error} /> : <p class="empty">Asking…</p>
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const inState = (s: string) => count(alerts.filter((a) => a.state === s).length)
   // Silences come after the rules that need attention.
   const cards = shown.map((l, i) => <RuleCard key={l.key} listed={l} leading={i === 0} context={context} />)

@@ -56,7 +56,7 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
   const hours = hoursToShow(alerts, Date.now())
   const { data, error } = useData(JSON.stringify([rule.query, hours, wanted]), (signal) => load(rule, wanted, hours, signal), graphRefreshMs)
   if (error ?? chartError) return <Problem error={error ?? chartError} />
-  if (!data || !chart) return <p class="empty coming">Asking…</p>
+  if (!data || !chart) return <p class="empty coming">Loading…</p>
   const { exprs, threshold, unit } = data
   const zoom = (from: number, to: number) => { location.hash = queryLink(exprs, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
   return (

@@ -14,7 +14,7 @@ export function RulesPage({ route }: { route: Route }) {
   const { data, error } = useData('rules', (signal) => get<RuleList>('rules', { exclude_alerts: 'true' }, signal), refreshMs)
   const listed = useMemo(() => listGroups(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 15, 'groups')
-  if (!data) return error ? <Problem error={error} /> : <p class="empty">Asking…</p>
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const rules = data.groups.flatMap((g) => g.rules)
   return (
     <>

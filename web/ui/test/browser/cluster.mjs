@@ -40,7 +40,7 @@ export async function cluster(s, binary) {
     await s.go(page, '#/cluster', nodes[0].at)
     const verdict = page.getByRole('status')
     await verdict.getByText('All is well: 3 nodes').waitFor({ timeout: 60000 })
-    s.check((await page.getByText('votes, leads').count()) >= 1, 'no node leads the samples')
+    s.check((await page.getByText('votes, leader of').count()) >= 1, 'no node leads the samples')
     await s.shoot(page, 'cluster-well')
 
     await end(nodes[2])
@@ -48,7 +48,7 @@ export async function cluster(s, binary) {
     s.check((await page.locator('.card h2').nth(1).innerText()) === 'c', 'the node in trouble is not the first')
     await s.shoot(page, 'cluster-silent')
     await end(nodes[0])
-    await verdict.getByText('This node has told nothing since').waitFor()
+    await verdict.getByText('This node has not responded since').waitFor()
     await page.context().close()
   } finally {
     await Promise.all(nodes.map(end))

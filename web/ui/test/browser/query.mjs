@@ -109,7 +109,7 @@ async function past(s) {
   await page.reload()
   await page.getByRole('button', { name: 'History', exact: true }).click()
   same(await listed(), ['shop_stock_bytes', 'sum(up)', 'shop_queue_length'], 'after a reload favourites and history are')
-  s.check((await list.locator('h3').allInnerTexts()).join() === 'Favourites,Asked before', 'favourites do not stand apart')
+  s.check((await list.locator('h3').allInnerTexts()).join() === 'Favourites,Recent queries', 'favourites do not stand apart')
   await list.locator('li', { hasText: 'sum(up)' }).getByLabel('Remove from the history').click()
   same(await listed(), ['shop_stock_bytes', 'shop_queue_length'], 'what was removed leaves')
   await page.getByRole('button', { name: 'Clear history' }).click()
