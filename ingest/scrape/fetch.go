@@ -114,6 +114,9 @@ type fetcher struct {
 // packedMax bounds the gzipped bytes that are read before any is unpacked.
 const packedMax = 8 << 20
 
+// trustedRatio bounds the room that is made for a page on its own word, in times its gzipped size.
+const trustedRatio = 64
+
 func newFetcher(s *jobSettings, target *scrape.Target, timeout time.Duration) *fetcher {
 	f := &fetcher{timeout: timeout, limit: int64(s.config.BodySizeLimit)}
 	if f.limit <= 0 {
@@ -194,7 +197,8 @@ func (f *fetcher) gunzip(s *Scraper, buffer []byte, r io.Reader) ([]byte, error)
 	if err != nil {
 		r = failing{err}
 	} else if packed.Len() < packedMax {
-		if body, ok := inflate.Gzip(buffer, packed.Bytes(), int(min(f.limit-1, math.MaxInt))); ok {
+		trusted := max(trustedRatio*int64(packed.Len()), 2*int64(f.lastSize)) // a damaged page may claim gigabytes
+		if body, ok := inflate.Gzip(buffer, packed.Bytes(), int(min(f.limit-1, trusted, math.MaxInt))); ok {
 			return body, nil
 		}
 	}
