@@ -86,7 +86,7 @@ func TestImportOfOtherFormatsDoesNotWarnOfExternalLabels(t *testing.T) {
 	if err := os.WriteFile(file, []byte(table), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errs := ask(t, "import", "csv", file, url); code != exitOK || strings.Contains(out, "warning") {
+	if code, out, errs := ask(t, "import", "csv", file, url, "--yes"); code != exitOK || strings.Contains(out, "warning") {
 		t.Errorf("csv: exit %d, %s%s", code, out, errs)
 	}
 }
