@@ -159,7 +159,10 @@ func commandLines(text string) []string {
 	}
 	for _, block := range fence.FindAllString(text, -1) {
 		for _, line := range strings.Split(strings.ReplaceAll(block, "\\\n", " "), "\n") {
-			keep(line)
+			isOutput := strings.HasPrefix(block, "```console") && !strings.HasPrefix(line, "$ ")
+			if !isOutput {
+				keep(line)
+			}
 		}
 	}
 	for _, m := range span.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
