@@ -25,8 +25,8 @@
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
 #   make bench-rules    the same rules on Varve and Prometheus
-#   make bench-cluster  processor time of three nodes beside one
-#   make bench-redis  processor time, latency and memory beside redis-server
+#   make bench-cluster  CPU time of three nodes beside one
+#   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
 #   make web-browser  the application in Chromium, against the built binary; some

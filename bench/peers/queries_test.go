@@ -196,7 +196,7 @@ func TestQueryTables(t *testing.T) {
 	q := question{set: "main", title: "raw", kind: rangeQuery, query: `m{a=~"b|c"}`, span: 6 * time.Hour, step: 10 * time.Second, target: 0.3}
 	r := setReport{Set: "main", Series: 3, Samples: 30, Outcomes: []outcome{newOutcome(q, sealed, results)},
 		Memory: []memory{{Server: "varve", Loading: 3 << 20, Asking: 5 << 20}, {Server: "victoria-metrics"}, {Server: "prometheus"}}}
-	const want = `main: 3 series, 30 samples. Milliseconds: median / p99 / processor time.
+	const want = `main: 3 series, 30 samples. Milliseconds: median / p99 / CPU time.
 
 | query | Varve's data | varve | victoria-metrics | prometheus | reply, KiB | series | ratio | target | met | CPU ratio | faster peer | Varve's answer | VictoriaMetrics' answer |
 |---|---|---:|---:|---:|---:|---:|---:|---:|---|---:|---|---|---|

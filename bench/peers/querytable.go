@@ -6,10 +6,10 @@ import (
 )
 
 // setTable writes a line for each question and state of Varve's data. Of each
-// server it has the median, p99 and processor time in milliseconds.
+// server it has the median, p99 and CPU time in milliseconds.
 func setTable(r setReport) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %d series, %d samples. Milliseconds: median / p99 / processor time.\n\n", r.Set, r.Series, r.Samples)
+	fmt.Fprintf(&b, "%s: %d series, %d samples. Milliseconds: median / p99 / CPU time.\n\n", r.Set, r.Series, r.Samples)
 	b.WriteString("| query | Varve's data |")
 	for _, m := range r.Memory {
 		fmt.Fprintf(&b, " %s |", m.Server)
