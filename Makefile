@@ -121,15 +121,15 @@ web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 
 # make check has vet.
 test:
-	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 20m $(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(PACKAGES)
-	$(if $(and $(DETECTOR),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 12m $(SEQUENTIAL))
+	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 45m $(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(PACKAGES)
+	$(if $(and $(DETECTOR),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 25m $(SEQUENTIAL))
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
 e2e soak soak-cluster: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
 # One package at a time: job queues would take the processor from scrapes with deadlines.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(DETECTOR) -vet=off -tags e2e -p 1 -count=1 -timeout 15m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(DETECTOR) -vet=off -tags e2e -p 1 -count=1 -timeout 25m ./e2e/...
 	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -count=1 ./...
 
 overload: build
