@@ -47,6 +47,10 @@ func exporters() []exporter {
 		_, _ = io.WriteString(w, fine)
 		_ = http.NewResponseController(w).Flush()
 	}
+	var many strings.Builder
+	for i := range 100_000 {
+		fmt.Fprintf(&many, "many{i=\"%d\"} 1\n", i)
+	}
 	var turn atomic.Int64
 	return []exporter{
 		{name: "good", kind: plainText, body: fine, value: "1"},
@@ -70,13 +74,7 @@ func exporters() []exporter {
 		{name: "no_numbers", kind: plainText, body: "odd{v=\"1\"} nan\nodd{v=\"2\"} NaN\nodd{v=\"3\"} inf\nodd{v=\"4\"} -INF\nfine +Inf\n", value: "+Inf"},
 		{name: "times", kind: plainText, body: "future 1 4102444800000\nfuture{n=\"1\"} 1 9223372036854775807\npast 1 0\npast{n=\"1\"} 1 1000\n" + fine, value: "1"},
 		{name: "negative_counter", kind: plainText, body: "# TYPE fine counter\nfine -5\n", value: "-5"},
-		{name: "too_many", serve: func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", plainText)
-			_, _ = io.WriteString(w, fine)
-			for i := range 100_000 {
-				fmt.Fprintf(w, "many{i=\"%d\"} 1\n", i)
-			}
-		}, fails: "sample limit exceeded"},
+		{name: "too_many", kind: plainText, body: fine + many.String(), fails: "sample limit exceeded"},
 		{name: "utf8", kind: plainText, body: fine + "odd{v=\"\xff\"} 1\n", fails: "invalid UTF-8"},
 		{name: "types", serve: func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", plainText)
