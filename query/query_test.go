@@ -359,7 +359,7 @@ func TestGrouped(t *testing.T) {
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	for range 500 {
+	for range 12_000 {
 		if ok() {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -216,7 +217,14 @@ func TestHundredDamagedBlocksAreRepaired(t *testing.T) {
 	reads := fillAllFamilies(c)
 
 	// Samples and keys are repaired in place. The node starts with an empty cache.
-	n := c.restart(1, func(settings *config.Config) { flipBlocks(t, tablesOf(t, settings.Storage.Path, "BJKPS"), 100) }).awaitReady()
+	n := c.restart(1, func(settings *config.Config) {
+		// The one block of a tiny table may hold rows of several partitions. Damage there can take a copy of the store.
+		samples := slices.DeleteFunc(tablesOf(t, settings.Storage.Path, "P"), func(path string) bool {
+			info, err := os.Stat(path)
+			return err != nil || info.Size() < 4<<10
+		})
+		flipBlocks(t, append(samples, tablesOf(t, settings.Storage.Path, "BJKS")...), 100)
+	}).awaitReady()
 	began := time.Now()
 	for _, r := range readAll(n, reads) {
 		if r.samples && !strings.Contains(r.path, "export") { // a long export is cut at damage that is new
