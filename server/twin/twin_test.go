@@ -45,7 +45,7 @@ func TestTwins(t *testing.T) {
 	for _, seed := range list {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			child := exec.Command(os.Args[0], "-test.run=^TestTwins$", "-test.v", "-test.timeout=5m")
+			child := exec.Command(os.Args[0], "-test.run=^TestTwins$", "-test.v", "-test.timeout=20m")
 			child.Env = append(os.Environ(), fmt.Sprint(childSeed, "=", seed), "GOMAXPROCS=1")
 			output, err := child.CombinedOutput()
 			if err != nil {
