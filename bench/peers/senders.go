@@ -96,18 +96,23 @@ func (k senderKind) measure(ctx context.Context, s running, bodies [][][]byte, e
 		clients[i].RetryIfErr = func(*fasthttp.Request, int, error) (resetTimeout, retry bool) { return false, true }
 		defer clients[i].CloseIdleConnections()
 	}
-	send := func(scrapes [][][]byte) error {
+	deliver := func(scrapes [][][]byte) error {
 		for _, requests := range scrapes {
 			if err := k.sendScrape(&s, clients, requests); err != nil {
 				return err
 			}
 		}
+		if s.name == "victoria-metrics" { // It buffers the newest samples for longer than senderQuiet.
+			if err := send(ctx, http.MethodPost, s.process.base+"/internal/force_flush", nil); err != nil {
+				return err
+			}
+		}
 		return settle(ctx, only, senderQuiet)
 	}
-	if err := send(bodies[:senderWarm]); err != nil {
+	if err := deliver(bodies[:senderWarm]); err != nil {
 		return 0, err
 	}
-	used, err := s.cpuDuring(func() error { return send(bodies[senderWarm:]) })
+	used, err := s.cpuDuring(func() error { return deliver(bodies[senderWarm:]) })
 	if err != nil {
 		return 0, err
 	}
