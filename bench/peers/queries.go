@@ -160,7 +160,7 @@ func arrange(servers []server, o queryOptions, dir string) []*running {
 			more = strings.Fields(o.varveFlags)
 		case "victoria-metrics":
 			more = []string{"-search.disableCache", "-search.latencyOffset=0s", "-search.maxSeriesPerAggrFunc=20000000",
-				"-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
+				"-search.maxSeries=20000000", "-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
 		}
 		s.args = func(dir, address string) []string { return append(plain(dir, address), more...) }
 		all = append(all, &running{server: s, dir: filepath.Join(dir, s.name), memory: memory{Server: s.name}})
