@@ -21,7 +21,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// TestPodsComeAndGo scrapes by the kube-prometheus configuration of the documentation.
+// TestPodsComeAndGo scrapes by the configuration that kube-prometheus generates.
 func TestPodsComeAndGo(t *testing.T) {
 	cluster := &apiServer{changed: make(chan struct{})}
 	server := httptest.NewServer(cluster)
