@@ -34,6 +34,7 @@ type Counters struct {
 	read       int64 // the end of the last chunk
 	totalsOnly bool
 	mostFilled int // the buckets of the largest side of any layout
+	gaps       int // the counts of all samples, less countsPerBucket for each of their buckets
 
 	slab          Slab
 	layout        denseLayout
@@ -56,6 +57,7 @@ func (c *Counters) Begin(mint, maxt int64, totalsOnly bool) {
 	c.Times, c.Samples, c.Resets = c.Times[:0], c.Samples[:0], c.Resets[:0]
 	c.Extents = [2]Extent{}
 	c.mostFilled = 0
+	c.gaps = 0
 	c.read = math.MinInt64
 	c.mint, c.maxt, c.totalsOnly = mint, maxt, totalsOnly
 	c.layout.record = c.layout.record[:0]
@@ -241,11 +243,18 @@ func (c *Counters) takeLayout() bool {
 	return true
 }
 
+// The samples of a series take at most countsPerBucket counts for each of their buckets, and
+// gapsMax more. That bounds the memory of long ranges of sparse histograms.
+const (
+	countsPerBucket = 4
+	gapsMax         = 1 << 17
+)
+
 // holds reports whether a side may have an extent: most of it must not be gaps, and no
 // bucket may lie within the zero bucket, where Prometheus's arithmetic passes over it.
 func (c *Counters) holds(side int, e Extent) bool {
-	const gapsFree, gapsPerBucket, indexMax = 128, 3, 1 << 30
-	if e.Len() > gapsFree+(1+gapsPerBucket)*c.mostFilled || e.End > indexMax {
+	const gapsFree, indexMax = 128, 1 << 30
+	if e.Len() > gapsFree+countsPerBucket*c.mostFilled || e.End > indexMax {
 		return false
 	}
 	class := &c.Class.class
@@ -262,7 +271,7 @@ const exactBits = 53
 // add adds a sample without buckets.
 func (c *Counters) add(t int64, count, zero uint64, sum float64) bool {
 	n := len(c.Times)
-	if n > 0 && t <= c.Times[n-1] || (count|zero)>>exactBits != 0 || !isModerate(sum) ||
+	if n > 0 && t <= c.Times[n-1] || (count|zero)>>exactBits != 0 || !isModerate(sum) || c.gaps > gapsMax ||
 		zero != 0 && histogram.IsCustomBucketsSchema(c.Class.class.schema) {
 		return false
 	}
@@ -276,6 +285,7 @@ func (c *Counters) add(t int64, count, zero uint64, sum float64) bool {
 func (c *Counters) emptySide(k int) []float64 {
 	e := c.layout.extents[k]
 	counts := c.slab.Take(e.Len())
+	c.gaps += e.Len() - countsPerBucket*c.layout.buckets[k]
 	if e.Len() > c.layout.buckets[k] {
 		clear(counts)
 	}
@@ -319,13 +329,12 @@ func (c *Counters) compare() bool {
 // addRun adds the samples of a run in columns.
 func (c *Counters) addRun(chunk *Chunk) bool {
 	r := &c.run
-	if r.decode(*chunk) != nil || r.float {
+	if r.decodeBetween(*chunk, c.mint, c.maxt) != nil || r.float {
 		return false
 	}
-	from, _ := slices.BinarySearch(r.times, c.mint)
-	to := from
-	for to < len(r.times) && r.times[to] <= c.maxt {
-		to++
+	from, to := r.from, r.to
+	if from == to {
+		return true
 	}
 	r.addTotals(from, to)
 	first := len(c.Times)

@@ -170,3 +170,20 @@ func FuzzCounters(f *testing.F) {
 		}
 	})
 }
+
+func TestCountersBoundTheirGaps(t *testing.T) {
+	sparse := &histogram.Histogram{
+		Count: 2, PositiveSpans: []histogram.Span{{Length: 1}, {Offset: 120, Length: 1}}, PositiveBuckets: []int64{1, 0},
+	}
+	samples := make([]Sample, 10_000)
+	for i := range samples {
+		samples[i] = Sample{Time: int64(i), Histogram: AppendHistogram(nil, sparse)}
+	}
+	var c Counters
+	if c.Begin(0, math.MaxInt64, false); c.AddSamples(samples) || c.Cap() > 3*gapsMax {
+		t.Errorf("%d sparse samples take %d words", len(c.Samples), c.Cap())
+	}
+	if c.Begin(0, math.MaxInt64, false); !c.AddSamples(samples[:1000]) {
+		t.Error("a short range is refused")
+	}
+}

@@ -232,9 +232,10 @@ func (c Chunk) inlineTimes(dst []byte, times func(column.Slice) ([]int64, error)
 
 // appendRunTimes appends the flags and the timestamps of a run.
 func appendRunTimes(dst []byte, flags byte, times []int64) []byte {
-	dst = append(dst, flags|runTimesHere)
-	for _, t := range times {
-		dst = binary.LittleEndian.AppendUint64(dst, uint64(t))
+	dst = slices.Grow(append(dst, flags|runTimesHere), 8*len(times))
+	words := dst[len(dst):][:8*len(times)]
+	for i, t := range times {
+		binary.LittleEndian.PutUint64(words[8*i:], uint64(t))
 	}
-	return dst
+	return dst[:len(dst)+len(words)]
 }

@@ -190,3 +190,24 @@ func readAll(b *testing.B, lists [][]Chunk, samples, bytes int) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(samples), "ns/sample")
 	b.ReportMetric(float64(bytes)/float64(samples), "B/sample")
 }
+
+// BenchmarkCountersOfFiveMinutes reads the last 20 samples of runs, as an instant query does.
+func BenchmarkCountersOfFiveMinutes(b *testing.B) {
+	for _, n := range []int{260, 960} {
+		b.Run(fmt.Sprintf("of %d samples", n), func(b *testing.B) {
+			r := rand.New(rand.NewPCG(1, 2))
+			var all []Chunk
+			for range 64 {
+				_, runs, _ := replaced(b, column.Balanced, latencies(r, 3, n))
+				all = append(all, runs[len(runs)-1])
+			}
+			var c Counters
+			for i := 0; b.Loop(); i++ {
+				run := &all[i%len(all)]
+				if c.Begin(run.MaxTime-19*15000, run.MaxTime, false); !c.AddChunk(run) {
+					b.Fatal("counters do not hold the run")
+				}
+			}
+		})
+	}
+}

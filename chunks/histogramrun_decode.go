@@ -3,6 +3,8 @@ package chunks
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
@@ -20,6 +22,7 @@ type histogramRun struct {
 	layouts       []runLayout
 	sums          []float64
 	above         []int64 // of the counts
+	from, to      int     // the samples that are wanted
 
 	// Column i of the counts begins at i*stride: the zero bucket's, and then
 	// those of the buckets.
@@ -36,7 +39,11 @@ type histogramRun struct {
 type runReader struct{ recordReader }
 
 // decode decodes the run that c holds, with its timestamps.
-func (r *histogramRun) decode(c Chunk) error {
+func (r *histogramRun) decode(c Chunk) error { return r.decodeBetween(c, math.MinInt64, math.MaxInt64) }
+
+// decodeBetween is decode for the samples in [mint, maxt]. Others lack their integer counts and
+// the places of their layouts.
+func (r *histogramRun) decodeBetween(c Chunk, mint, maxt int64) error {
 	if c.Count < 1 || c.Count > column.SamplesMax {
 		return fmt.Errorf("%d samples in a run", c.Count)
 	}
@@ -50,6 +57,7 @@ func (r *histogramRun) decode(c Chunk) error {
 	}
 	r.float = flags&runFloat != 0
 	r.readTimes(&f, c.Count)
+	r.choose(mint, maxt)
 	r.runClass = runClass{schema: int32(f.Varint()), threshold: f.Float(), custom: f.floats()}
 	r.readHints(&f, histogram.CounterResetHint(flags>>runHint&3))
 	r.readLayouts(&f)
@@ -70,6 +78,15 @@ func (r *histogramRun) readTimes(f *runReader, n int) {
 	}
 	for i := range r.times {
 		r.times[i] = int64(binary.LittleEndian.Uint64(words[8*i:]))
+	}
+}
+
+// choose sets from and to. Damaged times may not ascend.
+func (r *histogramRun) choose(mint, maxt int64) {
+	r.from, _ = slices.BinarySearch(r.times, mint)
+	r.to = r.from
+	for r.to < len(r.times) && r.times[r.to] <= maxt {
+		r.to++
 	}
 }
 
@@ -95,38 +112,82 @@ func (r *histogramRun) readHints(f *runReader, usual histogram.CounterResetHint)
 
 // readLayouts reads the layouts and finds the buckets that any of them has.
 func (r *histogramRun) readLayouts(f *runReader) {
-	r.layouts, r.positive, r.negative = r.layouts[:0], nil, nil
-	n := len(r.times)
-	total := 0
-	most := runCellsMax/n - 1 // and the zero bucket
+	n, total := len(r.times), 0
+	r.layouts = r.layouts[:0]
 	for range f.Count(3) {
 		samples := f.Uvarint()
-		l := runLayout{first: total, positive: f.spans(), negative: f.spans()}
-		var ok, okToo bool
-		r.indexes, ok = bucketIndexes(r.indexes[:0], l.positive, most)
-		r.positive = unite(r.positive, r.indexes)
-		r.indexes, okToo = bucketIndexes(r.indexes[:0], l.negative, most)
-		r.negative = unite(r.negative, r.indexes)
-		if !ok || !okToo || samples == 0 || samples > uint64(n-total) || len(r.positive)+len(r.negative) > most {
+		if f.Bad() || samples == 0 || samples > uint64(n-total) {
 			f.Fail()
-		}
-		if f.Bad() {
 			return
 		}
+		r.layouts = slices.Grow(r.layouts, 1)[:len(r.layouts)+1]
+		l := &r.layouts[len(r.layouts)-1] // with the memory of an earlier run
+		l.first = total
+		l.positive = f.appendSpans(l.positive[:0], f.Count(2))
+		l.negative = f.appendSpans(l.negative[:0], f.Count(2))
 		total += int(samples)
-		r.layouts = append(r.layouts, l)
 	}
-	if total != n {
+	if total != n || f.Bad() || !r.uniteLayouts() {
 		f.Fail()
 		return
 	}
 	for i := range r.layouts {
 		l := &r.layouts[i]
-		r.indexes, _ = bucketIndexes(r.indexes[:0], l.positive, most)
-		l.places = placesIn(l.places, r.positive, r.indexes, 0)
-		r.indexes, _ = bucketIndexes(r.indexes[:0], l.negative, most)
-		l.places = placesIn(l.places, r.negative, r.indexes, len(r.positive))
+		l.places = l.places[:0]
+		if l.first < r.to && (i+1 == len(r.layouts) || r.layouts[i+1].first > r.from) {
+			r.indexes, _ = bucketIndexes(r.indexes[:0], l.positive, runCellsMax)
+			l.places = placesIn(l.places, r.positive, r.indexes, 0)
+			r.indexes, _ = bucketIndexes(r.indexes[:0], l.negative, runCellsMax)
+			l.places = placesIn(l.places, r.negative, r.indexes, len(r.positive))
+		}
 	}
+}
+
+// uniteLayouts sets positive and negative, and reports whether the layouts are valid. It begins
+// with the last layout, which mostly has all buckets.
+func (r *histogramRun) uniteLayouts() bool {
+	most := runCellsMax/len(r.times) - 1 // and the zero bucket
+	r.positive, r.negative = r.positive[:0], r.negative[:0]
+	for i := len(r.layouts) - 1; i >= 0; i-- {
+		l := &r.layouts[i]
+		if !r.addBuckets(&r.positive, l.positive, most) || !r.addBuckets(&r.negative, l.negative, most) ||
+			len(r.positive)+len(r.negative) > most {
+			return false
+		}
+	}
+	return true
+}
+
+// addBuckets adds the buckets of spans to all. It reports whether they ascend and are at most most.
+func (r *histogramRun) addBuckets(all *[]int64, spans []histogram.Span, most int) (ok bool) {
+	switch {
+	case hasBuckets(*all, spans):
+		return true
+	case len(*all) == 0:
+		*all, ok = bucketIndexes(*all, spans, most)
+	default:
+		r.indexes, ok = bucketIndexes(r.indexes[:0], spans, most)
+		*all = unite(*all, r.indexes)
+	}
+	return ok
+}
+
+// hasBuckets reports whether the buckets of spans ascend and are among all, which ascend. No span
+// is empty.
+func hasBuckets(all []int64, spans []histogram.Span) bool {
+	next := int64(0)
+	for _, s := range spans {
+		next += int64(s.Offset)
+		for len(all) > 0 && all[0] < next {
+			all = all[1:]
+		}
+		next += int64(s.Length)
+		if int64(len(all)) < int64(s.Length) || all[s.Length-1] != next-1 {
+			return false
+		}
+		all = all[s.Length:]
+	}
+	return true
 }
 
 // strideOf returns the distance of two columns of n counts: the counts of one
@@ -138,6 +199,9 @@ func (r *histogramRun) readColumns(src []byte, starts bool) error {
 	n, columns := len(r.times), 1+len(r.positive)+len(r.negative)
 	if columns > len(src) { // a column takes at least a byte
 		return fmt.Errorf("%d columns in %d bytes", columns, len(src))
+	}
+	if r.from == r.to {
+		return nil
 	}
 	s := &r.sequence
 	s.Open(src)
@@ -156,14 +220,14 @@ func (r *histogramRun) readColumns(src []byte, starts bool) error {
 		if r.float {
 			err = s.Values(r.floats[i*r.stride:][:n])
 		} else {
-			err = s.Integers(r.ints[i*r.stride:][:n])
+			err = s.IntegersBetween(r.ints[i*r.stride:][:n], r.from, r.to)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	r.above = grow(r.above, n)
-	if err := s.Integers(r.above); err != nil {
+	if err := s.IntegersBetween(r.above, r.from, r.to); err != nil {
 		return err
 	}
 	r.starts = r.starts[:0]

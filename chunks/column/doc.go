@@ -20,7 +20,7 @@
 // Read column.go first, then value.go, ints.go, stream.go and codebook.go (decoding), then
 // encode.go, search.go, ints_encode.go and stream_encode.go (choosing and encoding), then
 // times.go, cell.go, cell_writer.go, cell_reader.go, bucket.go and part.go; sequence.go
-// is for rows that other packages lay out.
+// and stretch.go are for rows that other packages lay out.
 package column
 
 //go:generate go run ./internal/gen

@@ -50,7 +50,10 @@ type ints struct {
 
 // readInts decodes the header and the stream of a column of n integers. The
 // result is valid until the next call.
-func (s *streams) readInts(c *cursor, n int) *ints {
+func (s *streams) readInts(c *cursor, n int) *ints { return s.readStretch(c, n, stretch{}) }
+
+// readStretch is readInts that may leave out the residuals outside of a stretch.
+func (s *streams) readStretch(c *cursor, n int, wanted stretch) *ints {
 	head := c.u8()
 	p := &s.column // not a local variable: the loops would move it to the heap
 	*p = ints{prediction: prediction{predictor: int(head & intsPredictor)}}
@@ -81,7 +84,7 @@ func (s *streams) readInts(c *cursor, n int) *ints {
 		p.sparse, p.entries = true, s.sparse(c, n)
 		count = p.entries
 	case streamPacked:
-		s.packedInts(c, n, divisor == 1)
+		s.packedInts(c, n, divisor == 1, wanted)
 	default:
 		tok := s.tokens(c, form, n)
 		if s.direct && p.predictor == predictDelta && divisor == 1 && tok != nil && (s.short || allDirect(tok)) {
@@ -105,10 +108,14 @@ func (s *streams) readInts(c *cursor, n int) *ints {
 }
 
 // packedInts decodes the packed stream of n integers.
-func (s *streams) packedInts(c *cursor, n int, plain bool) {
+func (s *streams) packedInts(c *cursor, n int, plain bool, wanted stretch) {
 	p := &s.column
 	if p.predictor != predictDelta {
 		c.packed(s.u[:n], 0)
+		return
+	}
+	if wanted.to > 0 && plain && p.zigzag == 0 {
+		s.packedBetween(c, n, wanted)
 		return
 	}
 	if s.narrows && plain {

@@ -137,3 +137,68 @@ func FuzzSequence(f *testing.F) {
 		}
 	})
 }
+
+// wanderingIntegers returns integers whose differences have about so many bits, with rare jumps.
+func wanderingIntegers(r *rand.Rand, n, width int) []int64 {
+	x, factor, least, still := make([]int64, n), []int64{1, 1, 1, 6}[r.IntN(4)], r.Int64N(9)-4, r.IntN(4) == 0
+	last := r.Int64N(1 << 40)
+	for i := range x {
+		switch {
+		case r.IntN(150) == 0:
+			last += factor * r.Int64N(1<<20)
+		case !still || r.IntN(20) == 0:
+			last += factor * (least + r.Int64N(1<<width))
+		}
+		x[i] = last
+	}
+	return x
+}
+
+func TestIntegersBetween(t *testing.T) {
+	var s Sequence
+	encoders := []*Encoder{NewEncoder(Fast), NewEncoder(Balanced), NewEncoder(Small)}
+	passed := 0
+	for seed := range uint64(900) {
+		r := rand.New(rand.NewPCG(seed, 3))
+		x := wanderingIntegers(r, 1+r.IntN(SamplesMax), r.IntN(10))
+		if seed%10 == 0 { // for the other predictors
+			for i := range x {
+				x[i] = []int64{r.Int64N(9), int64(i*i) + r.Int64N(2), 1000*int64(i) + r.Int64N(9)}[seed/10%3]
+			}
+		}
+		src := encoders[r.IntN(3)].AppendIntegers(nil, x)
+		for range 8 {
+			from := r.IntN(len(x))
+			to := from + 1 + r.IntN(len(x)-from)
+			got := make([]int64, len(x))
+			s.Open(src)
+			if err := errors.Join(s.IntegersBetween(got, from, to), s.End()); err != nil || !slices.Equal(got[from:to], x[from:to]) {
+				t.Fatalf("seed %d, [%d, %d) of %d: %v", seed, from, to, len(x), err)
+			}
+			passed += min(s.decoder.column.passed, 1)
+		}
+	}
+	if passed < 1000 {
+		t.Errorf("only %d reads passed over packed values", passed)
+	}
+}
+
+// FuzzIntegersBetween reads a stretch of any bytes. It must accept what Integers accepts, and
+// stop at the same byte.
+func FuzzIntegersBetween(f *testing.F) {
+	for width := range 9 {
+		x := wanderingIntegers(rand.New(rand.NewPCG(uint64(width), 4)), 400, width)
+		f.Add(NewEncoder(Fast).AppendIntegers(nil, x), uint16(len(x)-1), uint16(40*width), uint16(20))
+	}
+	var s Sequence
+	f.Fuzz(func(t *testing.T, src []byte, length, first, count uint16) {
+		dst := make([]int64, 1+int(length)%SamplesMax)
+		from := int(first) % len(dst)
+		s.Open(src)
+		whole, left := s.Integers(dst), s.Len()
+		s.Open(src)
+		if err := s.IntegersBetween(dst, from, from+1+int(count)%(len(dst)-from)); (err == nil) != (whole == nil) || s.Len() != left {
+			t.Fatalf("error %v with %d bytes left; of all: %v with %d", err, s.Len(), whole, left)
+		}
+	})
+}
