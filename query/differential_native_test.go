@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -108,6 +109,39 @@ func TestSumOfHistogramsKeepsTheOrderOfLabels(t *testing.T) {
 		t.Errorf("%s: %s", by.name, how)
 	}
 	t.Log(d)
+}
+
+// TestGapsOfDenseHistogramsAreCharged asks for histograms of two buckets that lie far apart.
+func TestGapsOfDenseHistogramsAreCharged(t *testing.T) {
+	const groups, steps, counts = 40, 100, 122
+	w := &world{to: steps * 60_000, width: 2 * time.Hour, batches: []afterBatch{thenNothing}}
+	for i := range 3 * groups {
+		s := &worldSeries{labels: labels.FromStrings("__name__", "h", "group", strconv.Itoa(i/3), "instance", strconv.Itoa(i))}
+		for k := range int64(steps + 1) {
+			s.samples = append(s.samples, worldSample{time: k * 60_000, int: &histogram.Histogram{
+				Count: uint64(2*k + 2), PositiveBuckets: []int64{k + 1, 0},
+				PositiveSpans: []histogram.Span{{Length: 1}, {Offset: counts - 2, Length: 1}},
+			}})
+		}
+		w.series = append(w.series, s)
+	}
+	db := w.load(t)
+	defer func() { _ = db.Close() }()
+	for query, least := range map[string]int64{
+		"sum by (group) (rate(h[2m]))": 2 * groups * steps * counts * 8, // sums and their compensations
+		"sum(rate(h[2m]))":             16 * steps * counts * 8,         // the rows of a block
+	} {
+		budget := memory.New(1<<30, memory.Options{})
+		r := Request{Query: query, Start: time.UnixMilli(60_000), End: time.UnixMilli(w.to), Step: time.Minute}
+		result, err := New(Options{Memory: budget}).Run(t.Context(), Local(db, series.DefaultTenant), r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		result.Close()
+		if held := budget.Held()[0]; held.Peak < least || held.Peak > 4*least+4<<20 || held.Bytes != 0 {
+			t.Errorf("%s: %+v, want a peak of about %d", query, held, least)
+		}
+	}
 }
 
 // counted returns what a query counts against its limits and for its statistics.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // The usual native histograms take a path without an object for each point:
@@ -27,6 +29,9 @@ type denseRow struct {
 	steps   []int32          // that have points, ascending
 	points  []chunks.Dense   // of steps
 	slab    chunks.Slab
+
+	memory  *memory.Account
+	charged int64 // bytes, until release
 }
 
 var denseRows = sync.Pool{New: func() any { return new(denseRow) }}
@@ -34,8 +39,25 @@ var denseRows = sync.Pool{New: func() any { return new(denseRow) }}
 // denseWordsMax bounds the memory that one row leaves to the next.
 const denseWordsMax = 1 << 20
 
+// reserve charges for n points with all buckets of the extents, gaps included, and makes room for
+// them in one allocation.
+func (d *denseRow) reserve(account *memory.Account, n int) error {
+	counts := n * (d.extents[0].Len() + d.extents[1].Len())
+	d.memory = account
+	d.charged = int64(8*counts + n*int(unsafe.Sizeof(chunks.Dense{})))
+	if err := account.Take(d.charged); err != nil {
+		return err
+	}
+	d.points = slices.Grow(d.points, n)
+	d.slab.Take(counts)
+	d.slab.Reset()
+	return nil
+}
+
 // release leaves the row's memory to others.
 func (d *denseRow) release() {
+	d.memory.Give(d.charged)
+	d.memory = nil
 	if d.slab.Cap()+12*cap(d.points) <= denseWordsMax {
 		d.steps, d.points = d.steps[:0], d.points[:0]
 		d.slab.Reset()

@@ -58,10 +58,10 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 	if f.vs.SkipHistogramBuckets {
 		out.class, out.extents = c.Class.SchemaOnly(), [2]chunks.Extent{}
 	}
-	expected := min(n, len(c.Times))
-	out.points = slices.Grow(out.points, expected)
-	out.slab.Take(expected * (out.extents[0].Len() + out.extents[1].Len())) // in one allocation
-	out.slab.Reset()
+	if err := out.reserve(f.query.Memory, ratedSteps(b)); err != nil {
+		out.release()
+		return err
+	}
 	s.countCounters(w, sc, c, &out.class)
 	seconds := 1.0
 	if f.call.Func.Name == "rate" {
@@ -103,6 +103,16 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 	}
 	row.dense = out
 	return nil
+}
+
+// ratedSteps returns how many steps have the two samples that a rate needs.
+func ratedSteps(b *window.Bounds) (n int) {
+	for step, from := range b.From {
+		if b.To[step]-from > 1 {
+			n++
+		}
+	}
+	return n
 }
 
 // base returns what is taken from the last sample, and the resets for which the sample before

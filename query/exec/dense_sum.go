@@ -1,6 +1,11 @@
 package exec
 
-import "github.com/varve-db/varve/chunks"
+import (
+	"unsafe"
+
+	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/memory"
+)
 
 // denseSums are the sums of a group whose rows are all dense and of one class.
 type denseSums struct {
@@ -8,6 +13,9 @@ type denseSums struct {
 	extents [2]chunks.Extent // have the buckets of all rows
 	widest  int              // the most buckets of a side of one row
 	steps   []*denseSum      // nil where there is no point
+
+	memory  *memory.Account
+	charged int64 // bytes beside the points, until the sums become objects
 }
 
 // denseSum is a compensated sum; value and comp have the same extents.
@@ -22,7 +30,7 @@ const denseGroupMin = 3
 func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 	g, d := &s.groups[group], row.dense
 	if d != nil && int(s.in.first[group]) == i && s.in.sizes[s.in.groupOf(i)] >= denseGroupMin {
-		g.dense = &denseSums{class: d.class, steps: make([]*denseSum, s.in.steps)}
+		g.dense = &denseSums{class: d.class, steps: make([]*denseSum, s.in.steps), memory: s.in.query.Memory}
 	}
 	if d == nil || g.dense == nil || !g.dense.takes(d) {
 		g.leaveDense()
@@ -31,15 +39,16 @@ func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 		}
 		return false, nil
 	}
-	flags, held := s.flags.of(group), int64(0)
+	flags, held, bytes := s.flags.of(group), int64(0), 0
 	for k, step := range d.steps {
 		point := &d.points[k]
 		if g.dense.steps[step] == nil {
 			g.dense.steps[step] = new(denseSum)
+			bytes += int(unsafe.Sizeof(denseSum{}))
 			buckets, spans := point.Filled()
 			held += densePoints(&d.class, buckets, spans)
 		}
-		g.dense.steps[step].add(point, &g.dense.extents)
+		bytes += 8 * g.dense.steps[step].add(point, &g.dense.extents)
 		flags[step] |= sumHistogram
 		if s.mean {
 			s.counted(group, int(step))
@@ -47,10 +56,16 @@ func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 	}
 	d.release()
 	row.dense = nil
-	if held == 0 {
+	if bytes == 0 {
 		return true, nil
 	}
-	return true, s.in.hold(int(held))
+	if err := s.in.hold(int(held)); err != nil {
+		return true, err
+	}
+	// Points count as they do for objects. Gaps and spare counts are charged as memory alone.
+	more := max(int64(bytes)-held*pointBytes, 0)
+	g.dense.charged += more
+	return true, g.dense.memory.Take(more)
 }
 
 // takes reports whether a row may be added, and then counts its buckets in. Rows whose buckets
@@ -64,8 +79,8 @@ func (g *denseSums) takes(d *denseRow) bool {
 	return g.class.Equal(&d.class) && max(g.extents[0].Len(), g.extents[1].Len()) <= gapsFree+2*g.widest
 }
 
-// add adds d, whose buckets lie in all.
-func (s *denseSum) add(d *chunks.Dense, all *[2]chunks.Extent) {
+// add adds d, whose buckets lie in all. It returns by how many counts the sum has grown.
+func (s *denseSum) add(d *chunks.Dense, all *[2]chunks.Extent) (grown int) {
 	addTame(&s.value.Count, &s.comp.Count, d.Count)
 	addTame(&s.value.Sum, &s.comp.Sum, d.Sum)
 	addTame(&s.value.Zero, &s.comp.Zero, d.Zero)
@@ -75,11 +90,14 @@ func (s *denseSum) add(d *chunks.Dense, all *[2]chunks.Extent) {
 			continue
 		}
 		if side.First < value.First || side.End() > value.End() {
+			before := len(value.Counts)
 			widen(value, comp, all[k])
+			grown += 2 * (len(value.Counts) - before)
 		}
 		at := side.First - value.First
 		addRun(value.Counts[at:], comp.Counts[at:], side.Counts)
 	}
+	return grown
 }
 
 // widen gives two sides the buckets of e, and some more for the rows to come.
@@ -125,5 +143,6 @@ func (g *sumGroup) leaveDense() {
 			g.histograms[step] = histogramSum{value: maker.take(&sum.value, &sum.value), comp: maker.take(&sum.comp, &sum.value)}
 		}
 	}
+	g.dense.memory.Give(g.dense.charged)
 	g.dense = nil
 }
