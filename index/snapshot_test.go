@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -281,5 +282,27 @@ func TestMemoIsBounded(t *testing.T) {
 	}
 	if m.put(memoKey{name: "large"}, 0, memoBytesMax); m.bytes > memoBytesMax || len(m.kept) != 9 || m.get(memoKey{number: 49}) != uint32(99) {
 		t.Errorf("%d results of %d bytes are kept", len(m.kept), m.bytes)
+	}
+}
+
+func TestMemoIsCharged(t *testing.T) {
+	const limit, size = 64 << 20, 600 << 10
+	budget, table := memory.New(limit, memory.Options{}), New(Options{})
+	table.ChargeTo(budget.Use("index"))
+	m, held := &table.reads.memo, func() int { return int(budget.Held()[0].Bytes) }
+	for i := range uint32(20) {
+		m.put(memoKey{number: i}, i, size)
+	}
+	if m.bytes > limit/memoShare || m.bytes < size || held() < m.bytes || held() > m.bytes+2<<20 {
+		t.Errorf("%d bytes are kept, and %d are charged", m.bytes, held())
+	}
+	if m.clear(); held() != 0 {
+		t.Errorf("%d bytes are charged for nothing", held())
+	}
+	request := budget.Use("queries").Open(nil)
+	defer request.Close()
+	request.Add(limit)
+	if m.put(memoKey{}, 0, size); m.bytes != 0 || held() != 0 {
+		t.Errorf("%d bytes are kept beside a spent budget", m.bytes)
 	}
 }

@@ -66,6 +66,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	b.config = n.Config() // with the retention that the store holds
 	b.memory = newMemory(n, b.config)
+	b.db.ChargeIndexTo(b.memory.Use("index"))
 
 	group := b.common.group(join.GroupSamples)
 	samples, believed := samplesParts(ctx, b, group)

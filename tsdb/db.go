@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/metadata"
@@ -240,9 +241,14 @@ func (db *DB) Close() error {
 	db.dropMu.Lock()
 	defer db.dropMu.Unlock()
 	db.current.Close()
+	db.table.ChargeTo(nil)
 	db.metrics.unregister()
 	return nil
 }
+
+// ChargeIndexTo charges to use what the index of series in memory keeps of matchers and label
+// searches.
+func (db *DB) ChargeIndexTo(use *memory.Use) { db.table.ChargeTo(use) }
 
 // Run freezes and flushes epochs as they fall due, until ctx ends.
 func (db *DB) Run(ctx context.Context) error {
