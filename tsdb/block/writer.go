@@ -2,6 +2,7 @@ package block
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
@@ -234,7 +235,7 @@ type cutter struct {
 }
 
 // window returns the chunks of s in [start, end). The open chunk is passed on as
-// it is when it lies inside and nothing else does between its ends.
+// it is when it lies inside, has no start timestamp, and nothing else lies between its ends.
 func (c *cutter) window(s *head.Series, start, end int64) (list []chunks.Chunk, conflicts int, err error) {
 	inside := s.Extra
 	for len(inside) > 0 && inside[0].Time < start {
@@ -250,7 +251,7 @@ func (c *cutter) window(s *head.Series, start, end int64) (list []chunks.Chunk, 
 	whole := open.MinTime >= start && open.MaxTime < end
 	apart := len(inside) == 0 || inside[len(inside)-1].Time < open.MinTime || inside[0].Time > open.MaxTime
 	c.list = c.list[:0]
-	if open.Count == 0 || whole && apart {
+	if open.Count == 0 || whole && apart && s.Start == 0 {
 		if open.Count > 0 {
 			c.list = append(c.list, open)
 		}
@@ -264,7 +265,7 @@ func (c *cutter) window(s *head.Series, start, end int64) (list []chunks.Chunk, 
 	c.samples = c.samples[:0]
 	for i, t := range c.times {
 		if t >= start && t < end {
-			c.samples = append(c.samples, chunks.FloatSample(t, c.values[i]))
+			c.samples = append(c.samples, chunks.Sample{Time: t, Start: s.Start, Bits: math.Float64bits(c.values[i])})
 		}
 	}
 	c.samples = append(c.samples, inside...)

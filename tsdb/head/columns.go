@@ -1,6 +1,7 @@
 package head
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"sort"
@@ -41,9 +42,8 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 	position := uint32(ref % index.PageRefs)
 	s.mu.Lock()
 	if c := &s.open[position]; c.overlaps(span.Min, span.Max) {
-		var chunk chunks.Chunk
-		var err error
-		if chunk, scratch.bytes, err = c.copy(&e.pages, span, scratch.bytes); err != nil {
+		chunk, err := s.openAt(e, position, span, scratch)
+		if err != nil {
 			s.mu.Unlock()
 			return list, err
 		}
@@ -76,6 +76,32 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 		list = append(list, c.WithList(number+1, i))
 	}
 	return list, err
+}
+
+// openAt copies what the open chunk at a position has in span to scratch. The float encoding has no
+// start timestamps, so samples with one come as columns. The caller holds mu.
+func (s *stripe) openAt(e *Epoch, position uint32, span Span, scratch *Scratch) (chunk chunks.Chunk, err error) {
+	chunk, scratch.bytes, err = s.open[position].copy(&e.pages, span, scratch.bytes)
+	start := s.startOf(position)
+	if err != nil || start == 0 {
+		return chunk, err
+	}
+	return scratch.started(chunk, start)
+}
+
+// started returns a chunk of floats as columns, all samples with one start timestamp.
+func (s *Scratch) started(c chunks.Chunk, start int64) (chunks.Chunk, error) {
+	at, from := len(s.times), len(s.starts)
+	times, values, err := chunks.DecodeFloats(s.times, s.values, c.Data, c.Count)
+	if err != nil {
+		return chunks.Chunk{}, fmt.Errorf("read open chunk: %w", err)
+	}
+	s.times, s.values = times, values
+	s.starts = slices.Grow(s.starts, c.Count)
+	for range c.Count {
+		s.starts = append(s.starts, start)
+	}
+	return chunks.FromColumns(slices.Clip(times[at:]), slices.Clip(values[at:]), slices.Clip(s.starts[from:])), nil
 }
 
 // appendRecords appends a chunk of the samples in span, if they are all histograms.

@@ -148,7 +148,7 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 		for i := row.Samples.Start; i < row.Samples.End; i++ {
 			t, bits, start := batch.Timestamps[i], math.Float64bits(batch.Values[i]), batch.StartOf(i)
 			minTime, maxTime = min(minTime, t), max(maxTime, t)
-			if c := &s.open[position]; start == 0 {
+			if c := &s.open[position]; start == s.startOf(position) || s.adoptStart(e, position, start) {
 				if c.count == 0 || t > c.state.Time {
 					s.append(&e.pages, position, t, bits)
 					added++
@@ -281,7 +281,7 @@ func (e *Epoch) Chunks(ref index.Ref, mint, maxt int64, number int, list []chunk
 	position := uint32(ref % index.PageRefs)
 	s.mu.Lock()
 	if c := &s.open[position]; c.overlaps(mint, maxt) {
-		chunk, _, err := c.copy(&e.pages, Span{mint, maxt}, nil)
+		chunk, err := s.openAt(e, position, Span{mint, maxt}, new(Scratch))
 		if err != nil {
 			s.mu.Unlock()
 			return list, err

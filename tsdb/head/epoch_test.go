@@ -2,6 +2,7 @@ package head
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -292,4 +293,43 @@ func overlaps(e *Epoch, ref index.Ref, mint, maxt int64) bool {
 	var marked [1]bool
 	e.MarkOverlapping([]index.Ref{ref}, mint, maxt, marked[:])
 	return marked[0]
+}
+
+// TestStartsInOpenChunks sends a counter that restarts once, beside a series without starts.
+func TestStartsInOpenChunks(t *testing.T) {
+	e := newEpoch(t)
+	var want []chunks.Sample
+	for i := range int64(1000) {
+		s := chunks.Sample{Time: 1000 + i, Start: 5 + i/990, Bits: math.Float64bits(float64(i) / 3)}
+		add(e, 1, s)
+		add(e, 2, chunks.FloatSample(s.Time, 1))
+		want = append(want, s)
+	}
+	var one Series
+	if e.One(1, &one, new([]byte)); one.Open.Count != 990 || one.Start != 5 || len(one.Extra) != 10 {
+		t.Errorf("%d samples with start %d are in the open chunk, %d are extra", one.Open.Count, one.Start, len(one.Extra))
+	}
+	if e.One(2, &one, new([]byte)); one.Start != 0 {
+		t.Errorf("the neighbour has start %d", one.Start)
+	}
+	for _, from := range []int{0, 700, 989, 995} {
+		span := Span{want[from].Time, math.MaxInt64}
+		if got, _ := contents(t, e, 1, span.Min, span.Max); !same(got, want[from:]) {
+			t.Errorf("from sample %d on: %v", from, got)
+		}
+		list, err := e.AppendChunks(1, span, 0, new(Scratch), nil)
+		var c chunks.Columns
+		if err = errors.Join(err, c.Load(list)); err != nil {
+			t.Fatal(err)
+		}
+		var got []chunks.Sample
+		for i, at := range c.Times {
+			if at >= span.Min {
+				got = append(got, chunks.Sample{Time: at, Start: c.Starts[i], Bits: math.Float64bits(c.Values[i])})
+			}
+		}
+		if !same(got, want[from:]) {
+			t.Errorf("columns from sample %d on: %v", from, got)
+		}
+	}
 }

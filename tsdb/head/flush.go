@@ -11,6 +11,8 @@ type Series struct {
 	// Open is the chunk of in-order floats; its Count may be 0. Its bytes are
 	// valid until the next call of the walk.
 	Open chunks.Chunk
+	// Start is the start timestamp of all samples of Open, which its bytes do not have.
+	Start int64
 	// Extra are the other samples, joined and ascending in time.
 	Extra []chunks.Sample
 	// Exemplars are in order of arrival.
@@ -62,6 +64,7 @@ func (s *stripe) series(e *Epoch, position uint32, out *Series, buffer *[]byte) 
 	if c := &s.open[position]; c.count > 0 {
 		out.Open, *buffer, _ = c.copy(&e.pages, always, (*buffer)[:0]) // whole chunks are not decoded
 	}
+	out.Start = s.startOf(position)
 	out.Extra, out.Exemplars = nil, nil
 	if x != nil {
 		out.Extra, out.Exemplars = x.joined(e), x.exemplars

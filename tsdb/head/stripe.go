@@ -13,6 +13,7 @@ import (
 type stripe struct {
 	mu     sync.Mutex
 	open   *[index.PageRefs]openChunk // apart, so that the collector has nothing to follow in it
+	starts *[index.PageRefs]int64     // of all samples of each open chunk; nil while none has one
 	extra  map[uint16]*extra
 	unused uint32 // units taken from the epoch's and not used yet: [unused, end)
 	end    uint32
@@ -69,6 +70,28 @@ type extra struct {
 // overlaps reports whether the chunk has samples that may lie in [mint, maxt].
 func (c *openChunk) overlaps(mint, maxt int64) bool {
 	return c.count > 0 && c.minTime <= maxt && c.state.Time >= mint
+}
+
+// startOf returns the start timestamp of the samples in the open chunk at position i.
+func (s *stripe) startOf(i uint32) int64 {
+	if s.starts == nil {
+		return 0
+	}
+	return s.starts[i]
+}
+
+// adoptStart gives the open chunk at position i a start timestamp if it is empty, and reports
+// whether it has done so. The caller holds mu.
+func (s *stripe) adoptStart(e *Epoch, i uint32, start int64) bool {
+	if s.open[i].count > 0 {
+		return false
+	}
+	if s.starts == nil {
+		s.starts = new([index.PageRefs]int64)
+		e.stripeBytes.Add(index.PageRefs * 8)
+	}
+	s.starts[i] = start
+	return true
 }
 
 // append adds a float to the open chunk of the series at position i. The caller
