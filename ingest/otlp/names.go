@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"strings"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/prometheus/common/model"
@@ -42,6 +43,7 @@ type metric struct {
 
 	key    string  // in names.metrics
 	next   *metric // that followed it last time
+	usual  bool    // its name is short and valid
 	layout layout  // of its last usual point
 }
 
@@ -153,7 +155,7 @@ func (n *names) build(k kind, called, unit string) *metric {
 	m := &metric{
 		name: padded(text), bucket: padded(text + "_bucket"), sum: padded(text + "_sum"), count: padded(text + "_count"),
 		meta: series.Metadata{Metric: text, Type: kinds[k].stored, Unit: strings.ToValidUTF8(plainUnit, "\uFFFD")},
-		err:  err,
+		err:  err, usual: len(text) > 0 && len(text) <= shortMax && utf8.ValidString(text),
 	}
 	if k != kindNone {
 		m.kindText = padded(strings.ToLower(string(kinds[k].stored)))

@@ -57,7 +57,7 @@ type place struct {
 
 // usualName reports whether a label of that name can be put behind the metric's name as it is.
 func usualName(name []byte, rules series.LabelRules) bool {
-	return len(name) <= min(shortMax, rules.NameBytesMax) && string(name) > series.MetricName
+	return len(name) <= min(shortMax, rules.NameBytesMax) && string(name) > series.MetricName && utf8.Valid(name)
 }
 
 // set makes f the frame of base.
@@ -80,6 +80,7 @@ func (f *frame) set(base []baseLabel, rules series.LabelRules) {
 		f.shape = appendShort(f.shape, l.name)
 		f.bytes += len(l.name) + len(l.value) + 2
 	}
+	f.usable = f.usable && utf8.Valid(f.text) // the lengths are ASCII, so the whole is valid only if each part is
 }
 
 func appendShort(dst, text []byte) []byte { return append(append(dst, byte(len(text))), text...) }
@@ -96,7 +97,7 @@ type number struct {
 func (d *Decoder) usualNumber(m []byte, k kind) bool {
 	f, l, name, rules := &d.scope.frame, &d.metric.layout, d.metric.name, &d.options.LabelRules
 	var p number
-	if !f.usable || len(name) == 0 || len(name) > shortMax || !f.read(m, &p) {
+	if !f.usable || !d.metric.usual || !f.read(m, &p) {
 		return false
 	}
 	if !l.fits(f, p.attributes) {
@@ -121,8 +122,7 @@ func (d *Decoder) usualNumber(m []byte, k kind) bool {
 		size += 1 + len(value)
 	}
 	f.row = append(row, f.text[done:]...)
-	// The lengths are ASCII, so the whole is valid only if each name and value is.
-	if size > d.budget || len(f.row) > rules.BytesMax || !utf8.Valid(f.row) {
+	if size > d.budget || len(f.row) > rules.BytesMax {
 		return false
 	}
 	d.budget -= size
@@ -182,7 +182,7 @@ func (f *frame) readAttribute(m []byte, i int) bool {
 	switch value[0] {
 	case valueString<<3 | wireBytes:
 		f.values[i] = value[2:]
-		return value[1] <= shortMax && int(value[1]) == len(value)-2
+		return value[1] <= shortMax && int(value[1]) == len(value)-2 && validText(value)
 	case valueInt<<3 | wireVarint:
 		v, n := binary.Uvarint(value[1:])
 		from := len(f.digits)
@@ -191,6 +191,15 @@ func (f *frame) readAttribute(m []byte, i int) bool {
 		return n == len(value)-1
 	}
 	return false
+}
+
+// validText is utf8.Valid, faster for short ASCII.
+func validText(text []byte) bool {
+	all := byte(0)
+	for _, b := range text {
+		all |= b
+	}
+	return all < utf8.RuneSelf || utf8.Valid(text)
 }
 
 // fits reports whether l was made for the frame, and for its first n keys.
