@@ -46,6 +46,19 @@ type Node struct {
 	HTTP    string `json:"http,omitempty"`
 	Version string `json:"version,omitempty"`
 	Level   uint32 `json:"level,omitempty"` // of the formats that it understands
+	Place   Place  `json:"place,omitzero"`
+}
+
+// Place is where a node stands among the shards.
+type Place struct {
+	Shard uint16 `json:"shard,omitempty"` // 0: the first one, or none yet
+	Zone  string `json:"zone,omitempty"`
+}
+
+// Hints say what a node does for its shard. They decide nothing.
+type Hints struct {
+	Leads bool   `json:"leads,omitempty"` // the samples
+	Map   uint64 `json:"map,omitempty"`   // the revision that it has logged
 }
 
 // Figures are what a member reports each second.
@@ -57,6 +70,7 @@ type Figures struct {
 	Full bool `json:"full,omitempty"`
 	// Horizon is the time before which the cluster's samples are dropped, Unix milliseconds.
 	Horizon int64 `json:"horizon,omitempty"`
+	Hints   Hints `json:"hints,omitzero"`
 }
 
 // AppliedMax bounds the groups whose indexes a heartbeat carries.

@@ -143,7 +143,11 @@ func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share shari
 	if b.known, err = openTenants(ctx, b.node, c, b.store, share); err != nil {
 		return err
 	}
-	b.db, err = openDB(ctx, b.node, c, b.store, tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log})
+	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log}
+	if b.common != nil {
+		o.MapVersion = func() uint64 { return b.common.Shards().Logged().Version }
+	}
+	b.db, err = openDB(ctx, b.node, c, b.store, o)
 	return err
 }
 
@@ -281,7 +285,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		EpochAgeMax:   c.Storage.EpochAge,
 		CompressLog:   c.Storage.LogCompression,
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax),
-		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared,
+		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion,
 	})
 }
 

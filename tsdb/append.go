@@ -38,13 +38,20 @@ const payloadKept = 4 << 20
 // with an error nothing is to be counted on, and sending the batch again is
 // safe. The batch is changed and must not be used again before Reset.
 func (db *DB) Append(ctx context.Context, tenant series.TenantID, batch *series.Batch) (series.Outcome, error) {
+	return db.AppendAt(ctx, 0, tenant, batch)
+}
+
+// AppendAt is Append for a shard, whose caller has routed the batch by a version of the map. Each
+// epoch that the batch enters has to be of that version, or the error is ErrOtherMap. A new map opens
+// an epoch, and a record of an ended epoch counts nowhere, so no sample slips behind a switch.
+func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.TenantID, batch *series.Batch) (series.Outcome, error) {
 	var outcome series.Outcome
 	for batch != nil {
-		part, later, err := db.append(ctx, tenant, batch)
+		part, later, err := db.append(ctx, version, tenant, batch)
 		if errors.Is(err, ErrTurned) { // what is left of the batch is for the next epoch
 			db.metrics.refused(part.Refused)
 			outcome.Merge(series.Outcome{Refused: part.Refused})
-			if err := db.appendLater(ctx, tenant, later, &outcome); err != nil {
+			if err := db.appendLater(ctx, version, tenant, later, &outcome); err != nil {
 				return series.Outcome{}, err
 			}
 			batch.Spell()
@@ -63,11 +70,11 @@ func (db *DB) Append(ctx context.Context, tenant series.TenantID, batch *series.
 }
 
 // appendLater is Append for what an epoch had no room for, if there is any.
-func (db *DB) appendLater(ctx context.Context, tenant series.TenantID, later *series.Batch, outcome *series.Outcome) error {
+func (db *DB) appendLater(ctx context.Context, version uint64, tenant series.TenantID, later *series.Batch, outcome *series.Outcome) error {
 	if later == nil {
 		return nil
 	}
-	part, err := db.Append(ctx, tenant, later)
+	part, err := db.AppendAt(ctx, version, tenant, later)
 	outcome.Merge(part)
 	return err
 }
@@ -96,25 +103,20 @@ func (db *DB) appendLater(ctx context.Context, tenant series.TenantID, later *se
 // With a shared log, steps 5 and 6 are share and Follow: the record is appended to memory, here
 // as on the other replicas, once it has its place in their common order. ErrTurned with later
 // says that its epoch ended before: then batch has what is to be appended again.
-func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.Batch) (outcome series.Outcome, later *series.Batch, err error) {
+func (db *DB) append(
+	ctx context.Context, version uint64, tenant series.TenantID, batch *series.Batch,
+) (outcome series.Outcome, later *series.Batch, err error) {
 	if err := ctx.Err(); err != nil {
 		return outcome, nil, err
 	}
-	e, err := db.enterEpochWith(tenant, batch)
+	e, later, err := db.enterAndAdmit(ctx, tenant, batch, &outcome)
 	if err != nil {
 		return outcome, nil, err
-	}
-	later, full, err := db.admit(e, tenant, batch, &outcome)
-	if err != nil {
-		e.Active.Done()
-		return outcome, nil, err
-	}
-	if full {
-		if e, later, err = db.admitNext(ctx, e, tenant, batch, &outcome); err != nil {
-			return outcome, nil, err
-		}
 	}
 	defer e.Active.Done()
+	if e.MapVersion != version {
+		return outcome, nil, ErrOtherMap
+	}
 
 	s := appendScratches.Get().(*appendScratch)
 	defer func() {
@@ -165,6 +167,24 @@ func (db *DB) append(ctx context.Context, tenant series.TenantID, batch *series.
 		db.wakeUp()
 	}
 	return outcome, later, nil
+}
+
+// enterAndAdmit takes steps 1 and 2. Without an error the caller has a reference to the epoch.
+func (db *DB) enterAndAdmit(
+	ctx context.Context, tenant series.TenantID, batch *series.Batch, outcome *series.Outcome,
+) (e *view.OpenEpoch, later *series.Batch, err error) {
+	if e, err = db.enterEpochWith(tenant, batch); err != nil {
+		return nil, nil, err
+	}
+	later, full, err := db.admit(e, tenant, batch, outcome)
+	switch {
+	case err != nil:
+		e.Active.Done()
+		return nil, nil, err
+	case full:
+		return db.admitNext(ctx, e, tenant, batch, outcome)
+	}
+	return e, later, nil
 }
 
 // encodeRecord numbers a batch and puts its record for the own log into s.payload.

@@ -70,6 +70,8 @@ type Options struct {
 	Quota Quota
 	// Shared is the log that replicas have in common; nil: the database keeps one of its own.
 	Shared SharedLog
+	// MapVersion returns the version of the map of shards when an epoch opens; nil: it is 0.
+	MapVersion func() uint64
 	// Yield is called by work that nobody waits for, such as seals that are due,
 	// every few milliseconds. It may pause for queries that run meanwhile, some
 	// milliseconds at a time: a seal waits no longer than it works. Its error

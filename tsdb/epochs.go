@@ -119,6 +119,9 @@ func (es *epochs) wakeUp() {
 // alone.
 func (es *epochs) openEpoch(id uint64) *view.OpenEpoch {
 	e := view.NewOpenEpoch(id, es.options.Now())
+	if version := es.options.MapVersion; version != nil {
+		e.MapVersion = version()
+	}
 	es.epoch = e
 	es.current.Swap(func(v *view.View) { v.Open(e) })
 	return e

@@ -13,6 +13,10 @@ import (
 // shared log: it counts on no replica.
 var ErrTurned = errors.New("the record's epoch has ended")
 
+// ErrOtherMap means that the open epoch belongs to another version of the map of shards than the
+// append: the series may have another owner.
+var ErrOtherMap = errors.New("the map of shards has changed")
+
 // ErrFollowing means that another replica leads, which alone takes appends and ends epochs.
 var ErrFollowing = errors.New("another replica is the leader")
 

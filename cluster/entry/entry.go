@@ -31,6 +31,8 @@ const (
 	Part                     // a part of a larger entry
 	Effects                  // what commands did to a keyspace
 	Digest                   // spans of keys that each replica hashes
+	Map                      // the map of shards, in JSON; it opens an epoch
+	Adopt                    // generations that another shard has given; it opens an epoch
 )
 
 const version = 1

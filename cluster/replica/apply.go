@@ -43,11 +43,16 @@ func (r *Replica) apply(e *log.Entry) (result any, err error) {
 	case entry.Horizon:
 		err = r.horizon(body)
 	default:
-		other := r.options.Others[kind]
+		other, turns := r.options.Turning[kind]
+		if !turns {
+			other = r.options.Others[kind]
+		}
 		if other == nil {
 			return nil, fmt.Errorf("entry %d: %w: kind %d", e.Index, entry.ErrUnknown, kind)
 		}
-		result, err = other(e, body)
+		if result, err = other(e, body); err == nil && turns {
+			err = r.turn(e)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("apply entry %d: %w", e.Index, err)

@@ -24,6 +24,9 @@ type Options struct {
 	// Others apply entries of kinds that are not about samples: they return the result for
 	// the caller of Propose.
 	Others map[entry.Kind]func(e *log.Entry, body []byte) (result any, err error)
+	// Turning are like Others, and an epoch opens after each of their entries: also after a void one,
+	// and in a replay.
+	Turning map[entry.Kind]func(e *log.Entry, body []byte) (result any, err error)
 	// CommitMax is how long a batch waits for a majority. Default 5 s.
 	CommitMax time.Duration
 }

@@ -41,6 +41,8 @@ var layers = []layer{
 	{path: "query/ledger", row: 4, step: 4},
 	{path: "query", row: 4, step: 5},
 	{path: "query/api", row: 4, step: 6},
+	{path: "query/merge", row: 4, step: 4},
+	{path: "query/spread", row: 4, step: 7},
 	{path: "rules/definition", row: 4, step: 1},
 	{path: "rules/rows", row: 4, step: 1},
 	{path: "rules", row: 4, step: 2},
@@ -62,6 +64,9 @@ var layers = []layer{
 	{path: "cluster/replica", row: 4, step: 1},
 	{path: "cluster/join", row: 4, step: 2},
 	{path: "cluster/compare", row: 4, step: 1},
+	{path: "cluster/route", row: 4, step: 2},
+	{path: "cluster/move", row: 4, step: 2},
+	{path: "cluster/control", row: 4, step: 3},
 
 	{path: "model/policy", row: 3, step: 1},
 	{path: "model/hot", row: 3, step: 1},
@@ -90,6 +95,8 @@ var layers = []layer{
 	{path: "index", row: 2},
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},
+	{path: "cluster/directory", row: 2, step: 1},
+	{path: "cluster/call", row: 2, step: 2},
 	{path: "cluster/strong", row: 2, testsMay: []string{"model/record", "model/policy"}},
 	{path: "internal/sim", row: 2, tests: true},
 
@@ -105,6 +112,7 @@ var layers = []layer{
 	{path: "chunks/window", row: 1, step: 2},
 	{path: "cluster/entry", row: 1, step: 1},
 	{path: "cluster/wire", row: 1, step: 1},
+	{path: "cluster/placement", row: 1, step: 1},
 	{path: "cluster", row: 1, step: 2},
 
 	{path: "cluster/lead", row: 0},

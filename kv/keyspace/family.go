@@ -13,6 +13,8 @@ const (
 	WriteAhead byte = 'W'
 	// FlushedEpochs marks the epochs whose rows are in partitions: E | epoch u64.
 	FlushedEpochs byte = 'E'
+	// Shards holds the map of shards and the state of their jobs: G | kind byte | ...
+	Shards byte = 'G'
 	// Partitions holds everything of a partition, contiguous:
 	// P | tenant u32 | resolution u8 | window start i64 | shard u16 | generation u32 | family byte | ...
 	Partitions byte = 'P'
@@ -72,6 +74,7 @@ func Families() []Family {
 		{Catalog, "model/space", "catalog of the memory keyspaces"},
 		{Generations, "tsdb", "directory of the readable generations"},
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},
+		{Shards, "cluster/directory", "the map of shards and the state of their jobs"},
 		{Spans, Reserved, "kept for stores inside the store"},
 		{Documents, "model/document", "collections, documents and indexes"},
 		{Generic, "model/record", "rows of the generic keyspaces"},

@@ -65,6 +65,7 @@ type Member struct {
 	comparer *compare.Comparer
 	mending  mending // see damage.go
 	keys     keysPart
+	shards   *Shards // see shards.go
 
 	leading leading // see group.go
 	running atomic.Pointer[running]
@@ -115,6 +116,8 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 func (m *Member) newSamples() *replica.Replica {
 	return replica.New(replica.Options{Log: m.options.Log, Others: map[entry.Kind]func(*log.Entry, []byte) (any, error){
 		entry.Registration: m.register, entry.Settings: m.settle, entry.Rows: m.applyRows,
+	}, Turning: map[entry.Kind]func(*log.Entry, []byte) (any, error){
+		entry.Map: m.applyMap,
 	}})
 }
 
@@ -135,6 +138,9 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	err := m.node.Take(store, last)
 	if err == nil {
 		err = m.readSettings()
+	}
+	if err == nil {
+		err = m.openShards()
 	}
 	if err != nil {
 		return err
@@ -204,7 +210,7 @@ func (m *Member) Run(ctx context.Context) error {
 	defer end()
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
-	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe)
+	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
@@ -271,6 +277,7 @@ func (m *Member) report(ctx context.Context) error {
 		case <-tick.C:
 		}
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
+		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
 		for id, g := range m.groups() {
 			s := g.Status()
 			figures.Applied[id], figures.Full = s.Applied, s.Full
@@ -312,6 +319,9 @@ func (m *Member) Close() error {
 		errs = append(errs, m.node.Close())
 	}
 	m.leading.close()
+	if m.shards != nil {
+		m.shards.Client.Close()
+	}
 	if m.peers != nil {
 		errs = append(errs, m.peers.Close())
 	}

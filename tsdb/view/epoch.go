@@ -22,6 +22,8 @@ type OpenEpoch struct {
 	Active   sync.WaitGroup // requests that append
 	Sequence atomic.Uint64  // of the last record
 	Opened   time.Time
+	// MapVersion is that of the map of shards under which the epoch takes appends.
+	MapVersion uint64
 	// Counters are those of the batches appended, at most one an origin. They may be read
 	// when the epoch is frozen.
 	Counters []block.CounterRange

@@ -1,0 +1,199 @@
+package directory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/varve-db/varve/cluster/entry"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+// The kinds of rows, by their second byte.
+const (
+	KindMap      byte = 'm' // the map, in JSON
+	KindJob      byte = 'j' // the state of the first shard's jobs
+	KindDeletion byte = 'd' // numbered deletions
+	KindStaged   byte = 's' // generations that await their adoption
+	KindErase    byte = 'c' // what is to be erased
+)
+
+// Key returns the start of a key of one kind.
+func Key(kind byte) []byte { return []byte{keyspace.Shards, kind} }
+
+// ErrOvertaken means that the log had another map when it reached the entry, which is void.
+var ErrOvertaken = errors.New("the map of shards has changed meanwhile")
+
+// Options connect a Directory to its node.
+type Options struct {
+	// Shard is this node's.
+	Shard placement.Number
+	// Propose adds an entry to the samples' log, if this node leads it, and returns what Apply made of it.
+	Propose func(ctx context.Context, data []byte, local any) (any, error)
+	// Applying may add rows to the batch that replaces one map by the next. It may be nil.
+	Applying func(before, after *placement.Map, b *kv.Batch) error
+}
+
+// Directory is one node's knowledge of the map.
+type Directory struct {
+	options Options
+	store   kv.Store
+	logged  atomic.Pointer[placement.Map]
+	newest  atomic.Pointer[placement.Map]
+	turn    chan struct{} // has an element while a job has its turn
+
+	mu      sync.Mutex // of changed, and of changes of the maps
+	changed chan struct{}
+}
+
+// Open reads the map that the store has.
+func Open(store kv.Store, o Options) (*Directory, error) {
+	m, err := Stored(store)
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{options: o, store: store, turn: make(chan struct{}, 1), changed: make(chan struct{})}
+	d.logged.Store(m)
+	d.newest.Store(m)
+	return d, nil
+}
+
+// Stored returns the map of a store. One without a map has the initial one.
+func Stored(store kv.Reader) (*placement.Map, error) {
+	row, err := store.Get(Key(KindMap))
+	if errors.Is(err, kv.ErrNotFound) {
+		return placement.Initial(), nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the map of shards: %w", err)
+	}
+	m, err := placement.Decode(row)
+	if err != nil {
+		return nil, fmt.Errorf("read the map of shards: %w: %w", kv.ErrCorrupt, err)
+	}
+	return m, nil
+}
+
+// Shard returns the number of this node's shard.
+func (d *Directory) Shard() placement.Number { return d.options.Shard }
+
+// Logged returns the map that this replica has applied. The node serves by it.
+func (d *Directory) Logged() *placement.Map { return d.logged.Load() }
+
+// Newest returns the newest map that this node knows. The node routes by it.
+func (d *Directory) Newest() *placement.Map { return d.newest.Load() }
+
+// Sharded reports whether this node has to ask other shards for samples.
+func (d *Directory) Sharded() bool { return d.options.Shard != placement.First || !d.Newest().Single() }
+
+// Changed returns a channel that is closed when Logged or Newest changes.
+func (d *Directory) Changed() <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.changed
+}
+
+// Hear takes a map that another node has brought, if it is newer than Newest.
+func (d *Directory) Hear(m *placement.Map) { d.publish(m, false) }
+
+func (d *Directory) publish(m *placement.Map, logged bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	newer := m.Revision > d.Newest().Revision
+	if newer {
+		d.newest.Store(m)
+	}
+	if logged {
+		d.logged.Store(m)
+	}
+	if newer || logged {
+		close(d.changed)
+		d.changed = make(chan struct{})
+	}
+}
+
+// Change has the first shard's leader, which this node has to be, log the map that edit makes of
+// the present one. Edit runs again if another change came first. It sees Logged unchanged.
+func (d *Directory) Change(ctx context.Context, edit func(next *placement.Map) error) (*placement.Map, error) {
+	if d.Shard() != placement.First {
+		return nil, fmt.Errorf("shard %d cannot change the map", d.Shard())
+	}
+	for {
+		next, err := d.Logged().Next(edit)
+		if err == nil {
+			err = d.propose(ctx, next)
+		}
+		if err == nil {
+			return next, nil
+		}
+		if !errors.Is(err, ErrOvertaken) {
+			return nil, err
+		}
+	}
+}
+
+// Follow has this node's shard log a map that the first shard has decided, unless it has that or a
+// later one. This node has to lead.
+func (d *Directory) Follow(ctx context.Context, m *placement.Map) error {
+	d.Hear(m)
+	if d.Shard() == placement.First || m.Revision <= d.Logged().Revision {
+		return nil
+	}
+	if err := d.propose(ctx, m); !errors.Is(err, ErrOvertaken) {
+		return err
+	}
+	return nil
+}
+
+func (d *Directory) propose(ctx context.Context, m *placement.Map) error {
+	void, err := d.options.Propose(ctx, append(entry.Begin(nil, entry.Map), m.Encode()...), nil)
+	if err == nil && void != nil {
+		err = ErrOvertaken
+	}
+	return err
+}
+
+// Apply applies an entry of the kind entry.Map. The caller opens an epoch afterwards. In the first
+// shard an entry is void unless it follows the present map, and elsewhere unless it is newer.
+func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
+	if e.Again {
+		return nil, nil
+	}
+	next, err := placement.Decode(body)
+	if err != nil {
+		return nil, err
+	}
+	present := d.Logged()
+	if next.Revision <= present.Revision || d.Shard() == placement.First && next.Revision != present.Revision+1 {
+		return ErrOvertaken, nil
+	}
+	var b kv.Batch
+	b.Set(Key(KindMap), body)
+	if d.options.Applying != nil {
+		if err := d.options.Applying(present, next, &b); err != nil {
+			return nil, err
+		}
+	}
+	e.Mark(&b)
+	if err := d.store.Apply(&b, kv.NoSync); err != nil {
+		return nil, fmt.Errorf("store the map of shards: %w", err)
+	}
+	d.publish(next, true)
+	return nil, nil
+}
+
+// Turn waits until no move, deletion or backup is under way at this node, which leads the first
+// shard. The caller has the turn until it calls done.
+func (d *Directory) Turn(ctx context.Context) (done func(), err error) {
+	select {
+	case d.turn <- struct{}{}:
+		return sync.OnceFunc(func() { <-d.turn }), nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}

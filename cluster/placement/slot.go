@@ -1,0 +1,77 @@
+package placement
+
+import (
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/series"
+)
+
+const slotBits = 14
+
+// Slots is the number of slots.
+const Slots = 1 << slotBits
+
+// Slot is a share of all series.
+type Slot uint16
+
+// Hasher finds the slots of one tenant's series. It reuses its memory, so it serves one goroutine.
+//
+// A slot is the top 14 bits of XXH3-64 over name, FF, value, FF of each label in name order. The
+// seed is XXH3-64 of the tenant's name. Empty values, __name__ and le are left out, so the buckets
+// of a histogram and the metrics of one object share a shard. Stored data depends on all this.
+type Hasher struct {
+	seed uint64
+	text []byte
+}
+
+// NewHasher returns the hasher of a tenant.
+func NewHasher(tenant string) *Hasher {
+	h := new(Hasher)
+	h.Reset(tenant)
+	return h
+}
+
+// Reset makes h the hasher of a tenant.
+func (h *Hasher) Reset(tenant string) {
+	h.seed = xxh3.HashString(tenant)
+	h.text = h.text[:0]
+}
+
+// Encoded returns the slot of a stored label set.
+func (h *Hasher) Encoded(ls series.Labels) Slot {
+	for len(ls) > 0 {
+		name, value, rest, ok := ls.CutPair()
+		if !ok {
+			break
+		}
+		h.Add(name, value)
+		ls = rest
+	}
+	return h.Sum()
+}
+
+// Labels returns the slot of a label set.
+func (h *Hasher) Labels(ls labels.Labels) Slot {
+	ls.Range(func(l labels.Label) { h.text = appendLabel(h.text, l.Name, l.Value) })
+	return h.Sum()
+}
+
+// Add takes the next label of a series. The names have to ascend.
+func (h *Hasher) Add(name, value []byte) { h.text = appendLabel(h.text, name, value) }
+
+// Sum returns the slot of the labels that Add took, and forgets them.
+func (h *Hasher) Sum() Slot {
+	sum := xxh3.HashSeed(h.text, h.seed)
+	h.text = h.text[:0]
+	return Slot(sum >> (64 - slotBits))
+}
+
+func appendLabel[T string | []byte](dst []byte, name, value T) []byte {
+	if len(value) == 0 || string(name) == model.MetricNameLabel || string(name) == model.BucketLabel {
+		return dst
+	}
+	dst = append(append(dst, name...), 0xff)
+	return append(append(dst, value...), 0xff)
+}

@@ -1,0 +1,93 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// unheardAfter is how long a node may miss its heartbeats until calls give it up.
+const unheardAfter = 2500 * time.Millisecond
+
+// Shards is how a member knows and reaches all shards, its own among them.
+type Shards struct {
+	*directory.Directory
+	Client *call.Client
+	Server *call.Server
+}
+
+// Shards may be called once Take has returned.
+func (m *Member) Shards() *Shards { return m.shards }
+
+func (m *Member) openShards() error {
+	d, err := directory.Open(m.store, directory.Options{Shard: placement.First, Propose: m.samples.Propose})
+	if err != nil {
+		return err
+	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return m.port.Dial(ctx, address, call.Protocol)
+	}
+	m.shards = &Shards{
+		Directory: d,
+		Client:    call.NewClient(call.Options{Directory: d, Dial: dial, Replicas: m.replicas, Registerer: m.options.Registerer}),
+		Server:    call.NewServer(d, m.group(join.GroupSamples)),
+	}
+	return nil
+}
+
+func (m *Member) applyMap(e *log.Entry, body []byte) (any, error) { return m.shards.Apply(e, body) }
+
+func (m *Member) serveCalls(ctx context.Context) error {
+	return m.shards.Server.Run(ctx, m.port.Accept(call.Protocol))
+}
+
+// Heard returns the nodes that the gossip knows, of all shards.
+func (m *Member) Heard() []cluster.Member {
+	if r := m.running.Load(); r != nil {
+		return r.members.List()
+	}
+	return nil
+}
+
+// replicas implements call.Options.Replicas. What a node says of itself counts more than the map.
+func (m *Member) replicas(number placement.Number) []call.Replica {
+	shard := m.shards.Newest().Shard(number)
+	if shard == nil {
+		return nil
+	}
+	heard := m.Heard()
+	now := m.options.Now()
+	zone := ""
+	replicas := make([]call.Replica, len(shard.Nodes))
+	for i, n := range shard.Nodes {
+		replicas[i] = call.Replica{Node: n, Self: n.Name == m.name, Silent: n.Name != m.name}
+	}
+	for _, h := range heard {
+		if h.Name == m.name {
+			zone = h.Place.Zone
+		}
+		if i := slices.IndexFunc(shard.Nodes, func(n placement.Node) bool { return n.Name == h.Name }); i >= 0 {
+			replicas[i].Address = h.Address
+			replicas[i].Leads = h.Hints.Leads
+			replicas[i].Silent = now.Sub(h.Heard) >= unheardAfter && h.Name != m.name
+		}
+	}
+	distance := func(r call.Replica) int {
+		return slices.Index([]bool{r.Self, !r.Silent && r.Zone == zone, !r.Silent, true}, true)
+	}
+	// Nodes start at different replicas, so that their reads spread.
+	if own := slices.IndexFunc(heard, func(h cluster.Member) bool { return h.Name == m.name }); own > 0 && len(replicas) > 0 {
+		replicas = slices.Concat(replicas[own%len(replicas):], replicas[:own%len(replicas)])
+	}
+	slices.SortStableFunc(replicas, func(a, b call.Replica) int { return cmp.Compare(distance(a), distance(b)) })
+	return replicas
+}
