@@ -199,25 +199,22 @@ func (y *tally) take(part int) error {
 
 // candidates returns those of a part that satisfy the matchers.
 func (y *tally) candidates(part int) []Ref {
-	out := y.refs[:0]
-	if y.search.base >= 0 {
+	s := &y.search
+	var refs []Ref
+	if s.base >= 0 {
 		from := part * PageRefs
-		for _, ref := range y.counting.refs[from:min(from+PageRefs, len(y.counting.refs))] {
-			out = y.appendIf(out, ref)
-		}
-		return out
+		refs = y.counting.refs[from:min(from+PageRefs, len(y.counting.refs))]
+	} else {
+		refs = y.all.page(part, &y.refs) // out never overtakes it
 	}
-	for _, ref := range y.all.page(part, &y.refs) { // out never overtakes it
-		out = y.appendIf(out, ref)
+	out, all := y.refs[:0], s.acceptsAll()
+	for _, ref := range refs {
+		e := s.entry(ref)
+		if s.has(e) && (all || s.accepts(s.labels(e))) {
+			out = append(out, ref)
+		}
 	}
 	return out
-}
-
-func (y *tally) appendIf(dst []Ref, ref Ref) []Ref {
-	if e := y.search.entry(ref); y.search.has(e) && y.search.accepts(y.search.labels(e)) {
-		return append(dst, ref)
-	}
-	return dst
 }
 
 // count counts a series in its group.

@@ -273,13 +273,12 @@ func (s *labelSearch) advanceLocked(c *postingsCursor, limit int) {
 		}
 		s.search.spendLocked(1 + int(c.left/c.stride))
 		untried, stride := s.untried, int(c.stride)
-		for at := int(c.left) - 1; at >= 0; at -= stride {
-			if ref := list[at]; untried.has(ref) {
-				untried.remove(ref)
-				if s.refs = append(s.refs, ref); len(s.refs) == limit {
-					c.left = int32(at + 1 - stride)
-					return
-				}
+		for at := untried.lastIn(list, int(c.left)-1, stride); at >= 0; at = untried.lastIn(list, at-stride, stride) {
+			untried.remove(list[at])
+			s.refs = append(s.refs, list[at])
+			if len(s.refs) == limit {
+				c.left = int32(at + 1 - stride)
+				return
 			}
 		}
 		if stride > 1 {

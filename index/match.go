@@ -87,9 +87,11 @@ func (s *search) match(since uint32, dst []Ref) []Ref {
 	case len(s.conditions) == 1 && s.base == 0:
 		dst = slices.Grow(dst, s.conditions[0].total)
 	}
+	all := s.acceptsAll()
 	s.each(func(candidates []Ref) {
 		for _, ref := range candidates {
-			if e := s.entry(ref); e.seenSince(since) && s.has(e) && s.accepts(s.labels(e)) {
+			e := s.entry(ref)
+			if e.seenSince(since) && s.has(e) && (all || s.accepts(s.labels(e))) {
 				dst = append(dst, ref)
 			}
 		}
@@ -209,6 +211,11 @@ func (s *search) accepts(ids []pairID) bool {
 		}
 	}
 	return true
+}
+
+// acceptsAll reports whether there is no other condition than the base.
+func (s *search) acceptsAll() bool {
+	return len(s.conditions) == 0 || len(s.conditions) == 1 && s.base == 0
 }
 
 func (c *condition) satisfied(ids []pairID) bool {

@@ -17,6 +17,26 @@ func (s refSet) add(ref Ref) { s[ref/64] |= 1 << (ref % 64) }
 
 func (s refSet) remove(ref Ref) { s[ref/64] &^= 1 << (ref % 64) }
 
+// addAll works on both halves of refs at once: neighbours share a word, so each waits for the one before.
+func (s refSet) addAll(refs []Ref) {
+	half := len(refs) / 2
+	for i, ref := range refs[half:] {
+		s.add(ref)
+		s.add(refs[i])
+	}
+}
+
+// lastIn returns the first of the positions at, at-stride and so on whose reference is in the set, or a
+// negative one. The set must have room for all of refs. Inlined, the loop would lack registers.
+//
+//go:noinline
+func (s refSet) lastIn(refs []Ref, at, stride int) int {
+	for uint(at) < uint(len(refs)) && s[refs[at]/64]&(1<<(refs[at]%64)) == 0 {
+		at -= stride
+	}
+	return at
+}
+
 // pages returns how many pages of references the set spans.
 func (s refSet) pages() int { return (len(s)*64 + PageRefs - 1) / PageRefs }
 

@@ -260,9 +260,7 @@ func (s *snapshot) eachPostings(ids []pairID, visit func(id pairID, refs []Ref) 
 func (s *snapshot) postingsSet(ids []pairID) refSet {
 	set := newRefSet(s.start.top)
 	s.eachPostings(ids, func(_ pairID, refs []Ref) bool {
-		for _, ref := range refs {
-			set.add(ref)
-		}
+		set.addAll(refs)
 		return true
 	})
 	return set
