@@ -243,5 +243,10 @@ func measureNode(ctx context.Context, o options, servers []*running) (setReport,
 			span: q.span, step: q.step, target: q.target,
 		})
 	}
+	// These read nothing, so they cost what any request does: the floor of the dashboard.
+	questions = append(questions, question{
+		set: "node", title: "floor", kind: instantQuery, query: fmt.Sprint(len(panels), " times vector(1)"), gzip: true,
+		panels: slices.Repeat([]string{"vector(1)"}, len(panels)), target: 1,
+	})
 	return measureSet(ctx, o, setOf("node", members, 15*time.Second, 6*hour), o.queries.chosen(questions), servers)
 }
