@@ -22,6 +22,7 @@ func TestSlotsAreFixed(t *testing.T) {
 		{"default", []string{"__name__", "up"}, "", 13901},
 		{"default", []string{"__name__", "up", "instance", "a:9100", "job", "node"}, "instance\xffa:9100\xffjob\xffnode\xff", 2687},
 		{"default", []string{"a", "", "instance", "a:9100", "job", "node", "le", "0.5"}, "instance\xffa:9100\xffjob\xffnode\xff", 2687},
+		{"default", []string{"__name__", "up", "__type__", "gauge", "__unit__", "bytes"}, "", 13901},
 		{"other", []string{"instance", "a:9100", "job", "node"}, "instance\xffa:9100\xffjob\xffnode\xff", 7716},
 	} {
 		h := NewHasher(c.tenant)

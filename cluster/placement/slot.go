@@ -19,8 +19,9 @@ type Slot uint16
 // Hasher finds the slots of one tenant's series. It reuses its memory, so it serves one goroutine.
 //
 // A slot is the top 14 bits of XXH3-64 over name, FF, value, FF of each label in name order. The
-// seed is XXH3-64 of the tenant's name. Empty values, __name__ and le are left out, so the buckets
-// of a histogram and the metrics of one object share a shard. Stored data depends on all this.
+// seed is XXH3-64 of the tenant's name. Empty values, __name__, __type__, __unit__ and le are left
+// out. So the buckets of a histogram and the metrics of one object share a shard, and so do all series
+// that PromQL makes one when it drops their names. Stored data depends on all this.
 type Hasher struct {
 	seed uint64
 	text []byte
@@ -69,7 +70,11 @@ func (h *Hasher) Sum() Slot {
 }
 
 func appendLabel[T string | []byte](dst []byte, name, value T) []byte {
-	if len(value) == 0 || string(name) == model.MetricNameLabel || string(name) == model.BucketLabel {
+	switch string(name) {
+	case model.MetricNameLabel, model.MetricTypeLabel, model.MetricUnitLabel, model.BucketLabel:
+		return dst
+	}
+	if len(value) == 0 {
 		return dst
 	}
 	dst = append(append(dst, name...), 0xff)

@@ -21,6 +21,8 @@ type Census struct {
 	Matchers []*labels.Matcher
 	// Names are the labels whose values make the groups, ascending and distinct.
 	Names []string
+	// Firsts asks for the labels of each group's first series in place of the group's. Without Names they may be empty.
+	Firsts bool
 	// Points returns how many points a histogram as package chunks records it
 	// counts for, 0 for a stale marker.
 	Points func(record []byte) (int64, error)

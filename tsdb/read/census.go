@@ -19,6 +19,8 @@ type Census struct {
 	Matchers []*labels.Matcher
 	// Names are the labels whose values make the groups, ascending and distinct.
 	Names []string
+	// Firsts asks for the labels of each group's first series in place of the group's. Without Names they may be empty.
+	Firsts bool
 	// Points returns how many points the record of a histogram counts for, 0 for
 	// a stale marker.
 	Points func(histogram []byte) (int64, error)
@@ -73,16 +75,19 @@ func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok boo
 		return counted, ok, err
 	}
 	counted.Points = n.points.Load()
-	counted.Groups, err = inOrder(groups)
+	counted.Groups, err = inOrder(groups, c.Firsts)
 	return counted, true, err
 }
 
 // inOrder decodes groups, in the order of their first series.
-func inOrder(groups []index.CensusGroup) ([]CensusGroup, error) {
+func inOrder(groups []index.CensusGroup, firsts bool) ([]CensusGroup, error) {
 	slices.SortFunc(groups, func(a, b index.CensusGroup) int { return series.Compare(a.First, b.First) })
 	out := make([]CensusGroup, len(groups))
 	var arena labelArena
 	for i, g := range groups {
+		if firsts {
+			g.Labels = g.First
+		}
 		ls, err := arena.decode(g.Labels)
 		if err != nil {
 			return nil, err
