@@ -52,7 +52,7 @@ func readAnswer(body []byte, ties bool) (answer, error) {
 	}
 	a := answer{points: map[string][]point{}}
 	if bytes.HasPrefix(reply.Data, []byte("[")) {
-		var items []any // strings or label sets
+		var items []any
 		if err := json.Unmarshal(reply.Data, &items); err != nil {
 			return a, fmt.Errorf("read list: %w", err)
 		}
@@ -60,7 +60,12 @@ func readAnswer(body []byte, ties bool) (answer, error) {
 			return answer{names: len(items)}, nil
 		}
 		for _, item := range items {
-			a.points[fmt.Sprint(item)] = nil
+			switch item.(type) {
+			case string, map[string]any:
+				a.points[fmt.Sprint(item)] = nil
+			default:
+				return a, fmt.Errorf("read list: %v is neither a string nor a label set", item)
+			}
 		}
 		return a, nil
 	}
