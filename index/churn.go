@@ -21,6 +21,8 @@ type Churn struct {
 // churn counts births in slots of time, of which the latest are kept. The
 // table's lock guards it.
 type churn struct {
+	left uint64 // series that have ceased to live
+
 	slots [churnSlots]*churnSlot // by number modulo churnSlots
 	key   []byte
 }

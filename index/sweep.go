@@ -151,6 +151,7 @@ func (t *Table) unlink() {
 
 // leave counts a series less for its tenant.
 func (t *Table) leave(tenant series.TenantID) {
+	t.churn.left++
 	if t.tenants[tenant]--; t.tenants[tenant] == 0 {
 		delete(t.tenants, tenant)
 	}

@@ -32,6 +32,7 @@ type Handler struct {
 	options    Options
 	received   *gate        // compressed bodies; a request passes it before decoded
 	decoded    *gate        // uncompressed bodies, then batches
+	parts      *gate        // what other nodes send here; see parts.go
 	unpack     decompressor // of bodies read whole
 	unpackers  unpackers    // of bodies read as streams
 	buffers    sync.Pool    // *[]byte
@@ -67,6 +68,7 @@ func New(appender Appender, options Options) *Handler {
 		options:    o,
 		received:   newGate(max(o.InFlightBytesMax/2, int64(o.BodyBytesMax))),
 		decoded:    newGate(o.InFlightBytesMax),
+		parts:      newGate(o.InFlightBytesMax / 2),
 		unpack:     newDecompressor(o.DecodedBytesMax),
 		complaints: &complaints{log: o.Logger, now: o.Now, last: map[string]time.Time{}},
 	}
@@ -79,7 +81,7 @@ func New(appender Appender, options Options) *Handler {
 		w.lines.Rules = o.LabelRules
 		return w
 	}
-	h.metrics = newMetrics(o.Registerer, h.received, h.decoded)
+	h.metrics = newMetrics(o.Registerer, h.received, h.decoded, h.parts)
 	return h
 }
 

@@ -14,7 +14,7 @@ type metrics struct {
 	decodeSeconds prometheus.Histogram
 }
 
-func newMetrics(reg prometheus.Registerer, received, decoded *gate) *metrics {
+func newMetrics(reg prometheus.Registerer, received, decoded, parts *gate) *metrics {
 	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "varve_ingest_" + name, Help: help}, labels)
 	}
@@ -45,7 +45,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded *gate) *metrics {
 		reg.MustRegister(m.requests, m.refused, m.lines, m.overloaded, m.decodeSeconds, samples, histograms, exemplars,
 			gauge("in_flight_bytes", "Bytes of uncompressed bodies and batches in flight.", func() float64 {
 				used, _ := decoded.load()
-				return float64(used)
+				ofParts, _ := parts.load()
+				return float64(used + ofParts)
 			}),
 			gauge("received_bytes", "Bytes of compressed bodies in flight.", func() float64 {
 				used, _ := received.load()
@@ -54,7 +55,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded *gate) *metrics {
 			gauge("waiting_requests", "Requests waiting for bytes in flight.", func() float64 {
 				_, first := received.load()
 				_, second := decoded.load()
-				return float64(first + second)
+				_, third := parts.load()
+				return float64(first + second + third)
 			}))
 	}
 	return m

@@ -157,18 +157,19 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	n := b.node
 	c := b.config
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
+	b.openRouter(group)
 	kept := newKeeping(ctx, b)
-	relabeler := newRelabeler(n, c, appender{b.db, b.known})
+	relabeler := newRelabeler(n, c, b.appender())
 	scraper := newScraper(n, c, relabeler, b.db, group)
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
 	reads := newQueryAPI(n, c, b.memory, api.Deps{
 		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 	})
-	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(n, c, b.memory, b.db))
+	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b))
 	samples := part{
 		name:        "samples",
-		earlyRoutes: writes.Routes(),
+		earlyRoutes: b.writeRoutes(writes),
 		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", pace{n.resources.Cores}.run}},
 		routes:      kept.routes(),
 		jobs: []job{
@@ -194,7 +195,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		}
 	}
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
-	return parts{ruler.part(), alerts.part(b.common != nil), samples, queries}, kept.forget.Believed
+	return parts{ruler.part(), alerts.part(b.common != nil), samples, b.routerPart(), queries}, kept.forget.Believed
 }
 
 // newAdmin takes the functions that run before each snapshot.
@@ -226,7 +227,7 @@ const lastWritesMax = 5 * time.Second
 func selfScrapePart(b *base) part {
 	n := b.node
 	s := &selfScrape{
-		gather: n.registry, appender: appender{b.db, b.known}, instance: instance(b.config.HTTP.Listen, n.Address()),
+		gather: n.registry, appender: b.appender(), instance: instance(b.config.HTTP.Listen, n.Address()),
 		every: b.config.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics,
 	}
 	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.run}}}
@@ -289,15 +290,17 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 	})
 }
 
-func ingestOptions(n *Node, c config.Config, shared *memory.Budget, db *tsdb.DB) ingest.Options {
+func ingestOptions(b *base) ingest.Options {
+	n := b.node
+	c := b.config
 	o := ingest.Options{
 		BodyBytesMax: int(c.Ingest.BodyBytesMax), DecodedBytesMax: int(c.Ingest.DecodedBytesMax), LineBytesMax: int(c.Ingest.LineBytesMax),
 		MemoryBytes: int64(n.resources.Memory), WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
-		Memory: shared, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
-		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(db),
+		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
+		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
 	}
-	if b := c.Ingest.InFlightBytesMax; !b.Auto {
-		o.InFlightBytesMax = int64(b.Bytes)
+	if !c.Ingest.InFlightBytesMax.Auto {
+		o.InFlightBytesMax = int64(c.Ingest.InFlightBytesMax.Bytes)
 	}
 	return o
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
@@ -32,6 +33,8 @@ type clustered struct {
 	*member.Member
 	node *Node
 	http *fasthttp.Server
+
+	router *route.Router // nil until the parts are built
 }
 
 // openMember waits until there is a store to go on with, and opens it as a member of the cluster.
@@ -184,7 +187,7 @@ type sending struct {
 
 // Append implements Appender.
 func (s sending) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
-	if s.Leads(join.GroupSamples) {
+	if s.routesWrites() || s.Leads(join.GroupSamples) {
 		return s.next.Append(ctx, id, b)
 	}
 	return s.Send(ctx, b)

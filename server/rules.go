@@ -42,7 +42,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	c := s.config
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
 	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots}
-	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.known}, s.rows, rules.Options{
+	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.appender()}, s.rows, rules.Options{
 		Send: alerts.send, Group: group, Confirm: s.confirm,
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
@@ -92,10 +92,10 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
 	backend.Rules
-	known *tenant.Registry
+	to appender
 }
 
 // Append implements rules.Backend.
 func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *series.Batch) (series.Outcome, error) {
-	return appender{b.DB, b.known}.Append(ctx, id, batch)
+	return b.to.Append(ctx, id, batch)
 }

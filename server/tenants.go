@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/query/api"
@@ -85,6 +86,8 @@ func (d tenantAppender) tenant(ctx context.Context, id series.TenantID) (*tenant
 	t, err := d.known.Register(c.name)
 	if errors.Is(err, tenant.ErrTooMany) {
 		err = fmt.Errorf("%w: tenant %q: %w", ingest.ErrDenied, c.name, err)
+	} else if errors.Is(err, route.ErrRetry) {
+		err = unconfirmed{err}
 	}
 	return t, err
 }
@@ -92,31 +95,44 @@ func (d tenantAppender) tenant(ctx context.Context, id series.TenantID) (*tenant
 // appender tells ingest which errors of the database are a matter of load, and
 // counts what each tenant writes.
 type appender struct {
-	db    *tsdb.DB
-	known *tenant.Registry
+	db     *tsdb.DB
+	known  *tenant.Registry
+	router *route.Router // nil on a single node
 }
 
 // Append implements ingest.Appender.
 func (a appender) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
+	if a.router != nil {
+		outcome, err := a.router.Append(ctx, id, b)
+		return outcome, writeError(err)
+	}
 	outcome, err := a.db.Append(ctx, id, b)
+	if t := a.known.ByID(id); t != nil && err == nil {
+		t.Usage.Note(&outcome)
+	}
+	return outcome, writeError(err)
+}
+
+// writeError marks the errors after which a sender should try again.
+func writeError(err error) error {
 	switch {
+	case err == nil:
+	case errors.Is(err, route.ErrRetry):
+		err = unconfirmed{err}
 	case errors.Is(err, tsdb.ErrBacklog), errors.Is(err, tsdb.ErrRecovering), errors.Is(err, tsdb.ErrClosed):
 		err = fmt.Errorf("%w: %w", ingest.ErrOverloaded, err)
 	case errors.Is(err, tsdb.ErrFollowing), errors.Is(err, log.ErrUnknown), errors.Is(err, log.ErrClosed):
 		err = fmt.Errorf("%w: %w", ingest.ErrUnconfirmed, err)
 	}
-	if t := a.known.ByID(id); t != nil && err == nil {
-		t.Usage.Note(&outcome)
-	}
-	return outcome, err
+	return err
 }
 
 // recognition tells the series that a request's tenant has. One that does not exist
-// yet has none.
-func recognition(db *tsdb.DB) func(*fasthttp.RequestCtx) series.Known {
+// yet has none. With shards their leaders recognize the series.
+func recognition(b *base) func(*fasthttp.RequestCtx) series.Known {
 	return func(ctx *fasthttp.RequestCtx) series.Known {
-		if id := tenantOf(ctx); id != tenant.None {
-			return db.Recognize(id)
+		if id := tenantOf(ctx); id != tenant.None && !b.common.routesWrites() {
+			return b.db.Recognize(id)
 		}
 		return nil
 	}

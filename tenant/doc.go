@@ -6,6 +6,7 @@
 // disk under a lock of its own, so that finding never does.
 // Lock order: registerMu before mu; mu is a leaf.
 // Invariant: a number is durable before it is given out, and never given to
-// another name. Nodes of a cluster give the same numbers: see share.go.
+// another name. Nodes of a shard give the same numbers: see share.go. Other shards
+// give their own, and limits hold over all of them: see shards.go.
 // Read registry.go first, then row.go and usage.go.
 package tenant

@@ -78,6 +78,9 @@ type pace struct {
 	mu   sync.Mutex
 	left float64 // samples; less than none after a large batch
 	at   time.Time
+	// ceded is the part of the rate and of the burst that other nodes have.
+	ceded  float64
+	demand int // samples that came, taken or not, since Tenant.Demand
 }
 
 // take takes n samples if there are any left. A batch is not divided: one that is
@@ -89,10 +92,12 @@ func (p *pace) take(n, perSecond, burst int, now time.Time, begun bool) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.demand += n
+	share := 1 - p.ceded
 	if p.at.IsZero() {
-		p.left = float64(burst)
+		p.left = share * float64(burst)
 	} else if passed := now.Sub(p.at); passed > 0 {
-		p.left = min(float64(burst), p.left+passed.Seconds()*float64(perSecond))
+		p.left = min(share*float64(burst), p.left+passed.Seconds()*share*float64(perSecond))
 	}
 	p.at = now
 	if p.left <= 0 && !begun {
@@ -107,12 +112,8 @@ func (p *pace) take(n, perSecond, burst int, now time.Time, begun bool) bool {
 // returns. The rest of a request that has begun is never too fast.
 func (t *Tenant) Enforce(b *series.Batch, now time.Time, begun bool) (series.Refusals, error) {
 	l := t.limits.Load()
-	if l.SamplesPerSecond > 0 {
-		n := len(b.Timestamps) + len(b.Histograms)
-		if n > 0 && !t.pace.take(n, l.SamplesPerSecond, l.SamplesBurst, now, begun) {
-			t.Usage.Throttled.Add(uint64(n))
-			return series.Refusals{}, fmt.Errorf("%w: tenant %s may write %d samples per second (samples-per-second)", ErrTooFast, t.Name, l.SamplesPerSecond)
-		}
+	if err := t.Throttle(len(b.Timestamps)+len(b.Histograms), now, begun); err != nil {
+		return series.Refusals{}, err
 	}
 	if !l.filters() {
 		return series.Refusals{}, nil
@@ -121,4 +122,14 @@ func (t *Tenant) Enforce(b *series.Batch, now time.Time, begun bool) (series.Ref
 	f.run()
 	t.Usage.refuse(f.refused)
 	return f.refused, nil
+}
+
+// Throttle is the first half of Enforce, for a batch of n samples and histograms.
+func (t *Tenant) Throttle(n int, now time.Time, begun bool) error {
+	l := t.limits.Load()
+	if l.SamplesPerSecond <= 0 || n == 0 || t.pace.take(n, l.SamplesPerSecond, l.SamplesBurst, now, begun) {
+		return nil
+	}
+	t.Usage.Throttled.Add(uint64(n))
+	return fmt.Errorf("%w: tenant %s may write %d samples per second (samples-per-second)", ErrTooFast, t.Name, l.SamplesPerSecond)
 }

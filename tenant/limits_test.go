@@ -177,7 +177,7 @@ func TestLimitsOfTenants(t *testing.T) {
 		{late, 6, has(2), ""}, {late, 6, has(3), series.ReasonTooManyOfMetric}, {late, 7, has(3), series.ReasonTooManySeries}, {99, 1e9, has(1e9), ""},
 	}
 	for _, c := range cases {
-		if got := r.Admit(c.id, c.have, c.metricHas); got != c.want {
+		if got := r.Admit(c.id, nil, c.have, c.metricHas); got != c.want {
 			t.Errorf("tenant %d with %d series: %q, want %q", c.id, c.have, got, c.want)
 		}
 	}
@@ -185,7 +185,7 @@ func TestLimitsOfTenants(t *testing.T) {
 		t.Error("limits by name")
 	}
 	r.SetLimits(nil)
-	if got := r.Admit(a, 1e9, has(1e9)); got != "" {
+	if got := r.Admit(a, nil, 1e9, has(1e9)); got != "" {
 		t.Errorf("after the limits were lifted: %q", got)
 	}
 }

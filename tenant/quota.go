@@ -13,16 +13,21 @@ import (
 )
 
 // Admit implements tsdb.Quota.
-func (r *Registry) Admit(id series.TenantID, have int, metricHas func(n int) bool) series.Reason {
+func (r *Registry) Admit(id series.TenantID, ls series.Labels, have int, metricHas func(n int) bool) series.Reason {
 	t := r.ByID(id)
 	if t == nil {
 		return ""
 	}
 	l := t.limits.Load()
+	var elsewhere, ofMetric int
+	if e := t.elsewhere.Load(); e != nil {
+		elsewhere = e.Series
+		ofMetric = e.ByMetric[string(ls.Get(series.MetricName))]
+	}
 	switch {
-	case l.SeriesMax > 0 && have >= l.SeriesMax:
+	case l.SeriesMax > 0 && have+elsewhere >= l.SeriesMax:
 		return series.ReasonTooManySeries
-	case l.SeriesPerMetricMax > 0 && metricHas(l.SeriesPerMetricMax):
+	case l.SeriesPerMetricMax > 0 && metricHas(l.SeriesPerMetricMax-ofMetric):
 		return series.ReasonTooManyOfMetric
 	}
 	return ""

@@ -44,6 +44,8 @@ type Tenant struct {
 	limits  atomic.Pointer[Limits]
 	pace    pace
 	refused refusals
+
+	elsewhere atomic.Pointer[Elsewhere] // nil: there are no other shards
 }
 
 // Store is where the tenants are kept.
@@ -60,7 +62,8 @@ type Registry struct {
 	log   *slog.Logger
 	share func(name string, registration []byte) error
 	// limits is never nil.
-	limits atomic.Pointer[LimitSet]
+	limits   atomic.Pointer[LimitSet]
+	delegate atomic.Pointer[Delegate]
 
 	registerMu sync.Mutex // held while a row is written
 	mu         sync.RWMutex
@@ -144,19 +147,32 @@ func (r *Registry) Register(name string) (*Tenant, error) {
 	if t, ok := r.Find(name); ok {
 		return t, nil
 	}
+	if d := r.delegate.Load(); d != nil && CheckName(name) == nil {
+		if t, err := (*d)(name); t != nil || err != nil {
+			return t, err
+		}
+	}
+	return r.register(name, r.max)
+}
+
+// register adds a tenant, unless it exists or there are limit others.
+func (r *Registry) register(name string, limit int) (*Tenant, error) {
+	if t, ok := r.Find(name); ok {
+		return t, nil
+	}
 	if err := CheckName(name); err != nil {
 		return nil, err
 	}
 	registered := r.now().UTC().Truncate(time.Millisecond)
 	if r.share != nil {
-		return r.registerShared(name, registered)
+		return r.registerShared(name, registered, limit)
 	}
 	r.registerMu.Lock()
 	defer r.registerMu.Unlock()
 	if t, ok := r.Find(name); ok {
 		return t, nil
 	}
-	id, err := r.next(r.max)
+	id, err := r.next(limit)
 	if err != nil {
 		return nil, err
 	}

@@ -21,11 +21,11 @@ func encodeRegistration(limit int, name string, registered time.Time) []byte {
 }
 
 // registerShared has all nodes register name.
-func (r *Registry) registerShared(name string, registered time.Time) (*Tenant, error) {
-	if _, err := r.next(r.max); err != nil {
+func (r *Registry) registerShared(name string, registered time.Time, limit int) (*Tenant, error) {
+	if _, err := r.next(limit); err != nil {
 		return nil, err
 	}
-	if err := r.share(name, encodeRegistration(r.max, name, registered)); err != nil {
+	if err := r.share(name, encodeRegistration(limit, name, registered)); err != nil {
 		return nil, fmt.Errorf("register tenant %q: %w", name, err)
 	}
 	if t, ok := r.Find(name); ok {

@@ -14,10 +14,10 @@ import (
 
 // Quota bounds the series that a tenant has in memory.
 type Quota interface {
-	// Admit returns why a tenant with so many series may not have a new one, ""
+	// Admit returns why a tenant with so many series may not have the new one ls, ""
 	// if it may. metricHas tells whether it has that many of the new one's metric.
 	// It is called while the index is locked, and must not wait.
-	Admit(tenant series.TenantID, have int, metricHas func(n int) bool) series.Reason
+	Admit(tenant series.TenantID, ls series.Labels, have int, metricHas func(n int) bool) series.Reason
 	// Refused is told of each series that was not created.
 	Refused(tenant series.TenantID, ls series.Labels)
 	// Describe says in words which limit a request met, after all its series
@@ -321,7 +321,7 @@ func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32,
 	refs, created = db.table.ResolveWithin(tenant, batch, epoch, refs, func(c *index.Newcomer) bool {
 		reason := c.Fault
 		if reason == "" && quota != nil {
-			reason = quota.Admit(tenant, c.Have, c.MetricHas)
+			reason = quota.Admit(tenant, batch.Labels(c.Row), c.Have, c.MetricHas)
 			beyond = beyond || reason != ""
 		}
 		if reason == "" {

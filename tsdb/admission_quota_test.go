@@ -19,7 +19,7 @@ type fixedQuota struct {
 	refused          []string
 }
 
-func (q *fixedQuota) Admit(_ series.TenantID, have int, metricHas func(int) bool) series.Reason {
+func (q *fixedQuota) Admit(_ series.TenantID, _ series.Labels, have int, metricHas func(int) bool) series.Reason {
 	switch {
 	case have >= q.series:
 		return series.ReasonTooManySeries

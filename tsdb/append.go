@@ -44,29 +44,61 @@ func (db *DB) Append(ctx context.Context, tenant series.TenantID, batch *series.
 // AppendAt is Append for a shard, whose caller has routed the batch by a version of the map. Each
 // epoch that the batch enters has to be of that version, or the error is ErrOtherMap. A new map opens
 // an epoch, and a record of an ended epoch counts nowhere, so no sample slips behind a switch.
+//
+// With ErrOtherMap the outcome counts what was stored or refused before, and batch has all the rest.
 func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.TenantID, batch *series.Batch) (series.Outcome, error) {
 	var outcome series.Outcome
-	for batch != nil {
-		part, later, err := db.append(ctx, version, tenant, batch)
-		if errors.Is(err, ErrTurned) { // what is left of the batch is for the next epoch
+	for rest := batch; rest != nil; {
+		part, later, err := db.append(ctx, version, tenant, rest)
+		if errors.Is(err, ErrTurned) || errors.Is(err, ErrOtherMap) { // what is left of the batch is for the next epoch
 			db.metrics.refused(part.Refused)
 			outcome.Merge(series.Outcome{Refused: part.Refused})
-			if err := db.appendLater(ctx, version, tenant, later, &outcome); err != nil {
-				return series.Outcome{}, err
+		}
+		if errors.Is(err, ErrTurned) {
+			if err = db.appendLater(ctx, version, tenant, later, &outcome); err == nil {
+				rest.Spell()
+				continue
 			}
-			batch.Spell()
-			continue
+		}
+		if errors.Is(err, ErrOtherMap) {
+			giveBack(batch, rest, later)
+			return outcome, err
 		}
 		if err != nil {
 			return series.Outcome{}, err
 		}
 		outcome.Merge(part)
 		if later != nil {
-			batch.Spell() // which gives back its reference to the epoch: the rest may wait for its flush
+			rest.Spell() // which gives back its reference to the epoch: the rest may wait for its flush
 		}
-		batch = later
+		rest = later
 	}
 	return outcome, nil
+}
+
+// giveBack makes the rows of rest and later those of batch. Rest may be batch, and later nil.
+func giveBack(batch, rest, later *series.Batch) {
+	batch.Spell()
+	if rest != batch {
+		batch.Rows = batch.Rows[:0]
+	}
+	for _, from := range []*series.Batch{rest, later} {
+		if from == nil || from == batch {
+			continue
+		}
+		for r, row := range from.Rows {
+			batch.AddEncodedRow(from.Labels(r))
+			for i := row.Samples.Start; i < row.Samples.End; i++ {
+				batch.AddSample(from.Timestamps[i], from.StartOf(i), from.Values[i])
+			}
+			for _, h := range from.Histograms[row.Histograms.Start:row.Histograms.End] {
+				batch.AddStoredHistogram(h)
+			}
+			for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
+				batch.AddEncodedExemplar(from.Exemplars[i].Timestamp, from.Exemplars[i].Value, from.ExemplarLabels(i))
+			}
+		}
+	}
 }
 
 // appendLater is Append for what an epoch had no room for, if there is any.
@@ -115,7 +147,7 @@ func (db *DB) append(
 	}
 	defer e.Active.Done()
 	if e.MapVersion != version {
-		return outcome, nil, ErrOtherMap
+		return outcome, later, ErrOtherMap
 	}
 
 	s := appendScratches.Get().(*appendScratch)

@@ -16,6 +16,9 @@ type Stats struct {
 // SeriesByTenant counts the series in memory of each tenant.
 func (c *catalog) SeriesByTenant() map[series.TenantID]int { return c.readable.Series.SeriesByTenant() }
 
+// Counts returns what counts the series in memory for limits that hold over several shards.
+func (c *catalog) Counts() index.Counts { return c.readable.Series.Counts() }
+
 // Churn returns what series of a tenant came into memory in the last hour, at most
 // limit entries a list.
 func (c *catalog) Churn(tenant series.TenantID, limit int) index.Churn {

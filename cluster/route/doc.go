@@ -1,0 +1,12 @@
+// Package route sends samples to the shards that own their series.
+//
+// Promise: Append returns nil only when each sample is durable at the shard that owned its slot under
+// the version of the map in force there, or is counted as refused. The outcome is what one node would
+// have said. While the first shard has all slots, a batch goes to the local database untouched.
+//
+// Above: server. Below: cluster/call, cluster/placement, tenant and tsdb.
+// Concurrency: all methods may be called together, once Serve has returned.
+// Invariants: a part is stored only under the version by which it was cut. A leader creates no series
+// of a slot that it does not own. Tenants travel by name, and their numbers stay within a shard.
+// Read router.go first, then write.go, rows.go and serve.go. limits.go shares the tenants' limits.
+package route

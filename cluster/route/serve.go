@@ -1,0 +1,221 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// The methods that a Router serves. All may come late or twice.
+const (
+	methodWrite  = "write"
+	methodTenant = "tenant"
+	methodLimits = "limits"
+)
+
+const (
+	// partBytesMax bounds a part without its compression.
+	partBytesMax = 1 << 30
+	// partGrowth is how many bytes of memory a byte of a part is taken for: itself and its batch.
+	partGrowth = 3
+)
+
+// errBusy means that the leader takes no samples at present, and that no other node of its shard does.
+var errBusy error = &call.Error{Code: "busy", Text: "it takes no samples at present"}
+
+// Handlers takes the methods that a node serves; see call.Server.
+type Handlers interface {
+	Handle(name string, m call.Method)
+}
+
+// Serve lets other nodes send their parts here. It comes before the first Append.
+func (r *Router) Serve(to Handlers, ingest Ingest) {
+	r.ingest = ingest
+	to.Handle(methodWrite, call.Method{AtLeader: true, Versioned: true, Serve: replying(r.serveWrite)})
+	to.Handle(methodTenant, call.Method{AtLeader: true, Serve: replying(r.serveTenant)})
+	to.Handle(methodLimits, call.Method{AtLeader: true, Serve: replying(r.serveLimits)})
+}
+
+func replying(serve func(context.Context, call.Request) (any, error)) func(context.Context, *call.Call) error {
+	return func(ctx context.Context, c *call.Call) error {
+		reply, err := serve(ctx, c.Request)
+		if err != nil {
+			return err
+		}
+		return c.ReplyJSON(reply)
+	}
+}
+
+// form says how the series of a part are encoded.
+type form byte
+
+const formRows form = 1 // see rows.go
+
+// head is what all parts of a write have in common.
+type head struct {
+	form   form
+	tenant string
+}
+
+// appendPart appends the body of a call of methodWrite:
+//
+//	u8 form, u8 length of the tenant's name, the name, the series as one block of S2
+func appendPart(dst []byte, h head, plain []byte) []byte {
+	dst = append(append(dst, byte(h.form), byte(len(h.tenant))), h.tenant...)
+	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
+	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], plain))]
+}
+
+func (r *Router) serveWrite(ctx context.Context, c call.Request) (any, error) {
+	if len(c.Body) < 2 || len(c.Body) < 2+int(c.Body[1]) {
+		return nil, fmt.Errorf("%w: it is cut short", errCorrupt)
+	}
+	end := 2 + int(c.Body[1])
+	outcome, err := r.land(ctx, c.Version, head{form(c.Body[0]), string(c.Body[2:end])}, c.Body[end:], true)
+	return newReceipt(outcome), err
+}
+
+// landing is the memory for storing one part.
+type landing struct {
+	plain  []byte
+	batch  series.Batch
+	hasher placement.Hasher
+}
+
+// land stores a part at this node, which leads its shard. Its errors are those of a call.
+func (r *Router) land(ctx context.Context, version uint64, h head, body []byte, packed bool) (none series.Outcome, err error) {
+	size := len(body)
+	if packed {
+		if size, err = s2.DecodedLen(body); err != nil || size > partBytesMax {
+			return none, fmt.Errorf("%w: its length is wrong", errCorrupt)
+		}
+	}
+	// The node that sent the part knows the tenant, so the first shard has admitted it.
+	t, err := r.options.Tenants.Adopt(h.tenant)
+	if err != nil {
+		return none, forCaller(err)
+	}
+	release, err := r.ingest.AdmitPart(ctx, partGrowth*int64(size))
+	if err != nil {
+		return none, fmt.Errorf("%w: %w", errBusy, err)
+	}
+	defer release()
+	l := r.landed.Get().(*landing)
+	defer r.putLanding(l)
+	if packed {
+		if l.plain, err = s2.Decode(slices.Grow(l.plain[:0], size)[:size], body); err != nil {
+			return none, fmt.Errorf("%w: %w", errCorrupt, err)
+		}
+		body = l.plain
+	}
+	l.batch.Recognize(r.options.Store.Recognize(t.ID))
+	if err := r.decode(l, h.form, body); err != nil {
+		return none, err
+	}
+	if err := r.checkSlots(l, version, t.Name); err != nil {
+		return none, err
+	}
+	outcome, err := r.store(ctx, version, t.ID, &l.batch)
+	if err != nil {
+		return none, forCaller(err)
+	}
+	return outcome, nil
+}
+
+func (r *Router) putLanding(l *landing) {
+	l.batch.Reset()
+	if cap(l.plain)+l.batch.MemoryBytes() <= keptBytesMax {
+		r.landed.Put(l)
+	}
+}
+
+func (r *Router) decode(l *landing, f form, body []byte) error {
+	if f != formRows {
+		return fmt.Errorf("%w: it has the form %d", errCorrupt, f)
+	}
+	return decodeRows(&l.batch, body)
+}
+
+// checkSlots fails if a series that is new here belongs to another shard. Queries would not find it,
+// and a move would erase it.
+func (r *Router) checkSlots(l *landing, version uint64, tenant string) error {
+	m := r.options.Directory.Logged()
+	if m.Version != version {
+		return call.ErrOtherMap
+	}
+	owners := m.Owners()
+	l.hasher.Reset(tenant)
+	for i := range l.batch.Rows {
+		if l.batch.KnownSeries(i) != 0 {
+			continue
+		}
+		ls := l.batch.Labels(i)
+		if slot := l.hasher.Encoded(ls); owners[slot] != r.options.Directory.Shard() {
+			return fmt.Errorf("the series %s has the slot %d, which shard %d owns", ls, slot, owners[slot])
+		}
+	}
+	return nil
+}
+
+// forCaller gives an error of the database or of its log the code by which the caller goes on.
+func forCaller(err error) error {
+	is := func(causes ...error) bool {
+		return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	}
+	switch {
+	case is(tsdb.ErrOtherMap):
+		return call.ErrOtherMap
+	case is(tsdb.ErrFollowing, log.ErrNotLeader):
+		return call.ErrNotLeader
+	case is(tsdb.ErrRecovering, tsdb.ErrClosed, log.ErrUnknown, log.ErrClosed, context.Canceled):
+		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	case is(tsdb.ErrBacklog, kv.ErrFull, context.DeadlineExceeded):
+		return fmt.Errorf("%w: %w", errBusy, err)
+	}
+	return err
+}
+
+// receipt is the response to a part.
+type receipt struct {
+	amounts
+	Refused []refusal `json:"refused,omitempty"`
+}
+
+type amounts struct {
+	Samples    int `json:"samples,omitempty"`
+	Histograms int `json:"histograms,omitempty"`
+	Exemplars  int `json:"exemplars,omitempty"`
+}
+
+type refusal struct {
+	amounts
+	Reason series.Reason `json:"reason"`
+	Series string        `json:"series"`
+	Detail string        `json:"detail"`
+}
+
+func newReceipt(o series.Outcome) receipt {
+	out := receipt{amounts: amounts{o.Samples, o.Histograms, o.Exemplars}}
+	for _, r := range o.Refused.All() {
+		out.Refused = append(out.Refused, refusal{amounts{r.Samples, r.Histograms, r.Exemplars}, r.Reason, r.Series, r.Detail})
+	}
+	return out
+}
+
+func (c receipt) outcome() series.Outcome {
+	out := series.Outcome{Samples: c.Samples, Histograms: c.Histograms, Exemplars: c.Exemplars}
+	for _, r := range c.Refused {
+		out.Refused.Add(r.Reason, r.Samples, r.Histograms, r.Exemplars, func() (string, string) { return r.Series, r.Detail })
+	}
+	return out
+}

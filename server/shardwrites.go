@@ -1,0 +1,70 @@
+package server
+
+import (
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/route"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/ingest"
+)
+
+// openRouter gives a member what sends its samples to their shards.
+func (b *base) openRouter(group lead.Group) {
+	if b.common == nil {
+		return
+	}
+	shards := b.common.Shards()
+	b.common.router = route.New(route.Options{
+		Node: b.common.Name(), Directory: shards.Directory, Caller: shards.Client, Group: group,
+		Store: b.db, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
+	})
+}
+
+// appender returns what everything in the node stores samples through.
+func (b *base) appender() appender {
+	a := appender{db: b.db, known: b.known}
+	if b.common != nil {
+		a.router = b.common.router
+	}
+	return a
+}
+
+// routesWrites reports whether this node sends samples to the shards itself. A single node does not.
+func (c *clustered) routesWrites() bool { return c != nil && c.Shards().Sharded() }
+
+// writeRoutes returns the doors for samples, and opens the router to other nodes. With shards a request
+// is served by the node that got it.
+func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
+	routes := h.Routes()
+	if b.common == nil {
+		return routes
+	}
+	b.common.router.Serve(b.common.Shards().Server, h)
+	for i, r := range routes {
+		// One node has to add up all deltas of a series.
+		if r.Runs != door.AtLeader || b.config.OTLP.ConvertDeltas && strings.Contains(r.Path, "/otlp/") {
+			continue
+		}
+		routes[i].Runs = door.Here
+		routes[i].AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !b.common.routesWrites() }
+	}
+	return routes
+}
+
+// routerPart shares the tenants' limits with the other nodes.
+func (b *base) routerPart() part {
+	p := part{name: "router"}
+	if b.common != nil {
+		p.jobs = []job{{"limits", b.common.router.ShareLimits}}
+	}
+	return p
+}
+
+// unconfirmed is ingest.ErrUnconfirmed in the words of the router, which name the shard.
+type unconfirmed struct{ error }
+
+// Unwrap returns both errors.
+func (u unconfirmed) Unwrap() []error { return []error{ingest.ErrUnconfirmed, u.error} }
