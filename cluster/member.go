@@ -53,6 +53,16 @@ type Node struct {
 type Place struct {
 	Shard uint16 `json:"shard,omitempty"` // 0: the first one, or none yet
 	Zone  string `json:"zone,omitempty"`
+	Spare bool   `json:"spare,omitempty"` // It is a member of no shard.
+	For   uint16 `json:"for,omitempty"`   // the only shard that a spare may enter; 0: any
+}
+
+// Number returns the node's shard, counted from 1. That of a spare is 0.
+func (p Place) Number() uint16 {
+	if p.Spare {
+		return 0
+	}
+	return max(p.Shard, 1)
 }
 
 // Hints say what a node does for its shard. They decide nothing.

@@ -170,6 +170,14 @@ func (m *Members) tell(change func(*about)) error {
 	return nil
 }
 
+// Settle says that this node, which was a spare, is a member of a shard.
+func (m *Members) Settle(raftID uint64, place Place) error {
+	return m.tell(func(a *about) {
+		a.RaftID = raftID
+		a.Place = place
+	})
+}
+
 // Leave says that this node goes for good, so that nobody waits for it. Close follows.
 func (m *Members) Leave() error {
 	if err := m.tell(func(a *about) { a.Left = true }); err != nil {

@@ -37,6 +37,9 @@ type clustered struct {
 	router *route.Router // nil until the parts are built
 }
 
+// Member returns the node's part in its cluster, or nil. All of it works once the node is ready.
+func (n *Node) Member() *member.Member { return n.health.member.Load() }
+
 // openMember waits until there is a store to go on with, and opens it as a member of the cluster.
 func (b *base) openMember(ctx context.Context) (err error) {
 	n := b.node
@@ -197,6 +200,10 @@ func (s sending) Append(ctx context.Context, id series.TenantID, b *series.Batch
 func (c *clustered) take(ctx context.Context, settings config.Config, store *pebblekv.Store) error {
 	// A founder may have been killed as a single node.
 	if err := keyspaces.RecoverTail(store, filepath.Join(settings.Storage.Path, config.StoreFolder)); err != nil {
+		return err
+	}
+	settings, err := c.Chartered(store, settings)
+	if err != nil {
 		return err
 	}
 	remember(ctx, c.node, settings, store)

@@ -63,7 +63,15 @@ func (h *health) obstacle() error {
 	case inCluster != nil:
 		return fmt.Errorf("%s; %w", p.name, inCluster)
 	}
-	return errors.New(p.name)
+	return errors.New(h.doing())
+}
+
+// doing says what a node does that does not serve yet.
+func (h *health) doing() string {
+	if m := h.member.Load(); m != nil && m.IsSpare() {
+		return "this node is a spare, and serves no client until it is part of a shard"
+	}
+	return h.phase().name
 }
 
 // answersStale reports whether cluster.stale-reads lets this node answer queries by itself.

@@ -59,7 +59,7 @@ func (n *Node) unassembled(ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
 	for _, p := range apiPaths {
 		if strings.HasPrefix(path, p) {
-			comeAgain(ctx, "the database is not ready: "+n.health.phase().name)
+			comeAgain(ctx, "the database is not ready: "+n.health.doing())
 			return
 		}
 	}

@@ -29,10 +29,15 @@ func Key(kind byte) []byte { return []byte{keyspace.Shards, kind} }
 // ErrOvertaken means that the log had another map when it reached the entry, which is void.
 var ErrOvertaken = errors.New("the map of shards has changed meanwhile")
 
+// ErrForeign means that the map knows other logs under the number of this node's shard.
+var ErrForeign = errors.New("this node's store is not of the shard that the map lists")
+
 // Options connect a Directory to its node.
 type Options struct {
 	// Shard is this node's.
 	Shard placement.Number
+	// ID is that of the shard's logs. Without it no map counts as foreign.
+	ID string
 	// Propose adds an entry to the samples' log, if this node leads it, and returns what Apply made of it.
 	Propose func(ctx context.Context, data []byte, local any) (any, error)
 	// Applying may add rows to the batch that replaces one map by the next. It may be nil.
@@ -91,6 +96,16 @@ func (d *Directory) Newest() *placement.Map { return d.newest.Load() }
 // Sharded reports whether this node has to ask other shards for samples.
 func (d *Directory) Sharded() bool { return d.options.Shard != placement.First || !d.Newest().Single() }
 
+// Foreign returns ErrForeign if a map has other logs in the place of this node's. Logs that were
+// reset or restored have a new id, and are known by the one that they have logged.
+func (d *Directory) Foreign(m *placement.Map) error {
+	listed, logged := m.Shard(d.Shard()), d.Logged().Shard(d.Shard())
+	if d.options.ID == "" || listed == nil || listed.ID == "" || listed.ID == d.options.ID || logged != nil && listed.ID == logged.ID {
+		return nil
+	}
+	return fmt.Errorf("%w: shard %d has the id %s, and this store %s", ErrForeign, d.Shard(), listed.ID, d.options.ID)
+}
+
 // Changed returns a channel that is closed when Logged or Newest changes.
 func (d *Directory) Changed() <-chan struct{} {
 	d.mu.Lock()
@@ -143,6 +158,9 @@ func (d *Directory) Follow(ctx context.Context, m *placement.Map) error {
 	d.Hear(m)
 	if d.Shard() == placement.First || m.Revision <= d.Logged().Revision {
 		return nil
+	}
+	if err := d.Foreign(m); err != nil {
+		return err
 	}
 	if err := d.propose(ctx, m); !errors.Is(err, ErrOvertaken) {
 		return err

@@ -19,6 +19,8 @@ type decision struct {
 	join   []answer // members of the cluster
 	wait   string   // for what
 	refuse error
+
+	charter string // goes with found in a further shard
 }
 
 // decide says what a node does that has no store of a cluster. All nodes decide alike,

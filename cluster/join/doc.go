@@ -23,7 +23,11 @@
 // decided in plan.go. verify.go keeps damage out of copies, anew.go replaces the store of a
 // running member, and split.go deals with histories that have parted.
 //
-// Above: server. Below: cluster/log, cluster/wire, tsdb.
+// Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
+// A further shard is founded only while the first shard's log lists it without an id. A node removes
+// its store only if the map lists the id of that store's shard as ended. maps.go learns the map.
+//
+// Above: server. Below: cluster/directory, cluster/log, cluster/wire, tsdb.
 // Concurrency: Enter, Take and Run are called one after the other, all else at any time.
 //
 // # Files
@@ -31,7 +35,8 @@
 // In the node's folder lie, beside the store: cluster.json, which says what the node is
 // in which cluster, and its spare copy; joining, a copy that is not complete; replaced, the store that a copy
 // has taken the place of, until that has caught up; copies, checkpoints that others copy;
-// kept-<time>, a store that a damaged copy has taken the place of.
+// kept-<time>, a store that a damaged copy has taken the place of; map.json, the newest map of
+// shards that a member knows.
 //
 // Read node.go first, then enter.go and run.go.
 package join

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -41,6 +42,10 @@ func (n *Node) Enter(ctx context.Context) error {
 		return nil
 	case stageCopied:
 		return n.replace()
+	case stageEnded:
+		if err := n.vacate(); err != nil {
+			return err
+		}
 	case stageMember:
 		if n.stored() && i.Reset {
 			return n.refuseSplit(ctx)
@@ -55,16 +60,14 @@ func (n *Node) Enter(ctx context.Context) error {
 	defer n.progressed(Progress{})
 	c := n.newCopying()
 	for {
-		answers := n.askAll(ctx)
-		n.find(answers)
-		d := decide(n.hello(), answers)
+		d, answers := n.survey(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("enter the cluster: %w", context.Cause(ctx))
 		case d.refuse != nil:
 			return fmt.Errorf("enter the cluster: %w", d.refuse)
 		case d.found:
-			return n.found()
+			return n.found(d.charter)
 		case d.wait != "":
 			n.progressed(Progress{Waiting: d.wait})
 		default:
@@ -95,15 +98,20 @@ func (n *Node) progressed(p Progress) {
 }
 
 // found begins a cluster. From now on others are told of it, also after a restart.
-func (n *Node) found() error {
+func (n *Node) found(charter string) error {
 	cluster := newCluster(n.o.Random)
 	fresh := !n.stored()
 	n.o.Log.Info("this node founds the cluster", "cluster", cluster, "with_data", !fresh)
-	return n.become(identity{Stage: stageFounding, Cluster: cluster, Name: n.o.Name, ID: newID(n.o.Random), Fresh: fresh})
+	return n.become(identity{Stage: stageFounding, Cluster: cluster, Name: n.o.Name, ID: newID(n.o.Random), Fresh: fresh, Charter: charter})
 }
 
-// askAll asks all named nodes at once who they are.
-func (n *Node) askAll(ctx context.Context) []answer { return n.askEach(ctx, n.o.Nodes, 0) }
+// askAll asks the nodes of this node's shard at once who they are.
+func (n *Node) askAll(ctx context.Context) []answer {
+	if n.Shard() == placement.First {
+		return ofFirstShard(n.askEach(ctx, n.o.Nodes, 0))
+	}
+	return n.askListed(ctx)
+}
 
 // askEach asks the nodes at once, as the member with this Raft id; 0: as none.
 func (n *Node) askEach(ctx context.Context, addresses []string, id uint64) []answer {
@@ -218,6 +226,9 @@ func (n *Node) find(answers []answer) {
 		if n.address == "" && a.err == nil && a.hello.Life == n.life {
 			n.address = a.named
 		}
+	}
+	if n.place.shard != placement.First { // It does not wait for the nodes that are down.
+		answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return a.err != nil })
 	}
 	if n.address == "" && !slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil }) {
 		n.address = n.outward(answers) // a later node is not among those that are named

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -25,6 +26,7 @@ const (
 	stageJoining  stage = "joining"  // it has no store that it may vote with
 	stageCopied   stage = "copied"   // the copy is complete, and not yet taken
 	stageMember   stage = "member"
+	stageEnded    stage = "ended" // the map lists its shard as ended, and its store is to go
 )
 
 const (
@@ -56,6 +58,10 @@ type identity struct {
 	// own identity. One that was put back from a backup has others.
 	Mark  uint64 `json:"mark,omitempty"`
 	Store string `json:"store,omitempty"`
+	// Shard is the number of the node's shard; 0: the first one.
+	Shard placement.Number `json:"shard,omitempty"`
+	// Charter is what the store of a further shard begins with. Only its founder has it, until Take.
+	Charter string `json:"charter,omitempty"`
 }
 
 // readIdentity returns the zero value when there is no file. The spare stands in for a damaged one.
@@ -152,7 +158,7 @@ func (n *Node) mendIdentity() {
 
 // removeIdentity makes the folder that of a node of its own.
 func removeIdentity(folder string) error {
-	for _, name := range []string{spareFile, identityFile} {
+	for _, name := range []string{mapFile, spareFile, identityFile} {
 		if err := os.Remove(filepath.Join(folder, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -176,6 +182,8 @@ type membership struct {
 	// Complete is when the store was last known to have all that the cluster had
 	// acknowledged, in Unix milliseconds; 0: never.
 	Complete int64 `json:"complete,omitempty"`
+	// Shard is as in identity.
+	Shard placement.Number `json:"shard,omitempty"`
 }
 
 // readMembership returns the zero value when there is no row.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
 )
 
@@ -22,6 +23,8 @@ const (
 	pathRemove      = "/v1/remove"
 	pathCopy        = "/v1/copy"
 	pathSuspect     = "/v1/suspect"
+	pathMap         = "/v1/map"
+	pathCharter     = "/v1/charter"
 
 	// levelUntold is the level of the last version whose admissions name none.
 	levelUntold = 4
@@ -62,6 +65,13 @@ type hello struct {
 	Objection string `json:"objection,omitempty"`
 	// Members are the addresses of its cluster's members, by name.
 	Members map[string]string `json:"members,omitempty"`
+	// Shard is the one that it is in or enters; 0: the first one, or none if Spare is set.
+	Shard placement.Number `json:"shard,omitempty"`
+	Spare bool             `json:"spare,omitempty"`
+	// Revision is that of the newest map that a member knows.
+	Revision uint64 `json:"revision,omitempty"`
+	// Floor is its Parts.LevelFloor.
+	Floor uint32 `json:"floor,omitempty"`
 }
 
 func (h *hello) check() error {

@@ -81,6 +81,8 @@ type Options struct {
 	Problem func(kind, text string)
 	// Level says which formats this version reads, see Parts.LevelFloor.
 	Level uint32
+	// Shards says which shard the node may enter.
+	Shards ShardOptions
 
 	// Resolve returns the addresses of a host; default: the system's resolver.
 	Resolve func(ctx context.Context, host string) ([]string, error)
@@ -104,6 +106,9 @@ func (o Options) withDefaults() (Options, error) {
 	o.Copies = cmp.Or(o.Copies, copiesDefault)
 	if o.Resolve == nil {
 		o.Resolve = net.DefaultResolver.LookupHost
+	}
+	if o.Shards.Heard == nil {
+		o.Shards.Heard = func() []Heard { return nil }
 	}
 	if o.Problem == nil {
 		o.Problem = func(string, string) {}
@@ -132,9 +137,8 @@ type Node struct {
 	// shunned has, by life, when a member sent a damaged copy. It belongs to Enter or CopyAnew.
 	shunned map[string]time.Time
 
-	ended   chan struct{} // the server has
-	closing sync.Once
-	closed  error
+	ended chan struct{} // the server has
+	close func() error
 
 	running sync.WaitGroup // requests of others
 
@@ -145,6 +149,7 @@ type Node struct {
 	data     bool   // the store has content
 	parts    *Parts // while Run does
 	repair   repair
+	place    place
 	progress Progress
 	said     struct { // in the log
 		waiting string
@@ -183,7 +188,9 @@ func Open(o Options) (*Node, error) {
 	if n.identity, err = readIdentity(o.Folder); err != nil {
 		return nil, err
 	}
+	n.close = sync.OnceValue(n.stopServing)
 	n.mendIdentity()
+	n.recallPlace()
 	if err := n.look(); err != nil {
 		return nil, err
 	}
@@ -244,6 +251,7 @@ func (n *Node) known() identity {
 // become writes who the node is from now on.
 func (n *Node) become(i identity) error {
 	old := n.known()
+	i.Shard = further(n.Shard())
 	invariant.Check(i.Stage != stageMember || i.ID == old.ID, "a member never takes another Raft id, or one that it gave up", old.ID, i.ID)
 	if err := i.write(n.o.Folder); err != nil {
 		return err
@@ -274,15 +282,15 @@ func (n *Node) renounce(reason, source string) error {
 }
 
 // Close ends the answers to other nodes, copies with them.
-func (n *Node) Close() error {
-	n.closing.Do(func() {
-		n.mu.Lock()
-		n.leaving = true
-		n.mu.Unlock()
-		n.closed = n.server.Close() // which ends the requests' contexts
-		<-n.ended
-		n.running.Wait()
-		n.client.CloseIdleConnections()
-	})
-	return n.closed
+func (n *Node) Close() error { return n.close() }
+
+func (n *Node) stopServing() error {
+	n.mu.Lock()
+	n.leaving = true
+	n.mu.Unlock()
+	err := n.server.Close() // which ends the requests' contexts
+	<-n.ended
+	n.running.Wait()
+	n.client.CloseIdleConnections()
+	return err
 }

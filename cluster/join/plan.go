@@ -20,6 +20,12 @@ func ready(s *log.Status, m log.MemberStatus, now time.Time) bool {
 	return m.ID == s.ID || !m.Behind && m.Match > 0 && m.Match+lagMax >= s.Last && now.Sub(m.Heard) < silentAfter
 }
 
+// Voters returns how many of so many members are to vote.
+func Voters(members int) int {
+	size := min(votersMax, members)
+	return size - (1 - size%2)
+}
+
 // plan returns what the leader of a group is to change among its members, if anything.
 //
 // Learners that are complete become voters, as long as their number stays odd: a fourth
@@ -49,8 +55,7 @@ func plan(s *log.Status, now time.Time) (changes []log.Member) {
 		voters[old] = m
 		return true
 	})
-	size := min(votersMax, len(voters)+len(learners))
-	size -= 1 - size%2
+	size := Voters(len(voters) + len(learners))
 	slices.SortFunc(learners, func(a, b log.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
 	for _, m := range learners[:max(size-len(voters), 0)] {
 		change(m, log.Voter)

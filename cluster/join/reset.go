@@ -77,6 +77,7 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 		return c, err
 	}
 	i := identity{Stage: stageMember, Cluster: newCluster(o.Random), Name: old.Name, ID: newID(o.Random), Mark: 1, Leaving: o.Alone, Reset: true}
+	i.Shard = row.Shard
 	// Name and address are told anew at the next start.
 	if err := log.Reset(store, log.Member{ID: i.ID, Name: old.Name}); err != nil {
 		return c, err
@@ -88,7 +89,7 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 		return c, err
 	}
 	var b kv.Batch
-	if err := (membership{Cluster: i.Cluster, ID: i.ID, Mark: i.Mark, Complete: row.Complete}).set(&b); err != nil {
+	if err := (membership{Cluster: i.Cluster, ID: i.ID, Mark: i.Mark, Complete: row.Complete, Shard: i.Shard}).set(&b); err != nil {
 		return c, err
 	}
 	if err := store.Apply(&b, kv.Sync); err != nil {
@@ -106,7 +107,7 @@ func Disown(folder string) (bool, error) {
 	if err != nil || i.Cluster == "" || i.Leaving || i.Diverged != "" {
 		return false, err // the last two take no part in a cluster, and their stores must stay
 	}
-	return true, identity{Stage: stageJoining, Cluster: i.Cluster, Name: i.Name}.write(folder)
+	return true, identity{Stage: stageJoining, Cluster: i.Cluster, Name: i.Name, Shard: i.Shard}.write(folder)
 }
 
 // Leave removes all of a cluster from a store that was reset to be alone, once its logs have

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -43,8 +44,12 @@ type Parts struct {
 	Peers  Book
 	Groups map[uint16]*log.Group
 
-	// The functions may be nil.
+	// What follows may be nil.
 
+	// Directory gets the newer maps that other nodes have.
+	Directory *directory.Directory
+	// Charter returns what a new shard begins with, as of now. Only the first shard is asked.
+	Charter func(context.Context) (Charter, error)
 	// Damaged says what of the store is damaged or being repaired.
 	Damaged func() error
 	// Found takes the error of a checkpoint that could not be made, or not be verified.
@@ -76,8 +81,14 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 	all.Go(func() { n.locate(ctx) })
 	all.Go(func() { n.verifySuspected(ctx, p) })
 	all.Go(func() { n.watchSplit(ctx) })
+	if p.Directory != nil {
+		all.Go(func() { n.pullMaps(ctx, p.Directory) })
+	}
 	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, led: n.o.Now(), marked: n.o.Now()}
 	for {
+		if err := n.obeyMap(p.Directory); err != nil {
+			return err
+		}
 		if err := w.look(ctx); err != nil {
 			return err
 		}
@@ -205,7 +216,7 @@ func (w *watcher) clear() {
 // vote if they are to.
 func (n *Node) whole(s *log.Status, now time.Time) bool {
 	if s.Leader != s.ID { // a founder that does not lead has others that vote
-		return s.Leader != 0 && len(s.Members) >= len(n.o.Nodes)
+		return s.Leader != 0 && len(s.Members) >= n.founders()
 	}
 	there := 0
 	for _, m := range s.Members {
@@ -213,7 +224,7 @@ func (n *Node) whole(s *log.Status, now time.Time) bool {
 			there++
 		}
 	}
-	return there >= len(n.o.Nodes) && len(plan(s, now)) == 0
+	return there >= n.founders() && len(plan(s, now)) == 0
 }
 
 // complete reports whether the store has all that was acknowledged, but for moments.

@@ -36,12 +36,17 @@ func (n *Node) newServer() *http.Server {
 			h.Removed = n.lacks(id)
 			h.Objection = n.objects(id)
 		}
+		if parts, err := n.open(); err == nil && parts.LevelFloor != nil {
+			h.Floor = parts.LevelFloor()
+		}
 		reply(w, h)
 	})
 	mux.HandleFunc("POST "+pathAdmit, n.serveAdmit)
 	mux.HandleFunc("POST "+pathRemove, n.serveRemove)
 	mux.HandleFunc("POST "+pathCopy, n.serveCopy)
 	mux.HandleFunc("POST "+pathSuspect, n.serveSuspicion)
+	mux.HandleFunc("GET "+pathMap, func(w http.ResponseWriter, _ *http.Request) { reply(w, n.Map()) })
+	mux.HandleFunc("GET "+pathCharter, n.serveCharter)
 	return &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !n.enter() {
@@ -85,7 +90,10 @@ func (n *Node) hello() hello {
 	h := hello{
 		Version: protocolVersion, Life: n.life, Name: n.o.Name, Cluster: i.Cluster,
 		Member: i.Stage == stageMember || i.Stage == stageFounding, Data: n.data && i.Stage == stageNone,
-		Damage: fmt.Sprintf("%.500s", damage),
+		Damage: fmt.Sprintf("%.500s", damage), Shard: further(n.place.shard), Spare: n.place.shard == noShard,
+	}
+	if h.Member {
+		h.Revision = n.place.known.Revision
 	}
 	if i.Stage == stageJoining && !n.data {
 		h.Cluster = "" // nothing is here of it

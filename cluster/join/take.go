@@ -36,6 +36,9 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 	if err != nil {
 		return err
 	}
+	if row.Cluster != "" && row.Shard != i.Shard {
+		return fmt.Errorf("it is of shard %d, and this node of shard %d: move the store away", max(row.Shard, 1), n.Shard())
+	}
 	var b kv.Batch
 	switch i.Stage {
 	case stageFounding:
@@ -57,7 +60,9 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 		return err
 	}
 	i.Stage, i.Name, i.Leaving = stageMember, n.o.Name, false
+	i.Charter = ""
 	row.Cluster, row.ID = i.Cluster, i.ID
+	row.Shard = i.Shard
 	if err := n.mark(&b, store, row, i); err != nil {
 		return err
 	}

@@ -43,9 +43,11 @@ type Node struct {
 type Shard struct {
 	Number Number `json:"number"`
 	// ID is that of its logs. The map records it before the shard gets slots.
-	ID    string `json:"id,omitempty"`
-	State State  `json:"state"`
-	Nodes []Node `json:"nodes"`
+	ID string `json:"id,omitempty"`
+	// Retired are the ids of the shards that had this number before, and have ended.
+	Retired []string `json:"retired,omitempty"`
+	State   State    `json:"state"`
+	Nodes   []Node   `json:"nodes"`
 	// Slots are those that it owns.
 	Slots Set `json:"slots"`
 	// Erasing are slots of which a member may have samples that the map does not give the shard.

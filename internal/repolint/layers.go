@@ -21,6 +21,7 @@ var layers = []layer{
 	{path: "e2e", row: 7},
 	{path: "cmd", row: 6, may: []string{"server", "bench", "transfer", "internal"}},
 	{path: "server/lifetest", row: 6}, // a test that calls what the commands call
+	{path: "server/shardtest", row: 6},
 	{path: "server", row: 5},
 	{path: "server/local", row: 5, tests: true},
 	{path: "transfer", row: 5},

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"math"
 	"net"
 	"strings"
 	"time"
@@ -19,7 +20,22 @@ type Cluster struct {
 	CAFile     string
 	StaleReads time.Duration
 	CopyRate   uint64
+
+	Spare       bool
+	Zone        string
+	Shard       int // 0: any
+	Grow        string
+	DetourAfter time.Duration
 }
+
+// The values of cluster.grow.
+const (
+	GrowManual = "manual"
+	GrowAuto   = "auto"
+)
+
+// zoneBytesMax keeps what a node tells of itself within the bounds of the gossip.
+const zoneBytesMax = 63
 
 func (c *Cluster) settings() []Setting {
 	return []Setting{
@@ -41,6 +57,17 @@ func (c *Cluster) settings() []Setting {
 			value: durationValue{&c.StaleReads}},
 		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Bytes per second that this node sends to those that copy its data, all together; 0: no limit.",
 			value: sizeValue{&c.CopyRate}},
+		{Name: "cluster.spare", Default: "false", value: boolValue{&c.Spare},
+			Help: "With an empty folder, wait until varve cluster grow makes this node part of a new shard. A spare serves no client."},
+		{Name: "cluster.zone", Default: "", value: textValue{&c.Zone},
+			Help: "Zone of this node. A new shard spreads over zones, and reads prefer replicas of their own zone."},
+		{Name: "cluster.shard", Default: "0", value: countValue{&c.Shard},
+			Help: "The only shard that this node may enter with an empty folder. It is a spare until that shard runs, " +
+				"and then joins it unless cluster.spare is set. 0: any shard."},
+		{Name: "cluster.grow", Default: GrowManual, value: choiceValue{&c.Grow, []string{GrowManual, GrowAuto}},
+			Help: "With auto, the cluster forms a new shard as soon as three spares for it are there."},
+		{Name: "cluster.detour-after", Default: "30s", value: durationValue{&c.DetourAfter},
+			Help: "How long a shard may take no samples until the other shards take them in its place; 0: never."},
 	}
 }
 
@@ -49,7 +76,7 @@ func (c *Cluster) On() bool { return strings.Trim(c.Join, ", ") != "" }
 
 func (c *Cluster) validate(all *Config) error {
 	if !c.On() {
-		return nil
+		return check(!c.Spare && c.Shard == 0, "cluster.spare and cluster.shard need cluster.join: name the nodes of the first shard there")
 	}
 	_, port, err := net.SplitHostPort(c.Listen)
 	errs := []error{
@@ -58,6 +85,9 @@ func (c *Cluster) validate(all *Config) error {
 		check(c.SecretFile == "" || c.CertFile == "", "cluster.secret-file and cluster.cert-file exclude each other"),
 		check(all.Storage.Sync.Interval == 0, "storage.sync is %s: nodes of a cluster confirm only what is on disk, use fsync", syncValue{&all.Storage.Sync}),
 		check(c.StaleReads >= 0, "cluster.stale-reads is %s: use 0s or more", c.StaleReads),
+		check(c.Shard >= 0 && c.Shard <= math.MaxUint16, "cluster.shard is %d: use 0 to %d", c.Shard, math.MaxUint16),
+		check(len(c.Zone) <= zoneBytesMax, "cluster.zone has %d bytes: use at most %d", len(c.Zone), zoneBytesMax),
+		check(c.DetourAfter >= 0, "cluster.detour-after is %s: use 0s or more", c.DetourAfter),
 	}
 	seen := map[string]bool{}
 	for _, node := range c.Nodes() {

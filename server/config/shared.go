@@ -28,6 +28,7 @@ var localNames = []string{
 	"web.config.file", "web.external-url", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
 	"alertmanager.config.file", "etcd.advertise-url", "log.level", "log.format",
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",
+	"cluster.spare", "cluster.zone", "cluster.shard",
 	"cluster.secret-file", "cluster.cert-file", "cluster.key-file", "cluster.ca-file",
 }
 

@@ -33,7 +33,7 @@ func (m *Member) newComparer(db *tsdb.DB) *compare.Comparer {
 
 // others are the nodes that answer.
 func (m *Member) others() (list []compare.Peer) {
-	for _, other := range m.members.List() {
+	for _, other := range m.heardInShard() {
 		if other.State == cluster.Up && other.RaftID != m.node.ID() {
 			list = append(list, compare.Peer{Name: other.Name, Address: other.Address})
 		}

@@ -47,7 +47,7 @@ func (m *Member) unfit() error {
 // sources returns the other members that are up, and whether those are all.
 func (m *Member) sources() (up []mend.Peer, all bool) {
 	members := m.samples.Log().Status().Members
-	others := m.members.List()
+	others := m.heardInShard()
 	for _, member := range members {
 		for _, other := range others {
 			if other.RaftID == member.ID && member.ID != m.node.ID() && other.State == cluster.Up {

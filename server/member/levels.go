@@ -34,12 +34,19 @@ type levels struct {
 // ErrMixedVersions.
 func (m *Member) AllMend() error { return allHave(mendLevel, m.logMembers(), m.lastLevels()) }
 
+// AllShard returns nil if every node of every shard has shardLevel, also those that are down. This node
+// is of the first shard. A store of a further shard opens at no lower level. The error wraps ErrMixedVersions.
+func (m *Member) AllShard() error { return allHave(shardLevel, m.logMembers(), m.lastLevels()) }
+
 // LevelFloor returns the lowest level among the members whose level is known. The logs may hold
 // entries of that level, so a node below it may not join.
 func (m *Member) LevelFloor() uint32 {
 	floor := uint32(level)
 	for _, one := range m.lastLevels() {
 		floor = min(floor, one)
+	}
+	if m.shards.Newest().Revision > 0 {
+		return max(floor, shardLevel)
 	}
 	return floor
 }
@@ -70,10 +77,7 @@ func (m *Member) logMembers() (all []log.Member) {
 
 // lastLevels returns the level of each member, as far as the gossip or the row knows it.
 func (m *Member) lastLevels() map[uint64]uint32 {
-	var heard []cluster.Member
-	if running := m.running.Load(); running != nil {
-		heard = running.members.List()
-	}
+	heard := m.heardInShard()
 	m.keys.levels.mu.Lock()
 	stored := m.keys.levels.stored
 	m.keys.levels.mu.Unlock()

@@ -53,12 +53,12 @@ type Member struct {
 	node    *join.Node
 	samples *replica.Replica
 
-	store   kv.Engine
-	known   *tenant.Registry
-	peers   *wire.Peers
-	host    *log.Host
-	values  *strong.Store
-	members *cluster.Members
+	store  kv.Engine
+	known  *tenant.Registry
+	peers  *wire.Peers
+	host   *log.Host
+	values *strong.Store
+	gossip atomic.Pointer[cluster.Members] // A spare has it before Run.
 
 	settings settings // see settings.go
 	board    board    // see problems.go
@@ -104,6 +104,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,
 		Verify: pebblekv.Verify, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
+		Shards: m.shardOptions(),
 	})
 	if err != nil {
 		return m, err // for the deferred Close
@@ -197,20 +198,16 @@ func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (*strong.Store, error
 // join.ErrAnew, that it may after another Enter.
 func (m *Member) Run(ctx context.Context) error {
 	o := &m.options
-	var err error
-	m.members, err = cluster.Join(ctx, m.port, cluster.Options{
-		Node:  cluster.Node{Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Level: level},
-		Seeds: o.Nodes(), Notes: m.board.get, Now: o.Now, Log: o.Log,
-	})
+	members, err := m.gossipAsMember(ctx)
 	if err != nil {
 		return err
 	}
-	m.running.Store(&running{members: m.members, since: o.Now()})
+	m.running.Store(&running{since: o.Now()})
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
-	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls)
+	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
@@ -219,9 +216,9 @@ func (m *Member) Run(ctx context.Context) error {
 	end()
 	all.Wait()
 	if m.diverged() == nil { // the others forget the problems of a node that leaves
-		err = errors.Join(err, m.members.Leave())
+		err = errors.Join(err, members.Leave())
 	}
-	return errors.Join(err, m.members.Close())
+	return errors.Join(err, members.Close())
 }
 
 // Levels say what a version understands of formats between nodes.
@@ -230,7 +227,8 @@ const (
 	namedLevel = 3 // named keyspaces in the log of the memory keyspaces
 	graceLevel = 4 // retention.grace
 	mendLevel  = 5 // digests of keys, repairs, and the settings of keyspaces
-	level      = mendLevel
+	shardLevel = 6 // the map of shards, and all that goes by it
+	level      = shardLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.
@@ -251,7 +249,7 @@ type book struct{ m *Member }
 
 // Set implements join.Book.
 func (b book) Set(id uint64, address string) {
-	for _, other := range b.m.members.List() {
+	for _, other := range b.m.Heard() {
 		if other.RaftID == id && other.State == cluster.Up {
 			address = other.Address
 		}
@@ -286,7 +284,7 @@ func (m *Member) report(ctx context.Context) error {
 			m.overtake()
 		}
 		m.running.Load().note(m.committed())
-		if err := m.members.Report(figures); err != nil {
+		if err := m.gossip.Load().Report(figures); err != nil {
 			m.options.Log.Warn("could not send statistics to other nodes", "error", err)
 		}
 	}
@@ -296,7 +294,7 @@ func (m *Member) report(ctx context.Context) error {
 // before it gets to that.
 func (m *Member) overtake() {
 	members := m.samples.Log().Status().Members
-	for _, other := range m.members.List() {
+	for _, other := range m.heardInShard() {
 		if slices.ContainsFunc(members, func(s log.MemberStatus) bool { return s.ID == other.RaftID }) {
 			m.samples.Overtake(other.Horizon)
 		}
@@ -314,7 +312,7 @@ func (m *Member) Stop() error {
 
 // Close ends the connections.
 func (m *Member) Close() error {
-	var errs []error
+	errs := []error{m.leaveAsSpare()}
 	if m.node != nil {
 		errs = append(errs, m.node.Close())
 	}

@@ -77,7 +77,7 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 	for name, entries := range lag {
 		tell(descLag, float64(entries), name)
 	}
-	for _, m := range r.members.List() {
+	for _, m := range c.member.heardInShard() {
 		if m.State == cluster.Up {
 			tell(descAhead, m.Ahead.Seconds(), m.Name)
 		}

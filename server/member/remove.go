@@ -29,7 +29,7 @@ func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error
 	}) {
 		return fmt.Errorf("remove %q: %w", name, ErrAlive)
 	}
-	for _, other := range m.running.Load().members.List() {
+	for _, other := range m.heardInShard() {
 		// An older leader would ignore the choice.
 		if keepVoters && other.Name != name && other.Level < mendLevel {
 			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, ErrMixedVersions, other.Name, other.Version)

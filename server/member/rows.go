@@ -51,7 +51,7 @@ func (m *Member) allUnderstand(needed uint32) error {
 	if running == nil {
 		return fmt.Errorf("%w: their versions are not known yet", ErrMixedVersions)
 	}
-	known := running.members.List()
+	known := m.heardInShard()
 	for _, peer := range inDoubt(m.samples.Log().Status().Members, m.lastLevels(), needed) {
 		if err := peerUpgraded(known, needed, peer.ID, peer.Address, m.options.Now().Sub(peer.Heard)); err != nil {
 			return err

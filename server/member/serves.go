@@ -45,7 +45,7 @@ func (m *Member) Serves() error {
 	if starts {
 		return fmt.Errorf("%w: this node has not caught up with a majority since its start", ErrNoLeader)
 	}
-	return nil
+	return m.forming()
 }
 
 func (g *group) reachesLeader() error {

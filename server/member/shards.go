@@ -29,10 +29,11 @@ type Shards struct {
 func (m *Member) Shards() *Shards { return m.shards }
 
 func (m *Member) openShards() error {
-	d, err := directory.Open(m.store, directory.Options{Shard: placement.First, Propose: m.samples.Propose})
+	d, err := directory.Open(m.store, directory.Options{Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose})
 	if err != nil {
 		return err
 	}
+	d.Hear(m.node.Map())
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return m.port.Dial(ctx, address, call.Protocol)
 	}
@@ -41,6 +42,7 @@ func (m *Member) openShards() error {
 		Client:    call.NewClient(call.Options{Directory: d, Dial: dial, Replicas: m.replicas, Registerer: m.options.Registerer}),
 		Server:    call.NewServer(d, m.group(join.GroupSamples)),
 	}
+	m.shards.Server.Handle(methodListing, call.Method{AtLeader: true, Serve: m.serveListing})
 	return nil
 }
 
@@ -52,10 +54,16 @@ func (m *Member) serveCalls(ctx context.Context) error {
 
 // Heard returns the nodes that the gossip knows, of all shards.
 func (m *Member) Heard() []cluster.Member {
-	if r := m.running.Load(); r != nil {
-		return r.members.List()
+	if members := m.gossip.Load(); members != nil {
+		return members.List()
 	}
 	return nil
+}
+
+// heardInShard is Heard without the spares and the nodes of other shards.
+func (m *Member) heardInShard() []cluster.Member {
+	own := uint16(m.node.Shard())
+	return slices.DeleteFunc(m.Heard(), func(h cluster.Member) bool { return h.Place.Number() != own })
 }
 
 // replicas implements call.Options.Replicas. What a node says of itself counts more than the map.
@@ -75,7 +83,8 @@ func (m *Member) replicas(number placement.Number) []call.Replica {
 		if h.Name == m.name {
 			zone = h.Place.Zone
 		}
-		if i := slices.IndexFunc(shard.Nodes, func(n placement.Node) bool { return n.Name == h.Name }); i >= 0 {
+		i := slices.IndexFunc(shard.Nodes, func(n placement.Node) bool { return n.Name == h.Name })
+		if i >= 0 && h.Place.Number() == uint16(number) {
 			replicas[i].Address = h.Address
 			replicas[i].Leads = h.Hints.Leads
 			replicas[i].Silent = now.Sub(h.Heard) >= unheardAfter && h.Name != m.name

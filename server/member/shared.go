@@ -57,7 +57,7 @@ func (m *Member) PublishedSettings() (byNode map[string]map[string]string, all b
 	if r == nil {
 		return byNode, false
 	}
-	heard := r.members.List()
+	heard := m.heardInShard()
 	all = true
 	for _, one := range m.logMembers() {
 		i := slices.IndexFunc(heard, func(other cluster.Member) bool { return other.RaftID == one.ID })

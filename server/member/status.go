@@ -109,7 +109,7 @@ func (m *Member) Status() Status {
 		return s
 	}
 	s.Complete = m.node.Complete()
-	w := wholeCluster{self: m.node.ID(), now: m.options.Now(), heard: r.members.List(), silent: stateUnknown, nodes: map[uint64]*NodeStatus{}}
+	w := wholeCluster{self: m.node.ID(), now: m.options.Now(), heard: m.heardInShard(), silent: stateUnknown, nodes: map[uint64]*NodeStatus{}}
 	w.logOnly = map[uint64]bool{}
 	if w.now.Sub(r.since) > meetMax {
 		w.silent = cluster.Down.String()
@@ -137,8 +137,7 @@ func (m *Member) Status() Status {
 
 // running is what a member has that Run runs for.
 type running struct {
-	members *cluster.Members
-	since   time.Time
+	since time.Time
 
 	mu sync.Mutex
 	// committed has what was committed in each group now, a second ago, and so on.

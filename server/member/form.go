@@ -1,0 +1,314 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/server/config"
+)
+
+// A shard comes about in these steps. Each follows from the map alone, so any leader goes on.
+//
+//  1. Form lists spares as a forming shard.
+//  2. One of them founds its logs, with the settings and the map of the first shard. The others copy.
+//  3. When all vote, their leader sends a listing, and the map records the id. From then on nobody
+//     founds the shard again.
+//  4. The shard logs that map. Its next listing makes it active.
+//
+// Afterwards the leader sends a listing whenever the map differs from the shard's members.
+
+const (
+	methodListing = "listing"
+	// listingLook is the interval at which a leader compares its shard with the map.
+	listingLook = time.Second
+	// listingMax bounds one attempt to correct the map.
+	listingMax = 10 * time.Second
+)
+
+// ErrNoSpare means that a node cannot become part of a new shard.
+var ErrNoSpare = errors.New("the node is no spare for this shard")
+
+var errListed = errors.New("the listing changes nothing")
+
+// Form lists spares as a new shard, which becomes active by itself and has no slots. Number is the next
+// one, or that of a shard that has ended. This node has to lead the first shard. Edits change the
+// same map further, which has the new shard by then.
+func (m *Member) Form(ctx context.Context, number placement.Number, names []string, edits ...func(*placement.Map) error) error {
+	if err := m.form(ctx, number, names, edits); err != nil {
+		return fmt.Errorf("form shard %d: %w", number, err)
+	}
+	m.options.Log.Info("a shard is being formed", "shard", number, "nodes", names)
+	return nil
+}
+
+func (m *Member) form(ctx context.Context, number placement.Number, names []string, edits []func(*placement.Map) error) error {
+	if err := m.AllShard(); err != nil {
+		return err
+	}
+	nodes, err := sparesNamed(m.Spares(), number, names)
+	if err != nil {
+		return err
+	}
+	_, err = m.shards.Change(ctx, func(next *placement.Map) error {
+		first := next.Shard(placement.First)
+		first.ID = m.node.Cluster()
+		first.Nodes = m.shardNodes(first.Nodes)
+		err := addShard(next, placement.Shard{Number: number, State: placement.Forming, Nodes: nodes})
+		for i := 0; err == nil && i < len(edits); i++ {
+			err = edits[i](next)
+		}
+		return err
+	})
+	return err
+}
+
+func sparesNamed(spares []cluster.Member, number placement.Number, names []string) (nodes []placement.Node, err error) {
+	if len(names) == 0 {
+		return nil, errors.New("no node is named")
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		i := slices.IndexFunc(spares, func(s cluster.Member) bool { return s.Name == name })
+		switch {
+		case i < 0 || spares[i].Place.For != 0 && spares[i].Place.For != uint16(number):
+			return nil, fmt.Errorf("%w: %s", ErrNoSpare, name)
+		case spares[i].Level < shardLevel:
+			return nil, fmt.Errorf("%w: %s runs %s", ErrMixedVersions, name, spares[i].Version)
+		}
+		nodes = append(nodes, placement.Node{Name: name, Address: spares[i].Address, Zone: spares[i].Place.Zone})
+	}
+	return nodes, nil
+}
+
+func addShard(m *placement.Map, s placement.Shard) error {
+	for _, n := range s.Nodes {
+		if other := m.ShardOf(n.Name); other != nil {
+			return fmt.Errorf("%w: %s is in shard %d", ErrNoSpare, n.Name, other.Number)
+		}
+	}
+	switch old := m.Shard(s.Number); {
+	case int(s.Number) == len(m.Shards)+1:
+		m.Shards = append(m.Shards, s)
+	case old == nil:
+		return fmt.Errorf("the next shard has the number %d", len(m.Shards)+1)
+	case old.State != placement.Ended:
+		return fmt.Errorf("it is %s", old.State)
+	default:
+		s.Retired = old.Retired
+		if old.ID != "" {
+			s.Retired = append(s.Retired, old.ID)
+		}
+		*old = s
+	}
+	return nil
+}
+
+// charterSettings are the settings in a join.Charter.
+type charterSettings struct {
+	Common *config.Common `json:"common"` // nil: the cluster says nothing of them
+	Shared config.Shared  `json:"shared"`
+}
+
+// charter implements join.Parts.Charter.
+func (m *Member) charter(ctx context.Context) (c join.Charter, err error) {
+	if err := m.CatchUp(ctx); err != nil {
+		return c, err
+	}
+	var s charterSettings
+	if common, ok := m.Settings(); ok {
+		s.Common = &common
+	}
+	if s.Shared, err = m.Shared(); err != nil {
+		return c, err
+	}
+	c.Map = m.shards.Logged()
+	c.Settings, err = json.Marshal(s)
+	return c, err
+}
+
+// Chartered returns the settings that a founder's store begins with. The founder of a further shard takes
+// the cluster's in place of its own, and its store gets the map.
+func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, error) {
+	c, err := m.node.Charter()
+	if c == nil {
+		return own, err
+	}
+	var s charterSettings
+	if err := json.Unmarshal(c.Settings, &s); err != nil {
+		return own, fmt.Errorf("read the cluster's settings: %w", err)
+	}
+	if s.Common != nil {
+		own = own.Obey(*s.Common)
+	}
+	if own, err = own.Share(s.Shared); err != nil {
+		return own, fmt.Errorf("take the cluster's settings for keys: %w", err)
+	}
+	var b kv.Batch
+	b.Set(directory.Key(directory.KindMap), c.Map.Encode())
+	return own, store.Apply(&b, kv.Sync)
+}
+
+// forming returns an error while this node's shard is not active yet.
+func (m *Member) forming() error {
+	if s := m.shards.Newest().Shard(m.shards.Shard()); s != nil && s.State == placement.Forming {
+		return fmt.Errorf("shard %d is being formed", s.Number)
+	}
+	return nil
+}
+
+// shardNodes returns the members of this shard by name. Zones that the gossip does not know come from before.
+func (m *Member) shardNodes(before []placement.Node) (nodes []placement.Node) {
+	heard := m.heardInShard()
+	members := m.logMembers()
+	// Of two lives of one name, the learner is about to take the voter's place.
+	slices.SortFunc(members, func(a, b log.Member) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(roleOrder(a), roleOrder(b)), cmp.Compare(a.ID, b.ID))
+	})
+	for _, one := range slices.CompactFunc(members, func(a, b log.Member) bool { return a.Name == b.Name }) {
+		n := placement.Node{Name: one.Name, Address: one.Address}
+		if i := slices.IndexFunc(heard, func(h cluster.Member) bool { return h.Name == n.Name }); i >= 0 {
+			n.Zone = heard[i].Place.Zone
+		} else if i := slices.IndexFunc(before, func(b placement.Node) bool { return b.Name == n.Name }); i >= 0 {
+			n.Zone = before[i].Zone
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+func roleOrder(m log.Member) int {
+	if m.Role == log.Learner {
+		return 0
+	}
+	return 1
+}
+
+// listing is what a shard's leader says of its shard.
+type listing struct {
+	// Revision is that of the map which it corrects. A listing that comes late or twice so changes nothing.
+	Revision uint64           `json:"revision"`
+	Shard    placement.Number `json:"shard"`
+	ID       string           `json:"id"`
+	LoggedID string           `json:"loggedId"` // in the map that the shard has logged
+	Nodes    []placement.Node `json:"nodes"`
+}
+
+// enter corrects a map by the listing, or returns errListed.
+func (l *listing) enter(m *placement.Map) error {
+	s := m.Shard(l.Shard)
+	sameName := func(a, b placement.Node) bool { return a.Name == b.Name }
+	switch {
+	case m.Revision != l.Revision || s == nil || s.State == placement.Ended:
+		return errListed
+	case s.ID == "" && slices.EqualFunc(s.Nodes, l.Nodes, sameName):
+		s.ID = l.ID
+	case s.ID == "" || s.ID != l.ID && s.ID != l.LoggedID:
+		return errListed
+	case s.State == placement.Forming && s.ID == l.LoggedID:
+		s.State = placement.Active
+	case s.ID != l.ID || !slices.Equal(s.Nodes, l.Nodes):
+		s.ID = l.ID
+		s.Nodes = l.Nodes
+	default:
+		return errListed
+	}
+	return nil
+}
+
+// keepListed keeps the map true of this shard whenever this node leads it.
+func (m *Member) keepListed(ctx context.Context) error {
+	tick := time.NewTicker(listingLook)
+	defer tick.Stop()
+	for {
+		changed := m.shards.Changed()
+		if m.shards.Logged().Revision > 0 && m.Term() != 0 {
+			if err := m.list(ctx); err != nil {
+				m.options.Log.Debug("the map does not have this shard's members yet", "error", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		case <-changed:
+		}
+	}
+}
+
+// list sends a listing, if the map needs one.
+func (m *Member) list(ctx context.Context) error {
+	newest := m.shards.Newest()
+	s, logged := newest.Shard(m.shards.Shard()), m.shards.Logged().Shard(m.shards.Shard())
+	if s == nil || logged == nil || s.State == placement.Ended {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, listingMax)
+	defer cancel()
+	if s.ID != logged.ID || logged.State == placement.Forming && s.State != placement.Forming {
+		return m.shards.Follow(ctx, newest)
+	}
+	l := listing{Revision: newest.Revision, Shard: s.Number, ID: m.node.Cluster(), LoggedID: logged.ID, Nodes: m.shardNodes(s.Nodes)}
+	if s.State != placement.Forming && s.ID == l.ID && slices.Equal(s.Nodes, l.Nodes) {
+		return nil
+	}
+	if s.ID == "" && m.Status().Voters < join.Voters(len(s.Nodes)) {
+		return nil
+	}
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil { // A leader that was deposed has old members.
+		return err
+	}
+	body, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	if s.Number == placement.First { // The map may have none of its present addresses.
+		return m.takeListing(ctx, &l)
+	}
+	reply, err := m.shards.Client.Leader(ctx, placement.First, call.Request{Method: methodListing, Body: body})
+	if err != nil {
+		return err
+	}
+	next, err := placement.Decode(reply)
+	if err == nil {
+		m.shards.Hear(next)
+	}
+	return err
+}
+
+func (m *Member) takeListing(ctx context.Context, l *listing) error {
+	if m.shards.Newest().Revision > m.shards.Logged().Revision {
+		return errors.New("another shard has a newer map than the first one")
+	}
+	next, err := m.shards.Change(ctx, l.enter)
+	if errors.Is(err, errListed) {
+		return nil
+	}
+	if err == nil {
+		s := next.Shard(l.Shard)
+		m.options.Log.Info("the map lists a shard anew", "shard", s.Number, "state", s.State, "id", s.ID, "nodes", s.Nodes)
+	}
+	return err
+}
+
+// serveListing replies with the map.
+func (m *Member) serveListing(ctx context.Context, c *call.Call) error {
+	var l listing
+	if err := json.Unmarshal(c.Body, &l); err != nil {
+		return err
+	}
+	if err := m.takeListing(ctx, &l); err != nil {
+		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	return c.Reply(m.shards.Logged().Encode())
+}

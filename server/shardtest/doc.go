@@ -1,0 +1,11 @@
+// Package shardtest tests clusters of several shards. It runs whole nodes in one process, on virtual
+// time and over a network in memory, beside a single node that gets the same writes.
+//
+//	VARVE_SHARD_LONG=1 go test ./server/shardtest   also the long forms
+//	go test -v ./server/shardtest -run NAME         a failure shows the nodes' logs
+//
+// Above: nobody. Below: whole nodes, through their settings and their HTTP API, and through
+// server/member where a test changes the map by hand.
+// Concurrency: one cluster runs at a time.
+// Read harness_test.go first.
+package shardtest
