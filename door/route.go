@@ -50,6 +50,8 @@ type Route struct {
 	Shared bool
 
 	Runs Place
+	// AtShard1 has a node of another shard relay the request to the first shard, where Runs and Admit apply.
+	AtShard1 bool
 	// AtLeaderIf picks the requests that go to the leader, whatever Runs says. It may be nil.
 	AtLeaderIf func(*fasthttp.RequestCtx) bool
 	// Admit runs on each node that a request reaches, before the request is forwarded or served.
@@ -81,6 +83,12 @@ func (r Route) On(methods, path string, handle fasthttp.RequestHandler) Route {
 // At returns r with another place.
 func (r Route) At(place Place) Route {
 	r.Runs = place
+	return r
+}
+
+// OnShard1 returns r with AtShard1 set.
+func (r Route) OnShard1() Route {
+	r.AtShard1 = true
 	return r
 }
 

@@ -163,8 +163,10 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	scraper := newScraper(n, c, relabeler, b.db, group)
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
+	deleting, deleters := b.shardDeletions()
 	reads := newQueryAPI(n, c, b.memory, api.Deps{
 		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
+		Deleter: deleters,
 	})
 	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b))
 	samples := part{
@@ -186,7 +188,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 			return applyScraping(c, relabeler, scraper)
 		},
 	}
-	queries := part{name: "queries", routes: reads.Routes(), cancel: reads.Close, close: infallible(reads.Close)}
+	queries := part{name: "queries", routes: reads.Routes(), jobs: deleting, cancel: reads.Close, close: infallible(reads.Close)}
 	for i, r := range queries.routes {
 		if r.Needs == door.Admin {
 			queries.routes[i].Handle = adminAPI(c.Web.EnableAdminAPI, r.Handle)

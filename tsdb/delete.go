@@ -19,7 +19,8 @@ import (
 type Deletion struct {
 	Tenant    series.TenantID
 	Selectors [][]*labels.Matcher
-	Min, Max  int64 // milliseconds
+	Min, Max  int64  // milliseconds
+	Number    uint64 // in a cluster with shards; it only goes into the report
 }
 
 // DeletionState is how far a deletion is.
@@ -34,6 +35,7 @@ const (
 
 // DeletionReport tells of a deletion.
 type DeletionReport struct {
+	Number     uint64          `json:"number,omitempty"`
 	Tenant     series.TenantID `json:"tenant"`
 	Asked      time.Time       `json:"asked"`
 	Selectors  []string        `json:"selectors"`
@@ -106,7 +108,7 @@ func (u *upkeep) delete(ctx context.Context, d Deletion, before uint64) (Deletio
 	u.jobs.Wanted.Add(1)
 	defer u.jobs.Wanted.Add(-1)
 	e := erasure{Deletion: d, upkeep: u, before: before, report: DeletionReport{
-		Tenant: d.Tenant, Asked: u.now().UTC(), Min: d.Min, Max: d.Max, State: DeletionRunning,
+		Tenant: d.Tenant, Asked: u.now().UTC(), Min: d.Min, Max: d.Max, State: DeletionRunning, Number: d.Number,
 	}}
 	for _, ms := range d.Selectors {
 		e.report.Selectors = append(e.report.Selectors, SelectorText(ms))

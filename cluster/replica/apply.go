@@ -39,7 +39,7 @@ func (r *Replica) apply(e *log.Entry) (result any, err error) {
 	case entry.Samples:
 		result, err = r.samples(e, body)
 	case entry.Deletion:
-		err = r.deletion(e, body)
+		result, err = r.deletion(e, body)
 	case entry.Horizon:
 		err = r.horizon(body)
 	default:

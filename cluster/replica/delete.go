@@ -19,19 +19,30 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
-// deletion is the body of an entry. Selectors are text, which every replica parses itself.
-type deletion struct {
+// Deletion is the body of an entry. Selectors are text, which every replica parses itself.
+type Deletion struct {
 	Tenant    series.TenantID `json:"tenant"`
 	Selectors []string        `json:"selectors"`
 	Min       int64           `json:"minTime"`
 	Max       int64           `json:"maxTime"`
+	Numbering
 }
 
-func (d *deletion) parse() (out tsdb.Deletion, err error) {
-	out = tsdb.Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max}
+// NewDeletion returns a deletion without a number.
+func NewDeletion(d tsdb.Deletion) Deletion {
+	wanted := Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max}
+	for _, ms := range d.Selectors {
+		wanted.Selectors = append(wanted.Selectors, tsdb.SelectorText(ms))
+	}
+	return wanted
+}
+
+func (d *Deletion) parse() (out tsdb.Deletion, err error) {
+	out = tsdb.Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max, Number: d.Number}
 	for _, text := range d.Selectors {
 		ms, err := parser.NewParser(parser.Options{}).ParseMetricSelector(text)
 		if err != nil {
@@ -51,19 +62,13 @@ type deleted struct {
 // Delete removes samples on all replicas: those that were acknowledged before. It returns
 // once that is done here; others may take longer.
 func (r *Replica) Delete(ctx context.Context, d tsdb.Deletion) (tsdb.DeletionReport, error) {
-	wanted := deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max}
-	for _, ms := range d.Selectors {
-		wanted.Selectors = append(wanted.Selectors, tsdb.SelectorText(ms))
-	}
-	if _, err := wanted.parse(); err != nil {
+	wanted := NewDeletion(d)
+	data, err := wanted.encode()
+	if err != nil {
 		return tsdb.DeletionReport{}, fmt.Errorf("delete series: %w", err)
 	}
-	body, err := json.Marshal(wanted)
-	if err != nil {
-		return tsdb.DeletionReport{}, err
-	}
 	done := make(chan deleted, 1)
-	if _, err := r.Propose(ctx, append(entry.Begin(nil, entry.Deletion), body...), done); err != nil {
+	if _, err := r.Propose(ctx, data, done); err != nil {
 		return tsdb.DeletionReport{}, fmt.Errorf("delete series: %w", err)
 	}
 	select {
@@ -77,27 +82,55 @@ func (r *Replica) Delete(ctx context.Context, d tsdb.Deletion) (tsdb.DeletionRep
 }
 
 // deletion opens the epoch from which on samples stay, and leaves the work for Run.
-func (r *Replica) deletion(e *log.Entry, body []byte) error {
-	var wanted deletion
+func (r *Replica) deletion(e *log.Entry, body []byte) (void any, err error) {
+	var wanted Deletion
 	if err := json.Unmarshal(body, &wanted); err != nil {
-		return err
+		return nil, err
 	}
 	d, err := wanted.parse()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	pending := e.Index > r.deleted
-	if pending {
+	if wanted.Number > 0 {
+		counts, err := r.ledger.enter(e, &wanted, body)
+		if err != nil {
+			return nil, err
+		}
+		if !counts {
+			return ErrOutOfOrder, r.turn(e)
+		}
+	}
+	work := pending && (wanted.Number == 0 || d.Tenant != tenant.None)
+	if work {
 		r.db.Hold(e.Index)
 	}
-	if err := r.turn(e); err != nil {
-		return err
+	if err := r.turnOnceThereIsRoom(e); err != nil || !pending {
+		return nil, err
 	}
-	if pending {
-		done, _ := e.Local.(chan deleted)
-		r.chores.add(func(ctx context.Context) { r.delete(ctx, e.Index, d, done) })
+	epoch := e.Index
+	done, _ := e.Local.(chan deleted)
+	l := &r.ledger
+	l.change(func() { l.queued++ })
+	r.chores.add(func(ctx context.Context) {
+		if work && !r.delete(ctx, epoch, d, done) {
+			return
+		}
+		l.change(func() {
+			l.queued--
+			l.done = max(l.done, d.Number)
+		})
+	})
+	return nil, nil
+}
+
+// turnOnceThereIsRoom keeps Apply from repeating an entry whose number is stored: it would be void then.
+func (r *Replica) turnOnceThereIsRoom(e *log.Entry) error {
+	for {
+		if err := r.turn(e); !errors.Is(err, kv.ErrFull) || !sleep.For(r.ctx, fullPause) {
+			return err
+		}
 	}
-	return nil
 }
 
 // A deletion that fails is tried again: what has failed for good, as for damaged rows, must
@@ -107,18 +140,19 @@ const (
 	deletionPause = 2 * time.Second
 )
 
-func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, done chan deleted) {
+// delete reports false if the next start has to go on with the deletion.
+func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, done chan deleted) (ended bool) {
 	var report tsdb.DeletionReport
 	var err error
 	for try := 0; try < deletionTries; try++ {
 		if err != nil && !sleep.For(ctx, deletionPause<<try) || ctx.Err() != nil {
-			return // the next start goes on with it
+			return false
 		}
 		if report, err = r.db.DeleteBefore(ctx, epoch, d); err == nil {
 			break
 		}
 		if ctx.Err() != nil || errors.Is(err, tsdb.ErrClosed) {
-			return
+			return false
 		}
 		if errors.Is(err, kv.ErrFull) || platform.Is(err, syscall.ENOSPC) {
 			if done != nil { // nobody can say how long it takes
@@ -136,6 +170,7 @@ func (r *Replica) delete(ctx context.Context, epoch uint64, d tsdb.Deletion, don
 	if err != nil {
 		r.giveUp(ctx, epoch, d, err)
 	}
+	return err == nil || ctx.Err() == nil
 }
 
 // giveUp lets the log go on without a deletion. The database hides the partitions in its range

@@ -1,7 +1,7 @@
 // Package replica keeps one node's copy of a cluster's samples: it applies the entries of
 // the samples' log to a tsdb.DB, and gives the DB that log to write to.
 //
-// Above: cluster/join and server. Below: cluster/log, cluster/entry and tsdb.
+// Above: cluster/join and server. Below: cluster/log, cluster/entry, cluster/directory and tsdb.
 //
 // A node's part in short:
 //
@@ -14,5 +14,5 @@
 // Invariants: what a replica answers depends on the entries that it has applied, not on
 // when it flushes or seals. The leader judges what is accepted; those who follow refuse
 // nothing. An entry of an epoch that has ended counts on no replica.
-// Read replica.go first, then apply.go and delete.go.
+// Read replica.go first, then apply.go, delete.go and numbered.go.
 package replica

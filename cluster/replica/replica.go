@@ -49,6 +49,7 @@ type Replica struct {
 	turnMu    sync.Mutex    // one request to end an epoch at a time
 	overtaken atomic.Int64  // see Overtake
 	deleted   uint64        // the epoch before which the last deletion was carried out, at the start
+	ledger    ledger        // see numbered.go
 	chores    chores        // deletions
 	drops     chores        // do not wait for deletions, for which they may have to make room
 	proposed  sync.Pool     // *[]byte, of entries
@@ -64,6 +65,7 @@ func New(o Options) *Replica {
 	}
 	r := &Replica{options: o, log: o.Log, opened: make(chan struct{}), proposed: sync.Pool{New: func() any { return new([]byte) }}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.ledger.changed = make(chan struct{})
 	r.chores.more, r.drops.more = make(chan struct{}, 1), make(chan struct{}, 1)
 	return r
 }
@@ -71,6 +73,9 @@ func New(o Options) *Replica {
 // Open has the log's entries go to db, whose Options name the replica.
 func (r *Replica) Open(host *log.Host, db *tsdb.DB) (err error) {
 	if r.deleted, err = db.Deleted(); err != nil {
+		return fmt.Errorf("open replica: %w", err)
+	}
+	if err := r.ledger.load(r.deleted); err != nil {
 		return fmt.Errorf("open replica: %w", err)
 	}
 	r.db = db

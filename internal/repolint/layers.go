@@ -64,6 +64,7 @@ var layers = []layer{
 	{path: "cluster/mend", row: 4},
 	{path: "cluster/replica", row: 4, step: 1},
 	{path: "cluster/join", row: 4, step: 2},
+	{path: "cluster/deletion", row: 4, step: 2},
 	{path: "cluster/compare", row: 4, step: 1},
 	{path: "cluster/route", row: 4, step: 2},
 	{path: "cluster/move", row: 4, step: 2},

@@ -23,6 +23,8 @@ type Deps struct {
 	// Source tells what a request may read, where there are several tenants; nil:
 	// all read the same, which is in the fields of a Source below.
 	Source func(*fasthttp.RequestCtx) Source
+	// Deleter replaces that of the Source, also for an unknown tenant. It may be nil.
+	Deleter func(*fasthttp.RequestCtx) Deleter
 
 	Engine    *query.Engine
 	Queryable storage.Queryable

@@ -28,6 +28,7 @@ type Deleted struct {
 	Exemplars uint64
 	Windows   uint64 // of days that have lost samples
 	Warning   string // says that more went than the range; mostly empty
+	Pending   bool   // Some shards delete their samples later. Warning says which.
 }
 
 // tell says it in an answer's headers: the answer itself is empty, as Prometheus's is.
@@ -49,14 +50,44 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 		return err
 	}
 	var gone Deleted
-	if c.from.Deleter != nil && !c.from.Unknown {
-		if gone, err = c.from.Deleter.Delete(context.WithoutCancel(ctx), l.selectors, milliseconds(l.start), milliseconds(l.end)); err != nil {
+	if deleter := a.deleter(c); deleter != nil {
+		if gone, err = deleter.Delete(context.WithoutCancel(ctx), l.selectors, milliseconds(l.start), milliseconds(l.end)); err != nil {
 			return err
 		}
 	}
 	gone.tell(&c.http.Response.Header)
+	if gone.Pending {
+		return accepted(c, gone.Warning)
+	}
 	return noContent(c)
 }
+
+// deleter returns nil if there is nothing to delete.
+func (a *API) deleter(c *call) Deleter {
+	switch {
+	case a.deps.Deleter != nil:
+		return a.deps.Deleter(c.http)
+	case c.from.Unknown:
+		return nil
+	}
+	return c.from.Deleter
+}
+
+// accepted says why a deletion is not complete yet.
+func accepted(c *call, reason string) error {
+	body, err := json.Marshal(map[string]any{"status": "success", "warnings": []string{reason}})
+	if err != nil {
+		return err
+	}
+	c.end()
+	c.http.SetStatusCode(fasthttp.StatusAccepted)
+	c.http.SetContentType("application/json")
+	c.http.SetBody(body)
+	return nil
+}
+
+// Unavailable marks a Deleter's error after which the request may be repeated.
+func Unavailable(err error) error { return &failure{kindUnavailable, err} }
 
 // parseDeletion reads the selectors and the range of a deletion.
 func (a *API) parseDeletion(p *params) (lookup, error) {
@@ -86,9 +117,9 @@ func noContent(c *call) error {
 // deletions lists the tenant's deletions.
 func (a *API) deletions(_ context.Context, c *call) (answer, error) {
 	list := any([]struct{}{})
-	if c.from.Deleter != nil && !c.from.Unknown {
+	if deleter := a.deleter(c); deleter != nil {
 		var err error
-		if list, err = c.from.Deleter.Deletions(); err != nil {
+		if list, err = deleter.Deletions(); err != nil {
 			return answer{}, err
 		}
 	}

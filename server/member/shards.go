@@ -13,6 +13,8 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/replica"
+	"github.com/varve-db/varve/kv"
 )
 
 // unheardAfter is how long a node may miss its heartbeats until calls give it up.
@@ -28,8 +30,18 @@ type Shards struct {
 // Shards may be called once Take has returned.
 func (m *Member) Shards() *Shards { return m.shards }
 
+// Replica returns this node's copy of its shard's samples.
+func (m *Member) Replica() *replica.Replica { return m.samples }
+
+// applyingMap adds the rows that change together with the map.
+func (m *Member) applyingMap(before, after *placement.Map, b *kv.Batch) error {
+	m.samples.NoteNewShards(before, after, b)
+	return nil
+}
+
 func (m *Member) openShards() error {
-	d, err := directory.Open(m.store, directory.Options{Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose})
+	m.samples.KeepDeletionsIn(m.store)
+	d, err := directory.Open(m.store, directory.Options{Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose, Applying: m.applyingMap})
 	if err != nil {
 		return err
 	}

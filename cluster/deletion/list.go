@@ -1,0 +1,96 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/replica"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// share is what one shard says of deletions.
+type share struct {
+	shard placement.Number
+	reply
+	err error // why it says nothing; Done is then what is known of it
+}
+
+// List returns a tenant's deletions with the counts of all shards, the oldest first. This node has to
+// lead the first shard.
+func (d *Deleter) List(ctx context.Context, tenant string) ([]tsdb.DeletionReport, error) {
+	logged := d.options.Log.Deletions().Logged
+	shares := onShards(d.options.Directory.Logged(), func(shard placement.Number) share {
+		s := share{shard: shard}
+		s.reply, s.err = d.ask(ctx, shard, request{Tenant: tenant})
+		s.Done = d.doneBy(shard)
+		return s
+	})
+	if err := shares[0].err; err != nil {
+		return nil, err
+	}
+	list := slices.DeleteFunc(slices.Clone(shares[0].Reports), func(r tsdb.DeletionReport) bool { return r.Number > 0 })
+	for number := max(logged, replica.KeptMax) - replica.KeptMax + 1; number <= logged; number++ {
+		switch kept, err := d.options.Log.KeptDeletion(number); {
+		case errors.Is(err, kv.ErrNotFound):
+		case err != nil:
+			return nil, err
+		case kept.TenantName == tenant:
+			list = append(list, sum(&kept, shares))
+		}
+	}
+	return list, nil
+}
+
+// sum makes one report of those of all shards. A series that lies on two shards counts twice.
+func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
+	all := tsdb.DeletionReport{
+		Number: d.Number, Tenant: d.Tenant, Asked: d.Asked, Selectors: d.Selectors, Min: d.Min, Max: d.Max, State: tsdb.DeletionDone,
+	}
+	var warnings, failures []string
+	for _, s := range shares {
+		var last tsdb.DeletionReport // of several tries
+		for _, r := range s.Reports {
+			if r.Number == d.Number {
+				last = r
+			}
+		}
+		addCounts(&all, &last)
+		switch pending := s.Done < d.Number; {
+		case pending && s.err != nil:
+			warnings = append(warnings, fmt.Sprintf("shard %d deletes its samples when it is back: %v", s.shard, s.err))
+		case pending && last.Error != "":
+			warnings = append(warnings, fmt.Sprintf("shard %d tries again: %s", s.shard, last.Error))
+		case s.err != nil:
+			warnings = append(warnings, fmt.Sprintf("the counts lack those of shard %d: %v", s.shard, s.err))
+		case last.Error != "":
+			failures = append(failures, fmt.Sprintf("shard %d: %s", s.shard, last.Error))
+		case last.Warning != "" && !slices.Contains(warnings, last.Warning):
+			warnings = append(warnings, last.Warning)
+		}
+		if s.Done < d.Number {
+			all.State = tsdb.DeletionRunning
+		}
+	}
+	all.Warning = strings.Join(warnings, "; ")
+	if len(failures) > 0 {
+		all.State = tsdb.DeletionFailed
+		all.Error = strings.Join(failures, "; ")
+	}
+	return all
+}
+
+func addCounts(all, r *tsdb.DeletionReport) {
+	all.Affected += r.Affected
+	all.Partitions += r.Partitions
+	all.Series += r.Series
+	all.Samples += r.Samples
+	all.Exemplars += r.Exemplars
+	all.Windows += r.Windows
+	all.BytesFreed += r.BytesFreed
+	all.Seconds = max(all.Seconds, r.Seconds)
+}

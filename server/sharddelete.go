@@ -1,0 +1,93 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/call"
+	deletions "github.com/varve-db/varve/cluster/deletion"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// shardDeletions returns the job that brings deletions to all shards, and the deleter of a request.
+// A single node has neither.
+func (b *base) shardDeletions() ([]job, func(*fasthttp.RequestCtx) api.Deleter) {
+	if b.common == nil {
+		return nil, nil
+	}
+	shards := b.common.Shards()
+	all := deletions.New(deletions.Options{
+		Directory: shards.Directory, Log: b.common.Replica(), Group: b.common.Group(join.GroupSamples), Call: shards.Client.Leader,
+		Tenant: b.tenantNumber, Reports: b.db.Deletions, Now: b.node.options.Now, Logger: b.node.log, Registerer: b.node.registry,
+	})
+	shards.Server.Handle(deletions.Method, call.Method{AtLeader: true, Serve: func(ctx context.Context, c *call.Call) error {
+		reply, err := all.Serve(ctx, c.Body)
+		if err != nil {
+			return err
+		}
+		return c.Reply(reply)
+	}})
+	return []job{{"deletions", all.Run}}, func(ctx *fasthttp.RequestCtx) api.Deleter {
+		return clusterDeleter{b, all, forwardedCaller(ctx).Tenant}
+	}
+}
+
+// tenantNumber returns the number that a tenant has in this node's shard, or tenant.None.
+func (b *base) tenantNumber(name string) series.TenantID {
+	if t, ok := b.known.Find(name); ok {
+		return t.ID
+	}
+	return tenant.None
+}
+
+// clusterDeleter deletes a tenant's samples in a cluster. Deletions have numbers once it has a map.
+type clusterDeleter struct {
+	base   *base
+	all    *deletions.Deleter
+	tenant string
+}
+
+func (d clusterDeleter) numbered() bool { return d.base.common.Shards().Logged().Revision > 0 }
+
+func (d clusterDeleter) plain() deleter {
+	return deleter{d.base.db, d.base.delete, d.base.tenantNumber(d.tenant)}
+}
+
+// Delete implements api.Deleter.
+func (d clusterDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (gone api.Deleted, err error) {
+	if plain := d.plain(); !d.numbered() && plain.tenant != tenant.None {
+		gone, err = plain.Delete(ctx, selectors, mint, maxt)
+	}
+	// A cluster that has grown meanwhile may have sent samples to another shard before the entry.
+	if err != nil || !d.numbered() {
+		return gone, err
+	}
+	r, err := d.all.Delete(ctx, d.tenant, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+	if errors.Is(err, deletions.ErrRefused) {
+		err = api.Unavailable(err)
+	}
+	return api.Deleted{
+		Series: gone.Series + r.Series, Samples: gone.Samples + r.Samples, Exemplars: gone.Exemplars + r.Exemplars,
+		Windows: gone.Windows + r.Windows, Warning: r.Warning, Pending: r.State == tsdb.DeletionRunning,
+	}, err
+}
+
+// Deletions implements api.Deleter.
+func (d clusterDeleter) Deletions() (any, error) {
+	if !d.numbered() {
+		return d.plain().Deletions()
+	}
+	list, err := d.all.List(context.Background(), d.tenant)
+	if err != nil {
+		return nil, api.Unavailable(fmt.Errorf("list deletions: %w", err))
+	}
+	return append([]tsdb.DeletionReport{}, list...), nil
+}
