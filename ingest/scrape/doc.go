@@ -8,6 +8,10 @@
 // is counted with its target. A change of the configuration restarts only the jobs
 // that it changes.
 //
+// With shards, each leader discovers all targets and scrapes its share. A target that
+// changes its shard gets no stale markers, and keeps its instants, so it misses at most
+// one scrape. An Append is then whole only within each shard.
+//
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
 // discovery, relabelling and parsers, series for the batch; the storage is an Appender to
 // write to and a Queryable to look for newer samples in.

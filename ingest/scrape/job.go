@@ -32,6 +32,7 @@ type scrapeJob struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	settings *jobSettings
+	targets  int // of all shards
 
 	failureLog atomic.Pointer[logging.JSONFileLogger]
 	// overLimit is the error with which all scrapes fail while there are too many targets.
@@ -55,15 +56,24 @@ func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
 	return j, nil
 }
 
-// update starts loops for new targets and stops those of targets that are gone. It returns
-// when these have ended their last scrape, so that a target that comes back cannot overtake it.
+// update starts loops for new targets and stops those of targets that are gone or fall to another
+// shard. It returns when these have ended their last scrape, so that a target that comes back cannot
+// overtake it.
 func (j *scrapeJob) update(groups []*targetgroup.Group) {
 	began := time.Now()
 	wanted := j.relabel(groups)
-	j.checkLimit(len(wanted))
+	j.targets = len(wanted)
+	j.checkLimit(j.targets)
 	loops := make(map[uint64]*loop, len(wanted))
+	builder := labels.NewBuilder(labels.EmptyLabels())
 	for key, target := range wanted {
 		l := j.loops[key]
+		if !j.session.scraper.keeps(target.Target, builder) {
+			if l != nil {
+				l.succeeded.Store(true)
+			}
+			continue
+		}
 		if l == nil {
 			l = j.start(key, target.Target, nil, nil)
 		}
@@ -126,7 +136,7 @@ func (j *scrapeJob) reload(c *config.ScrapeConfig) error {
 	}
 	j.settings = settings
 	j.session.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
-	j.checkLimit(len(j.loops))
+	j.checkLimit(j.targets)
 	same := sameSeries(*old.config, *c)
 	loops := make(map[uint64]*loop, len(j.loops))
 	for key, before := range j.loops {

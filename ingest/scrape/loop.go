@@ -35,7 +35,7 @@ type loop struct {
 
 	stop    chan struct{} // closed to end the loop
 	stopped chan struct{} // closed after its last scrape
-	// succeeded says that another loop goes on with the cache, so the series do not end.
+	// succeeded says that another loop goes on, here or in another shard, so the series do not end.
 	succeeded atomic.Bool
 }
 

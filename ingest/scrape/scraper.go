@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,10 +14,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/pool"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
 	"github.com/varve-db/varve/internal/filesd"
 	"github.com/varve-db/varve/series"
@@ -51,6 +55,10 @@ type Options struct {
 	// Group says while this node scrapes: three nodes with one configuration would do it three
 	// times. The default is always.
 	Group lead.Group
+	// Working returns the shards that share the targets, and a channel that is closed when they may
+	// have changed. This node scrapes those that fall to Shard. It is nil on a single node.
+	Working func() ([]placement.Number, <-chan struct{})
+	Shard   placement.Number
 
 	// HTTP changes the clients for targets, for example how they dial.
 	HTTP []commonconfig.HTTPClientOption
@@ -98,6 +106,7 @@ type Scraper struct {
 	files            *filesd.Status
 	discoveryMetrics func() (*discovery.SDMetrics, error)
 
+	working []placement.Number // only Run changes it, and not during an update
 	initial Config
 	changes chan change
 	ended   chan struct{} // closed when Run has returned
@@ -177,6 +186,7 @@ func (s *Scraper) Run(ctx context.Context) error {
 	defer close(s.ended)
 	group := cmp.Or(s.options.Group, lead.Alone)
 	view := group.View()
+	reshared := s.share()
 	wanted := s.initial
 	active := view.Here
 	apply := func(c Config) error {
@@ -224,10 +234,35 @@ func (s *Scraper) Run(ctx context.Context) error {
 					s.options.Log.Error("scrape configuration not applied", "error", err)
 				}
 			}
+		case <-reshared:
+			reshared = s.share()
 		case c := <-s.changes:
 			c.done <- apply(c.config)
 		}
 	}
+}
+
+// share follows the shards that share the targets. The channel is closed when it is due again.
+func (s *Scraper) share() <-chan struct{} {
+	if s.options.Working == nil {
+		return nil
+	}
+	working, changed := s.options.Working()
+	if slices.Equal(working, s.working) {
+		return changed
+	}
+	s.working = working
+	if running := s.live.Load(); running != nil {
+		s.newest.forget(time.Now()) // another shard may have scraped a target that comes back
+		running.update(running.sets)
+	}
+	return changed
+}
+
+// keeps reports whether a target falls to this node's shard. Targets whose series get the same
+// labels fall to one shard, whose table keeps their samples in order.
+func (s *Scraper) keeps(target *scrape.Target, builder *labels.Builder) bool {
+	return s.options.Working == nil || placement.Pick(s.working, labels.StableHash(target.Labels(builder))) == s.options.Shard
 }
 
 // apply begins the session once there is something to scrape. active says that this node scrapes.

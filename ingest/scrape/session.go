@@ -76,6 +76,9 @@ func (r *session) apply(c Config) error {
 	if err != nil {
 		return err
 	}
+	if s.options.Working != nil {
+		host = "" // a target keeps its instants when another node takes it over
+	}
 	logs, err := openFailureLogs(c.loaded.ScrapeConfigs)
 	if err != nil {
 		return err
