@@ -182,6 +182,9 @@ func (l *leadership) forget(scope rows.GroupID) {
 // beginEdit returns the present leadership, whose stored groups equal the store's. They change
 // only under editMu, which the caller holds.
 func (r *Ruler) beginEdit() (*leadership, error) {
+	if !r.env.first() {
+		return nil, errNotFirst
+	}
 	r.mu.Lock()
 	err := r.leadLocked()
 	l := r.leading
@@ -189,13 +192,9 @@ func (r *Ruler) beginEdit() (*leadership, error) {
 	if err != nil || l.unconfirmed == nil {
 		return l, err
 	}
-	// Batches are applied in order. Once a later one is confirmed, the edit's fate is known.
-	// This one deletes a key that no group has.
 	scope := *l.unconfirmed
-	var probe kv.Batch
-	probe.Delete(rows.GroupID{}.Key())
-	if err := r.env.store.Apply(&probe, kv.Sync); err != nil {
-		return nil, fmt.Errorf("confirm the previous edit: %w", err)
+	if err := r.env.settle(); err != nil {
+		return nil, err
 	}
 	contents, err := rows.ReadGroups(r.env.store, scope)
 	if err != nil {
@@ -207,10 +206,22 @@ func (r *Ruler) beginEdit() (*leadership, error) {
 		return nil, ErrInactive
 	}
 	l.unconfirmed = nil
+	l.revision++
 	l.forget(scope)
 	r.loadStoredLocked(contents)
 	r.reconcileLocked()
 	return l, nil
+}
+
+// settle returns once the fate of all earlier writes is known. Batches are applied in order, so it
+// has a later one confirmed, which deletes a key that no group has.
+func (e *environment) settle() error {
+	var probe kv.Batch
+	probe.Delete(rows.GroupID{}.Key())
+	if err := e.store.Apply(&probe, kv.Sync); err != nil {
+		return fmt.Errorf("confirm the previous edit: %w", err)
+	}
+	return nil
 }
 
 // commit writes an edit of scope and calls applyLocked to put it in force.
@@ -220,6 +231,7 @@ func (r *Ruler) commit(l *leadership, scope rows.GroupID, batch *kv.Batch, apply
 	defer r.mu.Unlock()
 	switch {
 	case err == nil && r.leading == l:
+		l.revision++
 		applyLocked()
 	case r.leading != nil && (err == nil || errors.Is(err, kv.ErrUnconfirmed)):
 		r.leading.unconfirmed = &scope
@@ -239,9 +251,12 @@ type Definition struct {
 }
 
 // Definitions returns one group, a namespace, or all of a tenant: see rows.GroupID.Key. Every
-// node can answer. The groups of files are included, because Grafana shows a running rule without
+// node of the first shard can answer. The groups of files are included, because Grafana shows a running rule without
 // a definition as being deleted. Damaged groups are left out; Report names them.
 func (r *Ruler) Definitions(scope rows.GroupID) (found []Definition, err error) {
+	if !r.env.first() {
+		return nil, errNotFirst
+	}
 	contents, err := rows.ReadGroups(r.env.store, scope)
 	if err != nil {
 		return nil, err

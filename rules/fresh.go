@@ -120,8 +120,12 @@ func (t *tenant) recordersOf(matchers []*labels.Matcher) (queries []string) {
 	if name < 0 {
 		return nil
 	}
+	plans := t.plansElsewhere()
 	for _, g := range t.list() {
-		d := g.wanted.Load().definition
+		plans[g.id] = g.wanted.Load()
+	}
+	for _, p := range plans {
+		d := p.definition
 		for i := 0; d != nil && i < len(d.Rules); i++ {
 			if d.Rules[i].Record != "" && matchers[name].Matches(d.Rules[i].Record) {
 				queries = append(queries, d.Inputs[i].Query)

@@ -126,7 +126,7 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	}
 	w.flush(ctx)
 	g.endRetired(ctx, at)
-	g.saveAlerts(at)
+	g.saveAlerts(ctx, at)
 	g.send(ctx, at)
 	if ctx.Err() != nil {
 		return

@@ -28,7 +28,7 @@ type heldBytes struct {
 func (g *Group) share(bytes int64) {
 	if g.held.alerts += bytes; g.held.stored {
 		g.tenant.storedBytes.Add(bytes)
-		g.tenant.env.storedBytes.Add(bytes)
+		g.tenant.env.account.storedBytes.Add(bytes)
 	}
 }
 
@@ -79,7 +79,7 @@ func (m *roundMeter) keep(bytes int64) error {
 	case !g.held.stored:
 	case g.tenant.storedBytes.Load()+bytes-replaced > limit/tenantShare:
 		return overShare("the tenant's stored rules", limit/tenantShare)
-	case env.storedBytes.Load()+bytes-replaced > limit/storedShare:
+	case env.account.storedBytes.Load()+bytes-replaced > limit/storedShare:
 		return overShare("the stored rules of all tenants", limit/storedShare)
 	}
 	if err := env.account.Overdraw(bytes); err != nil {

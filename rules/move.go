@@ -16,7 +16,8 @@ import (
 //  3. The new group stores the alerts, and sends them so that they last until its first round.
 //  4. The old group deletes its rows. After a crash before this step, it offers them again.
 //
-// The old group withdraws an offer before it ends the rule's series and alerts.
+// The old group withdraws an offer before it ends the rule's series and alerts. Offers stay within
+// a shard; elsewhere.go covers a rule that moves to another one.
 
 // offer is the state of a removed rule. Only its flags change.
 type offer struct {
@@ -146,7 +147,7 @@ func (g *Group) catchUp(ctx context.Context) bool {
 	if g.counts.rounds == 0 {
 		g.endRetired(ctx, at) // rules that were removed during an outage
 	}
-	g.saveAlerts(at)
+	g.saveAlerts(ctx, at)
 	g.send(ctx, at)
 	if ctx.Err() == nil {
 		g.logProblem(troubled)

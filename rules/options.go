@@ -63,6 +63,8 @@ type Options struct {
 	// node still leads. It is nil on a single node.
 	Group   lead.Group
 	Confirm func(context.Context) error
+	// Shards shares the groups with other shards. The default is one shard.
+	Shards Shards
 
 	// ResendDelay is the least time between two sends of an unchanged alert.
 	ResendDelay time.Duration
@@ -96,6 +98,7 @@ func (o Options) withDefaults() Options {
 	if o.Confirm == nil {
 		o.Confirm = func(context.Context) error { return nil }
 	}
+	o.Shards = o.Shards.withDefaults()
 	if o.TenantName == nil {
 		o.TenantName = func(id series.TenantID) string { return strconv.Itoa(int(id)) }
 	}

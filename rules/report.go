@@ -90,7 +90,7 @@ func (t *tenant) snapshots() []*snapshot {
 	return list
 }
 
-// Report describes the groups of a tenant. Only the node that evaluates can.
+// Report describes the groups of a tenant that this shard has. Only the node that evaluates can.
 func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,29 +103,6 @@ func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 			report.Groups = append(report.Groups, s.Group)
 		}
 	}
-	markFailedInputs(report.Groups)
+	status.MarkFailedInputs(report.Groups)
 	return report, nil
-}
-
-// markFailedInputs names, for each rule, the other recording rules that it reads and that fail. Such a
-// rule looks healthy while it works on old results or on none.
-func markFailedInputs(groups []status.Group) {
-	failed := map[string]int{} // rules by name
-	for _, g := range groups {
-		for _, r := range g.Rules {
-			if r.Alerting == nil && r.LastError != "" {
-				failed[r.Name]++
-			}
-		}
-	}
-	for i := 0; i < len(groups) && len(failed) > 0; i++ {
-		groups[i].Rules = slices.Clone(groups[i].Rules)
-		for j := range groups[i].Rules {
-			r := &groups[i].Rules[j]
-			r.FailedInputs = slices.DeleteFunc(slices.Clone(r.Inputs), func(name string) bool {
-				onlyItself := name == r.Name && r.Alerting == nil && r.LastError != "" && failed[name] == 1
-				return failed[name] == 0 || onlyItself
-			})
-		}
-	}
 }

@@ -112,6 +112,10 @@ func (g *Group) restore(ctx context.Context, at time.Time) {
 			g.problem = fmt.Errorf("read %s of %s: %w", forStateMetric, r.name, err)
 		}
 		for hash, w := range r.alerting.waiting {
+			if err != nil && env.Shards.Sharded() {
+				// An absent shard hides the last evaluation. To assume an outage would mute the alert.
+				w.seen = at
+			}
 			switch {
 			case w.State == promrules.StateInactive, !w.stored() && !w.hint:
 			case at.Sub(w.seen) <= tolerance || err != nil:

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -65,6 +66,7 @@ func (g *Group) isOver(old *retired, at time.Time) bool {
 		return true
 	}
 	due := !at.Before(old.due) || old.atStart && !g.tenant.definesName(old.name)
+	due = due && !g.tenant.awaitedElsewhere(old, at)
 	broken := g.tenant.broken.Load()
 	old.stranded = len(old.alerts) > 0 && broken != nil && slices.ContainsFunc(*broken, func(f file) bool { return f.mayDefine(old.name) })
 	if !due || old.stranded || !g.tenant.withdraw(old.offer) {
@@ -81,6 +83,10 @@ func (g *Group) endRetired(ctx context.Context, at time.Time) {
 	}
 	g.publish()
 	taken := g.takenOver()
+	if err := g.addTakenElsewhere(ctx, at, taken); err != nil {
+		g.problem = fmt.Errorf("look for removed rules in other shards: %w", err)
+		return
+	}
 	w := writer{group: g}
 	var marked []*retired
 	for _, old := range g.retired {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
@@ -23,18 +24,22 @@ type Ruler struct {
 	env      *environment
 	settings atomic.Pointer[Settings]
 
-	editMu sync.Mutex // one change of stored groups at a time
+	editMu    sync.Mutex    // one change of stored groups at a time
+	following chan struct{} // has an element during Follow
+	leases    atomic.Uint64 // counts those that were granted
 
 	mu      sync.Mutex
 	files   map[string]file // by path
 	leading *leadership     // nil: this node does not evaluate
+	ledIn   uint64          // the term of the last leadership
 	stopped bool
 }
 
-// leadership is what a node holds during one term as the leader. The next term reads it all from
-// the store again.
+// leadership is what a node holds during one term as the leader, while the same shards share the
+// groups. The next one reads it all from the store again.
 type leadership struct {
 	term    uint64
+	working []placement.Number
 	start   func(*Group)
 	stop    func() // returns when all groups have ended
 	tenants map[series.TenantID]*tenant
@@ -45,11 +50,16 @@ type leadership struct {
 	running bool
 	// unconfirmed names the group or namespace of an edit that the store may hold or not.
 	unconfirmed *rows.GroupID
+	// revision counts the changes of the stored groups.
+	revision uint64
+	// The first shard has grants, and each other one a lease.
+	grants *grants
+	lease  *lease
 }
 
 // New returns a ruler that keeps its rows in store. It has no rule files before Apply.
 func New(backend Backend, store kv.Store, o Options) *Ruler {
-	r := &Ruler{env: newEnvironment(backend, store, o)}
+	r := &Ruler{env: newEnvironment(backend, store, o), following: make(chan struct{}, 1)}
 	r.settings.Store(&Settings{})
 	if o.Registerer != nil {
 		o.Registerer.MustRegister(collector{r})
@@ -63,8 +73,9 @@ func (r *Ruler) Run(ctx context.Context) error {
 	defer tick.Stop()
 	for failing := false; ctx.Err() == nil; {
 		changed := r.env.Group.View().Changed
-		err := r.refresh()
-		failed := err != nil && !errors.Is(err, ErrInactive)
+		_, reshared := r.env.Shards.Working()
+		err := r.refresh(ctx)
+		failed := err != nil && !errors.Is(err, ErrInactive) && ctx.Err() == nil
 		if failed && !failing {
 			r.env.Log.Error("stored rules not loaded", "err", err)
 		}
@@ -72,6 +83,7 @@ func (r *Ruler) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-changed:
+		case <-reshared:
 		case <-tick.C:
 		}
 	}
@@ -83,7 +95,10 @@ func (r *Ruler) Run(ctx context.Context) error {
 }
 
 // refresh follows a change of the leader, and settles an unconfirmed edit.
-func (r *Ruler) refresh() error {
+func (r *Ruler) refresh(ctx context.Context) error {
+	if !r.env.first() {
+		return r.Follow(ctx)
+	}
 	if !r.editMu.TryLock() {
 		return nil // the edit does both
 	}
@@ -92,40 +107,56 @@ func (r *Ruler) refresh() error {
 	return err
 }
 
-// leadLocked starts or stops the groups if the term has changed. After nil, r.leading is set.
+// leadLocked starts or stops the groups if the term or the working shards have changed. After nil,
+// r.leading is set. Outside the first shard it only stops them: Follow starts them.
 func (r *Ruler) leadLocked() error {
 	term := r.env.Group.View().OwnTerm()
-	if r.leading != nil && r.leading.term == term {
+	working, _ := r.env.Shards.Working()
+	if l := r.leading; l != nil && l.term == term && (l.lease != nil || slices.Equal(l.working, working)) {
 		return nil
 	}
 	r.resignLocked()
-	if term == 0 || r.stopped {
+	if term == 0 || r.stopped || !r.env.first() {
 		return ErrInactive
+	}
+	if term == r.ledIn {
+		if err := r.env.settle(); err != nil {
+			return err
+		}
 	}
 	contents, err := rows.ReadWithin(r.env.store, r.env.Memory.Limit()/storedShare)
 	if err != nil {
 		return err
 	}
+	r.beginLocked(&leadership{term: term, working: working, grants: newGrants()}, contents)
+	return nil
+}
+
+// beginLocked completes a leadership and starts its groups.
+func (r *Ruler) beginLocked(l *leadership, contents rows.Contents) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	r.leading = &leadership{
-		term:    term,
-		start:   func(g *Group) { running.Go(func() { g.run(ctx) }) },
-		stop:    func() { cancel(); running.Wait() },
-		tenants: map[series.TenantID]*tenant{}, stored: map[rows.GroupID]storedGroup{}, alerts: map[rows.GroupID][]rows.Alert{},
-	}
+	l.start = func(g *Group) { running.Go(func() { g.run(ctx) }) }
+	l.stop = func() { cancel(); running.Wait() }
+	l.tenants = map[series.TenantID]*tenant{}
+	l.stored = map[rows.GroupID]storedGroup{}
+	l.alerts = map[rows.GroupID][]rows.Alert{}
+	r.leading = l
+	r.ledIn = l.term
 	for _, a := range contents.Alerts {
-		r.leading.alerts[a.Group] = append(r.leading.alerts[a.Group], a)
+		if l.shardOf(a.Group) == r.env.Shards.Own {
+			l.alerts[a.Group] = append(l.alerts[a.Group], a)
+		}
 	}
 	r.loadStoredLocked(contents)
 	r.reconcileLocked()
-	r.leading.running = true
-	return nil
+	l.running = true
 }
 
 func (r *Ruler) resignLocked() {
 	if r.leading != nil {
 		r.leading.stop()
+		r.leading.grants.end()
 		r.leading = nil
 	}
 }
@@ -137,6 +168,9 @@ func (r *Ruler) reconcileLocked() {
 	for _, t := range l.tenants {
 		for _, g := range t.list() {
 			wanted[g.id] = nil
+		}
+		for id := range t.plansElsewhere() {
+			wanted[id] = nil
 		}
 	}
 	for id := range l.alerts {
@@ -174,6 +208,7 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 	t := l.tenants[owner]
 	if t == nil {
 		t = newTenant(r.env, owner)
+		t.lease = l.lease
 		l.tenants[owner] = t
 	}
 	if owner == series.DefaultTenant {
@@ -184,6 +219,10 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 	t.mu.Lock()
 	for id, d := range groups {
 		p, g := newPlan(d, r.settings.Load()), t.groups[id]
+		if l.shardOf(id) != r.env.Shards.Own {
+			t.defineElsewhereLocked(id, p)
+			continue
+		}
 		if g == nil {
 			g = newGroup(t, id, p, l.alerts[id])
 			if !l.running {

@@ -56,7 +56,7 @@ func formatValue(v float64) string { return strconv.FormatFloat(v, 'e', -1, 64) 
 
 // saveAlerts writes the alerts whose state differs from the stored one. A round without a change
 // writes nothing. What fails is tried again in the next round.
-func (g *Group) saveAlerts(at time.Time) {
+func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
 	if g.tenant.env.store == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (g *Group) saveAlerts(at time.Time) {
 		}
 	}
 	for len(changes) > 0 {
-		n, err := g.saveBatch(changes)
+		n, err := g.saveBatch(ctx, changes)
 		if err != nil {
 			g.tenant.env.metrics.writeFailures.Inc()
 			g.problem = fmt.Errorf("store the state of alerts: %w", err)
@@ -89,7 +89,7 @@ func (g *Group) saveAlerts(at time.Time) {
 }
 
 // saveBatch writes as many changes as one batch holds, and returns their number.
-func (g *Group) saveBatch(changes []rows.Alert) (n int, err error) {
+func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err error) {
 	var batch kv.Batch
 	for size := 0; n < len(changes) && size < batchBytesMax; n++ {
 		key := g.id.AlertKey(changes[n].ID)
@@ -104,7 +104,11 @@ func (g *Group) saveBatch(changes []rows.Alert) (n int, err error) {
 		batch.Set(key, value)
 		size += len(value)
 	}
-	err = g.tenant.env.store.Apply(&batch, kv.Sync)
+	if held := g.tenant.lease; held != nil {
+		err = held.save(ctx, g.id, &batch)
+	} else {
+		err = g.tenant.env.store.Apply(&batch, kv.Sync)
+	}
 	for _, change := range changes[:n] {
 		switch {
 		case errors.Is(err, kv.ErrUnconfirmed):
@@ -150,7 +154,11 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	if len(due) == 0 {
 		return
 	}
-	if err := env.Confirm(ctx); err != nil {
+	err := env.Confirm(ctx)
+	if held := g.tenant.lease; held != nil && err == nil {
+		err = held.post(ctx, g.id, outgoing)
+	}
+	if err != nil {
 		g.problem = fmt.Errorf("send alerts: %w", err)
 		return
 	}

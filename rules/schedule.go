@@ -8,6 +8,9 @@ import (
 	promrules "github.com/prometheus/prometheus/rules"
 )
 
+// handoverMax is how long ago a round may have been due for a group's next evaluator to run it.
+const handoverMax = 10 * time.Second
+
 // slot returns the last time of a round that is not after now. Groups are spread over their
 // interval by Prometheus's hash, so a group keeps its times when it moves here.
 func (g *Group) slot(now time.Time, interval time.Duration) time.Time {
@@ -42,6 +45,11 @@ func (g *Group) run(ctx context.Context) {
 		now := env.Now()
 		at := g.slot(now, p.interval)
 		switch {
+		case interval == 0 && env.Shards.Sharded() && at.Before(g.tenant.started) && now.Sub(at) < handoverMax:
+			// The last evaluator may have stopped before this round. A repeated one yields the same.
+			interval = p.interval
+			last = at.Add(-interval)
+			continue
 		case p.interval != interval:
 			interval, last = p.interval, at
 		case at.After(last):

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
@@ -34,6 +35,7 @@ type storedGroup struct {
 	group   *definition.Group
 	version uint64
 	err     error
+	changed time.Time // by its row; an edit leaves it zero
 }
 
 // Apply takes over settings and reads the rule files again. A broken file keeps its last good
@@ -78,7 +80,7 @@ func (r *Ruler) fileLocked(id rows.GroupID) (file, bool) {
 func (r *Ruler) loadStoredLocked(contents rows.Contents) {
 	for _, row := range contents.Groups {
 		group, err := r.settings.Load().Parser.Group(row.ID.Source, []byte(row.YAML))
-		r.leading.stored[row.ID] = storedGroup{&group, row.Version, err}
+		r.leading.stored[row.ID] = storedGroup{&group, row.Version, err, row.Changed}
 		if err != nil {
 			r.env.Log.Error("stored rule group not loaded", "tenant", r.env.TenantName(row.ID.Tenant), "namespace", row.ID.Source, "group", row.ID.Name, "err", err)
 		}

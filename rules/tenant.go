@@ -26,17 +26,26 @@ type environment struct {
 	slots   chan struct{}
 	batches sync.Pool
 	metrics *metrics
-	// account holds all alerts and running templates. storedBytes are the alerts of stored groups.
-	account     *memory.Account
+	account *account
+}
+
+// account holds all alerts and running templates. storedBytes are the alerts of stored groups.
+type account struct {
+	*memory.Account
 	storedBytes atomic.Int64
 }
 
 func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
 	o = o.withDefaults()
-	return &environment{
+	env := &environment{
 		Options: o, backend: backend, store: store, slots: make(chan struct{}, 2*o.ConcurrencyMax),
-		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer), account: o.Memory.Lasting(),
+		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer),
+		account: &account{Account: o.Memory.Lasting()},
 	}
+	if !env.first() {
+		env.TenantName = env.homeName
+	}
+	return env
 }
 
 // tenant is what the groups of one tenant share.
@@ -53,16 +62,19 @@ type tenant struct {
 	storedBytes atomic.Int64
 	// broken are the rule files that could not be loaded.
 	broken atomic.Pointer[[]file]
+	lease  *lease // nil in the first shard
 
 	mu     sync.Mutex // a leaf
 	groups map[rows.GroupID]*Group
 	offers map[string][]*offer // by the name of their rule
+	// elsewhere are the groups of other shards.
+	elsewhere map[rows.GroupID]*plan
 }
 
 func newTenant(env *environment, id series.TenantID) *tenant {
 	return &tenant{
 		env: env, id: id, slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
-		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{},
+		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{}, elsewhere: map[rows.GroupID]*plan{},
 	}
 }
 

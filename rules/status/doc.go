@@ -3,5 +3,5 @@
 //
 // Above: rules makes reports, query/api serves them. Below: nothing.
 // Concurrency: a report is never changed once it is handed out.
-// Read status.go.
+// Read status.go, then merge.go.
 package status
