@@ -39,6 +39,7 @@ type agreement struct {
 	own      config.Config
 	compared map[string]string // of own
 	users    auth.Revision     // that was published
+	sharded  bool              // when it published
 	obeyed   config.Shared     // nil: the parts have yet to get own and the stored values
 	failure  error             // why they cannot be obeyed
 	withdraw func()            // ends this node's abstention; nil: there is none
@@ -83,9 +84,13 @@ func needsRestart(before, after config.Redis) error {
 func (a *agreement) publishLocked() {
 	gate := a.node.access.gate
 	a.users = gate.Revision()
+	a.sharded = a.common.Shards().Sharded()
 	values := maps.Clone(a.compared)
 	values["users and tokens"] = config.Digest(gate.Digest())
 	values["TLS"] = fmt.Sprint(gate.TLS() != nil)
+	if a.sharded {
+		values["names of rule files"] = a.own.RuleFileNames()
+	}
 	a.common.PublishSettings(values)
 }
 
@@ -149,7 +154,7 @@ func (a *agreement) run(ctx context.Context) error {
 	lead.Every(ctx, lead.Alone, agreementLook, nil, func(context.Context) {
 		a.node.health.publish()
 		a.mu.Lock()
-		if a.node.access.gate.Revision() != a.users {
+		if a.node.access.gate.Revision() != a.users || a.common.Shards().Sharded() != a.sharded {
 			a.publishLocked()
 		}
 		own := a.own
@@ -192,6 +197,7 @@ func (a *agreement) propose(own config.Config) error {
 func (c *clustered) differences() (config.Shared, []agree.Difference) {
 	taken, _ := c.Shared() // obey publishes the error
 	nodes, _ := c.PublishedSettings()
+	maps.Copy(nodes, c.OtherShardsSettings())
 	return taken, agree.Differences(nodes, taken, c.Name())
 }
 

@@ -160,13 +160,13 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	b.openRouter(group)
 	kept := newKeeping(ctx, b)
 	relabeler := newRelabeler(n, c, b.appender())
-	scraper := newScraper(n, c, relabeler, b.db, group)
+	scraper := newScraper(b, relabeler, group)
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
 	deleting, deleters := b.shardDeletions()
 	reads := newQueryAPI(n, c, b.memory, api.Deps{
 		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
-		Deleter: deleters,
+		Deleter: deleters, Leaders: b.common.leaders(ruler),
 	})
 	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b))
 	samples := part{
@@ -179,6 +179,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 			{"months", tsdb.NewMonths(b.db, kept.wantsMonths).Run},
 			{"downsampling", downsample.New(b.db, downsample.Options{Log: n.log}).Run},
 			{"retention", kept.forget.Run},
+			b.common.serveWork(ruler, reads),
 		},
 		reload: func(c config.Config) error {
 			b.known.SetLimits(c.Tenants.Limits)

@@ -26,8 +26,10 @@ type alerting struct {
 	outside *notify.Notifier
 	omitted omissions
 
-	embedded *alertmanager.Service // nil: it is off
+	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
 	serving  chan struct{}         // one token for each request to it
+	// elsewhere says that one is configured, and that this node is not of the first shard.
+	elsewhere bool
 }
 
 func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
@@ -39,7 +41,11 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
 		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
-	a.embedded = a.newEmbedded(b, group)
+	if b.common.inFirstShard() {
+		a.embedded = a.newEmbedded(b, group)
+	} else {
+		a.elsewhere = b.config.Alertmanager.Loaded != nil
+	}
 	return a
 }
 
@@ -67,14 +73,29 @@ func (a *alerting) apply(c config.Config) error {
 	return err
 }
 
-// send passes on a tenant's alerts. It waits for neither network nor disk.
-func (a *alerting) send(id series.TenantID, alerts ...*notifier.Alert) {
-	name := ""
-	if id != series.DefaultTenant {
-		name = a.tenantName(id)
-	}
-	alerts = a.outside.Relabel(name, alerts)
+// send passes on the alerts of this node's rules. It waits for neither network nor disk. Outside
+// the first shard, the ruler has posted them to that one already.
+func (a *alerting) send(id series.TenantID, name string, alerts []*notifier.Alert) {
+	alerts = a.relabel(id, name, alerts)
 	a.outside.Send(alerts)
+	a.put(id, alerts)
+}
+
+// receive takes the alerts of another shard, which notifies the outside Alertmanagers itself.
+func (a *alerting) receive(id series.TenantID, alerts ...*notifier.Alert) {
+	if a.embedded != nil {
+		a.put(id, a.relabel(id, a.tenantName(id), alerts))
+	}
+}
+
+func (a *alerting) relabel(id series.TenantID, name string, alerts []*notifier.Alert) []*notifier.Alert {
+	if id == series.DefaultTenant {
+		name = ""
+	}
+	return a.outside.Relabel(name, alerts)
+}
+
+func (a *alerting) put(id series.TenantID, alerts []*notifier.Alert) {
 	if a.embedded != nil && len(alerts) > 0 {
 		a.embedded.Put(id, modelAlerts(alerts))
 	}
@@ -90,7 +111,7 @@ func (a *alerting) tenantName(id series.TenantID) string {
 
 func (a *alerting) alertmanagers() (found api.Alertmanagers) {
 	found.Active, found.Dropped = a.outside.Alertmanagers()
-	found.Embedded = a.embedded != nil
+	found.Embedded = a.embedded != nil || a.elsewhere
 	return found
 }
 

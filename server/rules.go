@@ -5,6 +5,11 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/prometheus/notifier"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
@@ -34,6 +39,7 @@ type ruling struct {
 	known  *tenant.Registry
 	memory *memory.Budget
 	slots  int
+	first  bool // the node is alone or of the first shard
 	engine atomic.Pointer[query.Engine]
 }
 
@@ -41,9 +47,10 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	n := s.node
 	c := s.config
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
-	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots}
-	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.appender()}, s.rows, rules.Options{
-		Send: alerts.send, Group: group, Confirm: s.confirm,
+	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard()}
+	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
+	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.appender(), r.localTenant}, s.rows, rules.Options{
+		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
@@ -91,11 +98,34 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // ruleBackend counts results as the tenant's samples. The database holds them to the tenant's
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
-	backend.Rules
-	to appender
+	from  backend.Rules
+	to    appender
+	local func(series.TenantID) (series.TenantID, error) // see localTenant
+}
+
+// Query implements rules.Backend.
+func (b ruleBackend) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
+	id, err := b.local(id)
+	if err != nil {
+		return nil, 0, nil, err
+	}
+	return b.from.Query(ctx, id, text, at)
 }
 
 // Append implements rules.Backend.
 func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *series.Batch) (series.Outcome, error) {
+	id, err := b.local(id)
+	if err != nil {
+		return series.Outcome{}, err
+	}
 	return b.to.Append(ctx, id, batch)
+}
+
+// Queryable implements rules.Backend.
+func (b ruleBackend) Queryable(id series.TenantID) storage.Queryable {
+	id, err := b.local(id)
+	if err != nil {
+		return storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return nil, err })
+	}
+	return b.from.Queryable(id)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/tsdb"
 )
 
 // Bounds of the memory for label sets whose relabelling is known.
@@ -32,15 +31,21 @@ func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabe
 	})
 }
 
-func newScraper(n *Node, c config.Config, to *relabel.Relabeler, db *tsdb.DB, group lead.Group) *scrape.Scraper {
-	return scrape.New(to, db.Queryable(series.DefaultTenant), c.Scrape.Jobs, scrape.Options{
-		LabelRules: labelRules(c), Stored: to.Stored, StartTimestamps: c.Scrape.StartTimestamps,
-		Log: n.log, Registerer: n.registry, Group: group, Recovered: db.Recovered, HTTP: n.options.clientOptions(),
+func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scraper {
+	n := b.node
+	o := scrape.Options{
+		LabelRules: labelRules(b.config), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
+		Log: n.log, Registerer: n.registry, Group: group, Recovered: b.db.Recovered, HTTP: n.options.clientOptions(),
 		Numbers: func() scrape.Numbers {
-			numbers, _ := db.Recognize(series.DefaultTenant).(scrape.Numbers)
+			numbers, _ := b.db.Recognize(series.DefaultTenant).(scrape.Numbers)
 			return numbers
 		},
-	})
+	}
+	if b.common != nil {
+		o.Working = b.common.working
+		o.Shard = b.common.Shards().Shard()
+	}
+	return scrape.New(to, b.db.Queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
 }
 
 func labelRules(c config.Config) series.LabelRules {

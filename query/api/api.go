@@ -43,6 +43,8 @@ type Deps struct {
 	Alertmanagers func() Alertmanagers
 	// Rules tells about rules and alerts; nil: there are none.
 	Rules Rules
+	// Leaders tell about the targets and rules of all shards; nil: there is one.
+	Leaders Leaders
 	// Config returns the configuration in use as YAML, as far as a tenant may see it.
 	Config func(series.TenantID) string
 	// Flags returns the settings in force by name, likewise; nil: there are none.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/util/annotations"
 
 	rulestatus "github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
@@ -19,26 +20,29 @@ import (
 // Rules describes the rule groups of a tenant.
 type Rules func(series.TenantID) (rulestatus.Report, error)
 
-func (a *API) ruleReport(c *call) (report rulestatus.Report, err error) {
+func (a *API) ruleReport(ctx context.Context, c *call) (report rulestatus.Report, warnings annotations.Annotations, err error) {
+	if a.sharded() {
+		return a.gatherRules(ctx, c)
+	}
 	if a.deps.Rules == nil || c.from.Unknown {
-		return report, nil
+		return report, nil, nil
 	}
 	if report, err = a.deps.Rules(c.from.Tenant); err != nil {
-		return report, &failure{kindUnavailable, err}
+		return report, nil, &failure{kindUnavailable, err}
 	}
-	return report, nil
+	return report, nil, nil
 }
 
-func ruleAnswer(data any) (answer, error) {
+func ruleAnswer(data any, warnings annotations.Annotations) (answer, error) {
 	body, err := json.Marshal(data)
 	if err != nil {
 		return answer{}, &failure{kindInternal, err}
 	}
-	return answer{data: text(func(dst []byte) []byte { return append(dst, body...) })}, nil
+	return answer{warnings: warnings, data: text(func(dst []byte) []byte { return append(dst, body...) })}, nil
 }
 
-func (a *API) alerts(_ context.Context, c *call) (answer, error) {
-	report, err := a.ruleReport(c)
+func (a *API) alerts(ctx context.Context, c *call) (answer, error) {
+	report, warnings, err := a.ruleReport(ctx, c)
 	if err != nil {
 		return answer{}, err
 	}
@@ -46,10 +50,10 @@ func (a *API) alerts(_ context.Context, c *call) (answer, error) {
 	for _, g := range report.Groups {
 		alerts = append(alerts, g.Alerts()...)
 	}
-	return ruleAnswer(map[string]any{"alerts": alerts})
+	return ruleAnswer(map[string]any{"alerts": alerts}, warnings)
 }
 
-func (a *API) rules(_ context.Context, c *call) (answer, error) {
+func (a *API) rules(ctx context.Context, c *call) (answer, error) {
 	filter, err := a.ruleFilter(c.params)
 	if err != nil {
 		return answer{}, err
@@ -58,13 +62,16 @@ func (a *API) rules(_ context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	report, err := a.ruleReport(c)
+	report, warnings, err := a.ruleReport(ctx, c)
 	if err != nil {
 		return answer{}, err
 	}
 	groups := report.Groups
 	if token := c.params.get("group_next_token"); token != "" {
 		first := slices.IndexFunc(groups, func(g rulestatus.Group) bool { return groupToken(g) == token })
+		if first < 0 && len(warnings) > 0 {
+			return answer{}, &failure{kindUnavailable, errors.Join(warnings.AsErrors()...)}
+		}
 		if first < 0 {
 			return answer{}, invalidParam("group_next_token", fmt.Errorf("invalid group_next_token '%v'. were rule groups changed?", token))
 		}
@@ -81,7 +88,7 @@ func (a *API) rules(_ context.Context, c *call) (answer, error) {
 		}
 		report.Groups = append(report.Groups, g)
 	}
-	return ruleAnswer(report)
+	return ruleAnswer(report, warnings)
 }
 
 // groupToken names the group with which a page begins.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/series"
 )
@@ -41,12 +42,12 @@ type Target struct {
 	// RefusedSamples counts what its successful scrapes lost. LastRefused is what the
 	// latest scrape with a refusal lost, at LastRefusedAt.
 	RefusedSamples int
-	LastRefused    series.Refusals
+	LastRefused    series.Refusals `json:"-"`
 	LastRefusedAt  time.Time
 
 	// Families describes the metric families that it showed: all, or the one
 	// called metric if it is not empty.
-	Families func(metric string) []series.Metadata
+	Families func(metric string) []series.Metadata `json:"-"`
 }
 
 // nothing is the Scraping of a server that scrapes nothing.
@@ -65,28 +66,36 @@ func (a *API) scraping(c *call) Scraping {
 	return a.deps.Scraping
 }
 
-func (a *API) scrapePools(_ context.Context, c *call) (answer, error) {
-	pools := a.scraping(c).Pools()
-	return answer{data: text(func(dst []byte) []byte {
+func (a *API) scrapePools(ctx context.Context, c *call) (answer, error) {
+	pools, warnings, err := a.pools(ctx, c)
+	if err != nil {
+		return answer{}, err
+	}
+	return answer{warnings: warnings, data: text(func(dst []byte) []byte {
 		o := openObject(dst)
 		o.list("scrapePools", pools)
 		return o.close()
 	})}, nil
 }
 
-func (a *API) targets(_ context.Context, c *call) (answer, error) {
+func (a *API) targets(ctx context.Context, c *call) (answer, error) {
 	pool, state := c.params.get("scrapePool"), strings.ToLower(c.params.get("state"))
 	every := state == "" || state == "any"
 	var active, dropped []Target
 	var counts map[string]int
+	var warnings annotations.Annotations
 	if every || state == "active" {
-		active = inPool(a.scraping(c).Active(), pool)
+		var err error
+		if active, warnings, err = a.activeTargets(ctx, c, shareRequest{Targets: true, Pool: pool}); err != nil {
+			return answer{}, err
+		}
+		active = inPool(active, pool)
 	}
 	if every || state == "dropped" {
-		dropped, counts = a.scraping(c).Dropped()
+		dropped, counts = a.scraping(c).Dropped() // every leader discovers and drops the same
 		dropped = inPool(dropped, pool)
 	}
-	return answer{data: text(func(dst []byte) []byte {
+	return answer{warnings: warnings, data: text(func(dst []byte) []byte {
 		o := openObject(dst)
 		o.name("activeTargets")
 		o.dst = appendList(o.dst, active, appendTarget)
@@ -171,37 +180,69 @@ type family struct {
 
 // targetMetadata describes the metric families of each target, and leaves their
 // name out where the request has it.
-func (a *API) targetMetadata(_ context.Context, c *call) (answer, error) {
+func (a *API) targetMetadata(ctx context.Context, c *call) (answer, error) {
 	limit, err := c.params.limitNumber("limit")
 	if err != nil {
 		return answer{}, err
 	}
-	var matchers []*labels.Matcher
-	if selector := c.params.get("match_target"); selector != "" {
-		parsed, err := a.deps.Engine.ParseSelectors([]string{selector})
-		if err != nil {
-			return answer{}, invalidParam("match_target", err)
-		}
-		matchers = parsed[0]
+	filter := familyFilter{Target: c.params.get("match_target"), Metric: c.params.get("metric"), Limit: limit}
+	if _, err := a.targetMatchers(filter); err != nil {
+		return answer{}, err
 	}
-	metric := c.params.get("metric")
+	targets, warnings, err := a.activeTargets(ctx, c, shareRequest{Families: &filter})
+	if err != nil {
+		return answer{}, err
+	}
 	var found []family
-	for _, t := range a.scraping(c).Active() {
-		if !matchAll(t.Labels, matchers) {
-			continue
-		}
-		for _, m := range t.Families(metric) {
-			if metric != "" {
+	err = a.eachFamily(targets, filter, func(t Target, families []series.Metadata) {
+		for _, m := range families {
+			if filter.Metric != "" {
 				m.Metric = ""
 			}
 			found = append(found, family{t.Labels, m})
 		}
-		if limit >= 0 && len(found) >= limit {
-			found = found[:limit]
+	})
+	return answer{warnings: warnings, data: text(func(dst []byte) []byte { return appendList(dst, found, appendFamily) })}, err
+}
+
+// familyFilter selects metadata by a selector of targets and a metric, unless these are empty.
+// A Limit below 0 is none.
+type familyFilter struct {
+	Target, Metric string
+	Limit          int
+}
+
+func (a *API) targetMatchers(f familyFilter) ([]*labels.Matcher, error) {
+	if f.Target == "" {
+		return nil, nil
+	}
+	parsed, err := a.deps.Engine.ParseSelectors([]string{f.Target})
+	if err != nil {
+		return nil, invalidParam("match_target", err)
+	}
+	return parsed[0], nil
+}
+
+// eachFamily visits the targets that a filter matches with their families, up to its limit.
+func (a *API) eachFamily(targets []Target, f familyFilter, visit func(Target, []series.Metadata)) error {
+	matchers, err := a.targetMatchers(f)
+	if err != nil {
+		return err
+	}
+	count := 0
+	for _, t := range targets {
+		if !matchAll(t.Labels, matchers) {
+			continue
+		}
+		families := t.Families(f.Metric)
+		if f.Limit >= 0 && count+len(families) >= f.Limit {
+			visit(t, families[:f.Limit-count])
 			break
 		}
+		count += len(families)
+		visit(t, families)
 	}
-	return answer{data: text(func(dst []byte) []byte { return appendList(dst, found, appendFamily) })}, nil
+	return nil
 }
 
 func matchAll(set labels.Labels, matchers []*labels.Matcher) bool {

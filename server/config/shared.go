@@ -113,6 +113,20 @@ func Digest(content string) string {
 	return DigestPrefix + hex.EncodeToString(sum[:8])
 }
 
+// RuleFileNames returns a digest of the rule files' names without their folders. Shards divide the
+// groups by these names.
+func (c Config) RuleFileNames() string {
+	var names []string
+	for _, pattern := range c.Scrape.Jobs.RuleFiles() {
+		paths, _ := filepath.Glob(pattern) // the ruler reports a wrong pattern
+		for _, path := range paths {
+			names = append(names, filepath.Base(path))
+		}
+	}
+	slices.Sort(names)
+	return Digest(strings.Join(slices.Compact(names), "/"))
+}
+
 // ruleFiles describes the contents of the files, whatever their paths are. A file that cannot be
 // read counts as missing, as it does for the ruler.
 func ruleFiles(patterns []string) string {

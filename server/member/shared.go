@@ -49,6 +49,18 @@ func (m *Member) PublishSettings(values map[string]string) {
 	m.board.change(func(n *cluster.Notes) { n.Settings = values })
 }
 
+// OtherShardsSettings returns the settings of the nodes of other shards that are up, by node, for reading only.
+func (m *Member) OtherShardsSettings() map[string]map[string]string {
+	byNode := map[string]map[string]string{}
+	for _, h := range m.Heard() {
+		shard := m.shards.Newest().ShardOf(h.Name)
+		if shard != nil && shard.Number != m.shards.Shard() && h.State == cluster.Up && h.Notes != nil && h.Notes.Settings != nil {
+			byNode[h.Name] = h.Notes.Settings
+		}
+	}
+	return byNode
+}
+
 // PublishedSettings returns the settings of the members that are up, by node, for reading only.
 // All is false if a member is missing: it is not up, or of a version that publishes none.
 func (m *Member) PublishedSettings() (byNode map[string]map[string]string, all bool) {

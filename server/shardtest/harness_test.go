@@ -156,7 +156,12 @@ func (f *fleet) settings(i int) func() (config.Config, error) {
 	}
 	args = slices.Concat(args, f.layout.flags, n.flags, f.layout.flagsOf[i])
 	return func() (config.Config, error) {
-		return config.Load(config.Sources{Args: args, ReadFile: func(string) ([]byte, error) { return []byte(f.layout.file), nil }})
+		return config.Load(config.Sources{Args: args, ReadFile: func(path string) ([]byte, error) {
+			if path != "varve.yml" {
+				return os.ReadFile(path)
+			}
+			return []byte(f.layout.file), nil
+		}})
 	}
 }
 

@@ -1,0 +1,167 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/rules"
+	"github.com/varve-db/varve/rules/status"
+	"github.com/varve-db/varve/series"
+)
+
+// The calls by which shards share scraping and rules.
+const (
+	methodRules = "rules" // rules.Ruler.Serve
+	methodShare = "share" // api.API.DescribeShare
+)
+
+const (
+	// workCallMax bounds each of these calls.
+	workCallMax = 10 * time.Second
+	// followMax is how long a page of rules waits for the first shard's newest edits.
+	followMax = time.Second
+)
+
+// inFirstShard reports whether this node has the stored rules and the Alertmanager. A single node does.
+func (c *clustered) inFirstShard() bool { return c == nil || c.Shards().Shard() == placement.First }
+
+// working returns the shards that share targets and rule groups.
+func (c *clustered) working() ([]placement.Number, <-chan struct{}) {
+	changed := c.Shards().Changed()
+	return c.Shards().Newest().Working(), changed
+}
+
+// ruleShards connects the node's ruler to those of the other shards.
+func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
+	if c == nil {
+		return rules.Shards{}
+	}
+	shards := c.Shards()
+	ask := func(ctx context.Context, q rules.Request) (rules.Reply, error) {
+		body, err := json.Marshal(q)
+		if err != nil {
+			return rules.Reply{}, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, workCallMax)
+		defer cancel()
+		return call.JSON[rules.Reply](shards.Client.Leader(ctx, placement.First, call.Request{Method: methodRules, Body: body}))
+	}
+	return rules.Shards{Own: shards.Shard(), Sharded: shards.Sharded, Working: c.working, Ask: ask, Receive: alerts.receive}
+}
+
+// leaders implements api.Leaders.
+type leaders struct {
+	common *clustered
+	ruler  *ruling
+}
+
+// leaders returns nil on a single node.
+func (c *clustered) leaders(ruler *ruling) api.Leaders {
+	if c == nil {
+		return nil
+	}
+	return leaders{c, ruler}
+}
+
+// serveWork returns a job that opens the ruler and the API to other shards. It runs once the log is replayed.
+func (c *clustered) serveWork(ruler *ruling, reads *api.API) job {
+	return job{"shares", func(ctx context.Context) error {
+		if c != nil {
+			c.Shards().Server.Handle(methodRules, call.Method{AtLeader: true, Serve: ruler.serveCall})
+			c.Shards().Server.Handle(methodShare, call.Method{AtLeader: true, Serve: func(ctx context.Context, q *call.Call) error {
+				reply, err := reads.DescribeShare(ctx, q.Body)
+				if err != nil {
+					return tryAgainIfInactive(err)
+				}
+				return q.Reply(reply)
+			}})
+		}
+		<-ctx.Done()
+		return nil
+	}}
+}
+
+func (r *ruling) serveCall(ctx context.Context, c *call.Call) error {
+	q, err := call.JSON[rules.Request](c.Body, nil)
+	if err != nil {
+		return err
+	}
+	reply, err := r.Serve(ctx, q)
+	if err != nil {
+		return tryAgainIfInactive(err)
+	}
+	return c.ReplyJSON(reply)
+}
+
+func tryAgainIfInactive(err error) error {
+	if errors.Is(err, rules.ErrInactive) {
+		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	return err
+}
+
+// Sharded implements api.Leaders.
+func (l leaders) Sharded() bool { return l.common.Shards().Sharded() }
+
+// Tenant implements api.Leaders.
+func (l leaders) Tenant(ctx *fasthttp.RequestCtx) string { return forwardedCaller(ctx).Tenant }
+
+// Ask implements api.Leaders.
+func (l leaders) Ask(ctx context.Context, request []byte) (replies [][]byte, missing []error) {
+	ctx, cancel := context.WithTimeout(ctx, workCallMax)
+	defer cancel()
+	working, _ := l.common.working()
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	for _, shard := range working {
+		all.Go(func() {
+			reply, err := l.common.Shards().Client.Leader(ctx, shard, call.Request{Method: methodShare, Body: request})
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				missing = append(missing, fmt.Errorf("the targets and rule groups of shard %d are missing: %w", shard, err))
+			} else {
+				replies = append(replies, reply)
+			}
+		})
+	}
+	all.Wait()
+	return replies, missing
+}
+
+// Rules implements api.Leaders.
+func (l leaders) Rules(ctx context.Context, name string) (status.Report, error) {
+	r := l.ruler
+	if l.common.inFirstShard() {
+		t, ok := r.known.Find(name)
+		if !ok {
+			return status.Report{}, nil
+		}
+		return r.Report(t.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, followMax)
+	defer cancel()
+	_ = r.Follow(ctx) // without the first shard, the groups that run are the answer
+	return r.ReportNamed(name)
+}
+
+// localTenant returns this shard's number of a tenant that the ruler names by that of the first shard.
+func (r *ruling) localTenant(id series.TenantID) (series.TenantID, error) {
+	if r.first || id == series.DefaultTenant {
+		return id, nil
+	}
+	t, err := r.known.Adopt(r.TenantName(id))
+	if err != nil {
+		return 0, err
+	}
+	return t.ID, nil
+}
