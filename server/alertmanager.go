@@ -81,12 +81,12 @@ func (a *alerting) embeddedRoutes() []door.Route {
 	routes := []door.Route{
 		read.On("GET", alertmanagerPath, redirectTo("alerts")).At(door.Here),
 		read.On("GET", alertmanagerPath+"/", redirectTo("../alerts")).At(door.Here),
-		send.On("POST", v2+"alerts", a.serveEmbedded),
-		silence.On("POST", v2+"silences", a.serveEmbedded),
-		silence.On("DELETE", v2+"silence/{id}", a.serveEmbedded),
+		send.OnShard1().On("POST", v2+"alerts", a.serveEmbedded),
+		silence.OnShard1().On("POST", v2+"silences", a.serveEmbedded),
+		silence.OnShard1().On("DELETE", v2+"silence/{id}", a.serveEmbedded),
 	}
 	for _, path := range []string{"status", "receivers", "alerts", "alerts/groups", "silences", "silence/{id}"} {
-		routes = append(routes, read.On("GET", v2+path, a.serveEmbedded))
+		routes = append(routes, read.OnShard1().On("GET", v2+path, a.serveEmbedded))
 	}
 	return routes
 }

@@ -70,7 +70,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 
 	group := b.common.group(join.GroupSamples)
 	samples, believed := samplesParts(ctx, b, group)
-	v := newValues(b, b.common.group(join.GroupValues), believed)
+	v := newValues(b, b.common.keyspaces(), believed)
 	keys, err := v.parts(ctx)
 	all := slices.Concat(
 		parts{v.uploads, b.storePart, {name: "transactions", close: v.close}, b.logPart},
@@ -81,6 +81,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	operate := newAdmin(b, all.savers())
 	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, operate)}.ownedBy(join.GroupSamples)...)
+	all = append(all, b.relayPart())
 	if b.config.SelfScrape.Interval > 0 {
 		all = append(all, selfScrapePart(b))
 	}
@@ -96,10 +97,17 @@ func (b *base) mount(log uint16, routes []door.Route) {
 	if b.common != nil {
 		for i, r := range routes {
 			routes[i].Handle = b.common.place(log, r)
+			if b.common.Relays() && atShard1(log, &r) {
+				routes[i].Handle = b.common.relay.serve
+				routes[i].Admit = nil
+			}
 		}
 	}
 	chargeBodies(b.memory, routes)
 }
+
+// atShard1 reports whether only the first shard serves a route of a log. It has all keyspaces.
+func atShard1(log uint16, r *door.Route) bool { return r.AtShard1 || log == join.GroupValues }
 
 // openAlone opens the store of a single node. It closes what it has opened if a later step fails.
 func (b *base) openAlone(ctx context.Context) (err error) {

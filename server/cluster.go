@@ -31,8 +31,9 @@ var ErrAgain = join.ErrAnew
 // clustered is a node that has its data in common with others.
 type clustered struct {
 	*member.Member
-	node *Node
-	http *fasthttp.Server
+	node  *Node
+	http  *fasthttp.Server
+	relay *relay // nil on the first shard
 
 	router *route.Router // nil until the parts are built
 }
@@ -140,16 +141,17 @@ func lastEpoch(ctx context.Context, n *Node, c config.Config, store tsdb.Store) 
 	}
 }
 
-// passedKey is the user value of a request that another node has sent on.
+// passedKey is the user value of a request that another node has sent on. It is false if that node
+// is of another shard: such a request enters the first shard as a client's does, but is identified.
 type passedKey struct{}
 
-// forwarded reports whether another node has sent the request.
-func forwarded(ctx *fasthttp.RequestCtx) bool { return ctx.UserValue(passedKey{}) != nil }
+// forwarded reports whether another node of this shard has sent the request.
+func forwarded(ctx *fasthttp.RequestCtx) bool { return ctx.UserValue(passedKey{}) == true }
 
 // handlePassed serves a request that another node has sent on: that one has found out who
 // asks.
 func (f *front) handlePassed(ctx *fasthttp.RequestCtx) {
-	ctx.SetUserValue(passedKey{}, true)
+	ctx.SetUserValue(passedKey{}, !takeRelayed(ctx))
 	f.handle(ctx)
 }
 

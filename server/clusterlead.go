@@ -25,6 +25,14 @@ func (c *clustered) group(id uint16) lead.Group {
 	return c.Group(id)
 }
 
+// keyspaces returns the log that has the keyspaces. On other shards than the first it never leads.
+func (c *clustered) keyspaces() lead.Group {
+	if c == nil {
+		return lead.Alone
+	}
+	return c.Keyspaces()
+}
+
 // place returns a handler that serves a route on the node that the route names. The log owns its data.
 func (c *clustered) place(log uint16, r door.Route) fasthttp.RequestHandler {
 	atLeader := c.lead(log, r.Handle)

@@ -35,6 +35,9 @@ type etcdDoor struct {
 	accounts *auth.Accounts
 	server   *etcd.Server
 	peers    net.Listener // nil: the node is alone
+	// A node of another shard than the first has a relay. A node of the first one takes relayed clients.
+	relay   *port.Relay
+	relayed net.Listener
 }
 
 // etcdPart serves etcd's clients.
@@ -65,6 +68,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 		cluster := v.base.common.Etcd()
 		o.Cluster = cluster
 		d.peers = v.base.common.Door(etcd.Protocol)
+		d.openRelay(v.base.common)
 		address = cluster.Reachable(address)
 	}
 	o.Guessed = o.URL == ""
@@ -117,6 +121,9 @@ func (d *etcdDoor) run(ctx context.Context) error {
 	if d.peers != nil {
 		accepting.Go(func() { port.Accept(open, d.peers, etcdPeersMax, d.server.ServePeer) })
 	}
+	if d.relayed != nil {
+		accepting.Go(func() { port.Accept(open, d.relayed, d.port.ClientsMax(), d.serveRelayed) })
+	}
 	d.server.Run(ctx)
 	closeAll()
 	accepting.Wait()
@@ -137,6 +144,10 @@ func (d *etcdDoor) serveClient(ctx context.Context, conn net.Conn) {
 			return settings, err
 		}})
 	}
+	if d.relay != nil {
+		d.relayClient(ctx, conn)
+		return
+	}
 	d.server.ServeConn(ctx, conn)
 }
 
@@ -145,6 +156,9 @@ func (d *etcdDoor) Refusal(from net.Addr) string {
 	d.gate.Revision() // reads the web configuration again if it has changed
 	if d.port.Protects(from) {
 		return d.port.ProtectedMessage()
+	}
+	if d.relay != nil {
+		return etcdNotRelayed
 	}
 	return ""
 }

@@ -27,12 +27,12 @@ func (r *ruling) routes() []door.Route {
 	put := door.Route{Needs: door.Write, Runs: door.AtLeader, BodyBytesMax: definition.GroupBytesMax, Accepts: conditions, Foreign: true}
 	remove := door.Route{Needs: door.Write, Runs: door.AtLeader, BodyBytesMax: door.Bodyless, Accepts: conditions, Foreign: true}
 	return []door.Route{
-		read.On("GET", all, r.listGroups),
-		read.On("GET", namespace, r.listGroups),
-		read.On("GET", group, r.getGroup),
-		put.On("POST", namespace, editRules(r.putGroup)),
-		remove.On("DELETE", namespace, editRules(r.deleteGroups)),
-		remove.On("DELETE", group, editRules(r.deleteGroups)),
+		read.OnShard1().On("GET", all, r.listGroups),
+		read.OnShard1().On("GET", namespace, r.listGroups),
+		read.OnShard1().On("GET", group, r.getGroup),
+		put.OnShard1().On("POST", namespace, editRules(r.putGroup)),
+		remove.OnShard1().On("DELETE", namespace, editRules(r.deleteGroups)),
+		remove.OnShard1().On("DELETE", group, editRules(r.deleteGroups)),
 	}
 }
 

@@ -45,7 +45,8 @@ func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
 	b.common.router.Serve(b.common.Shards().Server, h)
 	for i, r := range routes {
 		// One node has to add up all deltas of a series.
-		if r.Runs != door.AtLeader || b.config.OTLP.ConvertDeltas && strings.Contains(r.Path, "/otlp/") {
+		routes[i].AtShard1 = b.config.OTLP.ConvertDeltas && strings.Contains(r.Path, "/otlp/")
+		if r.Runs != door.AtLeader || routes[i].AtShard1 {
 			continue
 		}
 		routes[i].Runs = door.Here

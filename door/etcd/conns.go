@@ -38,7 +38,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 
 // chainsOf returns the chains of the client's certificate that a finished handshake has verified.
 func chainsOf(conn net.Conn) [][]*x509.Certificate {
-	if secure, ok := conn.(*tls.Conn); ok {
+	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok {
 		return secure.ConnectionState().VerifiedChains
 	}
 	return nil

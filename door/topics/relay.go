@@ -1,9 +1,6 @@
 package topics
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -40,7 +37,7 @@ func (h *Handler) relay(r *request) (relayed bool, err error) {
 	err = h.serveEvents(r, func(ctx context.Context, out *sse.Stream) error {
 		defer func() { _ = body.Close() }() // the stream ends either way
 		defer context.AfterFunc(ctx, cancel)()
-		return copyEvents(out, body)
+		return out.Copy(body)
 	})
 	if err != nil {
 		_ = body.Close() // nothing was read
@@ -58,36 +55,4 @@ type relayedBody struct {
 func (b relayedBody) Close() error {
 	defer b.cancel()
 	return b.ReadCloser.Close()
-}
-
-// copyEvents sends on the whole events of a stream that this package wrote.
-func copyEvents(out *sse.Stream, from io.Reader) error {
-	lines := bufio.NewReader(from)
-	for event := (sse.Event{}); ; {
-		if lines.Buffered() == 0 {
-			if err := out.Flush(); err != nil {
-				return err
-			}
-		}
-		line, err := lines.ReadBytes('\n')
-		if err != nil {
-			return fmt.Errorf("the leader has ended the stream: %w", err)
-		}
-		switch field, value, _ := bytes.Cut(line[:len(line)-1], []byte(": ")); string(field) {
-		case "id":
-			event.ID = string(value)
-		case "event":
-			event.Name = string(value)
-		case "data":
-			event.Data = value
-		case "":
-			if event.ID != "" || event.Data != nil {
-				err = out.Send(event)
-			}
-			if err != nil || event.Name == "error" {
-				return cmp.Or(err, out.Flush())
-			}
-			event = sse.Event{}
-		}
-	}
 }

@@ -104,8 +104,13 @@ func (m *Member) Group(id uint16) lead.Group {
 	return m.group(id)
 }
 
-// Keyspaces returns the log of the keyspaces, as Group does.
-func (m *Member) Keyspaces() lead.Group { return m.Group(join.GroupValues) }
+// Keyspaces returns the log that has the cluster's keyspaces, which is the first shard's.
+func (m *Member) Keyspaces() lead.Group {
+	if m.Relays() {
+		return m.shards.first
+	}
+	return m.Group(join.GroupValues)
+}
 
 func (m *Member) group(id uint16) *group { return m.leading.groups[id-1] }
 

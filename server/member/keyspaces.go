@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/kv"
 )
@@ -20,4 +21,4 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 
 // KeyspacesLeader returns the address of the other node that leads the keyspaces. It is empty
 // if this node leads, or none.
-func (m *Member) KeyspacesLeader() string { return m.Keyspaces().View().Address }
+func (m *Member) KeyspacesLeader() string { return m.group(join.GroupValues).View().Address }

@@ -208,6 +208,7 @@ func (m *Member) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
+	jobs = append(jobs, m.followFirst)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })

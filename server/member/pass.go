@@ -168,6 +168,7 @@ func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
 	for _, name := range []string{fasthttp.HeaderAuthorization, fasthttp.HeaderConnection, fasthttp.HeaderExpect, fasthttp.HeaderCookie} {
 		h.Del(name)
 	}
+	h.Del(HeaderClient)
 	h.Set(HeaderUser, c.User)
 	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
 	h.Set(c.TenantHeader, c.Tenant)

@@ -25,6 +25,8 @@ type Shards struct {
 	*directory.Directory
 	Client *call.Client
 	Server *call.Server
+
+	first *group // see shardrelay.go
 }
 
 // Shards may be called once Take has returned.
@@ -54,6 +56,7 @@ func (m *Member) openShards() error {
 		Client:    call.NewClient(call.Options{Directory: d, Dial: dial, Replicas: m.replicas, Registerer: m.options.Registerer}),
 		Server:    call.NewServer(d, m.group(join.GroupSamples)),
 	}
+	m.openRelay()
 	m.shards.Server.Handle(methodListing, call.Method{AtLeader: true, Serve: m.serveListing})
 	return nil
 }

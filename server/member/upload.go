@@ -81,6 +81,11 @@ func (w *way) upload(ctx *fasthttp.RequestCtx, request *fasthttp.Request) error 
 	return nil
 }
 
+// WithProgress returns a reader that calls step whenever another MiB of body has been read.
+func WithProgress(body io.Reader, step func() error) io.Reader {
+	return &progress{body: body, step: step}
+}
+
 // progress calls step whenever another MiB of a body has been read.
 type progress struct {
 	body  io.Reader

@@ -2,11 +2,16 @@ package port
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,16 +23,22 @@ import (
 // A relay begins with
 //
 //	u8 flags | u8 length | the client's address as text
+//	with flagChains: u32 length | the verified chains of the client's certificate, as JSON lists of DER
 //
 // The leader answers with one byte. After relayTaken, the client's bytes follow unchanged.
 const (
 	flagNeedsLogin = 1 // the relaying node has users
+	flagChains     = 2
 
 	relayTaken, relayNotServing, relayNoUsers = 0, 1, 2
 
 	relayOpenMax     = 2 * time.Second
 	relayBufferBytes = 8 << 10
+	chainsBytesMax   = 1 << 20
 )
+
+// ErrNoUsers means that the leader would ask a client for less than the relaying node does.
+var ErrNoUsers = errors.New("it has no users, and this node has: give all nodes the same web.config.file")
 
 // Relay passes the bytes of clients to the node that leads. It must not be copied.
 type Relay struct {
@@ -36,6 +47,8 @@ type Relay struct {
 	Group   lead.Group
 	// Protocol is that of the listener from which the leader calls TakeRelayed.
 	Protocol string
+	// Certificates has the leader learn the certificate of a client whose handshake is over.
+	Certificates bool
 
 	open atomic.Int64
 }
@@ -88,6 +101,10 @@ func (r *Relay) greet(ctx context.Context, v lead.View, client net.Conn) (net.Co
 	if r.Gate.NeedsLogin() {
 		greeting[0] |= flagNeedsLogin
 	}
+	if secure, ok := client.(*tls.Conn); ok && r.Certificates {
+		greeting[0] |= flagChains
+		greeting = appendChains(greeting, secure.ConnectionState().VerifiedChains)
+	}
 	var answer [1]byte
 	if _, err = leader.Write(greeting); err == nil {
 		_, err = io.ReadFull(leader, answer[:])
@@ -99,7 +116,7 @@ func (r *Relay) greet(ctx context.Context, v lead.View, client net.Conn) (net.Co
 	case answer[0] == relayTaken:
 		return leader, nil
 	case answer[0] == relayNoUsers:
-		err = errors.New("it has no users, and this node has: give all nodes the same web.config.file")
+		err = ErrNoUsers
 	default:
 		err = errors.New("it is not ready")
 	}
@@ -118,6 +135,10 @@ func forward(to, from net.Conn) error {
 func TakeRelayed(conn net.Conn, gate *auth.Gate, serving bool) (client net.Conn, ok bool) {
 	timer := time.AfterFunc(relayOpenMax, func() { _ = conn.Close() })
 	flags, address, err := readGreeting(conn)
+	var chains [][]*x509.Certificate
+	if err == nil && flags&flagChains != 0 {
+		chains, err = readChains(conn)
+	}
 	if !timer.Stop() || err != nil {
 		return nil, false
 	}
@@ -130,7 +151,7 @@ func TakeRelayed(conn net.Conn, gate *auth.Gate, serving bool) (client net.Conn,
 	if _, err := conn.Write([]byte{answer}); err != nil || answer != relayTaken {
 		return nil, false
 	}
-	return relayedConn{conn, net.TCPAddrFromAddrPort(address)}, true
+	return relayedConn{conn, net.TCPAddrFromAddrPort(address), chains}, true
 }
 
 func readGreeting(r io.Reader) (flags byte, client netip.AddrPort, err error) {
@@ -145,10 +166,46 @@ func readGreeting(r io.Reader) (flags byte, client netip.AddrPort, err error) {
 	return head[0], client, err
 }
 
-// relayedConn shows the client's address in place of the relaying node's.
+func appendChains(dst []byte, chains [][]*x509.Certificate) []byte {
+	raw := make([][][]byte, len(chains))
+	for i, chain := range chains {
+		for _, certificate := range chain {
+			raw[i] = append(raw[i], certificate.Raw)
+		}
+	}
+	text, _ := json.Marshal(raw) // never fails
+	return append(binary.BigEndian.AppendUint32(dst, uint32(len(text))), text...)
+}
+
+func readChains(r io.Reader) (chains [][]*x509.Certificate, err error) {
+	var size uint32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(r, int64(min(size, chainsBytesMax))))
+	var raw [][][]byte
+	if err == nil {
+		err = json.Unmarshal(text, &raw)
+	}
+	for i := 0; i < len(raw) && err == nil; i++ {
+		var chain []*x509.Certificate
+		if chain, err = x509.ParseCertificates(slices.Concat(raw[i]...)); len(chain) > 0 {
+			chains = append(chains, chain)
+		}
+	}
+	return chains, err
+}
+
+// relayedConn shows the client's address and certificate in place of the relaying node's.
 type relayedConn struct {
 	net.Conn
 	client net.Addr
+	chains [][]*x509.Certificate
+}
+
+// ConnectionState returns only the verified chains.
+func (c relayedConn) ConnectionState() tls.ConnectionState {
+	return tls.ConnectionState{VerifiedChains: c.chains}
 }
 
 // RemoteAddr implements net.Conn.

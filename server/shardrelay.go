@@ -1,0 +1,189 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/query/watch"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
+)
+
+// relay passes requests from a node of another shard to the first one. This node identifies the
+// client, and the first shard does all else. Bodies stream in both directions.
+type relay struct {
+	common  *clustered
+	limits  config.HTTP
+	clients *watch.Watch
+	streams *sse.Streams
+
+	// Long polls end with polls when the node drains, and all other requests with requests.
+	polls, requests       context.Context
+	endPolls, endRequests context.CancelFunc
+}
+
+// relayPart gives a node of another shard its relay.
+func (b *base) relayPart() part {
+	if b.common == nil || !b.common.Relays() {
+		return part{name: "relay"}
+	}
+	r := &relay{
+		common: b.common, limits: b.config.HTTP, clients: watch.New(watch.Options{Every: readersLook}),
+		streams: sse.New(sse.Options{Permit: b.node.access.permitStream}),
+	}
+	r.requests, r.endRequests = context.WithCancel(context.Background())
+	r.polls, r.endPolls = context.WithCancel(r.requests)
+	b.common.relay = r
+	end := func() {
+		r.endRequests()
+		r.streams.Close()
+	}
+	return part{name: "relay", drain: r.endPolls, cancel: end, close: infallible(end)}
+}
+
+// takeRelayed reports whether a node of another shard has relayed a request, and shows its client's address.
+func takeRelayed(ctx *fasthttp.RequestCtx) bool {
+	client := ctx.Request.Header.Peek(member.HeaderClient)
+	if len(client) == 0 {
+		return false
+	}
+	address, _ := netip.ParseAddrPort(string(client)) // Clients without an IP address count as one.
+	ctx.SetRemoteAddr(net.TCPAddrFromAddrPort(address))
+	return true
+}
+
+func (r *relay) serve(ctx *fasthttp.RequestCtx) {
+	if ctx.UserValue(passedKey{}) != nil && !forwarded(ctx) {
+		ctx.SetConnectionClose()
+		comeAgain(ctx, "the node that was taken for one of shard 1 is of another shard")
+		return
+	}
+	life := r.requests
+	if ctx.QueryArgs().Has("wait") && ctx.IsGet() {
+		life = r.polls
+	}
+	life, cancel := context.WithCancel(life)
+	response, err := r.send(life, cancel, ctx)
+	if err != nil {
+		cancel()
+		comeAgain(ctx, err.Error())
+		return
+	}
+	body := &relayedResponse{response.Body, cancel, ctx.Conn(), r.limits.WriteTimeout}
+	if response.Header.Get(fasthttp.HeaderContentType) == "text/event-stream" && !ctx.IsHead() {
+		r.serveEvents(ctx, body)
+		return
+	}
+	ctx.SetStatusCode(response.StatusCode)
+	for name, values := range response.Header {
+		for _, value := range values {
+			ctx.Response.Header.Add(name, value)
+		}
+	}
+	ctx.Response.SetBodyStream(body, int(response.ContentLength))
+}
+
+// send returns once nothing reads the client's request any more.
+func (r *relay) send(life context.Context, cancel func(), ctx *fasthttp.RequestCtx) (*http.Response, error) {
+	size := ctx.Request.Header.ContentLength()
+	if ctx.Request.IsBodyStream() && (size > 0 || size == -1) {
+		body := &relayedRequest{from: ctx.RequestBodyStream(), left: size}
+		if ctx.IsPut() && bytes.HasPrefix(ctx.URI().PathOriginal(), []byte("/kv/v1/")) {
+			body.from = member.WithProgress(body.from, func() error { return ctx.SetReadDeadline(time.Now().Add(r.limits.ReadTimeout)) })
+		}
+		defer func() {
+			if !body.end() {
+				ctx.SetConnectionClose()
+			}
+		}()
+		return r.common.Relay(life, ctx, forwardedCaller(ctx), body, size)
+	}
+	defer r.clients.Conn(ctx.Conn(), cancel)()
+	if ctx.Request.IsBodyStream() || len(ctx.Request.Body()) == 0 {
+		return r.common.Relay(life, ctx, forwardedCaller(ctx), nil, 0)
+	}
+	body := &relayedRequest{from: bytes.NewReader(ctx.Request.Body())}
+	defer body.end()
+	return r.common.Relay(life, ctx, forwardedCaller(ctx), body, len(ctx.Request.Body()))
+}
+
+func (r *relay) serveEvents(ctx *fasthttp.RequestCtx, body *relayedResponse) {
+	err := r.streams.Serve(ctx, func(streaming context.Context, out *sse.Stream) error {
+		defer func() { _ = body.Close() }() // the stream ends either way
+		defer context.AfterFunc(streaming, body.cancel)()
+		if err := out.Copy(body.ReadCloser); !errors.Is(err, io.EOF) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		_ = body.Close() // nothing was read
+		comeAgain(ctx, err.Error())
+	}
+}
+
+// relayedRequest is the body of a request. The transport may read it after an early response, when
+// the handler has returned.
+type relayedRequest struct {
+	mu    sync.Mutex
+	from  io.Reader // nil after end
+	left  int       // bytes; negative if the size is not known
+	whole bool
+}
+
+// Read implements io.Reader.
+func (b *relayedRequest) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.whole:
+		return 0, io.EOF
+	case b.from == nil:
+		return 0, io.ErrClosedPipe
+	}
+	n, err := b.from.Read(p)
+	b.left -= n
+	b.whole = errors.Is(err, io.EOF) || n > 0 && b.left == 0
+	return n, err
+}
+
+// end reports whether all was read.
+func (b *relayedRequest) end() (whole bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.from = nil
+	return b.whole
+}
+
+// relayedResponse gives the client time for each piece of a body, and ends the request when it is closed.
+type relayedResponse struct {
+	io.ReadCloser
+	cancel context.CancelFunc
+	client net.Conn
+	each   time.Duration
+}
+
+// Read implements io.Reader.
+func (b *relayedResponse) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.each > 0 {
+		_ = b.client.SetWriteDeadline(time.Now().Add(b.each)) // on a closed connection the write fails
+	}
+	return n, err
+}
+
+// Close implements io.Closer.
+func (b *relayedResponse) Close() error {
+	defer b.cancel()
+	return b.ReadCloser.Close()
+}
