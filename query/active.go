@@ -83,6 +83,7 @@ type running struct {
 	executor string
 	parts    []*exec.Query // evaluations of the columnar executor
 	done     Work          // of Prometheus's engine, once it is known
+	shards   []ShardWork   // ascending
 }
 
 // begin lists a query. The context returned ends when it is killed.

@@ -107,7 +107,8 @@ func (v *evaluation) run(ctx context.Context, grid exec.Grid) (parser.Value, ann
 	preparing := v.timers.GetTimer(stats.QueryPreparationTime).Start()
 	q := v.newExecution()
 	q.PerStep = v.perStep
-	op, err := exec.Build(q, v.statement.Expr, grid, v.engine.options.Claims)
+	op, stop, err := v.build(q, grid)
+	defer stop()
 	preparing.Stop()
 	if err != nil {
 		return nil, nil, err

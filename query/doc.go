@@ -9,5 +9,6 @@
 // one goroutine.
 // Invariant: a query that runs holds exactly one slot, and gives it back before
 // its result is written to a client.
-// Read engine.go first, then columnar.go, gate.go and budget.go.
+// Read engine.go first, then columnar.go, gate.go and budget.go; push.go for what
+// shards evaluate.
 package query

@@ -29,6 +29,7 @@ type Engine struct {
 	promql  *promql.Engine
 	gate    *gate
 	streams *gate // of work that goes on while its answer is sent
+	pushed  *gate // of the parts of other nodes' queries
 	slots   *exec.Slots
 	active  active
 	ledger  *ledger.Ledger
@@ -46,6 +47,7 @@ func New(options Options) *Engine {
 	e.expressions = expressions{most: o.ParsedMax, bytesMax: o.ParsedBytesMax}
 	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
+	e.pushed = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.metrics = newMetrics(o.Registerer, e.gate)
 	if e.memory = o.MemoryUse; e.memory == nil {
 		e.memory = o.Memory.Use("queries")
@@ -119,6 +121,8 @@ type Result struct {
 	Budget *Budget
 	// Work is what was done for it.
 	Work Work
+	// Shards is what each shard evaluated of it, if any did.
+	Shards []ShardWork
 	// Plan and Costs are those of the columnar executor, if Request.Measure asked
 	// for them.
 	Plan  *plan.Tree
@@ -196,6 +200,7 @@ func (e *Engine) run(ctx context.Context, from storage.Queryable, r Request, bud
 		return nil, err
 	}
 	result.Work = r.running.work()
+	result.Shards = r.running.shards
 	result.Plan, result.Costs = r.running.costs()
 	return result, nil
 }

@@ -23,6 +23,8 @@ type Explanation struct {
 	// Costs.
 	Work  *Work
 	Costs map[*plan.Node]exec.Cost
+	// Shards is what each shard evaluated of that answer.
+	Shards []ShardWork
 }
 
 // Explain plans r and looks its selectors up in the index; no sample is read unless
@@ -36,6 +38,7 @@ func (e *Engine) Explain(ctx context.Context, from storage.Queryable, r Request)
 		}
 		defer result.Close()
 		x.Plan, x.Costs, x.Work, x.Warnings = result.Plan, result.Costs, &result.Work, result.Warnings
+		x.Shards = result.Shards
 	}
 	return x, e.explain(ctx, from, r, x)
 }
@@ -70,6 +73,9 @@ func (e *Engine) explain(ctx context.Context, from storage.Queryable, r Request,
 	if x.Plan == nil {
 		x.Plan = v.plan(q, e.unplanned(ok, r, statement.Expr))
 		annotateResolutions(&x.Warnings, x.Plan)
+		if v.shards() != nil {
+			exec.MarkPushed(x.Plan)
+		}
 	}
 	if !ok {
 		return nil

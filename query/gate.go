@@ -51,6 +51,16 @@ func (g *gate) enter(ctx context.Context) error {
 	}
 }
 
+// resume waits for a slot again after leave. Work that has begun is not refused.
+func (g *gate) resume(ctx context.Context) error {
+	select {
+	case g.slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 func (g *gate) leave() { <-g.slots }
 
 func (g *gate) running() int { return len(g.slots) }

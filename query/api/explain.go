@@ -71,9 +71,32 @@ func appendExplanation(dst []byte, x *query.Explanation) []byte {
 		o.name("execution")
 		o.dst = appendWork(o.dst, *x.Work)
 	}
+	if len(x.Shards) > 0 {
+		o.name("shards")
+		o.dst = appendShards(o.dst, x.Shards)
+	}
 	o.name("plan")
 	o.dst = appendPlan(o.dst, x, x.Plan.Root)
 	return o.close()
+}
+
+// appendShards appends what each shard evaluated.
+func appendShards(dst []byte, shards []query.ShardWork) []byte {
+	dst = append(dst, '[')
+	for i, s := range shards {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		o := openObject(dst)
+		o.int("shard", int64(s.Shard))
+		o.int("plans", int64(s.Plans))
+		o.int("repeatedPlans", int64(s.Discarded))
+		o.int("sentBytes", s.Sent)
+		o.int("receivedBytes", s.Received)
+		o.number("seconds", s.Time.Seconds())
+		dst = o.close()
+	}
+	return append(dst, ']')
 }
 
 // executorOf says who evaluates a tree: one of both, or mixed.
@@ -110,6 +133,9 @@ func appendPlan(dst []byte, x *query.Explanation, n *plan.Node) []byte {
 	}
 	if n.Shared > 0 {
 		o.int("shared", int64(n.Shared))
+	}
+	if n.Pushed != "" {
+		o.text("pushed", string(n.Pushed))
 	}
 	if n.Selector != nil {
 		o.name("selector")

@@ -129,7 +129,9 @@ func newDropNames(a *aggregate) *dropNames {
 	}
 	switch a.expr.Op {
 	case parser.SUM, parser.AVG:
-		d.closed = a.fold.(*sums).closed
+		if s, ok := a.fold.(*sums); ok {
+			d.closed = s.closed
+		}
 	case parser.COUNT, parser.GROUP:
 	default:
 		d.ignores = true

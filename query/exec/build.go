@@ -63,17 +63,20 @@ func unclaimed(expr parser.Expr) string {
 }
 
 // FromPlan returns the operator of a plan.
-func FromPlan(q *Query, tree *plan.Tree) (Operator, error) {
+func FromPlan(q *Query, tree *plan.Tree) (Operator, error) { return fromPlan(q, tree, nil) }
+
+func fromPlan(q *Query, tree *plan.Tree, pusher Pusher) (Operator, error) {
 	if q.Measure {
 		q.meter = newMeter(q, tree)
 	}
-	b := builder{query: q, groups: map[int]*sharedRows{}}
+	b := builder{query: q, groups: map[int]*sharedRows{}, pusher: pusher}
 	return b.build(tree.Root)
 }
 
 type builder struct {
 	query  *Query
 	groups map[int]*sharedRows // by plan.Node.Shared
+	pusher Pusher              // nil if all series are here
 }
 
 // Unwrap returns expr without parentheses and step-invariant wrappers.
@@ -123,6 +126,9 @@ func (b *builder) build(n *plan.Node) (Operator, error) {
 
 // operation returns the operator of what the plan gives to one of the executors.
 func (b *builder) operation(n *plan.Node, grid Grid) (Operator, error) {
+	if n.Pushed != "" {
+		return b.pushed(n)
+	}
 	if n.Executor == plan.Columnar {
 		if op, err := b.claimed(n, grid); op != nil || err != nil {
 			return op, err

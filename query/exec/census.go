@@ -53,6 +53,7 @@ type counted struct {
 	vs     *parser.VectorSelector
 	grid   Grid
 	groups []Counted
+	firsts bool     // see Census.Firsts
 	series Operator // reads the series
 }
 
@@ -111,7 +112,7 @@ func (c *counted) count(ctx context.Context) (ok bool, err error) {
 	slices.Sort(names)
 	groups, points, ok, err := c.query.From.(Counter).Count(ctx, Census{
 		From: at - c.query.Lookback, To: at,
-		Matchers: c.vs.LabelMatchers, Names: slices.Compact(names),
+		Matchers: c.vs.LabelMatchers, Names: slices.Compact(names), Firsts: c.firsts,
 		Points: s.histogramPoints, Run: c.query.spread,
 	})
 	if ok && err == nil {

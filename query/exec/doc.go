@@ -11,5 +11,5 @@
 // Invariants: rows reach a sink in the order of Series, from one goroutine at a
 // time, whatever the number of workers, so that sums do not depend on it.
 // Read operator.go first, then blocks.go, selector.go and build.go; dense.go for native
-// histograms.
+// histograms; push.go for what shards evaluate.
 package exec

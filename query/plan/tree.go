@@ -34,6 +34,18 @@ const (
 	Reference Executor = "reference"
 )
 
+// Pushed is what the shards send of a part that they evaluate.
+type Pushed string
+
+const (
+	// PushedRows are the rows of all series.
+	PushedRows Pushed = "rows"
+	// PushedGroups are a partial aggregate for each group.
+	PushedGroups Pushed = "partial aggregates"
+	// PushedCandidates are the points that may win in topk or bottomk.
+	PushedCandidates Pushed = "candidates"
+)
+
 // Node is a part of a query.
 type Node struct {
 	Kind Kind
@@ -53,6 +65,8 @@ type Node struct {
 	Shared int
 	// Selector is what KindSelector and KindRange read.
 	Selector *Selector
+	// Pushed is set where the shards evaluate the node and all below it.
+	Pushed Pushed
 }
 
 // Selector is what a selector reads.

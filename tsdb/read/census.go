@@ -46,7 +46,7 @@ type Counted struct {
 // in one sealed generation, or where memory has the newest samples of many series; else ok
 // is false, and nothing is charged to the budget.
 func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok bool, err error) {
-	n := &census{Census: c, q: q, ctx: ctx, budget: series.BudgetFrom(ctx), mint: c.From + 1, maxt: min(c.To, q.maxt)}
+	n := &census{Census: c, q: q, ctx: ctx, mint: c.From + 1, maxt: min(c.To, q.maxt)}
 	n.mint = max(n.mint, q.mint)
 	if q.expiry.Last > n.mint { // some series have less to count than others
 		return counted, false, nil

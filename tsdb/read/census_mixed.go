@@ -167,7 +167,7 @@ func (w *mixedWorker) decode(ref index.Ref, l *head.Latest) error {
 
 // countLeft lists the series that are not decided, and counts them.
 func (m *mixedCensus) countLeft(epochs []*view.Epoch, tally *labelTally) error {
-	b := selectionBuilder{q: m.q, ctx: m.ctx, budget: m.budget}
+	b := selectionBuilder{q: m.q, ctx: m.ctx, budget: m.budget()}
 	for _, part := range m.parts {
 		if err := m.q.tolerate(m.listStored(&b, part), m.q.readers[part.reader].held.ID, DamagedIndex); err != nil {
 			return err

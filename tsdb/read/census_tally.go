@@ -20,7 +20,6 @@ type census struct {
 	Census
 	q          *Querier
 	ctx        context.Context
-	budget     series.Budget
 	mint, maxt int64 // of the samples that count
 	points     atomic.Int64
 
@@ -28,6 +27,8 @@ type census struct {
 	err     error
 	readers []*censusReader
 }
+
+func (n *census) budget() series.Budget { return series.BudgetFrom(n.ctx) }
 
 // censusReader is what a worker reads with.
 type censusReader struct {
@@ -65,10 +66,11 @@ func (n *census) charge(series int) error {
 	if err := n.ctx.Err(); err != nil {
 		return err
 	}
-	if n.budget == nil || series == 0 {
+	budget := n.budget()
+	if budget == nil || series == 0 {
 		return nil
 	}
-	return n.budget.ChargeSeries(series)
+	return budget.ChargeSeries(series)
 }
 
 // workersOf are what the workers of a run have each, made when they first ask.

@@ -1,0 +1,217 @@
+package exec
+
+import (
+	"context"
+	"math"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// partial is an evaluator's share of sum, count, group, min or max. It has a row for each group, under
+// the labels of the group's first series with points. So the coordinator groups and orders them as it would the series.
+//
+// A row has the columns of the fold, and then the number of the group's series. It is thus never empty:
+// a group of which min and max ignore all points still takes its place in the order.
+type partial struct {
+	intake
+	census  *counted // nil if storage cannot count the series
+	fold    groupFold
+	members []float64 // of each group
+}
+
+// partialWidth returns how many floats a row of a partial has.
+func partialWidth(in *intake) int {
+	if in.expr.Op == parser.SUM {
+		return sumColumns*in.steps + 1
+	}
+	return in.steps + 1
+}
+
+func (p *partial) Grid() Grid { return p.grid }
+
+func (p *partial) Series(ctx context.Context) ([]Series, error) {
+	if p.census != nil {
+		p.census.firsts = true
+		// Reading the series meets an error again, and words it.
+		if ok, err := p.census.count(ctx); ok && err == nil {
+			series := make([]Series, len(p.census.groups))
+			for i, g := range p.census.groups {
+				series[i].Labels = g.Labels
+			}
+			return series, p.hold(len(series))
+		}
+		p.census = nil
+	}
+	if err := p.open(ctx); err != nil {
+		return nil, err
+	}
+	switch p.expr.Op {
+	case parser.SUM:
+		p.fold = &partialSums{in: &p.intake}
+	case parser.MIN, parser.MAX:
+		p.fold = newExtremes(&p.intake, p.expr.Op == parser.MAX)
+	default:
+		p.fold = newCounts(&p.intake, p.expr.Op == parser.GROUP)
+	}
+	err := p.run(ctx, func(group, i int, row *Row, s shape) error {
+		if group == len(p.members) {
+			p.members = append(p.members, 0)
+		}
+		p.members[group]++
+		return p.fold.add(group, i, row, s)
+	})
+	series := make([]Series, len(p.first))
+	for group := 0; group < len(series) && err == nil; group++ {
+		series[group] = p.input[p.first[group]]
+		_, err = p.fold.finish(group)
+	}
+	return series, err
+}
+
+func (p *partial) origins() (firsts []labels.Labels) {
+	if p.census == nil {
+		return pick(p.child.(originating).origins(), p.first)
+	}
+	for _, g := range p.census.groups {
+		firsts = append(firsts, g.Labels)
+	}
+	return firsts
+}
+
+// pick returns the elements at some positions.
+func pick[T any](all []T, at []int32) []T {
+	out := make([]T, len(at))
+	for k, i := range at {
+		out[k] = all[i]
+	}
+	return out
+}
+
+func (p *partial) Run(ctx context.Context, each Each, sink Sink) error {
+	defer p.release()
+	width := partialWidth(&p.intake)
+	if p.census != nil {
+		return p.query.runHeld(ctx, rowsOf{len(p.census.groups), width, func(w *Worker, group int, row *Row) error {
+			count := float64(p.census.groups[group].Count)
+			row.Floats = append(w.Floats(width)[:0], count, count)
+			return nil
+		}}, each, sink)
+	}
+	return p.query.runHeld(ctx, rowsOf{len(p.first), width, func(w *Worker, group int, row *Row) error {
+		err := p.fold.fill(w, group, row)
+		row.Floats = append(append(w.Floats(width)[:0], row.Floats...), p.members[group])
+		return err
+	}}, each, sink)
+}
+
+// newMergingFold returns the coordinator's fold over the rows of partials.
+func newMergingFold(in *intake) groupFold {
+	switch in.expr.Op {
+	case parser.SUM:
+		return &mergedSums{partialSums: partialSums{in: in}}
+	case parser.MIN, parser.MAX:
+		return mergedExtremes{newExtremes(in, in.expr.Op == parser.MAX)}
+	}
+	return mergedCounts{newCounts(in, in.expr.Op == parser.GROUP)}
+}
+
+// mergedCounts adds counts up.
+type mergedCounts struct{ *counts }
+
+func (c mergedCounts) add(group, i int, row *Row, _ shape) error {
+	if err := c.counts.add(group, i, &Row{}, shape{}); err != nil { // makes the group
+		return err
+	}
+	count := c.count.of(group)
+	for step := range count {
+		if !IsAbsent(row.Floats[step]) {
+			count[step] += row.Floats[step]
+		}
+	}
+	return nil
+}
+
+// mergedExtremes takes the extreme of extremes. Between 0 and -0, and between two NaNs, the order of the series decides.
+type mergedExtremes struct{ *extremes }
+
+func (e mergedExtremes) add(group, i int, row *Row, _ shape) error {
+	part := Row{Floats: row.Floats[:e.in.steps]}
+	if group < e.groups {
+		for step, old := range e.values.of(group) {
+			v := part.Floats[step]
+			tie := old == v || math.IsNaN(old) && math.IsNaN(v) && !IsAbsent(old) && !IsAbsent(v)
+			if tie && math.Float64bits(old) != math.Float64bits(v) {
+				return errNeedsRows
+			}
+		}
+	}
+	return e.extremes.add(group, i, &part, shape{})
+}
+
+// candidates is an evaluator's share of topk or bottomk: the points that enter its own heaps, even if they leave them again.
+// A point that stays out of those would stay out of the heaps of all series too, and would not change them. So the
+// coordinator's heaps go through the states of one node's, on which it depends which of equal points win.
+//
+// The first row of a group is sent whole, because it gives the group its place in the order.
+type candidates struct{ top *topK }
+
+func (c candidates) Grid() Grid { return c.top.grid }
+
+func (c candidates) Run(ctx context.Context, each Each, sink Sink) error {
+	return c.top.Run(ctx, each, sink)
+}
+
+func (c candidates) Series(ctx context.Context) ([]Series, error) {
+	if err := c.top.open(ctx); err != nil {
+		return nil, err
+	}
+	c.top.limits, _ = c.top.parameter.counts() // the coordinator reports a bad parameter
+	if c.top.limits == nil {
+		return nil, c.top.discard(ctx)
+	}
+	if err := c.top.run(ctx, c.offerRow); err != nil {
+		return nil, err
+	}
+	return pick(c.top.input, c.top.result.series), nil
+}
+
+func (c candidates) offerRow(group, i int, row *Row, s shape) error {
+	r := &c.top.result
+	before := len(r.points)
+	if group == len(c.top.heaps.groups) {
+		for step, v := range row.Floats {
+			if row.Has(step) {
+				r.points = append(r.points, chosenPoint{v, row.Histogram(step), int32(step)})
+			}
+		}
+	} else {
+		c.appendEntering(group, row.Floats)
+	}
+	if len(r.points) > before {
+		r.series = append(r.series, int32(i))
+		r.ends = append(r.ends, len(r.points))
+	}
+	if err := c.top.hold(2 * (len(r.points) - before)); err != nil {
+		return err
+	}
+	return c.top.add(group, i, row, s)
+}
+
+// appendEntering keeps the points that topK.offer is going to take.
+func (c candidates) appendEntering(group int, row []float64) {
+	bounds, smallest := c.top.bounds.of(group), bool(c.top.ranking)
+	for step, v := range row {
+		if smallest && v >= bounds[step] || !smallest && v <= bounds[step] || IsAbsent(v) || c.top.limits[step] < 1 {
+			continue
+		}
+		heap := c.top.heaps.groups[group][step]
+		if int64(len(heap)) < c.top.limits[step] || c.top.ranking.beats(heap[0].value, v) {
+			c.top.result.points = append(c.top.result.points, chosenPoint{value: v, step: int32(step)})
+		}
+	}
+}
+
+func (c candidates) origins() []labels.Labels {
+	return pick(c.top.child.(originating).origins(), c.top.result.series)
+}

@@ -1,0 +1,253 @@
+package query
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/query/plan"
+)
+
+// Sharded is a view whose series lie in several shards. The engine has parts of queries evaluated there.
+type Sharded interface {
+	// Evaluators gives each series with samples in [mint, maxt] to one evaluator. Series that differ only in
+	// __name__, __type__ and __unit__ get the same one.
+	Evaluators(ctx context.Context, mint, maxt int64) ([]Evaluator, error)
+}
+
+// Evaluator is a shard that evaluates some of a view's series.
+type Evaluator struct {
+	Shard int
+	// Run has Engine.Evaluate called there, passes its frames to receive, and returns its error.
+	// Several runs may be under way, and receive may block for long.
+	Run func(ctx context.Context, request []byte, receive func(frame []byte) error) error
+}
+
+// ShardWork is what one shard evaluated for a query.
+type ShardWork struct {
+	Shard int
+	// Plans is how many parts it was sent. Discarded of them were partial aggregations that had to be repeated as rows.
+	Plans, Discarded int
+	// Sent and Received are the bytes of the requests and of the replies.
+	Sent, Received int64
+	// Time adds up how long its parts ran, waits for the coordinator included.
+	Time time.Duration
+}
+
+// pusher is a coordinator's exec.Pusher for one evaluation of the columnar executor.
+type pusher struct {
+	evaluation *evaluation
+	query      *exec.Query
+	watched    *watched // nil if the result is not kept
+	pushes     []*push
+}
+
+// shards returns the view below the cache's wrappers, nil if all series are here.
+func (v *evaluation) shards() Sharded {
+	view := v.view
+	if w, ok := view.(*watched); ok {
+		view = w.Querier
+	}
+	if s, ok := view.(sharing); ok {
+		view = s.Querier
+	}
+	shards, _ := view.(Sharded)
+	return shards
+}
+
+// build returns the operator for the statement at the steps of grid. stop ends what evaluators still do.
+func (v *evaluation) build(q *exec.Query, grid exec.Grid) (op exec.Operator, stop func(), err error) {
+	tree := exec.Plan(q, v.statement.Expr, grid, v.engine.options.Claims)
+	if v.shards() == nil {
+		op, err = exec.FromPlan(q, tree)
+		return op, func() {}, err
+	}
+	p := &pusher{evaluation: v, query: q}
+	p.watched, _ = v.view.(*watched)
+	op, err = exec.BuildPushed(q, tree, p)
+	return op, p.stop, err
+}
+
+func (p *pusher) stop() {
+	for _, push := range p.pushes {
+		push.stop()
+		p.evaluation.request.running.addShards(push.shards)
+	}
+}
+
+// Push implements exec.Pusher.
+func (p *pusher) Push(ctx context.Context, n *plan.Node) (exec.Replies, error) {
+	var selector *plan.Selector
+	n.Walk(func(below *plan.Node) bool {
+		if below.Selector != nil {
+			selector = below.Selector
+		}
+		return true
+	})
+	mint := selector.Mint
+	for _, piece := range selector.Pieces {
+		if piece.Width > 0 {
+			mint = min(mint, piece.Mint-piece.Width-piece.Head)
+		}
+	}
+	evaluators, err := p.evaluation.shards().Evaluators(ctx, mint, selector.Maxt)
+	if err != nil {
+		return nil, err
+	}
+	request, err := json.Marshal(p.request(ctx, n))
+	if err != nil {
+		return nil, err
+	}
+	started := &push{
+		budget: &selectorBudget{whole: p.evaluation.budget, matchers: selector.Vector.LabelMatchers}, watched: p.watched,
+		streams: make([]stream, len(evaluators)), shards: make([]ShardWork, len(evaluators)),
+	}
+	started.budget.whole.reading.Store(started.budget)
+	ctx, started.cancel = context.WithCancelCause(ctx)
+	started.cause = func() error { return context.Cause(ctx) }
+	p.pushes = append(p.pushes, started)
+	for k, evaluator := range evaluators {
+		started.streams[k].frames = make(chan []byte, 1)
+		started.running.Go(func() { started.run(ctx, k, evaluator, request) })
+	}
+	return started, nil
+}
+
+func (p *pusher) request(ctx context.Context, n *plan.Node) pushRequest {
+	q, budget := p.query, p.evaluation.budget
+	r := pushRequest{
+		Plan: n.Encode(), Lookback: q.Lookback, DelayedNames: q.DelayedNames, StartTimestamps: q.StartTimestamps, Steps: len(q.PerStep),
+		SamplesMax: q.SamplesMax, SeriesMax: budget.seriesMax, BytesMax: budget.bytesMax,
+		Watch: p.watched != nil, Ordered: p.watched != nil && p.watched.ordered,
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		r.Timeout = max(time.Until(deadline), 1)
+	}
+	return r
+}
+
+// push is one part of a plan at all its evaluators. A goroutine for each reads a frame ahead, and
+// charges what the evaluator reports. The first that exceeds a limit stops all.
+type push struct {
+	budget  *selectorBudget
+	watched *watched
+	cancel  context.CancelCauseFunc
+	cause   func() error
+	running sync.WaitGroup
+	streams []stream
+	shards  []ShardWork
+}
+
+// stream is the reply of one evaluator.
+type stream struct {
+	frames chan []byte
+	err    error // set before frames is closed
+	used   usage // charged so far
+	held   int64 // bytes of the frame that the executor reads
+}
+
+func (p *push) run(ctx context.Context, k int, evaluator Evaluator, request []byte) {
+	s, work := &p.streams[k], &p.shards[k]
+	*work = ShardWork{Shard: evaluator.Shard, Plans: 1, Sent: int64(len(request))}
+	began := time.Now()
+	defer close(s.frames)
+	s.err = evaluator.Run(ctx, request, func(frame []byte) error {
+		work.Received += int64(len(frame))
+		rest, err := p.charge(s, frame)
+		if err != nil {
+			p.cancel(err)
+		}
+		if err != nil || len(rest) == 0 {
+			return err
+		}
+		p.budget.whole.memory.Add(int64(len(rest)))
+		select {
+		case s.frames <- slices.Clone(rest):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	work.Time = time.Since(began)
+	if _, over := errors.AsType[*LimitError](s.err); over {
+		p.cancel(s.err)
+	}
+}
+
+// charge adds what an evaluator has used since its last frame to the query's budget, and returns the rest of the frame.
+func (p *push) charge(s *stream, frame []byte) (rest []byte, err error) {
+	before := s.used
+	if s.used, rest, err = cutUsage(frame); err != nil {
+		return nil, err
+	}
+	if s.used.dependent && p.watched != nil {
+		p.watched.dependent.Store(true)
+	}
+	b := p.budget
+	b.whole.series.Add(s.used.series - before.series)
+	overBytes := b.whole.chargeBytes(s.used.bytes-before.bytes, b.matchers)
+	if err := b.within(b.charged.Add(s.used.selected - before.selected)); err != nil {
+		return nil, fmt.Errorf("expanding series: %w", err)
+	}
+	return rest, overBytes
+}
+
+// Evaluators implements exec.Replies.
+func (p *push) Evaluators() int { return len(p.streams) }
+
+var errCutReply = errors.New("the reply of a shard ends early")
+
+// Next implements exec.Replies.
+func (p *push) Next(evaluator int) ([]byte, error) {
+	s := &p.streams[evaluator]
+	frame, ok := <-s.frames
+	p.budget.whole.memory.Give(s.held)
+	s.held = int64(len(frame))
+	switch {
+	case p.cause() != nil:
+		return nil, p.cause()
+	case ok:
+		return frame, nil
+	case s.err != nil:
+		return nil, s.err
+	}
+	return nil, errCutReply
+}
+
+// Discard implements exec.Replies.
+func (p *push) Discard() {
+	p.stop()
+	for k := range p.streams {
+		p.budget.whole.series.Add(-p.streams[k].used.series)
+		p.budget.whole.bytes.Add(-p.streams[k].used.bytes)
+		p.shards[k].Discarded++
+	}
+}
+
+func (p *push) stop() {
+	p.cancel(nil)
+	p.running.Wait()
+}
+
+// addShards adds to what the shards did for the query.
+func (q *running) addShards(shards []ShardWork) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, s := range shards {
+		at, found := slices.BinarySearchFunc(q.shards, s.Shard, func(known ShardWork, shard int) int { return known.Shard - shard })
+		if !found {
+			q.shards = slices.Insert(q.shards, at, ShardWork{Shard: s.Shard})
+		}
+		sum := &q.shards[at]
+		sum.Plans += s.Plans
+		sum.Discarded += s.Discarded
+		sum.Sent += s.Sent
+		sum.Received += s.Received
+		sum.Time += s.Time
+	}
+}
