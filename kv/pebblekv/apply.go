@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // batchBytesMax bounds one batch: Pebble cannot hold 4 GiB, and a batch is
@@ -27,12 +28,17 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	if s.options.ReadOnly {
 		return errors.New("apply batch: the store is open for reading only")
 	}
-	size, err := weigh(batch)
+	size, format, err := weigh(batch)
 	if err != nil {
 		return fmt.Errorf("apply batch: %w", err)
 	}
 	if err := s.space.admit(size, batch); err != nil {
 		return fmt.Errorf("apply batch: %w", err)
+	}
+	if format > formatFirst {
+		if err := s.raiseFormat(format); err != nil {
+			return wrap("apply batch", err)
+		}
 	}
 	err = s.commit(batch, size, durability)
 	if batch.Relieves() {
@@ -44,18 +50,22 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	return wrap("apply batch", err)
 }
 
-// weigh returns the bytes of batch, with what the log adds, roughly.
-func weigh(batch *kv.Batch) (size int64, err error) {
+// weigh returns the bytes of batch, with what the log adds, roughly, and the format that it needs.
+func weigh(batch *kv.Batch) (size int64, format int, err error) {
+	format = formatFirst
 	for _, op := range batch.Ops() {
 		if op.Kind == kv.OpDeleteRange && len(op.Value) == 0 {
-			return 0, errors.New("a range deletion has no upper bound")
+			return 0, 0, errors.New("a range deletion has no upper bound")
 		}
 		size += int64(len(op.Key) + len(op.Value) + 16)
+		if len(op.Key) > 0 && op.Key[0] == keyspace.Shards && op.Kind == kv.OpSet {
+			format = formatShards
+		}
 	}
 	if size > batchBytesMax {
-		return 0, fmt.Errorf("it has %d bytes, more than %d", size, batchBytesMax)
+		return 0, 0, fmt.Errorf("it has %d bytes, more than %d", size, batchBytesMax)
 	}
-	return size, nil
+	return size, format, nil
 }
 
 func (s *Store) commit(batch *kv.Batch, size int64, durability kv.Durability) error {

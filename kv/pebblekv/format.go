@@ -14,10 +14,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// formatVersion is the newest data folder that this version reads and writes.
-const formatVersion = 1
+// The formats of a data folder. A store has the lowest one that its rows allow, so that older
+// versions open it for as long as they can.
+const (
+	formatFirst  = 1
+	formatShards = 2 // it has rows of keyspace.Shards
+	// formatVersion is the newest that this version reads and writes.
+	formatVersion = formatShards
+)
 
 const (
 	formatFile     = "FORMAT"
@@ -91,9 +98,54 @@ func checkEngineFormat(files vfs.FS, dir string) error {
 	return nil
 }
 
+// statedFormat returns the number in a folder's FORMAT, or 0 if that is damaged.
+func statedFormat(files vfs.FS, dir string) int {
+	text, err := readSmallFile(files, files.PathJoin(dir, formatFile))
+	if err != nil {
+		return 0
+	}
+	record, err := decodeFormat(text)
+	if err != nil || record.Format > formatVersion {
+		return 0
+	}
+	return record.Format
+}
+
+// format returns the store's format. The rows tell it if FORMAT is damaged.
+func (s *Store) format() int {
+	stated := statedFormat(s.files, s.dir)
+	if stated == 0 {
+		return s.formatOfRows()
+	}
+	return stated
+}
+
+// formatOfRows returns the lowest format that the rows allow. Rows that cannot be read count as the newest.
+func (s *Store) formatOfRows() int {
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyspace.Shards}, UpperBound: []byte{keyspace.Shards + 1}})
+	if err != nil {
+		return formatVersion
+	}
+	found := it.First()
+	if it.Close() != nil || found {
+		return formatShards
+	}
+	return formatFirst
+}
+
+// raiseFormat makes FORMAT say at least this number, durably. It comes before the rows that need it.
+func (s *Store) raiseFormat(least int) error {
+	if statedFormat(s.files, s.dir) >= least {
+		return nil
+	}
+	s.copying.Lock() // so that one writes the file at a time
+	defer s.copying.Unlock()
+	return writeFormat(s.files, s.dir, max(least, s.format()))
+}
+
 // writeFormat writes FORMAT durably and whole, or not at all.
-func writeFormat(files vfs.FS, dir string) error {
-	text, err := json.Marshal(formatRecord{Format: formatVersion, Engine: "pebble"})
+func writeFormat(files vfs.FS, dir string, format int) error {
+	text, err := json.Marshal(formatRecord{Format: format, Engine: "pebble"})
 	if err != nil {
 		return fmt.Errorf("write %s: %w", formatFile, err)
 	}

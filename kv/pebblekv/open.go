@@ -67,7 +67,7 @@ func (s *Store) prepare(formatted bool) error {
 		return err
 	}
 	if !formatted {
-		if err := writeFormat(s.files, s.dir); err != nil {
+		if err := writeFormat(s.files, s.dir, formatFirst); err != nil {
 			return err
 		}
 	}

@@ -369,6 +369,9 @@ func (s *Salvage) build(ctx context.Context, made string, settle func(*Store) er
 	if err := s.link(ctx, into); err != nil {
 		return err
 	}
+	if err := into.raiseFormat(max(statedFormat(s.files, s.dir), into.formatOfRows())); err != nil {
+		return err
+	}
 	restored, err := isRestored(s.files, s.dir)
 	if err == nil && restored {
 		err = into.MarkRestored()

@@ -315,7 +315,7 @@ func (s *Store) Checkpoint(dir string) error {
 	if err := s.checkpoint(dir); err != nil {
 		return wrap(fmt.Sprintf("checkpoint into %s", dir), err)
 	}
-	if err := writeFormat(s.files, dir); err != nil {
+	if err := writeFormat(s.files, dir, s.format()); err != nil {
 		return fmt.Errorf("checkpoint into %s: %w", dir, err)
 	}
 	return nil
