@@ -106,6 +106,14 @@ func TestAnOlderCallerLearnsTheMap(t *testing.T) {
 	}
 }
 
+func TestANodeOfAnotherShardRefuses(t *testing.T) {
+	c, _ := clientOf(t, directoryOf(t, 1))
+	address := start(t, lead.Alone, Method{Versioned: true, Serve: echo})
+	if _, err := c.Node(t.Context(), 2, address, Request{Method: "m", Version: 1}); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("shard 1 answers a call to shard 2 with: %v", err)
+	}
+}
+
 func TestACutStreamIsNotComplete(t *testing.T) {
 	own := &Error{"own", "refused"}
 	address := start(t, lead.Alone, Method{Serve: func(_ context.Context, c *Call) error {

@@ -82,17 +82,17 @@ func (c *Client) Open(ctx context.Context, shard placement.Number, address strin
 }
 
 func (c *Client) open(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, leader string, err error) {
-	s, leader, err = c.try(ctx, address, r)
+	s, leader, err = c.try(ctx, shard, address, r)
 	if errors.Is(err, errBehind) {
 		if err = c.Bring(ctx, shard); err == nil {
-			s, leader, err = c.try(ctx, address, r)
+			s, leader, err = c.try(ctx, shard, address, r)
 		}
 	}
 	return s, leader, err
 }
 
 // try sends a request. An idle connection may have been closed by its peer, so a new one gets a second try.
-func (c *Client) try(ctx context.Context, address string, r Request) (s *Stream, leader string, err error) {
+func (c *Client) try(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, leader string, err error) {
 	for l := c.take(address); ; l = nil {
 		fresh := l == nil
 		if fresh {
@@ -101,7 +101,7 @@ func (c *Client) try(ctx context.Context, address string, r Request) (s *Stream,
 			}
 		}
 		s = &Stream{client: c, address: address, link: l}
-		if err = s.begin(ctx, r); err == nil {
+		if err = s.begin(ctx, shard, r); err == nil {
 			return s, "", nil
 		}
 		s.Close()

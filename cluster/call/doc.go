@@ -5,7 +5,8 @@
 // call may come late or twice, and handlers have to allow for that.
 //
 // A versioned method is served only under the caller's version of the map. An older caller learns
-// the newer map and gets ErrOtherMap. A newer caller first brings its map to the shard.
+// the newer map and gets ErrOtherMap. A newer caller first brings its map to the shard. A node
+// refuses a call that is meant for another shard, as addresses change hands.
 //
 // Above: cluster/route, cluster/control, cluster/move and query/spread. Below: cluster/directory,
 // cluster/lead, and connections.
@@ -17,7 +18,7 @@
 //
 //	u32    length of the body
 //	u8     kind: 1 request, 2 data, 3 cancel, 4 complete, 5 error
-//	bytes  body; of a request: u64 version of the map, u8 length of the method, method, body;
+//	bytes  body; of a request: u64 version of the map, u16 shard, u8 length of the method, method, body;
 //	       of an error: JSON with code, text, leader and map
 //
 // Read client.go first, then server.go and stream.go.

@@ -41,6 +41,7 @@ type Method struct {
 // Call is a request that is being served. Body is valid until the handler returns.
 type Call struct {
 	Request
+	shard  placement.Number // that the caller means
 	link   *link
 	frames chan []byte
 	ended  chan struct{} // closed when the handler has returned
@@ -158,7 +159,7 @@ func (s *Server) serve(ctx context.Context, l *link) {
 }
 
 func readRequest(l *link, size int) (c *Call, ok bool) {
-	const methodAt = 9
+	const shardAt, methodAt = 8, 11
 	_ = l.SetReadDeadline(time.Time{})
 	body, err := l.readBody(l.buffer, size)
 	if err != nil || size < methodAt || size < methodAt+int(body[methodAt-1]) {
@@ -167,7 +168,8 @@ func readRequest(l *link, size int) (c *Call, ok bool) {
 	l.buffer = body
 	bodyAt := methodAt + int(body[methodAt-1])
 	r := Request{Version: binary.BigEndian.Uint64(body), Method: string(body[methodAt:bodyAt]), Body: body[bodyAt:]}
-	return &Call{Request: r, link: l, frames: make(chan []byte, 1), ended: make(chan struct{})}, true
+	shard := placement.Number(binary.BigEndian.Uint16(body[shardAt:]))
+	return &Call{Request: r, shard: shard, link: l, frames: make(chan []byte, 1), ended: make(chan struct{})}, true
 }
 
 // start runs the handler of a call, and sends the last frame.
@@ -190,6 +192,8 @@ func (s *Server) handle(ctx context.Context, c *Call) error {
 	m, known := s.methods[c.Method]
 	s.mu.RUnlock()
 	switch {
+	case c.shard != s.directory.Shard():
+		return fmt.Errorf("%w: it is of shard %d, not of shard %d", ErrUnavailable, s.directory.Shard(), c.shard)
 	case !known:
 		return fmt.Errorf("%w: it does not serve %q", ErrUnavailable, c.Method)
 	case m.AtLeader && !s.group.View().Here:

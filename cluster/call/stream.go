@@ -30,10 +30,11 @@ type Stream struct {
 }
 
 // begin sends the request and waits for the first frame.
-func (s *Stream) begin(ctx context.Context, r Request) error {
+func (s *Stream) begin(ctx context.Context, shard placement.Number, r Request) error {
 	s.unwatch = context.AfterFunc(ctx, s.link.abort)
 	s.cause = func() error { return context.Cause(ctx) }
 	head := binary.BigEndian.AppendUint64(make([]byte, 0, 64), r.Version)
+	head = binary.BigEndian.AppendUint16(head, uint16(shard))
 	head = append(append(head, byte(len(r.Method))), r.Method...)
 	s.client.metrics.count(r.Method, len(r.Body))
 	if s.fail(s.link.send(kindRequest, head, r.Body)) == nil {
