@@ -40,17 +40,26 @@ type Options struct {
 	// Seeds are addresses of other nodes' wire ports. One that answers is enough; the
 	// others are tried again and again. This node's own may be among them.
 	Seeds []string
+	// Listed returns further seeds, which may change. It may be nil.
+	Listed func() []string
 	// Notes is asked each second for this node's notes. Another pointer means a change.
 	Notes func() *Notes
 	Now   func() time.Time // its differences count alone; default: time.Now
 	Log   *slog.Logger     // default: none
 }
 
+func (o *Options) seeds() []string {
+	if o.Listed == nil {
+		return o.Seeds
+	}
+	return slices.Concat(o.Seeds, o.Listed())
+}
+
 // Members are the nodes that are known, with this one.
 type Members struct {
 	id     string // of this life in the gossip
 	own    string // address in the gossip
-	seeds  []string
+	seeds  func() []string
 	now    func() time.Time
 	log    *slog.Logger
 	port   *wire.Port
@@ -91,7 +100,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	}
 	now := o.Now()
 	m := &Members{
-		seeds: o.Seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
+		seeds: o.seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
 		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()},
 	}
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
@@ -233,8 +242,10 @@ func (m *Members) pulse(ctx context.Context) {
 // seek brings nodes together that do not know each other, or no longer.
 func (m *Members) seek(ctx context.Context) {
 	for {
+		seeds := m.seeds()
+		maps.DeleteFunc(m.found, func(seed, _ string) bool { return !slices.Contains(seeds, seed) })
 		m.mu.Lock()
-		absent := m.roster.absent(m.seeds, m.found, m.now())
+		absent := m.roster.absent(seeds, m.found, m.now())
 		m.mu.Unlock()
 		places, errs := make([]string, len(absent)), make([]error, len(absent))
 		var all errgroup.Group
@@ -248,7 +259,7 @@ func (m *Members) seek(ctx context.Context) {
 		all.Wait()
 		misses := map[string]int{}
 		for i, address := range absent {
-			if slices.Contains(m.seeds, address) {
+			if slices.Contains(seeds, address) {
 				m.found[address] = places[i]
 			}
 			if errs[i] == nil || ctx.Err() != nil {

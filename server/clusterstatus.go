@@ -24,14 +24,27 @@ type clusterStatus struct {
 func (n *Node) entering(m *member.Member) {
 	n.health.staleReads = func() time.Duration { return n.Config().Cluster.StaleReads }
 	n.health.member.Store(m)
-	n.registry.MustRegister(m.Metrics(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	n.registry.MustRegister(m.Metrics(), unlessSpare{m, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "varve_cluster_ready", Help: "1 while reads and writes work on this node; stale reads do not count.",
 	}, func() float64 {
 		if n.health.obstacle() != nil {
 			return 0
 		}
 		return 1
-	}))
+	})})
+}
+
+// unlessSpare leaves out the metrics that would raise alerts on a spare.
+type unlessSpare struct {
+	member *member.Member
+	prometheus.Collector
+}
+
+// Collect implements prometheus.Collector.
+func (u unlessSpare) Collect(ch chan<- prometheus.Metric) {
+	if !u.member.IsSpare() {
+		u.Collector.Collect(ch)
+	}
 }
 
 // tellCluster answers from the first moment on, also while the node waits for others.

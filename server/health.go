@@ -85,7 +85,7 @@ func (h *health) publish() (reason string) {
 	if err := h.obstacle(); err != nil {
 		reason = err.Error()
 	}
-	if m := h.member.Load(); m != nil {
+	if m := h.member.Load(); m != nil && !m.IsSpare() {
 		m.SetProblem(member.ProblemUnready, reason)
 	}
 	return reason

@@ -35,7 +35,7 @@ const (
 // another cluster has answered.
 func (n *Node) rival(answers []answer) (leader string, answered bool) {
 	for _, a := range answers {
-		if a.err != nil || !a.hello.Member || a.hello.Cluster == n.Cluster() {
+		if a.err != nil || !a.hello.Member || a.hello.Cluster == n.Cluster() || a.hello.Shard != further(n.Shard()) {
 			continue
 		}
 		if a.hello.Leads {

@@ -68,7 +68,7 @@ func (p *program) serve(ctx context.Context, args []string) error {
 		if !errors.Is(err, server.ErrAgain) || ctx.Err() != nil {
 			return err
 		}
-		log.Warn("the node begins again, with a copy of another one's data", "reason", err)
+		log.Warn("the node begins again, to copy another one's data or as a spare", "reason", err)
 	}
 }
 

@@ -12,6 +12,10 @@
 //	spaces, err := m.Open(db, known)                 // the logs go on
 //	err = m.Run(ctx)
 //
+// A spare stays in Enter, and is in the gossip meanwhile (spare.go). form.go makes a shard of spares,
+// and keeps each shard's members in the map. All nodes share the gossip: what concerns members reads
+// heardInShard.
+//
 // Concurrency: Enter, Take and Open are called in this order, all else may be called
 // together.
 // Read member.go first, then pass.go.

@@ -228,11 +228,13 @@ func (l *listing) enter(m *placement.Map) error {
 
 // keepListed keeps the map true of this shard whenever this node leads it.
 func (m *Member) keepListed(ctx context.Context) error {
-	tick := time.NewTicker(listingLook)
-	defer tick.Stop()
+	var again <-chan time.Time // A cluster that has never grown waits for its first map.
 	for {
 		changed := m.shards.Changed()
-		if m.shards.Logged().Revision > 0 && m.Term() != 0 {
+		if m.shards.Logged().Revision > 0 {
+			again = time.After(listingLook)
+		}
+		if again != nil && m.Term() != 0 {
 			if err := m.list(ctx); err != nil {
 				m.options.Log.Debug("the map does not have this shard's members yet", "error", err)
 			}
@@ -240,7 +242,7 @@ func (m *Member) keepListed(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-again:
 		case <-changed:
 		}
 	}

@@ -20,6 +20,7 @@ var (
 	descAhead      = describe("clock_ahead_seconds", "How far the clock of a member is ahead of this node's.", "node")
 	descProblem    = describe("problem", "1 for each kind of problem that a member has; varve cluster status has the details.", "node", "kind")
 	descWaiting    = describe("waiting", "1 while this node is on its way into the cluster.")
+	descSpare      = describe("spare", "1 while this node is a spare.")
 	descCopied     = describe("copied_bytes", "Bytes that this node has of the store that it copies; 0 when it copies none.")
 	descCopy       = describe("copy_bytes", "Bytes of the store that this node copies; 0 when it copies none.")
 )
@@ -29,6 +30,7 @@ func (m *Member) Metrics() prometheus.Collector { return metrics{m} }
 
 // Describe is part of prometheus.Collector.
 func (metrics) Describe(ch chan<- *prometheus.Desc) {
+	ch <- descSpare
 	for _, d := range []*prometheus.Desc{descMembers, descLeaderless, descLag, descAhead, descProblem, descWaiting, descCopied, descCopy} {
 		ch <- d
 	}
@@ -51,8 +53,13 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 			tell(descProblem, 1, p.Node, p.Kind)
 		}
 	}
+	spare := 0.0
+	if c.member.IsSpare() {
+		spare = 1
+	}
+	tell(descSpare, spare)
 	if r == nil {
-		tell(descWaiting, 1)
+		tell(descWaiting, 1-spare)
 		return
 	}
 	tell(descWaiting, 0)

@@ -21,6 +21,9 @@ var (
 func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error {
 	s := m.Status()
 	same := func(n NodeStatus) bool { return n.Name == name }
+	if listed := m.node.Map().ShardOf(name); listed != nil && listed.Number != m.node.Shard() {
+		return fmt.Errorf("remove %q: %w in shard %d: ask a node of shard %d", name, ErrNoNode, m.node.Shard(), listed.Number)
+	}
 	if !slices.ContainsFunc(s.Nodes, same) || s.Waiting != "" {
 		return fmt.Errorf("remove %q: %w", name, ErrNoNode)
 	}

@@ -33,7 +33,7 @@ func (m *Member) shardOptions() join.ShardOptions {
 		if m.gossip.Load() != nil {
 			return nil
 		}
-		_, err := m.startGossip(ctx, cluster.Place{Zone: o.Zone, Spare: true, For: uint16(o.Shard)}, m.node.Map())
+		_, err := m.startGossip(ctx, cluster.Place{Zone: o.Zone, Spare: true, For: uint16(o.Shard)})
 		return err
 	}
 	heard := func() (up []join.Heard) {
@@ -56,22 +56,29 @@ func (m *Member) gossipAsMember(ctx context.Context) (*cluster.Members, error) {
 	if members := m.gossip.Load(); members != nil {
 		return members, members.Settle(m.node.ID(), place)
 	}
-	return m.startGossip(ctx, place, m.shards.Newest())
+	return m.startGossip(ctx, place)
 }
 
 // startGossip also looks for the nodes of the further shards, so that they meet while the first one is down.
-func (m *Member) startGossip(ctx context.Context, place cluster.Place, known *placement.Map) (*cluster.Members, error) {
+func (m *Member) startGossip(ctx context.Context, place cluster.Place) (*cluster.Members, error) {
 	o := &m.options
-	seeds := o.Nodes()
-	for _, number := range known.Serving()[1:] {
-		for _, n := range known.Shard(number).Nodes {
-			seeds = append(seeds, n.Address)
+	listed := func() (addresses []string) {
+		known := m.node.Map()
+		for _, number := range known.Serving() {
+			for _, n := range known.Shard(number).Nodes {
+				if number != placement.First { // cluster.join names those
+					addresses = append(addresses, n.Address)
+				}
+			}
 		}
+		return addresses
 	}
 	self := cluster.Node{
 		Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Level: level, Place: place,
 	}
-	members, err := cluster.Join(ctx, m.port, cluster.Options{Node: self, Seeds: seeds, Notes: m.board.get, Now: o.Now, Log: o.Log})
+	members, err := cluster.Join(ctx, m.port, cluster.Options{
+		Node: self, Seeds: o.Nodes(), Listed: listed, Notes: m.board.get, Now: o.Now, Log: o.Log,
+	})
 	m.gossip.Store(members)
 	return members, err
 }

@@ -1,0 +1,55 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+func TestListings(t *testing.T) {
+	a, b := []placement.Node{{Name: "a"}}, []placement.Node{{Name: "b"}}
+	for _, c := range []struct {
+		what  string
+		state placement.State
+		id    string
+		l     listing
+		want  string // empty: no change
+	}{
+		{"the first one", placement.Forming, "", listing{5, 2, "x", "", a}, "forming x a"},
+		{"of other nodes", placement.Forming, "", listing{5, 2, "x", "", b}, ""},
+		{"a late one", placement.Forming, "", listing{4, 2, "x", "", a}, ""},
+		{"before the map is logged", placement.Forming, "x", listing{5, 2, "x", "", a}, ""},
+		{"after the map is logged", placement.Forming, "x", listing{5, 2, "x", "x", a}, "active x a"},
+		{"of a second founding", placement.Active, "x", listing{5, 2, "y", "", a}, ""},
+		{"after a reset", placement.Active, "x", listing{5, 2, "y", "x", b}, "active y b"},
+		{"with other members", placement.Draining, "x", listing{5, 2, "x", "x", b}, "draining x b"},
+		{"after the end", placement.Ended, "x", listing{5, 2, "x", "x", b}, ""},
+	} {
+		m := placement.Initial()
+		m.Revision = 5
+		m.Shards = append(m.Shards, placement.Shard{Number: 2, State: c.state, ID: c.id, Nodes: a})
+		got := ""
+		if s := m.Shard(2); c.l.enter(m) == nil {
+			got = fmt.Sprint(s.State, " ", s.ID, " ", s.Nodes[0].Name)
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", c.what, got, c.want)
+		}
+	}
+}
+
+func TestUnfitSparesFormNoShard(t *testing.T) {
+	spares := []cluster.Member{
+		{Node: cluster.Node{Name: "fit", Level: shardLevel, Place: cluster.Place{For: 2}}},
+		{Node: cluster.Node{Name: "old", Level: shardLevel - 1}},
+		{Node: cluster.Node{Name: "reserved", Level: shardLevel, Place: cluster.Place{For: 3}}},
+	}
+	for name, want := range map[string]error{"fit": nil, "old": ErrMixedVersions, "reserved": ErrNoSpare, "unknown": ErrNoSpare} {
+		if _, err := sparesNamed(spares, 2, []string{"fit", name}); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", name, err, want)
+		}
+	}
+}
