@@ -43,7 +43,9 @@ func (m *Member) applyingMap(before, after *placement.Map, b *kv.Batch) error {
 
 func (m *Member) openShards() error {
 	m.samples.KeepDeletionsIn(m.store)
-	d, err := directory.Open(m.store, directory.Options{Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose, Applying: m.applyingMap})
+	d, err := directory.Open(m.store, directory.Options{
+		Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose, Applying: m.applyingMap,
+	})
 	if err != nil {
 		return err
 	}

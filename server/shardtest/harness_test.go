@@ -109,6 +109,7 @@ func (f *fleet) begin() {
 		s := f.member(1).Status()
 		return s.Complete && len(s.Nodes) == len(shards[0]) && s.Voters >= len(shards[0])-1
 	})
+	time.Sleep(100 * time.Millisecond) // The founder takes writes a moment after it is complete.
 	for i, nodes := range shards[1:] {
 		f.form(placement.Number(i+2), nodes...)
 	}
