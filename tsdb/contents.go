@@ -23,6 +23,9 @@ type Contents struct {
 	More       bool                `json:"more"`       // there are others behind them
 	// Damaged are the partitions that await repair. What Partitions says of them does not count.
 	Damaged []PartitionKey `json:"damaged,omitempty"`
+	Moved
+	// Changing are the partitions that await an adoption or an erasure. They do not count either.
+	Changing []Leaving `json:"changing,omitempty"`
 }
 
 // PartitionKey names a partition of samples as they were written.
@@ -55,6 +58,7 @@ func (db *DB) Contents(after *PartitionKey, most int) (c Contents, err error) {
 		return c, err
 	}
 	c.Horizon = db.horizon.Load()
+	c.Moved, c.Changing = db.moves.position() // before the marks, which a missed adoption sets first
 	for _, p := range db.damages.Marked() {
 		c.Damaged = append(c.Damaged, PartitionKey{p.Tenant, p.Start})
 	}

@@ -93,6 +93,9 @@ func (u *upkeep) PassDeletion(ctx context.Context, epoch uint64, d Deletion, cau
 	}
 	u.sealMu.Lock() // a repair in between would fetch the samples from before the deletion
 	defer u.sealMu.Unlock()
+	if err := u.giveUpAdoption(cause); err != nil {
+		return err
+	}
 	if err := u.missAllLocked(d, cause); err != nil {
 		return err
 	}
@@ -160,6 +163,9 @@ func (e *erasure) run(ctx context.Context) error {
 	}
 	e.upkeep.sealMu.Lock() // no seal may take the inputs meanwhile
 	defer e.upkeep.sealMu.Unlock()
+	if err := e.upkeep.finishAdoptionLocked(ctx); err != nil {
+		return err
+	}
 	e.upkeep.noteErasing(true)
 	defer e.upkeep.noteErasing(false)
 	defer e.release()

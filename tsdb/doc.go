@@ -6,7 +6,7 @@
 // A DB takes batches and gives out queriers. What it embeds has a job and state of its own:
 //
 //	epochs    the samples in memory: one epoch takes appends, others wait for their flush
-//	upkeep    partitions: flush, seal, downsample, drop, delete, erase
+//	upkeep    partitions: flush, seal, downsample, drop, delete, erase, move
 //	follower  appends what comes through a log that replicas share
 //	catalog   describes partitions, generations, damage and series
 //	settings  the store's identity, its horizon and the width of its partitions
@@ -20,7 +20,7 @@
 //
 // Concurrency: a DB's methods may be called together, but for Turn and Follow, which belong
 // to one goroutine. One flush runs at a time.
-// Lock order: eraseMu, sealMu, roomMu, flushMu, dropMu, epochMu; holdMu and the locks of view, index,
+// Lock order: eraseMu, sealMu, roomMu, flushMu, dropMu, moves.mu, epochMu; holdMu and the locks of view, index,
 // head and metadata are leaves.
 //
 // After Start appends are taken while the log is replayed; queriers and flushes wait

@@ -25,7 +25,13 @@ func (u *upkeep) loadGenerations(ctx context.Context) (readable []block.Generati
 		return nil, nil, fmt.Errorf("list partitions: %w", err)
 	}
 	u.generations.next = max(u.generations.next, 1)
-	orphans := listed.Orphans
+	staged := u.moves.stage().ids()
+	for _, id := range staged {
+		u.generations.next = max(u.generations.next, id.Generation+1)
+	}
+	// A damaged directory lists them too.
+	listed.Readable = slices.DeleteFunc(listed.Readable, func(g block.Generation) bool { return slices.Contains(staged, g.ID) })
+	orphans := slices.DeleteFunc(slices.Clone(listed.Orphans), func(id block.ID) bool { return slices.Contains(staged, id) })
 	var batch kv.Batch
 	for _, g := range listed.Damaged {
 		u.generations.next = max(u.generations.next, g.ID.Generation+1)

@@ -18,6 +18,7 @@ var ErrIncomplete = errors.New("the partition is incomplete there")
 type Standing struct {
 	Unflushed uint64 `json:"unflushed"` // the first epoch that is not in them
 	Deleted   uint64 `json:"deleted"`   // the last deletion that was carried out or passed over
+	Moved
 }
 
 // Manifest describes the copy of a partition.
@@ -73,19 +74,23 @@ func (u *upkeep) standing() (Standing, error) {
 		return Standing{}, errUnsettled
 	}
 	deleted, err := u.deletions.last()
-	return Standing{u.epochs.Unflushed(), deleted}, err
+	moved, _ := u.moves.position()
+	return Standing{u.epochs.Unflushed(), deleted, moved}, err
 }
 
 func (o *Offer) sound(p PartitionKey, need Standing) error {
+	_, changing := o.upkeep.moves.position()
 	switch u := o.upkeep; {
 	case slices.ContainsFunc(o.view.All(), func(g *view.Generation) bool { return g.Incomplete }):
 		return ErrIncomplete
 	case u.damages.IsMarked(p.partition()):
 		return errors.New("the partition awaits repair there too")
-	case o.Unflushed < need.Unflushed:
+	case o.Unflushed < need.Unflushed || o.Adopted < need.Adopted:
 		return errors.New("it lags behind this node")
 	case o.Deleted != need.Deleted:
 		return errors.New("one of the two nodes has a deletion under way")
+	case o.Erased != need.Erased || slices.ContainsFunc(changing, func(l Leaving) bool { return l.Covers(p.Start) }):
+		return errors.New("one of the two nodes has a move between shards under way")
 	case p.Start+u.width.Milliseconds() <= u.horizon.Load():
 		return errors.New("it has dropped the partition")
 	}

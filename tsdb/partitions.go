@@ -26,6 +26,7 @@ type Partition struct {
 	Series      uint64 // of all generations; one that occurs in two counts twice
 	Samples     uint64
 	Bytes       uint64 // on disk, estimated
+	Leaving     uint64 // of Bytes: series that another shard has taken, and that await their erasure
 }
 
 // Partitions lists the partitions that are on disk, by tenant, resolution and start.

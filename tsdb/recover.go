@@ -23,6 +23,9 @@ func (db *DB) recover(ctx context.Context) error {
 	if err := db.metadata.Load(ctx); err != nil {
 		return err
 	}
+	if err := db.moves.load(db.store); err != nil {
+		return err
+	}
 	readable, damaged, err := db.loadGenerations(ctx)
 	if err != nil {
 		return err

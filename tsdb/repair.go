@@ -32,6 +32,7 @@ type repair struct {
 	partition view.Partition
 	old       []*view.Generation // in the view; hidden ones are not among them
 	need      Standing
+	missed    uint64 // see moves
 	manifest  Manifest
 	numbers   map[uint32]uint32 // of generations here, by those at the source
 	writer    *block.Writer
@@ -89,6 +90,7 @@ func (r *repair) expired() bool { return r.partition.Start+r.width.Milliseconds(
 func (r *repair) prepare() (err error) {
 	r.flushMu.Lock()
 	defer r.flushMu.Unlock()
+	r.missed = r.moves.missedSoFar()
 	if r.need, err = r.standing(); err != nil {
 		return err
 	}
@@ -153,19 +155,9 @@ func (r *repair) ingest(ctx context.Context) (made []block.Generation, err error
 		return nil, fmt.Errorf("store the copy: %w", err)
 	}
 	for _, id := range r.manifest.Generations {
-		id = r.renumbered(id)
-		v, err := block.Verify(ctx, r.store, id, nil)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("verify the copy: %w", err)
-		case v.Damaged > 0:
-			return nil, fmt.Errorf("verify the copy of %s: %w: %s", id, block.ErrCorrupt, firstLine(v.Damage[0].Reason))
-		case !v.Readable:
-			return nil, fmt.Errorf("verify the copy of %s: %w: it has no summary", id, block.ErrCorrupt)
-		}
-		g, err := block.ReadGeneration(r.store, id)
+		g, err := r.verifyCopy(ctx, r.renumbered(id))
 		if err != nil {
-			return nil, fmt.Errorf("verify the copy: %w", err)
+			return nil, err
 		}
 		if d := g.Flushes[0].Derived; d != nil {
 			for i, source := range d.Sources {
@@ -175,6 +167,23 @@ func (r *repair) ingest(ctx context.Context) (made []block.Generation, err error
 		made = append(made, g)
 	}
 	return made, nil
+}
+
+// verifyCopy checks a generation from another node as varve check does, and returns it.
+func (u *upkeep) verifyCopy(ctx context.Context, id block.ID) (g block.Generation, err error) {
+	v, err := block.Verify(ctx, u.store, id, nil)
+	switch {
+	case err != nil:
+		return g, fmt.Errorf("verify the copy: %w", err)
+	case v.Damaged > 0:
+		return g, fmt.Errorf("verify the copy of %s: %w: %s", id, block.ErrCorrupt, firstLine(v.Damage[0].Reason))
+	case !v.Readable:
+		return g, fmt.Errorf("verify the copy of %s: %w: it has no summary", id, block.ErrCorrupt)
+	}
+	if g, err = block.ReadGeneration(u.store, id); err != nil {
+		return g, fmt.Errorf("verify the copy: %w", err)
+	}
+	return g, nil
 }
 
 // repairWaitMax is how long a repair waits for the log, or for readers of old rows.
@@ -210,6 +219,11 @@ func (r *repair) switchOver(made []block.Generation) error {
 	defer r.dropMu.Unlock()
 	if view.AnyDropped(r.old) || r.expired() && len(made) > 0 {
 		return fmt.Errorf("%w: %w", ErrBusy, errDropped)
+	}
+	r.moves.mu.Lock() // the switch must not end the mark of an adoption that the copy may lack
+	defer r.moves.mu.Unlock()
+	if r.moves.missed != r.missed {
+		return fmt.Errorf("%w: another shard has given samples meanwhile", ErrBusy)
 	}
 	r.hiddenMu.Lock()
 	gone := slices.Concat(r.old, r.hidden[r.partition])

@@ -146,6 +146,9 @@ func (u *upkeep) spansIn(lower, upper []byte) (spans []*rowSpan, err error) {
 	for _, id := range u.stored.StillUnreadable() {
 		add(id, true)
 	}
+	for _, id := range u.moves.stage().ids() {
+		add(id, false)
+	}
 	u.hiddenMu.Lock()
 	defer u.hiddenMu.Unlock()
 	for _, list := range u.hidden {

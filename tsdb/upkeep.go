@@ -25,6 +25,7 @@ type upkeep struct {
 	eraser
 	marks
 	deletions deletions
+	moves     moves
 	stored    *read.Storage
 	// downsampling and deleting are how far these jobs are.
 	downsampling, deleting compact.Job

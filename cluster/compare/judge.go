@@ -74,9 +74,13 @@ func judge(own side, others []side, keys []tsdb.PartitionKey, expiring func(tsdb
 // A partition has all records before Unflushed that are about it, and none of later ones but
 // those up to Last. So both sides have the same records when neither's Last reaches the other's
 // Unflushed. Of these they have the same samples once they have carried out the same deletions
-// and dropped neither. A digest tells the samples once all are in one sealed generation.
+// and moves, and dropped neither. A digest tells the samples once all are in one sealed generation.
 func comparable(a, b *side, key tsdb.PartitionKey) (ofA, ofB string, ok bool) {
 	if a.Deleted != b.Deleted || key.Start < max(a.Horizon, b.Horizon) || slices.Contains(a.Damaged, key) || slices.Contains(b.Damaged, key) {
+		return "", "", false
+	}
+	changes := func(l tsdb.Leaving) bool { return l.Covers(key.Start) }
+	if a.Moved != b.Moved || slices.ContainsFunc(a.Changing, changes) || slices.ContainsFunc(b.Changing, changes) {
 		return "", "", false
 	}
 	inA, hasA := a.find(key)

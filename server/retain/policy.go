@@ -58,7 +58,7 @@ func Partitions(list []tsdb.Partition, known *tenant.Registry) []retention.Parti
 	for _, p := range list {
 		out = append(out, retention.Partition{
 			Tenant: tenantName(known, p.Tenant), Number: uint32(p.Tenant), Resolution: ResolutionOf(p.Resolution),
-			Start: p.Start, End: p.End, Bytes: p.Bytes, Level: p.Resolution,
+			Start: p.Start, End: p.End, Bytes: p.Bytes - p.Leaving, Level: p.Resolution,
 		})
 	}
 	return out
