@@ -1,0 +1,182 @@
+package move
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// notesKey is that of the notes, in JSON.
+var notesKey = directory.Key(directory.KindErase)
+
+// notes say what this replica has yet to erase.
+type notes struct {
+	Revision uint64 `json:"revision"` // of the last map that took samples away
+	Cuts     []cut  `json:"cuts,omitempty"`
+}
+
+// cut is slots that a map has taken from some partitions.
+type cut struct {
+	Revision uint64        `json:"revision"`
+	Slots    placement.Set `json:"slots"`
+	tsdb.Leaving
+}
+
+func (n notes) erasing() tsdb.Erasing {
+	e := tsdb.Erasing{Revision: n.Revision}
+	for i := range n.Cuts {
+		e.Pending = append(e.Pending, n.Cuts[i].Leaving)
+	}
+	return e
+}
+
+// cuts returns what after takes from a shard. There may have been maps between the two.
+func cuts(shard placement.Number, before, after *placement.Map) (list []cut) {
+	s := after.Shard(shard)
+	if s == nil || s.Erasing.Empty() {
+		return nil
+	}
+	had := before.Gives(shard)
+	has := after.Gives(shard)
+	has = append(has, placement.Hold{Slots: s.Erasing.Without(givenAt(has, math.MinInt64)), Before: math.MinInt64})
+	for i := range had {
+		for k := range has {
+			from, until := has[k].Before, had[i].Before
+			slots := had[i].Slots.Intersect(has[k].Slots).Intersect(s.Erasing)
+			if from < until && !slots.Empty() {
+				share := float64(slots.Len()) / float64(givenAt(had, from).Len())
+				list = append(list, cut{after.Revision, slots, tsdb.Leaving{From: from, Until: until, Share: share}})
+			}
+		}
+	}
+	return list
+}
+
+// takesOver reports whether after has a shard serve samples that another one has held.
+func takesOver(shard placement.Number, before, after *placement.Map) bool {
+	s := after.Shard(shard)
+	return s != nil && slices.ContainsFunc(before.Holds, func(h placement.Hold) bool {
+		kept := givenAt(after.Gives(h.Shard), h.Before-1)
+		return !unbounded(&h) && !h.Slots.Without(kept).Intersect(s.Slots).Empty()
+	})
+}
+
+// Applying implements directory.Options.Applying: it notes what the next map takes from this shard.
+func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
+	shard := v.o.Directory.Shard()
+	if takesOver(shard, before, after) {
+		// The job has waited for that on all members, but not on one that has copied a store since.
+		if err := v.o.DB.FinishAdoption(context.Background()); err != nil {
+			return err
+		}
+	}
+	added := cuts(shard, before, after)
+	if len(added) == 0 {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	earlier := slices.DeleteFunc(slices.Clone(v.notes.Cuts), func(c cut) bool { return c.Revision == after.Revision }) // a try on a full disk
+	v.notes = notes{after.Revision, append(earlier, added...)}
+	v.o.DB.SetErasing(v.notes.erasing())
+	b.Set(notesKey, encode(v.notes))
+	return nil
+}
+
+func (v *Mover) noted() notes {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.notes
+}
+
+// erase rewrites the partitions that the notes name, and then ends these notes.
+func (v *Mover) erase(ctx context.Context) error {
+	n := v.noted()
+	if len(n.Cuts) == 0 || v.o.Directory.Logged().Revision < n.Revision {
+		return nil
+	}
+	// The map's epoch has to be open, and after a start the log before it has to be in memory again.
+	if err := v.o.Group.Barrier(ctx); err != nil {
+		return fmt.Errorf("erase what other shards have taken: %w", err)
+	}
+	held, err := v.o.DB.Erasable(ctx)
+	if err != nil {
+		return fmt.Errorf("erase what other shards have taken: %w", err)
+	}
+	var failed error
+	newestFirst := func(a, b tsdb.PartitionKey) int {
+		return cmp.Or(cmp.Compare(b.Start, a.Start), cmp.Compare(a.Tenant, b.Tenant))
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(held), newestFirst) {
+		if err := v.erasePartition(ctx, p, n.Cuts); err != nil && failed == nil { // one must not stop the others
+			failed = fmt.Errorf("erase the partition of tenant %d from %s: %w", p.Tenant, time.UnixMilli(p.Start).UTC().Format(time.RFC3339), err)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	if failed != nil {
+		return failed
+	}
+	v.o.DB.ForgetMetadata()
+	return v.endNotes(n.Revision)
+}
+
+func (v *Mover) erasePartition(ctx context.Context, p tsdb.PartitionKey, list []cut) error {
+	var slots placement.Set
+	for i := range list {
+		if list[i].Covers(p.Start) {
+			slots = slots.Union(list[i].Slots)
+		}
+	}
+	if slots.Empty() {
+		return nil
+	}
+	// A member that came after the others had erased may have the slots back. Its old samples then stay.
+	given := func() placement.Set { return givenAt(v.o.Directory.Logged().Gives(v.o.Directory.Shard()), p.Start) }
+	slots = slots.Without(given())
+	t := v.o.Tenants.ByID(p.Tenant)
+	if t == nil {
+		return errors.New("the tenant has no name")
+	}
+	return v.o.DB.EraseSeries(ctx, p, sieve(t.Name, slots), func() error {
+		if !slots.Intersect(given()).Empty() {
+			return errChanged
+		}
+		return nil
+	})
+}
+
+// sieve selects a tenant's series in some slots. One goroutine may use it.
+func sieve(tenant string, slots placement.Set) tsdb.Sieve {
+	hasher := placement.NewHasher(tenant)
+	return func(ls series.Labels) bool { return slots.Has(hasher.Encoded(ls)) }
+}
+
+// endNotes ends the cuts up to a revision. If a map's batch stores them again, a start repeats a search.
+func (v *Mover) endNotes(revision uint64) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	next := notes{v.notes.Revision, slices.DeleteFunc(slices.Clone(v.notes.Cuts), func(c cut) bool { return c.Revision <= revision })}
+	var b kv.Batch
+	b.Set(notesKey, encode(next))
+	b.UseReserve()
+	if err := v.o.Store.Apply(&b, kv.Sync); err != nil {
+		return fmt.Errorf("record an erasure: %w", err)
+	}
+	v.notes = next
+	v.o.DB.SetErasing(next.erasing())
+	v.o.Log.Info("series that other shards have taken are erased", "map_revision", revision)
+	return nil
+}

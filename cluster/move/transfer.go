@@ -1,0 +1,186 @@
+package move
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/internal/fields"
+	"github.com/varve-db/varve/tsdb"
+)
+
+// A holder's replica merges a unit once, and sends the rows to all members of the owner as they come.
+// A member replies to methodStage with an empty frame, and then takes frames of these kinds:
+//
+//	'r' | for each row: uvarint length, key, uvarint length, value
+//	'e'   all rows have come
+//	'i'   all rows have come, of a partition that is incomplete
+const (
+	frameRows       = 'r'
+	frameEnd        = 'e'
+	frameIncomplete = 'i'
+	// frameBytes is the size from which on a frame is sent.
+	frameBytes = 256 << 10
+)
+
+// errAbsent means that a replica has dropped the partition.
+var errAbsent error = &call.Error{Code: "no-partition", Text: "the node does not have the partition"}
+
+// sending is the body of methodSend.
+type sending struct {
+	Unit    Unit    `json:"unit"`
+	Attempt attempt `json:"attempt"`
+	// Members are the addresses of the owner's nodes, by name.
+	Members map[string]string `json:"members"`
+}
+
+// sameDeletions returns nil if this replica has carried out exactly the deletions of an attempt. With
+// fewer, deleted samples would return at the owner.
+func (v *Mover) sameDeletions(a *attempt) error {
+	if logged, done := v.o.Deletions(); logged != a.Deletions || done != logged {
+		return fmt.Errorf("a deletion is under way: the node has carried out number %d of %d, and the owner has logged %d", done, logged, a.Deletions)
+	}
+	return nil
+}
+
+func (v *Mover) serveSend(ctx context.Context, c *call.Call, s sending) error {
+	t, ok := v.o.Tenants.Find(s.Unit.Tenant)
+	if !ok {
+		return fmt.Errorf("the node does not know tenant %q", s.Unit.Tenant)
+	}
+	if err := v.sameDeletions(&s.Attempt); err != nil {
+		return err
+	}
+	out := sender{mover: v, streams: map[string]*call.Stream{}, frame: []byte{frameRows}}
+	defer out.close()
+	for name, address := range s.Members {
+		stream, err := v.o.Caller.Open(ctx, s.Unit.To, address, call.Request{Method: methodStage, Version: c.Version, Body: encode(s.Attempt)})
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		out.streams[name] = stream
+	}
+	p := tsdb.PartitionKey{Tenant: t.ID, Start: s.Unit.Start}
+	incomplete, err := v.o.DB.Export(ctx, p, sieve(t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
+	if errors.Is(err, tsdb.ErrNoPartition) {
+		return errAbsent
+	}
+	if err != nil {
+		return err
+	}
+	return out.end(ctx, incomplete)
+}
+
+// sender sends an export to several nodes.
+type sender struct {
+	mover   *Mover
+	streams map[string]*call.Stream // by node
+	frame   []byte
+}
+
+func appendRow(frame, key, value []byte) []byte {
+	frame = append(binary.AppendUvarint(frame, uint64(len(key))), key...)
+	return append(binary.AppendUvarint(frame, uint64(len(value))), value...)
+}
+
+func (s *sender) row(ctx context.Context, key, value []byte) error {
+	s.frame = appendRow(s.frame, key, value)
+	if len(s.frame) < frameBytes {
+		return nil
+	}
+	err := s.send(ctx, s.frame)
+	s.frame = s.frame[:1]
+	return err
+}
+
+func (s *sender) send(ctx context.Context, frame []byte) error {
+	for name, stream := range s.streams {
+		for size := len(frame); size > 0; size -= frameBytes {
+			if err := s.mover.rate.WaitN(ctx, min(size, frameBytes)); err != nil {
+				return err
+			}
+		}
+		if err := stream.Send(frame); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		s.mover.metrics.sent.Add(float64(len(frame)))
+	}
+	return nil
+}
+
+// end returns once all nodes have staged the export.
+func (s *sender) end(ctx context.Context, incomplete bool) error {
+	last := []byte{frameEnd}
+	if incomplete {
+		last[0] = frameIncomplete
+	}
+	if err := s.send(ctx, s.frame); err != nil {
+		return err
+	}
+	if err := s.send(ctx, last); err != nil {
+		return err
+	}
+	for name, stream := range s.streams {
+		var err error
+		for err == nil {
+			_, err = stream.Receive()
+		}
+		if !errors.Is(err, io.EOF) || errors.Is(err, call.ErrBroken) {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (s *sender) close() {
+	for _, stream := range s.streams {
+		stream.Close()
+	}
+}
+
+func (v *Mover) serveStage(ctx context.Context, c *call.Call, a attempt) error {
+	open := func() bool { return v.isOpen(a.Number) }
+	if !open() {
+		return tsdb.ErrAttemptOver
+	}
+	if err := v.sameDeletions(&a); err != nil {
+		return err
+	}
+	if err := c.Send(nil); err != nil {
+		return err
+	}
+	fetch := func(row func(key, value []byte) error) (incomplete bool, err error) {
+		for ended := false; !ended && err == nil; {
+			var frame []byte
+			if frame, err = c.Receive(ctx); err == nil {
+				ended, incomplete, err = readFrame(frame, row)
+			}
+		}
+		return incomplete, err
+	}
+	return v.o.DB.Stage(ctx, tsdb.Offered{Attempt: a.Number, Partition: a.PartitionKey, Fetch: fetch, Open: open})
+}
+
+var errFrame = errors.New("a frame of the export cannot be read")
+
+// readFrame passes on the rows of a frame, or reports the end.
+func readFrame(frame []byte, row func(key, value []byte) error) (ended, incomplete bool, err error) {
+	if len(frame) == 1 && (frame[0] == frameEnd || frame[0] == frameIncomplete) {
+		return true, frame[0] == frameIncomplete, nil
+	}
+	if len(frame) == 0 || frame[0] != frameRows {
+		return false, false, errFrame
+	}
+	for r := fields.New(frame[1:]); r.Len() > 0 && err == nil; {
+		key := r.Take(r.Uvarint())
+		value := r.Take(r.Uvarint())
+		if r.Bad() {
+			return false, false, errFrame
+		}
+		err = row(key, value)
+	}
+	return false, false, err
+}
