@@ -93,7 +93,7 @@ func (v *Mover) propose(ctx context.Context, c *call.Call, a attempt) error {
 
 // serveBegin opens an attempt for a partition of a tenant, which may be new here.
 func (v *Mover) serveBegin(ctx context.Context, c *call.Call, p Partition) error {
-	t, err := v.o.Tenants.Register(p.Tenant)
+	t, err := v.o.Tenants.Adopt(p.Tenant)
 	if err != nil {
 		return fmt.Errorf("register tenant %q: %w", p.Tenant, err)
 	}

@@ -40,9 +40,9 @@ type Options struct {
 	// Group is the log of samples, and Propose adds an entry to it and returns what Apply made of it.
 	Group   lead.Group
 	Propose func(ctx context.Context, data []byte, local any) (any, error)
-	// Deletions returns the number of the last deletion that the log has brought, and that of the last
-	// one that this replica has carried out. It must not block.
-	Deletions func() (logged, done uint64)
+	// Deletions returns the number of the last deletion that the log has brought, and whether this
+	// replica has one to carry out. It must not block.
+	Deletions func() (logged uint64, busy bool)
 	// Unfit returns why this node must not give its samples to others, or nil.
 	Unfit func() error
 	// Rate bounds the bytes per second that this node sends; 0: no limit.

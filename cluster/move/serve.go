@@ -119,7 +119,7 @@ func (v *Mover) serveDescribe(ctx context.Context, c *call.Call, u Unit) error {
 
 // serveMetadata takes what this shard does not know: its own metadata is the newer one.
 func (v *Mover) serveMetadata(ctx context.Context, c *call.Call, d described) error {
-	t, err := v.o.Tenants.Register(d.Tenant)
+	t, err := v.o.Tenants.Adopt(d.Tenant)
 	if err != nil {
 		return err
 	}

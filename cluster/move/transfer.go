@@ -40,8 +40,9 @@ type sending struct {
 // sameDeletions returns nil if this replica has carried out exactly the deletions of an attempt. With
 // fewer, deleted samples would return at the owner.
 func (v *Mover) sameDeletions(a *attempt) error {
-	if logged, done := v.o.Deletions(); logged != a.Deletions || done != logged {
-		return fmt.Errorf("a deletion is under way: the node has carried out number %d of %d, and the owner has logged %d", done, logged, a.Deletions)
+	logged, busy := v.o.Deletions()
+	if busy || logged != a.Deletions {
+		return fmt.Errorf("a deletion is under way: the node has logged number %d, and the owner number %d", logged, a.Deletions)
 	}
 	return nil
 }
@@ -128,7 +129,7 @@ func (s *sender) end(ctx context.Context, incomplete bool) error {
 		for err == nil {
 			_, err = stream.Receive()
 		}
-		if !errors.Is(err, io.EOF) || errors.Is(err, call.ErrBroken) {
+		if !errors.Is(err, io.EOF) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}

@@ -116,7 +116,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 
 func (m *Member) newSamples() *replica.Replica {
 	return replica.New(replica.Options{Log: m.options.Log, Others: map[entry.Kind]func(*log.Entry, []byte) (any, error){
-		entry.Registration: m.register, entry.Settings: m.settle, entry.Rows: m.applyRows,
+		entry.Registration: m.register, entry.Settings: m.settle, entry.Rows: m.applyRows, entry.Adopt: m.applyAdopt,
 	}, Turning: map[entry.Kind]func(*log.Entry, []byte) (any, error){
 		entry.Map: m.applyMap,
 	}})
@@ -180,7 +180,7 @@ func (m *Member) Samples() tsdb.SharedLog { return m.samples }
 func (m *Member) Open(db *tsdb.DB, known *tenant.Registry) (*strong.Store, error) {
 	m.known = known
 	m.comparer = m.newComparer(db)
-	err := m.openMending(db)
+	err := errors.Join(m.openMending(db), m.openMoves(db))
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (m *Member) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
-	jobs = append(jobs, m.followFirst)
+	jobs = append(jobs, m.followFirst, m.shards.mover.Run)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })

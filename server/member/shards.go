@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/kv"
@@ -26,7 +27,8 @@ type Shards struct {
 	Client *call.Client
 	Server *call.Server
 
-	first *group // see shardrelay.go
+	first *group      // see shardrelay.go
+	mover *move.Mover // see shardmoves.go
 }
 
 // Shards may be called once Take has returned.
@@ -38,7 +40,7 @@ func (m *Member) Replica() *replica.Replica { return m.samples }
 // applyingMap adds the rows that change together with the map.
 func (m *Member) applyingMap(before, after *placement.Map, b *kv.Batch) error {
 	m.samples.NoteNewShards(before, after, b)
-	return nil
+	return m.shards.mover.Applying(before, after, b)
 }
 
 func (m *Member) openShards() error {
