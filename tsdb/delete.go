@@ -163,9 +163,6 @@ func (e *erasure) run(ctx context.Context) error {
 	}
 	e.upkeep.sealMu.Lock() // no seal may take the inputs meanwhile
 	defer e.upkeep.sealMu.Unlock()
-	if err := e.upkeep.finishAdoptionLocked(ctx); err != nil {
-		return err
-	}
 	e.upkeep.noteErasing(true)
 	defer e.upkeep.noteErasing(false)
 	defer e.release()
@@ -176,8 +173,8 @@ func (e *erasure) run(ctx context.Context) error {
 	if err := e.foresee(ctx, parts, windows); err != nil {
 		return err
 	}
-	e.upkeep.deleting.Begin(e.upkeep.now(), len(parts)+len(windows), 0)
-	defer e.upkeep.deleting.End()
+	e.upkeep.deletions.job.Begin(e.upkeep.now(), len(parts)+len(windows), 0)
+	defer e.upkeep.deletions.job.End()
 	for _, p := range parts {
 		if err := e.rewrite(ctx, p); err != nil {
 			e.abandon()

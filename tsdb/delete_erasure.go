@@ -33,7 +33,7 @@ type erasure struct {
 
 // advance tells that a partition more, or its windows, has been rewritten.
 func (e *erasure) advance() {
-	e.upkeep.deleting.Leave(0)
+	e.upkeep.deletions.job.Leave(0)
 	e.report.Series = e.touched.count()
 	e.report.Partitions, e.report.Seconds = len(e.results), e.upkeep.now().Sub(e.report.Asked).Seconds()
 	e.tell(e.report, false)
@@ -61,8 +61,11 @@ func (e *erasure) abandon() {
 }
 
 // find finds the partitions and the generations of windows that hold something to
-// delete.
+// delete. What the log has adopted before the deletion is among them.
 func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*view.Generation, err error) {
+	if err := e.upkeep.finishAdoptionLocked(ctx); err != nil {
+		return nil, nil, err
+	}
 	v, err := e.upkeep.current.Acquire()
 	if err != nil {
 		return nil, nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/tsdb/compact"
 )
 
 // failuresMax is how many deletions that failed are remembered.
@@ -18,6 +19,7 @@ const failuresMax = 100
 // deletions lists deletions: those that were carried out are on record in the store.
 type deletions struct {
 	store Store
+	job   compact.Job // how far the one is that runs
 
 	mu sync.Mutex
 	// list has those of which no record tells: they run, have failed, or found nothing.

@@ -26,7 +26,7 @@ func (m *metrics) observe(db *DB) {
 	gauge("generations", "Generations on disk.", func() float64 { return float64(db.generationCount()) })
 	gauge("expired_partitions", "Partitions that wait to be rewritten without the series that have expired.", func() float64 { return float64(db.erasable.Load()) })
 	m.addSealing(&db.jobs.Sealing)
-	m.addJobs(&db.downsampling, &db.deleting)
+	m.addJobs(&db.downsampling, &db.deletions.job)
 	if m.registerer != nil {
 		for _, c := range m.collectors {
 			m.registerer.MustRegister(c)

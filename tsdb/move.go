@@ -43,7 +43,7 @@ type moves struct {
 	mu      sync.Mutex // held while the record is stored
 	record  moveRecord // replaced, never changed in place
 	erasing Erasing
-	missed  uint64 // adoptions for which this process had no stage
+	missed  uint64 // the place of the last adoption for which this process had no stage
 	showing bool   // the record may be ahead of the view
 }
 
@@ -107,12 +107,6 @@ func (m *moves) setShowing(showing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.showing = showing
-}
-
-func (m *moves) missedSoFar() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.missed
 }
 
 func (m *moves) load(store kv.Reader) error {

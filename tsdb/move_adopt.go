@@ -198,8 +198,11 @@ func (u *upkeep) Adopt(attempt, index uint64, p PartitionKey, batch *kv.Batch) e
 		adopted := *s
 		adopted.Adopted = true
 		next.Stage = &adopted
-	} else if err := u.missAdoptionLocked(p, errors.New("this node lacks the samples that another shard has given")); err != nil {
-		return err
+	} else {
+		m.missed = index
+		if err := u.missAdoptionLocked(p, errors.New("this node lacks the samples that another shard has given")); err != nil {
+			return err
+		}
 	}
 	return m.storeLocked(u.store, next, batch, kv.NoSync)
 }
@@ -211,7 +214,6 @@ func (u *upkeep) missAdoptionLocked(p PartitionKey, reason error) error {
 			return err
 		}
 	}
-	u.moves.missed++
 	u.Mark(p)
 	return nil
 }

@@ -32,7 +32,6 @@ type repair struct {
 	partition view.Partition
 	old       []*view.Generation // in the view; hidden ones are not among them
 	need      Standing
-	missed    uint64 // see moves
 	manifest  Manifest
 	numbers   map[uint32]uint32 // of generations here, by those at the source
 	writer    *block.Writer
@@ -90,7 +89,6 @@ func (r *repair) expired() bool { return r.partition.Start+r.width.Milliseconds(
 func (r *repair) prepare() (err error) {
 	r.flushMu.Lock()
 	defer r.flushMu.Unlock()
-	r.missed = r.moves.missedSoFar()
 	if r.need, err = r.standing(); err != nil {
 		return err
 	}
@@ -222,7 +220,7 @@ func (r *repair) switchOver(made []block.Generation) error {
 	}
 	r.moves.mu.Lock() // the switch must not end the mark of an adoption that the copy may lack
 	defer r.moves.mu.Unlock()
-	if r.moves.missed != r.missed {
+	if r.moves.missed > r.need.Adopted {
 		return fmt.Errorf("%w: another shard has given samples meanwhile", ErrBusy)
 	}
 	r.hiddenMu.Lock()

@@ -27,8 +27,8 @@ type upkeep struct {
 	deletions deletions
 	moves     moves
 	stored    *read.Storage
-	// downsampling and deleting are how far these jobs are.
-	downsampling, deleting compact.Job
+	// downsampling is how far that job is.
+	downsampling compact.Job
 	// windows says which are to be made; downsampleRests is as sealRests.
 	windows         *rollup.Wanted
 	downsampleRests map[view.Partition]time.Time

@@ -87,7 +87,8 @@ func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	earlier := slices.DeleteFunc(slices.Clone(v.notes.Cuts), func(c cut) bool { return c.Revision == after.Revision }) // a try on a full disk
+	// On a full disk the log tries the same map again.
+	earlier := slices.DeleteFunc(slices.Clone(v.notes.Cuts), func(c cut) bool { return c.Revision == after.Revision })
 	v.notes = notes{after.Revision, append(earlier, added...)}
 	v.o.DB.SetErasing(v.notes.erasing())
 	b.Set(notesKey, encode(v.notes))
@@ -120,7 +121,8 @@ func (v *Mover) erase(ctx context.Context) error {
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(held), newestFirst) {
 		if err := v.erasePartition(ctx, p, n.Cuts); err != nil && failed == nil { // one must not stop the others
-			failed = fmt.Errorf("erase the partition of tenant %d from %s: %w", p.Tenant, time.UnixMilli(p.Start).UTC().Format(time.RFC3339), err)
+			start := time.UnixMilli(p.Start).UTC().Format(time.RFC3339)
+			failed = fmt.Errorf("erase the partition of tenant %d from %s: %w", p.Tenant, start, err)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -16,7 +16,8 @@ func newMetrics(v *Mover) metrics {
 	}
 	// gauge folds the job's progress into one number.
 	gauge := func(name, help string, fold func(sofar float64, p Progress) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_move_" + name, Help: help + " Only shard 1's leader reports more than 0."},
+		help += " Only shard 1's leader reports more than 0."
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_move_" + name, Help: help},
 			func() (value float64) {
 				if j := v.job.Load(); j != nil {
 					for _, p := range j.Progress() {

@@ -69,7 +69,7 @@ type Mover struct {
 func Open(o Options) (*Mover, error) {
 	v := &Mover{o: o, rate: rate.NewLimiter(rate.Inf, frameBytes), wake: make(chan struct{}, 1)}
 	if o.Rate > 0 {
-		v.rate.SetLimit(rate.Limit(o.Rate))
+		v.rate = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate, frameBytes)))
 	}
 	var open *attempt
 	if err := errors.Join(load(o.Store, attemptKey, &open), load(o.Store, notesKey, &v.notes)); err != nil {

@@ -57,8 +57,9 @@ func (v *Mover) serveSend(ctx context.Context, c *call.Call, s sending) error {
 	}
 	out := sender{mover: v, streams: map[string]*call.Stream{}, frame: []byte{frameRows}}
 	defer out.close()
+	stage := call.Request{Method: methodStage, Version: c.Version, Body: encode(s.Attempt)}
 	for name, address := range s.Members {
-		stream, err := v.o.Caller.Open(ctx, s.Unit.To, address, call.Request{Method: methodStage, Version: c.Version, Body: encode(s.Attempt)})
+		stream, err := v.o.Caller.Open(ctx, s.Unit.To, address, stage)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -98,9 +99,10 @@ func (s *sender) row(ctx context.Context, key, value []byte) error {
 }
 
 func (s *sender) send(ctx context.Context, frame []byte) error {
+	limit := s.mover.rate
 	for name, stream := range s.streams {
-		for size := len(frame); size > 0; size -= frameBytes {
-			if err := s.mover.rate.WaitN(ctx, min(size, frameBytes)); err != nil {
+		for size := len(frame); size > 0; size -= limit.Burst() {
+			if err := limit.WaitN(ctx, min(size, limit.Burst())); err != nil {
 				return err
 			}
 		}
