@@ -117,7 +117,14 @@ func (m *moves) load(store kv.Reader) error {
 	if err != nil {
 		return fmt.Errorf("read the staged partition: %w", err)
 	}
-	if err := json.Unmarshal(row, &m.record); err != nil {
+	return m.record.decode(row)
+}
+
+// CheckStageRow returns why the row G | s is damaged, or nil.
+func CheckStageRow(_, row []byte) error { return new(moveRecord).decode(row) }
+
+func (r *moveRecord) decode(row []byte) error {
+	if err := json.Unmarshal(row, r); err != nil {
 		return fmt.Errorf("read the staged partition: %w: %w", kv.ErrCorrupt, err)
 	}
 	return nil

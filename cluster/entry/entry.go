@@ -32,7 +32,7 @@ const (
 	Effects                  // what commands did to a keyspace
 	Digest                   // spans of keys that each replica hashes
 	Map                      // the map of shards, in JSON; it opens an epoch
-	Adopt                    // generations that another shard has given; it opens an epoch
+	Adopt                    // generations that another shard has given, in JSON
 )
 
 const version = 1

@@ -13,8 +13,10 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
+const kindAttempt = 'a'
+
 // attemptKey is that of the open attempt, in JSON. Only the log writes it.
-var attemptKey = directory.Key('a')
+var attemptKey = directory.Key(kindAttempt)
 
 // attempt is one try to give this shard a unit, and the body of an entry of the kind entry.Adopt.
 //

@@ -81,6 +81,15 @@ func Open(o Options) (*Mover, error) {
 	return v, nil
 }
 
+// RowChecks returns the checks of the rows that moves write.
+func RowChecks() directory.RowChecks {
+	return directory.RowChecks{
+		kindAttempt:          func(_, row []byte) error { return decode(row, new(attempt)) },
+		directory.KindErase:  func(_, row []byte) error { return decode(row, new(notes)) },
+		directory.KindStaged: tsdb.CheckStageRow,
+	}
+}
+
 // load decodes a row, if it is there.
 func load(store kv.Reader, key []byte, value any) error {
 	row, err := store.Get(key)
@@ -90,6 +99,10 @@ func load(store kv.Reader, key []byte, value any) error {
 	if err != nil {
 		return err
 	}
+	return decode(row, value)
+}
+
+func decode(row []byte, value any) error {
 	if err := json.Unmarshal(row, value); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrCorrupt, err)
 	}

@@ -43,7 +43,7 @@ type replica struct {
 	*Mover
 	t         *testing.T
 	shard     placement.Number
-	store     *memkv.Store
+	store     replacing
 	db        *tsdb.DB
 	key       tsdb.PartitionKey
 	index     uint64
@@ -51,9 +51,17 @@ type replica struct {
 	damaged   []tsdb.PartitionKey
 }
 
+// replacing is a kv.Replacer, though not an atomic one.
+type replacing struct{ *memkv.Store }
+
+func (s replacing) Replace(ctx context.Context, lower, upper []byte, tables []kv.Table) error {
+	return errors.Join(s.Excise(ctx, lower, upper), s.Ingest(ctx, tables))
+}
+
 // newReplica returns a replica on which the tenant has the number of the shard.
 func newReplica(t *testing.T, shard placement.Number) *replica {
-	r := &replica{t: t, shard: shard, store: memkv.New(memkv.Options{}), key: tsdb.PartitionKey{Tenant: series.TenantID(shard), Start: testDay}}
+	r := &replica{t: t, shard: shard, store: replacing{memkv.New(memkv.Options{})}}
+	r.key = tsdb.PartitionKey{Tenant: series.TenantID(shard), Start: testDay}
 	r.start()
 	for _, name := range []string{"blue", "red"}[2-shard:] {
 		_, err := r.o.Tenants.Register(name)
@@ -471,6 +479,9 @@ func TestGoldenRows(t *testing.T) {
 		}
 		if got, err := store.Get([]byte(key)); err != nil || string(got) != want {
 			t.Errorf("%s is %s, %v; want %s", key, got, err, want)
+		}
+		if check := RowChecks().Check; check([]byte(key), []byte(want)) != nil || check([]byte(key), []byte(want[1:])) == nil {
+			t.Errorf("the check of %s does not tell sound rows from damaged ones", key)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/alertmanager"
-	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -93,7 +93,7 @@ func RowChecks() map[byte]func(key, value []byte) error {
 		keyspace.Changes:      record.CheckChange,
 		keyspace.Documents:    document.CheckRow,
 		keyspace.Policies:     policy.CheckRow,
-		keyspace.Shards:       directory.RowChecks{}.Check,
+		keyspace.Shards:       move.RowChecks().Check,
 		keyspace.Revisions:    revision.CheckRow,
 		keyspace.Generic:      func(_, value []byte) error { return record.CheckRow(value, func([]byte) error { return nil }) },
 	}
