@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/varve-db/varve/query/exec"
@@ -44,6 +45,9 @@ func TestDifferentialOverShards(t *testing.T) {
 			f := newFleet(t, w, whole, []int{1, 2, 5}[seed%3], evaluator)
 			for n := range uint64(perWorld) {
 				r, p := shardedRequest(w, n), d.pairs[n/2%4]
+				if p.one.options.DelayedNameRemoval && strings.Contains(r.Query, "info(") {
+					continue // Prometheus's engine evaluates all of it, in the order of a map
+				}
 				want, got := ask(t.Context(), p.one, whole, r), ask(t.Context(), p.one, f, r)
 				d.asked++
 				if how := difference(want, got); how != "" {
