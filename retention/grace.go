@@ -68,6 +68,30 @@ func (g *grace) set(p Policy, now time.Time) (changed bool) {
 	return changed
 }
 
+// inherit adds the formers that keep more than the policy, and that are not here yet.
+func (g *grace) inherit(others []Former) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	h := &g.history
+	formers := slices.Clone(h.Formers)
+	for _, f := range others {
+		known := slices.ContainsFunc(formers, func(own Former) bool { return !f.Policy.KeepsMore(&own.Policy) && !own.Since.Before(f.Since) })
+		if !known && f.Served < h.Policy.Grace && f.Policy.KeepsMore(&h.Policy) {
+			formers = append(formers, Former{Policy: f.Policy, Unknown: f.Unknown, Since: f.Since, Served: f.Served})
+		}
+	}
+	if len(formers) == len(h.Formers) || g.keeper == nil {
+		return
+	}
+	slices.SortStableFunc(formers, func(a, b Former) int { return a.Since.Compare(b.Since) })
+	for ; len(formers) > formersMax; formers = formers[1:] {
+		formers[1].Policy = cover(&formers[0].Policy, &formers[1].Policy)
+	}
+	h.Formers = formers
+	g.keeper.Obey(*h)
+	g.saveLocked()
+}
+
 // saveLocked stores the history. A failure must not keep partitions from going: after a
 // restart the grace only lasts longer.
 func (g *grace) saveLocked() {

@@ -131,6 +131,9 @@ func (j *Job) SetPolicy(p Policy) {
 	}
 }
 
+// Inherit takes over the formers of another job, whose data may come to this one's store.
+func (j *Job) Inherit(other History) { j.grace.inherit(other.Formers) }
+
 // History returns the policy with the earlier ones whose grace runs.
 func (j *Job) History() History { return j.grace.snapshot() }
 

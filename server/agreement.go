@@ -170,7 +170,7 @@ func (a *agreement) run(ctx context.Context) error {
 
 // propose has the leader store the values that all members have.
 func (a *agreement) propose(own config.Config) error {
-	if !a.common.Leads(join.GroupValues) || !a.common.Complete() {
+	if a.common.Relays() || !a.common.Leads(join.GroupValues) || !a.common.Complete() {
 		return nil
 	}
 	nodes, all := a.common.PublishedSettings()

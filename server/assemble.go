@@ -197,6 +197,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 			return applyScraping(c, relabeler, scraper)
 		},
 	}
+	samples.jobs = append(samples.jobs, kept.shardJobs(b)...)
 	queries := part{name: "queries", routes: reads.Routes(), jobs: deleting, cancel: reads.Close, close: infallible(reads.Close)}
 	for i, r := range queries.routes {
 		if r.Needs == door.Admin {
@@ -225,7 +226,7 @@ func newAdmin(b *base, first []func() error) *admin {
 }
 
 func operationsPart(b *base, operate *admin) part {
-	return part{name: "operations", routes: append(operate.routes(),
+	return part{name: "operations", routes: append(b.common.ofThisNode(operate.routes()),
 		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", b.node.removeNode).Accepting("keep_voters").At(door.AtLeader),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/compare", b.common.compareNow),
 		memoryRoute(b.memory, b.node.registry),

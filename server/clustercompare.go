@@ -1,10 +1,13 @@
 package server
 
 import (
+	"context"
+
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/mend/spans"
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // comparisonReport is the report on samples, and that on keys in a field of its own.
@@ -19,15 +22,30 @@ func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 		failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
 		return
 	}
-	report, err := c.Compare(ctx)
+	report, err := c.compareShard(ctx)
 	if err != nil {
 		comeAgain(ctx, err.Error())
 		return
 	}
-	keys, err := c.CompareKeys(ctx)
-	if err != nil {
-		comeAgain(ctx, err.Error())
-		return
+	for _, other := range askOtherShards[comparisonReport](c, reportMax, methodCompare, struct{}{}) {
+		if other.err != nil {
+			other.reply = comparisonReport{Keys: spans.Report{Skipped: other.err.Error()}}
+			for _, n := range c.Shards().Newest().Shard(other.shard).Nodes {
+				other.reply.Missing = append(other.reply.Missing, n.Name)
+			}
+		}
+		report.Merge(other.reply.Report)
+		if other.shard == placement.First {
+			report.Keys = other.reply.Keys
+		}
 	}
-	succeedAPI(ctx, comparisonReport{report, keys})
+	succeedAPI(ctx, report)
+}
+
+// compareShard compares the nodes of this node's shard. Only the first one has keys.
+func (c *clustered) compareShard(ctx context.Context) (report comparisonReport, err error) {
+	if report.Report, err = c.Compare(ctx); err == nil && !c.Relays() {
+		report.Keys, err = c.CompareKeys(ctx)
+	}
+	return report, err
 }

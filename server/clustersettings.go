@@ -71,10 +71,10 @@ func newKeeping(ctx context.Context, o *base) *keeping {
 	options := retention.Options{Policy: k.policy(), History: history, Doubts: parted, Now: n.options.Now, Log: n.log, Metrics: n.registry}
 	var store retention.Store = parted
 	if common != nil {
-		store = retained{parted, common}
+		store = retained{parted, common, k.current}
 		k.keeper.Cluster = true
 		k.keeper.DiskFull = common.AnyFull
-		options.Current = common.Current
+		options.Current = k.current
 	}
 	options.Keeper = k.keeper
 	k.forget = retention.New(store, options)
@@ -214,7 +214,11 @@ func (k *keeping) change(ctx *fasthttp.RequestCtx) {
 		}
 		ctx.Request.SetBody(body)
 	}
-	k.common.lead(join.GroupSamples, k.settle)(ctx)
+	if k.common.Relays() {
+		k.common.relay.serve(ctx)
+	} else {
+		k.common.lead(join.GroupSamples, k.settle)(ctx)
+	}
 	if ctx.Response.StatusCode() == fasthttp.StatusNoContent {
 		k.common.Current(context.Background()) // so that this node's status shows the change
 	}
@@ -236,6 +240,7 @@ func (k *keeping) settle(ctx *fasthttp.RequestCtx) {
 		comeAgain(ctx, err.Error())
 		return
 	}
+	askOtherShards[struct{}](k.common, settingsMax, methodSettingsChange, struct{}{}) // A shard that is away fetches them later.
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 
@@ -257,7 +262,8 @@ func (k *keeping) settleable(ctx *fasthttp.RequestCtx, wanted config.Common) boo
 // Each node removes by itself what has other reasons to go, by settings that are known to be current.
 type retained struct {
 	retain.Store
-	common *clustered
+	common  *clustered
+	current func(context.Context) bool
 }
 
 // DropBefore implements retention.Store.
@@ -270,7 +276,7 @@ func (r retained) DropBefore(ctx context.Context, t int64) error {
 
 // Erase implements retention.Store.
 func (r retained) Erase(ctx context.Context) (bool, error) {
-	if !r.common.Current(ctx) {
+	if !r.current(ctx) {
 		return false, nil
 	}
 	return r.Store.Erase(ctx)

@@ -50,7 +50,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate)}
 	d.port, err = port.Open(ctx, port.Options{
 		Protocol: "etcd", Section: "etcd", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: d.gate, Log: n.log,
-		ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 6,
+		ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 6, Network: n.options.Network,
 	})
 	if err != nil {
 		return part{}, err

@@ -20,6 +20,7 @@ func (v *values) mongoPart(ctx context.Context) (part, error) {
 	options := mongoport.Options{
 		Port: port.Options{
 			Protocol: "MongoDB", Section: "mongo", Listen: c.Listen, ProtectedMode: c.ProtectedMode, Gate: n.access.gate, Log: n.log,
+			Network:    n.options.Network,
 			ClientsMax: c.ClientsMax, Files: n.resources.Files, FilesPerClient: 16, // A follower needs two for a client.
 		},
 		Server: mongo.Options{

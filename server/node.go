@@ -39,7 +39,7 @@ type Options struct {
 	// process's.
 	Now    func() time.Time
 	Random func() uint64
-	// Network carries HTTP and the traffic between nodes; default: the machine's.
+	// Network carries the traffic of clients and that between nodes; default: the machine's.
 	Network wire.Network
 }
 

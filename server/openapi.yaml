@@ -610,7 +610,7 @@ paths:
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
-      responses: {'204': {description: No read finds them any more.}, default: {$ref: '#/components/responses/Error'}}
+      responses: {'204': {description: No read finds them any more.}, '202': {description: 'A shard is away, and deletes its samples when it is back. The warnings say which.'}, default: {$ref: '#/components/responses/Error'}}
     put: *delete
   /api/v1/admin/tsdb/clean_tombstones:
     post: &clean {tags: [admin], summary: 'Nothing: deletions leave nothing to clean', x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/tsdb/clean_tombstones', responses: {'204': {description: Done.}, '503': {$ref: '#/components/responses/Disabled'}}}

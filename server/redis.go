@@ -36,7 +36,7 @@ func (v *values) redisPart(ctx context.Context) (part, error) {
 	c := v.base.config
 	options := keyspaces.Options{
 		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies, TopicsDatabase: c.Topics.Database,
-		Requests: v.base.memory.Use("redis").Prefer(), Files: n.resources.Files,
+		Requests: v.base.memory.Use("redis").Prefer(), Files: n.resources.Files, Network: n.options.Network,
 		Store: v.base.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}

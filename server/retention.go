@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -27,6 +29,12 @@ func (k *keeping) status(ctx *fasthttp.RequestCtx) {
 	for _, f := range k.common.obeyed(k.node.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
+	for _, other := range askOtherShards[[]retain.Waiting](k.common, settingsMax, methodGrace, struct{}{}) {
+		s.Grace = append(s.Grace, other.reply...)
+		if other.err != nil {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("What waits to be dropped on shard %d is not known: %v", other.shard, other.err))
+		}
+	}
 	succeedAPI(ctx, s)
 }
 
@@ -36,21 +44,56 @@ func (k *keeping) waiting(h retention.History) ([]retain.Waiting, error) {
 		return []retain.Waiting{}, nil
 	}
 	parts, err := k.db.Partitions()
-	return k.keeper.Waiting(h, retain.Partitions(parts, k.known), k.forget.Clocks(), k.node.options.Now()), err
+	waiting := k.keeper.Waiting(h, retain.Partitions(parts, k.known), k.forget.Clocks(), k.node.options.Now())
+	if k.common.routesWrites() {
+		for i := range waiting {
+			waiting[i].Shard = int(k.common.Shards().Shard())
+			waiting[i].Text = fmt.Sprintf("Shard %d: %s", waiting[i].Shard, waiting[i].Text)
+		}
+	}
+	return waiting, err
 }
 
-// dryRun takes the policies in the body, or else those in force.
+// dryRun takes the policies in the body, or else those in force. It adds up the reports of all shards.
 func (k *keeping) dryRun(ctx *fasthttp.RequestCtx) {
-	h := k.forget.History()
-	p := h.Policy
-	if body := ctx.PostBody(); len(body) > 0 {
-		var err error
-		if p.Rules, err = retention.ParseText(body); err != nil {
-			failAPI(ctx, kindBadData, err.Error())
+	policies := ctx.PostBody()
+	if _, err := k.tried(policies); err != nil {
+		failAPI(ctx, kindBadData, err.Error())
+		return
+	}
+	report, err := k.report(ctx, policies)
+	if err != nil {
+		failAPI(ctx, kindInternal, "dry run of retention: "+err.Error())
+		return
+	}
+	for _, other := range askOtherShards[retain.Report](k.common, reportMax, methodDryRun, policies) {
+		if other.err == nil {
+			other.err = report.Add(&other.reply)
+		}
+		if other.err != nil {
+			comeAgain(ctx, fmt.Sprintf("dry run of retention on shard %d: %v", other.shard, other.err))
 			return
 		}
 	}
-	report, err := retain.ReportAt(k.forget.Clocks(), func(now time.Time) (retain.Report, error) {
+	succeedAPI(ctx, report)
+}
+
+// tried returns the policy in force, with other rules if policies has any text.
+func (k *keeping) tried(policies []byte) (p retention.Policy, err error) {
+	p = k.forget.History().Policy
+	if len(policies) > 0 {
+		p.Rules, err = retention.ParseText(policies)
+	}
+	return p, err
+}
+
+// report is the dry run of this node.
+func (k *keeping) report(ctx context.Context, policies []byte) (report retain.Report, err error) {
+	p, err := k.tried(policies)
+	if err != nil {
+		return report, err
+	}
+	report, err = retain.ReportAt(k.forget.Clocks(), func(now time.Time) (retain.Report, error) {
 		use, err := k.db.Expired(ctx, retain.Lifetimes(p, k.known), now)
 		if err != nil {
 			return retain.Report{}, err
@@ -59,11 +102,7 @@ func (k *keeping) dryRun(ctx *fasthttp.RequestCtx) {
 		return retain.NewReport(p, use, retain.Partitions(parts, k.known), now), err
 	})
 	if err == nil {
-		report.Grace, err = k.waiting(h.With(p, k.node.options.Now()))
+		report.Grace, err = k.waiting(k.forget.History().With(p, k.node.options.Now()))
 	}
-	if err != nil {
-		failAPI(ctx, kindInternal, "dry run of retention: "+err.Error())
-		return
-	}
-	succeedAPI(ctx, report)
+	return report, err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
@@ -49,6 +51,19 @@ func (b *base) relayPart() part {
 		r.streams.Close()
 	}
 	return part{name: "relay", drain: r.endPolls, cancel: end, close: infallible(end)}
+}
+
+// ofThisNode has routes say that they leave out the samples of other shards.
+func (c *clustered) ofThisNode(routes []door.Route) []door.Route {
+	for i, r := range routes {
+		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
+			if r.Handle(ctx); c.routesWrites() {
+				text := fmt.Sprintf("this covers only the node %s, which has the samples of shard %d", c.Name(), c.Shards().Shard())
+				ctx.Response.Header.Set("Varve-Warning", text)
+			}
+		}
+	}
+	return routes
 }
 
 // takeRelayed reports whether a node of another shard has relayed a request, and shows its client's address.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -85,6 +86,20 @@ func (r *Report) add(v verdict, tenant func(series.TenantID) string) {
 			}
 		}
 	}
+}
+
+// Merge adds the report of other nodes, which are another shard's. It changes no list or map that r had.
+func (r *Report) Merge(other Report) {
+	r.Nodes = append(slices.Clip(r.Nodes), other.Nodes...)
+	r.Missing = append(slices.Clip(r.Missing), other.Missing...)
+	r.Compared += other.Compared
+	r.Waiting += other.Waiting
+	r.Differences = append(slices.Clip(r.Differences), other.Differences...)
+	r.Differences = r.Differences[:min(len(r.Differences), differencesMax)]
+	r.Differing = maps.Clone(r.Differing)
+	maps.Copy(r.Differing, other.Differing)
+	r.Damaged = maps.Clone(r.Damaged)
+	maps.Copy(r.Damaged, other.Damaged)
 }
 
 // Comparer compares this node with the others.

@@ -16,16 +16,17 @@ import (
 )
 
 // TestDeletionsInStorm deletes a series again and again while nodes lose power: on all of them
-// goes what was acknowledged before, and what came after stays.
+// goes what was acknowledged before, and what came after stays. Odd seeds number the deletions,
+// and log each again after later writes.
 func TestDeletionsInStorm(t *testing.T) {
 	for seed := range seeds(t, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			sim.Run(t, seed, startNode, deletions)
+			sim.Run(t, seed, startNode, func(t *testing.T, w *sim.World) { deletions(t, w, seed%2 == 1) })
 		})
 	}
 }
 
-func deletions(t *testing.T, w *sim.World) {
+func deletions(t *testing.T, w *sim.World, numbered bool) {
 	for id := range uint64(3) {
 		w.Boot(id+1, sim.NewDisk())
 	}
@@ -60,7 +61,8 @@ func deletions(t *testing.T, w *sim.World) {
 		}
 	}
 	var last int64
-	for range 6 {
+	const rounds = 6
+	for round := range uint64(rounds) {
 		for range 5 {
 			last = time.Now().UnixMilli()
 			anywhere(func(ctx context.Context, n *simNode) error {
@@ -72,12 +74,20 @@ func deletions(t *testing.T, w *sim.World) {
 			})
 		}
 		from := last
-		anywhere(func(ctx context.Context, n *simNode) error {
-			_, err := n.replica.Delete(ctx, tsdb.Deletion{Max: from, Selectors: [][]*labels.Matcher{{
-				labels.MustNewMatcher(labels.MatchEqual, "kept", "no"),
-			}}})
-			return err
-		})
+		wanted := tsdb.Deletion{Max: from, Selectors: [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "kept", "no")}}}
+		remove := func(ctx context.Context, n *simNode) error {
+			if !numbered {
+				_, err := n.replica.Delete(ctx, wanted)
+				return err
+			}
+			d := NewDeletion(wanted)
+			d.Number = round + 1
+			if err := n.replica.LogDeletion(ctx, d); !errors.Is(err, ErrOutOfOrder) {
+				return err
+			}
+			return nil
+		}
+		anywhere(remove)
 		last = time.Now().UnixMilli()
 		anywhere(func(ctx context.Context, n *simNode) error {
 			b := new(series.Batch)
@@ -87,6 +97,9 @@ func deletions(t *testing.T, w *sim.World) {
 			_, err := n.db.Append(ctx, 0, b)
 			return err
 		})
+		if numbered {
+			anywhere(remove)
+		}
 		last = from
 	}
 	w.Heal()
@@ -97,6 +110,9 @@ func deletions(t *testing.T, w *sim.World) {
 		n := w.Node(id).(*simNode)
 		if got := len(samplesOf(t, n.db)[gone.String()]); got != 2 {
 			t.Errorf("node %d has %d samples of the series, want the 2 that came after its last deletion", id, got)
+		}
+		if got := n.replica.Deletions(); numbered && got != (Numbers{Logged: rounds, Done: rounds}) {
+			t.Errorf("node %d has the numbers %+v", id, got)
 		}
 		if s := n.replica.Log().Status(); s.Err != nil && !errors.Is(s.Err, context.Canceled) {
 			t.Errorf("node %d: %v", id, s.Err)

@@ -62,6 +62,7 @@ func startNodeWith(n sim.Identity, o pebblekv.Options) (sim.Node, error) {
 		}
 	}
 	s.replica = New(Options{})
+	s.replica.KeepDeletionsIn(s.store)
 	s.db, err = tsdb.Open(context.Background(), s.store, tsdb.Options{
 		Now: time.Now, Random: n.Random, Shared: s.replica, EpochAgeMax: 30 * time.Second, Width: time.Hour,
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -49,6 +50,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 	// Requests is charged for requests, replies and scripts. It may be nil.
 	Requests *memory.Use
+	Network  wire.Network // nil: the machine's
 }
 
 // Service is a node's part in serving the memory keyspaces. Until a listener or a caller wants
@@ -85,6 +87,7 @@ func Open(ctx context.Context, o Options) (s *Service, err error) {
 	if o.On() {
 		s.port, err = port.Open(ctx, port.Options{
 			Protocol: "Redis", Section: "redis", Listen: o.Listen, ProtectedMode: o.ProtectedMode, Gate: o.Gate, Log: o.Log,
+			Network:    o.Network,
 			ClientsMax: o.ClientsMax, Files: o.Files, FilesPerClient: 6, // A relayed client takes two.
 		})
 		if err != nil {

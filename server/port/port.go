@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/auth"
@@ -29,8 +30,9 @@ var ErrTenant = errors.New("the user is bound to another tenant than " + tenant.
 
 // Options describe a Port. All have to be set.
 type Options struct {
-	Protocol      string // for messages, such as "Redis"
-	Section       string // of its settings, such as "redis"
+	Network       wire.Network // default: the machine's
+	Protocol      string       // for messages, such as "Redis"
+	Section       string       // of its settings, such as "redis"
 	Listen        string
 	ProtectedMode bool
 	ClientsMax    int // as configured
@@ -49,7 +51,10 @@ type Port struct {
 
 // Open takes the port. It warns if other machines reach the port and need no credentials.
 func Open(ctx context.Context, o Options) (*Port, error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Listen)
+	if o.Network == nil {
+		o.Network = wire.TCP{}
+	}
+	listener, err := o.Network.Listen(ctx, o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s clients on %s: %w", o.Protocol, o.Listen, err)
 	}

@@ -95,6 +95,7 @@ func OnLine(settings map[string]string) string {
 
 // Waiting is the data that only earlier settings keep. It is dropped when their grace ends.
 type Waiting struct {
+	Shard int       `json:"shard,omitempty"` // 0: there is only one
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
 	// Earlier are the settings that were replaced; empty if the folder had no record of them.

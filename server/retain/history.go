@@ -55,12 +55,17 @@ func parseSettings(values map[string]string) (retention.Policy, error) {
 	return c.Policy(), err
 }
 
-func writeHistory(store kv.Store, h retention.History) error {
+// EncodeHistory returns a history as a store keeps it.
+func EncodeHistory(h retention.History) ([]byte, error) {
 	row := historyRow{Settings: Settings(h.Policy), Unknown: h.Unknown}
 	for _, f := range h.Formers {
 		row.Formers = append(row.Formers, formerRow{Settings(f.Policy), f.Unknown, f.Since.UTC(), f.Served.Milliseconds(), f.Counted.UTC()})
 	}
-	text, err := json.Marshal(row)
+	return json.Marshal(row)
+}
+
+func writeHistory(store kv.Store, h retention.History) error {
+	text, err := EncodeHistory(h)
 	if err == nil {
 		var b kv.Batch
 		b.Set(historyKey, text)
@@ -88,6 +93,11 @@ func readHistory(store kv.Reader) (h retention.History, err error) {
 	if err != nil {
 		return h, err
 	}
+	return DecodeHistory(text)
+}
+
+// DecodeHistory reads what EncodeHistory wrote.
+func DecodeHistory(text []byte) (h retention.History, err error) {
 	var row historyRow
 	if err := json.Unmarshal(text, &row); err != nil {
 		return h, err

@@ -1,9 +1,12 @@
 package retain
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -66,6 +69,35 @@ func NewReport(p retention.Policy, use []tsdb.LifetimeUse, parts []retention.Par
 		r.Size.Bytes += part.Bytes
 	}
 	return r
+}
+
+// Add adds what goes on another shard. The size limit stays that of one shard.
+func (r *Report) Add(other *Report) error {
+	if len(other.Policies) != len(r.Policies) {
+		return errors.New("it has other policies: a change is under way")
+	}
+	if r.Later != nil || other.Later != nil {
+		later := *cmp.Or(r.Later, r)
+		later.AsOf = cmp.Or(r.Later, other.Later).AsOf
+		later.Policies = slices.Clone(later.Policies)
+		later.addCounts(cmp.Or(other.Later, other))
+		later.Grace = nil
+		r.Later = &later
+	}
+	r.addCounts(other)
+	r.Grace = append(r.Grace, other.Grace...)
+	return nil
+}
+
+func (r *Report) addCounts(other *Report) {
+	for i, p := range other.Policies {
+		r.Policies[i].Partitions += p.Partitions
+		r.Policies[i].Series += p.Series
+		r.Policies[i].Samples += p.Samples
+		r.Policies[i].BytesEstimated += p.BytesEstimated
+	}
+	r.Size.Partitions += other.Size.Partitions
+	r.Size.Bytes += other.Size.Bytes
 }
 
 // ReportAt makes the report of now and, where the clock is in doubt, of later.

@@ -1,0 +1,200 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/server/retain"
+)
+
+// The first shard decides what is kept. Other shards fetch that, so no late call brings older settings.
+//
+//  1. Each shard's leader fetches the settings and logs them, at intervals and after a change.
+//  2. Before a node removes anything it fetches them too, with the earlier ones whose grace runs. It
+//     removes nothing while they differ from its own, or while the first shard is away.
+//  3. Under retention.size each leader tells the first shard its horizon, and drops up to the newest one.
+
+const (
+	methodSettings       = "settings"
+	methodSettingsChange = "settings-changed"
+	methodGrace          = "retention-grace"
+	methodDryRun         = "retention-dry-run"
+	methodCompare        = "compare"
+
+	settingsLook = 2 * time.Second
+	// settingsMax bounds a call about settings, with the search for a leader.
+	settingsMax = 6 * time.Second
+	// reportMax bounds a call that reads a shard's partitions.
+	reportMax = 10 * time.Minute
+)
+
+// decided is what the first shard tells the others.
+type decided struct {
+	Common  *config.Common  `json:"common"` // nil: the cluster says nothing of them
+	Shared  config.Shared   `json:"shared"`
+	History json.RawMessage `json:"history"`
+	Horizon int64           `json:"horizon"`
+}
+
+// serveAtLeader has this node answer a method in JSON whenever it leads its shard.
+func serveAtLeader[Q, R any](c *clustered, method string, answer func(context.Context, Q) (R, error)) {
+	c.Shards().Server.Handle(method, call.Method{AtLeader: true, Serve: func(ctx context.Context, asked *call.Call) error {
+		var question Q
+		if err := json.Unmarshal(asked.Body, &question); err != nil {
+			return err
+		}
+		reply, err := answer(ctx, question)
+		if err != nil {
+			return err
+		}
+		return asked.ReplyJSON(reply)
+	}})
+}
+
+func askLeader[R any](ctx context.Context, c *clustered, shard placement.Number, method string, question any) (reply R, err error) {
+	body, err := json.Marshal(question)
+	if err != nil {
+		return reply, err
+	}
+	return call.JSON[R](c.Shards().Client.Leader(ctx, shard, call.Request{Method: method, Body: body}))
+}
+
+// shardReply is the reply of one shard's leader.
+type shardReply[R any] struct {
+	shard placement.Number
+	reply R
+	err   error
+}
+
+// askOtherShards asks the leaders of all serving shards but this node's at once. A single node asks none.
+func askOtherShards[R any](c *clustered, limit time.Duration, method string, question any) []shardReply[R] {
+	if c == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	others := slices.DeleteFunc(c.Shards().Newest().Serving(), func(n placement.Number) bool { return n == c.Shards().Shard() })
+	replies := make([]shardReply[R], len(others))
+	var all sync.WaitGroup
+	for i, shard := range others {
+		all.Go(func() {
+			reply, err := askLeader[R](ctx, c, shard, method, question)
+			replies[i] = shardReply[R]{shard, reply, err}
+		})
+	}
+	all.Wait()
+	return replies
+}
+
+// shardJobs lets other shards ask this node about retention, and returns the job that follows the first one.
+func (k *keeping) shardJobs(b *base) []job {
+	c := k.common
+	if c == nil {
+		return nil
+	}
+	serveAtLeader(c, methodGrace, func(context.Context, struct{}) ([]retain.Waiting, error) { return k.waiting(k.forget.History()) })
+	serveAtLeader(c, methodDryRun, k.report)
+	serveAtLeader(c, methodCompare, func(ctx context.Context, _ struct{}) (comparisonReport, error) {
+		report, err := c.compareShard(ctx)
+		report.Nodes = append(report.Nodes, c.Name())
+		return report, err
+	})
+	if !c.Relays() {
+		serveAtLeader(c, methodSettings, k.decide)
+		return nil
+	}
+	var one sync.Mutex // An older reply must not be logged after a newer one.
+	follow := func(ctx context.Context, _ struct{}) (struct{}, error) {
+		one.Lock()
+		defer one.Unlock()
+		return struct{}{}, k.followFirst(ctx, b)
+	}
+	serveAtLeader(c, methodSettingsChange, follow)
+	return []job{{"settings of shard 1", func(ctx context.Context) error {
+		failing := false
+		lead.Every(ctx, c.Group(join.GroupSamples), settingsLook, nil, func(ctx context.Context) {
+			_, err := follow(ctx, struct{}{})
+			if err != nil && !failing && ctx.Err() == nil {
+				k.node.log.Warn("the settings of shard 1 are not known, and retention waits for them", "error", err)
+			}
+			failing = err != nil
+		})
+		return nil
+	}}}
+}
+
+// decide answers another shard, which has dropped what lies before its horizon.
+func (k *keeping) decide(ctx context.Context, horizon int64) (d decided, err error) {
+	if err := k.common.Barrier(ctx, join.GroupSamples); err != nil {
+		return d, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	if common, ok := k.common.Settings(); ok {
+		d.Common = &common
+	}
+	d.Horizon = k.db.Horizon()
+	if d.Shared, err = k.common.Shared(); err == nil {
+		d.History, err = retain.EncodeHistory(k.forget.History())
+	}
+	return d, errors.Join(err, k.dropWithOthers(ctx, horizon))
+}
+
+// dropWithOthers drops what another shard has dropped for its size, so that no day is half there.
+func (k *keeping) dropWithOthers(ctx context.Context, horizon int64) error {
+	if k.policy().BytesMax == 0 || horizon <= k.db.Horizon() {
+		return nil
+	}
+	return k.common.DropBefore(ctx, horizon)
+}
+
+// followFirst has this node's shard, which it leads, log what the first one has decided.
+func (k *keeping) followFirst(ctx context.Context, b *base) error {
+	ctx, cancel := context.WithTimeout(ctx, settingsMax)
+	defer cancel()
+	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, k.db.Horizon())
+	if err == nil && !k.obeys(d.Common) {
+		err = k.common.Settle(ctx, *d.Common)
+	}
+	if err == nil {
+		err = k.dropWithOthers(ctx, d.Horizon)
+	}
+	if own, _ := k.common.Shared(); err == nil && !maps.Equal(own, d.Shared) && k.common.Leads(join.GroupValues) {
+		err = member.WriteShared(b.values, d.Shared)
+	}
+	return err
+}
+
+func (k *keeping) obeys(decided *config.Common) bool {
+	return decided == nil || maps.Equal(decided.Values(), k.common.obeyed(k.node.Config()).Common().Values())
+}
+
+// current reports whether this node's retention settings are known to be the cluster's newest.
+func (k *keeping) current(ctx context.Context) bool {
+	if !k.common.Relays() {
+		return k.common.Current(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, settingsMax)
+	defer cancel()
+	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, int64(math.MinInt64))
+	if err != nil || !k.common.Current(ctx) || !k.obeys(d.Common) {
+		return false
+	}
+	h, err := retain.DecodeHistory(d.History)
+	if err == nil {
+		k.logged(k.node.Config()) // The job may not have the settings yet that the log has just brought.
+		k.forget.Inherit(h)
+	}
+	return err == nil
+}

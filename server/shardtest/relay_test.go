@@ -1,0 +1,212 @@
+package shardtest
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// TestRoutesRunWhereTheListSays walks testdata/routes.txt at a node of shard 2.
+func TestRoutesRunWhereTheListSays(t *testing.T) {
+	list, err := os.ReadFile("../testdata/routes.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	segments := regexp.MustCompile(`\{\w+\}|\*`)
+	walk := func(reach string, visit func(method, path string)) {
+		var all sync.WaitGroup
+		defer all.Wait()
+		for line := range strings.Lines(string(list)) {
+			fields := strings.Fields(line)
+			if strings.HasSuffix(strings.TrimSpace(line), "|| "+reach) && !strings.Contains(fields[0], "/-/") {
+				method, _, _ := strings.Cut(fields[1], ",")
+				all.Go(func() { visit(method, segments.ReplaceAllString(fields[0], "x")) })
+			}
+		}
+	}
+	withFleet(t, layout{shards: []int{1, 1}, flags: []string{"--rules.enable-api"}}, func(f *fleet) {
+		f.share(false)
+		f.stop(1)
+		var mu sync.Mutex
+		relayed := 0
+		walk("shard 1", func(method, path string) {
+			f.contains(method+" "+path, f.ask(2, method, path, ""), "503 ", "shard 1")
+			mu.Lock()
+			defer mu.Unlock()
+			relayed++
+		})
+		if relayed < 60 {
+			f.t.Errorf("only %d routes were walked", relayed)
+		}
+		walk("this node", func(method, path string) {
+			if r := f.ask(2, method, path, ""); r.code == 0 || strings.Contains(r.body, "shard 1") && r.code/100 == 5 {
+				f.t.Errorf("%s %s needs shard 1: %v", method, path, r)
+			}
+		})
+		f.contains("a flush", f.demand(2, http.MethodPost, "/api/v1/admin/tsdb/flush", "").header, "only the node n2", "shard 2")
+	})
+}
+
+func TestKeysAndRulesLieOnShard1(t *testing.T) {
+	withFleet(t, layout{shards: []int{3, 1}, flags: []string{"--rules.enable-api"}}, func(f *fleet) {
+		const group = "name: g\nrules: [{record: r, expr: vector(1)}]"
+		f.demand(4, http.MethodPost, "/config/v1/rules/ns", group, "X-Scope-OrgID", "team")
+		f.contains("a rule group", f.get(2, "/config/v1/rules/ns/g", "X-Scope-OrgID", "team"), "200 ", "vector(1)")
+		f.contains("that of another tenant", f.get(4, "/config/v1/rules/ns/g"), "404 ")
+		f.demand(4, http.MethodPut, "/kv/docs/users/1", `{"name":"Ann"}`)
+		f.contains("a document", f.get(3, "/kv/docs/users/1"), "Ann")
+
+		f.demand(4, http.MethodPut, "/kv/spaces/config", `{"watch":true}`)
+		events, err := f.client.Get("http://127.0.0.4:7480/kv/watch/config")
+		f.must(err)
+		defer events.Body.Close()
+		f.demand(4, http.MethodPut, "/kv/v1/config/a%2Fb", "one")
+		for lines := bufio.NewScanner(events.Body); !strings.Contains(lines.Text(), "a/b"); {
+			if !lines.Scan() {
+				f.t.Fatalf("the watch has ended: %v", lines.Err())
+			}
+		}
+		got := f.get(4, "/kv/v1/config/a%2Fb")
+		if want := f.get(1, "/kv/v1/config/a%2Fb"); got.String() != "200 one" || len(got.header) != len(want.header) {
+			f.t.Errorf("a key: %v with %v, want %v", got, got.header, want.header)
+		}
+		f.contains("a condition", f.get(4, "/kv/v1/config/a%2Fb", "If-None-Match", got.header.Get("ETag")), "304 ")
+		f.contains("its size", f.ask(4, http.MethodHead, "/kv/v1/config/a%2Fb", "").header.Get("Content-Length"), "3")
+
+		f.demand(4, http.MethodPut, "/kv/topics/news", "")
+		polled := make(chan response)
+		go func() { polled <- f.get(4, "/kv/topics/news/messages?after=0&wait=20s") }()
+		time.Sleep(time.Second)
+		f.demand(4, http.MethodPost, "/kv/topics/news/messages", "hello")
+		f.contains("a long poll", <-polled, "200 ", "hello")
+
+		f.streamsLargeValue(4)
+		f.kill(f.leader(placement.First))
+		f.await("the next leader", func() bool { return f.ask(4, http.MethodPut, "/kv/v1/config/c", "two").code/100 == 2 })
+		f.contains("the key", f.get(4, "/kv/v1/config/a%2Fb"), "200 one")
+	})
+}
+
+// streamsLargeValue sends a body of unknown size, whose end waits until the first shard has begun to store it.
+func (f *fleet) streamsLargeValue(i int) {
+	f.demand(i, http.MethodPut, "/kv/spaces/files", `{"large":true}`)
+	half := bytes.Repeat([]byte("0123456789abcdef"), 3<<15)
+	body, sending := io.Pipe()
+	request, err := http.NewRequestWithContext(f.t.Context(), http.MethodPut, "http://"+f.nodes[i].address+":7480/kv/v1/files/f", body)
+	f.must(err)
+	stored := make(chan error, 1)
+	go func() {
+		r, err := f.client.Do(request)
+		if err == nil {
+			err = r.Body.Close()
+		}
+		stored <- err
+	}()
+	_, err = sending.Write(half)
+	f.must(err)
+	leader := f.leader(placement.First)
+	f.await("the upload at shard 1", func() bool { return strings.Contains(f.get(leader, "/metrics").body, "varve_blob_uploads 1") })
+	_, err = sending.Write(half)
+	f.must(err)
+	f.must(sending.Close())
+	f.must(<-stored)
+	if r := f.get(i, "/kv/v1/files/f"); r.body != string(half)+string(half) {
+		f.t.Errorf("a large value: %.200v", r)
+	}
+}
+
+// talk sends bytes to a port of a node, and returns what has come a second later.
+func (f *fleet) talk(i int, port string, request []byte) string {
+	f.t.Helper()
+	conn, err := f.client.Transport.(*http.Transport).DialContext(f.t.Context(), "tcp", net.JoinHostPort(f.nodes[i].address, port))
+	f.must(err)
+	defer conn.Close()
+	f.must(conn.SetDeadline(time.Now().Add(time.Second)))
+	_, err = conn.Write(request)
+	f.must(err)
+	reply, _ := io.ReadAll(conn) // the deadline ends it
+	return string(reply)
+}
+
+// mongoMessages returns a login as alice and a command, each as an OP_MSG.
+func (f *fleet) mongoMessages(password string, command ...bson.E) (messages []byte) {
+	login := bson.D{
+		{Key: "saslStart", Value: 1}, {Key: "mechanism", Value: "PLAIN"},
+		{Key: "payload", Value: []byte("\x00alice\x00" + password)}, {Key: "$db", Value: "$external"},
+	}
+	for _, document := range []bson.D{login, append(command, bson.E{Key: "$db", Value: "shop"})} {
+		body, err := bson.Marshal(document)
+		f.must(err)
+		for _, word := range []int{21 + len(body), 1, 0, 2013, 0} {
+			messages = binary.LittleEndian.AppendUint32(messages, uint32(word))
+		}
+		messages = append(append(messages, 0), body...)
+	}
+	return messages
+}
+
+func etcdRequest(path, token, body string) []byte {
+	const head = "POST /v3/%s HTTP/1.1\r\nHost: etcd\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s"
+	return fmt.Appendf(nil, head, path, token, len(body), body)
+}
+
+func TestListenersOfAnotherShardServeTheKeysOfShard1(t *testing.T) {
+	web := filepath.Join(t.TempDir(), "web.yml")
+	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
+	if err == nil {
+		err = os.WriteFile(web, fmt.Appendf(nil, "basic_auth_users: {alice: %s}", hash), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := layout{shards: []int{1, 1}, flags: []string{"--web.config.file=" + web}, flagsOf: map[int][]string{}}
+	for i := 1; i <= 2; i++ {
+		for _, flag := range []string{"--redis.listen=127.0.0.%d:6379", "--mongo.listen=127.0.0.%d:27017", "--etcd.listen=127.0.0.%d:2379"} {
+			l.flagsOf[i] = append(l.flagsOf[i], fmt.Sprintf(flag, i))
+		}
+	}
+	withFleet(t, l, func(f *fleet) {
+		f.contains("HTTP without a login", f.ask(2, http.MethodPut, "/kv/v1/a/b", "v"), "401 ")
+		f.demand(2, http.MethodPut, "/kv/v1/a/b", "v", "Authorization", "Basic YWxpY2U6c2VjcmV0")
+
+		f.contains("Redis without a login", f.talk(2, "6379", []byte("GET k\r\n")), "NOAUTH")
+		f.talk(2, "6379", []byte("AUTH alice secret\r\nSET k relayed\r\n"))
+		insert := []bson.E{{Key: "insert", Value: "c"}, {Key: "documents", Value: bson.A{bson.M{"k": "relayed"}}}}
+		f.contains("MongoDB without a login", f.talk(2, "27017", f.mongoMessages("wrong", insert...)), "Unauthorized")
+		f.talk(2, "27017", f.mongoMessages("secret", insert...))
+		const put = `{"key":"aw==","value":"cmVsYXllZA=="}`
+		f.contains("etcd without a login", f.talk(2, "2379", etcdRequest("kv/put", "", put)), "user name is empty")
+		_, token, _ := strings.Cut(f.talk(2, "2379", etcdRequest("auth/authenticate", "", `{"name":"alice","password":"secret"}`)), `"token":"`)
+		token, _, _ = strings.Cut(token, `"`)
+		f.talk(2, "2379", etcdRequest("kv/put", token, put))
+		serializable := etcdRequest("kv/range", token, `{"key":"aw==","serializable":true}`)
+		for i := 1; i <= 2; i++ {
+			f.contains("Redis", f.talk(i, "6379", []byte("AUTH alice secret\r\nGET k\r\n")), "relayed")
+			f.contains("MongoDB", f.talk(i, "27017", f.mongoMessages("secret", bson.E{Key: "find", Value: "c"})), "relayed")
+			f.contains("etcd", f.talk(i, "2379", serializable), "cmVsYXllZA==")
+		}
+
+		f.stop(1)
+		replies := f.talk(2, "6379", []byte("AUTH alice secret\r\nSET k here\r\n")) + f.talk(2, "2379", serializable) +
+			f.talk(2, "27017", f.mongoMessages("secret", bson.E{Key: "find", Value: "c"}))
+		if strings.Contains(replies, "OK") || strings.Contains(replies, "firstBatch") {
+			f.t.Errorf("without shard 1: %q", replies)
+		}
+	})
+}
