@@ -63,6 +63,7 @@ func runningParts(n *testNode) parts {
 }
 
 // TestRoutesKeepScopeAndPlace compares all routes but the pages with a list that is edited by hand.
+// Behind || it says what a route covers in a cluster with shards. "shard 1" is relayed there.
 func TestRoutesKeepScopeAndPlace(t *testing.T) {
 	golden, err := os.ReadFile("testdata/routes.txt")
 	if err != nil {
@@ -73,10 +74,15 @@ func TestRoutesKeepScopeAndPlace(t *testing.T) {
 	for _, p := range append(parts{{routes: n.ownRoutes()}}, runningParts(n)...) {
 		for _, r := range slices.Concat(p.earlyRoutes, p.routes) {
 			line := describeRoute(&r, describePlace(&r, p.log))
-			if at := slices.Index(want, line); at >= 0 {
+			reaches := []string{"all shards", "own shard", "this node"}
+			if atShard1(p.log, &r) {
+				reaches = []string{"shard 1"}
+			}
+			listed := func(wanted string) bool { return slices.Contains(reaches, strings.TrimPrefix(wanted, line+" || ")) }
+			if at := slices.IndexFunc(want, listed); at >= 0 {
 				want = slices.Delete(want, at, at+1)
 			} else if !slices.Contains(n.front.pages.Paths(), r.Path) {
-				t.Errorf("testdata/routes.txt lacks: %s", line)
+				t.Errorf("testdata/routes.txt lacks: %s || %s", line, strings.Join(reaches, " or "))
 			}
 		}
 	}

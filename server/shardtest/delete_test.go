@@ -65,7 +65,7 @@ func TestDeletionsReachEachShardOnce(t *testing.T) {
 		f.must(err)
 		late, err := json.Marshal(map[string]any{"shard": 2, "id": f.current().Shard(2).ID, "deliver": kept})
 		f.must(err)
-		_, err = first.Shards().Client.Leader(t.Context(), 2, call.Request{Method: deletion.Method, Body: late})
+		_, err = first.Shards().Client.Leader(f.t.Context(), 2, call.Request{Method: deletion.Method, Body: late})
 		f.must(err)
 		f.restart(2)
 
@@ -123,7 +123,7 @@ func TestTheNextLeaderBringsADeletionToAShardThatWasAway(t *testing.T) {
 func TestADeletionWaitsForItsTurn(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 1}}, func(f *fleet) {
 		first := f.member(1)
-		done, err := first.Shards().Turn(t.Context())
+		done, err := first.Shards().Turn(f.t.Context())
 		f.must(err)
 		ended := make(chan response)
 		go func() { ended <- f.ask(2, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=m", "") }()
@@ -137,7 +137,7 @@ func TestADeletionWaitsForItsTurn(t *testing.T) {
 		// The first shard takes over a deletion that it has lost, as by a reset.
 		lost := replica.NewDeletion(tsdb.Deletion{Selectors: [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "a", "b")}}})
 		lost.Numbering = replica.Numbering{Number: 2, TenantName: "default"}
-		f.must(f.member(2).Replica().LogDeletion(t.Context(), lost))
+		f.must(f.member(2).Replica().LogDeletion(f.t.Context(), lost))
 		f.await("the lost deletion", func() bool { return first.Replica().Deletions().Done == 2 })
 	})
 }

@@ -105,7 +105,7 @@ func TestKeysAndRulesLieOnShard1(t *testing.T) {
 
 // streamsLargeValue sends a body of unknown size, whose end waits until the first shard has begun to store it.
 func (f *fleet) streamsLargeValue(i int) {
-	f.demand(i, http.MethodPut, "/kv/spaces/files", `{"large":true}`)
+	f.demand(i, http.MethodPut, "/kv/spaces/files", `{"value_max":"64MiB"}`)
 	half := bytes.Repeat([]byte("0123456789abcdef"), 3<<15)
 	body, sending := io.Pipe()
 	request, err := http.NewRequestWithContext(f.t.Context(), http.MethodPut, "http://"+f.nodes[i].address+":7480/kv/v1/files/f", body)

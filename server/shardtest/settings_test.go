@@ -105,7 +105,7 @@ func TestAllShardsDropToTheNewestHorizon(t *testing.T) {
 		withFleet(t, l, func(f *fleet) {
 			f.share(false)
 			f.writeDays(1, 2, 3)
-			f.must(f.member(int(full)).DropBefore(t.Context(), time.Now().Add(-wholeDay).Truncate(wholeDay).UnixMilli()))
+			f.must(f.member(int(full)).DropBefore(f.t.Context(), time.Now().Add(-wholeDay).Truncate(wholeDay).UnixMilli()))
 			f.await("one day on each shard", func() bool { return f.daysAt(1) == 1 && f.daysAt(2) == 1 && f.daysAt(3) == 1 })
 		})
 	}
