@@ -109,6 +109,23 @@ func TestLessIsDroppedAfterTheGrace(t *testing.T) {
 	}
 }
 
+func TestAnInheritedGraceEndsWithTheOriginal(t *testing.T) {
+	first := newKeptWorld(keepDays(40))
+	original := first.start(t, keepDays(5))
+	first.after(t, original, 20*time.Hour, 30)
+
+	w := newKeptWorld(keepDays(5))
+	j := New(w, w.options(keepDays(5)))
+	j.Inherit(original.History())
+	j.Inherit(original.History())
+	if len(w.obeyed.Formers) != 1 || len(w.saved.Formers) != 1 {
+		t.Fatalf("obeyed %+v, saved %+v", w.obeyed, w.saved)
+	}
+	w.after(t, j, 0, 30)
+	w.after(t, j, 3*time.Hour, 30)
+	w.after(t, j, 2*time.Hour, 6)
+}
+
 func TestPuttingBackEndsTheGrace(t *testing.T) {
 	w := newKeptWorld(keepDays(90))
 	j := w.start(t, keepDays(90))

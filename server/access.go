@@ -214,7 +214,7 @@ func (a *access) secure(ctx *fasthttp.RequestCtx) {
 	if len(h.Peek(fasthttp.HeaderContentSecurityPolicy)) == 0 && strings.HasPrefix(string(h.ContentType()), "text/html") {
 		h.Set(fasthttp.HeaderContentSecurityPolicy, "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; object-src 'none'")
 	}
-	if ctx.IsTLS() {
+	if ctx.IsTLS() && ctx.UserValue(passedKey{}) == nil { // The port between nodes says nothing of the client's.
 		h.Set(fasthttp.HeaderStrictTransportSecurity, "max-age=31536000")
 	}
 	for name, value := range a.gate.Headers() {

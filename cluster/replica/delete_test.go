@@ -114,6 +114,9 @@ func deletions(t *testing.T, w *sim.World, numbered bool) {
 		if got := n.replica.Deletions(); numbered && got != (Numbers{Logged: rounds, Done: rounds}) {
 			t.Errorf("node %d has the numbers %+v", id, got)
 		}
+		if row, err := n.store.Get(keptKey(1)); numbered && (CheckDeletion(keptKey(1), row) != nil || CheckDeletion(keptKey(2), row) == nil) {
+			t.Errorf("node %d: the check misjudges the row %q: %v", id, row, err)
+		}
 		if s := n.replica.Log().Status(); s.Err != nil && !errors.Is(s.Err, context.Canceled) {
 			t.Errorf("node %d: %v", id, s.Err)
 		}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -72,6 +73,18 @@ func decodeKept(row []byte) (index uint64, d Deletion, err error) {
 		return 0, d, fmt.Errorf("%w: a numbered deletion of %d bytes", kv.ErrCorrupt, len(row))
 	}
 	return binary.BigEndian.Uint64(row), d, nil
+}
+
+// CheckDeletion returns why a row of the numbered deletions is damaged, or nil.
+func CheckDeletion(key, value []byte) error {
+	if len(key) == len(startKey(0)) && key[2] == 's' && len(value) == 8 {
+		return nil
+	}
+	_, d, err := decodeKept(value)
+	if err == nil && !bytes.Equal(key, keptKey(d.Number)) {
+		err = fmt.Errorf("%w: deletion %d lies under another key", kv.ErrCorrupt, d.Number)
+	}
+	return err
 }
 
 // KeepDeletionsIn names the store of the numbered deletions. It comes before Open.

@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/alertmanager"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/move"
+	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -84,6 +86,8 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 
 // RowChecks returns the checks that look at one row alone, by family. They also suit a store in use.
 func RowChecks() map[byte]func(key, value []byte) error {
+	shards := move.RowChecks()
+	shards[directory.KindDeletion] = replica.CheckDeletion
 	return map[byte]func(key, value []byte) error{
 		keyspace.Alertmanager: alertmanager.CheckRow,
 		keyspace.Rules:        rows.Check,
@@ -93,7 +97,7 @@ func RowChecks() map[byte]func(key, value []byte) error {
 		keyspace.Changes:      record.CheckChange,
 		keyspace.Documents:    document.CheckRow,
 		keyspace.Policies:     policy.CheckRow,
-		keyspace.Shards:       move.RowChecks().Check,
+		keyspace.Shards:       shards.Check,
 		keyspace.Revisions:    revision.CheckRow,
 		keyspace.Generic:      func(_, value []byte) error { return record.CheckRow(value, func([]byte) error { return nil }) },
 	}

@@ -3,6 +3,11 @@ package port
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"io"
 	"log/slog"
@@ -12,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/server/auth"
@@ -71,6 +77,47 @@ func TestRelayKeepsWhatTheClientsNodeAsksFor(t *testing.T) {
 	}
 }
 
+func TestTheLeaderLearnsTheCertificateOfARelayedClient(t *testing.T) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}, NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"alice"}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	leaf, parseErr := x509.ParseCertificate(der)
+	if err := errors.Join(err, parseErr); err != nil {
+		t.Fatal(err)
+	}
+	trusted := x509.NewCertPool()
+	trusted.AddCert(leaf)
+	settings := &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, ServerName: "alice", SessionTicketsDisabled: true,
+		RootCAs: trusted, ClientCAs: trusted, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
+	}
+	var others sync.WaitGroup
+	defer others.Wait()
+	outside, inside := net.Pipe()
+	others.Go(func() { _, _ = io.Copy(io.Discard, tls.Client(outside, settings)) })
+	client := tls.Server(inside, settings)
+	defer inside.Close()
+	if err := client.HandshakeContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	gate := openGate(t, "{}")
+	group := new(leadtest.Group).Follow("leader", func(context.Context) (net.Conn, error) {
+		near, far := net.Pipe()
+		others.Go(func() {
+			defer far.Close()
+			taken, _ := TakeRelayed(far, gate, true)
+			if got, _ := taken.(relayedConn); len(got.ConnectionState().VerifiedChains) != 1 || !got.chains[0][0].Equal(leaf) {
+				t.Errorf("the leader got %+v", taken)
+			}
+		})
+		return near, nil
+	})
+	relay := Relay{Gate: gate, Group: group, Certificates: true}
+	if err := relay.Forward(t.Context(), client, group.View()); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAcceptClosesConnectionsAboveItsLimit(t *testing.T) {
 	p, err := Open(t.Context(), Options{Listen: "127.0.0.1:0", Gate: openGate(t, "{}"), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -100,7 +147,9 @@ func TestAcceptClosesConnectionsAboveItsLimit(t *testing.T) {
 
 func FuzzGreeting(f *testing.F) {
 	f.Add([]byte("\x01\x0b127.0.0.1:9PING"))
+	f.Add(appendChains(nil, [][]*x509.Certificate{{{Raw: []byte{0x30, 0}}}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
+		_, _ = readChains(bytes.NewReader(data)) // It must not panic.
 		r := bytes.NewReader(data)
 		if _, _, err := readGreeting(r); err == nil && r.Len() != len(data)-2-int(data[1]) {
 			t.Fatalf("%d bytes are left for the client's commands", r.Len())

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/deletion"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/replica"
+	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -139,5 +140,14 @@ func TestADeletionWaitsForItsTurn(t *testing.T) {
 		lost.Numbering = replica.Numbering{Number: 2, TenantName: "default"}
 		f.must(f.member(2).Replica().LogDeletion(f.t.Context(), lost))
 		f.await("the lost deletion", func() bool { return first.Replica().Deletions().Done == 2 })
+
+		// The first shard keeps a bounded number, and refuses a deletion that would push out one that a shard lacks.
+		f.stop(2)
+		far := replica.Deletion{Tenant: tenant.None, Numbering: replica.Numbering{Number: replica.KeptMax + 2}}
+		f.must(first.Replica().LogDeletion(f.t.Context(), far))
+		if _, err := first.Replica().KeptDeletion(2); err == nil {
+			f.t.Error("an old deletion is still kept")
+		}
+		f.contains("a further one", f.wantDeleted(1, "m", 503, ""), "a shard has yet to carry out the last 1000 deletions")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -144,21 +145,14 @@ func (f *fleet) talk(i int, port string, request []byte) string {
 	return string(reply)
 }
 
-// mongoMessages returns a login as alice and a command, each as an OP_MSG.
-func (f *fleet) mongoMessages(password string, command ...bson.E) (messages []byte) {
-	login := bson.D{
-		{Key: "saslStart", Value: 1}, {Key: "mechanism", Value: "PLAIN"},
-		{Key: "payload", Value: []byte("\x00alice\x00" + password)}, {Key: "$db", Value: "$external"},
+// mongoMessage returns a command as an OP_MSG.
+func (f *fleet) mongoMessage(command ...bson.E) (message []byte) {
+	body, err := bson.Marshal(append(bson.D(command), bson.E{Key: "$db", Value: "shop"}))
+	f.must(err)
+	for _, word := range []int{21 + len(body), 1, 0, 2013, 0} {
+		message = binary.LittleEndian.AppendUint32(message, uint32(word))
 	}
-	for _, document := range []bson.D{login, append(command, bson.E{Key: "$db", Value: "shop"})} {
-		body, err := bson.Marshal(document)
-		f.must(err)
-		for _, word := range []int{21 + len(body), 1, 0, 2013, 0} {
-			messages = binary.LittleEndian.AppendUint32(messages, uint32(word))
-		}
-		messages = append(append(messages, 0), body...)
-	}
-	return messages
+	return append(append(message, 0), body...)
 }
 
 func etcdRequest(path, token, body string) []byte {
@@ -170,7 +164,7 @@ func TestListenersOfAnotherShardServeTheKeysOfShard1(t *testing.T) {
 	web := filepath.Join(t.TempDir(), "web.yml")
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	if err == nil {
-		err = os.WriteFile(web, fmt.Appendf(nil, "basic_auth_users: {alice: %s}", hash), 0o600)
+		err = os.WriteFile(web, []byte("{}"), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -182,14 +176,19 @@ func TestListenersOfAnotherShardServeTheKeysOfShard1(t *testing.T) {
 		}
 	}
 	withFleet(t, l, func(f *fleet) {
+		find := f.mongoMessage(bson.E{Key: "find", Value: "c"})
+		f.talk(2, "27017", f.mongoMessage(bson.E{Key: "insert", Value: "c"}, bson.E{Key: "documents", Value: bson.A{bson.M{"k": "relayed"}}}))
+		f.contains("MongoDB at shard 1", f.talk(1, "27017", find), "relayed")
+		f.contains("MongoDB at shard 2", f.talk(2, "27017", find), "relayed")
+
+		f.must(os.WriteFile(web, fmt.Appendf(nil, "basic_auth_users: {alice: %s}", hash), 0o600))
+		f.must(errors.Join(f.server(1).Reload(), f.server(2).Reload()))
+		f.contains("MongoDB without a login", f.talk(2, "27017", find), "Unauthorized")
 		f.contains("HTTP without a login", f.ask(2, http.MethodPut, "/kv/v1/a/b", "v"), "401 ")
 		f.demand(2, http.MethodPut, "/kv/v1/a/b", "v", "Authorization", "Basic YWxpY2U6c2VjcmV0")
 
 		f.contains("Redis without a login", f.talk(2, "6379", []byte("GET k\r\n")), "NOAUTH")
 		f.talk(2, "6379", []byte("AUTH alice secret\r\nSET k relayed\r\n"))
-		insert := []bson.E{{Key: "insert", Value: "c"}, {Key: "documents", Value: bson.A{bson.M{"k": "relayed"}}}}
-		f.contains("MongoDB without a login", f.talk(2, "27017", f.mongoMessages("wrong", insert...)), "Unauthorized")
-		f.talk(2, "27017", f.mongoMessages("secret", insert...))
 		const put = `{"key":"aw==","value":"cmVsYXllZA=="}`
 		f.contains("etcd without a login", f.talk(2, "2379", etcdRequest("kv/put", "", put)), "user name is empty")
 		_, token, _ := strings.Cut(f.talk(2, "2379", etcdRequest("auth/authenticate", "", `{"name":"alice","password":"secret"}`)), `"token":"`)
@@ -198,14 +197,12 @@ func TestListenersOfAnotherShardServeTheKeysOfShard1(t *testing.T) {
 		serializable := etcdRequest("kv/range", token, `{"key":"aw==","serializable":true}`)
 		for i := 1; i <= 2; i++ {
 			f.contains("Redis", f.talk(i, "6379", []byte("AUTH alice secret\r\nGET k\r\n")), "relayed")
-			f.contains("MongoDB", f.talk(i, "27017", f.mongoMessages("secret", bson.E{Key: "find", Value: "c"})), "relayed")
 			f.contains("etcd", f.talk(i, "2379", serializable), "cmVsYXllZA==")
 		}
 
 		f.stop(1)
-		replies := f.talk(2, "6379", []byte("AUTH alice secret\r\nSET k here\r\n")) + f.talk(2, "2379", serializable) +
-			f.talk(2, "27017", f.mongoMessages("secret", bson.E{Key: "find", Value: "c"}))
-		if strings.Contains(replies, "OK") || strings.Contains(replies, "firstBatch") {
+		replies := f.talk(2, "6379", []byte("AUTH alice secret\r\nSET k here\r\n")) + f.talk(2, "2379", serializable)
+		if replies != "" {
 			f.t.Errorf("without shard 1: %q", replies)
 		}
 	})

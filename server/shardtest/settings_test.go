@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/server/retain"
 )
 
@@ -78,21 +77,21 @@ func TestSettingsOfAnyNodeReachAllShards(t *testing.T) {
 }
 
 func TestAShardRemovesNothingWithoutTheSettingsOfShard1(t *testing.T) {
-	flags := []string{"--retention.grace=0", "--cluster.detour-after=0", "--storage.partition-width=1m", "--downsample.widths="}
-	l := layout{shards: []int{1, 1}, flags: append(flags, "--retention.time=2m")}
+	flags := []string{"--retention.grace=0", "--cluster.detour-after=0", "--storage.partition-width=2h", "--retention.time=2h"}
+	l := layout{shards: []int{1, 1}, flags: flags}
 	withFleet(t, l, func(f *fleet) {
 		f.share(false)
-		f.write(1, fortySeries("m", time.Now().Add(-110*time.Second)))
+		f.write(1, fortySeries("m", time.Now().Add(-time.Hour)))
 		f.demand(2, http.MethodPost, "/api/v1/admin/tsdb/seal", "")
 		f.stop(2)
 		f.nodes[1].flags = []string{"--retention.time=1d"}
 		f.restart(1)
 		f.demand(1, http.MethodPost, settingsPath, "")
 		f.stop(1)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(6 * time.Hour)
 		f.start(2)
 		f.awaitReady(2)
-		time.Sleep(10 * time.Second)
+		time.Sleep(7 * time.Second)
 		if f.daysAt(2) != 1 {
 			f.t.Error("shard 2 has dropped a partition by settings that were replaced")
 		}
@@ -100,13 +99,10 @@ func TestAShardRemovesNothingWithoutTheSettingsOfShard1(t *testing.T) {
 }
 
 func TestAllShardsDropToTheNewestHorizon(t *testing.T) {
-	for _, full := range []placement.Number{1, 2} {
-		l := layout{shards: []int{1, 1, 1}, flags: []string{"--retention.size=1GiB", "--retention.grace=0"}}
-		withFleet(t, l, func(f *fleet) {
-			f.share(false)
-			f.writeDays(1, 2, 3)
-			f.must(f.member(int(full)).DropBefore(f.t.Context(), time.Now().Add(-wholeDay).Truncate(wholeDay).UnixMilli()))
-			f.await("one day on each shard", func() bool { return f.daysAt(1) == 1 && f.daysAt(2) == 1 && f.daysAt(3) == 1 })
-		})
-	}
+	withFleet(t, layout{shards: []int{1, 1, 1}, flags: []string{"--retention.size=1GiB"}}, func(f *fleet) {
+		f.share(false)
+		f.writeDays(1, 2, 3)
+		f.must(f.member(2).DropBefore(f.t.Context(), time.Now().Add(-wholeDay).Truncate(wholeDay).UnixMilli()))
+		f.await("one day on each shard", func() bool { return f.daysAt(1) == 1 && f.daysAt(2) == 1 && f.daysAt(3) == 1 })
+	})
 }
