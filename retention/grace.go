@@ -75,7 +75,9 @@ func (g *grace) inherit(others []Former) {
 	h := &g.history
 	formers := slices.Clone(h.Formers)
 	for _, f := range others {
-		known := slices.ContainsFunc(formers, func(own Former) bool { return !f.Policy.KeepsMore(&own.Policy) && !own.Since.Before(f.Since) })
+		known := slices.ContainsFunc(formers, func(own Former) bool {
+			return !f.Policy.KeepsMore(&own.Policy) && !own.Since.Before(f.Since)
+		})
 		if !known && f.Served < h.Policy.Grace && f.Policy.KeepsMore(&h.Policy) {
 			formers = append(formers, Former{Policy: f.Policy, Unknown: f.Unknown, Since: f.Since, Served: f.Served})
 		}

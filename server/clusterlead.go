@@ -112,6 +112,9 @@ func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.
 			ctx.SetUserValue(api.Note{}, fmt.Errorf("%w: this answer may lack what came in the last %s", cause, age))
 			ctx.Response.Header.Set(staleHeader, age.String())
 		}
+		if who := callerOf(ctx); who != nil && who.tenant == nil { // The barrier may have brought a new tenant.
+			who.tenant, _ = c.node.access.tenants.Load().Find(who.name)
+		}
 		handle(ctx)
 	}
 }
