@@ -7,5 +7,5 @@
 // Concurrency: the package is pure. A Map that others can see is never changed: Next copies it.
 // Invariants: every slot has one owner. The version rises when owners or holders change, and for
 // nothing else. A shard is given no slot that it has yet to erase.
-// Read slot.go first, then map.go and change.go.
+// Read slot.go first, then map.go and change.go. The planner, which decides what changes, begins in plan.go.
 package placement

@@ -54,12 +54,22 @@ type Shard struct {
 	Erasing Set `json:"erasing,omitzero"`
 	// Detour is set while others take its slots because it took no samples.
 	Detour *Detour `json:"detour,omitempty"`
+	// History is set while a new shard awaits its slots.
+	History History `json:"history,omitempty"`
+	// Lost says that it was ended without a drain, so its nodes may have samples that no other has.
+	Lost bool `json:"lost,omitempty"`
+	// Resting says that it has ended and that its nodes have not left. Only a command forms it again.
+	Resting bool `json:"resting,omitempty"`
+	// Drained are the IDs of the drained shards that had this number before.
+	Drained []string `json:"drained,omitempty"`
 }
 
 // Detour records what a shard that took no samples has lent to the others.
 type Detour struct {
 	Since int64 `json:"since"` // Unix milliseconds
 	Slots Set   `json:"slots"`
+	// Held is what the others held of these slots before they got them.
+	Held []Hold `json:"held,omitempty"`
 }
 
 // Hold says that a former owner has samples of slots, with times below Before. The holds of one
@@ -83,6 +93,8 @@ type Map struct {
 	Holds   []Hold  `json:"holds,omitempty"`
 	// Paused stops the moves of history.
 	Paused bool `json:"paused,omitempty"`
+	// Command names the operator's last command, so that a call that comes late or twice changes nothing.
+	Command uint64 `json:"command,omitempty"`
 
 	indexed sync.Once
 	owners  *[Slots]Number

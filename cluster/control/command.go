@@ -1,0 +1,244 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// What callers branch on.
+var (
+	// ErrInvalid means that a command is wrong in any cluster.
+	ErrInvalid error = &call.Error{Code: "control-invalid", Text: "invalid command"}
+	// ErrRefused means that the cluster cannot carry out a command now. Nothing has changed.
+	ErrRefused error = &call.Error{Code: "control-refused", Text: "refused"}
+)
+
+const (
+	// replicasUsual is the number of a shard's nodes, unless a command names another.
+	replicasUsual = 3
+	// nodesMax bounds the nodes of a plan.
+	nodesMax = 1000
+	// changeWait is how long a change of the map may take.
+	changeWait = 5 * time.Second
+)
+
+// Verb says what a command does.
+type Verb string
+
+// The verbs.
+const (
+	Grow   Verb = "grow"
+	Drain  Verb = "drain"
+	Pause  Verb = "pause"
+	Resume Verb = "resume"
+	// Plan estimates a cluster of another size, and changes nothing.
+	Plan Verb = "plan"
+)
+
+// Command is what an operator asks for.
+type Command struct {
+	Verb Verb `json:"verb"`
+	// DryRun returns the outcome and changes nothing.
+	DryRun bool `json:"dryRun,omitempty"`
+	// History and Replicas are those of new shards. The defaults are auto and 3.
+	History  placement.History `json:"history,omitempty"`
+	Replicas int               `json:"replicas,omitempty"`
+	// Spares limits Grow to these nodes, unless it is empty.
+	Spares []string `json:"spares,omitempty"`
+	// Shard is the one to drain. LoseData ends it without its history.
+	Shard    placement.Number `json:"shard,omitempty"`
+	LoseData bool             `json:"loseData,omitempty"`
+	// Nodes is the size that Plan estimates. The default is all nodes and spares.
+	Nodes int `json:"nodes,omitempty"`
+	// Price is the monthly cost of a node.
+	Price float64 `json:"price,omitempty"`
+}
+
+// Outcome is what a command does, or would do.
+type Outcome struct {
+	placement.Plan
+	// Formed are the new shards.
+	Formed []Formed `json:"formed,omitempty"`
+	// Nodes and MonthlyCost answer Plan. Refusal says why the cluster would refuse that size.
+	Nodes       int     `json:"nodes,omitempty"`
+	MonthlyCost float64 `json:"monthlyCost,omitempty"`
+	Refusal     string  `json:"refusal,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Formed is a new shard.
+type Formed struct {
+	Shard placement.Number `json:"shard"`
+	Nodes []placement.Node `json:"nodes"`
+}
+
+// order is a command on its way to the first shard's leader. It changes the map only if the last
+// command there is After, and then it is the last one, under ID. An ID of 0 changes nothing.
+type order struct {
+	Command
+	After uint64 `json:"after"`
+	ID    uint64 `json:"id"`
+}
+
+// receipt is the reply to an order.
+type receipt struct {
+	Outcome Outcome         `json:"outcome"`
+	Map     json.RawMessage `json:"map"`
+}
+
+// Do carries out a command at the first shard's leader. It returns once the map has the change; the
+// job loop does the rest. An error that wraps neither ErrInvalid nor ErrRefused leaves that open.
+func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
+	command.History = cmp.Or(command.History, placement.HistoryAuto)
+	command.Replicas = cmp.Or(command.Replicas, replicasUsual)
+	if err := command.check(); err != nil {
+		return Outcome{}, &call.Error{Code: "control-invalid", Text: err.Error()}
+	}
+	if err := c.options.Upgraded(); err != nil {
+		return Outcome{}, refuse(err)
+	}
+	outcome, m, err := c.send(ctx, order{Command: command})
+	if err != nil || command.DryRun || command.Verb == Plan {
+		return outcome, err
+	}
+	for _, f := range outcome.Formed {
+		for _, n := range f.Nodes {
+			command.Spares = append(command.Spares, n.Name)
+		}
+	}
+	_, _, err = c.send(ctx, order{Command: command, After: m.Command, ID: c.options.Random() | 1})
+	return outcome, err
+}
+
+func (command *Command) check() error {
+	switch {
+	case !slices.Contains([]placement.History{placement.HistoryAuto, placement.HistoryAll, placement.HistoryNone}, command.History):
+		return fmt.Errorf("history is %q: write auto, all or none", command.History)
+	case !slices.Contains([]int{1, 3, 5}, command.Replicas):
+		return fmt.Errorf("replicas is %d: a shard has 1, 3 or 5 nodes", command.Replicas)
+	case command.Nodes < 0 || command.Nodes > nodesMax:
+		return fmt.Errorf("nodes is %d: write a number from 1 to %d", command.Nodes, nodesMax)
+	case !(command.Price >= 0 && command.Price < 1e15):
+		return fmt.Errorf("price is %v: write what a node costs a month", command.Price)
+	case command.Verb == Drain && command.Shard == 0:
+		return errors.New("name the shard to drain by its number")
+	case command.Verb == Drain && command.Shard == placement.First:
+		return errors.New("shard 1 cannot be drained: it keeps the map, the settings and all keys")
+	}
+	return nil
+}
+
+func refuse(err error) error { return &call.Error{Code: "control-refused", Text: err.Error()} }
+
+// send returns the outcome of an order, and the map that the leader had afterwards.
+func (c *Control) send(ctx context.Context, o order) (Outcome, *placement.Map, error) {
+	body, err := json.Marshal(o)
+	if err != nil {
+		return Outcome{}, nil, err
+	}
+	r, err := call.JSON[receipt](c.options.Calls.Leader(ctx, placement.First, call.Request{Method: methodCommand, Body: body}))
+	if err != nil {
+		return Outcome{}, nil, err
+	}
+	m, err := placement.Decode(r.Map)
+	if err == nil {
+		c.options.Maps.Hear(m)
+	}
+	return r.Outcome, m, err
+}
+
+// errDone ends an edit that has nothing to change.
+var errDone = errors.New("the map has this change already")
+
+// obey serves an order at the first shard's leader.
+func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
+	if c.options.Shard != placement.First {
+		return r, call.ErrNotLeader
+	}
+	decide := c.prepare(ctx, o.Command)
+	edit := func(next *placement.Map) (err error) {
+		switch {
+		case o.ID != 0 && next.Command == o.ID:
+			return errDone
+		case o.ID != 0 && next.Command != o.After:
+			return refuse(errors.New("another command came first: look at varve cluster status, and try again"))
+		}
+		next.Command = o.ID
+		if r.Outcome, err = decide(next); err != nil && !errors.Is(err, errDone) {
+			return refuse(err)
+		}
+		return err
+	}
+	if o.ID == 0 {
+		_, err = c.options.Maps.Logged().Next(edit)
+	} else if err = c.change(ctx, edit); err == nil {
+		c.options.Log.Info("command accepted", "verb", o.Verb, "shard", o.Shard, "spares", o.Spares, "lose_data", o.LoseData)
+	}
+	if err != nil && !errors.Is(err, errDone) {
+		if !errors.Is(err, ErrRefused) {
+			err = fmt.Errorf("%w: %w", call.ErrUnavailable, err) // The caller repeats the order at the next leader.
+		}
+		return r, err
+	}
+	r.Map = c.options.Maps.Logged().Encode()
+	return r, nil
+}
+
+func (c *Control) change(ctx context.Context, edit func(next *placement.Map) error) error {
+	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	defer cancel()
+	_, err := c.options.Maps.Change(ctx, edit)
+	return err
+}
+
+// decision is the edit of the map that a command makes.
+type decision func(next *placement.Map) (Outcome, error)
+
+// prepare asks the nodes what a command has to know.
+func (c *Control) prepare(ctx context.Context, command Command) decision {
+	m := c.options.Maps.Logged()
+	if command.Verb == Pause || command.Verb == Resume {
+		return func(next *placement.Map) (Outcome, error) { return Outcome{}, pause(next, command.Verb == Pause) }
+	}
+	if err := c.options.Upgraded(); err != nil {
+		return func(*placement.Map) (Outcome, error) { return Outcome{}, err }
+	}
+	s := c.survey(ctx, m, true)
+	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
+	if command.Verb == Drain && !command.LoseData {
+		f.undeleted = c.deleted(ctx, slices.DeleteFunc(m.Sharers(), func(n placement.Number) bool { return n == command.Shard }))
+	}
+	return func(next *placement.Map) (Outcome, error) {
+		c.options.Describe(next)
+		switch command.Verb {
+		case Grow:
+			return f.grow(next)
+		case Drain:
+			return f.drain(next)
+		case Plan:
+			return f.estimate(next)
+		}
+		return Outcome{}, fmt.Errorf("%q is no command of this version", command.Verb)
+	}
+}
+
+// deleted returns nil if some shards have carried out all deletions.
+func (c *Control) deleted(ctx context.Context, shards []placement.Number) error {
+	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	defer cancel()
+	for _, n := range shards {
+		if err := c.options.Deleted(ctx, n); err != nil {
+			return fmt.Errorf("shard %d has yet to carry out a deletion: %w", n, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,139 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// The methods of calls.
+const (
+	methodReport  = "control.report"
+	methodCommand = "control.command"
+)
+
+// Maps is the node's directory.
+type Maps interface {
+	Logged() *placement.Map
+	Newest() *placement.Map
+	Hear(*placement.Map)
+	Changed() <-chan struct{}
+	Change(ctx context.Context, edit func(next *placement.Map) error) (*placement.Map, error)
+}
+
+// Calls reaches the nodes of all shards, this one too.
+type Calls interface {
+	Replicas(placement.Number) []call.Replica
+	Node(ctx context.Context, shard placement.Number, address string, r call.Request) ([]byte, error)
+	Leader(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
+	Bring(ctx context.Context, shard placement.Number) error
+}
+
+// Settings are those in force on the node.
+type Settings struct {
+	// GrowAuto forms a shard as soon as there are spares for it.
+	GrowAuto bool
+	// DetourAfter is how long a shard may take no samples until the others get its slots. 0 is never.
+	DetourAfter time.Duration
+	// BytesMax is retention.size, and CopyRate is cluster.copy-rate. 0 is no limit.
+	BytesMax, CopyRate int64
+}
+
+// Spare is a node that is up and belongs to no shard. A DiskTotal of 0 is not known.
+type Spare struct {
+	placement.Spare
+	DiskUsed  int64 `json:"diskUsed"`
+	DiskTotal int64 `json:"diskTotal"`
+}
+
+// Options connect a Control to its node.
+type Options struct {
+	// Shard is this node's, and Group the log of its samples.
+	Shard placement.Number
+	Group lead.Group
+	Maps  Maps
+	Calls Calls
+
+	Settings func() Settings
+	// Measure returns what this node has, with its days if they are asked for. Full says that the node
+	// leads, and that its shard lacks the disk space to take samples.
+	Measure func(days bool) (u placement.Usage, full bool, err error)
+	Spares  func() []Spare
+	// Upgraded returns nil if all nodes understand shards.
+	Upgraded func() error
+	// Describe records the first shard's nodes and ID in an edit of the map.
+	Describe func(next *placement.Map)
+	// Progress returns how far the moves are, by holder. Only the first shard's leader is asked. It may be nil.
+	Progress func() map[placement.Number]Progress
+	// Deleted returns nil if a shard has carried out all deletions. A shard gets no slots before,
+	// except as a stand-in, since a late deletion would remove what was written since. It may be nil.
+	Deleted func(ctx context.Context, shard placement.Number) error
+
+	Now    func() time.Time
+	Random func() uint64
+	Log    *slog.Logger
+}
+
+// Control is one node's part in steering the shards.
+type Control struct {
+	options Options
+	// last is what the job loop found in its last round. It is nil unless the loop runs here.
+	last atomic.Pointer[round]
+}
+
+// New returns a Control that neither serves calls nor runs its loop yet.
+func New(o Options) *Control {
+	if o.Progress == nil {
+		o.Progress = func() map[placement.Number]Progress { return nil }
+	}
+	if o.Deleted == nil {
+		o.Deleted = func(context.Context, placement.Number) error { return nil }
+	}
+	return &Control{options: o}
+}
+
+// Handle has a server pass its calls to c.
+func (c *Control) Handle(s *call.Server) {
+	for _, method := range []string{methodReport, methodCommand} {
+		s.Handle(method, call.Method{AtLeader: method == methodCommand, Serve: func(ctx context.Context, in *call.Call) error {
+			reply, err := c.serve(ctx, in.Request)
+			if err != nil {
+				return err
+			}
+			return in.ReplyJSON(reply)
+		}})
+	}
+}
+
+func (c *Control) serve(ctx context.Context, r call.Request) (reply any, err error) {
+	if r.Method == methodReport {
+		return c.report(string(r.Body) == withDays)
+	}
+	var o order
+	if err := json.Unmarshal(r.Body, &o); err != nil {
+		return nil, err
+	}
+	return c.obey(ctx, o)
+}
+
+// planner returns a planner for what a survey found.
+func (c *Control) planner(s survey) *placement.Planner {
+	settings := c.options.Settings()
+	p := &placement.Planner{
+		Now: c.options.Now().UnixMilli(), Usage: map[placement.Number]placement.Usage{},
+		BytesMax: settings.BytesMax, CopyRate: settings.CopyRate,
+	}
+	for n, shard := range s {
+		p.Usage[n] = shard.usage()
+		if shard.sound() {
+			p.Sound = append(p.Sound, n)
+		}
+	}
+	return p
+}

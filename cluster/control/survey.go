@@ -1,0 +1,129 @@
+package control
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+const (
+	// withDays is the body of a call for a report with days.
+	withDays = "days"
+	// reportWait is how long a node may take for its report, and daysWait for one with days.
+	reportWait, daysWait = 2 * time.Second, 10 * time.Second
+)
+
+// report is what a node says of itself.
+type report struct {
+	placement.Usage
+	Leads bool `json:"leads,omitempty"`
+	Full  bool `json:"full,omitempty"`
+	// Jobs come from the first shard's leader alone.
+	Jobs *jobs `json:"jobs,omitempty"`
+}
+
+// jobs is what only the first shard's leader knows.
+type jobs struct {
+	// Waiting says why a step cannot be taken, by shard. Number 0 is for growth by the setting.
+	Waiting  map[placement.Number]string   `json:"waiting,omitempty"`
+	Progress map[placement.Number]Progress `json:"progress,omitempty"`
+}
+
+func (c *Control) report(days bool) (r report, err error) {
+	r.Usage, r.Full, err = c.options.Measure(days)
+	r.Leads = c.options.Group.View().Here
+	if last := c.last.Load(); last != nil {
+		r.Jobs = &jobs{Waiting: last.waiting, Progress: c.options.Progress()}
+	}
+	return r, err
+}
+
+// survey has the reports of all shards that have not ended.
+type survey map[placement.Number]replies
+
+// replies are those of one shard's nodes.
+type replies []reply
+
+type reply struct {
+	call.Replica
+	report *report // nil if the node gave none
+}
+
+// survey asks the nodes of all serving shards at once. It passes over those that are silent.
+func (c *Control) survey(ctx context.Context, m *placement.Map, days bool) survey {
+	request := call.Request{Method: methodReport}
+	wait := reportWait
+	if days {
+		request.Body = []byte(withDays)
+		wait = daysWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	s := survey{}
+	var asking sync.WaitGroup
+	for i := range m.Shards {
+		shard := &m.Shards[i]
+		if shard.State == placement.Ended {
+			continue
+		}
+		replicas := c.options.Calls.Replicas(shard.Number)
+		all := make(replies, len(replicas))
+		s[shard.Number] = all
+		for j, replica := range replicas {
+			all[j].Replica = replica
+			if replica.Silent || shard.State == placement.Forming {
+				continue
+			}
+			asking.Go(func() {
+				if r, err := call.JSON[report](c.options.Calls.Node(ctx, shard.Number, replica.Address, request)); err == nil {
+					all[j].report = &r
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return s
+}
+
+// leader returns the report of the shard's leader, or nil. A leader steps down without a majority.
+func (all replies) leader() *report {
+	if i := slices.IndexFunc(all, func(r reply) bool { return r.report != nil && r.report.Leads }); i >= 0 {
+		return all[i].report
+	}
+	return nil
+}
+
+// sound reports whether the shard takes samples.
+func (all replies) sound() bool { return all.leader() != nil && !all.full() }
+
+func (all replies) full() bool { return all.leader() != nil && all.leader().Full }
+
+// usage returns the most that a node has, and the least that one has room for.
+func (all replies) usage() (u placement.Usage) {
+	for _, r := range all {
+		if r.report != nil {
+			u = fullest(u, r.report.Usage)
+		}
+	}
+	return u
+}
+
+func fullest(u, other placement.Usage) placement.Usage {
+	u.Series = max(u.Series, other.Series)
+	if u.SeriesMax == 0 || other.SeriesMax > 0 && other.SeriesMax < u.SeriesMax {
+		u.SeriesMax = other.SeriesMax
+	}
+	if other.Bytes >= u.Bytes {
+		u.Bytes = other.Bytes
+		u.Days = other.Days
+	}
+	if u.DiskTotal == 0 || other.DiskTotal > 0 && other.DiskRoom() < u.DiskRoom() {
+		u.DiskUsed = other.DiskUsed
+		u.DiskTotal = other.DiskTotal
+	}
+	return u
+}
