@@ -55,6 +55,9 @@ type Place struct {
 	Zone  string `json:"zone,omitempty"`
 	Spare bool   `json:"spare,omitempty"` // It is a member of no shard.
 	For   uint16 `json:"for,omitempty"`   // the only shard that a spare may enter; 0: any
+	// DiskUsed and DiskTotal are those of a spare's disk, in bytes, when it became one.
+	DiskUsed  int64 `json:"diskUsed,omitempty"`
+	DiskTotal int64 `json:"diskTotal,omitempty"`
 }
 
 // Number returns the node's shard, counted from 1. That of a spare is 0.

@@ -82,6 +82,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	operate := newAdmin(b, all.savers())
 	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, operate)}.ownedBy(join.GroupSamples)...)
 	all = append(all, b.relayPart())
+	all = append(all, parts{controlPart(b)}.ownedBy(join.GroupSamples)...)
 	if b.config.SelfScrape.Interval > 0 {
 		all = append(all, selfScrapePart(b))
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +19,10 @@ type clusterStatus struct {
 	NotReady string `json:"notReady,omitempty"`
 	// Overruled are the settings that this node was told otherwise than its cluster.
 	Overruled []config.Difference `json:"overruled,omitempty"`
+	// Spare says that this node belongs to no shard.
+	Spare bool `json:"spare,omitempty"`
+	// Sharding is absent while the cluster has never grown and has no spare. All else is about this node's shard.
+	Sharding *Sharding `json:"sharding,omitempty"`
 }
 
 // entering takes the member that this node is, before it is one.
@@ -58,9 +63,13 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 	answer := clusterStatus{Status: &status, NotReady: n.health.publish()}
 	if m := n.health.member.Load(); m != nil {
 		status = m.Status()
+		answer.Spare = m.IsSpare()
 		if common, ok := m.Settings(); ok {
 			answer.Overruled = common.Differences(n.Config().Common())
 		}
+	}
+	if c := n.health.control.Load(); c != nil && n.health.phase().ready {
+		answer.Sharding = c.Status(context.Background())
 	}
 	succeedAPI(ctx, answer)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/member"
 )
@@ -30,7 +31,8 @@ var (
 // health answers whether the node lives and whether it can serve.
 type health struct {
 	current atomic.Pointer[phase]
-	member  atomic.Pointer[member.Member] // nil: not yet, or the node is alone
+	member  atomic.Pointer[member.Member]   // nil: not yet, or the node is alone
+	control atomic.Pointer[control.Control] // nil: not yet, or the node is alone
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress

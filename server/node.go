@@ -41,6 +41,8 @@ type Options struct {
 	Random func() uint64
 	// Network carries the traffic of clients and that between nodes; default: the machine's.
 	Network wire.Network
+	// Disk returns the bytes of the disk on which a folder lies, for plans of shards; default: the machine's.
+	Disk func(folder string) (used, total int64)
 }
 
 func (o Options) withDefaults() Options {
@@ -58,6 +60,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Network == nil {
 		o.Network = wire.TCP{}
+	}
+	if o.Disk == nil {
+		o.Disk = machineDisk
 	}
 	return o
 }

@@ -648,6 +648,60 @@ paths:
         '200': {description: 'How many partitions were compared, and of which nodes have different samples.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}}}}
         '404': {description: This node is alone.}
         '503': {description: No majority of the nodes can be reached.}
+  /api/v1/admin/cluster/grow:
+    post:
+      tags: [admin]
+      summary: Forms new shards of the spares, and gives them their share of the series
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/grow?dry_run=true'''
+      x-answer: 404
+      parameters:
+        - &history {name: history, in: query, description: Which old samples move to new shards., schema: {type: string, enum: [auto, all, none], default: auto}}
+        - &replicas {name: replicas, in: query, description: Nodes of each new shard., schema: {type: integer, enum: [1, 3, 5], default: 3}}
+        - {name: spares, in: query, description: 'The spares that may be taken, separated by commas; all by default.', schema: {type: string}}
+        - &dryRun {name: dry_run, in: query, description: Returns the plan and changes nothing., schema: {type: boolean, default: false}}
+      responses: &shardCommand
+        '200': {description: 'The plan. /api/v1/status/cluster shows how far it is.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}}}}
+        '400': {description: A parameter is wrong.}
+        '404': {description: This node is alone.}
+        '409': {description: 'The cluster refuses the command, and nothing has changed. The error has the reason.'}
+        '503': {description: 'The admin API is disabled, or shard 1 has no leader.'}
+  /api/v1/admin/cluster/drain:
+    post:
+      tags: [admin]
+      summary: Gives the series and the history of a shard to the others, and then ends it
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/drain?shard=3&dry_run=true'''
+      x-answer: 404
+      parameters:
+        - {name: shard, in: query, required: true, schema: {type: integer, minimum: 2}, example: 3}
+        - {name: lose_data, in: query, description: 'Ends a shard without a majority at once, and gives up its samples.', schema: {type: boolean, default: false}}
+        - *dryRun
+      responses: *shardCommand
+  /api/v1/admin/cluster/pause:
+    post:
+      tags: [admin]
+      summary: Stops the moves of history between shards
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/pause'
+      x-answer: 404
+      responses: *shardCommand
+  /api/v1/admin/cluster/resume:
+    post:
+      tags: [admin]
+      summary: Lets the moves of history go on
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/resume'
+      x-answer: 404
+      responses: *shardCommand
+  /api/v1/admin/cluster/plan:
+    get:
+      tags: [admin]
+      summary: Estimates load, bytes to move, time and monthly cost of a cluster of another size
+      x-example: 'curl ''http://127.0.0.1:7480/api/v1/admin/cluster/plan?nodes=30&price=500'''
+      x-answer: 404
+      parameters:
+        - {name: nodes, in: query, description: All nodes and spares by default., schema: {type: integer, minimum: 1, maximum: 1000}, example: 30}
+        - {name: price, in: query, description: What a node costs a month., schema: {type: number, minimum: 0}, example: 500}
+        - *history
+        - *replicas
+      responses: *shardCommand
   /api/v1/admin/cluster/settings:
     get:
       tags: [admin]

@@ -214,9 +214,7 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 	}
 	s := c.survey(ctx, m, true)
 	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
-	if command.Verb == Drain && !command.LoseData {
-		f.undeleted = c.deleted(ctx, slices.DeleteFunc(m.Sharers(), func(n placement.Number) bool { return n == command.Shard }))
-	}
+	f.undeleted = c.deleted(s, m.Sharers()...)
 	return func(next *placement.Map) (Outcome, error) {
 		c.options.Describe(next)
 		switch command.Verb {
@@ -229,16 +227,4 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 		}
 		return Outcome{}, fmt.Errorf("%q is no command of this version", command.Verb)
 	}
-}
-
-// deleted returns nil if some shards have carried out all deletions.
-func (c *Control) deleted(ctx context.Context, shards []placement.Number) error {
-	ctx, cancel := context.WithTimeout(ctx, changeWait)
-	defer cancel()
-	for _, n := range shards {
-		if err := c.options.Deleted(ctx, n); err != nil {
-			return fmt.Errorf("shard %d has yet to carry out a deletion: %w", n, err)
-		}
-	}
-	return nil
 }

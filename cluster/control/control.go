@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -69,11 +70,10 @@ type Options struct {
 	Upgraded func() error
 	// Describe records the first shard's nodes and ID in an edit of the map.
 	Describe func(next *placement.Map)
-	// Progress returns how far the moves are, by holder. Only the first shard's leader is asked. It may be nil.
-	Progress func() map[placement.Number]Progress
-	// Deleted returns nil if a shard has carried out all deletions. A shard gets no slots before,
-	// except as a stand-in, since a late deletion would remove what was written since. It may be nil.
-	Deleted func(ctx context.Context, shard placement.Number) error
+	// Moves returns how far the moves of history are.
+	Moves func(context.Context) ([]move.Progress, error)
+	// Deletions returns the number of the last deletion that this node has logged, and of the last that it has carried out.
+	Deletions func() (logged, done uint64)
 
 	Now    func() time.Time
 	Random func() uint64
@@ -88,15 +88,7 @@ type Control struct {
 }
 
 // New returns a Control that neither serves calls nor runs its loop yet.
-func New(o Options) *Control {
-	if o.Progress == nil {
-		o.Progress = func() map[placement.Number]Progress { return nil }
-	}
-	if o.Deleted == nil {
-		o.Deleted = func(context.Context, placement.Number) error { return nil }
-	}
-	return &Control{options: o}
-}
+func New(o Options) *Control { return &Control{options: o} }
 
 // Handle has a server pass its calls to c.
 func (c *Control) Handle(s *call.Server) {

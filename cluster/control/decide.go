@@ -16,7 +16,7 @@ type facts struct {
 	survey  survey
 	planner *placement.Planner
 	spares  []Spare
-	// undeleted says which of the shards that a drain gives slots has yet to carry out a deletion.
+	// undeleted says which shard has yet to carry out a deletion.
 	undeleted error
 }
 

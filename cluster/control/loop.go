@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,8 +31,8 @@ const (
 
 // round is what the loop found once. It does not change.
 type round struct {
-	status  *Status
-	waiting map[placement.Number]string
+	status *Status
+	jobs   jobs
 	// advanced is when each holder's move last got on.
 	advanced map[placement.Number]time.Time
 }
@@ -103,18 +104,17 @@ func (c *Control) bringAll(ctx context.Context) {
 	}
 }
 
-// supply brings each map to a shard while it serves, and tries once with the map that ends it.
+// supply brings each map to a shard while it serves.
 func (c *Control) supply(ctx context.Context, n placement.Number) {
-	for served := false; ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		changed := c.options.Maps.Changed()
-		serves := slices.Contains(c.options.Maps.Logged().Serving(), n)
 		var err error
-		if serves || served {
+		if slices.Contains(c.options.Maps.Logged().Serving(), n) {
 			limited, cancel := context.WithTimeout(ctx, 2*changeWait)
 			err = c.options.Calls.Bring(limited, n)
 			cancel()
 		}
-		if served = serves; err != nil {
+		if err != nil {
 			sleep.For(ctx, time.Second)
 			continue
 		}
@@ -126,7 +126,7 @@ func (c *Control) supply(ctx context.Context, n placement.Number) {
 func (l *loop) round(ctx context.Context) {
 	m := l.options.Maps.Logged()
 	l.waiting = map[placement.Number]string{}
-	found := &round{waiting: l.waiting}
+	found := &round{jobs: jobs{Waiting: l.waiting}}
 	if m.Revision > 0 {
 		s := l.survey(ctx, m, false)
 		if ctx.Err() != nil {
@@ -136,9 +136,9 @@ func (l *loop) round(ctx context.Context) {
 			l.wait(m.Shards[i].Number, l.tend(ctx, &m.Shards[i], s))
 		}
 		l.give(ctx, m)
-		progress := l.options.Progress()
-		found.status = l.describe(m, s, &jobs{Waiting: l.waiting, Progress: progress})
-		found.advanced = l.advanced(m, progress)
+		found.jobs.Progress = l.progress(ctx, m)
+		found.status = l.describe(m, s, &found.jobs)
+		found.advanced = l.advanced(m, found.jobs.Progress)
 	}
 	if l.growByItself(ctx); l.growthRefused != "" {
 		l.waiting[0] = l.growthRefused
@@ -162,7 +162,7 @@ func (l *loop) wait(n placement.Number, err error) {
 		return
 	}
 	l.waiting[n] = err.Error()
-	if last := l.last.Load(); last == nil || last.waiting[n] == "" {
+	if last := l.last.Load(); last == nil || last.jobs.Waiting[n] == "" {
 		l.options.Log.Warn("a step for a shard has to wait", "shard", n, "reason", err)
 	}
 }
@@ -196,7 +196,7 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 			return nil
 		})
 	case s.Detour != nil && sound && lasted >= returnAfter:
-		if err := l.deleted(ctx, []placement.Number{n}); err != nil {
+		if err := l.deleted(found, n); err != nil {
 			return err
 		}
 		return l.step(ctx, "slots returned from a detour", s, func(next *placement.Map) error { return next.Return(n) })
@@ -252,7 +252,7 @@ func (l *loop) give(ctx context.Context, m *placement.Map) {
 	f := facts{survey: l.survey(ctx, m, true)}
 	err := f.majorities(m)
 	if err == nil {
-		err = l.deleted(ctx, numbers)
+		err = l.deleted(f.survey, numbers...)
 	}
 	if err == nil {
 		err = l.step(ctx, "new shards got their slots", m.Shard(numbers[0]), func(next *placement.Map) error {
@@ -300,6 +300,34 @@ func (l *loop) growByItself(ctx context.Context) {
 	if _, err := l.obey(ctx, order{Command: command, After: m.Command, ID: l.options.Random() | 1}); err != nil {
 		l.growthRefused = err.Error()
 	}
+}
+
+// progress returns the mover's figures by holder. It returns none if the mover does not tell.
+func (l *loop) progress(ctx context.Context, m *placement.Map) map[placement.Number]Progress {
+	if moving(m) == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	pairs, err := l.options.Moves(ctx)
+	if err != nil {
+		return nil
+	}
+	sums := map[placement.Number]Progress{}
+	for _, pair := range pairs {
+		sum := sums[pair.From]
+		if pair.Days-pair.DaysDone > sum.Days-sum.DaysDone || sum.Days == 0 { // The pairs move the same days.
+			sum.Days = pair.Days
+			sum.DaysDone = pair.DaysDone
+		}
+		sum.Bytes += pair.Bytes
+		sum.BytesDone += pair.BytesDone
+		if pair.To != 0 || pair.Waiting != "" && m.Shard(pair.From) != nil && m.Shard(pair.From).Erasing.Empty() {
+			sum.Waiting = cmp.Or(sum.Waiting, pair.Waiting) // An erasure holds up no move.
+		}
+		sums[pair.From] = sum
+	}
+	return sums
 }
 
 // advanced returns when each holder that has work last got on with it.

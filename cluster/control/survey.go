@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,8 @@ type report struct {
 	placement.Usage
 	Leads bool `json:"leads,omitempty"`
 	Full  bool `json:"full,omitempty"`
+	// Deleted is the number of the last deletion that the node has carried out.
+	Deleted uint64 `json:"deleted,omitempty"`
 	// Jobs come from the first shard's leader alone.
 	Jobs *jobs `json:"jobs,omitempty"`
 }
@@ -36,8 +39,9 @@ type jobs struct {
 func (c *Control) report(days bool) (r report, err error) {
 	r.Usage, r.Full, err = c.options.Measure(days)
 	r.Leads = c.options.Group.View().Here
+	_, r.Deleted = c.options.Deletions()
 	if last := c.last.Load(); last != nil {
-		r.Jobs = &jobs{Waiting: last.waiting, Progress: c.options.Progress()}
+		r.Jobs = &last.jobs
 	}
 	return r, err
 }
@@ -87,6 +91,18 @@ func (c *Control) survey(ctx context.Context, m *placement.Map, days bool) surve
 	}
 	asking.Wait()
 	return s
+}
+
+// deleted returns nil if the nodes of some shards that respond have carried out all deletions. A shard
+// gets no slots before, except as a stand-in: a late deletion would remove what was written since.
+func (c *Control) deleted(s survey, shards ...placement.Number) error {
+	last, _ := c.options.Deletions()
+	for _, n := range shards {
+		if slices.ContainsFunc(s[n], func(r reply) bool { return r.report != nil && r.report.Deleted < last }) {
+			return fmt.Errorf("shard %d has yet to carry out a deletion", n)
+		}
+	}
+	return nil
 }
 
 // leader returns the report of the shard's leader, or nil. A leader steps down without a majority.

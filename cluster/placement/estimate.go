@@ -196,7 +196,8 @@ func (p *Planner) judge(m *Map, s *stock, given Set) (Plan, error) {
 		u := p.Usage[l.Shard]
 		switch disk := u.DiskUsed + l.Received; {
 		case l.Received > 0 && above(disk, u.DiskTotal):
-			return plan, fmt.Errorf("a disk of shard %d would be %d %% full, and the limit is %d %%", l.Shard, disk*100/u.DiskTotal, fullPercent)
+			return plan, fmt.Errorf("a disk of shard %d would be %d %% full, and the limit is %d %%",
+				l.Shard, disk*100/u.DiskTotal, fullPercent)
 		case l.Received > 0 && p.BytesMax > 0 && l.Bytes > p.BytesMax:
 			return plan, fmt.Errorf("shard %d would have %d bytes of samples, above the %d of retention.size", l.Shard, l.Bytes, p.BytesMax)
 		case l.Slots > s.owned[l.Shard].Len() && !s.owned[l.Shard].Empty() && above(l.Series, u.SeriesMax):

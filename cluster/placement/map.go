@@ -56,12 +56,10 @@ type Shard struct {
 	Detour *Detour `json:"detour,omitempty"`
 	// History is set while a new shard awaits its slots.
 	History History `json:"history,omitempty"`
-	// Lost says that it was ended without a drain, so its nodes may have samples that no other has.
+	// Lost says that it was ended without its history.
 	Lost bool `json:"lost,omitempty"`
 	// Resting says that it has ended and that its nodes have not left. Only a command forms it again.
 	Resting bool `json:"resting,omitempty"`
-	// Drained are the IDs of the drained shards that had this number before.
-	Drained []string `json:"drained,omitempty"`
 }
 
 // Detour records what a shard that took no samples has lent to the others.

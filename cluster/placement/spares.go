@@ -36,9 +36,9 @@ func (m *Map) Form(spares []Spare, replicas int, history History) (formed []Numb
 		if old == nil {
 			m.Shards = append(m.Shards, next)
 		} else {
-			next.Drained = old.Drained
-			if old.ID != "" && !old.Lost {
-				next.Drained = append(next.Drained, old.ID)
+			next.Retired = old.Retired
+			if old.ID != "" {
+				next.Retired = append(next.Retired, old.ID)
 			}
 			*old = next
 		}

@@ -27,6 +27,11 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster status
   varve cluster settings
   varve cluster compare
+  varve cluster grow
+  varve cluster plan --nodes=30 --price=500
+  varve cluster drain --shard=3 --wait
+  varve cluster pause
+  varve cluster resume
   varve cluster remove n3 --url=http://n1:7480
   varve cluster reset --storage.path=/var/lib/varve
 
@@ -37,6 +42,9 @@ const clusterStatusHelp = `Show the leader of a cluster, and the state and lag o
 
   varve cluster status
   varve cluster status --url=http://n2:7480 --json
+
+A cluster with spares or further shards gets a table of its shards first. A star marks
+a shard's leader. The table of nodes is that of the asked node's shard.
 
 Every node responds, even one that still waits for others. The exit code says
 whether an upgrade may go on:
@@ -79,7 +87,9 @@ The node refuses to start while a node of --cluster.join is still the old cluste
 // clusterCommand has a node tell of its cluster, or changes that.
 func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
-		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
+		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
+		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
+		p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
 // clusterStatus are the flags of varve cluster status.

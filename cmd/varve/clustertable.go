@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -16,6 +17,7 @@ func writeCluster(w io.Writer, data []byte) error {
 	var s struct {
 		Alone bool
 		member.Status
+		Sharding *server.Sharding
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return fmt.Errorf("read what the node says of its cluster: %w", err)
@@ -23,6 +25,11 @@ func writeCluster(w io.Writer, data []byte) error {
 	if s.Alone {
 		_, err := fmt.Fprintln(w, "this node is alone: it was started without --cluster.join")
 		return err
+	}
+	if s.Sharding != nil {
+		if err := writeShards(w, s.Sharding); err != nil {
+			return err
+		}
 	}
 	for _, line := range clusterNews(&s.Status) {
 		fmt.Fprintln(w, line)

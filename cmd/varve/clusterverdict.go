@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -27,6 +28,7 @@ func judgeCluster(data []byte) error {
 		Alone    bool
 		NotReady string
 		member.Status
+		Sharding *server.Sharding
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return fmt.Errorf("read what the node says of its cluster: %w", err)
@@ -61,6 +63,7 @@ func judgeCluster(data []byte) error {
 			faults = append(faults, fmt.Sprintf("%s has a problem (%s)", p.Node, p.Kind))
 		}
 	}
+	faults = append(faults, shardFaults(s.Sharding)...)
 	if len(faults) > 0 {
 		return fmt.Errorf("%w: %s", errDegraded, strings.Join(slices.Compact(faults), ", "))
 	}

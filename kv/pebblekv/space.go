@@ -231,6 +231,12 @@ func (s *space) createBallast(path string, size int64) error {
 	return errors.Join(err, file.Close())
 }
 
+// DiskBytes returns the size of the disk on which dir lies, and how much of it this process cannot use.
+func DiskBytes(dir string) (used, total uint64, err error) {
+	usage, err := vfs.Default.GetDiskUsage(dir)
+	return usage.TotalBytes - min(usage.AvailBytes, usage.TotalBytes), usage.TotalBytes, err
+}
+
 // FreeBytes returns the free bytes of the disk on which dir lies.
 func FreeBytes(dir string) (uint64, error) {
 	usage, err := vfs.Default.GetDiskUsage(dir)

@@ -62,9 +62,7 @@ func (m *Member) form(ctx context.Context, number placement.Number, names []stri
 		return err
 	}
 	_, err = m.shards.Change(ctx, func(next *placement.Map) error {
-		first := next.Shard(placement.First)
-		first.ID = m.node.Cluster()
-		first.Nodes = m.shardNodes(first.Nodes)
+		m.Describe(next)
 		err := addShard(next, placement.Shard{Number: number, State: placement.Forming, Nodes: nodes})
 		for i := 0; err == nil && i < len(edits); i++ {
 			err = edits[i](next)
@@ -72,6 +70,13 @@ func (m *Member) form(ctx context.Context, number placement.Number, names []stri
 		return err
 	})
 	return err
+}
+
+// Describe records the id and the members of the first shard, this node's, in an edit of the map.
+func (m *Member) Describe(next *placement.Map) {
+	first := next.Shard(placement.First)
+	first.ID = m.node.Cluster()
+	first.Nodes = m.shardNodes(first.Nodes)
 }
 
 func sparesNamed(spares []cluster.Member, number placement.Number, names []string) (nodes []placement.Node, err error) {

@@ -42,6 +42,7 @@ type Options struct {
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 	Damage     *mend.Queue
+	Disk       func(folder string) (used, total int64)
 	Entering   func(*Member) // gets the member while it still waits for others; its Status can be asked
 }
 

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -56,6 +57,7 @@ func (m *Member) probe(ctx context.Context) error {
 	r := &m.leading.reach
 	samples, keyspaces := m.leading.groups[0], m.leading.groups[1]
 	var failed map[string]error
+	var failedSince map[string]time.Time
 	for {
 		first, second := samples.View(), keyspaces.View()
 		heard := m.heardMembers()
@@ -66,7 +68,8 @@ func (m *Member) probe(ctx context.Context) error {
 		r.mu.Lock()
 		r.failed = failed
 		r.mu.Unlock()
-		m.tellUnreached(failed, heard)
+		failedSince = firstFailures(failed, failedSince, m.options.Now())
+		m.tellUnreached(failed, heard, failedSince)
 		if !sleep.For(ctx, probeSoon) {
 			return nil
 		}
@@ -113,6 +116,15 @@ func (m *Member) dialAll(ctx context.Context, before map[string]error, leaders .
 	return failed
 }
 
+// firstFailures returns since when each of the failed probes has failed.
+func firstFailures(failed map[string]error, before map[string]time.Time, now time.Time) map[string]time.Time {
+	since := map[string]time.Time{}
+	for address := range failed {
+		since[address] = cmp.Or(before[address], now)
+	}
+	return since
+}
+
 // heardMembers returns the addresses of the members whose frames arrive.
 func (m *Member) heardMembers() map[string]bool {
 	g := m.values.Group()
@@ -125,7 +137,8 @@ func (m *Member) heardMembers() map[string]bool {
 
 // tellUnreached tells the logs and the status of failed probes. A probe counts only if its member
 // was heard before and after it. Else a node that was cut off would blame the leader on its return.
-func (m *Member) tellUnreached(failed map[string]error, heardBefore map[string]bool) {
+// The status waits for a frame that came after the first failure, since a member that has just died fails a probe too.
+func (m *Member) tellUnreached(failed map[string]error, heardBefore map[string]bool, failedSince map[string]time.Time) {
 	g := m.values.Group()
 	var ids []uint64
 	problem := ""
@@ -135,6 +148,9 @@ func (m *Member) tellUnreached(failed map[string]error, heardBefore map[string]b
 			continue
 		}
 		ids = append(ids, other.ID)
+		if g.Silence(other.Address) >= m.options.Now().Sub(failedSince[other.Address]) {
+			continue
+		}
 		problem = fmt.Sprintf("It cannot open a connection to %s at %s, although the logs go on: %v", other.Name, other.Address, err)
 	}
 	m.host.SetUnreached(ids)

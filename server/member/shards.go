@@ -71,6 +71,9 @@ func (m *Member) serveCalls(ctx context.Context) error {
 	return m.shards.Server.Run(ctx, m.port.Accept(call.Protocol))
 }
 
+// OutOfSpace reports whether this node leads a shard that lacks the disk space to take samples.
+func (m *Member) OutOfSpace() bool { return m.samples.Log().Room() != nil }
+
 // Heard returns the nodes that the gossip knows, of all shards.
 func (m *Member) Heard() []cluster.Member {
 	if members := m.gossip.Load(); members != nil {
@@ -90,6 +93,9 @@ func (m *Member) replicas(number placement.Number) []call.Replica {
 	shard := m.shards.Newest().Shard(number)
 	if shard == nil {
 		return nil
+	}
+	if len(shard.Nodes) == 0 && number == m.shards.Shard() && m.running.Load() != nil { // The cluster has never grown.
+		shard = &placement.Shard{Nodes: m.shardNodes(nil)}
 	}
 	heard := m.Heard()
 	now := m.options.Now()

@@ -33,7 +33,11 @@ func (m *Member) shardOptions() join.ShardOptions {
 		if m.gossip.Load() != nil {
 			return nil
 		}
-		_, err := m.startGossip(ctx, cluster.Place{Zone: o.Zone, Spare: true, For: uint16(o.Shard)})
+		place := cluster.Place{Zone: o.Zone, Spare: true, For: uint16(o.Shard)}
+		if o.Disk != nil {
+			place.DiskUsed, place.DiskTotal = o.Disk(o.Folder)
+		}
+		_, err := m.startGossip(ctx, place)
 		return err
 	}
 	heard := func() (up []join.Heard) {

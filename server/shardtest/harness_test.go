@@ -179,7 +179,7 @@ func (f *fleet) start(nodes ...int) {
 		f.must(err)
 		o := server.Options{
 			Log: slog.New(slog.NewTextHandler(&f.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true,
-			Network: f.network.Host(n.name, n.address),
+			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
 		}
 		ctx, end := context.WithCancel(context.Background())
 		opened, err := server.Open(ctx, c, o)

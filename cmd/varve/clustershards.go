@@ -1,0 +1,294 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server"
+)
+
+const clusterGrowHelp = `Form new shards of the spares, each in three zones if it can. They take their share of
+new samples at once, and history follows in the background. The command shows the plan
+and asks first.
+
+  varve cluster grow
+  varve cluster grow --history=none --yes
+
+A spare is a node with an empty folder that was started with --cluster.spare. With
+--history=auto the newest two days move, and older ones until the disks are about even.
+Any node takes the request, if it was started with --web.enable-admin-api.
+
+`
+
+const clusterPlanHelp = `Estimate a cluster of another size: the load of each shard, the history to move, how long
+that takes, and the monthly cost. Nothing changes.
+
+  varve cluster plan
+  varve cluster plan --nodes=30 --price=500
+
+`
+
+const clusterDrainHelp = `Give the series and all history of a shard to the others, and then end it. Its nodes empty
+their folders and become spares. Shard 1 cannot be drained.
+
+  varve cluster drain --shard=3
+  varve cluster drain --shard=3 --wait --yes
+  varve cluster drain --shard=3 --lose-data
+
+--lose-data is for a shard that has lost its majority for good. It ends the shard at once,
+and gives up its samples. A node of that shard empties its folder if it ever comes back.
+Any node takes the request, if it was started with --web.enable-admin-api.
+
+`
+
+const clusterPauseHelp = `Stop the moves of history between shards, until varve cluster resume. Writes, queries and
+detours go on.
+
+  varve cluster pause
+
+`
+
+const clusterResumeHelp = `Let the moves of history go on after varve cluster pause.
+
+  varve cluster resume
+
+`
+
+// drainLook is how often drain --wait asks for the status.
+const drainLook = 2 * time.Second
+
+// shardCommand has the flags of the commands for shards.
+type shardCommand struct {
+	url   string
+	reach connect.Options
+	out   io.Writer
+	ask   func(question string) (bool, error) // nil: there is no terminal
+
+	history             string
+	replicas            uint16
+	nodes, shard        uint16
+	price               float64
+	yes, wait, loseData bool
+
+	own bool // The node that is asked was of the shard to drain, so it ends as a spare.
+}
+
+func (p *program) newShardCommand(use, summary, help string, run shardAction) (*cobra.Command, *shardCommand) {
+	c := &shardCommand{out: p.stdout}
+	cmd := newCommand(use, summary, help, func(ctx context.Context, args []string) error {
+		if len(args) > 0 {
+			return fmt.Errorf("%w: this version cannot drain a single node such as %q: drain a shard with --shard, "+
+				"or start a new node under the old one's name to replace it", errUsage, withoutLogin(args[0]))
+		}
+		if terminal.SizeOf(os.Stdin, os.Getenv).Terminal {
+			c.ask = askAtTerminal
+		}
+		return run(c, ctx)
+	})
+	bindAddress(cmd.Flags(), &c.url, "address of a node")
+	bindReach(cmd.Flags(), &c.reach)
+	return cmd, c
+}
+
+type shardAction func(*shardCommand, context.Context) error
+
+func (c *shardCommand) bindGrowth(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&c.history, "history", "auto", "which old samples move to new shards: auto, all or none")
+	cmd.Flags().Uint16Var(&c.replicas, "replicas", 3, "nodes of each new shard: 1, 3 or 5")
+}
+
+func (p *program) clusterGrowCommand() *cobra.Command {
+	cmd, c := p.newShardCommand("grow", "form new shards of the spares", clusterGrowHelp, (*shardCommand).grow)
+	c.bindGrowth(cmd)
+	cmd.Flags().BoolVar(&c.yes, "yes", false, "grow without a question")
+	return cmd
+}
+
+func (p *program) clusterPlanCommand() *cobra.Command {
+	cmd, c := p.newShardCommand("plan", "estimate load, moves and cost of another size", clusterPlanHelp, (*shardCommand).plan)
+	c.bindGrowth(cmd)
+	cmd.Flags().Uint16Var(&c.nodes, "nodes", 0, "number of nodes (default: all nodes and spares)")
+	cmd.Flags().Float64Var(&c.price, "price", 0, "what a node costs a month")
+	return cmd
+}
+
+func (p *program) clusterDrainCommand() *cobra.Command {
+	cmd, c := p.newShardCommand("drain", "empty and end a shard", clusterDrainHelp, (*shardCommand).drain)
+	cmd.Args = cobra.ArbitraryArgs // A node's name gets a refusal with the reason.
+	set := cmd.Flags()
+	set.Uint16Var(&c.shard, "shard", 0, "number of the shard")
+	set.BoolVar(&c.wait, "wait", false, "return only when the shard has ended")
+	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and give up its samples")
+	set.BoolVar(&c.yes, "yes", false, "lose data without a question")
+	return cmd
+}
+
+func (p *program) clusterPauseCommand() *cobra.Command {
+	cmd, _ := p.newShardCommand("pause", "stop the moves of history", clusterPauseHelp, plainly("pause", "moves of history are paused"))
+	return cmd
+}
+
+func (p *program) clusterResumeCommand() *cobra.Command {
+	cmd, _ := p.newShardCommand("resume", "let the moves of history go on", clusterResumeHelp, plainly("resume", "moves of history go on"))
+	return cmd
+}
+
+// plainly returns the action of a command without parameters.
+func plainly(verb, done string) shardAction {
+	return func(c *shardCommand, ctx context.Context) error {
+		if _, err := c.send(ctx, http.MethodPost, verb, nil); err != nil {
+			return err
+		}
+		return c.say(done)
+	}
+}
+
+func (c *shardCommand) send(ctx context.Context, method, verb string, query url.Values) (o server.ShardOutcome, err error) {
+	data, err := callNode(ctx, &c.reach, method, c.url, strings.TrimSuffix("/api/v1/admin/cluster/"+verb+"?"+query.Encode(), "?"))
+	if err == nil {
+		err = json.Unmarshal(data, &o)
+	}
+	return o, err
+}
+
+func (c *shardCommand) say(lines ...string) error {
+	_, err := fmt.Fprintln(c.out, terminal.Lines(strings.Join(lines, "\n")))
+	return err
+}
+
+// agree shows a plan, and asks unless --yes was said.
+func (c *shardCommand) agree(plan []string) error {
+	if err := c.say(plan...); err != nil || c.yes {
+		return err
+	}
+	if c.ask == nil {
+		return fmt.Errorf("%w: say --yes to go on without a question", errUsage)
+	}
+	yes, err := c.ask("Go on?")
+	if err == nil && !yes {
+		err = errDisagreed
+	}
+	return err
+}
+
+func (c *shardCommand) growth() url.Values {
+	return url.Values{"history": {c.history}, "replicas": {strconv.Itoa(int(c.replicas))}}
+}
+
+func (c *shardCommand) grow(ctx context.Context) error {
+	query := c.growth()
+	query.Set("dry_run", "true")
+	o, err := c.send(ctx, http.MethodPost, "grow", query)
+	if err != nil {
+		return err
+	}
+	lines, spares := describeGrowth(&o)
+	if err := c.agree(lines); err != nil {
+		return err
+	}
+	query.Del("dry_run")
+	query.Set("spares", strings.Join(spares, ","))
+	if _, err := c.send(ctx, http.MethodPost, "grow", query); err != nil {
+		return err
+	}
+	return c.say("the cluster grows: varve cluster status shows how far it is")
+}
+
+func (c *shardCommand) plan(ctx context.Context) error {
+	query := c.growth()
+	query.Set("nodes", strconv.Itoa(int(c.nodes)))
+	query.Set("price", strconv.FormatFloat(c.price, 'f', -1, 64))
+	o, err := c.send(ctx, http.MethodGet, "plan", query)
+	if err != nil {
+		return err
+	}
+	return writeAsText(c.out, func(w io.Writer) error { return writePlan(w, &o) })
+}
+
+func (c *shardCommand) drain(ctx context.Context) error {
+	if c.shard == 0 {
+		return fmt.Errorf("%w: say which shard with --shard, as varve cluster status numbers them", errUsage)
+	}
+	query := url.Values{"shard": {strconv.Itoa(int(c.shard))}}
+	if c.loseData {
+		query.Set("lose_data", "true")
+		query.Set("dry_run", "true")
+		o, err := c.send(ctx, http.MethodPost, "drain", query)
+		if err == nil && o.Lost != nil {
+			err = c.agree(describeLoss(c.shard, &o))
+		}
+		if err != nil {
+			return err
+		}
+		query.Del("dry_run")
+	}
+	o, err := c.send(ctx, http.MethodPost, "drain", query)
+	if err == nil && o.Loads != nil && !c.loseData {
+		err = c.say(fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
+			percent(o.Slots), c.shard, describeMove(&o)))
+	}
+	if err != nil {
+		return err
+	}
+	return c.watchDrain(ctx)
+}
+
+// watchDrain shows how the shard stands. With --wait it goes on until the shard has ended, also while the node is away.
+func (c *shardCommand) watchDrain(ctx context.Context) error {
+	for last := ""; ; {
+		summary, ended, err := c.standing(ctx)
+		if err != nil {
+			summary = err.Error()
+		}
+		if summary != last {
+			last = summary
+			if err := c.say(fmt.Sprintf("shard %d: %s", c.shard, summary)); err != nil {
+				return err
+			}
+		}
+		if ended || !c.wait {
+			return nil
+		}
+		if !sleep.For(ctx, drainLook) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (c *shardCommand) standing(ctx context.Context) (summary string, ended bool, err error) {
+	data, err := callNode(ctx, &c.reach, http.MethodGet, c.url, "/api/v1/status/cluster")
+	if err != nil {
+		return "", false, err
+	}
+	var s struct {
+		Spare    bool
+		Sharding server.Sharding
+	}
+	if err := json.Unmarshal(data, &s); err != nil {
+		return "", false, err
+	}
+	for _, shard := range s.Sharding.Shards {
+		if uint16(shard.Number) == c.shard {
+			c.own = shard.Number == s.Sharding.Shard
+			return shard.Summary, shard.State == "ended", nil
+		}
+	}
+	if s.Spare && c.own {
+		return "ended", true, nil
+	}
+	return "", false, errors.New("the node does not tell of the shard at present")
+}

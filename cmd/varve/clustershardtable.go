@@ -1,0 +1,173 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server"
+)
+
+// writeShards writes the table of shards, and what belongs below it.
+func writeShards(w io.Writer, s *server.Sharding) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SHARD\tNODES\tSERIES\tSLOTS\tDISK\tSTATE")
+	for _, shard := range s.Shards {
+		var names []string
+		for _, n := range shard.Nodes {
+			if n.Leads {
+				n.Name += "*"
+			}
+			names = append(names, n.Name)
+		}
+		series, disk := "-", "-"
+		if shard.Majority || shard.Series+shard.Bytes > 0 {
+			series = shortCount(shard.Series)
+			disk = terminal.Bytes(uint64(shard.Bytes))
+		}
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\n",
+			shard.Number, orDash(strings.Join(names, " ")), series, percent(shard.Slots), disk, shard.Summary)
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	var spares []string
+	for _, spare := range s.Spares {
+		name := inZone(spare.Name, spare.Zone)
+		if spare.For != 0 {
+			name += fmt.Sprint(" for shard ", spare.For)
+		}
+		spares = append(spares, name)
+	}
+	if len(spares) > 0 {
+		fmt.Fprintln(w, "spares:", strings.Join(spares, ", "))
+	}
+	if s.Paused {
+		fmt.Fprintln(w, "moves of history are paused: varve cluster resume lets them go on")
+	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+	_, err := fmt.Fprintf(w, "\nshard %d, which this node is of:\n", s.Shard)
+	return err
+}
+
+// shardFaults returns why another failure may stop a shard. Sharding may be nil.
+func shardFaults(s *server.Sharding) (faults []string) {
+	if s == nil {
+		return nil
+	}
+	for _, shard := range s.Shards {
+		switch {
+		case shard.State != "active" && shard.State != "draining":
+			continue
+		case shard.Detour != nil:
+			faults = append(faults, fmt.Sprintf("shard %d is on a detour", shard.Number))
+		case shard.Number == s.Shard: // The table of nodes says more of it.
+			continue
+		case !shard.Majority:
+			faults = append(faults, fmt.Sprintf("shard %d has no majority", shard.Number))
+		case shard.Full:
+			faults = append(faults, fmt.Sprintf("shard %d has full disks", shard.Number))
+		}
+		for _, n := range shard.Nodes {
+			if !n.Up {
+				faults = append(faults, n.Name+" does not respond")
+			}
+		}
+	}
+	return faults
+}
+
+// describeGrowth returns a plan in words, and the spares that it takes.
+func describeGrowth(o *server.ShardOutcome) (lines, spares []string) {
+	for _, f := range o.Formed {
+		var nodes []string
+		for _, n := range f.Nodes {
+			nodes = append(nodes, inZone(n.Name, n.Zone))
+			spares = append(spares, n.Name)
+		}
+		lines = append(lines, fmt.Sprintf("shard %d will be %s.", f.Shard, strings.Join(nodes, ", ")))
+	}
+	takes := "It takes"
+	if len(o.Formed) > 1 {
+		takes = "They take"
+	}
+	lines = append(lines, fmt.Sprintf("%s %s of new samples at once. %s", takes, percent(o.Slots), describeMove(o)))
+	for _, warning := range o.Warnings {
+		lines = append(lines, "warning: "+warning)
+	}
+	return lines, spares
+}
+
+func describeMove(o *server.ShardOutcome) string {
+	text := fmt.Sprintf("%d days (%s) follow", o.Days, terminal.Bytes(uint64(o.Bytes)))
+	switch o.Days {
+	case 0:
+		return "No day that is on disk has to move."
+	case 1:
+		text = fmt.Sprintf("1 day (%s) follows", terminal.Bytes(uint64(o.Bytes)))
+	}
+	if o.Seconds > 0 {
+		text += " in about " + server.Roughly(o.Seconds)
+	}
+	return text + "."
+}
+
+func describeLoss(shard uint16, o *server.ShardOutcome) []string {
+	days := "no day"
+	if all := o.Lost.Days; len(all) > 0 {
+		date := func(t int64) string { return time.UnixMilli(t).UTC().Format(time.DateOnly) }
+		days = fmt.Sprintf("%s to %s", date(all[0]), date(all[len(all)-1]))
+	}
+	return []string{
+		fmt.Sprintf("shard %d ends at once, and the other shards take its slots.", shard),
+		fmt.Sprintf("LOST FOR GOOD: the samples of up to %s of all series, of %s (UTC).", percent(o.Lost.Slots), days),
+		"Its nodes empty their folders if they come back.",
+	}
+}
+
+func writePlan(w io.Writer, o *server.ShardOutcome) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SHARD\tSERIES\tSLOTS\tDISK\tRECEIVES")
+	for _, l := range o.Loads {
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n",
+			l.Shard, shortCount(l.Series), percent(l.Slots), terminal.Bytes(uint64(l.Bytes)), terminal.Bytes(uint64(l.Received)))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "With %d nodes, %s of the series change their shard. %s\n", o.Nodes, percent(o.Slots), describeMove(o))
+	if o.MonthlyCost > 0 {
+		fmt.Fprintf(w, "They cost %s a month.\n", strings.TrimSuffix(strconv.FormatFloat(o.MonthlyCost, 'f', 2, 64), ".00"))
+	}
+	if o.Refusal != "" {
+		fmt.Fprintln(w, "The cluster would refuse this:", o.Refusal)
+	}
+	_, err := fmt.Fprintln(w, "All figures are estimates. Series and disk space are those of each node of a shard.")
+	return err
+}
+
+func inZone(name, zone string) string {
+	if zone == "" {
+		return name
+	}
+	return name + " (" + zone + ")"
+}
+
+func percent(slots int) string { return fmt.Sprintf("%.0f %%", 100*float64(slots)/server.Slots) }
+
+// shortCount returns a number with a suffix for thousands or millions.
+func shortCount(n int64) string {
+	switch {
+	case n >= 999_950:
+		return fmt.Sprintf("%.1fM", float64(n)/1e6)
+	case n >= 10_000:
+		return fmt.Sprintf("%.1fk", float64(n)/1e3)
+	}
+	return strconv.FormatInt(n, 10)
+}

@@ -1,0 +1,197 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/control"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/server/config"
+)
+
+// What the commands of varve cluster read.
+type (
+	// Sharding is how the shards stand, in /api/v1/status/cluster.
+	Sharding = control.Status
+	// ShardOutcome is the response to a command for shards.
+	ShardOutcome = control.Outcome
+)
+
+// Slots is the number of slots that the shards share.
+const Slots = placement.Slots
+
+// Roughly returns an estimated time for a person.
+func Roughly(seconds int64) string { return control.Roughly(seconds) }
+
+const (
+	// memoryPerSeries is twice what a series takes, since requests and caches need the other half.
+	memoryPerSeries = 1600
+	// commandMax is how long a command for shards may take.
+	commandMax = time.Minute
+)
+
+// controlPart serves the commands for shards, and runs their job loop. A single node refuses the commands.
+func controlPart(b *base) part {
+	p := part{name: "shards"}
+	var c *control.Control
+	if b.common != nil {
+		c = newControl(b)
+		c.Handle(b.common.Shards().Server)
+		b.node.registry.MustRegister(c)
+		b.node.health.control.Store(c)
+		p.jobs = []job{{"shards", c.Run}}
+	}
+	change := func(verb control.Verb) door.Route {
+		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(b.config.Web.EnableAdminAPI, shardCommand(c, verb)))
+	}
+	p.routes = []door.Route{
+		change(control.Grow).Accepting("history replicas spares dry_run"),
+		change(control.Drain).Accepting("shard lose_data dry_run"),
+		change(control.Pause),
+		change(control.Resume),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, control.Plan)).Accepting("nodes price history replicas"),
+	}
+	return p
+}
+
+func newControl(b *base) *control.Control {
+	n := b.node
+	m := b.common
+	shards := m.Shards()
+	return control.New(control.Options{
+		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
+		Measure: b.measure, Spares: m.spares, Upgraded: m.AllShard, Describe: m.Describe, Moves: m.Moves,
+		Deletions: func() (logged, done uint64) {
+			numbers := m.Replica().Deletions()
+			return numbers.Logged, numbers.Done
+		},
+		Now: n.options.Now, Random: n.options.Random, Log: n.log,
+		Settings: func() control.Settings {
+			c := m.obeyed(n.Config())
+			return control.Settings{
+				GrowAuto: c.Cluster.Grow == config.GrowAuto, DetourAfter: c.Cluster.DetourAfter,
+				BytesMax: signed(c.Retention.Size), CopyRate: signed(c.Cluster.CopyRate),
+			}
+		},
+	})
+}
+
+func signed(n uint64) int64 { return int64(min(n, math.MaxInt64)) }
+
+// machineDisk returns zeros if the disk does not tell.
+func machineDisk(folder string) (used, total int64) {
+	u, t, err := pebblekv.DiskBytes(folder)
+	if err != nil {
+		return 0, 0
+	}
+	return signed(u), signed(t)
+}
+
+func (c *clustered) spares() (spares []control.Spare) {
+	for _, s := range c.Spares() {
+		node := placement.Node{Name: s.Name, Address: s.Address, Zone: s.Place.Zone}
+		spares = append(spares, control.Spare{
+			Spare:    placement.Spare{Node: node, For: placement.Number(s.Place.For)},
+			DiskUsed: s.Place.DiskUsed, DiskTotal: s.Place.DiskTotal,
+		})
+	}
+	return spares
+}
+
+// measure implements control.Options.Measure.
+func (b *base) measure(days bool) (u placement.Usage, full bool, err error) {
+	for _, count := range b.db.SeriesByTenant() {
+		u.Series += int64(count)
+	}
+	u.SeriesMax = signed(b.node.resources.Memory / memoryPerSeries)
+	u.DiskUsed, u.DiskTotal = b.node.options.Disk(b.config.Storage.Path)
+	full = b.common.OutOfSpace()
+	if !days {
+		bytes, err := b.store.Usage([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1})
+		u.Bytes = signed(bytes)
+		return u, full, err
+	}
+	partitions, err := b.db.Partitions()
+	places := map[[2]int64]int{}
+	for _, p := range partitions {
+		span := [2]int64{p.Start, p.End}
+		if _, known := places[span]; !known {
+			places[span] = len(u.Days)
+			u.Days = append(u.Days, placement.Day{Start: p.Start, End: p.End})
+		}
+		u.Days[places[span]].Bytes += signed(p.Bytes)
+		u.Bytes += signed(p.Bytes)
+	}
+	slices.SortFunc(u.Days, func(a, b placement.Day) int { return cmp.Compare(b.Start, a.Start) })
+	return u, full, err
+}
+
+// shardCommand returns the handler of a command, which any node takes. A single node passes nil.
+func shardCommand(c *control.Control, verb control.Verb) fasthttp.RequestHandler {
+	return func(request *fasthttp.RequestCtx) {
+		if c == nil {
+			failAPICode(request, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
+			return
+		}
+		command, err := readCommand(verb, request.QueryArgs())
+		if err != nil {
+			failAPI(request, kindBadData, err.Error())
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+		defer cancel()
+		switch outcome, err := c.Do(ctx, command); {
+		case err == nil:
+			succeedAPI(request, outcome)
+		case errors.Is(err, control.ErrInvalid):
+			failAPI(request, kindBadData, err.Error())
+		case errors.Is(err, control.ErrRefused):
+			failAPICode(request, fasthttp.StatusConflict, kindBadData, err.Error())
+		default:
+			comeAgain(request, err.Error())
+		}
+	}
+}
+
+func readCommand(verb control.Verb, args *fasthttp.Args) (control.Command, error) {
+	var wrong error
+	count := func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 16) }
+	amount := func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
+	command := control.Command{
+		Verb:     verb,
+		History:  placement.History(args.Peek("history")),
+		Spares:   strings.FieldsFunc(string(args.Peek("spares")), func(r rune) bool { return r == ',' }),
+		DryRun:   readArgument(args, "dry_run", strconv.ParseBool, &wrong),
+		LoseData: readArgument(args, "lose_data", strconv.ParseBool, &wrong),
+		Shard:    placement.Number(readArgument(args, "shard", count, &wrong)),
+		Replicas: int(readArgument(args, "replicas", count, &wrong)),
+		Nodes:    int(readArgument(args, "nodes", count, &wrong)),
+		Price:    readArgument(args, "price", amount, &wrong),
+	}
+	return command, wrong
+}
+
+// readArgument returns the zero value for an absent argument. It sets wrong if parse fails.
+func readArgument[T any](args *fasthttp.Args, name string, parse func(string) (T, error), wrong *error) (value T) {
+	if !args.Has(name) {
+		return value
+	}
+	value, err := parse(string(args.Peek(name)))
+	if err != nil {
+		*wrong = fmt.Errorf("%s cannot be %.40q", name, args.Peek(name))
+	}
+	return value
+}
