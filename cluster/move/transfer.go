@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/internal/fields"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -151,6 +152,9 @@ func (v *Mover) serveStage(ctx context.Context, c *call.Call, a attempt) error {
 	}
 	if err := v.sameDeletions(&a); err != nil {
 		return err
+	}
+	if v.o.Store.Disk().Room() >= kv.Reserved { // before the holder merges for nothing
+		return kv.ErrFull
 	}
 	if err := c.Send(nil); err != nil {
 		return err
