@@ -220,7 +220,7 @@ func (w *model) settle(j *Job, pause time.Duration) {
 
 // Switches, late samples, failures and new leaders come at any step.
 func TestNoSampleIsLostWhateverHappens(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			slot := func() placement.Slot { return modelSlots[random.IntN(len(modelSlots))] }

@@ -51,8 +51,33 @@ type replica struct {
 	damaged   []tsdb.PartitionKey
 }
 
-// replacing is a kv.Replacer, though not an atomic one.
-type replacing struct{ *memkv.Store }
+// replacing is a kv.Replacer, though not an atomic one. After some writes it takes no more.
+type replacing struct {
+	*memkv.Store
+	writesLeft *int
+}
+
+var errKilled = errors.New("killed")
+
+func (s replacing) write(do func() error) error {
+	*s.writesLeft--
+	if *s.writesLeft < 0 {
+		return errKilled
+	}
+	return do()
+}
+
+func (s replacing) Apply(b *kv.Batch, d kv.Durability) error {
+	return s.write(func() error { return s.Store.Apply(b, d) })
+}
+
+func (s replacing) Ingest(ctx context.Context, tables []kv.Table) error {
+	return s.write(func() error { return s.Store.Ingest(ctx, tables) })
+}
+
+func (s replacing) Excise(ctx context.Context, lower, upper []byte) error {
+	return s.write(func() error { return s.Store.Excise(ctx, lower, upper) })
+}
 
 func (s replacing) Replace(ctx context.Context, lower, upper []byte, tables []kv.Table) error {
 	return errors.Join(s.Excise(ctx, lower, upper), s.Ingest(ctx, tables))
@@ -60,7 +85,7 @@ func (s replacing) Replace(ctx context.Context, lower, upper []byte, tables []kv
 
 // newReplica returns a replica on which the tenant has the number of the shard.
 func newReplica(t *testing.T, shard placement.Number) *replica {
-	r := &replica{t: t, shard: shard, store: replacing{memkv.New(memkv.Options{})}}
+	r := &replica{t: t, shard: shard, store: replacing{memkv.New(memkv.Options{}), new(int)}}
 	r.key = tsdb.PartitionKey{Tenant: series.TenantID(shard), Start: testDay}
 	r.start()
 	for _, name := range []string{"blue", "red"}[2-shard:] {
@@ -77,6 +102,7 @@ func (r *replica) start() {
 	if r.db != nil {
 		must(t, r.db.Close())
 	}
+	*r.store.writesLeft = math.MaxInt
 	o := Options{Store: r.store, Group: lead.Alone, Log: slog.New(slog.DiscardHandler), Deletions: func() (uint64, bool) { return r.deletions, false }}
 	var err error
 	r.db, err = tsdb.Open(t.Context(), r.store, tsdb.Options{Now: func() time.Time { return testNow }})
@@ -301,11 +327,71 @@ func TestADayMovesInEachStateOfBothSides(t *testing.T) {
 				if made, err := holder.db.Downsample(t.Context()); holderIs != "flushed" && (len(made) > 0 || err != nil) {
 					t.Errorf("the erasure has outdated the windows: %v, %v", made, err)
 				}
-				if holder.start(); len(holder.noted().Cuts) > 0 {
+				holder.start()
+				if len(holder.noted().Cuts) > 0 {
 					t.Errorf("the notes stay: %+v", holder.noted())
 				}
 			})
 		}
+	}
+}
+
+func TestAKillAtAnyWriteLosesNothing(t *testing.T) {
+	_, moved := edited(t)
+	for writes, survived := 0, false; !survived; writes++ {
+		holder, owner := newReplica(t, 1), newReplica(t, 2)
+		holder.write(allSlots, 1, 61)
+		holder.thin()
+		holder.write(allSlots, 200)
+		owner.write(highSlots, 70)
+		owner.downsample()
+		moving, staying, own := holder.read(lowSlots, true), holder.read(highSlots, true), owner.read(highSlots, true)
+
+		a := owner.begin()
+		*owner.store.writesLeft = writes
+		err := owner.stage(a, holder)
+		if err == nil {
+			_, err = owner.apply(9, func(*kv.Batch) {}, encode(a))
+		}
+		adopted := err == nil
+		_ = owner.db.FinishAdoption(t.Context()) // It may be killed.
+		survived = *owner.store.writesLeft >= 0
+		owner.start()
+		if !adopted {
+			owner.expect("without an adoption", lowSlots, true, "")
+			owner.adopt(holder)
+		}
+		must(t, owner.db.FinishAdoption(t.Context()))
+		owner.expect("after the adoption", lowSlots, true, moving)
+		owner.expect("after the adoption", highSlots, true, own)
+		owner.expectTidy()
+
+		holder.follow(moved)
+		*holder.store.writesLeft = writes
+		_ = holder.erase(t.Context()) // It may be killed.
+		survived = survived && *holder.store.writesLeft >= 0
+		holder.start()
+		holder.expect("during the erasure", highSlots, true, staying)
+		must(t, holder.erase(t.Context()))
+		holder.expect("after the erasure", allSlots, true, staying)
+		holder.expectTidy()
+	}
+}
+
+// The samples are still there, but queries read only their windows.
+func TestWindowsOfExpiredSamplesMoveAlong(t *testing.T) {
+	holder, owner := newReplica(t, 1), newReplica(t, 2)
+	holder.write(allSlots, 1, 61)
+	holder.downsample()
+	for _, r := range []*replica{holder, owner} {
+		samples := func(_ series.TenantID, resolution uint8) bool { return resolution == block.Raw }
+		r.db.SetLifetimes([]tsdb.Lifetime{{Applies: samples, Keep: time.Hour}, {}})
+	}
+	owner.adopt(holder)
+	must(t, owner.db.FinishAdoption(t.Context()))
+	owner.expect("after the adoption", allSlots, true, holder.read(lowSlots, true))
+	if made, err := owner.db.Downsample(t.Context()); len(made) > 0 || err != nil {
+		t.Errorf("the windows were missing: %v, %v", made, err)
 	}
 }
 
@@ -428,14 +514,19 @@ func TestRepairsAndRetentionAllowForAnErasure(t *testing.T) {
 	if err != nil || parts[0].Leaving != parts[0].Bytes/2 {
 		t.Errorf("got %+v, %v", parts, err)
 	}
+	if c, err := a.db.Contents(nil, 9); err != nil || c.Erased != moved.Revision || len(c.Changing) != 1 || !c.Changing[0].Covers(testDay) {
+		t.Errorf("a comparison gets %+v, %v", c, err)
+	}
 	must(t, a.erase(t.Context()))
 	if b.repair(a) == nil || a.repair(b) == nil {
 		t.Fatal("a replica with another map was a source")
 	}
-	if b.follow(moved); a.repair(b) == nil {
+	b.follow(moved)
+	if a.repair(b) == nil {
 		t.Fatal("a replica that has yet to erase was a source")
 	}
-	if b.db.Mark(b.key); b.erase(t.Context()) == nil {
+	b.db.Mark(b.key)
+	if b.erase(t.Context()) == nil {
 		t.Fatal("a partition that awaits repair counts as erased")
 	}
 	must(t, errors.Join(b.repair(a), b.erase(t.Context())))
