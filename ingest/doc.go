@@ -22,5 +22,5 @@
 // of a full disk; the storage is an Appender.
 // Concurrency: a Handler serves any number of requests at once. No lock is held
 // while another is taken or while anything waits.
-// Read handler.go first, then reply.go, senders.go, stream.go, body.go and gate.go.
+// Read handler.go first, then reply.go, senders.go, stream.go, body.go and gate.go. parts.go is for shards.
 package ingest

@@ -109,7 +109,7 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 	}
 	w := h.workers.Get().(*worker)
 	defer h.putWorker(w)
-	taken, err := h.fill(ctx, w, p, e)
+	taken, err := h.fill(ctx, w, p, e, a)
 	defer func() { h.decoded.leave(taken) }()
 	if err != nil {
 		return p, err
@@ -135,8 +135,9 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, b *series.Batch, a *account) e
 }
 
 // fill reads, decompresses and decodes the body into w's batch. It returns the
-// bytes that the request holds of the gate decoded, also with an error.
-func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding) (taken int64, err error) {
+// bytes that the request holds of the gate decoded, also with an error. A request that
+// Forward takes is added to a, and leaves the batch empty.
+func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding, a *account) (taken int64, err error) {
 	expected, err := declaredBytes(ctx, h.options.BodyBytesMax)
 	if err != nil {
 		return 0, err
@@ -164,6 +165,12 @@ func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encodi
 	defer h.putBuffer(plain)
 	if *plain, err = h.unpack.decompress(*plain, body, e, size); err != nil {
 		return taken, err
+	}
+	if h.options.Forward != nil {
+		if stored, took, err := h.options.Forward(ctx, int(p-version1)+1, *plain); took {
+			a.add(series.Refusals{}, stored)
+			return taken, err
+		}
 	}
 	err = h.decode(ctx, w, p, *plain)
 	if p == version2 && errors.Is(err, remotewrite.ErrTooLarge) {

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -177,7 +178,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Deleter: deleters, Leaders: b.common.leaders(ruler),
 	})
-	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b))
+	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b, relabeler))
 	samples := part{
 		name:        "samples",
 		earlyRoutes: b.writeRoutes(writes),
@@ -303,7 +304,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 	})
 }
 
-func ingestOptions(b *base) ingest.Options {
+func ingestOptions(b *base, relabeler *relabel.Relabeler) ingest.Options {
 	n := b.node
 	c := b.config
 	o := ingest.Options{
@@ -311,6 +312,7 @@ func ingestOptions(b *base) ingest.Options {
 		MemoryBytes: int64(n.resources.Memory), WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
 		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
+		Forward: b.forwarding(relabeler),
 	}
 	if !c.Ingest.InFlightBytesMax.Auto {
 		o.InFlightBytesMax = int64(c.Ingest.InFlightBytesMax.Bytes)

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -9,6 +11,10 @@ import (
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/relabel"
+	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
 )
 
 // openRouter gives a member what sends its samples to their shards.
@@ -20,6 +26,7 @@ func (b *base) openRouter(group lead.Group) {
 	b.common.router = route.New(route.Options{
 		Node: b.common.Name(), Directory: shards.Directory, Caller: shards.Client, Group: group,
 		Store: b.db, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
+		NewCutter: func() route.Cutter { return new(remotewrite.Cutter) },
 	})
 }
 
@@ -34,6 +41,26 @@ func (b *base) appender() appender {
 
 // routesWrites reports whether this node sends samples to the shards itself. A single node does not.
 func (c *clustered) routesWrites() bool { return c != nil && c.Shards().Sharded() }
+
+// forwarding returns ingest.Options.Forward. It leaves to the Appender the requests that are relabelled,
+// and the first one of a tenant.
+func (b *base) forwarding(relabeler *relabel.Relabeler) func(*fasthttp.RequestCtx, int, []byte) (series.Outcome, bool, error) {
+	if b.common == nil {
+		return nil
+	}
+	rules := labelRules(b.config)
+	return func(ctx *fasthttp.RequestCtx, version int, body []byte) (series.Outcome, bool, error) {
+		if !b.common.routesWrites() || relabeler.HasRules() {
+			return series.Outcome{}, false, nil
+		}
+		request := route.Request{Tenant: tenantOf(ctx), Version: version, Body: body, Rules: rules, Now: b.node.options.Now()}
+		stored, took, err := b.common.router.Forward(ctx, request)
+		if errors.Is(err, tenant.ErrTooFast) {
+			err = fmt.Errorf("%w: %w", ingest.ErrThrottled, err)
+		}
+		return stored, took, writeError(err)
+	}
+}
 
 // writeRoutes returns the doors for samples, and opens the router to other nodes. With shards a request
 // is served by the node that got it.

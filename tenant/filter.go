@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -21,13 +22,7 @@ type filter struct {
 }
 
 func (f *filter) run() {
-	f.min, f.max = math.MinInt64, math.MaxInt64
-	if f.limits.AgeMax > 0 {
-		f.min = f.now.Add(-f.limits.AgeMax).UnixMilli()
-	}
-	if f.limits.AheadMax > 0 {
-		f.max = f.now.Add(f.limits.AheadMax).UnixMilli()
-	}
+	f.min, f.max = f.limits.Times(f.now)
 	b := f.batch
 	kept := 0
 	for i := range b.Rows {
@@ -111,4 +106,26 @@ func (f *filter) keep(row int, span series.Span, kind int, move func(at, to int)
 		f.refused.Add(reason, n[0], n[1], n[2], f.describe(row, detail))
 	}
 	return to - span.Start
+}
+
+// Times returns the first and the last time that the tenant may write, in milliseconds.
+func (l *Limits) Times(now time.Time) (first, last int64) {
+	first = math.MinInt64
+	last = math.MaxInt64
+	if l.AgeMax > 0 {
+		first = now.Add(-l.AgeMax).UnixMilli()
+	}
+	if l.AheadMax > 0 {
+		last = now.Add(l.AheadMax).UnixMilli()
+	}
+	return first, last
+}
+
+// Tighten returns rules that no label set passes which the limits or r refuse.
+func (l *Limits) Tighten(r series.LabelRules) series.LabelRules {
+	r = r.WithDefaults()
+	r.LabelsMax = min(r.LabelsMax, cmp.Or(l.LabelsMax, math.MaxInt))
+	r.NameBytesMax = min(r.NameBytesMax, cmp.Or(l.LabelNameBytesMax, math.MaxInt))
+	r.ValueBytesMax = min(r.ValueBytesMax, cmp.Or(l.LabelValueBytesMax, math.MaxInt))
+	return r
 }

@@ -64,19 +64,30 @@ func (h *Hasher) Add(name, value []byte) { h.text = appendLabel(h.text, name, va
 
 // Sum returns the slot of the labels that Add took, and forgets them.
 func (h *Hasher) Sum() Slot {
-	sum := xxh3.HashSeed(h.text, h.seed)
+	slot := h.Text(h.text)
 	h.text = h.text[:0]
-	return Slot(sum >> (64 - slotBits))
+	return slot
+}
+
+// Separator ends each name and each value in the text that is hashed.
+const Separator = 0xff
+
+// Text returns the slot of labels that the caller has joined as Add does.
+func (h *Hasher) Text(text []byte) Slot { return Slot(xxh3.HashSeed(text, h.seed) >> (64 - slotBits)) }
+
+// Hashes reports whether a label counts for the slot, unless its value is empty.
+func Hashes[T string | []byte](name T) bool {
+	switch string(name) {
+	case model.MetricNameLabel, model.MetricTypeLabel, model.MetricUnitLabel, model.BucketLabel:
+		return false
+	}
+	return true
 }
 
 func appendLabel[T string | []byte](dst []byte, name, value T) []byte {
-	switch string(name) {
-	case model.MetricNameLabel, model.MetricTypeLabel, model.MetricUnitLabel, model.BucketLabel:
+	if len(value) == 0 || !Hashes(name) {
 		return dst
 	}
-	if len(value) == 0 {
-		return dst
-	}
-	dst = append(append(dst, name...), 0xff)
-	return append(append(dst, value...), 0xff)
+	dst = append(append(dst, name...), Separator)
+	return append(append(dst, value...), Separator)
 }

@@ -8,5 +8,6 @@
 // Concurrency: all methods may be called together, once Serve has returned.
 // Invariants: a part is stored only under the version by which it was cut. A leader creates no series
 // of a slot that it does not own. Tenants travel by name, and their numbers stay within a shard.
-// Read router.go first, then write.go, rows.go and serve.go. limits.go shares the tenants' limits.
+// Read router.go first, then write.go, rows.go, forward.go and serve.go.
+// limits.go shares the tenants' limits.
 package route

@@ -61,6 +61,7 @@ type Options struct {
 	Store     Store
 	Counts    Counts
 	Tenants   *tenant.Registry
+	NewCutter func() Cutter
 	Log       *slog.Logger
 }
 
@@ -77,8 +78,8 @@ type Router struct {
 // New returns a router, which takes over the registration of tenants.
 func New(o Options) *Router {
 	r := &Router{options: o}
-	r.writes.New = func() any { return new(write) }
-	r.landed.New = func() any { return new(landing) }
+	r.writes.New = func() any { return &write{cutter: o.NewCutter()} }
+	r.landed.New = func() any { return &landing{cutter: o.NewCutter()} }
 	o.Tenants.SetDelegate(r.register)
 	return r
 }
@@ -88,10 +89,17 @@ func (r *Router) single(m *placement.Map) bool {
 	return r.options.Directory.Shard() == placement.First && m.Single()
 }
 
+// direct reports whether this node stores all samples itself under m. A cluster that has never grown
+// has no map by which a follower could call its leader.
+func (r *Router) direct(m *placement.Map) bool {
+	return r.single(m) && (m.Revision == 0 || r.options.Group.View().Here)
+}
+
 // Append stores a batch of a local tenant. The outcome counts what the shards have confirmed, also
 // with an error. The batch is changed.
 func (r *Router) Append(ctx context.Context, id series.TenantID, b *series.Batch) (outcome series.Outcome, err error) {
-	if m := r.options.Directory.Newest(); r.single(m) && (m.Revision == 0 || r.options.Group.View().Here) {
+	m := r.options.Directory.Newest()
+	if r.direct(m) {
 		if outcome, err = r.store(ctx, m.Version, id, b); !errors.Is(err, tsdb.ErrOtherMap) {
 			return outcome, err
 		}
@@ -105,7 +113,9 @@ func (r *Router) Append(ctx context.Context, id series.TenantID, b *series.Batch
 	defer r.end(w)
 	w.addBatch(b)
 	err = r.deliver(ctx, w)
-	outcome.Merge(w.outcome(b))
+	sum, refused := w.sum()
+	sum.Refused = inOrder(refused, b)
+	outcome.Merge(sum)
 	return outcome, err
 }
 

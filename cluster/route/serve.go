@@ -59,7 +59,11 @@ func replying(serve func(context.Context, call.Request) (any, error)) func(conte
 // form says how the series of a part are encoded.
 type form byte
 
-const formRows form = 1 // see rows.go
+const (
+	formVersion1 form = iota + 1 // of remote write, see forward.go
+	formVersion2
+	formRows // see rows.go
+)
 
 // head is what all parts of a write have in common.
 type head struct {
@@ -90,6 +94,7 @@ type landing struct {
 	plain  []byte
 	batch  series.Batch
 	hasher placement.Hasher
+	cutter Cutter
 }
 
 // land stores a part at this node, which leads its shard. Its errors are those of a call.
@@ -119,9 +124,10 @@ func (r *Router) land(ctx context.Context, version uint64, h head, body []byte, 
 		body = l.plain
 	}
 	l.batch.Recognize(r.options.Store.Recognize(t.ID))
-	if err := r.decode(l, h.form, body); err != nil {
+	if err := l.decode(h.form, body); err != nil {
 		return none, err
 	}
+	defer r.ingest.HoldParts(int64(max(l.batch.MemoryBytes()-(partGrowth-1)*size, 0)))() // Symbols stand for much more.
 	if err := r.checkSlots(l, version, t.Name); err != nil {
 		return none, err
 	}
@@ -134,16 +140,19 @@ func (r *Router) land(ctx context.Context, version uint64, h head, body []byte, 
 
 func (r *Router) putLanding(l *landing) {
 	l.batch.Reset()
-	if cap(l.plain)+l.batch.MemoryBytes() <= keptBytesMax {
+	if cap(l.plain)+l.batch.MemoryBytes()+l.cutter.MemoryBytes() <= keptBytesMax {
 		r.landed.Put(l)
 	}
 }
 
-func (r *Router) decode(l *landing, f form, body []byte) error {
-	if f != formRows {
-		return fmt.Errorf("%w: it has the form %d", errCorrupt, f)
+func (l *landing) decode(f form, body []byte) error {
+	switch f {
+	case formRows:
+		return decodeRows(&l.batch, body)
+	case formVersion1, formVersion2:
+		return l.cutter.DecodePart(int(f), &l.batch, body)
 	}
-	return decodeRows(&l.batch, body)
+	return fmt.Errorf("%w: it has the form %d", errCorrupt, f)
 }
 
 // checkSlots fails if a series that is new here belongs to another shard. Queries would not find it,

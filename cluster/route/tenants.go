@@ -25,7 +25,7 @@ type decision struct {
 // register implements tenant.Delegate. The first shard decides whether the tenant may exist. Then this
 // node's own shard gives it a number.
 func (r *Router) register(name string) (*tenant.Tenant, error) {
-	if m := r.options.Directory.Newest(); r.single(m) && (m.Revision == 0 || r.options.Group.View().Here) {
+	if r.direct(r.options.Directory.Newest()) {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), registerMax)

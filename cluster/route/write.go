@@ -41,10 +41,12 @@ type write struct {
 	head      head
 	hasher    placement.Hasher
 	body      []byte
+	symbols   []byte  // of body; each part begins with them
 	pieces    []piece // that no shard has confirmed
 	parts     []part  // by shard, from the first
 	confirmed []series.Outcome
 	rows      rowWriter
+	cutter    Cutter
 }
 
 func (r *Router) begin(tenant string, f form) *write {
@@ -57,6 +59,7 @@ func (r *Router) begin(tenant string, f form) *write {
 
 func (r *Router) end(w *write) {
 	w.body = nil
+	w.symbols = nil
 	w.confirmed = slices.Delete(w.confirmed, 0, len(w.confirmed))
 	if w.memoryBytes() <= keptBytesMax {
 		r.writes.Put(w)
@@ -65,7 +68,7 @@ func (r *Router) end(w *write) {
 
 func (w *write) memoryBytes() int {
 	const pieceBytes = 24
-	n := cap(w.rows.text) + pieceBytes*cap(w.pieces)
+	n := cap(w.rows.text) + w.cutter.MemoryBytes() + pieceBytes*cap(w.pieces)
 	for i := range w.parts {
 		n += cap(w.parts[i].plain) + max(cap(w.parts[i].packed), len(w.parts[i].plain))
 	}
@@ -85,7 +88,7 @@ func (w *write) cut(m *placement.Map) int64 {
 	var all []*part
 	for _, one := range w.pieces {
 		if one.slot != everywhere {
-			w.parts[owners[one.slot]-1].take(w.body, one)
+			w.parts[owners[one.slot]-1].take(w, one)
 			continue
 		}
 		if all == nil {
@@ -94,7 +97,7 @@ func (w *write) cut(m *placement.Map) int64 {
 			}
 		}
 		for _, p := range all {
-			p.take(w.body, one)
+			p.take(w, one)
 		}
 	}
 	return int64(w.memoryBytes())
@@ -110,9 +113,12 @@ func slotOwners(m *placement.Map) (shards []placement.Number) {
 	return shards
 }
 
-func (p *part) take(body []byte, one piece) {
+func (p *part) take(w *write, one piece) {
+	if len(p.plain) == 0 {
+		p.plain = append(p.plain, w.symbols...)
+	}
 	if one.end != p.lastEnd {
-		p.plain = append(p.plain, body[one.start:one.end]...)
+		p.plain = append(p.plain, w.body[one.start:one.end]...)
 		p.lastEnd = one.end
 	}
 }
@@ -151,13 +157,6 @@ func (p *part) failure() error {
 func mayRetry(err error) bool {
 	causes := []error{errBusy, call.ErrOtherMap, call.ErrBroken, lead.ErrNoLeader, context.Canceled, context.DeadlineExceeded}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
-}
-
-// outcome adds up what the shards have confirmed of b.
-func (w *write) outcome(b *series.Batch) series.Outcome {
-	sum, refused := w.sum()
-	sum.Refused = inOrder(refused, b)
-	return sum
 }
 
 // sum returns the confirmed counts, and the refusals of each shard that has some.

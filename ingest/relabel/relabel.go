@@ -69,6 +69,9 @@ func (r *Relabeler) SetRules(rules Rules) bool {
 	return true
 }
 
+// HasRules reports whether Append may change a batch.
+func (r *Relabeler) HasRules() bool { return r.table.Load() != nil }
+
 // Append applies the rules to the batch and hands it on. What a rule drops is
 // counted as stored: it is dealt with as its owner wants, and the sender shall
 // neither send it again nor call it lost. A series that the rules leave without

@@ -9,8 +9,8 @@
 // sample once the batch and the decoder have grown; the memory a body can claim
 // is bounded by a multiple of its length.
 //
-// Above: ingest. Below: series and Prometheus's histogram types.
+// Above: ingest. Below: series, cluster/placement and Prometheus's histogram types.
 // Concurrency: the functions are pure; a Decoder belongs to one goroutine at a time.
 // Read decoder.go first, then v1.go, v1ahead.go, v2.go and histogram.go; wire.go holds
-// the protobuf wire format, encode.go the way back.
+// the protobuf wire format, encode.go the way back. cut.go finds the series of a body for shards.
 package remotewrite

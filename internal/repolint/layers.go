@@ -66,7 +66,7 @@ var layers = []layer{
 	{path: "cluster/join", row: 4, step: 2},
 	{path: "cluster/deletion", row: 4, step: 2},
 	{path: "cluster/compare", row: 4, step: 1},
-	{path: "cluster/route", row: 4, step: 2},
+	{path: "cluster/route", row: 4, step: 2, testsMay: []string{"ingest", "ingest/remotewrite"}},
 	{path: "cluster/move", row: 4, step: 2},
 	{path: "cluster/control", row: 4, step: 3},
 
