@@ -61,7 +61,7 @@ type NodeStatus struct {
 	Self    bool       `json:"self"`
 	State   string     `json:"state"` // up, suspect, down, unknown
 	Heard   *time.Time `json:"heard"` // null: not since this node was started
-	Role    string     `json:"role"`  // voter, learner
+	Role    string     `json:"role"`  // voter, learner, spare
 	Leads   []string   `json:"leads"` // names of groups
 	// Applied is how far its copy is, by group, and Lag how many entries it lacks.
 	Applied map[string]uint64 `json:"applied"`
@@ -84,6 +84,7 @@ const (
 	stateUnknown = "unknown"
 	roleVoter    = "voter"
 	roleLearner  = "learner"
+	roleSpare    = "spare"
 )
 
 // Status returns how the cluster stands. It may be called from the moment on that
@@ -105,6 +106,9 @@ func (m *Member) Status() Status {
 			Version: m.options.Version, Self: true, State: cluster.Up.String(), Heard: &now, Role: roleLearner,
 			Leads: []string{}, Applied: map[string]uint64{}, Lag: map[string]uint64{}, Copying: p.From != "",
 		}}
+		if m.IsSpare() {
+			s.Nodes[0].Role = roleSpare
+		}
 		s.Problems = m.problems(nil, nil)
 		return s
 	}

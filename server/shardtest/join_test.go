@@ -28,6 +28,7 @@ func TestSparesBecomeAShardWithTheSettingsOfTheCluster(t *testing.T) {
 		f.contains("a query", f.same(3, instant("m", now)), `"7"`)
 		f.contains("a query at a spare", f.get(4, instant("m", now)), "503 ", "this node is a spare")
 		f.contains("its readiness", f.get(4, "/-/ready"), "503 ", "this node is a spare")
+		f.contains("its status", f.get(4, "/api/v1/status/cluster"), `"role":"spare"`)
 		f.demand(4, http.MethodGet, "/-/healthy", "")
 		metrics := f.get(4, "/metrics").body
 		f.contains("its metrics", metrics, "varve_cluster_spare 1", "varve_cluster_waiting 0")
