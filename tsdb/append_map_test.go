@@ -10,9 +10,13 @@ import (
 )
 
 // A map enters the log ahead of the first or the second record of a batch. The batch has a sample of
-// today, one to refuse, and more old days than an epoch takes.
+// today, one to refuse, and perhaps more old days than an epoch takes.
 func TestAppendAtStoresNothingBehindASwitch(t *testing.T) {
-	for ahead := range 2 {
+	for _, c := range []struct {
+		rows, ahead int
+		left        []float64
+	}{{2, 0, []float64{0}}, {5, 0, []float64{0, 2, 3, 4}}, {5, 1, []float64{3, 4}}} {
+		ahead, want := c.ahead, c.left
 		l := &testLog{}
 		var version uint64
 		o := testOptions()
@@ -35,8 +39,8 @@ func TestAppendAtStoresNothingBehindASwitch(t *testing.T) {
 				}
 			}
 		}
-		b := sharedBatch(0, 5, 0)
-		for i, days := range []time.Duration{0, 1000, -10, -20, -30} {
+		b := sharedBatch(0, c.rows, 0)
+		for i, days := range []time.Duration{0, 1000, -10, -20, -30}[:c.rows] {
 			b.Timestamps[i] = testNow.Add(days * 24 * time.Hour).UnixMilli()
 		}
 		outcome, err := l.leader.AppendAt(t.Context(), 0, 0, b)
@@ -44,8 +48,7 @@ func TestAppendAtStoresNothingBehindASwitch(t *testing.T) {
 		for _, row := range b.Rows {
 			left = append(left, b.Values[row.Samples.Start:row.Samples.End]...)
 		}
-		want := [][]float64{{0, 2, 3, 4}, {3, 4}}[ahead]
-		if !errors.Is(err, ErrOtherMap) || outcome.Samples != 4-len(want) || len(outcome.Refused.All()) != 1 || !slices.Equal(left, want) {
+		if !errors.Is(err, ErrOtherMap) || outcome.Samples != c.rows-1-len(want) || len(outcome.Refused.All()) != 1 || !slices.Equal(left, want) {
 			t.Fatalf("record %d: %+v, %v, and the batch has %v", ahead+1, outcome, err, left)
 		}
 		if records != ahead+1 {

@@ -240,7 +240,7 @@ func TestFirstShardAdmitsTenants(t *testing.T) {
 // Both nodes have all their memory for requests in use before either part arrives.
 func TestEntryNodesDoNotBlockEachOther(t *testing.T) {
 	body := remotewrite.AppendV1(nil, numbered("m", 0, 200))
-	f := newFleet(t, evenMap(1, 2, 2), 2, ingest.Options{DecodedBytesMax: len(body), InFlightBytesMax: 1, WaitMax: time.Minute})
+	f := newFleet(t, evenMap(1, 2, 2), 2, ingest.Options{DecodedBytesMax: len(body), InFlightBytesMax: 1, WaitMax: 15 * time.Second})
 	var posts, calling sync.WaitGroup
 	calling.Add(2)
 	f.intercept = func(placement.Number, call.Request) ([]byte, error) {

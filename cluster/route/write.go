@@ -155,7 +155,8 @@ func (p *part) failure() error {
 }
 
 func mayRetry(err error) bool {
-	causes := []error{errBusy, call.ErrOtherMap, call.ErrBroken, lead.ErrNoLeader, context.Canceled, context.DeadlineExceeded}
+	behind := &call.Error{Code: "behind"} // The shard lacks the map even after it was brought.
+	causes := []error{errBusy, behind, call.ErrOtherMap, call.ErrBroken, lead.ErrNoLeader, context.Canceled, context.DeadlineExceeded}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
