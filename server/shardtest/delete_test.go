@@ -68,7 +68,10 @@ func TestDeletionsReachEachShardOnce(t *testing.T) {
 		f.must(err)
 		_, err = first.Shards().Client.Leader(f.t.Context(), 2, call.Request{Method: deletion.Method, Body: late})
 		f.must(err)
-		f.restart(2)
+		f.write(2, fortySeries("later", now)) // Its fsync covers all that was applied.
+		f.kill(2)
+		f.start(2)
+		f.awaitReady(2)
 
 		// A new shard gets samples before it has heard of any deletion, and keeps them.
 		f.form(3, 3)

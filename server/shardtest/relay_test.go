@@ -98,9 +98,23 @@ func TestKeysAndRulesLieOnShard1(t *testing.T) {
 		f.contains("a long poll", <-polled, "200 ", "hello")
 
 		f.streamsLargeValue(4)
+		f.demand(4, http.MethodPut, "/kv/spaces/small", `{"value_max":"1KiB"}`)
+		f.contains("an early refusal", f.ask(4, http.MethodPut, "/kv/v1/small/k", strings.Repeat("x", 1<<20)), "413 ")
 		f.kill(f.leader(placement.First))
 		f.await("the next leader", func() bool { return f.ask(4, http.MethodPut, "/kv/v1/config/c", "two").code/100 == 2 })
 		f.contains("the key", f.get(4, "/kv/v1/config/a%2Fb"), "200 one")
+
+		// A stop waits neither for a stream nor for a long poll.
+		events, err = f.client.Get("http://127.0.0.4:7480/kv/watch/config")
+		f.must(err)
+		defer events.Body.Close()
+		go func() { polled <- f.get(4, "/kv/topics/news/messages?wait=50s") }()
+		time.Sleep(time.Second)
+		began := time.Now()
+		f.stop(4)
+		if r := <-polled; time.Since(began) > 10*time.Second || r.code == 0 {
+			f.t.Errorf("the stop took %s, and the poll got %v", time.Since(began), r)
+		}
 	})
 }
 
