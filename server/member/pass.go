@@ -128,7 +128,7 @@ func refusalIn(body []byte) error {
 type way struct {
 	changed <-chan struct{} // of the view
 	client  fasthttp.HostClient
-	streams http.Transport // for Fetch
+	streams http.Transport // for Fetch and Relay
 }
 
 // to returns the way to the leader of v.
@@ -148,7 +148,11 @@ func (g *group) to(v lead.View) *way {
 		streams: http.Transport{
 			MaxIdleConnsPerHost: passedMax, IdleConnTimeout: idleMax, DisableCompression: true,
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return lead.Dial(ctx, g, v, wire.ProtocolHTTP)
+				conn, err := lead.Dial(ctx, g, v, wire.ProtocolHTTP)
+				if err != nil {
+					return nil, err
+				}
+				return newPatientConn(conn), nil
 			},
 		},
 	}

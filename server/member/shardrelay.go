@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -157,4 +158,33 @@ func describeRelayed(request *http.Request, from *fasthttp.RequestCtx, c Caller)
 	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
 	h.Set(HeaderClient, from.RemoteAddr().String())
 	h.Set(c.TenantHeader, c.Tenant)
+}
+
+// patientConn holds back the error of a write. A node may refuse a request before it has read the body,
+// and net/http would return that error in place of the refusal.
+type patientConn struct {
+	net.Conn
+	open  context.Context
+	close context.CancelFunc
+}
+
+func newPatientConn(conn net.Conn) *patientConn {
+	c := &patientConn{Conn: conn}
+	c.open, c.close = context.WithCancel(context.Background())
+	return c
+}
+
+// Write implements net.Conn.
+func (c *patientConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		sleep.For(c.open, refusalWait)
+	}
+	return n, err
+}
+
+// Close implements net.Conn.
+func (c *patientConn) Close() error {
+	c.close()
+	return c.Conn.Close()
 }

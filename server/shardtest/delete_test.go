@@ -68,7 +68,7 @@ func TestDeletionsReachEachShardOnce(t *testing.T) {
 		f.must(err)
 		_, err = first.Shards().Client.Leader(f.t.Context(), 2, call.Request{Method: deletion.Method, Body: late})
 		f.must(err)
-		f.write(2, fortySeries("later", now)) // Its fsync covers all that was applied.
+		f.write(2, fortySeries("m", now), "X-Scope-OrgID", "later") // The row of a new tenant marks the entries as applied.
 		f.kill(2)
 		f.start(2)
 		f.awaitReady(2)

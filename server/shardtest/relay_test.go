@@ -99,7 +99,10 @@ func TestKeysAndRulesLieOnShard1(t *testing.T) {
 
 		f.streamsLargeValue(4)
 		f.demand(4, http.MethodPut, "/kv/spaces/small", `{"value_max":"1KiB"}`)
-		f.contains("an early refusal", f.ask(4, http.MethodPut, "/kv/v1/small/k", strings.Repeat("x", 1<<20)), "413 ")
+		tooLarge := fmt.Appendf(nil, "PUT /kv/v1/small/k HTTP/1.1\r\nHost: n4\r\nContent-Length: %d\r\n\r\n%s", 4<<20, make([]byte, 4<<20))
+		for range 5 {
+			f.contains("an early refusal", f.talk(4, "7480", tooLarge), "HTTP/1.1 413 ", "more than 1024 bytes")
+		}
 		f.kill(f.leader(placement.First))
 		f.await("the next leader", func() bool { return f.ask(4, http.MethodPut, "/kv/v1/config/c", "two").code/100 == 2 })
 		f.contains("the key", f.get(4, "/kv/v1/config/a%2Fb"), "200 one")
@@ -153,9 +156,10 @@ func (f *fleet) talk(i int, port string, request []byte) string {
 	f.must(err)
 	defer conn.Close()
 	f.must(conn.SetDeadline(time.Now().Add(time.Second)))
-	_, err = conn.Write(request)
-	f.must(err)
-	reply, _ := io.ReadAll(conn) // the deadline ends it
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() { _, _ = conn.Write(request) }) // The node may respond before it has read all.
+	reply, _ := io.ReadAll(conn)                      // the deadline ends it
 	return string(reply)
 }
 
