@@ -123,6 +123,9 @@ func (s *selectorBudget) ChargeSeries(n int) error {
 	return s.whole.Hold(int64(n) * seriesBytes)
 }
 
+// Hold charges n bytes that the selector keeps in memory until the request ends.
+func (s *selectorBudget) Hold(n int64) error { return s.whole.Hold(n) }
+
 func (s *selectorBudget) within(series int64) error {
 	if limit := s.whole.seriesMax; limit > 0 && series > limit {
 		return &LimitError{Limit: limitSeries, Max: limit, Subject: selectorText(s.matchers)}

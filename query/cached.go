@@ -111,6 +111,17 @@ type keptResult struct {
 	mark    uint64 // of this evaluation
 }
 
+// markedBy takes the mark of a view whose storage learns of changes only when a view opens. It
+// returns nil if the view may not use the cache.
+func (k *keptResult) markedBy(view exec.Querier) *keptResult {
+	if own, marks := view.(interface{ Mark() (uint64, bool) }); marks && k != nil {
+		if k.mark, marks = own.Mark(); !marks {
+			return nil
+		}
+	}
+	return k
+}
+
 // stepsMin is how few steps are evaluated at a time: with one, some operators
 // order series as for an instant.
 const stepsMin = 2

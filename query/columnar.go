@@ -48,6 +48,7 @@ func (e *Engine) columnar(ctx context.Context, from Columnar, r Request, query p
 	}
 	view := v.view
 	defer view.Close()
+	kept = kept.markedBy(view)
 	var tree *plan.Tree // of the whole query, for what it says of resolutions
 	if len(v.coverage) > 0 {
 		tree = v.plan(v.unwatched(), "")

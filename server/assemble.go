@@ -42,6 +42,7 @@ type base struct {
 	origin  txn.Origin
 	queries courtesy
 	damage  *mending
+	reads   *reading
 	memory  *memory.Budget // that all requests share
 
 	values     kv.Store      // of the generic keyspaces
@@ -98,7 +99,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 func (b *base) mount(log uint16, routes []door.Route) {
 	if b.common != nil {
 		for i, r := range routes {
-			routes[i].Handle = b.common.place(log, r)
+			routes[i].Handle = b.reads.unlessSharded(r, b.common.place(log, r))
 			if b.common.Relays() && atShard1(log, &r) {
 				routes[i].Handle = b.common.relay.serve
 				routes[i].Admit = nil
@@ -168,6 +169,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	c := b.config
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
 	b.openRouter(group)
+	b.reads = newReading(b)
 	kept := newKeeping(ctx, b)
 	relabeler := newRelabeler(n, c, b.appender())
 	scraper := newScraper(b, relabeler, group)
@@ -175,7 +177,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	ruler := newRuling(b, group, alerts)
 	deleting, deleters := b.shardDeletions()
 	reads := newQueryAPI(n, c, b.memory, api.Deps{
-		Source: source(b.db, b.delete), Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
+		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Deleter: deleters, Leaders: b.common.leaders(ruler),
 	})
 	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b, relabeler))
@@ -202,6 +204,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	samples.jobs = append(samples.jobs, kept.shardJobs(b)...)
 	queries := part{name: "queries", routes: reads.Routes(), jobs: deleting, cancel: reads.Close, close: infallible(reads.Close)}
 	for i, r := range queries.routes {
+		b.reads.paths[r.Path] = true
 		if r.Needs == door.Admin {
 			queries.routes[i].Handle = adminAPI(c.Web.EnableAdminAPI, r.Handle)
 		} else {

@@ -108,15 +108,20 @@ func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.
 			if errors.Is(err, member.ErrBehind) {
 				cause = member.ErrBehind
 			}
-			age = age.Round(time.Second)
-			ctx.SetUserValue(api.Note{}, fmt.Errorf("%w: this answer may lack what came in the last %s", cause, age))
-			ctx.Response.Header.Set(staleHeader, age.String())
+			noteStale(ctx, cause, age)
 		}
 		if who := callerOf(ctx); who != nil && who.tenant == nil { // The barrier may have brought a new tenant.
 			who.tenant, _ = c.node.access.tenants.Load().Find(who.name)
 		}
 		handle(ctx)
 	}
+}
+
+// noteStale has an answer say how old it may be.
+func noteStale(ctx *fasthttp.RequestCtx, cause error, age time.Duration) {
+	age = age.Round(time.Second)
+	ctx.SetUserValue(api.Note{}, fmt.Errorf("%w: this answer may lack what came in the last %s", cause, age))
+	ctx.Response.Header.Set(staleHeader, age.String())
 }
 
 // staleAllowed returns how old an answer to a request may be.

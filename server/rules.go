@@ -49,7 +49,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
 	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard()}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
-	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.appender(), r.localTenant}, s.rows, rules.Options{
+	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant}, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
@@ -99,6 +99,7 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
 	from  backend.Rules
+	reads *reading
 	to    appender
 	local func(series.TenantID) (series.TenantID, error) // see localTenant
 }
@@ -109,7 +110,14 @@ func (b ruleBackend) Query(ctx context.Context, id series.TenantID, text string,
 	if err != nil {
 		return nil, 0, nil, err
 	}
-	return b.from.Query(ctx, id, text, at)
+	var result promql.Vector
+	var samples int64
+	var warnings []string
+	err = b.reads.run(ctx, id, func(from storage.Queryable) (err error) {
+		result, samples, warnings, err = b.from.QueryFrom(ctx, from, text, at)
+		return err
+	})
+	return result, samples, warnings, err
 }
 
 // Append implements rules.Backend.
@@ -127,5 +135,5 @@ func (b ruleBackend) Queryable(id series.TenantID) storage.Queryable {
 	if err != nil {
 		return storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return nil, err })
 	}
-	return b.from.Queryable(id)
+	return b.reads.queryable(id)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -17,7 +16,6 @@ import (
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/local"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -135,24 +133,6 @@ func recognition(b *base) func(*fasthttp.RequestCtx) series.Known {
 			return b.db.Recognize(id)
 		}
 		return nil
-	}
-}
-
-// source is what a request may read: the samples of its tenant alone.
-func source(db *tsdb.DB, remove deletion) func(*fasthttp.RequestCtx) api.Source {
-	var last atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
-	return func(ctx *fasthttp.RequestCtx) api.Source {
-		id := tenantOf(ctx)
-		if s := last.Load(); s != nil && s.Tenant == id {
-			return *s
-		}
-		s := &api.Source{
-			Tenant: id, Unknown: id == tenant.None, Queryable: local.New(db, id), Chunks: db.ChunkQueryable(id), Exemplars: db.ExemplarQueryable(id),
-			Metadata: metadata{db, id}.describe, Cardinality: cardinality{db, id}.count,
-			Deleter: deleter{db, remove, id}, Usage: local.New(db, id),
-		}
-		last.Store(s)
-		return *s
 	}
 }
 

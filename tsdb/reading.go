@@ -60,6 +60,14 @@ func (db *DB) Querier(tenant series.TenantID, mint, maxt int64) (*read.Querier, 
 	return db.readable.Querier(tenant, mint, maxt)
 }
 
+// Snapshot returns the present view, for several queriers. After Start it waits for what the log holds.
+func (db *DB) Snapshot(ctx context.Context) (*read.Snapshot, error) {
+	if err := db.Recovered(ctx); err != nil {
+		return nil, err
+	}
+	return db.readable.Snapshot()
+}
+
 // Queryable returns the tenant's samples as Prometheus's engine wants them.
 func (db *DB) Queryable(tenant series.TenantID) storage.Queryable {
 	return read.NewQueryable(db, tenant)

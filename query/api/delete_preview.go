@@ -24,8 +24,8 @@ type deletionPreview struct {
 	First   []labels.Labels `json:"firstSeries"`
 }
 
-// deletionReacher is storage of which a deletion may take more than its range.
-type deletionReacher interface {
+// DeletionReacher is storage of which a deletion may take more than its range.
+type DeletionReacher interface {
 	// DeletionReach returns the range that a deletion takes, and a warning if it is wider.
 	DeletionReach(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher) (from, to int64, warning string, err error)
 }
@@ -51,7 +51,7 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 			return answer{}, err
 		}
 	}
-	if from, ok := c.from.Usage.(deletionReacher); ok {
+	if from, ok := c.from.Usage.(DeletionReacher); ok {
 		mint, maxt, warning, err := from.DeletionReach(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors)
 		if err != nil {
 			return answer{}, err

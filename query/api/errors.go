@@ -52,12 +52,21 @@ func invalidParam(name string, err error) error {
 // ErrNotReady is what storage answers before it can be read.
 var ErrNotReady = errors.New("the storage is not ready")
 
+// ErrUnavailable is what storage answers if a part of it cannot be reached.
+var ErrUnavailable = errors.New("the storage is unavailable")
+
+// ErrSourceChanged is what storage answers once Deps.Source returns another. The request starts again.
+var ErrSourceChanged = errors.New("the map of shards has changed")
+
 // ErrNotFound is what storage answers about something that does not exist.
 var ErrNotFound = errors.New("not found")
 
 // classify gives err its class, unless it has one: what the storage or the engine
 // reports is a failed execution, if it is nothing more special.
 func classify(err error) *failure {
+	if errors.Is(err, ErrUnavailable) {
+		return &failure{kindUnavailable, err}
+	}
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
 	}

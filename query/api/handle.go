@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/valyala/fasthttp"
 
@@ -22,16 +23,22 @@ type call struct {
 	from   Source // what it may read
 	ends   []func()
 	room   [4]func() // for those
+
+	session Session             // of from; nil if it has none
+	read    *prompb.ReadRequest // of a remote read: a body can be read only once
 }
 
 // atEnd makes f run once the body has been written or given up, last added first.
 func (c *call) atEnd(f func()) { c.ends = append(c.ends, f) }
 
-func (c *call) end() {
-	for _, f := range slices.Backward(c.ends) {
+func (c *call) end() { c.endFrom(0) }
+
+// endFrom runs all but the first functions that atEnd has added.
+func (c *call) endFrom(first int) {
+	for _, f := range slices.Backward(c.ends[first:]) {
 		f()
 	}
-	c.ends = nil
+	c.ends = c.ends[:first]
 }
 
 // answer is what a successful call says.
@@ -60,6 +67,13 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 		answer, err := f(ctx, c)
 		if err != nil {
 			return err
+		}
+		lacks, err := c.settle()
+		if err != nil {
+			return err
+		}
+		if len(lacks) > 0 {
+			answer.warnings.Merge(lacks)
 		}
 		if note, ok := rcNote(c.http); ok {
 			answer.warnings = answer.warnings.Add(note)
@@ -116,7 +130,7 @@ func (a *API) run(c *call, name string, f func(context.Context, *call) error) (e
 			err = &failure{kindInternal, errors.New("internal error: the request failed unexpectedly, see the server's log")}
 		}
 	}()
-	return f(ctx, c)
+	return c.attempt(ctx, f)
 }
 
 // send makes from the body of the answer.

@@ -108,6 +108,9 @@ func (m *missing) send(from source, send func(source) error) error {
 	}
 	cut := false
 	tell := func() error {
+		if _, err := m.call.settle(); err != nil {
+			return err
+		}
 		if damage := m.damage(); damage != "" && cut {
 			return &incompleteError{damage}
 		} else if damage != "" {

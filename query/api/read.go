@@ -31,10 +31,14 @@ const (
 // read answers a remote read: samples in one message, or chunks in a stream of
 // frames, whichever the client names first.
 func (a *API) read(ctx context.Context, c *call) error {
-	request, err := a.decodeRead(ctx, c)
-	if err != nil {
-		return err
+	if c.read == nil {
+		decoded, err := a.decodeRead(ctx, c)
+		if err != nil {
+			return err
+		}
+		c.read = decoded
 	}
+	request := c.read
 	kind, err := readKind(request.AcceptedResponseTypes)
 	if err != nil {
 		return badData(err)

@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/query/usage"
@@ -24,6 +26,53 @@ type Source struct {
 	Cardinality func(ctx context.Context, limit int) (Cardinality, error)
 	Usage       usage.Source
 	Deleter     Deleter // nil: there is nothing to delete
+	// Begin, if it is not nil, starts the session whose Source the request reads instead. Param returns
+	// a parameter of the request.
+	Begin func(ctx context.Context, param func(name string) string) (Session, error)
+}
+
+// Session is one request's read of samples that lie on several nodes.
+type Session interface {
+	Source() Source
+	// Settle is called before the first byte of the answer is sent, and may be called after the last.
+	// It returns what the answer lacks, or why the attempt has failed.
+	Settle() (annotations.Annotations, error)
+	// Retry returns nil if the request is to start again after an error, and else the request's error.
+	Retry(err error) error
+	Close()
+}
+
+// attempt calls f until it succeeds or may not start again.
+func (c *call) attempt(ctx context.Context, f func(context.Context, *call) error) (err error) {
+	for {
+		if c.from.Begin != nil {
+			if c.session, err = c.from.Begin(ctx, c.params.get); err != nil {
+				return badData(err)
+			}
+			c.atEnd(c.session.Close)
+			c.from = c.session.Source()
+		}
+		kept := len(c.ends)
+		if err = f(ctx, c); err == nil || c.session == nil && !errors.Is(err, ErrSourceChanged) {
+			return err
+		}
+		c.endFrom(kept)
+		if c.session == nil {
+			c.from = c.api.deps.source(c.http)
+		} else if err := c.session.Retry(err); err != nil {
+			return err
+		}
+		c.http.Response.Header.Del(headerGone)
+		c.http.Response.Header.Del(headerDamaged)
+	}
+}
+
+// settle is Session.Settle, if there is a session.
+func (c *call) settle() (annotations.Annotations, error) {
+	if c.session == nil {
+		return nil, nil
+	}
+	return c.session.Settle()
 }
 
 // source returns what a request may read.

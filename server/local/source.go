@@ -10,27 +10,41 @@ import (
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/read"
 )
 
 // Source is a tenant's samples in the local database. It implements query.Tracked.
 type Source struct {
 	storage.Queryable
 	db     *tsdb.DB
+	opener read.Opener
 	tenant series.TenantID
 }
 
 // New returns a tenant's samples in db.
-func New(db *tsdb.DB, tenant series.TenantID) Source {
-	return Source{Queryable: db.Queryable(tenant), db: db, tenant: tenant}
+func New(db *tsdb.DB, tenant series.TenantID) Source { return Through(db, db, tenant) }
+
+// Through is New with the queriers of an opener, such as a snapshot of db.
+func Through(db *tsdb.DB, opener read.Opener, tenant series.TenantID) Source {
+	return Source{Queryable: read.NewQueryable(opener, tenant), db: db, opener: opener, tenant: tenant}
 }
 
 // Columns implements query.Columnar.
 func (s Source) Columns(mint, maxt int64) (exec.Querier, error) {
-	q, err := s.db.Querier(s.tenant, mint, maxt)
+	q, err := s.opener.Querier(s.tenant, mint, maxt)
 	if err != nil {
 		return nil, err
 	}
 	q.UseMonths()
+	return querier{q}, nil
+}
+
+// ExactColumns is Columns without months, which may add series that have no sample in the range.
+func (s Source) ExactColumns(mint, maxt int64) (exec.Querier, error) {
+	q, err := s.opener.Querier(s.tenant, mint, maxt)
+	if err != nil {
+		return nil, err
+	}
 	return querier{q}, nil
 }
 

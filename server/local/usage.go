@@ -14,7 +14,7 @@ import (
 
 // Usage implements usage.Source.
 func (s Source) Usage(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher, visit usage.Visitor) (annotations.Annotations, error) {
-	q, err := s.db.Querier(s.tenant, mint, maxt)
+	q, err := s.opener.Querier(s.tenant, mint, maxt)
 	if err != nil {
 		return nil, err
 	}

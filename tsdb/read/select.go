@@ -101,6 +101,12 @@ func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, e
 	if err != nil {
 		return nil, err
 	}
+	q := s.querierOf(v, tenant, mint, maxt)
+	q.warnOfMarks(append(marked, s.Damages.Marked()...))
+	return q, nil
+}
+
+func (s *Storage) querierOf(v *view.View, tenant series.TenantID, mint, maxt int64) *Querier {
 	// What the horizon has passed or has expired is not read, even where its
 	// partition still exists.
 	now := s.Lifetimes.Now()
@@ -109,7 +115,6 @@ func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, e
 	oldest := max(horizon, expired.First)
 	q := &Querier{storage: s, view: v, tenant: tenant, mint: max(mint, oldest), maxt: maxt, asked: max(mint, horizon), now: now, expiry: expired}
 	q.collect()
-	q.warnOfMarks(append(marked, s.Damages.Marked()...))
 	for _, id := range s.StillUnreadable() {
 		if id.Tenant == tenant && id.Resolution == block.Raw && id.Start <= q.maxt && id.Start+s.Width > q.mint {
 			q.warn(Damage{id, DamagedWhole})
@@ -118,7 +123,7 @@ func (s *Storage) Querier(tenant series.TenantID, mint, maxt int64) (*Querier, e
 			q.warn(Damage{id, DamagedWhole})
 		}
 	}
-	return q, nil
+	return q
 }
 
 // dependsOn reports whether windows that cannot be read may be all that is left of their day.

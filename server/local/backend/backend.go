@@ -36,7 +36,12 @@ func NewRules(db *tsdb.DB, step time.Duration) Rules {
 // Query evaluates an instant query, and returns its warnings in order. A scalar becomes a sample
 // without labels.
 func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
-	result, err := r.Engine().Run(ctx, local.New(r.DB, tenant), query.Request{Query: text, Start: at})
+	return r.QueryFrom(ctx, local.New(r.DB, tenant), text, at)
+}
+
+// QueryFrom is Query over any storage.
+func (r Rules) QueryFrom(ctx context.Context, from storage.Queryable, text string, at time.Time) (promql.Vector, int64, []string, error) {
+	result, err := r.Engine().Run(ctx, from, query.Request{Query: text, Start: at})
 	if err != nil {
 		return nil, 0, nil, err
 	}

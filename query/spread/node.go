@@ -1,0 +1,149 @@
+package spread
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/query/cache"
+	"github.com/varve-db/varve/series"
+)
+
+// The methods between nodes. All but methodView begin with the number of a view, in 8 bytes.
+const (
+	methodPrefix = "query."
+	methodView   = "view"
+	methodRead   = "read"
+	methodUsage  = "usage"
+)
+
+// Directory knows the map of shards.
+type Directory interface {
+	Shard() placement.Number
+	Logged() *placement.Map
+	Newest() *placement.Map
+}
+
+// Caller reaches other nodes.
+type Caller interface {
+	Replicas(shard placement.Number) []call.Replica
+	Open(ctx context.Context, shard placement.Number, address string, r call.Request) (*call.Stream, error)
+	Bring(ctx context.Context, shard placement.Number) error
+}
+
+// Replica is this node's copy of its shard's samples.
+type Replica interface {
+	// Barrier returns once all is applied that the shard has acknowledged. If it fails, and the replica
+	// lags by at most stale, it returns that lag.
+	Barrier(ctx context.Context, stale time.Duration) (lag time.Duration, err error)
+	// Tenant returns a tenant's number in this shard, and what changes in its samples.
+	Tenant(name string) (series.TenantID, cache.Changes)
+	// Snapshot returns a tenant's present samples. Queryable has to be a Storage.
+	Snapshot(ctx context.Context, id series.TenantID) (from api.Source, release func(), err error)
+	// Health says what the next snapshot may lack.
+	Health() Health
+}
+
+// Health is the state of a replica.
+type Health struct {
+	// Damaged says that it has damaged samples, and Lacking that it cannot tell which.
+	Damaged, Lacking bool
+	// Deletions is the number of the last deletion that it has carried out.
+	Deletions uint64
+}
+
+// Options connect a Node to its process.
+type Options struct {
+	Directory Directory
+	Caller    Caller
+	// Serve adds a method to the node's server.
+	Serve   func(name string, m call.Method)
+	Replica Replica
+	// Pulls admits the reads of other nodes. It runs no query, so coordinators cannot block each other.
+	Pulls      *query.Engine
+	Registerer prometheus.Registerer
+}
+
+// Handler serves a request inside a view, which stays open until it returns.
+type Handler func(ctx context.Context, v *View, body []byte, send func(frame []byte) error) error
+
+// Node coordinates requests, and serves the views of other coordinators.
+type Node struct {
+	options Options
+	origin  uint64 // differs from start to start
+	metrics metrics
+	choices choices
+
+	mu       sync.Mutex
+	handlers map[string]Handler
+	views    map[uint64]*View
+	lastView uint64
+	changes  map[string]*changes // by tenant
+}
+
+type metrics struct {
+	hedges, partial prometheus.Counter
+	restarts        *prometheus.CounterVec
+}
+
+// New returns a node, and has it serve its methods.
+func New(o Options) *Node {
+	n := &Node{
+		options: o, origin: rand.Uint64(), lastView: rand.Uint64(),
+		handlers: map[string]Handler{}, views: map[uint64]*View{}, changes: map[string]*changes{},
+	}
+	with := promauto.With(o.Registerer)
+	n.metrics = metrics{
+		hedges: with.NewCounter(prometheus.CounterOpts{
+			Name: "varve_spread_hedges_total", Help: "Views that a second replica was asked for because the first was slow.",
+		}),
+		partial: with.NewCounter(prometheus.CounterOpts{
+			Name: "varve_spread_partial_responses_total", Help: "Reads that were answered without a shard.",
+		}),
+		restarts: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "varve_spread_restarts_total", Help: "Reads over shards that started again, by reason.",
+		}, []string{"reason"}),
+	}
+	o.Serve(methodPrefix+methodView, call.Method{Versioned: true, Serve: n.serveView})
+	n.Handle(methodRead, answer)
+	n.Handle(methodUsage, answerUsage)
+	return n
+}
+
+// Handle adds a request that coordinators make with Views.Call. The handler sees to its admission.
+func (n *Node) Handle(method string, h Handler) {
+	n.mu.Lock()
+	n.handlers[method] = h
+	n.mu.Unlock()
+	n.options.Serve(methodPrefix+method, call.Method{Serve: func(ctx context.Context, c *call.Call) error {
+		if len(c.Body) < 8 {
+			return ErrCorrupt
+		}
+		return toWire(n.run(ctx, binary.BigEndian.Uint64(c.Body), method, c.Body[8:], c.Send))
+	}})
+}
+
+// run serves a request inside one of this node's views.
+func (n *Node) run(ctx context.Context, id uint64, method string, body []byte, send func([]byte) error) error {
+	n.mu.Lock()
+	h, v := n.handlers[method], n.views[id]
+	if v != nil {
+		v.users++
+	}
+	n.mu.Unlock()
+	if v == nil {
+		return fmt.Errorf("%w: the view has ended", call.ErrUnavailable)
+	}
+	defer v.release()
+	return h(ctx, v, body, send)
+}

@@ -1,0 +1,244 @@
+package spread
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+const (
+	// hedgeAfter is how long a replica has for its barrier before the next one is asked too. One opening
+	// in hedgeShare may do so, and all others wait for hedgeAfterMax.
+	hedgeAfter    = 50 * time.Millisecond
+	hedgeAfterMax = 250 * time.Millisecond
+	hedgeShare    = 10
+	hedgeBurst    = 10
+	// openMax bounds the search for a replica, and detourOpenMax that of a shard which is not required.
+	openMax       = 6 * time.Second
+	detourOpenMax = 600 * time.Millisecond
+	// keptFor is how long a replica is asked first after it has stood in for the preferred one.
+	keptFor = 10 * time.Second
+	// A coordinator pings the replica of an open view. While the request can start again, it gives the
+	// replica up after silentMin, or the request's age if that is more. Else it waits for silentMax.
+	pingEvery = 50 * time.Millisecond
+	silentMin = 200 * time.Millisecond
+	silentMax = 15 * time.Second
+)
+
+// choices are what a coordinator remembers from one opening to the next.
+type choices struct {
+	mu    sync.Mutex
+	spent int // each hedge adds hedgeShare, and each opening takes one away
+	kept  map[placement.Number]choice
+}
+
+type choice struct {
+	address string
+	until   time.Time
+}
+
+// order puts the replica first that has stood in lately, and those that have failed last.
+func (c *choices) order(shard placement.Number, replicas []call.Replica, failed []string) []call.Replica {
+	c.mu.Lock()
+	kept := c.kept[shard]
+	c.spent = max(c.spent-1, 0)
+	c.mu.Unlock()
+	rank := func(r call.Replica) int {
+		first := r.Address == kept.address && !r.Silent && time.Now().Before(kept.until)
+		return slices.Index([]bool{first && !slices.Contains(failed, r.Address), !slices.Contains(failed, r.Address), true}, true)
+	}
+	return slices.SortedStableFunc(slices.Values(replicas), func(a, b call.Replica) int { return rank(a) - rank(b) })
+}
+
+func (c *choices) keep(shard placement.Number, address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.kept == nil {
+		c.kept = map[placement.Number]choice{}
+	}
+	if now := time.Now(); c.kept[shard].address != address || !now.Before(c.kept[shard].until) {
+		c.kept[shard] = choice{address, now.Add(keptFor)}
+	}
+}
+
+func (c *choices) mayHedge() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.spent >= hedgeShare*hedgeBurst {
+		return false
+	}
+	c.spent += hedgeShare
+	return true
+}
+
+// open opens a view on a shard, at a replica without damage if there is one. A failure is in the handle.
+func (v *Views) open(shard placement.Number, o opening, optional bool) *handle {
+	replicas := v.node.options.Caller.Replicas(shard)
+	wait := openMax
+	if optional {
+		wait = detourOpenMax
+		heard := slices.DeleteFunc(slices.Clone(replicas), func(r call.Replica) bool { return r.Silent })
+		if 2*len(heard) <= len(replicas) {
+			return &handle{Ref: Ref{Shard: shard}, err: errSilent}
+		}
+	}
+	ordered := v.node.choices.order(shard, replicas, v.source.failed)
+	h, damaged := v.race(shard, ordered, o, wait)
+	if len(damaged) > 0 && h.err != nil && !errors.Is(h.err, call.ErrOtherMap) {
+		o.Tolerate = true
+		h, _ = v.race(shard, damaged, o, wait)
+	}
+	if h.err != nil {
+		return h
+	}
+	if h.Address != replicas[0].Address {
+		v.node.choices.keep(shard, h.Address)
+	}
+	h.asked = o
+	h.replaceable = len(replicas) > 1 && !o.Tolerate && len(v.source.failed) == 0
+	if h.stream != nil {
+		go v.watch(h)
+	}
+	return h
+}
+
+// race asks the next replica whenever one fails or is slow. It returns the first view, and the
+// replicas that have refused for their damage.
+func (v *Views) race(shard placement.Number, replicas []call.Replica, o opening, wait time.Duration) (_ *handle, damaged []call.Replica) {
+	ctx, cancel := context.WithTimeoutCause(v.ctx, wait, errSilent)
+	defer cancel()
+	results := make(chan *handle)
+	hedge := time.NewTimer(hedgeAfter)
+	defer hedge.Stop()
+	next, running, denied := 0, 0, false
+	ask := func() {
+		if next < len(replicas) {
+			go v.openAt(ctx, &handle{Ref: Ref{Shard: shard, Address: replicas[next].Address}, replica: replicas[next]}, o, results)
+			next++
+			running++
+			hedge.Reset(hedgeAfter)
+		}
+	}
+	last := errors.New("none of its nodes is known")
+	for ask(); running > 0; {
+		select {
+		case h := <-results:
+			if h.err == nil || errors.Is(h.err, call.ErrOtherMap) {
+				return h, damaged
+			}
+			if errors.Is(h.err, errDamaged) {
+				damaged = append(damaged, h.replica)
+			}
+			last = h.err
+			running--
+			ask()
+		case <-hedge.C:
+			switch {
+			case next == len(replicas):
+			case denied || v.node.choices.mayHedge():
+				v.node.metrics.hedges.Inc()
+				ask()
+			default:
+				denied = true
+				hedge.Reset(hedgeAfterMax - hedgeAfter)
+			}
+		case <-ctx.Done():
+			return &handle{Ref: Ref{Shard: shard}, err: context.Cause(ctx)}, damaged
+		}
+	}
+	return &handle{Ref: Ref{Shard: shard}, err: last}, damaged
+}
+
+// openAt opens a view at one replica, and closes it again if the race has ended.
+func (v *Views) openAt(race context.Context, h *handle, o opening, results chan<- *handle) {
+	if h.replica.Self {
+		h.local, h.opened, h.err = v.node.open(race, v.Map.Version, o)
+	} else {
+		h.err = v.dial(race, h, o)
+	}
+	h.ID = h.opened.ID
+	select {
+	case results <- h:
+	case <-race.Done():
+		if h.local != nil {
+			h.local.release()
+		}
+		h.hangUp()
+	}
+}
+
+// dial begins the call that holds a view. The call outlasts the race.
+func (v *Views) dial(race context.Context, h *handle, o opening) (err error) {
+	body, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	var ctx context.Context
+	ctx, h.cut = context.WithCancel(context.WithoutCancel(race))
+	stop := context.AfterFunc(race, h.cut)
+	request := call.Request{Method: methodPrefix + methodView, Version: v.Map.Version, Body: body}
+	if h.stream, err = v.node.options.Caller.Open(ctx, h.Shard, h.Address, request); err == nil {
+		if body, err = h.stream.Receive(); err == nil {
+			err = json.Unmarshal(body, &h.opened)
+		}
+	}
+	if !stop() {
+		err = context.Cause(race)
+	}
+	if err != nil {
+		h.hangUp()
+	}
+	return err
+}
+
+func (h *handle) hangUp() {
+	if h.stream != nil {
+		h.stream.Close()
+	}
+	if h.cut != nil {
+		h.cut()
+	}
+}
+
+// watch pings the replica of a view until the attempt ends, and then closes the view. The pings tell
+// a replica that is frozen from one that has much to read.
+func (v *Views) watch(h *handle) {
+	defer h.hangUp()
+	began := time.Now()
+	pings := time.NewTicker(pingEvery)
+	defer pings.Stop()
+	for {
+		select {
+		case <-v.ctx.Done():
+			return
+		case <-pings.C:
+		}
+		patience := silentMax
+		if h.replaceable {
+			patience = min(max(silentMin, time.Since(began)), silentMax)
+		}
+		impatient := time.AfterFunc(patience, func() {
+			if !v.settled.Load() {
+				h.cut()
+			}
+		})
+		limit := time.AfterFunc(silentMax, h.cut)
+		err := h.stream.Send(nil)
+		if err == nil {
+			_, err = h.stream.Receive()
+		}
+		impatient.Stop()
+		limit.Stop()
+		if err != nil {
+			v.fail(&lostError{h.Ref, fmt.Errorf("%w: %w", errSilent, err)})
+			return
+		}
+	}
+}

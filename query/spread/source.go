@@ -1,0 +1,172 @@
+package spread
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/query/cache"
+	"github.com/varve-db/varve/query/exec"
+)
+
+// mapRestartsMax bounds how often a request starts again because the map has changed.
+const mapRestartsMax = 8
+
+// Request says whose samples are read, and what the answer may lack.
+type Request struct {
+	Tenant string
+	// Partial allows an answer without the shards that are unavailable.
+	Partial bool
+	// Stale is how far a replica may lag that cannot pass its barrier.
+	Stale time.Duration
+}
+
+// Source is a tenant's samples in all shards, for one request. It implements query.Tracked. It opens
+// views when they are read, and has to be closed.
+type Source struct {
+	node    *Node
+	ctx     context.Context
+	request Request
+	views   *Views
+	maps    int      // that have ended an attempt
+	failed  []string // the addresses of replicas that have ended one
+}
+
+// Source returns the source of a request that ends with ctx.
+func (n *Node) Source(ctx context.Context, r Request) *Source {
+	s := &Source{node: n, ctx: ctx, request: r}
+	s.begin()
+	return s
+}
+
+func (s *Source) begin() {
+	v := &Views{
+		Map: s.node.options.Directory.Newest(), Tenant: s.request.Tenant, node: s.node, source: s,
+		changes: s.node.changesOf(s.request.Tenant), handles: map[placement.Number]*handle{},
+	}
+	v.ctx, v.fail = context.WithCancelCause(s.ctx)
+	v.began = v.changes.Mark()
+	s.views = v
+}
+
+// Views returns those of the present attempt.
+func (s *Source) Views() *Views { return s.views }
+
+// Columns implements query.Columnar.
+func (s *Source) Columns(mint, maxt int64) (exec.Querier, error) {
+	q := s.views.querier(nil, times{mint, maxt})
+	_, err := q.extentOfAll()
+	return q, err
+}
+
+// Querier implements storage.Queryable.
+func (s *Source) Querier(mint, maxt int64) (storage.Querier, error) {
+	return newSeriesQuerier(s.views, nil, times{mint, maxt}), nil
+}
+
+// Changes implements query.Tracked. A query takes its mark from its querier.
+func (s *Source) Changes() cache.Changes { return s.views.changes }
+
+// API returns s as the endpoints read it.
+func (s *Source) API() api.Source {
+	return api.Source{Queryable: s, Exemplars: s, Metadata: s.metadata, Cardinality: s.cardinality, Usage: s}
+}
+
+// Outcome is what an answer may lack.
+type Outcome struct {
+	Warnings annotations.Annotations
+	// Missing are the shards that a partial answer lacks, ascending.
+	Missing []placement.Number
+	// Lag is that of the replica that lags most, if one has not passed its barrier.
+	Lag time.Duration
+}
+
+// Settle is called before an answer is sent, and may be called again at its end. It fails if the
+// attempt has failed, be it in a read that returns no error.
+func (s *Source) Settle() (o Outcome, err error) {
+	v := s.views
+	o.Warnings = v.Warnings() // It finds the damage of this node's view.
+	if err := context.Cause(v.ctx); err != nil {
+		return o, err
+	}
+	for _, h := range v.all() {
+		o.Lag = max(o.Lag, h.opened.Lag)
+	}
+	v.mu.Lock()
+	o.Missing = slices.Compact(slices.Sorted(slices.Values(v.missing)))
+	v.mu.Unlock()
+	if !v.settled.Swap(true) && len(o.Missing) > 0 {
+		s.node.metrics.partial.Inc()
+	}
+	return o, nil
+}
+
+// Retry is called when an attempt has failed with err and its readers are closed. It returns nil if
+// the request is to start again, and else the request's error.
+func (s *Source) Retry(err error) error {
+	cause := context.Cause(s.views.ctx)
+	lost, isLost := errors.AsType[*lostError](cause)
+	switch {
+	case cause == nil || s.ctx.Err() != nil:
+		return err
+	case isLost && len(s.failed) == 0:
+		s.failed = append(s.failed, lost.Address)
+		s.node.metrics.restarts.WithLabelValues("replica").Inc()
+	case !errors.Is(cause, call.ErrOtherMap):
+		return cause
+	case s.maps == mapRestartsMax:
+		return fmt.Errorf("%w: %w", api.ErrUnavailable, cause)
+	default:
+		s.maps++
+		s.node.metrics.restarts.WithLabelValues("map").Inc()
+	}
+	s.views.close()
+	s.begin()
+	return nil
+}
+
+// Run calls read, and calls it again if the request has to start again. Read closes its readers.
+func (s *Source) Run(read func() error) error {
+	for {
+		err := read()
+		if err == nil {
+			_, err = s.Settle()
+		}
+		if err == nil {
+			return nil
+		}
+		if err := s.Retry(err); err != nil {
+			return err
+		}
+	}
+}
+
+// Close closes the views. It is called once.
+func (s *Source) Close() { s.views.close() }
+
+// Queryable returns a tenant's samples for readers that cannot start again: each querier opens its
+// views at once, and holds them until it is closed.
+func (n *Node) Queryable(tenant string) storage.Queryable {
+	return storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
+		s := n.Source(context.Background(), Request{Tenant: tenant})
+		err := s.Run(func() error {
+			_, err := s.views.present(times{mint, maxt}, nil)
+			return err
+		})
+		if err != nil {
+			s.Close()
+			return nil, err
+		}
+		q := newSeriesQuerier(s.views, nil, times{mint, maxt})
+		q.ends = append(q.ends, s.Close)
+		return q, nil
+	})
+}

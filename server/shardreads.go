@@ -1,0 +1,257 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/query/cache"
+	"github.com/varve-db/varve/query/spread"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb/read"
+)
+
+// partialHeader lists the shards that an answer lacks.
+const partialHeader = "X-Varve-Partial"
+
+// reading decides what requests and rules read: this node's database while it has all samples, and
+// else all shards. It implements spread.Replica.
+type reading struct {
+	*base
+	spread *spread.Node               // nil on a single node
+	paths  map[string]bool            // of the query API
+	last   atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
+}
+
+func newReading(b *base) *reading {
+	r := &reading{base: b, paths: map[string]bool{}}
+	if b.common == nil {
+		return r
+	}
+	pulls := queryLimits(b.node, b.config, b.memory)
+	pulls.SeriesMax = -1 // The coordinator has the request's limits.
+	pulls.LedgerMax = -1
+	shards := b.common.Shards()
+	r.spread = spread.New(spread.Options{
+		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle,
+		Replica: r, Pulls: query.New(pulls), Registerer: b.node.registry,
+	})
+	return r
+}
+
+// sharded reports whether this node's database may lack samples that other shards have.
+func (r *reading) sharded() bool {
+	return r.spread != nil && (r.common.Shards().Sharded() || !r.common.Shards().Logged().Single())
+}
+
+// unfenced is the user value of a request that has not passed this node's barrier.
+type unfenced struct{}
+
+// unlessSharded spares the reads of shards what placed does for them: their views pass the barriers.
+func (r *reading) unlessSharded(route door.Route, placed fasthttp.RequestHandler) fasthttp.RequestHandler {
+	if route.Runs != door.AfterBarrier || !r.paths[route.Path] {
+		return placed
+	}
+	return func(ctx *fasthttp.RequestCtx) {
+		if !r.sharded() {
+			placed(ctx)
+			return
+		}
+		ctx.SetUserValue(unfenced{}, true)
+		route.Handle(ctx)
+	}
+}
+
+// Querier implements read.Opener for requests that began while there was one shard. It looks at the
+// map after it has the view, since a newer map may have erased samples before.
+func (r *reading) Querier(id series.TenantID, mint, maxt int64) (*read.Querier, error) {
+	q, err := r.db.Querier(id, mint, maxt)
+	if err == nil && r.sharded() {
+		return nil, errors.Join(api.ErrSourceChanged, q.Close())
+	}
+	return q, err
+}
+
+// source is what a request may read: the samples of its tenant alone.
+func (r *reading) source(ctx *fasthttp.RequestCtx) api.Source {
+	id := tenantOf(ctx)
+	if r.spread != nil && (r.sharded() || ctx.UserValue(unfenced{}) != nil) {
+		return api.Source{Begin: (&session{reading: r, http: ctx, id: id}).begin}
+	}
+	if s := r.last.Load(); s != nil && s.Tenant == id {
+		return *s
+	}
+	s := r.through(r, id)
+	r.last.Store(&s)
+	return s
+}
+
+// through returns a tenant's samples in this node's database.
+func (r *reading) through(o read.Opener, id series.TenantID) api.Source {
+	from := local.Through(r.db, o, id)
+	return api.Source{
+		Tenant: id, Unknown: id == tenant.None, Queryable: from, Chunks: read.NewChunkQueryable(o, id),
+		Exemplars: read.NewExemplarQueryable(o, id), Metadata: metadata{r.db, id}.describe, Cardinality: cardinality{r.db, id}.count,
+		Deleter: deleter{r.db, r.delete, id}, Usage: from,
+	}
+}
+
+// run calls f with a tenant's samples, and again if the read has to start again. The answer is neither
+// partial nor stale.
+func (r *reading) run(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
+	if !r.sharded() {
+		if err := f(local.Through(r.db, r, id)); !errors.Is(err, api.ErrSourceChanged) {
+			return err
+		}
+	}
+	name, err := r.tenantName(id)
+	if err != nil {
+		return err
+	}
+	s := r.spread.Source(ctx, spread.Request{Tenant: name})
+	defer s.Close()
+	return s.Run(func() error { return f(s) })
+}
+
+// queryable returns a tenant's samples for a reader that cannot start again.
+func (r *reading) queryable(id series.TenantID) storage.Queryable {
+	return storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
+		if q, err := read.NewQueryable(r, id).Querier(mint, maxt); !errors.Is(err, api.ErrSourceChanged) {
+			return q, err
+		}
+		name, err := r.tenantName(id)
+		if err != nil {
+			return nil, err
+		}
+		return r.spread.Queryable(name).Querier(mint, maxt)
+	})
+}
+
+func (r *reading) tenantName(id series.TenantID) (string, error) {
+	if t := r.known.ByID(id); t != nil {
+		return t.Name, nil
+	}
+	return "", fmt.Errorf("no tenant has the number %d", id)
+}
+
+// Barrier implements spread.Replica.
+func (r *reading) Barrier(ctx context.Context, stale time.Duration) (time.Duration, error) {
+	c, group := r.common, join.GroupSamples
+	var err error
+	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
+		if err = c.Barrier(ctx, group); err == nil {
+			return 0, nil
+		}
+	}
+	if lag := max(c.Age(group), 1); err == nil || lag <= stale {
+		return lag, nil
+	}
+	return 0, err
+}
+
+// Tenant implements spread.Replica. A tenant that this shard has never seen has no samples here.
+func (r *reading) Tenant(name string) (series.TenantID, cache.Changes) {
+	id := tenant.None
+	if t, ok := r.known.Find(name); ok {
+		id = t.ID
+	}
+	return id, r.db.Changes(id)
+}
+
+// Snapshot implements spread.Replica.
+func (r *reading) Snapshot(ctx context.Context, id series.TenantID) (api.Source, func(), error) {
+	s, err := r.db.Snapshot(ctx)
+	if err != nil {
+		return api.Source{}, nil, err
+	}
+	return r.through(s, id), s.Close, nil
+}
+
+// Health implements spread.Replica.
+func (r *reading) Health() spread.Health {
+	damage := r.common.Damage()
+	return spread.Health{
+		Damaged: damage.Has(mend.Samples, mend.Store), Lacking: damage.Has(mend.Store), Deletions: r.common.Replica().Deletions().Done,
+	}
+}
+
+// session implements api.Session.
+type session struct {
+	reading *reading
+	http    *fasthttp.RequestCtx // void once the first byte is sent
+	id      series.TenantID
+	from    *spread.Source
+	told    bool // the headers say what the answer lacks
+}
+
+func (s *session) begin(ctx context.Context, param func(string) string) (api.Session, error) {
+	r := spread.Request{Tenant: forwardedCaller(s.http).Tenant}
+	switch said := param("partial"); said {
+	case "", "deny":
+	case "allow":
+		r.Partial = true
+	default:
+		return nil, fmt.Errorf("invalid parameter \"partial\": %q is neither allow nor deny", said)
+	}
+	var err error
+	if r.Stale, err = s.reading.common.staleAllowed(s.http); err != nil {
+		return nil, fmt.Errorf("stale: %w", err)
+	}
+	s.from = s.reading.spread.Source(ctx, r)
+	return s, nil
+}
+
+// Source implements api.Session.
+func (s *session) Source() api.Source {
+	from := s.from.API()
+	from.Tenant = s.id
+	from.Unknown = s.id == tenant.None
+	return from
+}
+
+var errNoBarrier = errors.New("a shard has no leader, or its replica is behind")
+
+// Settle implements api.Session.
+func (s *session) Settle() (annotations.Annotations, error) {
+	outcome, err := s.from.Settle()
+	if err != nil || s.told {
+		return outcome.Warnings, err
+	}
+	s.told = true
+	if outcome.Lag > 0 {
+		noteStale(s.http, errNoBarrier, outcome.Lag)
+	}
+	var missing []string
+	for _, n := range outcome.Missing {
+		missing = append(missing, strconv.Itoa(int(n)))
+	}
+	if len(missing) > 0 {
+		s.http.Response.Header.Set(partialHeader, strings.Join(missing, ","))
+	}
+	return outcome.Warnings, nil
+}
+
+// Retry implements api.Session.
+func (s *session) Retry(err error) error {
+	s.told = false
+	s.http.Response.Header.Del(partialHeader)
+	return s.from.Retry(err)
+}
+
+// Close implements api.Session.
+func (s *session) Close() { s.from.Close() }
