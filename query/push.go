@@ -1,10 +1,12 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -200,8 +202,6 @@ func (p *push) charge(s *stream, frame []byte) (rest []byte, err error) {
 // Evaluators implements exec.Replies.
 func (p *push) Evaluators() int { return len(p.streams) }
 
-var errCutReply = errors.New("the reply of a shard ends early")
-
 // Next implements exec.Replies.
 func (p *push) Next(evaluator int) ([]byte, error) {
 	s := &p.streams[evaluator]
@@ -213,10 +213,10 @@ func (p *push) Next(evaluator int) ([]byte, error) {
 		return nil, p.cause()
 	case ok:
 		return frame, nil
-	case s.err != nil:
-		return nil, s.err
+	case errors.Is(s.err, io.EOF): // It must not pass for the end.
+		return nil, io.ErrUnexpectedEOF
 	}
-	return nil, errCutReply
+	return nil, cmp.Or(s.err, io.EOF)
 }
 
 // Discard implements exec.Replies.

@@ -68,7 +68,7 @@ func cutUsage(frame []byte) (u usage, rest []byte, err error) {
 	r := fields.New(frame)
 	u = usage{series: int64(r.Uvarint()), selected: int64(r.Uvarint()), bytes: int64(r.Uvarint()), dependent: r.Uvarint() != 0}
 	if r.Bad() {
-		return usage{}, nil, errCutReply
+		return usage{}, nil, errors.New("a frame of a shard does not say what it has used")
 	}
 	return u, r.Rest(), nil
 }

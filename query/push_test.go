@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"reflect"
@@ -236,6 +237,36 @@ func TestTheCoordinatorStopsEvaluators(t *testing.T) {
 			t.Errorf("%v, with %d evaluators stopped", err, stopped.Load())
 		}
 	})
+}
+
+// lateFailure is shards whose transport fails after the last frame.
+type lateFailure struct{ fleet }
+
+type lateFailureQuerier struct{ fleetQuerier }
+
+func (l lateFailure) Columns(mint, maxt int64) (exec.Querier, error) {
+	q, err := l.fleet.Columns(mint, maxt)
+	return lateFailureQuerier{q.(fleetQuerier)}, err
+}
+
+func (q lateFailureQuerier) Evaluators(ctx context.Context, mint, maxt int64) ([]Evaluator, error) {
+	all, err := q.fleetQuerier.Evaluators(ctx, mint, maxt)
+	run := all[1].Run
+	all[1].Run = func(ctx context.Context, request []byte, receive func([]byte) error) error {
+		return errors.Join(run(ctx, request, receive), io.EOF)
+	}
+	return all, err
+}
+
+func TestTheCoordinatorAwaitsTheEndOfEachReply(t *testing.T) {
+	w := tableWorld(hosts(9, "a"), 1, func(int, int) float64 { return 1 })
+	e := New(Options{})
+	f := lateFailure{newFleet(t, w, w.local(t), 2, e)}
+	for _, text := range []string{`a`, `sum(a)`, `topk(1, a)`} {
+		if _, err := e.Run(t.Context(), f, instant(text)); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 }
 
 // TestCoordinatorsDoNotBlockEachOther has one slot for all. The left side's rows fill several frames, and wait for the right side.

@@ -33,7 +33,7 @@ type Pusher interface {
 // Replies are the frames of all evaluators of one part. They serve one goroutine.
 type Replies interface {
 	Evaluators() int
-	// Next returns an evaluator's next frame, which is valid until its next one, or the error that ended it.
+	// Next returns an evaluator's next frame, which is valid until its next one. It returns io.EOF after a complete reply.
 	Next(evaluator int) ([]byte, error)
 	// Discard stops the evaluators, and takes back what they charged to the query's limits.
 	Discard()

@@ -50,7 +50,7 @@ func readReply(frame []byte) (string, error) {
 	frames := [][]byte{frame}
 	r := &frameReader{width: goldenSteps, next: func() ([]byte, error) {
 		if len(frames) == 0 {
-			return nil, io.ErrUnexpectedEOF
+			return nil, io.EOF
 		}
 		frames = nil
 		return frame, nil

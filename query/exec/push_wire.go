@@ -1,9 +1,11 @@
 package exec
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/bits"
 	"slices"
@@ -198,6 +200,9 @@ func (r *frameReader) kind() (byte, error) {
 	for !r.frame.Bad() {
 		if r.frame.Len() == 0 {
 			frame, err := r.next()
+			if errors.Is(err, io.EOF) {
+				err = io.ErrUnexpectedEOF
+			}
 			if err != nil {
 				return 0, err
 			}
@@ -345,7 +350,7 @@ func readFloats(from *fields.Reader, dst []float64) {
 	}
 }
 
-// finish makes sure that the evaluator has come to its end.
+// finish waits for the end of the reply. The transport may still report an error, or that samples are damaged.
 func (r *frameReader) finish() error {
 	if err := r.advance(); err != nil {
 		return err
@@ -353,7 +358,11 @@ func (r *frameReader) finish() error {
 	if !r.ended {
 		return r.corrupt()
 	}
-	return nil
+	_, err := r.next()
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return cmp.Or(err, r.corrupt())
 }
 
 // takeNotes returns the annotations that were read since the last call.
