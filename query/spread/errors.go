@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/prometheus/prometheus/promql"
 
@@ -57,6 +58,7 @@ type carriedLimit struct {
 	Max     int64  `json:"max"`
 	Subject string `json:"subject,omitempty"`
 	Cause   string `json:"cause,omitempty"`
+	Prefix  string `json:"prefix,omitempty"` // what the errors that wrap it say
 }
 
 // carried are the errors that keep their identity between nodes.
@@ -69,6 +71,7 @@ var carried = []struct {
 func toWire(err error) error {
 	if limit, ok := errors.AsType[*query.LimitError](err); ok {
 		carry := carriedLimit{Limit: limit.Limit, Max: limit.Max, Subject: limit.Subject}
+		carry.Prefix, _, _ = strings.Cut(err.Error(), limit.Error())
 		if limit.Err != nil {
 			carry.Cause = limit.Err.Error()
 		}
@@ -100,7 +103,7 @@ func fromWire(err error) error {
 		if carry.Cause != "" {
 			limit.Err = errors.New(carry.Cause)
 		}
-		return limit
+		return fmt.Errorf("%s%w", carry.Prefix, limit)
 	}
 	for _, c := range carried {
 		if coded.Code == c.code {

@@ -116,6 +116,7 @@ func New(o Options) *Node {
 	}
 	o.Serve(methodPrefix+methodView, call.Method{Versioned: true, Serve: n.serveView})
 	n.Handle(methodRead, answer)
+	n.Handle(methodEvaluate, evaluate)
 	n.Handle(methodUsage, answerUsage)
 	return n
 }
