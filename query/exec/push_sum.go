@@ -10,7 +10,7 @@ import "math"
 const (
 	columnSum   = iota
 	columnComp  // what rounding took from the sum
-	columnTotal // at least the sum of the magnitudes; -0 at a step without a point
+	columnTotal // at least the sum of the magnitudes, but for rounding; -0 at a step without a point
 	columnLeast // at most the least magnitude above 0; +Inf if there is none
 	sumColumns
 )
@@ -69,14 +69,16 @@ func (s *partialSums) add(group, _ int, row *Row, sh shape) error {
 	return nil
 }
 
+// addBounds lowers least, and adds to total by how much the magnitudes exceed the values; finish adds their sum.
+// Most values change neither. Compared as integers they lie above least, as Absent does, and negative ones below.
 func addBounds(total, least, row []float64) {
 	total, least = total[:len(row)], least[:len(row)]
-	for i, v := range row {
-		if IsAbsent(v) {
+	for i := range row {
+		if int64(math.Float64bits(row[i])) >= int64(math.Float64bits(least[i])) {
 			continue
 		}
-		size := math.Abs(v)
-		total[i] += size
+		size := math.Abs(row[i])
+		total[i] += size - row[i] // at least +0
 		if size < least[i] && size != 0 {
 			least[i] = size
 		}
@@ -88,6 +90,9 @@ func (s *partialSums) finish(group int) (last int, err error) {
 	c, err := s.of(group)
 	for step := range s.in.steps {
 		total, least := &c[columnTotal][step], &c[columnLeast][step]
+		if !math.Signbit(*total) {
+			*total += c[columnSum][step]
+		}
 		*total = math.Float64frombits((math.Float64bits(*total) + mantissaMask) &^ mantissaMask)
 		*least = math.Float64frombits(math.Float64bits(*least) &^ mantissaMask)
 	}
