@@ -40,7 +40,7 @@ var layers = []layer{
 	{path: "query/exec", row: 4, step: 3},
 	{path: "query/cache", row: 4, step: 4},
 	{path: "query/ledger", row: 4, step: 4},
-	{path: "query", row: 4, step: 5},
+	{path: "query", row: 4, step: 5, testsMay: []string{"query/api", "query/spread"}},
 	{path: "query/api", row: 4, step: 6},
 	{path: "query/merge", row: 4, step: 4},
 	{path: "query/spread", row: 4, step: 7},
