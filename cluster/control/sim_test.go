@@ -5,7 +5,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
@@ -154,10 +153,9 @@ func (w *world) replay() {
 	before := w.Logged()
 	for _, r := range locked(w, func() []call.Request { return slices.Clone(w.late) }) {
 		_, _ = w.pass(w.t.Context(), locked(w, func() int { return w.leader }), r) // Most are refused.
-	}
-	time.Sleep(time.Second)
-	if m := w.Logged(); m.Command != before.Command || m.Paused || !slices.Equal(m.Sharers(), before.Sharers()) {
-		w.t.Errorf("a late command has acted: %.300s", m.Encode())
+		if m := w.Logged(); m.Command != before.Command || m.Paused || !slices.Equal(m.Sharers(), before.Sharers()) {
+			w.t.Errorf("a late command has acted: %s", r.Body)
+		}
 	}
 	w.set(func() { w.late = w.late[max(len(w.late)-4, 0):] })
 }

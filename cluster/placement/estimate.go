@@ -32,6 +32,7 @@ type Load struct {
 }
 
 // Loss is what only a lost shard had: the samples of at most Slots slots, on some days.
+// Samples that it took late for earlier days are lost too.
 type Loss struct {
 	Slots int     `json:"slots"`
 	Days  []int64 `json:"days"` // their starts, in Unix milliseconds
@@ -56,8 +57,16 @@ func (p *Planner) takeStock(m *Map) *stock {
 	return s
 }
 
-// slots returns the slots of which a shard has samples of a day.
+// slots returns the slots to which a shard's bytes of a day belong.
 func (s *stock) slots(n Number, day Day) Set {
+	if has := s.timely(n, day); !has.Empty() {
+		return has
+	}
+	return s.owned[n] // late samples
+}
+
+// timely returns the slots of which a shard has a day's samples, those aside that came late.
+func (s *stock) timely(n Number, day Day) Set {
 	elsewhere, known := s.elsewhere[day.End]
 	var held Set
 	for i := range s.holds {
@@ -70,10 +79,7 @@ func (s *stock) slots(n Number, day Day) Set {
 		}
 	}
 	s.elsewhere[day.End] = elsewhere
-	if has := s.owned[n].Without(elsewhere).Union(held); !has.Empty() {
-		return has
-	}
-	return s.owned[n] // late samples
+	return s.owned[n].Without(elsewhere).Union(held)
 }
 
 // portion returns the bytes of a day that belong to some of the slots that have samples in it.
@@ -132,7 +138,7 @@ func (s *stock) daysOf(n Number) *Loss {
 	var all Set
 	loss := &Loss{Days: []int64{}}
 	for _, start := range slices.Sorted(maps.Keys(days)) {
-		if slots := s.slots(n, days[start]); !slots.Empty() {
+		if slots := s.timely(n, days[start]); !slots.Empty() {
 			all = all.Union(slots)
 			loss.Days = append(loss.Days, start)
 		}

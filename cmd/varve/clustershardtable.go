@@ -52,7 +52,7 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}
-	_, err := fmt.Fprintf(w, "\nshard %d, which this node is of:\n", s.Shard)
+	_, err := fmt.Fprintf(w, "\nThis node belongs to shard %d:\n", s.Shard)
 	return err
 }
 
@@ -126,7 +126,8 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 	}
 	return []string{
 		fmt.Sprintf("shard %d ends at once, and the other shards take its slots.", shard),
-		fmt.Sprintf("LOST FOR GOOD: the samples of up to %s of all series, of %s (UTC).", percent(o.Lost.Slots), days),
+		fmt.Sprintf("LOST FOR GOOD: the samples of up to %s of all series, of %s (UTC), and its late samples of other days.",
+			percent(o.Lost.Slots), days),
 		"Its nodes empty their folders if they come back.",
 	}
 }
