@@ -28,6 +28,7 @@ type trio struct {
 	nodes   [3]*node
 	log     logLines
 	closed  [3]atomic.Bool // Its firewall drops new connections of other nodes.
+	refuses [3]atomic.Bool // Its machine refuses them at once, as it does when the process has died.
 	slow    [3]atomic.Bool // It receives 1 MiB a second from other nodes.
 	writes  atomic.Int64
 }
@@ -44,6 +45,9 @@ func (u uplink) Dial(ctx context.Context, address string) (net.Conn, error) {
 		if address == n.address+":7481" && u.closed[i].Load() {
 			<-ctx.Done()
 			return nil, ctx.Err()
+		}
+		if address == n.address+":7481" && u.refuses[i].Load() {
+			return nil, net.ErrClosed
 		}
 	}
 	conn, err := u.Network.Dial(ctx, address)
@@ -300,6 +304,29 @@ func TestLeaderThatSomeCannotReachHandsOver(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.writeAll(time.Second, a, b, other)
 		c.cut(a, b, false)
+	})
+}
+
+func TestDeadLeaderIsNoProblemOfTheOthers(t *testing.T) {
+	withTrio(t, func(c *trio) {
+		time.Sleep(3 * time.Second)
+		a, b, other := c.roles()
+		c.refuses[a].Store(true)
+		c.cut(a, b, true)
+		c.cut(a, other, true)
+		var writing sync.WaitGroup
+		writing.Go(func() { c.write(b, 0, 5*time.Second) }) // It needs a connection, so the node probes the leader.
+		for range 30 {
+			time.Sleep(100 * time.Millisecond)
+			if status := c.ask(b, "GET", "/api/v1/status/cluster", ""); strings.Contains(status, "unreachable") {
+				c.t.Errorf("the status is %s", status)
+				break
+			}
+		}
+		writing.Wait()
+		c.refuses[a].Store(false)
+		c.cut(a, b, false)
+		c.cut(a, other, false)
 	})
 }
 
