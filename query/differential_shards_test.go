@@ -260,7 +260,8 @@ func TestCensusBesideOldHolds(t *testing.T) {
 	})
 	for minute, census := range map[time.Duration]bool{5: false, 12: false, 20: true} {
 		at := r.Start.Add(minute * time.Minute)
-		result, err := c.ask(t.Context(), 1, query.New(query.Options{}), query.Request{Query: `count(c_total)`, Start: at, End: at})
+		e := query.New(query.Options{SeriesMax: 100}) // A series that both shards have counts once.
+		result, err := c.ask(t.Context(), 1, e, query.Request{Query: `count(c_total)`, Start: at, End: at})
 		if err != nil {
 			t.Fatal(err)
 		}

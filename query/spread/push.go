@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/query/merge"
+	"github.com/varve-db/varve/series"
 )
 
 // methodEvaluate runs a part of a query. Its body is a pushed. The frames are those of query.Engine.Evaluate, which are
@@ -75,7 +79,7 @@ func evaluate(ctx context.Context, v *View, body []byte, send func([]byte) error
 	}
 	defer from.Close()
 	if q, ok := from.(*Querier); ok {
-		from = countingQuerier{q, v}
+		from = taskQuerier{q, v}
 	}
 	if err := v.node.options.Pulls.Evaluate(ctx, from, p.Part, send); err != nil {
 		return err
@@ -91,14 +95,45 @@ func evaluate(ctx context.Context, v *View, body []byte, send func([]byte) error
 	return errors.Join(send(nil), send(texts))
 }
 
-// countingQuerier lets a shard that holds old samples of other slots count its present series without listing them.
-type countingQuerier struct {
+// taskQuerier is what an evaluator reads if it hides or pulls series.
+type taskQuerier struct {
 	*Querier
 	view *View
 }
 
+// Select implements exec.Querier.
+func (q taskQuerier) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (exec.Selection, error) {
+	return chargeShown(ctx, func(ctx context.Context) (exec.Selection, error) { return q.Querier.Select(ctx, mint, maxt, ms) })
+}
+
+// SelectWindows implements exec.Windowed.
+func (q taskQuerier) SelectWindows(ctx context.Context, read exec.WindowRead, ms []*labels.Matcher) (exec.WindowSelection, error) {
+	return chargeShown(ctx, func(ctx context.Context) (exec.WindowSelection, error) { return q.Querier.SelectWindows(ctx, read, ms) })
+}
+
+// chargeShown charges only the series that a selection shows. Another evaluator charges the hidden ones, and
+// the coordinator adds both up.
+func chargeShown[S merge.List](ctx context.Context, selectSeries func(context.Context) (S, error)) (S, error) {
+	budget := series.BudgetFrom(ctx)
+	s, err := selectSeries(series.WithBudget(ctx, listingBudget{budget}))
+	if err != nil {
+		return s, err
+	}
+	return s, budget.ChargeSeries(s.Len())
+}
+
+// listingBudget charges series as memory alone.
+type listingBudget struct{ series.Budget }
+
+// ChargeSeries implements series.Budget.
+func (b listingBudget) ChargeSeries(n int) error { return b.Hold(int64(n) * seriesBytes) }
+
+// Hold charges memory.
+func (b listingBudget) Hold(n int64) error { return hold(b.Budget, n) }
+
 // Count implements exec.Counter, if this shard's samples of the census's time are exactly those of the slots.
-func (q countingQuerier) Count(ctx context.Context, c exec.Census) (groups []exec.Counted, points int64, ok bool, err error) {
+// So a shard that holds the past of other slots still counts its present series without listing them.
+func (q taskQuerier) Count(ctx context.Context, c exec.Census) (groups []exec.Counted, points int64, ok bool, err error) {
 	placed, shard := q.view.placed, q.view.node.options.Directory.Shard()
 	own := placed.Shard(shard)
 	interferes := func(h placement.Hold) bool {
