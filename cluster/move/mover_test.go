@@ -146,7 +146,8 @@ func (r *replica) write(slots placement.Set, minutes ...int64) {
 			if i%2 == 0 {
 				b.AddSample(at, 0, float64(minute))
 			} else {
-				b.AddHistogram(series.Histogram{Timestamp: at, Int: &histogram.Histogram{Count: uint64(minute), ZeroCount: uint64(minute), Sum: 1}})
+				count := uint64(max(minute, 1))
+				b.AddHistogram(series.Histogram{Timestamp: at, Int: &histogram.Histogram{Count: count, ZeroCount: count, Sum: 1}})
 			}
 			b.AddEncodedExemplar(at, 1, nil)
 		}
@@ -548,6 +549,26 @@ func TestAnErasureSparesWhatTheMapGives(t *testing.T) {
 	want := r.read(allSlots, true)
 	must(t, r.erase(t.Context()))
 	r.expect("afterwards", allSlots, true, want)
+}
+
+func TestAnErasureTakesTheMonthCopiesAlong(t *testing.T) {
+	_, moved := edited(t)
+	r := newReplica(t, 1)
+	r.write(allSlots, -8600, -7100, -5700, -4300, -2800, -1400, 1, 1500)
+	r.downsample()
+	if written, err := tsdb.NewMonths(r.db, func() bool { return true }).Step(t.Context()); written == 0 || err != nil {
+		t.Fatalf("%d months were written: %v", written, err)
+	}
+	r.follow(moved)
+	must(t, r.erase(t.Context()))
+	r.expectTidy() // The directory lists no month.
+	held, err := r.db.Partitions()
+	must(t, err)
+	for _, p := range held {
+		if whole := p.Series == 12; whole != (p.Start < testDay) {
+			t.Errorf("the hold ends at %d, and this is left: %+v", testDay, p)
+		}
+	}
 }
 
 func TestGoldenRows(t *testing.T) {
