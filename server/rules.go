@@ -49,7 +49,8 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
 	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard()}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
-	r.Ruler = rules.New(ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant}, s.rows, rules.Options{
+	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant}
+	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,

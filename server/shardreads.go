@@ -23,6 +23,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
 	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/read"
 )
 
@@ -32,14 +33,17 @@ const partialHeader = "X-Varve-Partial"
 // reading decides what requests and rules read: this node's database while it has all samples, and
 // else all shards. It implements spread.Replica.
 type reading struct {
-	*base
+	common *clustered // nil on a single node
+	db     *tsdb.DB
+	known  *tenant.Registry
+	delete deletion
 	spread *spread.Node               // nil on a single node
 	paths  map[string]bool            // of the query API
 	last   atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
 }
 
 func newReading(b *base) *reading {
-	r := &reading{base: b, paths: map[string]bool{}}
+	r := &reading{common: b.common, db: b.db, known: b.known, delete: b.delete, paths: map[string]bool{}}
 	if b.common == nil {
 		return r
 	}

@@ -11,7 +11,7 @@ import (
 // These routes also take a form, which only their handlers read.
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
-		"max_source_resolution")
+		"max_source_resolution partial")
 	previewRule = strict.Parameters("match[] start end timeout")
 )
 
@@ -54,8 +54,8 @@ func (a *API) Routes() []door.Route {
 		v1(status, get, "/status/flags", a.flags),
 		v1(status, get, "/status/config", a.config),
 		v1(status, get, "/status/tsdb", a.cardinality),
-		v1(ownStatus.Accepting("date compare match[] label sort limit timeout"), get, "/status/cardinality", a.dailyCardinality),
-		v1(ownStatus, get, "/status/cardinality/days", a.storedDays),
+		v1(ownStatus.Accepting("date compare match[] label sort limit timeout partial"), get, "/status/cardinality", a.dailyCardinality),
+		v1(ownStatus.Accepting("partial"), get, "/status/cardinality/days", a.storedDays),
 		v1(ownStatus, get, "/status/active_queries", a.activeQueries),
 		v1(admin.At(door.Here).Accepting("id"), "DELETE", "/status/active_queries", a.endQuery),
 		v1(ownStatus.Accepting("sort limit"), get, "/status/query_ledger", a.queryLedger),

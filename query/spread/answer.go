@@ -252,7 +252,9 @@ func (p *pager) write(ctx context.Context, first, end int) (*pageWriter, error) 
 	return fill(ctx, first, end, r.Read, (*pageWriter).addWindows)
 }
 
-func fill[T any](ctx context.Context, i, end int, read func(context.Context, int) (T, error), add func(*pageWriter, T)) (*pageWriter, error) {
+func fill[T any](ctx context.Context, i, end int, read func(context.Context, int) (T, error), add func(*pageWriter, T)) (
+	*pageWriter, error,
+) {
 	w := new(pageWriter)
 	for ; i < end && w.size() < pageBytes; i++ {
 		data, err := read(ctx, i)

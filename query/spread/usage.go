@@ -43,7 +43,8 @@ func (d *decoder) used() *used {
 	ls := d.labels()
 	n := d.ints(nil, 3)
 	return &used{ls.Get(series.MetricName), ls, series.Usage{
-		Samples: n[0], First: n[1], Last: n[2], SampleBytes: math.Float64frombits(d.uvarint()), DiskBytes: math.Float64frombits(d.uvarint()),
+		Samples: n[0], First: n[1], Last: n[2],
+		SampleBytes: math.Float64frombits(d.uvarint()), DiskBytes: math.Float64frombits(d.uvarint()),
 	}}
 }
 
@@ -150,7 +151,9 @@ func answerUsage(ctx context.Context, v *View, body []byte, send func([]byte) er
 }
 
 // Usage implements usage.Source. The bytes of a series in two shards add up, and its samples count once.
-func (s *Source) Usage(ctx context.Context, mint, maxt int64, ms [][]*labels.Matcher, visit usage.Visitor) (annotations.Annotations, error) {
+func (s *Source) Usage(ctx context.Context, mint, maxt int64, ms [][]*labels.Matcher, visit usage.Visitor) (
+	annotations.Annotations, error,
+) {
 	v, t := s.views, times{mint, maxt}
 	handles, err := v.present(t, nil)
 	if err != nil {

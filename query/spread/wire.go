@@ -287,7 +287,8 @@ func (d *decoder) windows(w *window.Windows, shared []byte) {
 		*c = d.floats(*c, n)
 	}
 	for range d.count() {
-		h := window.HistogramWindow{End: d.varint(), FirstTime: d.varint(), LastTime: d.varint(), Stale: d.varint(), Count: float64(d.varint())}
+		h := window.HistogramWindow{End: d.varint(), FirstTime: d.varint(), LastTime: d.varint(), Stale: d.varint()}
+		h.Count = float64(d.varint())
 		flags := d.varint()
 		for bit, set := range [...]*bool{&h.Restarts, &h.Mixed, &h.Torn} {
 			*set = flags&(1<<bit) != 0

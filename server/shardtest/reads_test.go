@@ -73,7 +73,8 @@ func (r readFixture) compare(nodes ...int) {
 			r.same(i, path)
 		}
 		for _, kind := range []prompb.ReadRequest_ResponseType{prompb.ReadRequest_SAMPLES, prompb.ReadRequest_STREAMED_XOR_CHUNKS} {
-			raw, err := (&prompb.ReadRequest{Queries: []*prompb.Query{selector}, AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{kind}}).Marshal()
+			request := prompb.ReadRequest{Queries: []*prompb.Query{selector}, AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{kind}}
+			raw, err := request.Marshal()
 			r.must(err)
 			body := string(snappy.Encode(nil, raw))
 			if r.demand(i, http.MethodPost, "/api/v1/read", body).body != r.demand(reference, http.MethodPost, "/api/v1/read", body).body {
@@ -91,7 +92,7 @@ func (r readFixture) compare(nodes ...int) {
 }
 
 func TestEveryReadEqualsOneNodes(t *testing.T) {
-	withFleet(t, layout{shards: []int{1, 1}, reference: true, flags: []string{"--web.enable-admin-api"}}, func(f *fleet) {
+	withFleet(t, layout{shards: []int{1, 1}, reference: true}, func(f *fleet) {
 		r := newReadFixture(f)
 		r.send(1, 0, 0, 1, 2, 4, 5, 6, 7)
 		r.compare(1, 2)
@@ -181,6 +182,25 @@ func TestReadsPassASilentReplica(t *testing.T) {
 		got := f.get(1, path+"&stale=1h")
 		if got.header.Get("X-Varve-Stale") == "" || strings.Count(got.body, `"c_total"`) != 12 {
 			t.Errorf("a stale read: %v %v", got, got.header)
+		}
+	})
+}
+
+func TestWindowsOfASeriesInTwoShards(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, reference: true, flags: []string{"--downsample.widths=5m"}}, func(f *fleet) {
+		r := readFixture{f, time.Now().Truncate(24 * time.Hour).Add(-71 * time.Hour)}
+		r.send(1, 0, 0, 1, 2, 4, 5, 6, 7, 8, 12)
+		f.share(false)
+		r.send(1, 0, 7, 8, 9, 11, 13, 16, 17, 22, 30)
+		for i := range f.nodes {
+			for _, step := range []string{"flush", "seal", "downsample"} {
+				f.demand(i, http.MethodPost, "/api/v1/admin/tsdb/"+step, "")
+			}
+		}
+		for i := 1; i <= 2; i++ {
+			for _, q := range []string{"count_over_time(c_total[10m])", "max_over_time(c_total[5m])", "sum_over_time(h[5m])", "increase(h[10m])"} {
+				f.contains(q, f.same(i, ranged(q, r.at(0), r.at(40), 5*time.Minute)), "resolution 5m")
+			}
 		}
 	})
 }
