@@ -136,6 +136,7 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query --data-urlencode ''query=sum by (job) (up)'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/timeout'}
@@ -155,6 +156,7 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_range --data-urlencode ''query=sum by (job) (rate(http_requests_total[5m]))'' -d start=1893452400 -d end=1893456000 -d step=15s'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
         - {$ref: '#/components/parameters/query'}
         - {name: start, in: query, required: true, schema: {type: string}, example: '1893452400'}
         - {name: end, in: query, required: true, schema: {type: string}, example: '2029-12-31T23:00:00Z'}
@@ -177,6 +179,7 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_explain --data-urlencode ''query=sum(rate(http_requests_total[5m]))'' -d execute=true'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/start'}
@@ -490,6 +493,7 @@ paths:
       x-example: 'curl ''http://127.0.0.1:7480/api/v1/status/cardinality?date=2030-01-02&compare=2030-01-01'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
         - {name: date, in: query, schema: {type: string, format: date}, description: A UTC day; today by default., example: '2030-01-02'}
         - {name: compare, in: query, schema: {type: string, format: date}, description: Ranks by the difference from this day., example: '2030-01-01'}
         - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Series selectors; all series by default., example: [up]}
@@ -498,7 +502,7 @@ paths:
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/limit'}
       responses: *object
-  /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/partial'}], responses: *object}}
   /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
   /api/v1/status/backup: {get: {tags: [status], summary: 'The last good backup in backup.to, the next one, and errors', x-example: 'curl http://127.0.0.1:7480/api/v1/status/backup', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
@@ -1280,6 +1284,7 @@ components:
     bearer: {type: http, scheme: bearer}
   parameters:
     denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
+    partial: {name: partial, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With allow, a read answers without the shards that are unavailable, and lists them in X-Varve-Partial.'}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: The tenant.}
     extraLabel: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: a label of every series of the request.', example: [job=node]}
     query: {name: query, in: query, required: true, schema: {type: string}, description: PromQL., example: sum by (job) (up)}

@@ -39,6 +39,8 @@ type evenReplica struct {
 	value           float64
 	warnings        annotations.Annotations
 	raised          atomic.Int64 // is added to value
+	freezes         bool         // once it has a view
+	frozen          atomic.Bool
 	changes         changes
 	behind          error        // of its barrier
 	open            atomic.Int64 // snapshots
@@ -52,6 +54,7 @@ func (r *evenReplica) Health() Health                                 { return H
 
 func (r *evenReplica) Snapshot(context.Context, series.TenantID) (api.Source, func(), error) {
 	r.open.Add(1)
+	r.frozen.Store(r.freezes)
 	return api.Source{Queryable: r}, func() { r.open.Add(-1) }, nil
 }
 
@@ -95,6 +98,19 @@ func (q evenReader) Read(context.Context, int) (*chunks.Columns, error) {
 	return c, nil
 }
 
+// evenConn loses what is sent to a frozen replica.
+type evenConn struct {
+	net.Conn
+	to *evenReplica
+}
+
+func (c evenConn) Write(b []byte) (int, error) {
+	if c.to.frozen.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
 // evenNodes starts the one node of shard 1 and replicas of shard 2, and returns the first.
 func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first *Node) {
 	listeners := make([]net.Listener, len(replicas))
@@ -106,6 +122,10 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 		}
 		shard := placement.Number(min(i+1, 2))
 		known[shard] = append(known[shard], call.Replica{Node: placement.Node{Address: listeners[i].Addr().String()}, Self: i == 0})
+	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		return evenConn{conn, replicas[slices.IndexFunc(listeners, func(l net.Listener) bool { return l.Addr().String() == address })]}, err
 	}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
@@ -120,9 +140,7 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 		}
 		client := call.NewClient(call.Options{
 			Directory: d, Replicas: func(n placement.Number) []call.Replica { return known[n] },
-			Dial: func(ctx context.Context, address string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, "tcp", address)
-			},
+			Dial: dial,
 		})
 		t.Cleanup(client.Close)
 		server := call.NewServer(d, lead.Alone)
@@ -302,5 +320,15 @@ func TestTheCacheFollowsAnotherShard(t *testing.T) {
 	other.changes.report([]*handle{{opened: opened{Moment: moment{Origin: 1}}}}, 0)
 	if got := last(); got != 2 {
 		t.Errorf("got %v after the shard has reported a change", got)
+	}
+}
+
+func TestARequestLeavesAReplicaThatFreezes(t *testing.T) {
+	other := &evenReplica{series: 20}
+	s := evenNodes(t, halvedMap(t, 3), &evenReplica{}, &evenReplica{freezes: true}, other).Source(t.Context(), Request{})
+	defer s.Close()
+	seen := 0
+	if err := readEven(t.Context(), s, false, func(bool, *chunks.Columns) { seen++ }); err != nil || seen == 0 {
+		t.Errorf("%d series, %v", seen, err)
 	}
 }
