@@ -42,7 +42,7 @@ type base struct {
 	origin  txn.Origin
 	queries courtesy
 	damage  *mending
-	reads   *reading
+	reads   *sampleReads
 	memory  *memory.Budget // that all requests share
 
 	values     kv.Store      // of the generic keyspaces
@@ -169,7 +169,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	c := b.config
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
 	b.openRouter(group)
-	b.reads = newReading(b)
+	b.reads = newSampleReads(b)
 	kept := newKeeping(ctx, b)
 	relabeler := newRelabeler(n, c, b.appender())
 	scraper := newScraper(b, relabeler, group)

@@ -100,7 +100,7 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
 	from  backend.Rules
-	reads *reading
+	reads *sampleReads
 	to    appender
 	local func(series.TenantID) (series.TenantID, error) // see localTenant
 }

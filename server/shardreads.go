@@ -30,9 +30,9 @@ import (
 // partialHeader lists the shards that an answer lacks.
 const partialHeader = "X-Varve-Partial"
 
-// reading decides what requests and rules read: this node's database while it has all samples, and
+// sampleReads decides what requests and rules read: this node's database while it has all samples, and
 // else all shards. It implements spread.Replica.
-type reading struct {
+type sampleReads struct {
 	common *clustered // nil on a single node
 	db     *tsdb.DB
 	known  *tenant.Registry
@@ -42,8 +42,8 @@ type reading struct {
 	last   atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
 }
 
-func newReading(b *base) *reading {
-	r := &reading{common: b.common, db: b.db, known: b.known, delete: b.delete, paths: map[string]bool{}}
+func newSampleReads(b *base) *sampleReads {
+	r := &sampleReads{common: b.common, db: b.db, known: b.known, delete: b.delete, paths: map[string]bool{}}
 	if b.common == nil {
 		return r
 	}
@@ -59,7 +59,7 @@ func newReading(b *base) *reading {
 }
 
 // sharded reports whether this node's database may lack samples that other shards have.
-func (r *reading) sharded() bool {
+func (r *sampleReads) sharded() bool {
 	return r.spread != nil && (r.common.Shards().Sharded() || !r.common.Shards().Logged().Single())
 }
 
@@ -67,7 +67,7 @@ func (r *reading) sharded() bool {
 type unfenced struct{}
 
 // unlessSharded spares the reads of shards what placed does for them: their views pass the barriers.
-func (r *reading) unlessSharded(route door.Route, placed fasthttp.RequestHandler) fasthttp.RequestHandler {
+func (r *sampleReads) unlessSharded(route door.Route, placed fasthttp.RequestHandler) fasthttp.RequestHandler {
 	if route.Runs != door.AfterBarrier || !r.paths[route.Path] {
 		return placed
 	}
@@ -83,7 +83,7 @@ func (r *reading) unlessSharded(route door.Route, placed fasthttp.RequestHandler
 
 // Querier implements read.Opener for requests that began while there was one shard. It looks at the
 // map after it has the view, since a newer map may have erased samples before.
-func (r *reading) Querier(id series.TenantID, mint, maxt int64) (*read.Querier, error) {
+func (r *sampleReads) Querier(id series.TenantID, mint, maxt int64) (*read.Querier, error) {
 	q, err := r.db.Querier(id, mint, maxt)
 	if err == nil && r.sharded() {
 		return nil, errors.Join(api.ErrSourceChanged, q.Close())
@@ -92,7 +92,7 @@ func (r *reading) Querier(id series.TenantID, mint, maxt int64) (*read.Querier, 
 }
 
 // source is what a request may read: the samples of its tenant alone.
-func (r *reading) source(ctx *fasthttp.RequestCtx) api.Source {
+func (r *sampleReads) source(ctx *fasthttp.RequestCtx) api.Source {
 	id := tenantOf(ctx)
 	if r.spread != nil && (r.sharded() || ctx.UserValue(unfenced{}) != nil) {
 		return api.Source{Begin: (&session{reading: r, http: ctx, id: id}).begin}
@@ -106,7 +106,7 @@ func (r *reading) source(ctx *fasthttp.RequestCtx) api.Source {
 }
 
 // through returns a tenant's samples in this node's database.
-func (r *reading) through(o read.Opener, id series.TenantID) api.Source {
+func (r *sampleReads) through(o read.Opener, id series.TenantID) api.Source {
 	from := local.Through(r.db, o, id)
 	return api.Source{
 		Tenant: id, Unknown: id == tenant.None, Queryable: from, Chunks: read.NewChunkQueryable(o, id),
@@ -117,7 +117,7 @@ func (r *reading) through(o read.Opener, id series.TenantID) api.Source {
 
 // run calls f with a tenant's samples, and again if the read has to start again. The answer is neither
 // partial nor stale.
-func (r *reading) run(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
+func (r *sampleReads) run(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
 	if !r.sharded() {
 		if err := f(local.Through(r.db, r, id)); !errors.Is(err, api.ErrSourceChanged) {
 			return err
@@ -133,7 +133,7 @@ func (r *reading) run(ctx context.Context, id series.TenantID, f func(storage.Qu
 }
 
 // queryable returns a tenant's samples for a reader that cannot start again.
-func (r *reading) queryable(id series.TenantID) storage.Queryable {
+func (r *sampleReads) queryable(id series.TenantID) storage.Queryable {
 	return storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
 		if q, err := read.NewQueryable(r, id).Querier(mint, maxt); !errors.Is(err, api.ErrSourceChanged) {
 			return q, err
@@ -146,7 +146,7 @@ func (r *reading) queryable(id series.TenantID) storage.Queryable {
 	})
 }
 
-func (r *reading) tenantName(id series.TenantID) (string, error) {
+func (r *sampleReads) tenantName(id series.TenantID) (string, error) {
 	if t := r.known.ByID(id); t != nil {
 		return t.Name, nil
 	}
@@ -154,7 +154,7 @@ func (r *reading) tenantName(id series.TenantID) (string, error) {
 }
 
 // Barrier implements spread.Replica.
-func (r *reading) Barrier(ctx context.Context, stale time.Duration) (time.Duration, error) {
+func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Duration, error) {
 	c, group := r.common, join.GroupSamples
 	var err error
 	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
@@ -169,7 +169,7 @@ func (r *reading) Barrier(ctx context.Context, stale time.Duration) (time.Durati
 }
 
 // Tenant implements spread.Replica. A tenant that this shard has never seen has no samples here.
-func (r *reading) Tenant(name string) (series.TenantID, cache.Changes) {
+func (r *sampleReads) Tenant(name string) (series.TenantID, cache.Changes) {
 	id := tenant.None
 	if t, ok := r.known.Find(name); ok {
 		id = t.ID
@@ -178,7 +178,7 @@ func (r *reading) Tenant(name string) (series.TenantID, cache.Changes) {
 }
 
 // Snapshot implements spread.Replica.
-func (r *reading) Snapshot(ctx context.Context, id series.TenantID) (api.Source, func(), error) {
+func (r *sampleReads) Snapshot(ctx context.Context, id series.TenantID) (api.Source, func(), error) {
 	s, err := r.db.Snapshot(ctx)
 	if err != nil {
 		return api.Source{}, nil, err
@@ -187,7 +187,7 @@ func (r *reading) Snapshot(ctx context.Context, id series.TenantID) (api.Source,
 }
 
 // Health implements spread.Replica.
-func (r *reading) Health() spread.Health {
+func (r *sampleReads) Health() spread.Health {
 	damage := r.common.Damage()
 	return spread.Health{
 		Damaged: damage.Has(mend.Samples, mend.Store), Lacking: damage.Has(mend.Store), Deletions: r.common.Replica().Deletions().Done,
@@ -196,7 +196,7 @@ func (r *reading) Health() spread.Health {
 
 // session implements api.Session.
 type session struct {
-	reading *reading
+	reading *sampleReads
 	http    *fasthttp.RequestCtx // void once the first byte is sent
 	id      series.TenantID
 	from    *spread.Source

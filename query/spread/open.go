@@ -141,7 +141,7 @@ func (v *Views) race(shard placement.Number, replicas []call.Replica, o opening,
 			ask()
 		case <-hedge.C:
 			switch {
-			case next == len(replicas):
+			case next == len(replicas) || slices.Contains(v.source.failed, replicas[next].Address):
 			case denied || v.node.choices.mayHedge():
 				v.node.metrics.hedges.Inc()
 				ask()
