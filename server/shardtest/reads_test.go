@@ -25,7 +25,9 @@ func newReadFixture(f *fleet) readFixture {
 	return readFixture{f, time.Now().Add(-20 * time.Minute).Truncate(time.Minute)}
 }
 
-func (r readFixture) at(minute int) time.Time { return r.start.Add(time.Duration(minute) * time.Minute) }
+func (r readFixture) at(minute int) time.Time {
+	return r.start.Add(time.Duration(minute) * time.Minute)
+}
 
 // send writes counters with exemplars, and native histograms. An offset changes the counters' values.
 func (r readFixture) send(node int, offset float64, minutes ...int) {
@@ -98,7 +100,9 @@ func TestEveryReadEqualsOneNodes(t *testing.T) {
 		r.compare(1, 2)
 
 		// Shard 2 has not logged the switch, so the first query brings it.
-		f.change(func(next *placement.Map) error { return next.Switch(placement.Range(0, placement.Slots/2), 2, placement.Unbounded) })
+		f.change(func(next *placement.Map) error {
+			return next.Switch(placement.Range(0, placement.Slots/2), 2, placement.Unbounded)
+		})
 		r.compare(2)
 
 		r.send(2, 0.5, 3, 6, 7, 8, 9, 10, 11, 17) // late samples and duplicates too
