@@ -231,13 +231,17 @@ func (s *survey) each(ctx context.Context, matchers []*labels.Matcher, from, to 
 // hadOutage reports whether the tenant had samples when its rules started. The first call decides,
 // so samples that are imported into a new folder do not look like those from before an outage.
 func (t *tenant) hadOutage(ctx context.Context) bool {
-	t.outageOnce.Do(func() {
-		q, err := t.env.backend.Queryable(t.id).Querier(t.started.Add(-outageMax).UnixMilli(), t.started.UnixMilli()-1)
-		if err != nil {
-			return
-		}
-		names, _, err := q.LabelNames(ctx, &storage.LabelHints{Limit: 1})
-		t.outage = errors.Join(err, q.Close()) == nil && len(names) > 0
-	})
+	t.outageMu.Lock()
+	defer t.outageMu.Unlock()
+	if t.outageKnown {
+		return t.outage
+	}
+	t.outageKnown = true
+	q, err := t.env.backend.Queryable(t.id).Querier(t.started.Add(-outageMax).UnixMilli(), t.started.UnixMilli()-1)
+	if err != nil {
+		return false
+	}
+	names, _, err := q.LabelNames(ctx, &storage.LabelHints{Limit: 1})
+	t.outage = errors.Join(err, q.Close()) == nil && len(names) > 0
 	return t.outage
 }

@@ -19,14 +19,14 @@ var errLateWrite = errors.New("another write of the group's alerts came first")
 
 // grants are the leases of one leadership in the first shard.
 type grants struct {
-	// mu is shared while a lease is used, so whoever ends one waits for its writes.
-	mu      sync.RWMutex
+	mu      sync.Mutex
 	byShard map[placement.Number]*grant // nil: the leadership has ended
 }
 
 // grant is one shard's lease.
 type grant struct {
-	id LeaseID
+	id   LeaseID
+	uses sync.WaitGroup
 
 	mu      sync.Mutex
 	last    map[rows.GroupID]uint64 // sequence
@@ -35,35 +35,50 @@ type grant struct {
 
 func newGrants() *grants { return &grants{byShard: map[placement.Number]*grant{}} }
 
-// end ends all leases. A leadership outside the first shard has none.
+// end ends all leases and waits for their writes. A leadership outside the first shard has none.
 func (g *grants) end() {
 	if g == nil {
 		return
 	}
 	g.mu.Lock()
-	defer g.mu.Unlock()
+	ended := g.byShard
 	g.byShard = nil
+	g.mu.Unlock()
+	for _, old := range ended {
+		old.uses.Wait()
+	}
 }
 
-// replace ends a shard's lease and begins another.
+// replace begins a shard's next lease, and waits for the writes of its earlier ones.
 func (g *grants) replace(shard placement.Number, id LeaseID) error {
+	next := &grant{id: id, last: map[rows.GroupID]uint64{}, writing: map[rows.GroupID]bool{}}
+	next.uses.Add(1) // so whoever ends it waits for the earlier ones too
+	defer next.uses.Done()
 	g.mu.Lock()
-	defer g.mu.Unlock()
 	if g.byShard == nil {
+		g.mu.Unlock()
 		return ErrInactive
 	}
-	g.byShard[shard] = &grant{id: id, last: map[rows.GroupID]uint64{}, writing: map[rows.GroupID]bool{}}
+	old := g.byShard[shard]
+	g.byShard[shard] = next
+	g.mu.Unlock()
+	if old != nil {
+		old.uses.Wait()
+	}
 	return nil
 }
 
 // use calls do unless the lease of a request has ended.
 func (g *grants) use(q Request, do func(*grant) error) (Reply, error) {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
+	g.mu.Lock()
 	held := g.byShard[q.Shard]
 	if held == nil || held.id != q.Lease {
+		g.mu.Unlock()
 		return Reply{Ended: true}, nil
 	}
+	held.uses.Add(1)
+	g.mu.Unlock()
+	defer held.uses.Done()
 	return Reply{}, do(held)
 }
 

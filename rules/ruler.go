@@ -28,7 +28,7 @@ type Ruler struct {
 	following chan struct{} // has an element during Follow
 	leases    atomic.Uint64 // counts those that were granted
 
-	mu      sync.Mutex
+	mu      longLock
 	files   map[string]file // by path
 	leading *leadership     // nil: this node does not evaluate
 	ledIn   uint64          // the term of the last leadership
@@ -59,7 +59,7 @@ type leadership struct {
 
 // New returns a ruler that keeps its rows in store. It has no rule files before Apply.
 func New(backend Backend, store kv.Store, o Options) *Ruler {
-	r := &Ruler{env: newEnvironment(backend, store, o), following: make(chan struct{}, 1)}
+	r := &Ruler{env: newEnvironment(backend, store, o), mu: make(longLock, 1), following: make(chan struct{}, 1)}
 	r.settings.Store(&Settings{})
 	if o.Registerer != nil {
 		o.Registerer.MustRegister(collector{r})

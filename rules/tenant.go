@@ -48,6 +48,16 @@ func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
 	return env
 }
 
+// longLock is a lock whose holder may wait for other nodes. Unlike a sync.Mutex, it lets the
+// virtual time of tests pass meanwhile. Its capacity is 1.
+type longLock chan struct{}
+
+// Lock implements sync.Locker.
+func (l longLock) Lock() { l <- struct{}{} }
+
+// Unlock implements sync.Locker.
+func (l longLock) Unlock() { <-l }
+
 // tenant is what the groups of one tenant share.
 type tenant struct {
 	env   *environment
@@ -56,8 +66,8 @@ type tenant struct {
 	// started is when this node began to evaluate the tenant's rules.
 	started time.Time
 	// outage is what hadOutage has found.
-	outage     bool
-	outageOnce sync.Once
+	outage, outageKnown bool
+	outageMu            longLock
 	// storedBytes are the alerts of its stored groups.
 	storedBytes atomic.Int64
 	// broken are the rule files that could not be loaded.
@@ -73,7 +83,7 @@ type tenant struct {
 
 func newTenant(env *environment, id series.TenantID) *tenant {
 	return &tenant{
-		env: env, id: id, slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
+		env: env, id: id, outageMu: make(longLock, 1), slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
 		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{}, elsewhere: map[rows.GroupID]*plan{},
 	}
 }
