@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/query/api"
@@ -45,7 +46,10 @@ func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scrape
 		o.Working = b.common.working
 		o.Shard = b.common.Shards().Shard()
 	}
-	return scrape.New(to, b.db.Queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
+	if b.common != nil || n.options.Network != (wire.TCP{}) { // a test's network has no names
+		o.Host = "varve"
+	}
+	return scrape.New(to, b.reads.queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
 }
 
 func labelRules(c config.Config) series.LabelRules {

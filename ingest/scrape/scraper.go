@@ -59,6 +59,9 @@ type Options struct {
 	// have changed. This node scrapes those that fall to Shard. It is nil on a single node.
 	Working func() ([]placement.Number, <-chan struct{})
 	Shard   placement.Number
+	// Host decides when in its interval a target is scraped. Nodes with the same one keep the
+	// instants when they take over. The default is the machine's name.
+	Host string
 
 	// HTTP changes the clients for targets, for example how they dial.
 	HTTP []commonconfig.HTTPClientOption

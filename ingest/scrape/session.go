@@ -72,12 +72,11 @@ func (r *session) apply(c Config) error {
 		return err
 	}
 	s.jobErrors.configure(c)
-	host, err := osutil.GetFQDN()
-	if err != nil {
-		return err
-	}
-	if s.options.Working != nil {
-		host = "" // a target keeps its instants when another node takes it over
+	host := s.options.Host
+	if host == "" {
+		if host, err = osutil.GetFQDN(); err != nil {
+			return err
+		}
 	}
 	logs, err := openFailureLogs(c.loaded.ScrapeConfigs)
 	if err != nil {
