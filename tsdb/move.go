@@ -43,7 +43,7 @@ type moves struct {
 	mu      sync.Mutex // held while the record is stored
 	record  moveRecord // replaced, never changed in place
 	erasing Erasing
-	missed  uint64 // the place of the last adoption for which this process had no stage
+	missed  uint64 // the place of the last adoption that this process has missed or given up
 	showing bool   // the record may be ahead of the view
 }
 

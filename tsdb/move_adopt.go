@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,9 +59,13 @@ type Offered struct {
 }
 
 // Stage stores and verifies an export, in place of the stage before it. The stage outlasts a start.
+// It takes none for a partition that awaits repair, and stops at the disk's reserve.
 func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
+	if err := cmp.Or(u.Sound(o.Partition), roomForStage(u.store.Disk())); err != nil {
+		return err
+	}
 	s := &stage{Attempt: o.Attempt, Partition: o.Partition, Base: u.takeNumbers(exportedNumbers()) - 1}
-	w := stageWriter{stage: s, store: u.store, families: map[string]*block.Writer{}}
+	w := stageWriter{stage: s, store: u.store, disk: u.store.Disk(), families: map[string]*block.Writer{}}
 	defer w.abandon()
 	if s.Incomplete, err = o.Fetch(w.row); err != nil {
 		return err
@@ -91,10 +96,19 @@ func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	return err
 }
 
+// roomForStage returns kv.ErrFull at the reserve. Tables could use it, but the shard would take no samples then.
+func roomForStage(disk kv.Disk) error {
+	if disk.Room() >= kv.Reserved {
+		return kv.ErrFull
+	}
+	return nil
+}
+
 // stageWriter gives each family of rows tables of its own, as they come interleaved.
 type stageWriter struct {
 	*stage
 	store    kv.Ingester
+	disk     kv.Disk
 	families map[string]*block.Writer
 	key      []byte
 }
@@ -107,6 +121,9 @@ func (w *stageWriter) row(key, value []byte) error {
 	resolution := int(id.Resolution)
 	if !ok || id.Start != w.Partition.Start || resolution > len(block.Widths()) || w.id(resolution).Generation != w.Base+id.Generation {
 		return fmt.Errorf("the export has the row %x, which is not of the partition", key)
+	}
+	if err := roomForStage(w.disk); err != nil {
+		return err
 	}
 	if at, known := slices.BinarySearch(w.Resolutions, resolution); !known {
 		w.Resolutions = slices.Insert(w.Resolutions, at, resolution)
@@ -225,6 +242,7 @@ func (u *upkeep) giveUpAdoption(reason error) error {
 		if s == nil || !s.Adopted {
 			return false
 		}
+		u.moves.missed = u.moves.record.Adopted
 		failed = u.missAdoptionLocked(s.Partition, reason)
 		return failed == nil
 	})
@@ -240,6 +258,28 @@ func (u *upkeep) Sound(p PartitionKey) error {
 		return errAwaitsRepair
 	}
 	return nil
+}
+
+// Settled returns nil if this replica reads the stage of an attempt that its log has adopted. The mark of
+// a missed adoption does not tell that: it ends without a repair if no replica has the partition whole.
+func (u *upkeep) Settled(ctx context.Context, attempt uint64, p PartitionKey) error {
+	if err := cmp.Or(u.FinishAdoption(ctx), u.Sound(p)); err != nil {
+		return err
+	}
+	u.moves.mu.Lock()
+	defer u.moves.mu.Unlock()
+	if u.moves.missed > attempt {
+		return errors.New("the node has missed the adoption")
+	}
+	return nil
+}
+
+// FinishAdoptionIf is FinishAdoption, unless the stage's partition has a start that is not needed.
+func (u *upkeep) FinishAdoptionIf(ctx context.Context, needed func(start int64) bool) error {
+	if s := u.moves.stage(); s != nil && !needed(s.Partition.Start) {
+		return nil
+	}
+	return u.FinishAdoption(ctx)
 }
 
 // FinishAdoption makes the stage readable, if the log has adopted it.
@@ -312,6 +352,7 @@ func (u *upkeep) showStage(ctx context.Context, s *stage) (err error) {
 	u.moves.setShowing(true)
 	defer u.moves.setShowing(false)
 	err = u.switchDay(own, gone, made, func(batch *kv.Batch) error {
+		batch.UseReserve() // Deletions and exports, which free space, wait for this batch.
 		u.moves.mu.Lock()
 		defer u.moves.mu.Unlock()
 		return u.moves.storeLocked(u.store, moveRecord{Adopted: u.moves.record.Adopted}, batch, kv.Sync)

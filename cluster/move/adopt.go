@@ -105,8 +105,5 @@ func (v *Mover) serveBegin(ctx context.Context, c *call.Call, p Partition) error
 
 // serveSettle returns once this replica reads an attempt that its log has adopted.
 func (v *Mover) serveSettle(ctx context.Context, _ *call.Call, a attempt) error {
-	if err := v.o.DB.FinishAdoption(ctx); err != nil {
-		return err
-	}
-	return v.o.DB.Sound(a.PartitionKey)
+	return v.o.DB.Settled(ctx, a.Number, a.PartitionKey)
 }

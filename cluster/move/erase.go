@@ -63,23 +63,23 @@ func cuts(shard placement.Number, before, after *placement.Map) (list []cut) {
 	return list
 }
 
-// takesOver reports whether after has a shard serve samples that another one has held.
-func takesOver(shard placement.Number, before, after *placement.Map) bool {
+// takesOver reports whether after has a shard serve samples that another one has held, in the partitions with a start.
+func takesOver(shard placement.Number, before, after *placement.Map, start int64) bool {
 	s := after.Shard(shard)
 	return s != nil && slices.ContainsFunc(before.Holds, func(h placement.Hold) bool {
-		kept := givenAt(after.Gives(h.Shard), h.Before-1)
-		return !unbounded(&h) && !h.Slots.Without(kept).Intersect(s.Slots).Empty()
+		kept := givenAt(after.Gives(h.Shard), start)
+		return h.Before > start && !h.Slots.Without(kept).Intersect(s.Slots).Empty()
 	})
 }
 
 // Applying implements directory.Options.Applying: it notes what the next map takes from this shard.
 func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
 	shard := v.o.Directory.Shard()
-	if takesOver(shard, before, after) {
-		// The job has waited for that on all members, but not on one that has copied a store since.
-		if err := v.o.DB.FinishAdoption(context.Background()); err != nil {
-			return err
-		}
+	// The job has waited for that on all members, but not on one that has copied a store since. The stage
+	// of another day must not hold up the log: it may lack disk space.
+	taken := func(start int64) bool { return takesOver(shard, before, after, start) }
+	if err := v.o.DB.FinishAdoptionIf(context.Background(), taken); err != nil {
+		return err
 	}
 	added := cuts(shard, before, after)
 	if len(added) == 0 {

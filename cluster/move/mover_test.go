@@ -55,7 +55,11 @@ type replica struct {
 type replacing struct {
 	*memkv.Store
 	writesLeft *int
+	room       *kv.Room
 }
+
+func (s replacing) Disk() kv.Disk { return s }
+func (s replacing) Room() kv.Room { return *s.room }
 
 var errKilled = errors.New("killed")
 
@@ -68,10 +72,16 @@ func (s replacing) write(do func() error) error {
 }
 
 func (s replacing) Apply(b *kv.Batch, d kv.Durability) error {
+	if *s.room >= kv.Reserved && !b.UsesReserve() && !b.Relieves() {
+		return kv.ErrFull
+	}
 	return s.write(func() error { return s.Store.Apply(b, d) })
 }
 
 func (s replacing) Ingest(ctx context.Context, tables []kv.Table) error {
+	if *s.room >= kv.Low {
+		return kv.ErrFull
+	}
 	return s.write(func() error { return s.Store.Ingest(ctx, tables) })
 }
 
@@ -85,7 +95,7 @@ func (s replacing) Replace(ctx context.Context, lower, upper []byte, tables []kv
 
 // newReplica returns a replica on which the tenant has the number of the shard.
 func newReplica(t *testing.T, shard placement.Number) *replica {
-	r := &replica{t: t, shard: shard, store: replacing{memkv.New(memkv.Options{}), new(int)}}
+	r := &replica{t: t, shard: shard, store: replacing{memkv.New(memkv.Options{}), new(int), new(kv.Room)}}
 	r.key = tsdb.PartitionKey{Tenant: series.TenantID(shard), Start: testDay}
 	r.start()
 	for _, name := range []string{"blue", "red"}[2-shard:] {
@@ -126,6 +136,7 @@ func (r *replica) follow(m *placement.Map) {
 	var b kv.Batch
 	must(r.t, r.Applying(r.o.Directory.Logged(), m, &b))
 	b.Set(directory.Key(directory.KindMap), m.Encode())
+	b.UseReserve()
 	must(r.t, r.store.Apply(&b, kv.Sync))
 	var err error
 	r.o.Directory, err = directory.Open(r.store, directory.Options{Shard: r.shard})

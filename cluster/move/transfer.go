@@ -9,7 +9,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/internal/fields"
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -153,13 +152,8 @@ func (v *Mover) serveStage(ctx context.Context, c *call.Call, a attempt) error {
 	if err := v.sameDeletions(&a); err != nil {
 		return err
 	}
-	if v.o.Store.Disk().Room() >= kv.Reserved { // before the holder merges for nothing
-		return kv.ErrFull
-	}
-	if err := c.Send(nil); err != nil {
-		return err
-	}
 	fetch := func(row func(key, value []byte) error) (incomplete bool, err error) {
+		err = c.Send(nil) // The holder does not merge for a stage that is refused before.
 		for ended := false; !ended && err == nil; {
 			var frame []byte
 			if frame, err = c.Receive(ctx); err == nil {
