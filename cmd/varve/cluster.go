@@ -30,6 +30,7 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster grow
   varve cluster plan --nodes=30 --price=500
   varve cluster drain --shard=3 --wait
+  varve cluster check --shards=2
   varve cluster pause
   varve cluster resume
   varve cluster remove n3 --url=http://n1:7480
@@ -89,7 +90,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
-		p.clusterRemoveCommand(), p.clusterResetCommand())
+		p.clusterCheckCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
 // clusterStatus are the flags of varve cluster status.
