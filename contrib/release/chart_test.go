@@ -54,6 +54,12 @@ func exampleValues(t *testing.T, name string) string {
 // template does what helm template does, to the packaged chart.
 func template(t *testing.T, text string) (map[string]string, error) {
 	t.Helper()
+	return objects{}.template(t, text)
+}
+
+// template renders the chart for a namespace that has these objects.
+func (o objects) template(t *testing.T, text string) (map[string]string, error) {
+	t.Helper()
 	chart, err := loader.Load(artifact(t, "varve-"+testVersion+".tgz"))
 	must(t, err)
 	values, err := chartutil.ReadValues([]byte(text))
@@ -61,7 +67,7 @@ func template(t *testing.T, text string) (map[string]string, error) {
 	if values, err = chartutil.ToRenderValues(chart, values, chartutil.ReleaseOptions{Name: "varve", Namespace: "metrics", IsInstall: true}, nil); err != nil {
 		return nil, err
 	}
-	return engine.Render(chart, values)
+	return engine.RenderWithClientProvider(chart, values, o)
 }
 
 // objects holds what a chart installs, by kind/name.
@@ -79,7 +85,13 @@ type serviceMonitor struct {
 // render decodes the chart's output into the types of Kubernetes. An unknown field fails the test.
 func render(t *testing.T, values string) objects {
 	t.Helper()
-	files, err := template(t, values)
+	return objects{}.upgrade(t, values)
+}
+
+// upgrade is render for a namespace that has these objects.
+func (o objects) upgrade(t *testing.T, values string) objects {
+	t.Helper()
+	files, err := o.template(t, values)
 	must(t, err)
 	delete(files, "varve/templates/NOTES.txt")
 	all := objects{}
@@ -107,7 +119,10 @@ func (o objects) statefulSet() apps.StatefulSetSpec {
 
 // mount writes a pod's ConfigMap and Secrets below a new root, and returns its flags for that root.
 func (o objects) mount(t *testing.T) []string {
-	root, pod := t.TempDir(), o.statefulSet().Template.Spec
+	return o.mountBelow(t, t.TempDir(), o.statefulSet().Template.Spec)
+}
+
+func (o objects) mountBelow(t *testing.T, root string, pod core.PodSpec) []string {
 	folders := map[string]string{}
 	for _, m := range pod.Containers[0].VolumeMounts {
 		folders[m.Name] = m.MountPath
@@ -133,7 +148,9 @@ func TestChartLintsAndRenders(t *testing.T) {
 		"default":    {"", "ServiceAccount/varve"},
 		"cluster":    {exampleValues(t, "cluster"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve ServiceMonitor/varve"},
 		"monitoring": {exampleValues(t, "monitoring"), "ServiceAccount/varve Secret/varve-alertmanager ClusterRole/varve-metrics ClusterRoleBinding/varve-metrics"},
-		"other":      {otherValues, ""},
+		"shards": {exampleValues(t, "shards"), `ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve
+			StatefulSet/varve-shard2 StatefulSet/varve-shard3 PodDisruptionBudget/varve-shard2 PodDisruptionBudget/varve-shard3`},
+		"other": {otherValues, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			values, err := chartutil.ReadValues([]byte(c.values))
@@ -202,14 +219,17 @@ func TestChartOpensTheProtocolsThatAreEnabled(t *testing.T) {
 
 func TestChartRefusesBadValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"replicas: 2":              "replicas",
-		"persistence: {sise: 1Gi}": "sise",
-		"redis: {enabled: true}":   "redis.protectedMode=false",
-		"mongo: {enabled: true}":   "mongo.protectedMode=false",
-		"etcd: {enabled: true}":    "etcd.protectedMode=false",
-		"backup: {to: /backups}":   "backup.existingClaim",
-		"{replicas: 3, backup: {to: 's3://b', restore: latest}}": "replicas: 1",
-		"web: {tls: true}": "web.existingSecret",
+		"replicas: 2": "replicas",
+		"shards: 0":   "shards",
+		"shards: 2":   "replicas: 3 or 5",
+		"{replicas: 3, shards: 2, fullnameOverride: " + strings.Repeat("v", 46) + "}": "52 characters",
+		"persistence: {sise: 1Gi}":                                "sise",
+		"redis: {enabled: true}":                                  "redis.protectedMode=false",
+		"mongo: {enabled: true}":                                  "mongo.protectedMode=false",
+		"etcd: {enabled: true}":                                   "etcd.protectedMode=false",
+		"backup: {to: /backups}":                                  "backup.existingClaim",
+		"{replicas: 3, backup: {to: 's3://b', restore: latest}}":  "replicas: 1",
+		"web: {tls: true}":                                        "web.existingSecret",
 		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
 	} {
 		if _, err := template(t, values); err == nil || !strings.Contains(err.Error(), want) {

@@ -138,11 +138,17 @@ type node struct {
 // start runs a command line of varve serve on a free port. A jail may be nil.
 func start(t *testing.T, jail *syscall.SysProcAttr, line ...string) *node {
 	t.Helper()
+	return startWith(t, jail, []string{}, line)
+}
+
+// startWith is start with an environment.
+func startWith(t *testing.T, jail *syscall.SysProcAttr, environment, line []string) *node {
+	t.Helper()
 	address := freeAddress(t)
 	n := &node{t: t, client: artifact(t, hostName+"/varve"), flag: "--url=" + address, ended: make(chan struct{})}
 	var logged bytes.Buffer
 	cmd := exec.Command(line[0], slices.Concat(line[1:], []string{"--http.listen=" + address, "--storage.disk-reserve=16MiB"})...)
-	cmd.SysProcAttr, cmd.Env, cmd.Dir, cmd.Stderr = jail, []string{}, "/", &logged
+	cmd.SysProcAttr, cmd.Env, cmd.Dir, cmd.Stderr = jail, environment, "/", &logged
 	must(t, cmd.Start())
 	var exit error
 	go func() {

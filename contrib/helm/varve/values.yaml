@@ -1,5 +1,9 @@
 # 1 is a single node. 3 or 5 form a cluster in which every node has all data.
 replicas: 1
+# More than 1 spreads the samples over shards. Shard 1 has the pods of `replicas`, which must
+# be 3 or 5, and each further shard has 3. Drain the highest shards before you lower it
+# (docs/operating/KUBERNETES.md#shards).
+shards: 1
 
 image:
   # Push the image to a registry of yours and name it here (docs/operating/KUBERNETES.md).
@@ -57,6 +61,9 @@ cluster:
   # Argo CD does: there each run generates another secret.
   existingSecret: ""
   domain: cluster.local
+  # Flags for the hook that checks a lower `shards`. It needs them with web.existingSecret, whose
+  # files it has in /etc/varve/web.
+  hookArgs: [] # such as --auth.token-file=/etc/varve/web/token, --tls.ca-file=/etc/varve/web/ca.crt
 
 backup:
   # Where backups go: s3://bucket/path, or /backups with existingClaim. Empty makes none.
@@ -99,7 +106,7 @@ serviceMonitor:
     interval: 30s
 
 podDisruptionBudget:
-  enabled: true # lets one node of a cluster be evicted at a time
+  enabled: true # lets one node of each shard be evicted at a time
 
 # Varve sizes its caches and buffers by the memory limit.
 resources:
@@ -128,6 +135,8 @@ securityContext:
 affinity: {} # default: the nodes prefer different machines
 nodeSelector: {}
 tolerations: []
+# Default: the nodes of a shard prefer different zones. A constraint without a labelSelector
+# gets that of the pod's shard.
 topologySpreadConstraints: []
 priorityClassName: ""
 podAnnotations: {}

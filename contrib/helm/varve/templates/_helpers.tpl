@@ -9,6 +9,26 @@ app.kubernetes.io/name: varve
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* An upgrade with --reuse-values may lack the value. */}}
+{{- define "varve.shards" -}}
+{{- .Values.shards | default 1 | int -}}
+{{- end -}}
+
+{{/* The name of a shard's StatefulSet and budget. It takes the root and the shard's number. */}}
+{{- define "varve.shardName" -}}
+{{- include "varve.name" (first .) }}{{ if gt (int (last .)) 1 }}-shard{{ last . }}{{ end -}}
+{{- end -}}
+
+{{/* The labels that select a shard's pods. It takes the root and the shard's number. */}}
+{{- define "varve.shardSelector" -}}
+{{ include "varve.selector" (first .) }}
+varve-shard: {{ last . | quote }}
+{{- end -}}
+
+{{- define "varve.image" -}}
+{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- end -}}
+
 {{- define "varve.labels" -}}
 {{ include "varve.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -30,7 +50,7 @@ labels:
 {{- .Values.web.tls | ternary "https" "http" -}}
 {{- end -}}
 
-{{/* The DNS names of all pods, separated by commas. */}}
+{{/* The DNS names of shard 1's pods, separated by commas. */}}
 {{- define "varve.nodes" -}}
 {{- $name := include "varve.name" . -}}
 {{- range $i := until (int .Values.replicas) -}}
@@ -63,9 +83,25 @@ web: {{ quote . }}
 
 {{/* The environment of the server, and of a restore. */}}
 {{- define "varve.environment" -}}
-{{- with .Values.extraEnv }}
+{{- $cluster := gt (int .Values.replicas) 1 }}
+{{- if or $cluster .Values.extraEnv }}
 env:
+  {{- if $cluster }}
+  {{- /* A variable overrides the file, so each gives way to a setting in config. */}}
+  {{- $set := (.Values.config | default dict).cluster | default dict }}
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  {{- if not $set.zone }}
+  - name: VARVE_CLUSTER_ZONE
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- end }}
+  {{- if not $set.grow }}
+  - {name: VARVE_CLUSTER_GROW, value: auto}
+  {{- end }}
+  {{- end }}
+  {{- with .Values.extraEnv }}
   {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}
 {{- with (.Values.backup | default dict).existingSecret }}
 envFrom:

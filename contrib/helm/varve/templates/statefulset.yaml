@@ -16,24 +16,42 @@
 {{- if and $backup.to (not (hasPrefix "s3://" $backup.to)) (not $backup.existingClaim) (not .Values.extraVolumeMounts) }}
 {{- fail "backup.to names a folder: mount one with backup.existingClaim, or use s3://bucket/path" }}
 {{- end }}
-{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $shards := include "varve.shards" . | int }}
+{{- if and (gt $shards 1) (not $secrets.cluster) }}
+{{- fail "shards above 1 needs replicas: 3 or 5" }}
+{{- end }}
+{{- if gt (len (include "varve.shardName" (list . $shards))) 52 }}
+{{- fail "the name of the highest shard has more than 52 characters: use a shorter release name or fullnameOverride" }}
+{{- end }}
+{{- $image := include "varve.image" . }}
+{{- /* Nothing below may depend on $shards, so that a change of it restarts no pod. */}}
+{{- range $shard := untilStep 1 (add1 $shards | int) 1 }}
+{{- with $ }}
+{{- $own := include "varve.shardSelector" (list . $shard) | fromYaml }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ include "varve.shardName" (list . $shard) }}
   {{- include "varve.metadata" . | nindent 2 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ eq $shard 1 | ternary .Values.replicas 3 }}
   serviceName: {{ $name }}-nodes
   # No node of a new cluster is ready until all have started.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
+      {{- if eq $shard 1 }}
+      {{- /* A selector cannot change. This one also matches the other shards' pods, but a StatefulSet takes only pods of its own name. */}}
       {{- include "varve.selector" . | nindent 6 }}
+      {{- else }}
+      {{- toYaml $own | nindent 6 }}
+      {{- end }}
   template:
     metadata:
       labels:
         {{- include "varve.labels" . | nindent 8 }}
+        varve-shard: {{ quote $shard }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -47,16 +65,31 @@ spec:
       enableServiceLinks: false
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- range list "terminationGracePeriodSeconds" "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" "affinity" }}
+      {{- range list "terminationGracePeriodSeconds" "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "affinity" }}
       {{- if index $.Values . }}
       {{- pick $.Values . | toYaml | nindent 6 }}
       {{- end }}
+      {{- end }}
+      {{- if or $secrets.cluster .Values.topologySpreadConstraints }}
+      {{- $zones := dict "maxSkew" 1 "topologyKey" "topology.kubernetes.io/zone" "whenUnsatisfiable" "ScheduleAnyway" }}
+      topologySpreadConstraints:
+        {{- range .Values.topologySpreadConstraints | default (list $zones) }}
+        {{- $constraint := deepCopy . }}
+        {{- $_ := set $constraint "labelSelector" (.labelSelector | default (dict "matchLabels" $own)) }}
+        {{- list $constraint | toYaml | nindent 8 }}
+        {{- end }}
       {{- end }}
       {{- if not .Values.affinity }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- toYaml $own | nindent 20 }}
+            - weight: 10
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
@@ -97,6 +130,10 @@ spec:
             {{- if $secrets.cluster }}
             - --cluster.join={{ include "varve.nodes" . }}
             - --cluster.secret-file=/etc/varve/cluster/secret
+            {{- end }}
+            {{- if gt $shard 1 }}
+            - --cluster.shard={{ $shard }}
+            - --cluster.address=$(POD_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.cluster.domain }}:7481
             {{- end }}
             {{- if $secrets.web }}
             - --web.config.file=/etc/varve/web/web.yml
@@ -182,3 +219,5 @@ spec:
           requests:
             storage: {{ .Values.persistence.size }}
   {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,81 @@
+# docker compose -f docker-compose.shards.yml up: six nodes of Varve in two shards, on
+# http://127.0.0.1:7480 to 7485. Each takes every request, and one of each shard may fail.
+# n4, n5 and n6 start as spares, which are not ready, and become shard 2 within a minute.
+# docs/operating/SHARDS.md has the rest.
+name: varve-shards
+
+x-node: &node
+  build: .
+  image: varve
+  restart: unless-stopped
+  stop_grace_period: 1m
+  environment: &environment
+    VARVE_CLUSTER_JOIN: n1,n2,n3
+    VARVE_CLUSTER_SECRET_FILE: /secret/cluster
+    VARVE_CLUSTER_GROW: auto
+  depends_on:
+    secret:
+      condition: service_completed_successfully
+  healthcheck: # the image's own: a node is ready once it serves everything
+    test: [CMD, /varve, health]
+    interval: 10s
+    timeout: 5s
+    start_period: 5m # for the copy of the others' data
+    retries: 3
+
+services:
+  secret:
+    image: busybox:stable
+    volumes: ["secret:/secret"]
+    command:
+      - sh
+      - -c
+      - "[ -s /secret/cluster ] || { head -c 32 /dev/urandom | base64 > /secret/new && chown 65532 /secret/new && chmod 400 /secret/new && mv /secret/new /secret/cluster; }"
+
+  n1:
+    <<: *node
+    hostname: n1
+    ports: ["127.0.0.1:7480:7480"]
+    volumes: ["n1-data:/data", "secret:/secret:ro"]
+
+  n2:
+    <<: *node
+    hostname: n2
+    ports: ["127.0.0.1:7481:7480"]
+    volumes: ["n2-data:/data", "secret:/secret:ro"]
+
+  n3:
+    <<: *node
+    hostname: n3
+    ports: ["127.0.0.1:7482:7480"]
+    volumes: ["n3-data:/data", "secret:/secret:ro"]
+
+  n4:
+    <<: *node
+    hostname: n4
+    environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n4:7481"}
+    ports: ["127.0.0.1:7483:7480"]
+    volumes: ["n4-data:/data", "secret:/secret:ro"]
+
+  n5:
+    <<: *node
+    hostname: n5
+    environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n5:7481"}
+    ports: ["127.0.0.1:7484:7480"]
+    volumes: ["n5-data:/data", "secret:/secret:ro"]
+
+  n6:
+    <<: *node
+    hostname: n6
+    environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n6:7481"}
+    ports: ["127.0.0.1:7485:7480"]
+    volumes: ["n6-data:/data", "secret:/secret:ro"]
+
+volumes:
+  secret:
+  n1-data:
+  n2-data:
+  n3-data:
+  n4-data:
+  n5-data:
+  n6-data:
