@@ -108,7 +108,20 @@ export interface ClusterStatus {
   groups?: ClusterGroup[]; nodes?: ClusterNode[] // none of a node on its way in
   notReady?: string // why requests do not work on this node
   problems?: { node: string; kind: string; text: string }[] // of all nodes
+  spare?: boolean // this node is part of no shard
+  sharding?: Sharding // with spares or further shards; all else is about this node's shard
 }
+export interface Sharding { shard: number; paused: boolean; shards: Shard[]; spares: Spare[]; moves: Move[]; warnings: string[] }
+export interface Shard {
+  number: number; state: 'forming' | 'active' | 'draining' | 'ended'; summary: string
+  nodes: { name: string; zone?: string; up: boolean; leads: boolean }[]
+  majority: boolean; full: boolean
+  slots: number; series: number; bytes: number
+  detour?: { since: string; slots: number } // the other shards take its new samples
+}
+export interface Spare { name: string; address: string; zone?: string; for?: number; diskUsed: number; diskTotal: number }
+// Move is the history that a shard has yet to give to others. Its figures are 0 until they are counted.
+export interface Move { from: number; to: number[]; days: number; daysDone: number; bytes: number; bytesDone: number; secondsLeft: number; waiting?: string }
 // ClusterGroup is a log that the nodes have in common, of samples or of keyspaces.
 export interface ClusterGroup { name: string; leader: string; term: number; applied: number; committed: number; error: string }
 // ClusterNode is a life of a node's store. One that comes back with another store is two of

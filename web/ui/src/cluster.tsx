@@ -5,8 +5,9 @@ import { useRef } from 'preact/hooks'
 import { ofNode, useAccess } from './access'
 import { get, type ClusterNode, type ClusterStatus } from './api'
 import { about, formatNumber, visible } from './format'
-import { follow, judge, lags, lagText, list, present, secondsLeft, trouble, type Trail, type Trouble, type Verdict } from './nodes'
+import { follow, judge, lags, lagText, list, present, secondsLeft, shardsOf, trouble, type Trail, type Trouble, type Verdict } from './nodes'
 import { Card, Facts, Problem, useData } from './parts'
+import { Moves, Shards, Spares } from './shards'
 import { useUTC } from './store'
 import { formatTime } from './time'
 
@@ -36,6 +37,9 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
     reasons: [`${visible(error.message)}.`, ...(others ? [`Other nodes may respond: ${others}.`] : [])],
   } : judge(c, trail, when)
   const now = nodes.find((n) => n.self)?.heard ?? ''
+  const shards = shardsOf(c)
+  // Another shard's failure is no reason to reset this one.
+  const refused = state === 'bad' && !shards.some((s) => s.number === c.sharding?.shard && s.majority)
   return (
     <>
       <section class={`card verdict ${state}`} role="status">
@@ -43,13 +47,19 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
         {reasons.length > 0 && <ul>{reasons.map((r) => <li key={r}>{r}</li>)}</ul>}
       </section>
       {c.copy && <Copy from={c.copy.from} done={c.copy.done} total={c.copy.total} />}
+      {c.sharding && <>
+        {shards.length > 0 && <Shards shards={shards} />}
+        {c.sharding.moves.length > 0 && <Moves moves={c.sharding.moves} paused={c.sharding.paused} />}
+        {c.sharding.spares.length > 0 && <Spares spares={c.sharding.spares} />}
+        {shards.length > 0 && <h2 class="section">Shard {c.sharding.shard}, which this node is part of</h2>}
+      </>}
       {nodes.length > 0 && <Facts rows={[
         ['Nodes up', `${nodes.filter((n) => n.state === 'up').length} of ${nodes.length}`],
         ...(c.groups ?? []).map((g): [string, string] => [`Leader of ${visible(g.name)}`, visible(g.leader) || 'none']),
         ['This node', visible(c.node ?? '')],
       ]} />}
       <div class="columns even">
-        {nodes.map((n) => <Member key={n.raftId} n={n} trail={trail} now={now} when={when} refused={state === 'bad'} />)}
+        {nodes.map((n) => <Member key={n.raftId} n={n} trail={trail} now={now} when={when} refused={refused} />)}
       </div>
     </>
   )

@@ -1,6 +1,6 @@
 // What the state of a cluster means to those who look after it, in plain words.
 
-import type { ClusterNode, ClusterStatus } from './api'
+import type { ClusterNode, ClusterStatus, Shard } from './api'
 import { count, formatNumber, visible } from './format'
 import type { Remark } from './health'
 
@@ -75,6 +75,37 @@ function full(n: ClusterNode, wrong: Trouble, when: (time: string) => string): s
 // state does, as it is read out.
 export interface Verdict { state: Remark['state']; text: string; reasons: string[] }
 
+// shardsOf returns the shards that have not ended. It returns none for a cluster of one shard.
+export function shardsOf(c: ClusterStatus): Shard[] {
+  const shards = c.sharding?.shards.filter((s) => s.state !== 'ended') ?? []
+  return shards.length > 1 ? shards : []
+}
+
+// outage says which requests fail because of a shard. It is empty if none do.
+function outage(s: Shard): string {
+  if (s.state === 'forming') return ''
+  const writes = s.slots > 0 ? ['writes of its series'] : []
+  if (s.majority) return s.full && s.slots > 0 ? `Shard ${s.number} has full disks: writes of its series are refused.` : ''
+  const keys = s.number === 1 ? ['requests for keys and documents'] : []
+  return `Shard ${s.number} has no majority: ${sentence([...writes, ...keys, 'queries that need its samples'])} fail.`
+}
+
+// shardFaults says what is wrong with the shards. It leaves out the nodes of this node's shard, which have more to tell.
+function shardFaults(c: ClusterStatus, when: (time: string) => string): { faults: string[]; reasons: string[] } {
+  const shards = shardsOf(c)
+  const away = shards.filter((s) => s.number !== c.sharding?.shard).flatMap((s) => s.nodes.filter((n) => !n.up).map((n) => n.name))
+  const faults = away.length > 0 ? [`${list(away)} ${away.length > 1 ? 'do' : 'does'} not respond`] : []
+  const reasons: string[] = []
+  for (const { number, detour } of shards) {
+    if (!detour) continue
+    faults.push(`shard ${number} is on a detour`)
+    reasons.push(`The other shards have taken the new samples of shard ${number} since ${when(detour.since)}.`)
+  }
+  const warnings = c.sharding?.warnings ?? []
+  if (warnings.length > 0) faults.push(warnings.length > 1 ? 'there are warnings' : 'there is a warning')
+  return { faults, reasons: [...reasons, ...warnings.map(visible)] }
+}
+
 // judge says how the cluster is. when writes a time.
 export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => string): Verdict {
   const [groups, nodes] = [c.groups ?? [], present(c.nodes ?? [], trail)]
@@ -88,12 +119,14 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   const troubled = [...new Set(problems.map((p) => p.node))]
   if (troubled.length > 0) faults.push(`${list(troubled)} ${troubled.length > 1 ? 'have problems' : 'has a problem'}`)
   const published = problems.map((p) => `${visible(p.node)}${p.kind === 'unready' ? ' is not ready' : ''}: ${visible(p.text)}`)
-  const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons: [...reasons, ...published] })
+  const shards = shardsOf(c)
+  const beyond = shardFaults(c, when)
+  const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons: [...reasons, ...published, ...beyond.reasons] })
 
   if (c.copy) return verdict('warn', `This node copies the data of ${visible(c.copy.from)}, and serves once it has everything.`)
   if (c.waiting) {
     reasons.splice(0, reasons.length, `It waits for this: ${visible(c.waiting)}.`)
-    return verdict('warn', 'This node does not serve yet.')
+    return verdict('warn', c.spare ? 'This node is a spare: it serves no client until it is part of a shard.' : 'This node does not serve yet.')
   }
   const ended = groups.filter((g) => g.error)
   if (ended.length > 0) {
@@ -107,18 +140,25 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
 
   if (c.notReady) return verdict('bad', 'Requests do not work on this node.')
+  const [worst, ...outages] = shards.map(outage).filter(Boolean)
+  if (worst) {
+    reasons.unshift(...outages)
+    return verdict('bad', worst)
+  }
 
   const versions = [...new Set(nodes.map((n) => n.version).filter(Boolean))]
   if (versions.length > 1) {
     faults.push('the upgrade is not finished')
     reasons.push(`The nodes run different versions: ${list(versions)}.`)
   }
-  if (up <= needed && voters.length > 1) reasons.push('No other voting node may fail now.')
+  if (up <= needed && voters.length > 1) reasons.push(`No other voting node ${shards.length > 0 ? 'of this shard ' : ''}may fail now.`)
   if (voters.length === 1 && faults.length === 0) {
     faults.push(`nothing can be written without ${visible(voters[0].name)}`)
     reasons.push('Of three nodes, any one may fail.')
   }
+  faults.push(...beyond.faults)
   if (faults.length > 0) return verdict('warn', `Writes and queries work, but ${sentence(faults)}.`)
+  if (shards.length > 0) return verdict('good', `All is well: ${shards.flatMap((s) => s.nodes).length} nodes are up, in ${shards.length} shards.`)
   return verdict('good', `All is well: ${nodes.length} nodes are up and have the same data, and any ${up - needed === 1 ? 'one' : up - needed} of them may fail.`)
 }
 

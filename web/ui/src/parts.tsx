@@ -7,8 +7,8 @@ import { beginning, count, visible } from './format'
 
 // useData loads when its key changes, and again every so many milliseconds. Without a key
 // it asks nothing.
-export function useData<T>(key: string | undefined, load: (signal: AbortSignal) => Promise<Reply<T>>, every = 0): { data?: T; error?: Error; loading: boolean; again(): void } {
-  const [state, setState] = useState<{ data?: T; error?: Error; loading: boolean }>({ loading: true })
+export function useData<T>(key: string | undefined, load: (signal: AbortSignal) => Promise<Reply<T>>, every = 0): { data?: T; warnings?: string[]; error?: Error; loading: boolean; again(): void } {
+  const [state, setState] = useState<{ data?: T; warnings?: string[]; error?: Error; loading: boolean }>({ loading: true })
   const [turn, setTurn] = useState(0)
   useEffect(() => {
     if (key === undefined) return setState({ loading: false })
@@ -16,8 +16,8 @@ export function useData<T>(key: string | undefined, load: (signal: AbortSignal) 
     let timer: ReturnType<typeof setTimeout>
     const run = async () => {
       try {
-        const { data } = await load(control.signal)
-        setState({ data, loading: false })
+        const { data, warnings } = await load(control.signal)
+        setState({ data, warnings, loading: false })
       } catch (error) {
         if (control.signal.aborted) return
         setState((s) => ({ ...s, error: error as Error, loading: false }))
@@ -51,6 +51,9 @@ export function Problem({ error }: { error?: Error }) {
     </div>
   )
 }
+
+// Warnings says what a response lacks, such as the part of a shard that is away.
+export const Warnings = ({ all }: { all?: string[] }) => <>{all?.map((text) => <p key={text} class="warning">{visible(text)}</p>)}</>
 
 export function Card({ title, aside, children, class: more = '' }: { title: string; aside?: ComponentChildren; children: ComponentChildren; class?: string }) {
   return (

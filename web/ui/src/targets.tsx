@@ -3,7 +3,7 @@
 import { get, type Target } from './api'
 import { count, formatNumber, visible } from './format'
 import { OmittedJobs } from './omitted'
-import { Card, Facts, Problem, useData } from './parts'
+import { Card, Facts, Problem, useData, Warnings } from './parts'
 import { replaceRoute, type Route } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
@@ -38,7 +38,7 @@ export function TargetsPage({ route }: { route: Route }) {
   const [health, setHealth] = useState(route.parameters.get('health') ?? '')
   const [text, setText] = useState(route.parameters.get('search') ?? '')
   const [rows, setRows] = useState(rowsStep)
-  const { data, error } = useData('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
+  const { data, warnings, error } = useData('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
   const all = data?.activeTargets ?? []
   const show = (h: string, t: string) => {
     setHealth(h)
@@ -52,6 +52,7 @@ export function TargetsPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error} />
+      <Warnings all={warnings} />
       <Facts rows={[['Targets', String(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')], ['With refused samples', String(all.filter((t) => t.refusedSamples).length)]]} />
       <OmittedJobs />
       <Card title="Targets" aside={

@@ -8,7 +8,7 @@
 // starts all other servers.
 import { alerts } from './browser/alerts.mjs'
 import { charts } from './browser/charts.mjs'
-import { cluster } from './browser/cluster.mjs'
+import { cluster, shards } from './browser/cluster.mjs'
 import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
 import { documents } from './browser/documents.mjs'
@@ -29,7 +29,7 @@ import { texts } from './browser/texts.mjs'
 
 const s = await session(process.argv[2] ?? 'http://127.0.0.1:7480/', process.argv[3])
 await write(s.base)
-const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, keyspaces, documents, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
+const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, keyspaces, documents, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), shards: (s) => process.env.BINARY && shards(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue

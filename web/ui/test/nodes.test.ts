@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterNode, ClusterStatus } from '../src/api'
+import type { ClusterNode, ClusterStatus, Shard, Sharding } from '../src/api'
 import { follow, judge, lags, lagText, present, secondsLeft, trouble } from '../src/nodes'
+import { moveText } from '../src/shards'
 
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({
   name, raftId: name, address: `${name}:7481`, http: `${name}:7480`, version: '1.0', self: name === 'a', state: 'up', heard: '12:00', role: 'voter',
@@ -76,4 +77,45 @@ describe('how far a node is behind', () => {
 it('says how long a copy takes', () => {
   expect(secondsLeft({ at: 0, done: 100 }, { at: 10_000, done: 200, total: 500 })).toBe(30)
   expect(secondsLeft({ at: 0, done: 100 }, { at: 10_000, done: 100, total: 500 })).toBeUndefined()
+})
+
+describe('a cluster of shards', () => {
+  const nodes = (names: string, away = '') => [...names].map((name) => ({ name, up: !away.includes(name), leads: false }))
+  const shard = (number: number, more: Partial<Shard> = {}): Shard => ({
+    number, state: 'active', summary: 'ok', nodes: nodes(number === 1 ? 'abc' : 'def'), majority: true, full: false, slots: 8192, series: 0, bytes: 0, ...more,
+  })
+  const beside = (second: Partial<Shard>, more: Partial<Sharding> = {}) =>
+    said(cluster([a, b, c], { sharding: { shard: 1, paused: false, shards: [shard(1), shard(2, second)], spares: [], moves: [], warnings: [], ...more } }))
+  const detour = { since: '11:00', slots: 8192 }
+
+  it('is well', () => {
+    expect(beside({})).toEqual({ state: 'good', text: 'All is well: 6 nodes are up, in 2 shards.', reasons: [] })
+    expect(beside({ state: 'forming', majority: false, slots: 0 }).state).toBe('good')
+  })
+  it('is a plain cluster once the other shards have ended', () => {
+    expect(beside({ state: 'ended', majority: false, nodes: [] })).toEqual(said(cluster([a, b, c])))
+  })
+  it('names what is wrong in other shards', () => {
+    expect(beside({ nodes: nodes('def', 'e') }).text).toBe('Writes and queries work, but e does not respond.')
+    expect(beside({ slots: 0, detour }).text).toBe('Writes and queries work, but shard 2 is on a detour.')
+    expect(beside({}, { warnings: ['one zone'] })).toEqual({ state: 'warn', text: 'Writes and queries work, but there is a warning.', reasons: ['one zone'] })
+  })
+  it('says which requests fail', () => {
+    expect(beside({ majority: false }).text).toBe('Shard 2 has no majority: writes of its series and queries that need its samples fail.')
+    expect(beside({ majority: false, slots: 0, detour })).toEqual({
+      state: 'bad', text: 'Shard 2 has no majority: queries that need its samples fail.',
+      reasons: ['The other shards have taken the new samples of shard 2 since 11:00.'],
+    })
+    expect(beside({ full: true }).text).toContain('full disks')
+    expect(beside({}, { shard: 2, shards: [shard(1, { majority: false }), shard(2)] }).text).toContain('keys and documents')
+  })
+  it('tells a spare from a node that waits', () => {
+    expect(said(cluster([], { spare: true, waiting: 'grow' })).text).toContain('is a spare')
+  })
+  it('says how far a move is', () => {
+    const move = { from: 1, to: [2], days: 4, daysDone: 1, bytes: 4096, bytesDone: 1024, secondsLeft: 30 }
+    expect(moveText(move, false)).toBe('1 of 4 days, 1 KiB of about 4 KiB, about 30 s left')
+    expect(moveText({ ...move, waiting: 'e is down' }, false)).toMatch(/KiB, waits: e is down$/)
+    expect(moveText({ ...move, waiting: 'e is down' }, true)).toMatch(/KiB, paused/)
+  })
 })

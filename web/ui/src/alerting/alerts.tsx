@@ -6,7 +6,7 @@ import { analysis } from '../answers'
 import { get, type Labels } from '../api'
 import { parseValue } from '../data'
 import { cell, count, visible, type Unit } from '../format'
-import { Facts, Long, Problem, useData } from '../parts'
+import { Facts, Long, Problem, useData, Warnings } from '../parts'
 import { formatRoute, type Route } from '../route'
 import { formatDuration } from '../time'
 import { loadAlertmanagers, silenceLink, suppression, type Alertmanagers } from './alertmanager'
@@ -19,7 +19,7 @@ interface Context extends Silencing { managers?: Alertmanagers; mayWrite: boolea
 
 export function AlertsPage({ route }: { route: Route }) {
   const { state, search, fields } = useFilter(route, ['firing', 'pending', 'inactive'])
-  const { data, error } = useData('alerts', (signal) => get<RuleList>('rules', { type: 'alert' }, signal), refreshMs)
+  const { data, warnings, error } = useData('alerts', (signal) => get<RuleList>('rules', { type: 'alert' }, signal), refreshMs)
   const { data: managers, error: managersError, again } = useData('alertmanagers', loadAlertmanagers, refreshMs)
   const { data: access } = useAccess()
   const rules = data?.groups.flatMap((g) => g.rules) ?? []
@@ -35,6 +35,7 @@ export function AlertsPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error ?? managersError} />
+      <Warnings all={warnings} />
       <SourceErrors errors={data.sourceErrors} />
       <Facts rows={[['Firing', inState('firing')], ['Pending', inState('pending')], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />
       {rules.length === 0 ? <NoRules kind="alerting rules" /> : fields}

@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks'
 import { get } from '../api'
 import { about, count, counted, seriesName, visible } from '../format'
-import { breakable, Facts, Long, Problem, useData } from '../parts'
+import { breakable, Facts, Long, Problem, useData, Warnings } from '../parts'
 import { formatRoute, type Route } from '../route'
 import { formatDuration } from '../time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from './model'
@@ -11,7 +11,7 @@ import { Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors
 
 export function RulesPage({ route }: { route: Route }) {
   const { state, search, fields } = useFilter(route, ['failing', 'late', 'alerting', 'recording'])
-  const { data, error } = useData('rules', (signal) => get<RuleList>('rules', { exclude_alerts: 'true' }, signal), refreshMs)
+  const { data, warnings, error } = useData('rules', (signal) => get<RuleList>('rules', { exclude_alerts: 'true' }, signal), refreshMs)
   const listed = useMemo(() => listGroups(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 15, 'groups')
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
@@ -19,6 +19,7 @@ export function RulesPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error} />
+      <Warnings all={warnings} />
       <SourceErrors errors={data.sourceErrors} />
       <Facts rows={[['Groups', count(data.groups.length)], ['Late', count(data.groups.filter((g) => g.late).length)], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />
       {rules.length === 0 ? <NoRules kind="rules" /> : fields}

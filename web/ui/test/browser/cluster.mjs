@@ -1,11 +1,10 @@
-// The cluster page: three nodes of which one ends, as another of them shows it.
+// The cluster page: three nodes of which one ends, as another of them shows it, and six that become two shards.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-
-const names = ['a', 'b', 'c']
+import { eventually, importMetrics, inspect } from './server.mjs'
 
 // free returns ports that nobody uses.
 async function free(many) {
@@ -16,14 +15,16 @@ async function free(many) {
   return ports
 }
 
-async function start(binary, folder) {
+// start runs a cluster of the first three names. The others are spares.
+async function start(binary, folder, names = ['a', 'b', 'c'], flags = () => []) {
   writeFileSync(join(folder, 'secret'), 'known to the nodes of this test')
   const ports = await free(2 * names.length)
   const inner = ports.slice(names.length).map((port) => `127.0.0.1:${port}`)
   return names.map((name, i) => {
     const process = spawn(binary, [
       'serve', `--storage.path=${join(folder, name)}`, `--http.listen=127.0.0.1:${ports[i]}`, `--cluster.name=${name}`,
-      `--cluster.join=${inner}`, `--cluster.listen=${inner[i]}`, `--cluster.secret-file=${join(folder, 'secret')}`,
+      `--cluster.join=${inner.slice(0, 3)}`, `--cluster.listen=${inner[i]}`, `--cluster.secret-file=${join(folder, 'secret')}`,
+      ...(i < 3 ? [] : ['--cluster.spare']), ...flags(i),
     ], { stdio: 'ignore' })
     return { at: `http://127.0.0.1:${ports[i]}/`, process, ended: new Promise((ends) => process.once('exit', ends)) }
   })
@@ -49,6 +50,63 @@ export async function cluster(s, binary) {
     await s.shoot(page, 'cluster-silent')
     await end(nodes[0])
     await verdict.getByText('This node has not responded since').waitFor()
+    await page.context().close()
+  } finally {
+    await Promise.all(nodes.map(end))
+    rmSync(folder, { recursive: true })
+  }
+}
+
+export async function shards(outer, binary) {
+  const folder = mkdtempSync(join(tmpdir(), 'varve-shards-'))
+  // The low rate makes the move last.
+  const flags = (i) => ['--web.enable-admin-api', `--cluster.zone=${'xyz'[i % 3]}`, '--cluster.detour-after=5s', '--cluster.copy-rate=200KiB']
+  const nodes = await start(binary, folder, [...'abcdef'], flags)
+  const end = (n) => { n.process.kill('SIGKILL'); return n.ended }
+  const base = nodes[0].at
+  const open = async (options) => Object.assign(await outer.open({ at: base, ...options }), { tolerant: true })
+  const s = { ...outer, base, open, go: (page, path) => page.goto(base + path) }
+  const admin = async (path) => {
+    const response = await fetch(`${base}api/v1/admin/${path}`, { method: 'POST' })
+    return response.ok || response.text()
+  }
+  const long = { timeout: 90000 }
+  try {
+    await eventually(() => fetch(base + '-/healthy').then((r) => r.ok, () => false), true, 'the first node runs')
+    const page = await s.open()
+    await s.go(page, '#/cluster')
+    const verdict = page.getByRole('status')
+    await verdict.getByText('All is well: 3 nodes').waitFor(long)
+    await page.getByText('any shard').nth(2).waitFor(long)
+    s.check((await page.locator('.shards').count()) === 0, 'a cluster of one shard has a table of shards')
+    await s.shoot(page, 'shards-spares', { fullPage: true })
+
+    const spare = await s.open({ at: nodes[5].at })
+    await spare.goto(nodes[5].at + '#/cluster')
+    await spare.getByText('This node is a spare:').first().waitFor()
+    await s.shoot(spare, 'shards-spare')
+    await spare.context().close()
+
+    const now = Math.floor(Date.now() / 1000)
+    for (let day = 8; day > 0; day--) {
+      const sample = (i) => `moved{i="${Math.floor(i / 200)}"} ${Math.sin(i + day)} ${now - day * 86400 + (i % 200) * 15}`
+      await importMetrics(s, Array.from({ length: 60000 }, (_, i) => sample(i)))
+    }
+    await eventually(() => admin('cluster/grow?history=all'), true, 'grow')
+    await page.getByText(/^[1-7] of \d days, .* of about /).waitFor(long)
+    await s.shoot(page, 'shards-moving', { fullPage: true })
+    await eventually(() => admin('cluster/pause'), true, 'pause')
+    await page.getByText('paused until').waitFor()
+    await verdict.getByText('All is well: 6 nodes are up, in 2 shards.').waitFor()
+    s.check((await page.locator('.shards').getByText('50 %').count()) === 2, 'the shards do not show half of the slots each')
+    await inspect(s, 'shards', '#/cluster', '.shards .state, progress')
+
+    await end(nodes[5])
+    await verdict.getByText('Writes and queries work, but f does not respond').waitFor()
+    await end(nodes[4])
+    await verdict.getByText('Shard 2 has no majority').waitFor()
+    await verdict.getByText('have taken the new samples of shard 2').waitFor(long)
+    await s.shoot(page, 'shards-detour', { fullPage: true })
     await page.context().close()
   } finally {
     await Promise.all(nodes.map(end))

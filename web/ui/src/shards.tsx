@@ -1,0 +1,85 @@
+// The parts of the cluster page about shards, moves of history and spares.
+
+import type { Move, Shard, Spare } from './api'
+import { about, count, counted, visible } from './format'
+import { list } from './nodes'
+import { Card } from './parts'
+
+const slots = 16384
+
+export function Shards({ shards }: { shards: Shard[] }) {
+  return (
+    <Card title="Shards">
+      <table class="result stacked-rows shards">
+        <thead><tr><th>Shard</th><th>Nodes</th><th class="number">Slots</th><th class="number">Series</th><th class="number">Samples on disk</th><th>State</th></tr></thead>
+        <tbody>
+          {shards.map((s) => (
+            <tr key={s.number}>
+              <td class="lead" data-label="Shard">{s.number}</td>
+              <td class="line">{s.nodes.map((n) => <Node key={n.name} n={n} />)}</td>
+              <td class="number" data-label="Slots" title={`${count(s.slots)} of ${count(slots)}`}>{about(s.slots / slots, 'ratio')}</td>
+              <td class="number" data-label="Series">{s.nodes.some((n) => n.up) && count(s.series)}</td>
+              <td class="number" data-label="Samples on disk">{s.nodes.some((n) => n.up) && about(s.bytes, 'bytes')}</td>
+              <td class={`words line ${s.state !== 'forming' && (!s.majority || s.full) ? 'reason' : ''}`}>{visible(s.summary)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <p class="note">A node shows lag and problems, such as damaged data, only for its own shard.</p>
+    </Card>
+  )
+}
+
+function Node({ n }: { n: Shard['nodes'][number] }) {
+  const marks = [n.zone && `zone ${visible(n.zone)}`, n.leads && 'leader', !n.up && 'no response'].filter(Boolean)
+  return <em class={`state ${n.up ? 'up' : 'down'}`}><b>{visible(n.name)}</b>{marks.length > 0 && ` ${marks.join(', ')}`}</em>
+}
+
+// moveText says how far a move is, and what holds it up.
+export function moveText(m: Move, paused: boolean): string {
+  const parts = m.days > 0 ? [`${count(m.daysDone)} of ${counted(m.days, 'day')}`] : []
+  if (m.bytes > 0) parts.push(`${about(m.bytesDone, 'bytes')} of about ${about(m.bytes, 'bytes')}`)
+  if (paused) parts.push('paused until varve cluster resume')
+  else if (m.waiting) parts.push(`waits: ${visible(m.waiting)}`)
+  else if (m.secondsLeft > 0) parts.push(`about ${about(m.secondsLeft, 'seconds')} left`)
+  return parts.join(', ') || 'the days are being counted'
+}
+
+export function Moves({ moves, paused }: { moves: Move[]; paused: boolean }) {
+  return (
+    <Card title="Moves of history">
+      {moves.map((m) => {
+        const title = `From shard ${m.from} to ${m.to.length > 1 ? 'shards' : 'shard'} ${list(m.to.map(String))}`
+        return (
+          <div key={m.from} class="running">
+            <b>{title}</b>
+            <span class="cost">{moveText(m, paused)}</span>
+            <progress max={m.bytes || m.days || 1} value={m.bytes > 0 ? m.bytesDone : m.daysDone} aria-label={title} />
+          </div>
+        )
+      })}
+    </Card>
+  )
+}
+
+export function Spares({ spares }: { spares: Spare[] }) {
+  return (
+    <Card title="Spares">
+      <table class="result stacked-rows">
+        <thead><tr><th>Node</th><th>Zone</th><th>For</th><th>Address</th><th class="number">Free disk space</th></tr></thead>
+        <tbody>
+          {spares.map((s) => (
+            <tr key={s.name}>
+              <td class="lead">{visible(s.name)}</td>
+              <td data-label="Zone">{s.zone && visible(s.zone)}</td>
+              <td data-label="For">{s.for ? `shard ${s.for}` : 'any shard'}</td>
+              <td class="line"><code>{visible(s.address)}</code></td>
+              <td class="number" data-label="Free disk space">{s.diskTotal > 0 && about(s.diskTotal - s.diskUsed, 'bytes')}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <p class="note">A spare serves no client. <code>varve cluster grow</code> forms a new shard of three spares.</p>
+    </Card>
+  )
+}
