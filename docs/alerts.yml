@@ -280,6 +280,44 @@ groups:
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
+  # Only the leader of shard 1 has these metrics, once the cluster has grown. VarveNoLeader
+  # covers shard 1 itself. Rules fail while a shard is absent, so VarveShardWithoutMajority
+  # and VarveShardOnDetour come in time only from somebody else who scrapes the nodes.
+  - name: varve-shards
+    rules:
+      - alert: VarveShardWithoutMajority
+        expr: max by (shard) (varve_cluster_shard_leaderless) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A shard has no majority, and queries that need its samples fail
+          action: Start its nodes, or repair the network; `varve cluster status` names them. See SHARD-FAILURES.
+      - alert: VarveShardOnDetour
+        expr: max by (shard) (varve_cluster_shard_detour) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The other shards take the new samples of a shard
+          action: Give the shard a majority and disk space. Its slots return once it has been sound for five minutes. See SHARD-FAILURES.
+      - alert: VarveMoveStalled
+        expr: max by (shard) (varve_cluster_shard_move_idle_seconds) > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: A shard has made no progress in moving or erasing history for an hour
+          action: "`varve cluster status` says for what it waits. A move needs all nodes of both shards."
+      - alert: VarveDeletionStalled
+        expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: A shard has not carried out a deletion for an hour
+          action: The Storage page says why. Give the shard a majority and disk space; the deletion goes on by itself.
+      - alert: VarveShardInOneZone
+        expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: One zone has a majority of a shard's nodes, so the shard fails with that zone
+          action: Replace one of these nodes by a node in another zone; `varve cluster status` names the zone.
   - name: varve-rules
     rules:
       - alert: VarveRulesNotLoaded

@@ -70,6 +70,10 @@ func TestCheckConfigWarnsOfAPatternWithoutRuleFiles(t *testing.T) {
 	}
 }
 
+func TestShippedAlertsOfShards(t *testing.T) {
+	wantRules(t, 0, "ok (tests: 5)", "test", "testdata/alerts_test.yml")
+}
+
 func TestRulesCommandsNeedFiles(t *testing.T) {
 	for _, command := range []string{"check", "test", "backfill"} {
 		wantRules(t, 2, "at least one file", command)
