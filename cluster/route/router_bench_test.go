@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"math"
 	"syscall"
 	"testing"
 
@@ -40,17 +41,23 @@ func entryOnly(t testing.TB, shards int) *node {
 
 const benchSamples = 10000
 
+// perSample reports the mean CPU time, and that of the fastest step, which other load disturbs least.
 func perSample(b *testing.B, step func()) {
 	b.ReportAllocs()
 	step()
-	var before, after syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
-	for b.Loop() {
-		step()
+	spent := func() int64 {
+		var u syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
+		return u.Utime.Nano() + u.Stime.Nano()
 	}
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
-	spent := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
-	b.ReportMetric(float64(spent)/float64(b.N*benchSamples), "CPU-ns/sample")
+	began, least := spent(), int64(math.MaxInt64)
+	for b.Loop() {
+		before := spent()
+		step()
+		least = min(least, spent()-before)
+	}
+	b.ReportMetric(float64(spent()-began)/float64(b.N*benchSamples), "CPU-ns/sample")
+	b.ReportMetric(float64(least)/benchSamples, "least-CPU-ns/sample")
 }
 
 // BenchmarkRoutingPerSample measures all that an entry node does with an uncompressed request, up to

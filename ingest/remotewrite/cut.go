@@ -18,14 +18,12 @@ type Cutter struct {
 	first   int64 // of the times that may be stored
 	last    int64
 	samples int
-
-	sets        [2]labelSet
-	set, before *labelSet // of the series at hand, and of the last usual one
+	set     labelSet // of the series at hand, or of the last usual one
 }
 
 // MemoryBytes returns how much memory c keeps for reuse.
 func (c *Cutter) MemoryBytes() int {
-	return c.decoder.MemoryBytes() + c.scratch.MemoryBytes() + cap(c.sets[0].text) + cap(c.sets[1].text)
+	return c.decoder.MemoryBytes() + c.scratch.MemoryBytes() + cap(c.set.text)
 }
 
 // Begin sets the tenant of the next request, and the rules and times that it is held to.
@@ -36,9 +34,8 @@ func (c *Cutter) Begin(tenant string, rules series.LabelRules, first, last int64
 	c.last = last
 	c.samples = 0
 	c.scratch.Reset()
-	c.set = &c.sets[0]
-	c.before = &c.sets[1]
-	c.before.labels = c.before.labels[:0]
+	c.set.truncate(0, 0)
+	c.set.hashed = false // The tenant is part of the slot.
 }
 
 // SymbolBytes returns the length of the symbol table with which a request of version 2 begins.
@@ -70,8 +67,7 @@ func (c *Cutter) Cut(version int, body []byte, each func(slot placement.Slot, st
 		case version == 1 && t == 1<<3|wireBytes && c.usualV1(body[:end], from),
 			version == 2 && t == 5<<3|wireBytes && c.usualV2(body[:end], from):
 			c.samples++
-			each(c.hasher.Text(c.set.text), start, end)
-			c.set, c.before = c.before, c.set
+			each(c.usualSlot(), start, end)
 		case !c.decodeField(version, body[:end], start, from):
 			return 0, false
 		case len(c.scratch.Rows) > 0:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	mathbits "math/bits"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/cluster/placement"
@@ -11,13 +12,15 @@ import (
 )
 
 // labelSet is the labels of a series that are valid, and stored as they stand in the request.
-// Neighbours mostly share most of theirs, so a Cutter takes runs of equal bytes from the set before.
+// Neighbours mostly share most of theirs, so a Cutter changes the set before into the next one.
 type labelSet struct {
 	from, end int // of the labels in the body
 	labels    []usualLabel
 	text      []byte // what the slot is the hash of
 	nameAt    int    // which label is the metric's name; -1: none
 	metric    uint32 // its value's symbol, in version 2
+	slot      placement.Slot
+	hashed    bool // slot is that of text
 }
 
 // usualLabel has the lengths of one label.
@@ -26,11 +29,29 @@ type usualLabel struct {
 	sent, text, size uint32 // in the request, in labelSet.text, and as it is stored
 }
 
-func (s *labelSet) reset(from int) {
-	s.from = from
-	s.labels = s.labels[:0]
-	s.text = s.text[:0]
-	s.nameAt = -1
+// sentLabel is a label as it stands in the request.
+type sentLabel struct {
+	name, value series.Place
+	end         int
+}
+
+// truncate keeps the first n labels, which have so many bytes of text.
+func (s *labelSet) truncate(n, text int) {
+	s.hashed = s.hashed && text == len(s.text)
+	s.labels = s.labels[:n]
+	s.text = s.text[:text]
+	if s.nameAt >= n {
+		s.nameAt = -1
+	}
+}
+
+// usualSlot returns the slot of the set at hand.
+func (c *Cutter) usualSlot() placement.Slot {
+	if !c.set.hashed {
+		c.set.slot = c.hasher.Text(c.set.text)
+		c.set.hashed = true
+	}
+	return c.set.slot
 }
 
 // usualV1 takes the series b[from:] if it has short labels in order, and then one sample.
@@ -76,98 +97,117 @@ func (c *Cutter) accept(s sample, labelBytes int) bool {
 }
 
 // readLabels makes the labels at b[i:] the set at hand, and returns where they end.
+//
+//  1. Keep the labels whose bytes are those of the set before.
+//  2. Replace the value of a label that has the name of the one in its place, and go on with step 1.
+//  3. Drop the rest of the set at the first other name, and append the remaining labels.
 func (c *Cutter) readLabels(b []byte, i, version int) (end int, ok bool) {
-	set, before := c.set, c.before
-	set.reset(i)
-	sent, text := before.from, 0 // where the label with the same index begins in the set before
+	set := &c.set
+	sent, text, n := set.from, 0, 0 // where label n begins, in the series before and in the text
+	set.from = i
 	for {
-		theirs := before.labels[min(len(set.labels), len(before.labels)):]
-		if len(theirs) > 0 {
-			same := commonPrefix(b[i:], b[sent:before.end])
-			n, sentBytes, textBytes := 0, 0, 0
-			for ; n < len(theirs) && sentBytes+int(theirs[n].sent) <= same; n++ {
-				sentBytes += int(theirs[n].sent)
-				textBytes += int(theirs[n].text)
+		if n < len(set.labels) {
+			same := uint32(commonPrefix(b[i:], b[sent:set.end]))
+			rest := same
+			for labels := set.labels; n < len(labels) && labels[n].sent <= rest; n++ {
+				rest -= labels[n].sent
+				text += int(labels[n].text)
 			}
-			if n > 0 && !c.repeat(b, theirs[:n], before.text[text:text+textBytes]) {
-				return 0, false
-			}
-			i += sentBytes
-			if n < len(theirs) { // That label differs.
-				sent += sentBytes + int(theirs[n].sent)
-				text += textBytes + int(theirs[n].text)
-			}
+			i += int(same - rest)
+			sent += int(same - rest)
 		}
+		var l sentLabel
 		switch {
 		case i < len(b) && version == 2:
-			i, ok = c.labelV2(b, i)
+			ok = c.labelV2(b, i, &l)
 		case i < len(b) && b[i] == tagLabelV1:
-			i, ok = c.labelV1(b, i)
+			ok = labelV1(b, i, &l)
 		default:
+			set.truncate(n, text)
 			set.end = i
 			return i, true
 		}
-		if !ok {
-			return 0, false
+		ok = ok && l.value.Length > 0 && int(l.value.Length) <= c.decoder.rules.ValueBytesMax
+		if ok && n < len(set.labels) && bytes.Equal(textAt(b, l.name), textAt(b, set.labels[n].name)) {
+			sent += int(set.labels[n].sent)
+			set.replaceValue(&set.labels[n], text, textAt(b, l.value))
+		} else {
+			set.truncate(n, text)
+			if !ok || !c.addLabel(b, &l) {
+				set.truncate(0, 0)
+				return 0, false
+			}
 		}
+		set.labels[n].sent = uint32(l.end - i)
+		text += int(set.labels[n].text)
+		i = l.end
+		n++
 	}
 }
 
-// repeat takes the next labels of the set before, with their text.
-func (c *Cutter) repeat(b []byte, labels []usualLabel, text []byte) bool {
-	set, before := c.set, c.before
-	ok := set.ascends(b, labels[0].name)
-	if first := len(set.labels); before.nameAt >= first && before.nameAt < first+len(labels) {
-		set.nameAt = before.nameAt
-		set.metric = before.metric
-	}
-	set.labels = append(set.labels, labels...)
-	set.text = append(set.text, text...)
-	return ok
-}
+func textAt(b []byte, p series.Place) []byte { return b[p.At : p.At+p.Length] }
 
-func (c *Cutter) labelV1(b []byte, i int) (end int, ok bool) {
-	end = shortFieldEnd(b, i, tagLabelV1)
+func labelV1(b []byte, i int, l *sentLabel) bool {
+	end := shortFieldEnd(b, i, tagLabelV1)
 	middle := shortFieldEnd(b[:end], i+2, 1<<3|wireBytes)
+	l.name = series.Place{At: uint32(i + 4), Length: uint32(middle - i - 4)}
+	l.value = series.Place{At: uint32(middle + 2), Length: uint32(end - middle - 2)}
+	l.end = end
 	// Bytes below 0x80 stand around the name and the value, so each is valid if the whole is.
-	if middle == 0 || shortFieldEnd(b[:end], middle, 2<<3|wireBytes) != end || !utf8.Valid(b[i:end]) {
-		return 0, false
-	}
-	return end, c.addLabel(b, series.Place{At: uint32(i + 4), Length: uint32(middle - i - 4)}, b[middle+2:end], end-i)
+	return middle != 0 && shortFieldEnd(b[:end], middle, 2<<3|wireBytes) == end && utf8.Valid(b[i:end])
 }
 
-func (c *Cutter) labelV2(b []byte, i int) (end int, ok bool) {
-	symbols := &c.decoder.symbols
+func (c *Cutter) labelV2(b []byte, i int, l *sentLabel) bool {
+	places := c.decoder.symbols.Places
 	name, middle := uvarint(b, i)
 	if middle < 0 {
-		return 0, false
+		return false
 	}
 	value, end := uvarint(b, middle)
-	if end < 0 || max(name, value) >= uint64(len(symbols.Places)) {
-		return 0, false
+	if end < 0 || max(name, value) >= uint64(len(places)) {
+		return false
 	}
 	if uint32(name) == c.decoder.nameSymbol {
 		c.set.metric = uint32(value)
 	}
-	return end, c.addLabel(b, symbols.Places[name], symbols.Text(uint32(value)), end-i)
+	l.name = places[name]
+	l.value = places[value]
+	l.end = end
+	return true
 }
 
-// addLabel takes a label, unless it is empty, too long or out of order.
-func (c *Cutter) addLabel(b []byte, at series.Place, value []byte, sent int) bool {
-	set, rules := c.set, &c.decoder.rules
-	name := b[at.At : at.At+at.Length]
-	if len(name) == 0 || len(value) == 0 || len(name) > rules.NameBytesMax || len(value) > rules.ValueBytesMax || !set.ascends(b, at) {
+// replaceValue gives another value to a label of the set, whose text begins at text.
+func (s *labelSet) replaceValue(l *usualLabel, text int, value []byte) {
+	l.size = l.name.Length + uint32(len(value)) + 2
+	if l.text == 0 {
+		return
+	}
+	from := text + int(l.name.Length) + 1
+	if l.text == l.size {
+		copy(s.text[from:], value)
+	} else {
+		s.text = slices.Replace(s.text, from, text+int(l.text)-1, value...)
+	}
+	l.text = l.size
+	s.hashed = false
+}
+
+// addLabel appends a label, unless its name is empty, too long or out of order.
+func (c *Cutter) addLabel(b []byte, l *sentLabel) bool {
+	set, name, value := &c.set, textAt(b, l.name), textAt(b, l.value)
+	if len(name) == 0 || len(name) > c.decoder.rules.NameBytesMax || !set.ascends(b, l.name) {
 		return false
 	}
 	size := uint32(len(name) + len(value) + 2)
 	text := uint32(0)
 	if placement.Hashes(name) {
 		set.text = append(append(append(append(set.text, name...), placement.Separator), value...), placement.Separator)
+		set.hashed = false
 		text = size
 	} else if string(name) == series.MetricName {
 		set.nameAt = len(set.labels)
 	}
-	set.labels = append(set.labels, usualLabel{at, uint32(sent), text, size})
+	set.labels = append(set.labels, usualLabel{name: l.name, text: text, size: size})
 	return true
 }
 
@@ -183,14 +223,21 @@ func (s *labelSet) ascends(b []byte, name series.Place) bool {
 // commonPrefix returns how many bytes x and y begin with alike.
 func commonPrefix(x, y []byte) int {
 	size := min(len(x), len(y))
-	n := 0
-	for ; n+8 <= size; n += 8 {
-		if other := binary.LittleEndian.Uint64(x[n:n+8]) ^ binary.LittleEndian.Uint64(y[n:n+8]); other != 0 {
-			return n + mathbits.TrailingZeros64(other)/8
+	x, y = x[:size], y[:size]
+	for len(x) >= 16 && len(y) >= 16 {
+		low := binary.LittleEndian.Uint64(x) ^ binary.LittleEndian.Uint64(y)
+		high := binary.LittleEndian.Uint64(x[8:]) ^ binary.LittleEndian.Uint64(y[8:])
+		if low != 0 {
+			return size - len(x) + mathbits.TrailingZeros64(low)/8
 		}
+		if high != 0 {
+			return size - len(x) + 8 + mathbits.TrailingZeros64(high)/8
+		}
+		x, y = x[16:], y[16:]
 	}
-	for n < size && x[n] == y[n] {
+	n := 0
+	for n < len(x) && x[n] == y[n] {
 		n++
 	}
-	return n
+	return size - len(x) + n
 }
