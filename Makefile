@@ -25,6 +25,7 @@
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
 #   make bench-rules    the same rules on Varve and Prometheus
+#   make bench-shards   samples and questions on six nodes, one node and VictoriaMetrics
 #   make bench-cluster  CPU time of three nodes beside one
 #   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
@@ -77,7 +78,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-cluster bench-redis soak-redis web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -203,6 +204,10 @@ bench-rules: build
 
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)
+
+bench-shards:
+	$(MAKE) bench-peers PEERFLAGS='--only varve,varve-shards,victoria-metrics $(PEERFLAGS)'
+	$(MAKE) bench-queries QUERYFLAGS='--only varve,varve-shards,victoria-metrics --sets hour $(QUERYFLAGS)'
 
 bench-cluster: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost

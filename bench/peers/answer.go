@@ -207,6 +207,9 @@ func compareAll(servers []*running, results []asked, answers []answer) {
 	if reference < 0 {
 		reference = slices.IndexFunc(servers, func(s *running) bool { return s.name == "baseline" })
 	}
+	if reference < 0 && slices.ContainsFunc(servers, (*running).isCluster) {
+		reference = slices.IndexFunc(servers, func(s *running) bool { return s.name == "varve" || s.name == "baseline-cluster" })
+	}
 	if reference < 0 || results[reference].Error != "" {
 		return
 	}

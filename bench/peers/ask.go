@@ -14,22 +14,21 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-
-	"github.com/varve-db/varve/bench"
 )
 
 // asked is one server's account of one question.
 type asked struct {
-	Server   string     `json:"server"`
-	Millis   []float64  `json:"milliseconds"` // of every request, in order
-	Median   float64    `json:"median_ms"`
-	P99      float64    `json:"p99_ms"` // the slowest, with less than a hundred requests
-	CPU      float64    `json:"cpu_ms"` // the mean over the requests
-	Bytes    int        `json:"reply_bytes"`
-	Series   int        `json:"series"`
-	Answer   comparison `json:"answer"` // against Prometheus's
-	Error    string     `json:"error,omitempty"`
-	cpuTotal time.Duration
+	Server    string     `json:"server"`
+	Millis    []float64  `json:"milliseconds"` // of every request, in order
+	Median    float64    `json:"median_ms"`
+	P99       float64    `json:"p99_ms"` // the slowest, with less than a hundred requests
+	CPU       float64    `json:"cpu_ms"` // the mean over the requests
+	Bytes     int        `json:"reply_bytes"`
+	Series    int        `json:"series"`
+	Answer    comparison `json:"answer"` // against Prometheus's
+	Error     string     `json:"error,omitempty"`
+	cpuTotal  time.Duration
+	callBytes float64 // between shards, of all requests
 }
 
 const (
@@ -140,7 +139,11 @@ func askOnce(ctx context.Context, q question, servers []*running, results []aske
 
 // measure asks so many times in a row and adds what that took to r.
 func (s *running) measure(ctx context.Context, q question, end time.Time, row int, r *asked) error {
-	before, err := bench.CPUTimeOnceQuiet(s.process.pid(), quietLimit)
+	bytesBefore, err := s.callBytes(ctx)
+	if err != nil {
+		return err
+	}
+	before, err := addUp(s.process, cpuOnceQuiet)
 	if err != nil {
 		return err
 	}
@@ -151,12 +154,14 @@ func (s *running) measure(ctx context.Context, q question, end time.Time, row in
 		}
 		r.Millis = append(r.Millis, took.Seconds()*1000)
 	}
-	after, err := bench.CPUTimeOnceQuiet(s.process.pid(), quietLimit)
+	after, err := addUp(s.process, cpuOnceQuiet)
 	if err != nil {
 		return err
 	}
 	r.cpuTotal += after - before
-	return nil
+	bytesAfter, err := s.callBytes(ctx)
+	r.callBytes += bytesAfter - bytesBefore
+	return err
 }
 
 func (r *asked) sum() {

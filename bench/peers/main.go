@@ -7,7 +7,7 @@
 // `varve bench ingest`, which treats all alike.
 //
 // Read main.go first, then servers.go and measure.go; for the queries
-// queries.go, questions.go and ask.go; for -what=rules rules.go.
+// queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go.
 package main
 
 import (
@@ -41,6 +41,7 @@ type options struct {
 	captures string
 	copies   int
 	start    string
+	follower bool
 	queries  queryOptions
 	rules    ruleOptions
 }
@@ -52,7 +53,9 @@ func main() {
 	flag.StringVar(&o.baseline, "baseline", "", "another binary of Varve, which -only can name as baseline: what has a change cost?")
 	flag.StringVar(&o.binaries, "binaries", "bin/peers", "folder of the peers' binaries; missing ones are built")
 	flag.StringVar(&o.scratch, "scratch", "", "folder for the servers' data (default: a temporary one)")
-	flag.StringVar(&o.only, "only", "varve,victoria-metrics,prometheus", "servers to measure, in this order; varve-cluster is three nodes, whose use is summed up")
+	flag.StringVar(&o.only, "only", "varve,victoria-metrics,prometheus",
+		"servers to measure, in this order; varve-cluster and baseline-cluster are three nodes, varve-shards six, whose use is summed up")
+	flag.BoolVar(&o.follower, "follower", false, "a follower of a cluster's first shard gets the requests, and not its leader")
 	flag.IntVar(&o.series, "series", 100_000, "series of the fleet")
 	flag.IntVar(&o.passes, "passes", 40, "scrapes of the fleet")
 	flag.IntVar(&o.rounds, "rounds", 1, "times that everything is measured; the table shows medians")
@@ -92,6 +95,9 @@ func run(ctx context.Context, o options) error {
 	case "ingest":
 		return measureLoads(ctx, o, servers, scratch)
 	case "rules":
+		if slices.ContainsFunc(servers, server.isCluster) {
+			return errCluster
+		}
 		return measureRules(ctx, o, servers, scratch)
 	case "queries":
 		return measureQueries(ctx, o, servers, scratch)
@@ -138,7 +144,7 @@ func measureLoads(ctx context.Context, o options, servers []server, scratch stri
 func choose(o options) ([]server, error) {
 	var chosen []server
 	for name := range strings.SplitSeq(o.only, ",") {
-		if name == "baseline" && o.baseline == "" {
+		if strings.HasPrefix(name, "baseline") && o.baseline == "" {
 			return nil, errors.New("-baseline has to name the other binary")
 		}
 		all := known(o)

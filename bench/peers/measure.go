@@ -143,7 +143,7 @@ func (p *process) send(ctx context.Context, l load, varve string) (report, error
 
 // weigh has the server write out everything and returns what that takes.
 func (p *process) weigh(ctx context.Context, s server, dir string, empty int64) (int64, error) {
-	data, err := s.flush(ctx, p.base, dir)
+	data, err := p.flushAll(ctx, s, dir)
 	if err != nil {
 		return 0, fmt.Errorf("flush: %w", err)
 	}
@@ -191,48 +191,47 @@ func start(ctx context.Context, s server, dir string) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := launch(s.binary, s.args(dir, address))
+	p, err := launchNodes(s, dir, address)
 	if err != nil {
 		return nil, err
 	}
-	p.base = cmp.Or(s.scheme, "http") + "://" + address
-	if s.beside != nil {
-		for _, args := range s.beside(dir, address) {
-			other, err := launch(s.binary, args)
-			if err != nil {
+	var missing error
+	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline) && ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		for _, one := range p.all() {
+			select {
+			case <-one.done:
 				p.kill()
-				return nil, err
+				return nil, fmt.Errorf("%s ended: %s", s.name, tail(one.output.Bytes()))
+			default:
 			}
-			p.beside = append(p.beside, other)
 		}
-	}
-	deadline := time.Now().Add(startTimeout)
-	for time.Now().Before(deadline) && ctx.Err() == nil {
-		select {
-		case <-p.done:
-			return nil, fmt.Errorf("%s ended: %s", s.name, tail(p.output.Bytes()))
-		default:
+		if !ready(ctx, p.base+s.readyPath) {
+			continue
 		}
-		if ready(ctx, p.base+s.readyPath) {
+		if !s.isCluster() {
 			return p, nil
 		}
-		time.Sleep(5 * time.Millisecond)
+		if missing = p.form(ctx, s); missing == nil {
+			return p, nil
+		}
+		time.Sleep(100 * time.Millisecond) // A status costs every node some CPU time.
 	}
 	p.kill()
-	return nil, fmt.Errorf("%s was not ready in %v: %s", s.name, startTimeout, tail(p.output.Bytes()))
+	return nil, errors.Join(fmt.Errorf("%s was not ready in %v: %s", s.name, startTimeout, tail(p.output.Bytes())), missing)
 }
 
-// launch starts a process.
-func launch(binary string, args []string) (*process, error) {
-	p := &process{command: exec.Command(binary, args...), output: &bytes.Buffer{}, done: make(chan struct{})}
+// launch starts a process that listens at address.
+func launch(s server, address string, args []string) (*process, error) {
+	p := &process{command: exec.Command(s.binary, args...), output: &bytes.Buffer{}, done: make(chan struct{})}
+	p.base = cmp.Or(s.scheme, "http") + "://" + address
 	p.command.Stdout, p.command.Stderr = p.output, p.output
 	if err := p.command.Start(); err != nil {
 		return nil, err
 	}
-	go func() {
-		_ = p.command.Wait() // ends with an error whenever it is killed
-		close(p.done)
-	}()
+	go func(command *exec.Cmd, done chan struct{}) {
+		_ = command.Wait() // ends with an error whenever it is killed
+		close(done)
+	}(p.command, p.done)
 	return p, nil
 }
 

@@ -35,12 +35,12 @@ type queryOptions struct {
 }
 
 func (o *queryOptions) register(f *flag.FlagSet) {
-	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter, big and those of sets.go besides")
-	f.Float64Var(&o.scale, "scale", 1, "queries: share of their full size that the sets of sets.go have")
+	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter, hour, big and those of sets.go besides")
+	f.Float64Var(&o.scale, "scale", 1, "queries: share of their full size that hour and the sets of sets.go have")
 	f.IntVar(&o.quiet, "quiet", settleQuiet, "queries: seconds for which the servers are idle before they are asked")
 	f.StringVar(&o.match, "match", "", "queries: ask only those whose title or text matches this regular expression")
 	f.StringVar(&o.output, "json", "", "queries: file for everything that was measured")
-	f.StringVar(&o.varveFlags, "varve-flags", "", "queries: further flags of varve serve, separated by spaces")
+	f.StringVar(&o.varveFlags, "varve-flags", "", "further flags of varve serve, separated by spaces")
 	f.IntVar(&o.repeats, "repeats", 11, "queries: turns in which each is asked, up to ten times each")
 	f.IntVar(&o.repeatsMin, "repeats-min", 3, "queries: turns in which even slow ones are asked")
 	f.DurationVar(&o.budget, "budget", 25*time.Second, "queries: time for one on all servers, beyond which it is asked less often")
@@ -60,6 +60,10 @@ func (o queryOptions) dataSet(name string) (bench.DataSet, error) {
 	case "jitter":
 		d := bench.NewCounterSet(o.hosts, o.span)
 		d.Name, d.Jitter = name, true
+		return d, nil
+	case "hour":
+		d := bench.NewCounterSet(o.scaled(10_000), hour)
+		d.Name = name
 		return d, nil
 	case "tsbs":
 		return bench.NewCPUSet(o.cpuHosts, o.cpuSpan), nil
@@ -129,7 +133,7 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 	}
 	var reports []setReport
 	for name := range strings.SplitSeq(o.queries.sets, ",") {
-		r, err := measureNamed(ctx, o, name, arrange(servers, o.queries, filepath.Join(scratch, name)))
+		r, err := measureNamed(ctx, o, name, arrange(servers, filepath.Join(scratch, name)))
 		if err != nil {
 			return fmt.Errorf("measure data set %s: %w", name, err)
 		}
@@ -137,7 +141,7 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 			continue
 		}
 		reports = append(reports, r)
-		fmt.Println(setTable(r))
+		fmt.Print(setTable(r), "\n", clusterTable(r, servers))
 		if err := writeReports(o.queries.output, reports); err != nil {
 			return err
 		}
@@ -150,15 +154,12 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 
 // arrange gives every server a folder, and the flags that queries need: no
 // server may answer from a cache of results, nor refuse what is large.
-func arrange(servers []server, o queryOptions, dir string) []*running {
+func arrange(servers []server, dir string) []*running {
 	var all []*running
 	for _, s := range servers {
 		plain := s.args
 		var more []string
-		switch s.name {
-		case "varve":
-			more = strings.Fields(o.varveFlags)
-		case "victoria-metrics":
+		if s.name == "victoria-metrics" {
 			more = []string{"-search.disableCache", "-search.latencyOffset=0s", "-search.maxSeriesPerAggrFunc=20000000",
 				"-search.maxSeries=20000000", "-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
 		}
@@ -191,10 +192,10 @@ func askAndSeal(ctx context.Context, o queryOptions, r *setReport, questions []q
 			continue
 		}
 		began := time.Now()
-		if _, err := s.flush(ctx, s.process.base, s.dir); err != nil {
+		if _, err := s.process.flushAll(ctx, s.server, s.dir); err != nil {
 			return fmt.Errorf("seal: %w", err)
 		}
-		if s.name == "varve" {
+		if s.name == "varve" || s.isCluster() && r.Sealing == 0 {
 			r.Sealing = time.Since(began).Seconds()
 		}
 	}
@@ -209,7 +210,7 @@ func askAndSeal(ctx context.Context, o queryOptions, r *setReport, questions []q
 // addMemory completes the report with each server's peak memory.
 func (r *setReport) addMemory(servers []*running) (err error) {
 	for _, s := range servers {
-		if s.memory.Asking, err = bench.PeakMemory(s.process.pid()); err != nil {
+		if s.memory.Asking, err = addUp(s.process, bench.PeakMemory); err != nil {
 			return err
 		}
 		r.Memory = append(r.Memory, s.memory)
@@ -223,22 +224,34 @@ func (s *running) load(ctx context.Context, o options, set bench.DataSet, end ti
 	if err != nil {
 		return err
 	}
+	before, err := addUp(s.process, bench.CPUTime)
+	if err != nil {
+		return err
+	}
 	s.memory.Load, err = set.Load(ctx, bench.DataOptions{
 		Protocol: bench.RemoteWrite1, SamplesPerRequest: o.perBody, Connections: o.clients, End: end,
 	}, bench.IngestOptions{URL: s.process.base + "/api/v1/write", PID: s.process.pid(), Timeout: 5 * minute, Retries: 1000})
 	if err != nil {
 		return fmt.Errorf("%w; its log ends: %s", err, tail(s.process.output.Bytes()))
 	}
+	after, err := addUp(s.process, bench.CPUTime)
+	if err != nil {
+		return err
+	}
+	s.memory.Load.Server.CPUSeconds = (after - before).Seconds()
 	fmt.Fprintf(os.Stderr, "%s: %d samples of %s loaded in %.1f s\n", s.name, s.memory.Load.Samples, set.Name, s.memory.Load.Seconds)
 	if s.name == "victoria-metrics" { // else the newest are invisible for a moment
 		if err := send(ctx, http.MethodPost, s.process.base+"/internal/force_flush", nil); err != nil {
 			return err
 		}
 	}
-	if s.memory.Loading, err = bench.PeakMemory(s.process.pid()); err != nil {
+	if s.memory.Loading, err = addUp(s.process, bench.PeakMemory); err != nil {
 		return err
 	}
-	return bench.ForgetPeakMemory(s.process.pid())
+	for _, p := range s.process.all() {
+		err = errors.Join(err, bench.ForgetPeakMemory(p.pid()))
+	}
+	return err
 }
 
 // askEvery asks all questions of Varve's data in one state.
@@ -283,12 +296,16 @@ func settle(ctx context.Context, servers []*running, watches int) error {
 	return nil
 }
 
-// busiest returns the most processor time that a server used in settleWatch.
+// busiest returns the most processor time that a process used in settleWatch.
 func busiest(ctx context.Context, servers []*running) (time.Duration, error) {
-	before := make([]time.Duration, len(servers))
+	var processes []*process
+	for _, s := range servers {
+		processes = append(processes, s.process.all()...)
+	}
+	before := make([]time.Duration, len(processes))
 	var err error
-	for i, s := range servers {
-		if before[i], err = bench.CPUTime(s.process.pid()); err != nil {
+	for i, p := range processes {
+		if before[i], err = bench.CPUTime(p.pid()); err != nil {
 			return 0, err
 		}
 	}
@@ -298,8 +315,8 @@ func busiest(ctx context.Context, servers []*running) (time.Duration, error) {
 		return 0, ctx.Err()
 	}
 	var most time.Duration
-	for i, s := range servers {
-		after, err := bench.CPUTime(s.process.pid())
+	for i, p := range processes {
+		after, err := bench.CPUTime(p.pid())
 		if err != nil {
 			return 0, err
 		}
@@ -326,6 +343,7 @@ func newOutcome(q question, state string, results []asked) outcome {
 		case r.Server == "varve":
 			own = r
 		case r.Server == "baseline" && len(results) > 2:
+		case strings.HasPrefix(r.Server, "varve-") || r.Server == "baseline-cluster":
 		case peer == nil || r.Median < peer.Median:
 			peer = r
 		}
@@ -347,7 +365,7 @@ func judge(reports []setReport) error {
 	for _, r := range reports {
 		for _, o := range r.Outcomes {
 			for _, s := range o.Servers {
-				if s.Error != "" || s.Server == "varve" && !s.Answer.equal() {
+				if s.Error != "" || strings.HasPrefix(s.Server, "varve") && !s.Answer.equal() {
 					fmt.Fprintf(os.Stderr, "%s, %s, %q on %s: %s\n", o.Set, o.State, o.Query, s.Server, cmp.Or(s.Error, s.Answer.String()))
 					wrong++
 				}

@@ -130,12 +130,18 @@ func podQuestions() []question {
 	return all
 }
 
-// questionsOf returns what is asked of a set; the jittered set is asked the same
-// as the main one.
+// questionsOf returns what is asked of a set; jitter and hour are asked the same
+// as main, the latter in the steps of its samples.
 func questionsOf(set string) []question {
 	all := questions()
-	if set == "jitter" {
+	if set == "jitter" || set == "hour" {
 		all = mainQuestions(set)
+	}
+	for i := range all {
+		if all[i].set == "hour" && all[i].kind == rangeQuery {
+			all[i].span = hour
+			all[i].step = 15 * time.Second
+		}
 	}
 	return slices.DeleteFunc(all, func(q question) bool { return q.set != set })
 }

@@ -63,7 +63,7 @@ func measureRules(ctx context.Context, o options, servers []server, scratch stri
 	set, began := bench.NewKubernetesSet(o.rules.pods, ruleHistory+24*hour), time.Now()
 	var all []*evaluator
 	// VictoriaMetrics leaves rules to another program.
-	for _, s := range arrange(slices.DeleteFunc(servers, func(s server) bool { return s.name == "victoria-metrics" }), o.queries, scratch) {
+	for _, s := range arrange(slices.DeleteFunc(servers, func(s server) bool { return s.name == "victoria-metrics" }), scratch) {
 		e := &evaluator{running: s}
 		if err := e.start(ctx, config); err != nil {
 			return err

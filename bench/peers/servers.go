@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -24,7 +22,8 @@ type server struct {
 	buildEnv   []string
 
 	args      func(dir, address string) []string
-	beside    func(dir, address string) [][]string // arguments of further processes
+	nodes     int  // of a cluster, see cluster.go
+	follower  bool // of the first shard gets the requests, and not its leader
 	readyPath string
 	scheme    string     // default http
 	params    url.Values // of every query
@@ -44,12 +43,16 @@ func known(o options) []server {
 			return dir, send(ctx, http.MethodPost, base+"/api/v1/admin/tsdb/seal", nil)
 		},
 	}
-	baseline, cluster := varve, varve
+	baseline := varve
 	baseline.name, baseline.binary = "baseline", o.baseline
-	cluster.name = "varve-cluster"
-	cluster.args, cluster.beside = clusterOf(varve.args)
+	varve.args = func(dir, address string) []string {
+		return append(baseline.args(dir, address), strings.Fields(o.queries.varveFlags)...)
+	}
 	return []server{
-		varve, baseline, cluster,
+		varve, baseline,
+		clusterOf(varve, "varve-cluster", replicas, o.follower),
+		clusterOf(baseline, "baseline-cluster", replicas, o.follower),
+		clusterOf(varve, "varve-shards", 2*replicas, o.follower),
 		{
 			name: "victoria-metrics", binary: filepath.Join(o.binaries, "victoria-metrics"), readyPath: "/health",
 			source:   "github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics",
@@ -78,20 +81,6 @@ func known(o options) []server {
 			flush: prometheusSnapshot,
 		},
 	}
-}
-
-// clusterOf returns the arguments of three nodes on this machine, the first of which gets the
-// load.
-func clusterOf(one func(dir, address string) []string) (first func(dir, address string) []string, others func(dir, address string) [][]string) {
-	node := func(dir, address string, number int) []string {
-		_, port, _ := net.SplitHostPort(address) // the loopback network has room for three
-		at := func(n int) string { return fmt.Sprintf("127.0.0.%d:%s", n+11, port) }
-		return append(one(filepath.Join(dir, strconv.Itoa(number)), strings.Replace(address, "127.0.0.1", fmt.Sprintf("127.0.0.%d", number+1), 1)),
-			"--cluster.join="+at(0)+","+at(1)+","+at(2), "--cluster.listen="+at(number), fmt.Sprintf("--cluster.name=node-%d", number))
-	}
-	first = func(dir, address string) []string { return node(dir, address, 0) }
-	others = func(dir, address string) [][]string { return [][]string{node(dir, address, 1), node(dir, address, 2)} }
-	return first, others
 }
 
 // prometheusSnapshot has Prometheus write its head as a block: what the data

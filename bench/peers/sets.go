@@ -53,6 +53,9 @@ func scenarioNamed(name string) scenario {
 func measureNamed(ctx context.Context, o options, name string, servers []*running) (setReport, error) {
 	defer discard(servers)
 	if measure := scenarioNamed(name); measure != nil {
+		if slices.ContainsFunc(servers, (*running).isCluster) {
+			return setReport{}, errCluster
+		}
 		return measure(ctx, o, servers)
 	}
 	set, err := o.queries.dataSet(name)
@@ -76,7 +79,7 @@ func (o queryOptions) chosen(all []question) []question {
 func (o queryOptions) scaled(n int) int { return max(1, int(float64(n)*o.scale)) }
 
 // isVarve reports whether the server is Varve or its baseline.
-func (s *running) isVarve() bool { return s.name == "varve" || s.name == "baseline" }
+func (s *running) isVarve() bool { return s.name == "varve" || s.name == "baseline" || s.isCluster() }
 
 // open starts the server on its folder, with further flags.
 func (s *running) open(ctx context.Context, flags ...string) (err error) {

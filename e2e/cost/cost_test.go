@@ -133,9 +133,15 @@ func (l load) measure(b *testing.B, all nodes) cost {
 }
 
 // compare runs a load on one node and on three in turns, and returns the round with the median factor.
+// With a baseline, three of its nodes take the place of the one.
 func (l load) compare(b *testing.B, rounds int) (one, three cost) {
 	var results [][2]cost
-	sides := []nodes{start(b, 1), start(b, 3)}
+	first, count := processtest.Binary(b), 1
+	if baseline := os.Getenv("VARVE_BASELINE"); baseline != "" {
+		first = baseline
+		count = 3
+	}
+	sides := []nodes{start(b, first, count), start(b, processtest.Binary(b), 3)}
 	for _, all := range sides {
 		l.send(b, all, all.pick(b, l.log, !l.follower), 0.1)
 	}
@@ -161,7 +167,11 @@ func BenchmarkCost(b *testing.B) {
 	if err != nil || rounds < 1 || rounds > roundsMax {
 		b.Fatalf("VARVE_ROUNDS must be a whole number from 1 to %d", roundsMax)
 	}
-	fmt.Println("| One node / three | Processor time, µs | Factor | Fsyncs | Wakeups | Wall time, ms |\n|---|--:|--:|--:|--:|--:|")
+	title := "One node / three"
+	if os.Getenv("VARVE_BASELINE") != "" {
+		title = "Three nodes: baseline / binary"
+	}
+	fmt.Println("|", title, "| Processor time, µs | Factor | Fsyncs | Wakeups | Wall time, ms |\n|---|--:|--:|--:|--:|--:|")
 	for _, l := range loads {
 		if !picked.MatchString(l.name) {
 			continue

@@ -3,6 +3,7 @@
 // The benchmark has the build tag e2e. It needs Linux and redis-benchmark.
 //
 //	VARVE_BINARY   the server, which has to be built before
+//	VARVE_BASELINE another server, of which three nodes run in place of the one
 //	VARVE_LOAD     a regular expression that picks loads by name
 //	VARVE_ROUNDS   how often each load runs; the median counts (default 3)
 //

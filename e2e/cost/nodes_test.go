@@ -46,7 +46,7 @@ type node struct {
 type nodes []*node
 
 // start starts nodes on empty folders, and waits until they take writes.
-func start(b *testing.B, count int) (all nodes) {
+func start(b *testing.B, binary string, count int) (all nodes) {
 	folder := b.TempDir()
 	var addresses []string
 	for range 3 * count {
@@ -62,7 +62,7 @@ func start(b *testing.B, count int) (all nodes) {
 		if count > 1 {
 			flags = append(flags, "--cluster.name="+n.name, "--cluster.listen="+addresses[i], "--cluster.join="+strings.Join(addresses[:count], ","))
 		}
-		n.process = processtest.Start(b, processtest.Binary(b), flags...)
+		n.process = processtest.Start(b, binary, flags...)
 		all = append(all, n)
 	}
 	for _, n := range all {
