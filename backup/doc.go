@@ -11,7 +11,8 @@
 // Files of a store never change once written, so that the next backup uploads
 // what is new and names the rest. A backup's own object is written last, after
 // all files have been read back; until then there is no backup, however far the
-// upload got.
+// upload got. In a cluster with several shards a node of each uploads its files,
+// and one manifest names them all (parts.go).
 //
 // Above: server, which takes the snapshot that is copied and opens what is
 // restored. Below: internal/s3client.

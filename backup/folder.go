@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -10,16 +11,12 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/varve-db/varve/internal/platform"
 )
 
 // Folder is a Repository in a folder.
-type Folder struct {
-	root *os.Root
-	put  atomic.Uint64 // numbers files being written
-}
+type Folder struct{ root *os.Root }
 
 // NewFolder returns the repository in root, which stays the caller's to close.
 func NewFolder(root *os.Root) *Folder { return &Folder{root: root} }
@@ -34,7 +31,8 @@ func (f *Folder) Put(_ context.Context, name string, content io.Reader, size int
 	if err := f.root.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("make folder %s: %w", dir, err)
 	}
-	temporary := path.Join(dir, fmt.Sprintf("%s%d-%d-%s", unfinished, os.Getpid(), f.put.Add(1), path.Base(name)))
+	// Several nodes may write one object at once, and containers have the same process ids.
+	temporary := path.Join(dir, unfinished+rand.Text()+"-"+path.Base(name))
 	defer func() {
 		if err != nil {
 			err = errors.Join(fmt.Errorf("write %s: %w", name, err), ignoreMissing(f.root.Remove(temporary)))

@@ -19,6 +19,7 @@ import (
 // Snapshot is a copy of a store that does not change.
 type Snapshot struct {
 	Files    fs.FS
+	Shards   *Shards  // in place of Files, for a cluster with several
 	Warnings []string // what it lacks
 	Remove   func() error
 }
@@ -26,7 +27,7 @@ type Snapshot struct {
 // Take makes a snapshot, or says why this node cannot give a sound one.
 type Take func(context.Context) (Snapshot, error)
 
-// JobOptions configure a Job. All must be set.
+// JobOptions configure a Job. All but Abstains must be set.
 type JobOptions struct {
 	// Open returns the repository, and what closes it.
 	Open     func() (Repository, func() error, error)
@@ -35,6 +36,7 @@ type JobOptions struct {
 	// Source names the data: all nodes of a cluster have the same. Node tells them apart.
 	Source, Node string
 	Leads        func() bool
+	Abstains     func() bool // This node begins no scheduled backup at present.
 	Take         Take
 	Version      string
 	Now          func() time.Time
@@ -94,8 +96,8 @@ const (
 	turnMax      = 2 * time.Minute // that a node leaves to the one before it
 	retryMax     = 30 * time.Minute
 	lockLifeMin  = 30 * time.Second
-	// jobParallel is how many files a server copies at a time. Each takes a part's memory.
-	jobParallel = 2
+	// JobParallel is how many files a server copies at a time. Each takes a part's memory.
+	JobParallel = 2
 )
 
 var errNotDue = errors.New("another node has made the backup")
@@ -151,7 +153,7 @@ func (j *Job) myTurn(turn time.Duration) (at time.Time, scheduled bool) {
 	j.mu.Unlock()
 	at = j.dueAfter(newest)
 	switch {
-	case at.IsZero():
+	case at.IsZero(), j.options.Abstains != nil && j.options.Abstains():
 		return at, false
 	case newest.Name != "" && newest.Node == j.options.Node, newest.Name == "" && j.options.Leads():
 		return at, true
@@ -226,14 +228,19 @@ func (j *Job) save(ctx context.Context, to Repository, take Take, scheduled bool
 		j.total.Store(0)
 		j.running.Store(true)
 		defer j.running.Store(false)
-		result.Report, err = Save(ctx, snapshot.Files, to, Options{
-			Version: j.options.Version, Parallel: jobParallel, Now: func() time.Time { return taken }, Random: j.options.Random,
+		o := Options{
+			Version: j.options.Version, Parallel: JobParallel, Now: func() time.Time { return taken }, Random: j.options.Random,
 			Source: j.options.Source, Node: j.options.Node, Warnings: snapshot.Warnings,
 			Progress: func(done, total int64) {
 				j.done.Store(done)
 				j.total.Store(total)
 			},
-		})
+		}
+		if snapshot.Shards != nil {
+			result.Report, err = SaveParts(ctx, snapshot.Shards, to, o)
+		} else {
+			result.Report, err = Save(ctx, snapshot.Files, to, o)
+		}
 		return err
 	})
 	return result, err

@@ -28,6 +28,8 @@ type Manifest struct {
 	Source   string   `json:"source,omitempty"`
 	Node     string   `json:"node,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Shards is nil unless the backup is of a cluster with several.
+	Shards *Shards `json:"shards,omitempty"`
 }
 
 // File is one file of a backup.
@@ -47,7 +49,9 @@ func (m *Manifest) Bytes() int64 {
 }
 
 const (
-	manifestFormat   = 1
+	storeFormat      = 1
+	shardsFormat     = 2 // A release that knows no shards must neither restore nor prune it.
+	manifestFormat   = shardsFormat
 	manifestBytesMax = 256 << 20
 	backupsPrefix    = "backups/"
 	objectsPrefix    = "objects/"
@@ -86,18 +90,25 @@ func decodeManifest(text []byte) (*Manifest, error) {
 	if m.Format < 1 || m.Format > manifestFormat {
 		return nil, fmt.Errorf("the backup has format %d, this version reads up to %d", m.Format, manifestFormat)
 	}
-	for i, f := range m.Files {
+	if err := checkFiles(m.Files); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func checkFiles(files []File) error {
+	for i, f := range files {
 		sum, err := hex.DecodeString(f.SHA256)
 		switch {
 		case err != nil || len(sum) != sha256.Size || f.SHA256 != hex.EncodeToString(sum):
-			return nil, fmt.Errorf("%w: file %q has no SHA-256", ErrCorrupt, f.Path)
+			return fmt.Errorf("%w: file %q has no SHA-256", ErrCorrupt, f.Path)
 		case !fs.ValidPath(f.Path) || f.Path == "." || f.Size < 0:
-			return nil, fmt.Errorf("%w: file %q of %d bytes", ErrCorrupt, f.Path, f.Size)
-		case i > 0 && f.Path <= m.Files[i-1].Path:
-			return nil, fmt.Errorf("%w: file %q is out of order", ErrCorrupt, f.Path)
+			return fmt.Errorf("%w: file %q of %d bytes", ErrCorrupt, f.Path, f.Size)
+		case i > 0 && f.Path <= files[i-1].Path:
+			return fmt.Errorf("%w: file %q is out of order", ErrCorrupt, f.Path)
 		}
 	}
-	return m, nil
+	return nil
 }
 
 // Latest is the name that stands for the newest backup.

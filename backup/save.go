@@ -52,43 +52,77 @@ type Report struct {
 	Bytes       int64  `json:"bytes"`
 	CopiedFiles int    `json:"copiedFiles"` // the rest was there
 	CopiedBytes int64  `json:"copiedBytes"`
+	// Shards is how many the backup has, if it is of a cluster with several.
+	Shards int `json:"shards,omitempty"`
 }
 
 // Save copies the files of from, which must not change meanwhile, into a new
 // backup. Content that the repository holds is not sent again. When Save fails
 // there is no new backup; what was sent serves the next attempt.
 func Save(ctx context.Context, from fs.FS, to Repository, o Options) (Report, error) {
-	o = o.withDefaults()
-	files, err := listFiles(from)
-	if err != nil {
-		return Report{}, fmt.Errorf("list files: %w", err)
-	}
-	taken := o.Now().UTC()
-	m := &Manifest{
-		Format: manifestFormat, Version: o.Version, Taken: taken, Files: files,
-		Name: nameOf(taken, uint16(o.Random())), Source: o.Source, Node: o.Node, Warnings: o.Warnings,
-	}
-	s := &saving{copying{options: o, total: m.Bytes()}, from, to, nil, nil}
-	if s.held, err = heldObjects(ctx, to); err != nil {
-		return Report{}, err
-	}
-	if s.proven, err = provenObjects(ctx, to); err != nil {
-		return Report{}, err
-	}
-	err = s.each(ctx, m.Files, func(ctx context.Context, i int) error { return s.save(ctx, &m.Files[i]) })
+	m := newManifest(o)
+	uploaded, err := Upload(ctx, from, to, o)
 	if err != nil {
 		return Report{}, err
 	}
 	// Somebody may have removed what was there at the start.
 	held, err := heldObjects(ctx, to)
+	if err == nil {
+		err = uploaded.check(held)
+	}
 	if err != nil {
 		return Report{}, err
 	}
-	for _, f := range m.Files {
+	return uploaded.commit(ctx, m, to)
+}
+
+func newManifest(o Options) *Manifest {
+	taken := o.Now().UTC()
+	return &Manifest{
+		Format: storeFormat, Version: o.Version, Taken: taken,
+		Name: nameOf(taken, uint16(o.Random())), Source: o.Source, Node: o.Node, Warnings: o.Warnings,
+	}
+}
+
+// Uploaded are files whose content a repository has. They are no backup until a manifest names them.
+type Uploaded struct {
+	Files       []File `json:"files"`
+	CopiedFiles int    `json:"copiedFiles"` // the rest was there
+	CopiedBytes int64  `json:"copiedBytes"`
+}
+
+// Upload is Save without the manifest.
+func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded, error) {
+	files, err := listFiles(from)
+	if err != nil {
+		return Uploaded{}, fmt.Errorf("list files: %w", err)
+	}
+	s := &saving{copying{options: o.withDefaults(), total: (&Manifest{Files: files}).Bytes()}, from, to, nil, nil}
+	if s.held, err = heldObjects(ctx, to); err != nil {
+		return Uploaded{}, err
+	}
+	if s.proven, err = provenObjects(ctx, to); err != nil {
+		return Uploaded{}, err
+	}
+	if err := s.each(ctx, files, func(ctx context.Context, i int) error { return s.save(ctx, &files[i]) }); err != nil {
+		return Uploaded{}, err
+	}
+	return Uploaded{files, int(s.copied.Load()), s.copiedBytes.Load()}, nil
+}
+
+// check returns nil if the objects of all files are among those held.
+func (u Uploaded) check(held map[string]int64) error {
+	for _, f := range u.Files {
 		if size, ok := held[f.object()]; f.Size > 0 && (!ok || size != f.Size) {
-			return Report{}, fmt.Errorf("check %s: its object %s has gone from the repository: %w", f.Path, f.object(), ErrNotFound)
+			return fmt.Errorf("check %s: its object %s has gone from the repository: %w", f.Path, f.object(), ErrNotFound)
 		}
 	}
+	return nil
+}
+
+// commit writes the manifest, which makes the files a backup.
+func (u Uploaded) commit(ctx context.Context, m *Manifest, to Repository) (Report, error) {
+	m.Files = u.Files
 	text, err := encodeManifest(m)
 	if err != nil {
 		return Report{}, err
@@ -96,7 +130,7 @@ func Save(ctx context.Context, from fs.FS, to Repository, o Options) (Report, er
 	if err := to.Put(ctx, backupsPrefix+m.Name+nameSuffix, bytes.NewReader(text), int64(len(text))); err != nil {
 		return Report{}, fmt.Errorf("store manifest: %w", err)
 	}
-	return s.report(m), nil
+	return Report{m.Name, len(m.Files), m.Bytes(), u.CopiedFiles, u.CopiedBytes, m.ShardCount()}, nil
 }
 
 // nameOf returns the name of a backup: names are in the order in which backups were taken,
@@ -166,7 +200,7 @@ type copying struct {
 }
 
 func (c *copying) report(m *Manifest) Report {
-	return Report{m.Name, len(m.Files), m.Bytes(), int(c.copied.Load()), c.copiedBytes.Load()}
+	return Report{m.Name, len(m.Files), m.Bytes(), int(c.copied.Load()), c.copiedBytes.Load(), m.ShardCount()}
 }
 
 func (c *copying) each(ctx context.Context, files []File, do func(ctx context.Context, i int) error) error {

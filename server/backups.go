@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
@@ -20,7 +22,8 @@ import (
 type backups struct {
 	settings config.Backup
 	admin    *admin
-	job      *backup.Job // nil without backup.to
+	cluster  *clustered  // nil: the node is alone
+	job      *backup.Job // nil without backup.to, and on further shards
 	loans    *loans
 	stopping chan struct{} // closed as soon as the node begins to stop
 }
@@ -28,12 +31,19 @@ type backups struct {
 var errStopping = errors.New("the node stops")
 
 func backupsPart(on *base, group lead.Group, a *admin) part {
-	b := &backups{settings: on.config.Backup, admin: a, loans: &loans{admin: a}, stopping: make(chan struct{})}
+	b := &backups{settings: on.config.Backup, admin: a, cluster: on.common, stopping: make(chan struct{})}
+	b.loans = &loans{admin: a, cluster: on.common}
 	b.loans.removeAll(ownPrefix) // of a process that was killed
 	p := part{name: "backups", routes: b.routes(), jobs: []job{{"lent snapshots", b.loans.run}}, leave: func() { close(b.stopping) }}
-	if b.settings.To != "" {
+	if b.settings.To != "" && (on.common == nil || !on.common.Relays()) {
 		b.job = b.newJob(on, group)
 		p.jobs = append(p.jobs, job{"backups", b.run})
+	}
+	if on.common != nil {
+		calls := on.common.Shards().Server
+		calls.Handle(methodBackup, call.Method{AtLeader: true, Serve: b.serveBackup})
+		calls.Handle(methodBackupPart, call.Method{Serve: b.servePart})
+		calls.Handle(methodRestore, call.Method{AtLeader: true, Serve: b.serveRestore})
 	}
 	on.node.registry.MustRegister(b.job.Collectors()...)
 	return p
@@ -57,6 +67,7 @@ func (b *backups) newJob(o *base, group lead.Group) *backup.Job {
 	if o.common != nil {
 		options.Source = o.common.ClusterID()
 		options.Node = o.common.Name()
+		options.Abstains = func() bool { return o.common.severalShards() && (!group.View().Here || o.common.Shards().Unsure()) }
 	}
 	return backup.NewJob(options)
 }
@@ -64,22 +75,31 @@ func (b *backups) newJob(o *base, group lead.Group) *backup.Job {
 func (b *backups) routes() []door.Route {
 	const snapshots = "/api/v1/admin/backup/snapshots"
 	return []door.Route{
-		nodeStatus.On("GET", "/api/v1/status/backup", b.tell),
+		nodeStatus.On("GET", "/api/v1/status/backup", b.tell).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/backup", b.backUpNow).Accepting("stale damaged"),
 		nodeAdmin.On("POST", snapshots, b.lend).Accepting("stale damaged"),
 		nodeAdmin.On("PUT", snapshots+"/{name}", b.loans.renew),
 		nodeAdmin.On("DELETE", snapshots+"/{name}", b.loans.takeBack),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/restore", adminAPI(b.admin.enabled, b.restoreShards)).
+			Accepting("shard backup replicas dry_run"),
 	}
 }
 
 func (b *backups) taker(allowed tolerance) backup.Take {
 	return func(ctx context.Context) (backup.Snapshot, error) {
+		if b.cluster.severalShards() {
+			return b.takeShards(ctx, allowed)
+		}
 		if err := b.admin.verify(ctx); err != nil {
 			return backup.Snapshot{}, err
 		}
 		taken, err := b.admin.take(ctx, allowed, ownPrefix)
 		if err != nil {
 			return backup.Snapshot{}, err
+		}
+		if b.cluster.severalShards() {
+			b.discard(taken)
+			return backup.Snapshot{}, fmt.Errorf("%w: the cluster has grown during the backup", errNoSnapshot)
 		}
 		dir := filepath.Join(b.admin.folder, taken.Name)
 		return backup.Snapshot{Files: os.DirFS(dir), Warnings: taken.Warnings, Remove: func() error { return os.RemoveAll(dir) }}, nil
@@ -88,6 +108,10 @@ func (b *backups) taker(allowed tolerance) backup.Take {
 
 // lend verifies the store first. That takes long, so it must not hold up the renewal of loans.
 func (b *backups) lend(ctx *fasthttp.RequestCtx) {
+	if b.cluster.severalShards() {
+		failAPICode(ctx, fasthttp.StatusConflict, kindBadData, errOneShard.Error())
+		return
+	}
 	running, end := until(context.Background(), b.stopping, errStopping)
 	defer end()
 	if err := b.admin.verify(running); err != nil {
@@ -109,8 +133,13 @@ func (b *backups) tell(ctx *fasthttp.RequestCtx) {
 // backUpNow answers when the backup is complete. A client that leaves does not end it.
 func (b *backups) backUpNow(ctx *fasthttp.RequestCtx) {
 	allowed, err := parseTolerance(ctx)
-	if err == nil && b.job == nil {
-		err = errors.New("this server has no backup.to: set it, or name a place with varve backup --to=/mnt/backups")
+	several := b.cluster.severalShards()
+	switch {
+	case err != nil || b.settings.To != "":
+	case several:
+		err = errShardsNeed
+	default:
+		err = errNoBackupTo
 	}
 	if err != nil {
 		failAPI(ctx, kindBadData, err.Error())
@@ -118,15 +147,29 @@ func (b *backups) backUpNow(ctx *fasthttp.RequestCtx) {
 	}
 	running, end := until(context.Background(), b.stopping, errStopping)
 	defer end()
-	result, err := b.job.Backup(running, b.taker(allowed))
-	switch {
-	case err == nil:
-		succeedAPI(ctx, result)
-	case running.Err() != nil:
-		comeAgain(ctx, "the backup was ended: "+errStopping.Error())
-	case errors.Is(err, backup.ErrBusy), errors.Is(err, errNoSnapshot):
-		comeAgain(ctx, err.Error())
+	backUp := b.backUp
+	if several {
+		backUp = b.askLeader
+	}
+	switch r := backUp(running, allowed); {
+	case r.Error == "":
+		succeedAPI(ctx, r.Result)
+	case r.Again:
+		comeAgain(ctx, r.Error)
 	default:
-		failAPI(ctx, kindInternal, "back up: "+err.Error())
+		failAPI(ctx, kindInternal, r.Error)
+	}
+}
+
+func (b *backups) backUp(ctx context.Context, allowed tolerance) backupReply {
+	switch result, err := b.job.Backup(ctx, b.taker(allowed)); {
+	case err == nil:
+		return backupReply{Result: result}
+	case ctx.Err() != nil:
+		return backupReply{Error: "the backup was ended: " + errStopping.Error(), Again: true}
+	case errors.Is(err, backup.ErrBusy), errors.Is(err, errNoSnapshot):
+		return backupReply{Error: err.Error(), Again: true}
+	default:
+		return backupReply{Error: "back up: " + err.Error()}
 	}
 }

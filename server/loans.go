@@ -34,8 +34,9 @@ const (
 // command that is killed leaves nothing. The folder's time of change is that of the last renewal,
 // which survives a restart.
 type loans struct {
-	admin *admin
-	mu    sync.Mutex // held while a loan is made, renewed or removed
+	admin   *admin
+	cluster *clustered // nil: the node is alone
+	mu      sync.Mutex // held while a loan is made, renewed or removed
 }
 
 func (l *loans) lend(ctx *fasthttp.RequestCtx) {
@@ -63,6 +64,9 @@ func (l *loans) take(allowed tolerance) (taken takenSnapshot, err error) {
 		return taken, err
 	}
 	taken.Path = filepath.Join(folder, taken.Name)
+	if l.cluster.severalShards() { // It has grown meanwhile.
+		return taken, errors.Join(errOneShard, l.remove(taken.Name))
+	}
 	if err := l.touch(taken.Name); err != nil {
 		return taken, errors.Join(err, l.remove(taken.Name))
 	}

@@ -694,6 +694,18 @@ paths:
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/resume'
       x-answer: 404
       responses: *shardCommand
+  /api/v1/admin/cluster/restore:
+    post:
+      tags: [admin]
+      summary: Has spares download shards from a backup in backup.to
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/restore?shard=2&dry_run=true'''
+      x-answer: 404
+      parameters:
+        - {name: shard, in: query, description: A lost shard; by default all that a restored cluster lacks., schema: {type: integer, minimum: 2}, example: 2}
+        - {name: backup, in: query, description: 'Its name; by default that from which shard 1 was restored, or else the newest.', schema: {type: string}}
+        - {name: replicas, in: query, description: Nodes of each shard; by default as many as it had., schema: {type: integer, enum: [1, 3, 5]}}
+        - *dryRun
+      responses: *shardCommand
   /api/v1/admin/cluster/plan:
     get:
       tags: [admin]

@@ -156,6 +156,9 @@ func (r *sampleReads) tenantName(id series.TenantID) (string, error) {
 // Barrier implements spread.Replica.
 func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Duration, error) {
 	c, group := r.common, join.GroupSamples
+	if err := c.Shards().Closed(); err != nil {
+		return 0, err
+	}
 	var err error
 	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
 		if err = c.Barrier(ctx, group); err == nil {

@@ -1,12 +1,14 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/door"
@@ -25,9 +27,23 @@ func (b *base) openRouter(group lead.Group) {
 	shards := b.common.Shards()
 	b.common.router = route.New(route.Options{
 		Node: b.common.Name(), Directory: shards.Directory, Caller: shards.Client, Group: group,
-		Store: b.db, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
+		Store: unlessClosed{b.db, shards.Directory}, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
 		NewCutter: func() route.Cutter { return new(remotewrite.Cutter) },
 	})
+}
+
+// unlessClosed refuses samples while a restore or a reset keeps the shard from knowing its slots.
+type unlessClosed struct {
+	route.Store
+	directory *directory.Directory
+}
+
+// AppendAt implements route.Store.
+func (u unlessClosed) AppendAt(ctx context.Context, version uint64, id series.TenantID, b *series.Batch) (series.Outcome, error) {
+	if err := u.directory.Closed(); err != nil {
+		return series.Outcome{}, fmt.Errorf("%w: %w", route.ErrRetry, err)
+	}
+	return u.Store.AppendAt(ctx, version, id, b)
 }
 
 // appender returns what everything in the node stores samples through.

@@ -29,8 +29,8 @@ type replicated interface {
 
 // tolerance is what a snapshot of a cluster's member may lack. The zero value allows nothing.
 type tolerance struct {
-	stale   time.Duration
-	damaged bool
+	Stale   time.Duration `json:"stale"`
+	Damaged bool          `json:"damaged"`
 }
 
 // takenSnapshot describes a snapshot.
@@ -83,10 +83,10 @@ func parseTolerance(ctx *fasthttp.RequestCtx) (t tolerance, err error) {
 		if err != nil {
 			return t, fmt.Errorf("stale: %w", err)
 		}
-		t.stale = time.Duration(d)
+		t.Stale = time.Duration(d)
 	}
 	if said := ctx.QueryArgs().Peek("damaged"); len(said) > 0 {
-		if t.damaged, err = strconv.ParseBool(string(said)); err != nil {
+		if t.Damaged, err = strconv.ParseBool(string(said)); err != nil {
 			return t, fmt.Errorf("damaged is %q: use true or false", said)
 		}
 	}
@@ -95,10 +95,10 @@ func parseTolerance(ctx *fasthttp.RequestCtx) (t tolerance, err error) {
 
 // take copies the database into a folder of its own, which can be served as it is.
 func (a *admin) take(ctx context.Context, allowed tolerance, prefix string) (taken takenSnapshot, err error) {
-	if err := a.checkAge(ctx, allowed.stale, &taken); err != nil {
+	if err := a.checkAge(ctx, allowed.Stale, &taken); err != nil {
 		return taken, err
 	}
-	if err := a.checkDamage(allowed.damaged, &taken); err != nil {
+	if err := a.checkDamage(allowed.Damaged, &taken); err != nil {
 		return taken, err
 	}
 	for _, save := range a.first {

@@ -202,6 +202,9 @@ func (s *Server) handle(ctx context.Context, c *Call) error {
 		if err := s.compare(ctx, c.Version); err != nil {
 			return err
 		}
+		if err := s.directory.Closed(); err != nil {
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
 	}
 	return m.Serve(ctx, c)
 }

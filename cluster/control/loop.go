@@ -195,6 +195,10 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 			next.End(n) // A draining shard gets no further hold.
 			return nil
 		})
+	case s.Restore != "":
+		return fmt.Errorf("it is being restored from the backup %s", s.Restore)
+	case len(s.Nodes) == 0 && s.State != placement.Ended && n != placement.First:
+		return errors.New("it awaits varve cluster restore")
 	case s.Detour != nil && sound && lasted >= returnAfter:
 		if err := l.deleted(found, n); err != nil {
 			return err

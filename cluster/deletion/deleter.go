@@ -101,8 +101,11 @@ func (d *Deleter) number(ctx context.Context, next *replica.Deletion) error {
 	limited, cancel := context.WithTimeout(ctx, turnMax)
 	defer cancel()
 	done, err := d.options.Directory.Turn(limited)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("a move or a backup is under way: %w", err)
+	}
+	if err != nil {
+		return err
 	}
 	defer done()
 	for {

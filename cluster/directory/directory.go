@@ -50,7 +50,8 @@ type Directory struct {
 	store   kv.Store
 	logged  atomic.Pointer[placement.Map]
 	newest  atomic.Pointer[placement.Map]
-	turn    chan struct{} // has an element while a job has its turn
+	awaited atomic.Pointer[awaited] // see regain.go
+	turn    chan struct{}           // has an element while a job has its turn
 
 	mu      sync.Mutex // of changed, and of changes of the maps
 	changed chan struct{}
@@ -94,7 +95,9 @@ func (d *Directory) Logged() *placement.Map { return d.logged.Load() }
 func (d *Directory) Newest() *placement.Map { return d.newest.Load() }
 
 // Sharded reports whether this node has to ask other shards for samples.
-func (d *Directory) Sharded() bool { return d.options.Shard != placement.First || !d.Newest().Single() }
+func (d *Directory) Sharded() bool {
+	return d.options.Shard != placement.First || !d.Newest().Single() || d.Closed() != nil
+}
 
 // Foreign returns ErrForeign if a map has other logs in the place of this node's. Logs that were
 // reset or restored have a new id, and are known by the one that they have logged.
@@ -139,7 +142,11 @@ func (d *Directory) Change(ctx context.Context, edit func(next *placement.Map) e
 		return nil, fmt.Errorf("shard %d cannot change the map", d.Shard())
 	}
 	for {
-		next, err := d.Logged().Next(edit)
+		present := d.Logged()
+		next, err := present.Next(edit)
+		if err == nil {
+			err = d.admit(present, next)
+		}
 		if err == nil {
 			err = d.propose(ctx, next)
 		}
@@ -176,8 +183,8 @@ func (d *Directory) propose(ctx context.Context, m *placement.Map) error {
 	return err
 }
 
-// Apply applies an entry of the kind entry.Map. The caller opens an epoch afterwards. In the first
-// shard an entry is void unless it follows the present map, and elsewhere unless it is newer.
+// Apply applies an entry of the kind entry.Map. The caller opens an epoch afterwards. An entry
+// is void unless it is newer than the present map. The first shard skips a revision only to regain a map.
 func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
 	if e.Again {
 		return nil, nil
@@ -187,7 +194,7 @@ func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
 		return nil, err
 	}
 	present := d.Logged()
-	if next.Revision <= present.Revision || d.Shard() == placement.First && next.Revision != present.Revision+1 {
+	if next.Revision <= present.Revision || d.Shard() == placement.First && next.Revision != present.Revision+1 && !d.unsureOf(present) {
 		return ErrOvertaken, nil
 	}
 	var b kv.Batch
@@ -208,6 +215,9 @@ func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
 // Turn waits until no move, deletion or backup is under way at this node, which leads the first
 // shard. The caller has the turn until it calls done.
 func (d *Directory) Turn(ctx context.Context) (done func(), err error) {
+	if m := d.Logged(); d.unsureOf(m) {
+		return nil, d.whyUnsure(m)
+	}
 	select {
 	case d.turn <- struct{}{}:
 		return sync.OnceFunc(func() { <-d.turn }), nil

@@ -21,6 +21,7 @@ type decision struct {
 	refuse error
 
 	charter string // goes with found in a further shard
+	restore string // likewise: the backup that has the founder's store
 }
 
 // decide says what a node does that has no store of a cluster. All nodes decide alike,

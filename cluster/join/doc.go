@@ -26,6 +26,7 @@
 // Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
 // A further shard is founded only while the first shard's log lists it without an id. A node removes
 // its store only if the map lists the id of that store's shard as ended. maps.go learns the map.
+// restore.go has a founder begin with a store from a backup.
 //
 // Above: server. Below: cluster/directory, cluster/log, cluster/wire, tsdb.
 // Concurrency: Enter, Take and Run are called one after the other, all else at any time.

@@ -39,7 +39,7 @@ func (n *Node) Enter(ctx context.Context) error {
 	}
 	switch i := n.known(); i.Stage {
 	case stageFounding:
-		return nil
+		return n.placeDownload()
 	case stageCopied:
 		return n.replace()
 	case stageEnded:
@@ -59,18 +59,28 @@ func (n *Node) Enter(ctx context.Context) error {
 	}
 	defer n.progressed(Progress{})
 	c := n.newCopying()
-	for {
+	for downloaded := ""; ; {
 		d, answers := n.survey(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("enter the cluster: %w", context.Cause(ctx))
 		case d.refuse != nil:
 			return fmt.Errorf("enter the cluster: %w", d.refuse)
+		case d.restore != "" && d.restore != downloaded: // The map may change meanwhile, so the node asks again.
+			downloaded = d.restore
+			if !n.download(ctx, d.restore) {
+				downloaded = ""
+				sleep.For(ctx, locatePause)
+			}
 		case d.found:
-			return n.found(d.charter)
+			if err := n.found(d.charter); err != nil {
+				return err
+			}
+			return n.placeDownload()
 		case d.wait != "":
 			n.progressed(Progress{Waiting: d.wait})
 		default:
+			downloaded = "" // A copy uses the same folder.
 			err := c.run(ctx, d.join[0].hello.Cluster, n.withMembers(ctx, answers))
 			if err == nil {
 				return n.replace()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tsdb"
@@ -42,6 +43,8 @@ type Copy struct {
 	// Complete is when the store was last known to have all that its cluster had
 	// acknowledged, to half a minute. What came later may be missing. Zero: not known.
 	Complete time.Time `json:"complete"`
+	// Shard is the number of a further shard; 0: the first one.
+	Shard placement.Number `json:"shard,omitempty"`
 }
 
 // Reset makes a store that nobody uses, in the folder of a member or put back from a backup,
@@ -69,6 +72,7 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 	if err != nil {
 		return c, err
 	}
+	c.Shard = row.Shard
 	if row.Complete != 0 {
 		c.Complete = time.UnixMilli(row.Complete)
 	}

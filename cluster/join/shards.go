@@ -30,6 +30,8 @@ type ShardOptions struct {
 	Offer func(context.Context) error
 	// Heard returns the nodes that the gossip knows to be up. It may be nil.
 	Heard func() []Heard
+	// Download fills a folder with a store from a backup, and goes on where an earlier call has stopped.
+	Download func(context.Context, Download) error
 }
 
 // Heard is what a node says of itself in the gossip.
@@ -107,7 +109,7 @@ func (o *ShardOptions) choose(m *placement.Map, name string, named bool) placeme
 	switch {
 	case o.Spare, m.ShardOf(name) != nil:
 		return noShard
-	case wanted != nil && wanted.State == placement.Active:
+	case wanted != nil && wanted.State == placement.Active && wanted.Restore == "" && !slices.Contains(m.Absent(), o.Only):
 		return o.Only
 	case o.Only != 0:
 		return noShard
@@ -180,7 +182,7 @@ func (n *Node) byMap(ctx context.Context, d decision, named []answer) decision {
 		return d // The first shard corrects its own id after a restore.
 	case d.found && s.ID != "":
 		return decision{wait: fmt.Sprintf("a node of shard %d that has its data: all have empty folders, and a shard is never founded again "+
-			"(put a folder back, restore the shard, or give it up with varve cluster drain --lose-data)", s.Number)}
+			"(put a folder back, run varve cluster restore --shard, or give it up with varve cluster drain --lose-data)", s.Number)}
 	case d.found && p.shard != placement.First:
 		return n.chartered(ctx, ofFirstShard(named))
 	case len(d.join) > 0 && s.ID != "" && d.join[0].hello.Cluster != s.ID:
@@ -206,11 +208,12 @@ func (n *Node) chartered(ctx context.Context, first []answer) decision {
 			continue
 		}
 		n.learn(c.Map)
-		if s := c.Map.ShardOf(n.o.Name); s == nil || s.Number != n.Shard() || s.State != placement.Forming || s.ID != "" {
+		s := c.Map.ShardOf(n.o.Name)
+		if s == nil || s.Number != n.Shard() || s.State != placement.Forming && s.Restore == "" || s.ID != "" {
 			return decision{wait: "the nodes of its shard, by a newer map"}
 		}
 		text, err := json.Marshal(c)
-		return decision{found: true, charter: string(text), refuse: err}
+		return decision{found: true, charter: string(text), restore: s.Restore, refuse: err}
 	}
 	return decision{wait: fmt.Sprintf("a node of shard 1 to confirm the new shard (%v)", failed)}
 }

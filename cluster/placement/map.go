@@ -60,6 +60,8 @@ type Shard struct {
 	Lost bool `json:"lost,omitempty"`
 	// Resting says that it has ended and that its nodes have not left. Only a command forms it again.
 	Resting bool `json:"resting,omitempty"`
+	// Restore names the backup from which it is being restored. It serves no samples meanwhile.
+	Restore string `json:"restore,omitempty"`
 }
 
 // Detour records what a shard that took no samples has lent to the others.
@@ -93,6 +95,8 @@ type Map struct {
 	Paused bool `json:"paused,omitempty"`
 	// Command names the operator's last command, so that a call that comes late or twice changes nothing.
 	Command uint64 `json:"command,omitempty"`
+	// Backup names the backup from which the first shard was restored.
+	Backup string `json:"backup,omitempty"`
 
 	indexed sync.Once
 	owners  *[Slots]Number

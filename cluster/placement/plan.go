@@ -195,6 +195,7 @@ func (m *Map) End(n Number) {
 	s := m.Shard(n)
 	s.State = Ended
 	s.History = ""
+	s.Restore = ""
 	s.Erasing = Set{}
 	s.Resting = true
 }

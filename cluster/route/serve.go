@@ -188,7 +188,7 @@ func forCaller(err error) error {
 		return call.ErrNotLeader
 	case is(tsdb.ErrRecovering, tsdb.ErrClosed, log.ErrUnknown, log.ErrClosed, context.Canceled):
 		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
-	case is(tsdb.ErrBacklog, kv.ErrFull, context.DeadlineExceeded):
+	case is(tsdb.ErrBacklog, kv.ErrFull, context.DeadlineExceeded, ErrRetry):
 		return fmt.Errorf("%w: %w", errBusy, err)
 	}
 	return err

@@ -34,6 +34,9 @@ credentials file of the AWS tools, or from the machine's role.
 A node of a cluster first catches up with the others. The backup fails if it cannot,
 or if the node has damaged data, unless --stale or --damaged accepts that.
 
+A cluster with several shards is backed up as a whole, without --to: a node of each shard
+uploads to backup.to, which has to be the same bucket or shared folder on all nodes.
+
 `
 
 // flagsOfTo mean nothing to a server that makes the backup itself.
@@ -106,6 +109,8 @@ interrupted goes on when it is called again.
 
   varve restore --from=/mnt/backups
   varve restore --from=s3://bucket/varve --backup=20260301T120000Z-1a2b3c4d --storage.path=/var/lib/varve
+
+Of a cluster with several shards it restores shard 1. varve cluster restore brings the others.
 
 `
 

@@ -33,6 +33,7 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster check --shards=2
   varve cluster pause
   varve cluster resume
+  varve cluster restore --shard=2
   varve cluster remove n3 --url=http://n1:7480
   varve cluster reset --storage.path=/var/lib/varve
 
@@ -83,6 +84,10 @@ This is for a node that leaves its cluster, and for a cluster that has lost most
 its nodes for good. What the others took and this one did not get is not in it.
 The node refuses to start while a node of --cluster.join is still the old cluster's leader.
 
+With several shards it resets the node's own shard, which keeps its number and its place in
+the cluster. Shard 1 then serves no samples until it has heard all other shards. --alone
+needs a cluster of one shard.
+
 `
 
 // clusterCommand has a node tell of its cluster, or changes that.
@@ -90,7 +95,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
-		p.clusterCheckCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
+		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
 // clusterStatus are the flags of varve cluster status.
@@ -271,6 +276,10 @@ func (p *program) clusterReset(ctx context.Context, c *clusterReset) error {
 		return err
 	}
 	next := "start it with --cluster.join: it founds the cluster " + reset.Cluster + ", which other nodes join with empty folders; the settings below stay in force"
+	if reset.Shard != 0 {
+		next = fmt.Sprintf("start it as before: it founds shard %d again, which other nodes join with empty folders and "+
+			"--cluster.shard=%[1]d, without --cluster.spare", reset.Shard)
+	}
 	if c.Alone {
 		next = "start it without --cluster.join, and with the settings below: a single node obeys its own flags and file"
 	}

@@ -159,15 +159,26 @@ func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, er
 	if own, err = own.Share(s.Shared); err != nil {
 		return own, fmt.Errorf("take the cluster's settings for keys: %w", err)
 	}
+	if backup := c.Map.Shard(m.node.Shard()).Restore; backup != "" {
+		// The store keeps its map, so that the log takes from it what the present one does not give it.
+		_, err := directory.EditStored(store, func(stored *placement.Map) {
+			stored.Detach(backup, c.Map.Revision)
+			stored.Shard(m.node.Shard()).Restore = backup
+		})
+		return own, err
+	}
 	var b kv.Batch
 	b.Set(directory.Key(directory.KindMap), c.Map.Encode())
 	return own, store.Apply(&b, kv.Sync)
 }
 
-// forming returns an error while this node's shard is not active yet.
+// forming returns an error while this node's shard is not active yet, or is being restored.
 func (m *Member) forming() error {
 	if s := m.shards.Newest().Shard(m.shards.Shard()); s != nil && s.State == placement.Forming {
 		return fmt.Errorf("shard %d is being formed", s.Number)
+	}
+	if m.Relays() { // The first shard takes the commands that end its wait, and serves keys.
+		return m.shards.Closed()
 	}
 	return nil
 }
@@ -207,6 +218,10 @@ type listing struct {
 	ID       string           `json:"id"`
 	LoggedID string           `json:"loggedId"` // in the map that the shard has logged
 	Nodes    []placement.Node `json:"nodes"`
+	// Deleted is the number up to which the leader has carried out the deletions.
+	Deleted uint64 `json:"deleted,omitempty"`
+
+	deletions uint64 // that the first shard has logged
 }
 
 // enter corrects a map by the listing, or returns errListed.
@@ -222,6 +237,8 @@ func (l *listing) enter(m *placement.Map) error {
 		return errListed
 	case s.State == placement.Forming && s.ID == l.LoggedID:
 		s.State = placement.Active
+	case s.Restore != "" && s.ID == l.ID && s.ID == l.LoggedID && l.Deleted >= l.deletions:
+		s.Restore = ""
 	case s.ID != l.ID || !slices.Equal(s.Nodes, l.Nodes):
 		s.ID = l.ID
 		s.Nodes = l.Nodes
@@ -255,18 +272,24 @@ func (m *Member) keepListed(ctx context.Context) error {
 
 // list sends a listing, if the map needs one.
 func (m *Member) list(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, listingMax)
+	defer cancel()
+	if m.shards.Unsure() {
+		if err := m.regain(ctx); err != nil {
+			return err
+		}
+	}
 	newest := m.shards.Newest()
 	s, logged := newest.Shard(m.shards.Shard()), m.shards.Logged().Shard(m.shards.Shard())
 	if s == nil || logged == nil || s.State == placement.Ended {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, listingMax)
-	defer cancel()
 	if s.ID != logged.ID || logged.State == placement.Forming && s.State != placement.Forming {
 		return m.shards.Follow(ctx, newest)
 	}
 	l := listing{Revision: newest.Revision, Shard: s.Number, ID: m.node.Cluster(), LoggedID: logged.ID, Nodes: m.shardNodes(s.Nodes)}
-	if s.State != placement.Forming && s.ID == l.ID && slices.Equal(s.Nodes, l.Nodes) {
+	l.Deleted = m.samples.Deletions().Done
+	if s.State != placement.Forming && s.Restore == "" && s.ID == l.ID && slices.Equal(s.Nodes, l.Nodes) {
 		return nil
 	}
 	if s.ID == "" && m.Status().Voters < join.Voters(len(s.Nodes)) {
@@ -297,6 +320,7 @@ func (m *Member) takeListing(ctx context.Context, l *listing) error {
 	if m.shards.Newest().Revision > m.shards.Logged().Revision {
 		return errors.New("another shard has a newer map than the first one")
 	}
+	l.deletions = m.samples.Deletions().Logged
 	next, err := m.shards.Change(ctx, l.enter)
 	if errors.Is(err, errListed) {
 		return nil

@@ -7,8 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -33,6 +35,9 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 		return err
 	}
 	if replicated {
+		if err := whole(store); err != nil {
+			return err
+		}
 		if !was.Leaving {
 			if was, err = join.Reset(o.Folder, store, join.ResetOptions{Alone: true, Random: o.Random}); err != nil {
 				return err
@@ -42,16 +47,33 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 		if err := applyAll(ctx, o, store, was.ID, open); err != nil {
 			return err
 		}
+		if err := whole(store); err != nil { // The logs may have had a newer map.
+			return err
+		}
 	} else if was.Cluster == "" {
 		return nil
 	}
 	return join.Leave(o.Folder, store)
 }
 
+// whole refuses the store of one shard: a single node would serve it as if it had all samples.
+func whole(store kv.Reader) error {
+	err := join.Whole(store)
+	if errors.Is(err, directory.ErrPart) {
+		return fmt.Errorf("%w. Start it with --cluster.join; after varve restore, varve cluster restore brings the other shards", err)
+	}
+	return err
+}
+
 // applyAll applies the logs of a store whose only member is id.
 func applyAll(ctx context.Context, o Options, store kv.Engine, id uint64, open func(tsdb.SharedLog) (*tsdb.DB, error)) (err error) {
 	m := &Member{options: o, store: store}
 	m.samples = m.newSamples()
+	m.samples.KeepDeletionsIn(store)
+	m.shards = new(Shards) // The log of a cluster that has shrunk to one shard has maps.
+	if m.shards.Directory, err = directory.Open(store, directory.Options{Shard: placement.First}); err != nil {
+		return err
+	}
 	m.host, err = log.Open(log.Options{ID: id, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log})
 	if err != nil {
 		return err

@@ -43,7 +43,8 @@ type Options struct {
 	Registerer prometheus.Registerer
 	Damage     *mend.Queue
 	Disk       func(folder string) (used, total int64)
-	Entering   func(*Member) // gets the member while it still waits for others; its Status can be asked
+	Download   func(context.Context, join.Download) error // of a shard from a backup
+	Entering   func(*Member)                              // gets the member while it still waits for others; its Status can be asked
 }
 
 // Member is this node in its cluster.

@@ -62,6 +62,7 @@ func (m *Member) openShards() error {
 	}
 	m.openRelay()
 	m.shards.Server.Handle(methodListing, call.Method{AtLeader: true, Serve: m.serveListing})
+	m.shards.Server.Handle(methodStanding, call.Method{AtLeader: true, Serve: m.serveStanding})
 	return nil
 }
 

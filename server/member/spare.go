@@ -48,7 +48,7 @@ func (m *Member) shardOptions() join.ShardOptions {
 		}
 		return up
 	}
-	return join.ShardOptions{Spare: o.Spare, Only: placement.Number(o.Shard), Offer: offer, Heard: heard}
+	return join.ShardOptions{Spare: o.Spare, Only: placement.Number(o.Shard), Offer: offer, Heard: heard, Download: o.Download}
 }
 
 // gossipAsMember makes the node known as a member of its shard.

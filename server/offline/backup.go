@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -146,6 +148,7 @@ func (b Backup) Run(ctx context.Context) (err error) {
 func describe(r backup.Result, pruned bool) string {
 	text := fmt.Sprintf("backup   %s\nsize     %s in %d files\ncopied   %s in %d files\n", terminal.Text(r.Name),
 		terminal.Bytes(uint64(r.Bytes)), r.Files, terminal.Bytes(uint64(r.CopiedBytes)), r.CopiedFiles)
+	text += shardsLine(r.Report)
 	for _, warning := range r.Warnings {
 		text += "warning  " + terminal.Text(warning) + "\n"
 	}
@@ -153,6 +156,13 @@ func describe(r backup.Result, pruned bool) string {
 		text += fmt.Sprintf("removed  %d older backups, %s\n", len(r.Removed), terminal.Bytes(uint64(r.Freed)))
 	}
 	return text
+}
+
+func shardsLine(r backup.Report) string {
+	if r.Shards == 0 {
+		return ""
+	}
+	return fmt.Sprintf("shards   %d\n", r.Shards)
 }
 
 // snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
@@ -167,6 +177,9 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 		return "", err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	if err := join.Whole(store); errors.Is(err, directory.ErrPart) {
+		return "", fmt.Errorf("back up %s: %w. Set backup.to on all nodes, and run varve backup while they run", b.Path, err)
+	}
 	if err := keyspaces.RecoverTail(store, from); err != nil {
 		return "", err
 	}
@@ -222,6 +235,7 @@ func (b Backups) List(ctx context.Context) (err error) {
 		Bytes int64     `json:"bytes"`
 		// Warnings say what the backup lacks.
 		Warnings []string `json:"warnings,omitempty"`
+		Shards   int      `json:"shards,omitempty"`
 	}
 	lines := []line{}
 	var text strings.Builder
@@ -235,9 +249,13 @@ func (b Backups) List(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		l := line{name, m.Taken, len(m.Files), m.Bytes(), m.Warnings}
+		l := line{name, m.Taken, len(m.Files), m.Bytes(), m.Warnings, m.ShardCount()}
 		lines = append(lines, l)
-		fmt.Fprintf(&text, "%s  %s  %10s\n", l.Name, l.Taken.Format(time.RFC3339), terminal.Bytes(uint64(l.Bytes)))
+		fmt.Fprintf(&text, "%s  %s  %10s", l.Name, l.Taken.Format(time.RFC3339), terminal.Bytes(uint64(l.Bytes)))
+		if l.Shards > 0 {
+			fmt.Fprintf(&text, "  %d shards", l.Shards)
+		}
+		text.WriteByte('\n')
 		for _, warning := range l.Warnings {
 			fmt.Fprintf(&text, "  warning: %s\n", terminal.Text(warning))
 		}
@@ -266,7 +284,7 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 		warnings += "warning  " + terminal.Text(warning) + "\n"
 	}
 	text := fmt.Sprintf("backup   %s\n%-8s %s in %d files\n", report.Name, verdict, terminal.Bytes(uint64(report.Bytes)), report.Files)
-	return b.report(backup.Result{Report: report, Warnings: m.Warnings}, text+warnings)
+	return b.report(backup.Result{Report: report, Warnings: m.Warnings}, text+shardsLine(report)+warnings)
 }
 
 // Restore makes a data folder from a backup.
@@ -295,6 +313,9 @@ func (r Restore) Run(ctx context.Context) (err error) {
 		return fmt.Errorf("restore into %s: it holds a store; choose another folder, or move that one away", r.Path)
 	}
 	m, err := backup.Load(ctx, from, r.Name)
+	if err == nil && m.Shards != nil {
+		m, err = m.Part(uint16(placement.First), "")
+	}
 	if err != nil {
 		return err
 	}
@@ -310,7 +331,7 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(err, root.Close()); err != nil { // Windows does not remove an open folder.
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	going, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder))
+	going, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder), m.Name)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
@@ -320,8 +341,21 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(os.RemoveAll(temporary), platform.SyncFolder(r.Path)); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	return r.report(restored{report, going}, fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s",
-		report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files, r.Path, going))
+	return r.report(restored{report, going}, fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s%s",
+		report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files, r.Path, going, nextSteps(report)))
+}
+
+// nextSteps says how the other shards of a backup are restored.
+func nextSteps(r backup.Report) string {
+	if r.Shards == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there:
+  1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
+  2. Start the nodes of the other shards with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
+  3. Run varve cluster restore.
+If the other shards still run, only step 1 is needed.
+`, r.Shards)
 }
 
 // restored is the report of a restore.
@@ -331,13 +365,16 @@ type restored struct {
 }
 
 // prepare gives a restored store an identity of its own, and returns what expires of it.
-func (r Restore) prepare(ctx context.Context, dir string) (going Outlook, err error) {
+func (r Restore) prepare(ctx context.Context, dir, name string) (going Outlook, err error) {
 	store, err := retain.OpenStore(dir, pebblekv.Options{})
 	if err != nil {
 		return going, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if err := tsdb.Reidentify(store, r.Random); err != nil {
+		return going, err
+	}
+	if _, err := directory.EditStored(store, func(m *placement.Map) { m.Detach(name, m.Revision) }); err != nil {
 		return going, err
 	}
 	now := time.Now()

@@ -45,6 +45,9 @@ func (r Reset) Run() (c Copy, err error) {
 	if !replicated {
 		return c, fmt.Errorf("%s is of a single node: start it with --cluster.join to found a cluster with its data", r.Path)
 	}
+	if err := join.Whole(store); r.Alone && err != nil {
+		return c, fmt.Errorf("--alone needs a cluster of one shard, so drain the others first, or reset without it: %w", err)
+	}
 	if err := r.Agree(was); err != nil {
 		return c, err
 	}

@@ -1,0 +1,74 @@
+package placement
+
+import (
+	"fmt"
+	"math"
+)
+
+// Detach edits the map of a restored store, so that no node calls the cluster that was backed up.
+// The revision falls below a given one: any shard that is still running then has a newer map.
+func (m *Map) Detach(backup string, below uint64) {
+	m.Revision = max(min(m.Revision, below-1), 1)
+	m.Backup = backup
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		s.Nodes = nil
+		if s.State == Forming {
+			m.End(s.Number)
+		}
+	}
+}
+
+// Absent returns the further shards that serve and have no nodes. They await their restore.
+func (m *Map) Absent() (numbers []Number) {
+	for _, n := range m.Serving() {
+		if n != First && len(m.Shard(n).Nodes) == 0 {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+// Pick returns count spares for a shard, in as many zones as it can.
+func (s *Shard) Pick(spares []Spare, count int) ([]Node, error) {
+	nodes := pick(spares, s.Number, count)
+	if len(nodes) < count {
+		return nil, fmt.Errorf("shard %d needs %d spares, and has %d: start more nodes with --cluster.spare", s.Number, count, len(nodes))
+	}
+	return nodes, nil
+}
+
+// Restore has nodes found a shard again from a backup that had the map then, in an edit of Next. The shard
+// keeps its state and slots, and has to erase what it has given away. Restore returns the slots whose history
+// may have come to it since: the backup has that on another shard.
+func (m *Map) Restore(n Number, nodes []Node, backup string, then *Map) (adopted Set) {
+	s := m.Shard(n)
+	s.ID = ""
+	s.Nodes = nodes
+	s.Restore = backup
+	s.Erasing = s.Erasing.Union(m.takenSince(then, n)).Union(then.Shard(n).Erasing.Without(s.Slots))
+	for _, other := range then.Serving() {
+		if other != n {
+			adopted = adopted.Union(m.takenSince(then, other))
+		}
+	}
+	return adopted.Intersect(m.givenFrom(n, math.MinInt64))
+}
+
+// takenSince returns the slots of which an earlier map gives a shard more than m does.
+func (m *Map) takenSince(then *Map, n Number) (taken Set) {
+	for _, had := range then.Gives(n) {
+		taken = taken.Union(had.Slots.Without(m.givenFrom(n, had.Before)))
+	}
+	return taken
+}
+
+// givenFrom returns the slots that a shard owns, or holds up to a bound at least.
+func (m *Map) givenFrom(n Number, bound int64) (given Set) {
+	for _, h := range m.Gives(n) {
+		if h.Before >= bound {
+			given = given.Union(h.Slots)
+		}
+	}
+	return given
+}

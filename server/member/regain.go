@@ -1,0 +1,72 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+const methodStanding = "standing"
+
+// standing is what a shard has of the first shard's decisions.
+type standing struct {
+	Map       json.RawMessage `json:"map"`
+	Deletions uint64          `json:"deletions"`
+}
+
+func (m *Member) serveStanding(ctx context.Context, c *call.Call) error {
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
+		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	return c.ReplyJSON(standing{m.shards.Newest().Encode(), m.samples.Deletions().Logged})
+}
+
+// regain takes one step for a first shard that was reset or restored; see directory.Unsure. This node has
+// to lead it. The job of the deletions fetches those that it lacks.
+func (m *Member) regain(ctx context.Context) error {
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
+		return err
+	}
+	logged := m.shards.Logged()
+	settled := make([]bool, len(logged.Shards))
+	var all sync.WaitGroup
+	for i := range logged.Shards {
+		s := &logged.Shards[i]
+		settled[i] = s.Number == placement.First || s.State == placement.Ended || s.Restore != ""
+		if !settled[i] && len(s.Nodes) > 0 {
+			all.Go(func() { settled[i] = m.hasAllOf(ctx, s.Number) })
+		}
+	}
+	all.Wait()
+	if newest := m.shards.Newest(); newest.Revision > logged.Revision {
+		m.options.Log.Info("shard 1 takes a newer map from another shard", "revision", newest.Revision, "own_revision", logged.Revision)
+		return m.shards.Regain(ctx)
+	}
+	var awaited []placement.Number
+	for i := range settled {
+		if !settled[i] {
+			awaited = append(awaited, logged.Shards[i].Number)
+		}
+	}
+	m.shards.Await(logged, awaited)
+	return nil
+}
+
+// hasAllOf hears a shard's map, and reports whether this node has logged its deletions.
+func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
+	s, err := call.JSON[standing](m.shards.Client.Leader(ctx, shard, call.Request{Method: methodStanding}))
+	if err != nil {
+		return false
+	}
+	theirs, err := placement.Decode(s.Map)
+	if err != nil {
+		return false
+	}
+	m.shards.Hear(theirs)
+	return s.Deletions <= m.samples.Deletions().Logged
+}
