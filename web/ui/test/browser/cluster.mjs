@@ -57,6 +57,7 @@ export async function cluster(s, binary) {
   }
 }
 
+// shards needs a temporary folder (TMPDIR) on a disk that is less than 80 % full, as grow does.
 export async function shards(outer, binary) {
   const folder = mkdtempSync(join(tmpdir(), 'varve-shards-'))
   // The low rate makes the move last.
