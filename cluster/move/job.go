@@ -130,8 +130,11 @@ func (j *Job) Step(ctx context.Context) (worked bool) {
 	return j.record(ctx, m, copied) || copied
 }
 
+// holdsAlike reports whether what the job has found out under a is true under b. A shard with another id
+// was reset or restored, and may lack what it had adopted.
 func holdsAlike(a, b *placement.Map) bool {
-	return a.Version == b.Version && slices.Equal(a.Holds, b.Holds)
+	replaced := func(n placement.Number) bool { return b.Shard(n) == nil || b.Shard(n).ID != a.Shard(n).ID }
+	return a.Version == b.Version && slices.Equal(a.Holds, b.Holds) && !slices.ContainsFunc(a.Serving(), replaced)
 }
 
 // errChanged means that another change of the map has made void what the job has found out.

@@ -290,6 +290,29 @@ func TestAHoldWaitsForItsHolderAlone(t *testing.T) {
 	w.settle(j, time.Minute)
 }
 
+func TestARestoredOwnerGetsAgainWhatTheMapHasNotRecorded(t *testing.T) {
+	w := newModel(t, 2)
+	w.fill(2)
+	j := w.job()
+	must(t, w.give(0, 2, math.MinInt64))
+	w.fails = func(method string, _ placement.Number) error {
+		if method == "describe" {
+			return errors.New("the owner is lost")
+		}
+		return nil
+	}
+	for range 4 {
+		j.Step(t.Context())
+	}
+	if len(w.stored[2]) < 3 || w.lowered > 0 {
+		t.Fatalf("%d samples have moved under %s", len(w.stored[2]), w.current.Encode())
+	}
+	clear(w.stored[2])
+	must(t, w.edit(func(next *placement.Map) error { next.Shard(2).ID = "restored"; return nil }))
+	w.fails = func(string, placement.Number) error { return nil }
+	w.settle(j, time.Minute)
+}
+
 func TestOldDaysStayUntilTheyExpire(t *testing.T) {
 	w := newModel(t, 2)
 	w.fill(10)
