@@ -24,7 +24,8 @@ import (
 //
 //  1. Each shard's leader fetches the settings and logs them, at intervals and after a change.
 //  2. Before a node removes anything it fetches them too, with the earlier ones whose grace runs. It
-//     removes nothing while they differ from its own, or while the first shard is away.
+//     removes nothing while they differ from its own, or while the first shard is away. Nor does it
+//     while its clock is far ahead of that shard's: a new shard has no partitions by which to doubt a clock.
 //  3. Under retention.size each leader tells the first shard its horizon, and drops up to the newest one.
 
 const (
@@ -39,6 +40,8 @@ const (
 	settingsMax = 6 * time.Second
 	// reportMax bounds a call that reads a shard's partitions.
 	reportMax = 10 * time.Minute
+	// aheadOfFirstMax is how far the time of a node's retention may be ahead of the first shard's.
+	aheadOfFirstMax = 25 * time.Hour
 )
 
 // decided is what the first shard tells the others.
@@ -47,6 +50,8 @@ type decided struct {
 	Shared  config.Shared   `json:"shared"`
 	History json.RawMessage `json:"history"`
 	Horizon int64           `json:"horizon"`
+	// Believed is the time upon which its retention acts.
+	Believed time.Time `json:"believed,omitzero"`
 }
 
 // serveAtLeader has this node answer a method in JSON whenever it leads its shard.
@@ -145,6 +150,7 @@ func (k *keeping) decide(ctx context.Context, horizon int64) (d decided, err err
 		d.Common = &common
 	}
 	d.Horizon = k.db.Horizon()
+	d.Believed = k.forget.Believed()
 	if d.Shared, err = k.common.Shared(); err == nil {
 		d.History, err = retain.EncodeHistory(k.forget.History())
 	}
@@ -189,6 +195,11 @@ func (k *keeping) current(ctx context.Context) bool {
 	defer cancel()
 	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, int64(math.MinInt64))
 	if err != nil || !k.common.Current(ctx) || !k.obeys(d.Common) {
+		return false
+	}
+	ahead := k.forget.Believed().Sub(d.Believed)
+	if !d.Believed.IsZero() && ahead > aheadOfFirstMax {
+		k.node.log.Warn("the clock of this node is ahead of shard 1's, and retention waits", "ahead", ahead.Round(time.Minute))
 		return false
 	}
 	h, err := retain.DecodeHistory(d.History)

@@ -45,6 +45,8 @@ type layout struct {
 	flagsOf map[int][]string
 	// file is the content of the configuration file.
 	file string
+	// ahead is how far the clocks of some nodes are ahead.
+	ahead map[int]time.Duration
 }
 
 // fleet is a cluster of whole nodes.
@@ -181,6 +183,7 @@ func (f *fleet) start(nodes ...int) {
 			Log: slog.New(slog.NewTextHandler(&f.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true,
 			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
 		}
+		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i]) }
 		ctx, end := context.WithCancel(context.Background())
 		opened, err := server.Open(ctx, c, o)
 		n.end = end

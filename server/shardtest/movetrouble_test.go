@@ -97,3 +97,16 @@ func TestAMemberIsReplacedDuringAMove(t *testing.T) {
 		moving{fleet: f}.replicasAgree(2)
 	})
 }
+
+func TestANewShardWithAWrongClockDropsNoHistory(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, ahead: map[int]time.Duration{2: 365 * wholeDay}}, func(f *fleet) {
+		f.write(1, gauges(40, time.Now().Add(-wholeDay)))
+		f.share(true)
+		f.awaitNoHolds()
+		time.Sleep(time.Minute) // for a step of retention
+		if f.daysAt(2) != 1 {
+			f.t.Error("shard 2 has dropped the day that it got")
+		}
+		f.contains("the log", f.log.String(), "the clock of this node is ahead of shard 1's")
+	})
+}
