@@ -287,7 +287,10 @@ func (m *Members) visit(ctx context.Context, address string) (string, error) {
 	}
 	place, here := conn.RemoteAddr().String(), conn.LocalAddr().String()
 	conn.Close()
-	if _, port, _ := net.SplitHostPort(m.port.Addr().String()); sameHost(place, here) && strings.HasSuffix(place, ":"+port) {
+	listener := m.port.Addr().String()
+	host, port, _ := net.SplitHostPort(listener)
+	listens := net.ParseIP(host).IsUnspecified() || sameHost(place, listener)
+	if listens && sameHost(place, here) && strings.HasSuffix(place, ":"+port) {
 		return m.own, nil // this node has another address, too
 	}
 	_, err = m.gossip.Join([]string{place})

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -233,5 +234,28 @@ func meet(t *testing.T, c wire.Credentials) {
 	}
 	if strings.Contains(log.String(), "a secret of this test") {
 		t.Fatal("the secret is in the log")
+	}
+}
+
+// Its connections come from the seed's host, as those of a node that calls itself do.
+func TestANodeFindsASeedWithItsPortOnAnotherLoopbackAddress(t *testing.T) {
+	w := wire.Options{Address: "127.0.0.1:0", Credentials: wiretest.NewAuthority(t).Issue(t.TempDir(), &x509.Certificate{})}
+	a := join(t, w, cluster.Options{Node: cluster.Node{Name: "a"}})
+	defer a.stop(t)
+	seed := a.port.Addr().String()
+	w.Address = strings.Replace(seed, "127.0.0.1", "127.0.0.2", 1)
+	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", w.Address)
+	if err != nil {
+		t.Skip("this machine has no second loopback address:", err)
+	}
+	if err := free.Close(); err != nil {
+		t.Fatal(err)
+	}
+	b := join(t, w, cluster.Options{Node: cluster.Node{Name: "b"}, Seeds: []string{seed}})
+	defer b.stop(t)
+	for until := time.Now().Add(10 * time.Second); len(b.List()) < 2; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatal(states(b))
+		}
 	}
 }
