@@ -17,7 +17,7 @@
 #   make overload  ten times the admitted load for a minute
 #   make soak      long: every test whole, end to end with kills, power losses, fuzzing
 #   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
-#                  OLDER, and simulated clusters, SEEDS each; wants root
+#                  OLDER, simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
 #   make fuzz      every fuzz target for FUZZTIME
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
@@ -154,6 +154,9 @@ soak: build
 	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
 	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
+	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
+	VARVE_SEED=random VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run DifferentialOverShards ./query
+	cd bench/peers && $(STATIC) go test -count=1 ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...
 	@if command -v qemu-aarch64 >/dev/null; then \
@@ -174,6 +177,9 @@ soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
 		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v ./e2e/storm
 	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
+	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run Simulated ./cluster/control
+	VARVE_SEED=random $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run NoSampleIsLost ./cluster/move
+	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 
 # go test fuzzes one target of one package at a time.
 fuzz:
