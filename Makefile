@@ -155,7 +155,9 @@ soak: build
 	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
-	VARVE_SEED=random VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run DifferentialOverShards ./query
+	VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run DifferentialOverShards ./query
+	cd contrib/release && VARVE_SHARD_LONG=1 RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 1h \
+		-run 'ChartGrowsAndShrinks|ComposeFormsTwoShards' .
 	cd bench/peers && $(STATIC) go test -count=1 ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...
