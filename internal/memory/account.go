@@ -37,7 +37,7 @@ func (u *Use) Open(done <-chan struct{}) *Account {
 	defer b.mu.Unlock()
 	b.last++
 	u.accounts++
-	a := &Account{use: u, number: b.last, done: done, request: true}
+	a := &Account{use: u, number: b.last, done: done, request: true, lasting: u.serving}
 	if u.preferred {
 		a.number = 0 // counts as the oldest
 	}

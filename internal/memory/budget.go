@@ -59,7 +59,7 @@ type Budget struct {
 	granted   int64  // to all accounts
 	heldLarge int64  // of that, by large requests and lasting accounts
 	holders   int    // requests that were granted much: see large
-	stuck     int    // of these, those that wait
+	stuck     int    // accounts that were granted much and wait
 	waiting   []*waiter
 	uses      []*Use
 }
@@ -83,6 +83,7 @@ type Use struct {
 	accounts  int
 	refused   uint64
 	preferred bool
+	serving   bool
 }
 
 // Limit returns the limit of u's budget. A nil Use has the greatest one.
@@ -100,6 +101,17 @@ func (u *Use) Prefer() *Use {
 		u.budget.mu.Lock()
 		defer u.budget.mu.Unlock()
 		u.preferred = true
+	}
+	return u
+}
+
+// Serving says that other requests wait for those of u, and returns u. These take no turn among
+// the large ones, since a request that waits for them may have it. It is called before Open.
+func (u *Use) Serving() *Use {
+	if u != nil {
+		u.budget.mu.Lock()
+		defer u.budget.mu.Unlock()
+		u.serving = true
 	}
 	return u
 }

@@ -73,10 +73,12 @@ func (b *Budget) passLocked(a *Account) bool {
 	fits := b.granted+missing <= b.limit+b.limit/smallReserve
 	if b.large(held + missing) {
 		began, total := b.large(held), b.heldLarge+missing
-		if !began {
+		if !began && !a.use.serving {
 			total += held
 		}
 		switch {
+		case a.use.serving: // it takes no turn
+			fits = total <= b.limit+quantumBytes
 		case b.holders == 0 || began && b.holders == 1: // alone, it may hold everything
 			fits = total <= b.limit+quantumBytes
 		case !began && (b.stuck > 0 || b.holders >= b.turns() || total > b.limit/togetherMax):
@@ -106,18 +108,18 @@ func (b *Budget) grantLocked(a *Account, n int64) {
 	b.granted += n
 	a.use.granted += n
 	a.use.peak = max(a.use.peak, a.use.granted)
-	switch {
-	case a.lasting:
-	case !before && after:
-		b.holders++
-		if a.waiters > 0 {
-			b.stuck++
-		}
-	case before && !after:
-		b.holders--
-		if a.waiters > 0 {
-			b.stuck--
-		}
+	if before == after {
+		return
+	}
+	change := 1
+	if before {
+		change = -1
+	}
+	if !a.lasting {
+		b.holders += change
+	}
+	if a.waiters > 0 {
+		b.stuck += change
 	}
 }
 
