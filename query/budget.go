@@ -126,6 +126,9 @@ func (s *selectorBudget) ChargeSeries(n int) error {
 // Hold charges n bytes that the selector keeps in memory until the request ends.
 func (s *selectorBudget) Hold(n int64) error { return s.whole.Hold(n) }
 
+// SeriesMax returns how many series the selector may read. Zero or less means no limit.
+func (s *selectorBudget) SeriesMax() int64 { return s.whole.seriesMax }
+
 func (s *selectorBudget) within(series int64) error {
 	if limit := s.whole.seriesMax; limit > 0 && series > limit {
 		return &LimitError{Limit: limitSeries, Max: limit, Subject: selectorText(s.matchers)}

@@ -345,3 +345,19 @@ func cpuTime(b *testing.B) int64 {
 	}
 	return usage.Utime.Nano() + usage.Stime.Nano()
 }
+
+// TestMonthsOverShards has a holder whose month has days that it has yet to erase.
+func TestMonthsOverShards(t *testing.T) {
+	query.CompareMonths(t, func(holder, owner query.Columnar, from int64) query.Ask {
+		m := evenMap(2)
+		m.Shard(1).Erasing = m.Shard(2).Slots
+		m.Shard(2).Erasing = m.Shard(1).Slots
+		m.Holds = []placement.Hold{{Shard: 1, Slots: m.Shard(2).Slots, Before: from}}
+		c := newCluster(t, m, func(shard placement.Number) query.Columnar { return []query.Columnar{holder, owner}[shard-1] })
+		asked := 0
+		return func(e *query.Engine, r query.Request) (*query.Result, error) {
+			asked++
+			return c.ask(t.Context(), asked/2, e, r)
+		}
+	})
+}

@@ -308,11 +308,16 @@ func (e *Engine) admitWork(ctx context.Context, g *gate, timeout time.Duration) 
 	return ctx, budget, func() { leave(); budget.memory.Close() }, nil
 }
 
-func (e *Engine) admit(ctx context.Context, g *gate, timeout time.Duration, budget *Budget) (context.Context, func(), error) {
-	if timeout <= 0 || timeout > e.options.Timeout {
-		timeout = e.options.Timeout
+// Timeout returns how long a request may take that asks for a timeout, or with 0 for none.
+func (e *Engine) Timeout(asked time.Duration) time.Duration {
+	if asked <= 0 {
+		return e.options.Timeout
 	}
-	ctx, cancel := context.WithTimeout(series.WithBudget(ctx, budget), timeout)
+	return min(asked, e.options.Timeout)
+}
+
+func (e *Engine) admit(ctx context.Context, g *gate, timeout time.Duration, budget *Budget) (context.Context, func(), error) {
+	ctx, cancel := context.WithTimeout(series.WithBudget(ctx, budget), e.Timeout(timeout))
 	began := time.Now()
 	err := g.enter(ctx)
 	e.metrics.queued(time.Since(began), err)

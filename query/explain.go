@@ -23,7 +23,7 @@ type Explanation struct {
 	// Costs.
 	Work  *Work
 	Costs map[*plan.Node]exec.Cost
-	// Shards is what each shard evaluated of that answer.
+	// Shards is what each shard did for that answer.
 	Shards []ShardWork
 }
 
@@ -39,6 +39,9 @@ func (e *Engine) Explain(ctx context.Context, from storage.Queryable, r Request)
 		defer result.Close()
 		x.Plan, x.Costs, x.Work, x.Warnings = result.Plan, result.Costs, &result.Work, result.Warnings
 		x.Shards = result.Shards
+		if shards, ok := from.(Fetcher); ok {
+			x.Shards = AddWork(x.Shards, shards.Fetched()...)
+		}
 	}
 	return x, e.explain(ctx, from, r, x)
 }

@@ -30,14 +30,22 @@ type Evaluator struct {
 	Run func(ctx context.Context, request []byte, receive func(frame []byte) error) error
 }
 
-// ShardWork is what one shard evaluated for a query.
+// Fetcher is storage that fetches series from shards.
+type Fetcher interface {
+	// Fetched returns an entry for each shard that has answered reads so far.
+	Fetched() []ShardWork
+}
+
+// ShardWork is what one shard did for a query.
 type ShardWork struct {
 	Shard int
 	// Plans is how many parts it was sent. Discarded of them were partial aggregations that had to be repeated as rows.
 	Plans, Discarded int
+	// Reads is how often the coordinator fetched series or samples from it. Only Explain counts them.
+	Reads int
 	// Sent and Received are the bytes of the requests and of the replies.
 	Sent, Received int64
-	// Time adds up how long its parts ran, waits for the coordinator included.
+	// Time adds up how long its parts and reads ran, waits for the coordinator included.
 	Time time.Duration
 }
 
@@ -238,16 +246,23 @@ func (p *push) stop() {
 func (q *running) addShards(shards []ShardWork) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, s := range shards {
-		at, found := slices.BinarySearchFunc(q.shards, s.Shard, func(known ShardWork, shard int) int { return known.Shard - shard })
+	q.shards = AddWork(q.shards, shards...)
+}
+
+// AddWork adds work to sums, which have one entry for each shard, ascending.
+func AddWork(sums []ShardWork, work ...ShardWork) []ShardWork {
+	for _, s := range work {
+		at, found := slices.BinarySearchFunc(sums, s.Shard, func(known ShardWork, shard int) int { return known.Shard - shard })
 		if !found {
-			q.shards = slices.Insert(q.shards, at, ShardWork{Shard: s.Shard})
+			sums = slices.Insert(sums, at, ShardWork{Shard: s.Shard})
 		}
-		sum := &q.shards[at]
+		sum := &sums[at]
+		sum.Reads += s.Reads
 		sum.Plans += s.Plans
 		sum.Discarded += s.Discarded
 		sum.Sent += s.Sent
 		sum.Received += s.Received
 		sum.Time += s.Time
 	}
+	return sums
 }

@@ -3,13 +3,19 @@ package query
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/query/plan"
 )
 
 // Layout puts a world into shards. Package query_test has the one of package spread, which this package cannot import.
@@ -128,4 +134,36 @@ func CompareWithOneNode(t *testing.T, layout Layout) {
 		}
 	}
 	t.Logf("%d queries", d.asked)
+}
+
+// CompareMonths asks shards and one node the same. The holder has a month, and the owner its days from a time on.
+func CompareMonths(t *testing.T, layout func(holder, owner Columnar, from int64) Ask) {
+	m := &monthTwins{T: t, random: rand.New(rand.NewPCG(1, 2)), files: vfs.NewMem(), plain: New(Options{Timeout: time.Minute})}
+	m.openStore("data")
+	m.months = m.open(m.store)
+	m.days = m.open(memkv.New(memkv.Options{}))
+	for day := range twinDays {
+		m.write(0, day)
+	}
+	m.settle()
+	from := twinStart.Add(twinDays / 2 * twinDay).UnixMilli()
+	m.must(nil, m.days.DropBefore(t.Context(), from))
+	q, err := m.months.Querier(0, math.MinInt64, from-1)
+	m.must(nil, err)
+	if q.UseMonths() != 1 {
+		t.Error("the holder reads no month")
+	}
+	m.must(nil, q.Close())
+	whole := Local(m.months, 0)
+	askShards := layout(whole, Local(m.days, 0), from)
+	for i := range 60 {
+		r := m.request()
+		r.Coarsest = []plan.Coarsest{plan.Auto, plan.RawOnly}[i%2]
+		got, err := askShards(m.plain, r)
+		m.must(nil, err)
+		if how := difference(ask(t.Context(), m.plain, whole, r), answerOf(r.Query, got, nil)); how != "" {
+			t.Errorf("query %d: %s at %s: %s", i, r.Query, r.End, how)
+		}
+		got.Close()
+	}
 }

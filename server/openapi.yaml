@@ -752,6 +752,7 @@ paths:
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
         - {$ref: '#/components/parameters/timeout'}
+        - {$ref: '#/components/parameters/partial'}
       responses: *object
     post: *deletionPreview
   /api/v1/admin/retention/dry_run:

@@ -50,10 +50,11 @@ func newSampleReads(b *base) *sampleReads {
 	pulls := queryLimits(b.node, b.config, b.memory)
 	pulls.SeriesMax = -1 // The coordinator has the request's limits.
 	pulls.LedgerMax = -1
+	pulls.MemoryUse = b.memory.Use("shard reads").Serving()
 	shards := b.common.Shards()
 	r.spread = spread.New(spread.Options{
 		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle,
-		Replica: r, Pulls: query.New(pulls), Registerer: b.node.registry,
+		Replica: r, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
 	})
 	return r
 }
@@ -194,6 +195,7 @@ func (r *sampleReads) Health() spread.Health {
 	damage := r.common.Damage()
 	return spread.Health{
 		Damaged: damage.Has(mend.Samples, mend.Store), Lacking: damage.Has(mend.Store), Deletions: r.common.Replica().Deletions().Done,
+		Incomplete: r.db.IncompleteAnswers(),
 	}
 }
 
@@ -206,8 +208,8 @@ type session struct {
 	told    bool // the headers say what the answer lacks
 }
 
-func (s *session) begin(ctx context.Context, param func(string) string) (api.Session, error) {
-	r := spread.Request{Tenant: forwardedCaller(s.http).Tenant}
+func (s *session) begin(ctx context.Context, param func(string) string, timeout time.Duration) (api.Session, error) {
+	r := spread.Request{Tenant: forwardedCaller(s.http).Tenant, Timeout: timeout}
 	switch said := param("partial"); said {
 	case "", "deny":
 	case "allow":

@@ -80,7 +80,7 @@ func appendExplanation(dst []byte, x *query.Explanation) []byte {
 	return o.close()
 }
 
-// appendShards appends what each shard evaluated.
+// appendShards appends what each shard did.
 func appendShards(dst []byte, shards []query.ShardWork) []byte {
 	dst = append(dst, '[')
 	for i, s := range shards {
@@ -91,6 +91,7 @@ func appendShards(dst []byte, shards []query.ShardWork) []byte {
 		o.int("shard", int64(s.Shard))
 		o.int("plans", int64(s.Plans))
 		o.int("repeatedPlans", int64(s.Discarded))
+		o.int("reads", int64(s.Reads))
 		o.int("sentBytes", s.Sent)
 		o.int("receivedBytes", s.Received)
 		o.number("seconds", s.Time.Seconds())

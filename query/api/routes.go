@@ -12,7 +12,7 @@ import (
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
 		"max_source_resolution partial")
-	previewRule = strict.Parameters("match[] start end timeout")
+	previewRule = strict.Parameters("match[] start end timeout partial")
 )
 
 // Routes lists the endpoints. What is not listed does not exist.

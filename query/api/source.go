@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
@@ -27,8 +28,8 @@ type Source struct {
 	Usage       usage.Source
 	Deleter     Deleter // nil: there is nothing to delete
 	// Begin, if it is not nil, starts the session whose Source the request reads instead. Param returns
-	// a parameter of the request.
-	Begin func(ctx context.Context, param func(name string) string) (Session, error)
+	// a parameter of the request, and timeout is how long the request may take.
+	Begin func(ctx context.Context, param func(name string) string, timeout time.Duration) (Session, error)
 }
 
 // Session is one request's read of samples that lie on several nodes.
@@ -46,7 +47,8 @@ type Session interface {
 func (c *call) attempt(ctx context.Context, f func(context.Context, *call) error) (err error) {
 	for {
 		if c.from.Begin != nil {
-			if c.session, err = c.from.Begin(ctx, c.params.get); err != nil {
+			timeout, _ := c.params.timeout() // An endpoint that takes the parameter reports its error.
+			if c.session, err = c.from.Begin(ctx, c.params.get, c.api.deps.Engine.Timeout(timeout)); err != nil {
 				return badData(err)
 			}
 			c.atEnd(c.session.Close)

@@ -50,8 +50,8 @@ type question struct {
 	Selectors [][]matcher      `json:"selectors,omitempty"`
 	Windows   *exec.WindowRead `json:"windows,omitempty"`
 	Page      *pageRange       `json:"page,omitempty"`
-	Name      string           `json:"name,omitempty"` // of a label or a metric
-	Limit     int              `json:"limit,omitempty"`
+	Name      string           `json:"name,omitempty"`  // of a label or a metric
+	Limit     int              `json:"limit,omitempty"` // A selection fails beyond it, and a list ends.
 }
 
 // pageRange asks for the series of a selection from First on, and none from End on.
@@ -117,12 +117,7 @@ func answer(ctx context.Context, v *View, body []byte, send func([]byte) error) 
 	if err != nil {
 		return err
 	}
-	ctx, _, leave, err := v.node.options.Pulls.Admit(ctx, 0)
-	if err != nil {
-		return err
-	}
 	reply, err := a.answer(ctx)
-	leave()
 	if err != nil {
 		return err
 	}
@@ -135,6 +130,11 @@ func answer(ctx context.Context, v *View, body []byte, send func([]byte) error) 
 }
 
 func (a *asked) answer(ctx context.Context) ([]byte, error) {
+	ctx, _, leave, err := a.view.node.options.Pulls.Admit(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	switch from := &a.view.from; a.Kind {
 	case askSamples, askWindows:
 		return a.selection(ctx)
@@ -173,6 +173,8 @@ type pager struct {
 	list    merge.List
 	admit   series.Budget // of the request that selects
 	unpaid  atomic.Int64  // bytes of chunks that no page has reported
+	series  atomic.Int64
+	limit   int64 // of series; 0 is none
 	samples exec.Selection
 	windows exec.WindowSelection
 }
@@ -184,11 +186,16 @@ func (p *pager) ChargeBytes(n int64) error {
 }
 
 // ChargeSeries implements series.Budget.
-func (p *pager) ChargeSeries(n int) error { return p.admit.ChargeSeries(n) }
+func (p *pager) ChargeSeries(n int) error {
+	if p.limit > 0 && p.series.Add(int64(n)) > p.limit {
+		return errManySeries
+	}
+	return p.admit.ChargeSeries(n)
+}
 
 func (a *asked) selection(ctx context.Context) (_ []byte, err error) {
 	v := a.view
-	p := &pager{views: v.views(ctx, nil), admit: series.BudgetFrom(ctx)}
+	p := &pager{views: v.views(ctx, nil), admit: series.BudgetFrom(ctx), limit: int64(a.Limit)}
 	q := p.views.querier(a.Slots, a.Times)
 	q.exact = a.Exact
 	switch {

@@ -20,8 +20,9 @@ import (
 var ErrCorrupt = errors.New("a message between shards does not decode")
 
 var (
-	errDamaged = &call.Error{Code: "damaged", Text: "the replica has damaged samples"}
-	errSilent  = errors.New("the replica does not respond")
+	errDamaged    = &call.Error{Code: "damaged", Text: "the replica has damaged samples"}
+	errManySeries = &call.Error{Code: "many-series", Text: "the selection has more series than the request allows"}
+	errSilent     = errors.New("the replica does not respond")
 )
 
 // MissingError names a shard that a request needs and cannot read. It wraps api.ErrUnavailable.

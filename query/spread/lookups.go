@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -227,6 +228,8 @@ func (a *asked) exemplars(ctx context.Context) (reply []byte, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	node := &a.view.node.options
+	before := node.Replica.Health().Incomplete // A querier of exemplars has no warnings.
 	for _, s := range a.view.shares(a.Slots, a.Times) {
 		found, err := q.Select(a.Times.Min, s.maxt, a.selectors...)
 		if err != nil {
@@ -238,6 +241,9 @@ func (a *asked) exemplars(ctx context.Context) (reply []byte, _ error) {
 				reply = appendExemplars(reply, r)
 			}
 		}
+	}
+	if node.Replica.Health().Incomplete != before {
+		a.warnings = []string{fmt.Sprintf("shard %d has met damaged data, so exemplars may be missing", node.Directory.Shard())}
 	}
 	return reply, nil
 }

@@ -1,10 +1,13 @@
 package spread
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -60,6 +63,8 @@ type Health struct {
 	Damaged, Lacking bool
 	// Deletions is the number of the last deletion that it has carried out.
 	Deletions uint64
+	// Incomplete rises whenever a read leaves out damaged data.
+	Incomplete uint64 `json:"-"`
 }
 
 // Options connect a Node to its process.
@@ -72,6 +77,7 @@ type Options struct {
 	// Pulls admits the reads of other nodes. It runs no query, so coordinators cannot block each other.
 	Pulls      *query.Engine
 	Registerer prometheus.Registerer
+	Logger     *slog.Logger
 }
 
 // Handler serves a request inside a view, which stays open until it returns.
@@ -130,12 +136,16 @@ func (n *Node) Handle(method string, h Handler) {
 		if len(c.Body) < 8 {
 			return ErrCorrupt
 		}
-		return toWire(n.run(ctx, binary.BigEndian.Uint64(c.Body), method, c.Body[8:], c.Send))
+		err := n.run(ctx, binary.BigEndian.Uint64(c.Body), method, c.Body[8:], c.Send)
+		if err != nil && ctx.Err() != nil { // This node stops, unless the caller has left.
+			return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		}
+		return toWire(err)
 	}})
 }
 
 // run serves a request inside one of this node's views.
-func (n *Node) run(ctx context.Context, id uint64, method string, body []byte, send func([]byte) error) error {
+func (n *Node) run(ctx context.Context, id uint64, method string, body []byte, send func([]byte) error) (err error) {
 	n.mu.Lock()
 	h, v := n.handlers[method], n.views[id]
 	if v != nil {
@@ -146,5 +156,14 @@ func (n *Node) run(ctx context.Context, id uint64, method string, body []byte, s
 		return fmt.Errorf("%w: the view has ended", call.ErrUnavailable)
 	}
 	defer v.release()
+	defer n.guard(&err)
 	return h(ctx, v, body, send)
+}
+
+// guard is deferred by reads. A panic fails the request and not the process, which may be writing.
+func (n *Node) guard(err *error) {
+	if reason := recover(); reason != nil {
+		cmp.Or(n.options.Logger, slog.Default()).Error("read panicked", "reason", reason, "stack", string(debug.Stack()))
+		*err = fmt.Errorf("internal error: a read failed unexpectedly, see the log of a node of shard %d", n.options.Directory.Shard())
+	}
 }

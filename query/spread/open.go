@@ -89,6 +89,11 @@ func (v *Views) open(shard placement.Number, o opening, optional bool) *handle {
 			return &handle{Ref: Ref{Shard: shard}, err: errSilent}
 		}
 	}
+	if r := &v.source.request; r.Timeout > 0 && (optional || r.Partial) {
+		wait = min(wait, r.Timeout/2) // The other half is for the answer without the shard.
+	} else if r.Timeout > 0 {
+		wait = min(wait, r.Timeout-r.Timeout/10) // The error names the shard only if it comes before the deadline.
+	}
 	ordered := v.node.choices.order(shard, replicas, v.source.failed)
 	h, damaged := v.race(shard, ordered, o, wait)
 	if len(damaged) > 0 && h.err != nil && !errors.Is(h.err, call.ErrOtherMap) {

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/merge"
 	"github.com/varve-db/varve/query/plan"
@@ -196,6 +198,9 @@ func gather[S merge.List](ctx context.Context, q *Querier, asked question, charg
 	if err != nil {
 		return nil, err
 	}
+	if limited, ok := charge.budget.(interface{ SeriesMax() int64 }); ok {
+		asked.Limit = int(limited.SeriesMax())
+	}
 	found, err := each(ctx, handles, func(ctx context.Context, h *handle) (parts []merge.Part[S], _ error) {
 		if h.local == nil {
 			r, err := selectRemote(charge.part(ctx), q.views, h, asked)
@@ -273,7 +278,7 @@ func (v *Views) ask(ctx context.Context, h *handle, q question) (*decoder, error
 	if err != nil {
 		return nil, err
 	}
-	d := new(decoder)
+	d, began := new(decoder), time.Now()
 	err = v.Call(ctx, h.Shard, methodRead, body, func(frame []byte) error {
 		d.rest = append(d.rest, frame...)
 		return nil
@@ -281,6 +286,10 @@ func (v *Views) ask(ctx context.Context, h *handle, q question) (*decoder, error
 	if err != nil {
 		return nil, err
 	}
+	work := query.ShardWork{Shard: int(h.Shard), Reads: 1, Sent: int64(len(body)), Received: int64(len(d.rest)), Time: time.Since(began)}
+	v.mu.Lock()
+	v.fetched = query.AddWork(v.fetched, work)
+	v.mu.Unlock()
 	v.damaged(h, d.texts())
 	return d, d.err
 }

@@ -1,7 +1,9 @@
 package spread
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,6 +47,9 @@ var pageTimes atomic.Uint64
 
 func selectRemote(ctx context.Context, v *Views, h *handle, q question) (*remote, error) {
 	d, err := v.ask(ctx, h, q)
+	if errors.Is(err, errManySeries) && q.Limit > 0 {
+		err = cmp.Or(series.BudgetFrom(ctx).ChargeSeries(q.Limit+1), err) // The budget words the error.
+	}
 	if err != nil {
 		return nil, err
 	}

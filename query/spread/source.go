@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
@@ -27,6 +28,8 @@ type Request struct {
 	Partial bool
 	// Stale is how far a replica may lag that cannot pass its barrier.
 	Stale time.Duration
+	// Timeout shortens the search for a replica; 0 is none.
+	Timeout time.Duration
 }
 
 // Source is a tenant's samples in all shards, for one request. It implements query.Tracked. It opens
@@ -74,6 +77,13 @@ func (s *Source) Querier(mint, maxt int64) (storage.Querier, error) {
 
 // Changes implements query.Tracked. A query takes its mark from its querier.
 func (s *Source) Changes() cache.Changes { return s.views.changes }
+
+// Fetched implements query.Fetcher.
+func (s *Source) Fetched() []query.ShardWork {
+	s.views.mu.Lock()
+	defer s.views.mu.Unlock()
+	return slices.Clone(s.views.fetched)
+}
 
 // API returns s as the endpoints read it.
 func (s *Source) API() api.Source {

@@ -122,12 +122,17 @@ func (n *Node) open(ctx context.Context, version uint64, o opening) (*View, open
 	n.mu.Unlock()
 	reply.ID = v.id
 	if o.Times != nil {
-		if reply.Extent, err = v.views(ctx, nil).querier(nil, *o.Times).extent(nil); err != nil {
+		if reply.Extent, err = v.extent(ctx, *o.Times); err != nil {
 			v.release()
 			return nil, opened{}, err
 		}
 	}
 	return v, reply, nil
+}
+
+func (v *View) extent(ctx context.Context, t times) (_ extent, err error) {
+	defer v.node.guard(&err)
+	return v.views(ctx, nil).querier(nil, t).extent(nil)
 }
 
 // catchUp passes the barrier, and has the shard log a version that it lacks.

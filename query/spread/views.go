@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/exec"
 )
 
@@ -68,6 +69,7 @@ type Views struct {
 	warnings annotations.Annotations
 	missing  []placement.Number // that the answer lacks
 	queriers []ownQuerier
+	fetched  []query.ShardWork
 }
 
 type ownQuerier struct {
@@ -227,12 +229,12 @@ func (v *Views) Assign(_ context.Context, mint, maxt int64) (tasks []Task, _ err
 // only if the stream was complete.
 func (v *Views) Call(ctx context.Context, shard placement.Number, method string, body []byte, each func(frame []byte) error) error {
 	h := v.handle(shard)
-	if h.local != nil {
-		return v.node.run(ctx, h.ID, method, body, each)
-	}
 	bound, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(v.ctx, cancel)()
+	defer context.AfterFunc(v.ctx, cancel)() // This node's handler, too, may wait for a replica that is lost.
+	if h.local != nil {
+		return v.node.run(bound, h.ID, method, body, each)
+	}
 	request := call.Request{Method: methodPrefix + method, Body: append(binary.BigEndian.AppendUint64(nil, h.ID), body...)}
 	stream, err := v.node.options.Caller.Open(bound, shard, h.Address, request)
 	if err == nil {

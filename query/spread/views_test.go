@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -44,18 +47,23 @@ type evenReplica struct {
 	changes         changes
 	behind          error        // of its barrier
 	open            atomic.Int64 // snapshots
+	deletions       uint64
+	reading         func() // is called for each series that is read; it may be nil
+	incomplete      atomic.Uint64
 }
 
 func (r *evenReplica) Barrier(context.Context, time.Duration) (time.Duration, error) {
 	return 0, r.behind
 }
 func (r *evenReplica) Tenant(string) (series.TenantID, cache.Changes) { return 0, &r.changes }
-func (r *evenReplica) Health() Health                                 { return Health{} }
+func (r *evenReplica) Health() Health {
+	return Health{Deletions: r.deletions, Incomplete: r.incomplete.Load()}
+}
 
 func (r *evenReplica) Snapshot(context.Context, series.TenantID) (api.Source, func(), error) {
 	r.open.Add(1)
 	r.frozen.Store(r.freezes)
-	return api.Source{Queryable: r}, func() { r.open.Add(-1) }, nil
+	return api.Source{Queryable: r, Exemplars: evenExemplars{r}}, func() { r.open.Add(-1) }, nil
 }
 
 func (r *evenReplica) Columns(_, maxt int64) (exec.Querier, error) {
@@ -90,12 +98,30 @@ type evenReader struct{ evenQuerier }
 func (evenReader) Close() {}
 
 func (q evenReader) Read(context.Context, int) (*chunks.Columns, error) {
+	if q.r.reading != nil {
+		q.r.reading()
+	}
 	c := new(chunks.Columns)
 	for at := range min(int64(q.r.samples), q.maxt) {
 		c.Times = append(c.Times, at+1)
 		c.Values = append(c.Values, q.r.value+float64(q.r.raised.Load()))
 	}
 	return c, nil
+}
+
+// evenExemplars has as many series as its replica. It meets damage if that has warnings.
+type evenExemplars struct{ r *evenReplica }
+
+func (e evenExemplars) ExemplarQuerier(context.Context) (storage.ExemplarQuerier, error) {
+	return e, nil
+}
+
+func (e evenExemplars) Select(int64, int64, ...[]*labels.Matcher) (found []exemplar.QueryResult, _ error) {
+	e.r.incomplete.Add(uint64(len(e.r.warnings)))
+	for i := range e.r.series {
+		found = append(found, exemplar.QueryResult{SeriesLabels: evenQuerier{}.Labels(i)})
+	}
+	return found, nil
 }
 
 // evenConn loses what is sent to a frozen replica.
@@ -124,6 +150,10 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 		known[shard] = append(known[shard], call.Replica{Node: placement.Node{Address: listeners[i].Addr().String()}, Self: i == 0})
 	}
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		// On a busy machine a hedge would pass the replica whose failure is tested.
+		if len(replicas) > 2 && address == listeners[2].Addr().String() && testutil.CollectAndCount(first.metrics.restarts) == 0 {
+			return nil, errors.New("the second replica waits for a restart")
+		}
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		return evenConn{conn, replicas[slices.IndexFunc(listeners, func(l net.Listener) bool { return l.Addr().String() == address })]}, err
 	}
@@ -144,7 +174,10 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 		})
 		t.Cleanup(client.Close)
 		server := call.NewServer(d, lead.Alone)
-		first = New(Options{Directory: d, Caller: client, Serve: server.Handle, Replica: replica, Pulls: query.New(query.Options{})})
+		first = New(Options{
+			Directory: d, Caller: client, Serve: server.Handle, Replica: replica, Pulls: query.New(query.Options{ConcurrentMax: 1}),
+			Logger: slog.New(slog.DiscardHandler),
+		})
 		first.Handle("cut", func(_ context.Context, _ *View, _ []byte, send func([]byte) error) error {
 			return errors.Join(send([]byte("half")), call.ErrUnavailable)
 		})

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/snappy"
@@ -114,6 +115,8 @@ func TestEveryReadEqualsOneNodes(t *testing.T) {
 		f.contains("series with a limit", f.get(2, "/api/v1/series?match[]=h&limit=3"), "truncated")
 		f.contains("top lists", f.get(1, "/api/v1/status/tsdb"), "200 ", "approximate")
 		f.contains("explain", f.get(2, "/api/v1/query_explain?query=c_total"), "200 ")
+		f.contains("explain of a selection", f.get(2, "/api/v1/query_explain?execute=true&query=c_total[1h]"),
+			`{"shard":1,"plans":0,"repeatedPlans":0,"reads":1,`)
 
 		// Shard 2 has never seen this tenant, or shard 1 has none of its samples.
 		tenant := []string{"X-Scope-OrgID", "other"}
@@ -132,11 +135,20 @@ func TestReadsWithoutAShard(t *testing.T) {
 		old := instant("count(c_total)", r.at(10))
 		f.same(1, old)
 
+		f.cut(1, 2, true)
+		began := time.Now()
+		f.contains("a silent shard", f.get(1, old+"&timeout=1s"), "503 ", "shard 2 is unavailable")
+		f.contains("without it", f.get(1, old+"&timeout=1s&partial=allow"), "200 ", "partial answer: shard 2")
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("two queries with a timeout of 1s took %s of virtual time", took)
+		}
+		f.cut(1, 2, false)
+
 		f.stop(2)
 		f.contains("a missing shard", f.get(1, old), "503 ", "shard 2 is unavailable")
 		f.contains("metadata", f.get(1, "/api/v1/metadata"), "503 ", "shard 2")
-		for _, path := range []string{old + "&partial=allow", "/api/v1/export?match[]=c_total&partial=allow"} {
-			if got := f.get(1, path); got.code != http.StatusOK || got.header.Get("X-Varve-Partial") != "2" {
+		for _, path := range []string{old, "/api/v1/export?match[]=c_total", "/api/v1/admin/deletions/preview?match[]=c_total"} {
+			if got := f.get(1, path+"&partial=allow"); got.code != http.StatusOK || got.header.Get("X-Varve-Partial") != "2" {
 				t.Errorf("%s: %v %v", path, got, got.header)
 			}
 		}
@@ -205,6 +217,58 @@ func TestWindowsOfASeriesInTwoShards(t *testing.T) {
 			for _, q := range []string{"count_over_time(c_total[10m])", "max_over_time(c_total[5m])", "sum_over_time(h[5m])", "increase(h[10m])"} {
 				f.contains(q, f.same(i, ranged(q, r.at(0), r.at(40), 5*time.Minute)), "resolution 5m")
 			}
+			pushed := ranged("sum by (odd) (count_over_time(c_total[10m]))", r.at(0), r.at(40), 5*time.Minute)
+			f.same(i, pushed)
+			f.contains("pushed windows", f.get(i, strings.Replace(pushed, "_range", "_explain", 1)+"&execute=true"),
+				`"pushed":"partial aggregates"`, `"plans":1`, "resolution 5m")
+		}
+	})
+}
+
+// wideLines returns a sample of each of n series.
+func wideLines(metric string, n int, at time.Time) string {
+	var lines strings.Builder
+	for i := range n {
+		fmt.Fprintf(&lines, "%s{i=\"%d\",padding=\"%0200d\"} %d %d\n", metric, i, 0, i, at.UnixMilli())
+	}
+	return lines.String()
+}
+
+// A small node runs one large request at a time. The parts of a query must not wait for their coordinator's turn.
+func TestLargeReadsAndTheirLimits(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, reference: true, flags: []string{"--query.max-series=6000"}}, func(f *fleet) {
+		f.share(false)
+		now := time.Now()
+		f.write(1, wideLines("wide", 6000, now)+wideLines("more", 1, now))
+		f.same(1, instant("avg(wide)", now))
+		f.same(2, instant("avg(wide)", now)+"&executor=reference")
+		for _, engine := range []string{"", "&executor=reference"} {
+			path := instant(`avg({i!=""})`, now) + engine
+			if got, want := f.get(1, path), f.get(reference, path); got.String() != want.String() || got.code == http.StatusOK {
+				t.Errorf("%s:\n got %.300s\nwant %.300s", path, got, want)
+			}
+		}
+	})
+}
+
+func TestAReadOfOneShardStartsAgainOverTwo(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, flags: []string{"--query.max-concurrency=1"}}, func(f *fleet) {
+		now := time.Now()
+		f.write(1, wideLines("wide", 6000, now))
+		// An export that nobody reads keeps the slot, so the next one waits with the source of one shard.
+		url := "http://" + f.nodes[1].address + ":7480/api/v1/export?match[]=wide"
+		request, err := http.NewRequestWithContext(f.t.Context(), http.MethodGet, url, nil)
+		f.must(err)
+		blocking, err := f.client.Do(request)
+		f.must(err)
+		ended := make(chan response)
+		go func() { ended <- f.get(1, "/api/v1/export?match[]=late") }()
+		synctest.Wait()
+		f.share(false)
+		f.write(1, fortySeries("late", now))
+		f.must(blocking.Body.Close())
+		if got := <-ended; strings.Count(got.body, `"late"`) != 40 {
+			t.Errorf("got %d of 40 series: %.300s", strings.Count(got.body, `"late"`), got)
 		}
 	})
 }
