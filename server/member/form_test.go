@@ -53,3 +53,19 @@ func TestUnfitSparesFormNoShard(t *testing.T) {
 		}
 	}
 }
+
+func TestARestoreEndsOnlyAfterAllDeletions(t *testing.T) {
+	nodes := []placement.Node{{Name: "n2"}}
+	m := placement.Initial()
+	m.Shards = append(m.Shards, placement.Shard{Number: 2, ID: "new", State: placement.Active, Nodes: nodes, Restore: "backup"})
+	for _, c := range []struct {
+		loggedID string
+		deleted  uint64
+		want     string
+	}{{"", 3, "backup"}, {"new", 2, "backup"}, {"new", 3, ""}} {
+		l := listing{Shard: 2, ID: "new", LoggedID: c.loggedID, Nodes: nodes, Deleted: c.deleted, deletions: 3}
+		if err := l.enter(m); m.Shard(2).Restore != c.want {
+			t.Errorf("after %+v the shard restores %q (%v), want %q", c, m.Shard(2).Restore, err, c.want)
+		}
+	}
+}
