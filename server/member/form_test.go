@@ -18,15 +18,15 @@ func TestListings(t *testing.T) {
 		l     listing
 		want  string // empty: no change
 	}{
-		{"the first one", placement.Forming, "", listing{5, 2, "x", "", a}, "forming x a"},
-		{"of other nodes", placement.Forming, "", listing{5, 2, "x", "", b}, ""},
-		{"a late one", placement.Forming, "", listing{4, 2, "x", "", a}, ""},
-		{"before the map is logged", placement.Forming, "x", listing{5, 2, "x", "", a}, ""},
-		{"after the map is logged", placement.Forming, "x", listing{5, 2, "x", "x", a}, "active x a"},
-		{"of a second founding", placement.Active, "x", listing{5, 2, "y", "", a}, ""},
-		{"after a reset", placement.Active, "x", listing{5, 2, "y", "x", b}, "active y b"},
-		{"with other members", placement.Draining, "x", listing{5, 2, "x", "x", b}, "draining x b"},
-		{"after the end", placement.Ended, "x", listing{5, 2, "x", "x", b}, ""},
+		{"the first one", placement.Forming, "", listing{5, 2, "x", "", a, 0, 0}, "forming x a"},
+		{"of other nodes", placement.Forming, "", listing{5, 2, "x", "", b, 0, 0}, ""},
+		{"a late one", placement.Forming, "", listing{4, 2, "x", "", a, 0, 0}, ""},
+		{"before the map is logged", placement.Forming, "x", listing{5, 2, "x", "", a, 0, 0}, ""},
+		{"after the map is logged", placement.Forming, "x", listing{5, 2, "x", "x", a, 0, 0}, "active x a"},
+		{"of a second founding", placement.Active, "x", listing{5, 2, "y", "", a, 0, 0}, ""},
+		{"after a reset", placement.Active, "x", listing{5, 2, "y", "x", b, 0, 0}, "active y b"},
+		{"with other members", placement.Draining, "x", listing{5, 2, "x", "x", b, 0, 0}, "draining x b"},
+		{"after the end", placement.Ended, "x", listing{5, 2, "x", "x", b, 0, 0}, ""},
 	} {
 		m := placement.Initial()
 		m.Revision = 5
