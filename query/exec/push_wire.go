@@ -332,6 +332,22 @@ func (r *frameReader) row(i int, w *Worker, row *Row) (found bool, err error) {
 func readFloats(from *fields.Reader, dst []float64) {
 	value := uint64(absentBits)
 	for at := 0; at < len(dst) && !from.Bad(); {
+		// This loop reads most values without the reader, whose position would go through memory.
+		rest, used := from.Rest(), 0
+		for ; at < len(dst) && used+9 <= len(rest); at++ {
+			head := uint(rest[used])
+			zeros := head>>3 + head&7
+			if zeros >= 8 {
+				break
+			}
+			value ^= binary.LittleEndian.Uint64(rest[used+1:]) << (8 * zeros & 63) >> (head & 0x38)
+			dst[at] = math.Float64frombits(value)
+			used += 9 - int(zeros)
+		}
+		from.Take(uint64(used))
+		if at == len(dst) {
+			return
+		}
 		head := int(from.Byte())
 		leading, trailing := head>>3, head&7
 		switch {
