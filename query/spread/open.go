@@ -23,6 +23,8 @@ const (
 	// openMax bounds the search for a replica, and detourOpenMax that of a shard which is not required.
 	openMax       = 6 * time.Second
 	detourOpenMax = 600 * time.Millisecond
+	// lateMax is how long a replica that has lost the race may take to respond, before its connection is cut.
+	lateMax = 2 * time.Second
 	// keptFor is how long a replica is asked first after it has stood in for the preferred one.
 	keptFor = 10 * time.Second
 	// A coordinator pings the replica of an open view. While the request can start again, it gives the
@@ -187,7 +189,8 @@ func (v *Views) dial(race context.Context, h *handle, o opening) (err error) {
 	}
 	var ctx context.Context
 	ctx, h.cut = context.WithCancel(context.WithoutCancel(race))
-	stop := context.AfterFunc(race, h.cut)
+	// A cut costs the next call a handshake, which slows a busy node further and causes more hedges.
+	stop := context.AfterFunc(race, func() { time.AfterFunc(lateMax, h.cut) })
 	request := call.Request{Method: methodPrefix + methodView, Version: v.Map.Version, Body: body}
 	if h.stream, err = v.node.options.Caller.Open(ctx, h.Shard, h.Address, request); err == nil {
 		if body, err = h.stream.Receive(); err == nil {

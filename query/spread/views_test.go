@@ -50,9 +50,14 @@ type evenReplica struct {
 	deletions       uint64
 	reading         func() // is called for each series that is read; it may be nil
 	incomplete      atomic.Uint64
+	slow            chan struct{} // its barrier waits for a value, unless it is nil
+	cuts            atomic.Int64  // connections to it that were closed
 }
 
 func (r *evenReplica) Barrier(context.Context, time.Duration) (time.Duration, error) {
+	if r.slow != nil {
+		<-r.slow
+	}
 	return 0, r.behind
 }
 func (r *evenReplica) Tenant(string) (series.TenantID, cache.Changes) { return 0, &r.changes }
@@ -135,6 +140,11 @@ func (c evenConn) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
+}
+
+func (c evenConn) Close() error {
+	c.to.cuts.Add(1)
+	return c.Conn.Close()
 }
 
 // evenNodes starts the one node of shard 1 and replicas of shard 2, and returns the first.
@@ -353,6 +363,18 @@ func TestTheCacheFollowsAnotherShard(t *testing.T) {
 	other.changes.report([]*handle{{opened: opened{Moment: moment{Origin: 1}}}}, 0)
 	if got := last(); got != 2 {
 		t.Errorf("got %v after the shard has reported a change", got)
+	}
+}
+
+func TestALostHedgeKeepsItsConnection(t *testing.T) {
+	late := &evenReplica{slow: make(chan struct{})}
+	s := evenNodes(t, halvedMap(t, 3), &evenReplica{}, late, &evenReplica{series: 20}).Source(t.Context(), Request{})
+	defer s.Close()
+	err := readEven(t.Context(), s, false, func(bool, *chunks.Columns) {})
+	cuts := late.cuts.Load()
+	close(late.slow)
+	if err != nil || cuts > 0 {
+		t.Errorf("%d connections were cut, %v", cuts, err)
 	}
 }
 
