@@ -168,6 +168,7 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 			a.s.notef("  %+v is notified again", alert)
 		case firing:
 			a.firing = true
+			a.s.fired.Add(1)
 		default:
 			a.nextLocked()
 		}

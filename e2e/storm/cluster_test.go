@@ -14,9 +14,9 @@ import (
 )
 
 // found starts a new cluster and its load.
-func (s *storm) found() {
-	s.load = newLoad(s, doors)
-	s.start(s.nodes...)
+func (s *storm) found(more ...func(*storm) *door) {
+	s.load = newLoad(s, slices.Concat(doors, more))
+	s.start(s.serving()...)
 	s.awaitWhole()
 	s.load.start()
 	s.settle()
@@ -44,16 +44,31 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	s.verify(s.nodes...)
 }
 
-func (s *storm) any() *node { return s.nodes[s.dice.IntN(len(s.nodes))] }
+// serving returns the nodes that are no spares.
+func (s *storm) serving() []*node {
+	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.spare.Load() })
+}
+
+// shard returns the serving nodes of the first or the second shard, but for some.
+func (s *storm) shard(second bool, not ...*node) []*node {
+	return slices.DeleteFunc(s.others(not...), func(n *node) bool { return n.second != second })
+}
+
+// any, leaders and follower choose in the shard that gets the faults.
+func (s *storm) any() *node {
+	nodes := s.shard(s.aimsAtSecond)
+	return nodes[s.dice.IntN(len(nodes))]
+}
 
 func (s *storm) others(not ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return slices.Contains(not, n) })
+	return slices.DeleteFunc(s.serving(), func(n *node) bool { return slices.Contains(not, n) })
 }
 
 // leaders returns the leader of each log.
 func (s *storm) leaders() (leaders []*node) {
 	s.await("each log has a leader", func() error {
-		status, err := s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.process != nil })].status()
+		nodes := s.shard(s.aimsAtSecond)
+		status, err := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.process != nil })].status()
 		leaders = nil
 		for _, g := range status.Groups {
 			i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.name == g.Leader })
@@ -76,14 +91,15 @@ func (s *storm) leader() *node {
 }
 
 func (s *storm) follower() *node {
-	followers := s.others(s.leaders()...)
+	followers := s.shard(s.aimsAtSecond, s.leaders()...)
 	return followers[int(s.dice.Float64()*float64(len(followers)))] // one throw, however many there are
 }
 
 // status is the cluster as one node sees it.
 type status struct {
-	Groups []struct{ Name, Leader string }
-	Nodes  []member
+	Groups   []struct{ Name, Leader string }
+	Nodes    []member
+	Sharding sharding
 }
 
 type member struct{ Name, State, Role string }
@@ -138,7 +154,8 @@ func (n *node) compare() error {
 // awaitWhole waits until each node is ready, and sees all nodes up and enough of them voting.
 // As an operator does before the next step, it then waits for a good status.
 func (s *storm) awaitWhole() {
-	for _, n := range s.nodes {
+	for _, n := range s.serving() {
+		size := len(s.shard(n.second))
 		s.await(n.name+" is ready and sees a whole cluster", func() error {
 			status, err := n.status()
 			voters := 0
@@ -150,7 +167,7 @@ func (s *storm) awaitWhole() {
 					voters++
 				}
 			}
-			if err == nil && (len(status.Nodes) != len(s.nodes) || voters < min(len(s.nodes)-1|1, 5)) {
+			if err == nil && (len(status.Nodes) != size || voters < min(size-1|1, 5)) {
 				return fmt.Errorf("it sees %v", status.Nodes)
 			}
 			return cmp.Or(err, n.ready())
@@ -171,7 +188,7 @@ func (s *storm) settle() {
 // seal writes all samples into sealed partitions.
 func (s *storm) seal() {
 	for _, action := range []string{"flush", "seal"} {
-		for _, n := range s.nodes {
+		for _, n := range s.serving() {
 			s.await(n.name+" can "+action, func() error { return n.admin(action) })
 		}
 	}
@@ -200,8 +217,10 @@ func (s *storm) expectAgreement() {
 			}
 			digests = append(digests, answer.Data.SealedDigest)
 		}
-		if digests[0] == "" || len(slices.Compact(slices.Clone(digests))) > 1 {
-			return fmt.Errorf("the digests are %q", digests)
+		for i, n := range s.nodes {
+			if digests[i] == "" || digests[i] != digests[s.shard(n.second)[0].index] {
+				return fmt.Errorf("the digests are %q", digests)
+			}
 		}
 		return nil
 	})

@@ -21,6 +21,9 @@
 // its own network and a disk in memory. Faults that lack root, ip, nft, tc or strace are
 // skipped and named.
 //
+// TestShards runs the same doors and faults on two shards, through a grow and a drain. With
+// VARVE_STORM and VARVE_OLDER it begins as an upgrade.
+//
 // A new door is a file with a function that returns a door, and a row in doors. A new fault is
 // a function and a row in faults.
 //

@@ -30,6 +30,7 @@ type fault struct {
 	gentle bool
 	short  bool   // it is part of the short form
 	needs  string // a tool, or root; a tool needs root too
+	shards int    // it needs this number of shards; 0: any
 }
 
 var faults = []fault{
@@ -61,7 +62,11 @@ var faults = []fault{
 	{name: "replace a follower", victim: (*storm).follower, run: replaceNode, pause: pauseMax, gentle: true},
 	{name: "put an old folder back", victim: (*storm).any, run: putOldFolderBack, pause: pauseMax},
 	{name: "change flags", victim: (*storm).leader, run: changeFlags},
-	{name: "back up and restore", victim: (*storm).any, run: backUpAndRestore, pause: pauseMax, gentle: true, short: true},
+	{name: "back up and restore", victim: (*storm).any, run: backUpAndRestore, pause: pauseMax, gentle: true, short: true, shards: 1},
+
+	{name: "freeze a follower under queries", victim: (*storm).follower, run: freezeUnderQueries, pause: pauseMax, shards: 2},
+	{name: "kill the majority of shard 2", victim: ofSecond, run: killMajority, shards: 2},
+	{name: "cut shard 2 off", victim: ofSecond, run: cutShardOff, needs: "nft", shards: 2},
 }
 
 const (
@@ -92,6 +97,9 @@ func (s *storm) suffer(f fault) {
 		s.await(n.name+" flushes", func() error { return n.admin("flush") })
 	}
 	victim := f.victim(s)
+	if s.untimed {
+		f.pause = 0
+	}
 	mixed := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.program != program })
 	s.suffered[f.name]++
 	s.notef("%s: %s; leaders: %v", f.name, victim, s.leaders())
@@ -200,7 +208,7 @@ func freezeNode(s *storm, n *node) {
 
 // loseNode checks when the others suspect a silent node, and when they call it down.
 func loseNode(s *storm, n *node) {
-	watcher, frozen := s.others(n)[0], s.dice.IntN(2) == 0
+	watcher, frozen := s.shard(n.second, n)[0], s.dice.IntN(2) == 0
 	began := time.Now()
 	if frozen {
 		s.signal(n, syscall.SIGSTOP)
@@ -352,7 +360,7 @@ func cutUDP(s *storm, _ *node) {
 	}
 	time.Sleep(35 * time.Second)
 	for _, n := range s.nodes {
-		for _, o := range s.others(n) {
+		for _, o := range s.shard(n.second, n) {
 			if n.sees(o, "down") == nil {
 				s.failf("without UDP %s says that %s is down", n, o)
 			}
@@ -396,7 +404,7 @@ func fillAllDisks(s *storm, n *node) {
 func slowDisk(s *storm, n *node) {
 	defer s.delaySyncs(n, []time.Duration{700 * time.Millisecond, 1100 * time.Millisecond}[s.dice.IntN(2)])()
 	s.expect(n.name+" hands over", 20*time.Second, func() error {
-		status, err := s.others(n)[0].status()
+		status, err := s.shard(n.second, n)[0].status()
 		for _, g := range status.Groups {
 			if g.Leader == n.name || g.Leader == "" {
 				return fmt.Errorf("the logs are %v", status.Groups)

@@ -35,8 +35,12 @@ type storm struct {
 	suffered map[string]int
 	pauses   map[string][]time.Duration
 	excused  int // pauses and failures that a stall of the machine explains
-	// refusing says that ready nodes may refuse writes, as all disks are full.
+	// refusing says that ready nodes may refuse requests, as all disks are full or another shard is away.
 	refusing atomic.Bool
+	// sharded says that there are nodes for a second shard, and aimsAtSecond that it gets the faults.
+	sharded, aimsAtSecond bool
+	untimed               bool         // pauses are not judged
+	fired                 atomic.Int64 // alerts that were notified
 
 	mu       sync.Mutex
 	timeline []string
@@ -64,15 +68,20 @@ func newStorm(t *testing.T, seed int) *storm {
 	if isolated {
 		s.makeSwitch()
 	}
-	for i := range many {
-		n := s.newNode(fmt.Sprint("n", i+1))
-		n.index = i
-		if isolated {
-			s.plugIn(n)
-		}
-		s.nodes = append(s.nodes, n)
+	for range many {
+		s.addNode()
 	}
 	return s
+}
+
+func (s *storm) addNode() *node {
+	n := s.newNode(fmt.Sprint("n", len(s.nodes)+1))
+	n.index = len(s.nodes)
+	if isolated {
+		s.plugIn(n)
+	}
+	s.nodes = append(s.nodes, n)
+	return n
 }
 
 func (s *storm) save(name, text string) {

@@ -20,6 +20,7 @@ type ledger struct {
 	mu      sync.Mutex
 	entries []entry // by number
 	closed  bool    // no write is under way any more
+	parted  bool    // a write that fails may stay in part
 }
 
 type entry struct {
@@ -63,7 +64,7 @@ func (l *ledger) compare(found []int, from, to int, asOf time.Time) error {
 	there := map[int]bool{}
 	for _, id := range found {
 		switch {
-		case id < 0 && l.closed:
+		case id < 0 && (l.closed && !l.parted || inPart(id) < to && l.entries[inPart(id)].refused):
 			return wrongf("write %d is there in part", inPart(id))
 		case id < 0:
 			continue
@@ -92,7 +93,8 @@ func (l *ledger) compare(found []int, from, to int, asOf time.Time) error {
 	return nil
 }
 
-// inPart marks the number of a write that a read has found in part. Only a write under way may show so.
+// inPart marks the number of a write that a read has found in part. Only a write under way may show so,
+// or one that has failed at one of several shards.
 func inPart(id int) int { return ^id }
 
 // close returns the figures.
@@ -123,11 +125,13 @@ type shelf struct {
 	put func(ctx context.Context, n *node, id int) error
 	// list returns the numbers in [from, from+pageSize) that are there, and checks their content.
 	list func(ctx context.Context, n *node, from int) ([]int, error)
+	// parted says that several shards store a write, each by itself.
+	parted bool
 }
 
 // numberedDoor writes to a shelf. Most of its reads ask for the newest page, others for any.
 func numberedDoor(name string, every time.Duration, sh shelf) *door {
-	l := &ledger{}
+	l := &ledger{parted: sh.parted}
 	readPage := func(ctx context.Context, n *node, page int, asOf time.Time) error {
 		found, err := sh.list(ctx, n, page*pageSize)
 		if err != nil {

@@ -64,7 +64,11 @@ type load struct {
 func newLoad(s *storm, makers []func(*storm) *door) *load {
 	l := &load{s: s}
 	for _, newDoor := range makers {
-		l.doors = append(l.doors, newDoor(s))
+		d := newDoor(s)
+		if s.sharded {
+			d.every *= 3 // there are twice as many clients, and half of them need a relay
+		}
+		l.doors = append(l.doors, d)
 	}
 	return l
 }
@@ -183,6 +187,10 @@ func (c *client) String() string {
 func (c *client) run(ctx context.Context, l *load) {
 	const retryPause, rushFactor = 100 * time.Millisecond, 8
 	for ctx.Err() == nil {
+		if c.node.spare.Load() {
+			c.rest(ctx)
+			continue
+		}
 		began := c.begin()
 		err := attempt(c.do, c.node)
 		c.end(began, err)
@@ -202,6 +210,14 @@ func (c *client) run(ctx context.Context, l *load) {
 		case <-time.After(pause):
 		}
 	}
+}
+
+// rest waits a moment, which is no part of a pause.
+func (c *client) rest(ctx context.Context) {
+	c.mu.Lock()
+	c.waiting = time.Time{}
+	c.mu.Unlock()
+	sleep.For(ctx, 100*time.Millisecond)
 }
 
 func (c *client) hurry() {
@@ -258,7 +274,7 @@ func (l *load) served(nodes ...*node) func() error {
 	return func() (err error) {
 		for _, c := range l.clients {
 			served, waiting, lastErr := c.state()
-			if served.After(since) || !slices.Contains(nodes, c.node) || c.door.roams && len(nodes) < len(l.s.nodes) {
+			if served.After(since) || c.node.spare.Load() || !slices.Contains(nodes, c.node) || c.door.roams && len(nodes) < len(l.s.serving()) {
 				continue
 			}
 			if waiting.IsZero() {
@@ -281,7 +297,7 @@ const readyInVainMax = 8 * time.Second
 
 func (l *load) watchReadiness(ctx context.Context, n *node) {
 	for since := time.Now(); ctx.Err() == nil; sleep.For(ctx, 250*time.Millisecond) {
-		if n.ready() != nil || n.older.Load() || l.s.refusing.Load() {
+		if n.ready() != nil || n.older.Load() || l.s.refusing.Load() || l.s.untimed {
 			since = time.Now()
 			continue
 		}
@@ -343,9 +359,13 @@ func (s *storm) readAll(n *node) (wait func() []string) {
 	}
 }
 
+func (s *storm) door(name string) *door {
+	return s.load.doors[slices.IndexFunc(s.load.doors, func(d *door) bool { return d.name == name })]
+}
+
 // burst adds many writes of one door, at a node that runs.
 func (s *storm) burst(name string, writes int) {
-	d := s.load.doors[slices.IndexFunc(s.load.doors, func(d *door) bool { return d.name == name })]
+	d := s.door(name)
 	n := s.leaders()[0]
 	for range writes {
 		s.await("a write of "+name+" is taken", func() error { return attempt(d.write, n) })

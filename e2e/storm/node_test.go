@@ -31,6 +31,9 @@ type node struct {
 	flags   []string // beyond those of all nodes
 	alone   bool     // it starts as a single node
 	plain   bool     // it starts with only the flags that the first release knows
+	second  bool     // it starts as a spare, and is of shard 2 while there is one
+	// spare says that it is of no shard, so its clients rest.
+	spare atomic.Bool
 
 	process *processtest.Process // nil: it is not meant to run
 	exits   int                  // how often it has ended by itself since it was last ready
@@ -77,10 +80,15 @@ func (s *storm) arguments(n *node) []string {
 	if !n.alone {
 		var join []string
 		for _, o := range s.nodes {
-			join = append(join, o.between)
+			if !o.second {
+				join = append(join, o.between)
+			}
 		}
 		args = append(args, "--cluster.join="+strings.Join(join, ","), "--cluster.listen="+n.between, "--cluster.name="+n.name,
 			"--cluster.secret-file="+filepath.Join(s.folder, "secret"))
+	}
+	if n.second {
+		args = append(args, "--cluster.spare")
 	}
 	return append(args, n.flags...)
 }

@@ -70,8 +70,8 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 
 func seconds(ms int64) string { return fmt.Sprintf("%d.%03d", ms/1000, ms%1000) }
 
-// samplesDoor sends small requests by remote write. Each is there whole or not at all.
-func samplesDoor(*storm) *door {
+// samplesDoor sends small requests by remote write. With one shard each is there whole or not at all.
+func samplesDoor(s *storm) *door {
 	base := time.Now().Add(-time.Hour).UnixMilli()
 	// All requests have one series, every fifth has another, and some have one of their own.
 	lanes := func(id int) map[string]float64 {
@@ -82,6 +82,7 @@ func samplesDoor(*storm) *door {
 		return values
 	}
 	return numberedDoor("samples", 400*time.Millisecond, shelf{
+		parted: s.sharded,
 		put: func(ctx context.Context, n *node, id int) error {
 			var series []prompb.TimeSeries
 			for lane, v := range lanes(id) {
@@ -111,23 +112,32 @@ func samplesDoor(*storm) *door {
 }
 
 // historyDoor sends many series for a day long ago, which a shorter retention would drop.
-func historyDoor(*storm) *door {
-	const width = 500
-	base := time.Now().Truncate(24 * time.Hour).Add(-40 * 24 * time.Hour).UnixMilli()
-	return numberedDoor("history", 3*time.Second, shelf{
+func historyDoor(s *storm) *door {
+	base := time.Now().Truncate(24 * time.Hour).Add(-40 * 24 * time.Hour)
+	return numberedDoor("history", 3*time.Second, s.block("storm_history", 500, 1, base, time.Second))
+}
+
+// block stores each write as one sample in so many series, a step after the last. The writes take
+// turns among some groups of series.
+func (s *storm) block(metric string, width, groups int, begin time.Time, every time.Duration) shelf {
+	base := begin.UnixMilli()
+	step := every.Milliseconds()
+	query := url.QueryEscape(fmt.Sprintf("sum(sum_over_time(%s[%dms]))", metric, step))
+	return shelf{
+		parted: s.sharded,
 		put: func(ctx context.Context, n *node, id int) error {
 			series := make([]prompb.TimeSeries, width)
 			for i := range series {
-				series[i] = sample("storm_history", "i", strconv.Itoa(i), base+int64(id)*1000, float64((id+1)*(i+1)))
+				series[i] = sample(metric, "i", strconv.Itoa(id%groups*width+i), base+int64(id)*step, float64((id+1)*(i+1)))
 			}
 			return n.remoteWrite(ctx, series...)
 		},
 		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
-			start := base + int64(from)*1000
-			points, err := n.matrix(ctx, "/api/v1/query_range?step=1&query="+url.QueryEscape("sum(sum_over_time(storm_history[1s]))")+
-				"&start="+seconds(start)+"&end="+seconds(start+(pageSize-1)*1000))
+			start := base + int64(from)*step
+			points, err := n.matrix(ctx, "/api/v1/query_range?step="+seconds(step)+"&query="+query+
+				"&start="+seconds(start)+"&end="+seconds(start+(pageSize-1)*step))
 			for at, values := range points {
-				id := int(at-base) / 1000
+				id := int((at - base) / step)
 				switch want := float64((id + 1) * width * (width + 1) / 2); {
 				case values[""] == want:
 					found = append(found, id)
@@ -139,5 +149,5 @@ func historyDoor(*storm) *door {
 			}
 			return found, err
 		},
-	})
+	}
 }

@@ -15,15 +15,7 @@ import (
 
 // TestStorm runs each short fault once, or all faults for the time in VARVE_STORM.
 func TestStorm(t *testing.T) {
-	var length time.Duration
-	seed := 1
-	if text := os.Getenv("VARVE_STORM"); text != "" {
-		var err error
-		if length, err = time.ParseDuration(text); err != nil || length <= 0 {
-			t.Fatalf("VARVE_STORM is %q, it must be a duration", text)
-		}
-		seed = 1 + rand.IntN(1<<30)
-	}
+	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
 	chosen := s.chooseFaults(length > 0)
 	s.foundFromSingleNode(program, doors)
@@ -41,13 +33,26 @@ func TestStorm(t *testing.T) {
 	}
 }
 
+// lengthAndSeed returns the length 0 for the short form.
+func lengthAndSeed(t *testing.T) (length time.Duration, seed int) {
+	text := os.Getenv("VARVE_STORM")
+	if text == "" {
+		return 0, 1
+	}
+	length, err := time.ParseDuration(text)
+	if err != nil || length <= 0 {
+		t.Fatalf("VARVE_STORM is %q, it must be a duration", text)
+	}
+	return length, 1 + rand.IntN(1<<30)
+}
+
 // chooseFaults returns the faults that are asked for, and names those that cannot run here.
 func (s *storm) chooseFaults(long bool) (chosen []fault) {
 	pattern := os.Getenv("VARVE_STORM_FAULTS")
 	asked, err := regexp.Compile(pattern)
 	s.must(err)
 	for _, f := range faults {
-		if !asked.MatchString(f.name) || pattern == "" && !long && !f.short {
+		if !asked.MatchString(f.name) || pattern == "" && !long && !f.short || f.shards > 0 && f.shards > 1 != s.sharded {
 			continue
 		}
 		if lack := f.lacks(); lack != "" {
@@ -110,12 +115,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	s.found()
 	for i, place := range s.dice.Perm(len(s.nodes)) {
-		s.suffer(fault{name: "upgrade", victim: func(*storm) *node { return s.nodes[place] }, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
-			s.stop(n)
-			s.awaitService(s.others(n)...)
-			n.program = program
-			s.start(n)
-		}})
+		s.suffer(upgrade(s.nodes[place]))
 		if i < len(s.nodes)-1 {
 			s.letLead(program)
 			s.letLead(older)
@@ -124,6 +124,15 @@ func TestUpgrade(t *testing.T) {
 	s.suffer(faultNamed("stop the leader"))
 	s.suffer(faultNamed("replace the leader"))
 	s.finish()
+}
+
+func upgrade(n *node) fault {
+	return fault{name: "upgrade", victim: func(*storm) *node { return n }, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
+		s.stop(n)
+		s.awaitService(s.others(n)...)
+		n.program = program
+		s.start(n)
+	}}
 }
 
 // letLead disturbs leaders until nodes with this program lead all logs, and lets them work.
