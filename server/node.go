@@ -41,6 +41,8 @@ type Options struct {
 	Random func() uint64
 	// Network carries the traffic of clients and that between nodes; default: the machine's.
 	Network wire.Network
+	// ScrapeHost decides the instants of scrapes in a cluster or on another Network; default: the same for all nodes.
+	ScrapeHost string
 	// Disk returns the bytes of the disk on which a folder lies, for plans of shards; default: the machine's.
 	Disk func(folder string) (used, total int64)
 }

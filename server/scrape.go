@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/url"
@@ -47,7 +48,7 @@ func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scrape
 		o.Shard = b.common.Shards().Shard()
 	}
 	if b.common != nil || n.options.Network != (wire.TCP{}) { // a test's network has no names
-		o.Host = "varve"
+		o.Host = cmp.Or(n.options.ScrapeHost, "varve")
 	}
 	return scrape.New(to, b.reads.queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
 }

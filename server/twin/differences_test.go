@@ -52,6 +52,9 @@ var differences = []difference{
 	// firstScrapes
 	{"the first scrape after a restart has a duplicate or older timestamp", "The sample is refused.",
 		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker."},
+	// prometheus.handOver
+	{"a shard gets its first slots or loses its last", "There are no shards.",
+		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, without stale markers."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
 		"Windows are added. Results may differ by a relative 1e-12."},
@@ -121,7 +124,7 @@ func (a *amendments) repeatedResolutions() func(model.Alert) bool {
 // firstScrapes hides from the scrape loop that a series' first sample after a start was refused.
 type firstScrapes struct {
 	storage.AppendableV2
-	committed *sync.Map // hashes of series
+	committed *sync.Map // the instance of each series, by its hash
 }
 
 func newFirstScrapes(to storage.AppendableV2) firstScrapes { return firstScrapes{to, new(sync.Map)} }
@@ -133,7 +136,7 @@ func (f firstScrapes) AppenderV2(ctx context.Context) storage.AppenderV2 {
 type firstScrape struct {
 	storage.AppenderV2
 	committed *sync.Map
-	appended  []uint64
+	appended  []labels.Labels
 }
 
 func (f *firstScrape) Append(ref storage.SeriesRef, ls labels.Labels, st, ms int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, o storage.AOptions) (storage.SeriesRef, error) {
@@ -141,7 +144,7 @@ func (f *firstScrape) Append(ref storage.SeriesRef, ls labels.Labels, st, ms int
 	if _, known := f.committed.Load(ls.Hash()); known || value.IsStaleNaN(v) {
 		return ref, err
 	}
-	f.appended = append(f.appended, ls.Hash())
+	f.appended = append(f.appended, ls)
 	if errors.Is(err, storage.ErrOutOfOrderSample) || errors.Is(err, storage.ErrDuplicateSampleForTimestamp) {
 		ref, _ = f.AppenderV2.(storage.GetRef).GetRef(ls, ls.Hash())
 		return ref, nil
@@ -150,8 +153,8 @@ func (f *firstScrape) Append(ref storage.SeriesRef, ls labels.Labels, st, ms int
 }
 
 func (f *firstScrape) Commit() error {
-	for _, hash := range f.appended {
-		f.committed.Store(hash, true)
+	for _, ls := range f.appended {
+		f.committed.Store(ls.Hash(), ls.Get(model.InstanceLabel))
 	}
 	return f.AppenderV2.Commit()
 }

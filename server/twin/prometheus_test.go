@@ -36,6 +36,7 @@ type prometheus struct {
 	scraper                *scrape.Manager
 	notifier               *notifier.Manager
 	rules                  *rules.Manager
+	firstScrapes           firstScrapes
 	running                sync.WaitGroup
 }
 
@@ -58,10 +59,11 @@ func (p *prometheus) start() {
 	w.must(err)
 	p.targets = discovery.NewManager(p.sockets.alive, log, registry, metrics, discovery.Name("scrape"), discovery.Updatert(time.Second))
 	p.alertmanagers = discovery.NewManager(p.sockets.alive, log, registry, metrics, discovery.Name("notify"), discovery.Updatert(time.Second))
+	p.firstScrapes = newFirstScrapes(p.db)
 	p.scraper, err = scrape.NewManager(&scrape.Options{
 		DiscoveryReloadInterval: model.Duration(time.Second),
 		HTTPClientOptions:       []commonconfig.HTTPClientOption{commonconfig.WithDialContextFunc(dialer(p.sockets))},
-	}, log, nil, nil, newFirstScrapes(p.db), registry)
+	}, log, nil, nil, p.firstScrapes, registry)
 	w.must(err)
 	sender := newClient(p.sockets)
 	p.notifier = notifier.NewManager(&notifier.Options{
@@ -75,13 +77,7 @@ func (p *prometheus) start() {
 		NoStepSubqueryIntervalFn: func(int64) int64 { return beat.Milliseconds() },
 		EnableAtModifier:         true, EnableNegativeOffset: true, Parser: parser.NewParser(parser.Options{}),
 	})
-	link, err := url.Parse(externalURL)
-	w.must(err)
-	p.rules = w.amended.newManager(&rules.ManagerOptions{
-		AppendableV2: p.db, Queryable: p.db, QueryFunc: rules.EngineQueryFunc(p.engine, p.db),
-		NotifyFunc: rules.SendAlerts(p.notifier, externalURL), ExternalURL: link, Logger: log,
-		OutageTolerance: outageTolerance, ForGracePeriod: 10 * time.Minute, ResendDelay: resendDelay,
-	})
+	p.newRules()
 
 	// The errors of these are that they were stopped.
 	p.running.Go(func() { _ = p.targets.Run() })
@@ -94,6 +90,16 @@ func (p *prometheus) start() {
 		sleep(100 * time.Millisecond)
 	}
 	w.amended.started()
+}
+
+func (p *prometheus) newRules() {
+	link, err := url.Parse(externalURL)
+	p.w.must(err)
+	p.rules = p.w.amended.newManager(&rules.ManagerOptions{
+		AppendableV2: p.db, Queryable: p.db, QueryFunc: rules.EngineQueryFunc(p.engine, p.db),
+		NotifyFunc: rules.SendAlerts(p.notifier, externalURL), ExternalURL: link, Logger: p.w.logger("prometheus"),
+		OutageTolerance: outageTolerance, ForGracePeriod: 10 * time.Minute, ResendDelay: resendDelay,
+	})
 }
 
 func (p *prometheus) reload() error {

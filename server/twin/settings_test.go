@@ -14,6 +14,8 @@ type drawn struct {
 	sections string // of its file
 	// windows says that downsampling is on, expiry that a policy keeps expiringMetric for expiringKeep.
 	windows, expiry bool
+	// grows says that a cluster gets a second shard for a part of the script.
+	grows bool
 }
 
 const (
@@ -40,6 +42,7 @@ var settings = []func(r *rand.Rand, d *drawn){
 				otherTenant, expiringMetric, int(expiringKeep.Hours()))
 		}
 	},
+	func(r *rand.Rand, d *drawn) { d.grows = d.nodes > 1 && r.IntN(2) == 0 },
 }
 
 func oneOf(flag string, values ...string) func(*rand.Rand, *drawn) {

@@ -23,6 +23,8 @@ type step struct {
 	ready func(*twins) bool
 	// cluster says that it needs three nodes.
 	cluster bool
+	// oneShard says that it moves rules. Between shards their alerts would get a new start.
+	oneShard bool
 }
 
 var steps = []step{
@@ -34,10 +36,10 @@ var steps = []step{
 	{name: "reload while the receiver is slow", weight: 1, do: (*twins).reloadSlowly},
 	{name: "edit alertmanager.yml", weight: 1, do: (*twins).editAlertmanager},
 	{name: "edit a rule", weight: 2, do: reloaded((*twins).editRule)},
-	{name: "add a rule", weight: 2, do: reloaded((*twins).addRule)},
-	{name: "remove a rule", weight: 2, do: reloaded((*twins).removeRule)},
+	{name: "add a rule", weight: 2, do: reloaded((*twins).addRule), oneShard: true},
+	{name: "remove a rule", weight: 2, do: reloaded((*twins).removeRule), oneShard: true},
 	{name: "move a rule", weight: 3, do: reloaded((*twins).moveRule)},
-	{name: "rename a file or a group", weight: 2, do: reloaded((*twins).rename), ready: noMarkersDue},
+	{name: "rename a file or a group", weight: 2, do: reloaded((*twins).rename), ready: noMarkersDue, oneShard: true},
 	{name: "reverse a group", weight: 1, do: reloaded((*twins).reverseGroup)},
 	{name: "break a rule file", weight: 1, do: (*twins).breakFile, ready: noRemoval},
 	{name: "stop", weight: 3, do: func(w *twins) string { return w.restart(w.varve.stop) }, ready: noRemoval},
@@ -215,10 +217,10 @@ func (w *twins) breakFile() string {
 
 // stop ends both sides. Followers go first, so that none of them leads for a moment.
 func (w *twins) stop(end func(...*node)) {
-	leader, followers := w.varve.roles()
+	leaders, followers := w.varve.roles()
 	w.stopReference()
 	end(followers...)
-	end(leader)
+	end(leaders...)
 }
 
 // restart may edit the files and change the paths during the outage.
@@ -234,13 +236,14 @@ func (w *twins) restart(end func(...*node)) string {
 			t.quirks["is down"], t.quirks["flaps"] = false, false
 		}
 	}
-	switch w.random.IntN(6) {
-	case 0:
+	switch edit := w.random.IntN(6); {
+	case edit == 0:
 		w.files.absolute = !w.files.absolute
 		details = append(details, fmt.Sprint("absolute paths = ", w.files.absolute))
-	case 1:
+	case w.varve.sharded():
+	case edit == 1:
 		details = append(details, "move "+w.moveRule())
-	case 2:
+	case edit == 2:
 		details = append(details, "rename "+w.rename())
 	}
 	// After a shorter outage the resolution would race with the Alertmanager's first flush.
@@ -253,22 +256,25 @@ func (w *twins) restart(end func(...*node)) string {
 	return strings.Join(details, ", ")
 }
 
-// loseLeader is a restart for Prometheus: the new leader knows only what was stored.
+// loseLeader is a restart for Prometheus: the new leader knows only what was stored. Each shard loses its own.
 func (w *twins) loseLeader() string {
-	leader, _ := w.varve.roles()
+	leaders, _ := w.varve.roles()
 	w.stopReference()
-	w.endNode(leader)
+	for _, leader := range leaders {
+		w.endNode(leader)
+	}
 	w.startReference()
 	w.pass(1 + w.random.IntN(3))
-	w.varve.start(leader)
+	w.varve.start(leaders...)
 	return ""
 }
 
 func (w *twins) loseFollower() string {
 	_, followers := w.varve.roles()
-	w.endNode(followers[0])
+	lost := followers[len(w.script)%len(followers)]
+	w.endNode(lost)
 	w.pass(1 + w.random.IntN(3))
-	w.varve.start(followers[0])
+	w.varve.start(lost)
 	return ""
 }
 

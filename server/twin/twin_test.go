@@ -22,9 +22,11 @@ import (
 	"github.com/varve-db/varve/internal/seeds"
 )
 
-// The short form is two tours. On one node it takes each kind of step once, and in a cluster
-// those of clusterTour. Between them their seeds draw every feature of storage.
-const singleTourSeed, clusterTourSeed = 1072, 1025
+// The short form is three tours. On one node it takes each kind of step once, in a cluster those of
+// clusterTour, and with two shards those of shardTour. Between them their seeds draw every feature of storage.
+const singleTourSeed, clusterTourSeed, shardTourSeed = 1072, 1025, 1026
+
+var shardTour = []string{"a target changes", "query"}
 
 var clusterTour = []string{"lose the leader", "lose a follower", "kill", "move a rule", "flush, seal or downsample", "query"}
 
@@ -81,7 +83,7 @@ func chooseSeeds(t *testing.T) (list []uint64) {
 	first, count := uint64(1), 1
 	given, many := os.Getenv("VARVE_SEED") != "", os.Getenv("VARVE_TWIN_SEEDS")
 	if !given && many == "" {
-		return []uint64{singleTourSeed, clusterTourSeed}
+		return []uint64{singleTourSeed, clusterTourSeed, shardTourSeed}
 	}
 	if given {
 		first = seeds.Of(t)
@@ -124,8 +126,9 @@ func runSeed(t *testing.T, seed uint64, dir string) {
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 1)), noise: rand.New(rand.NewPCG(seed, 2)),
 		settings: drawSettings(seed), files: files{dir: dir},
 	}
-	if seed == clusterTourSeed {
+	if seed == clusterTourSeed || seed == shardTourSeed {
 		w.settings.nodes = 3
+		w.settings.grows = seed == shardTourSeed
 	}
 	defer func() { t.Logf("VARVE_SEED=%d: %s%s", seed, w.settings, strings.Join(w.script, "\n")) }()
 	w.drawFiles()
@@ -141,6 +144,9 @@ func runSeed(t *testing.T, seed uint64, dir string) {
 	w.detail(w.letDaysPass())
 	w.pass(4)
 	for _, s := range w.drawScript() {
+		if s.oneShard && w.varve.sharded() {
+			continue
+		}
 		for s.ready != nil && !s.ready(w) {
 			w.pass(1)
 		}
@@ -160,6 +166,8 @@ func (w *twins) drawScript() (script []step) {
 		script = kinds
 	case clusterTourSeed:
 		script = slices.DeleteFunc(kinds, func(s step) bool { return !slices.Contains(clusterTour, s.name) })
+	case shardTourSeed:
+		script = slices.DeleteFunc(kinds, func(s step) bool { return !slices.Contains(shardTour, s.name) })
 	default:
 		var weighted []step
 		for _, s := range kinds {
@@ -173,6 +181,10 @@ func (w *twins) drawScript() (script []step) {
 		}
 	}
 	w.random.Shuffle(len(script), func(i, j int) { script[i], script[j] = script[j], script[i] })
+	if w.settings.grows {
+		script = slices.Insert(script, len(script)-len(script)/6, step{name: "drain", do: (*twins).drain, ready: noRemoval})
+		script = slices.Insert(script, len(script)/6, step{name: "grow", do: (*twins).grow, ready: noRemoval})
+	}
 	return script
 }
 

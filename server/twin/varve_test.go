@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/prometheus/util/osutil"
+
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -27,6 +29,7 @@ type varve struct {
 
 type node struct {
 	name, host string
+	second     bool // it is of shard 2, or a spare for it
 	// Of the running process; served is nil while there is none.
 	sockets sockets
 	process *server.Node
@@ -36,11 +39,19 @@ type node struct {
 func (w *twins) newVarve() *varve {
 	v := &varve{w: w, outside: w.openOutside("varve")}
 	v.client = newClient(v.outside.network.Host("operator", "127.0.1.2"))
-	for i := range w.settings.nodes {
-		v.nodes = append(v.nodes, &node{name: fmt.Sprint("node", i+1), host: fmt.Sprint("127.0.0.", i+1)})
-	}
+	v.addNodes(w.settings.nodes)
 	return v
 }
+
+func (v *varve) addNodes(count int) (added []*node) {
+	for range count {
+		i := len(v.nodes) + 1
+		v.nodes = append(v.nodes, &node{name: fmt.Sprint("node", i), host: fmt.Sprint("127.0.0.", i), second: i > v.w.settings.nodes})
+	}
+	return v.nodes[len(v.nodes)-count:]
+}
+
+func (v *varve) sharded() bool { return len(v.nodes) > v.w.settings.nodes }
 
 func (v *varve) arguments(n *node) []string {
 	f := &v.w.files
@@ -54,29 +65,40 @@ func (v *varve) arguments(n *node) []string {
 		return args
 	}
 	var all []string
-	for _, other := range v.nodes {
+	for _, other := range v.nodes[:v.w.settings.nodes] {
 		all = append(all, other.host+":7481")
 	}
 	return append(args, "--cluster.join="+strings.Join(all, ","), "--cluster.name="+n.name,
-		"--cluster.listen="+n.host+":7481", "--cluster.address="+n.host+":7481")
+		"--cluster.listen="+n.host+":7481", "--cluster.address="+n.host+":7481", fmt.Sprint("--cluster.spare=", n.second))
 }
 
 // start returns when the nodes are ready.
 func (v *varve) start(nodes ...*node) {
+	v.launch(nodes...)
+	v.awaitReady(nodes...)
+}
+
+func (v *varve) launch(nodes ...*node) {
 	for _, n := range nodes {
 		sources := config.Sources{Args: v.arguments(n), ReadFile: os.ReadFile}
 		load := func() (config.Config, error) { return config.Load(sources) }
 		c, err := load()
 		v.w.must(err)
+		host, err := osutil.GetFQDN() // Prometheus takes the instants of scrapes from it
+		v.w.must(err)
 		n.sockets = newSockets(v.outside.network.Host(n.name, n.host))
 		n.process, err = server.Open(context.Background(), c, server.Options{
-			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true,
+			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true, ScrapeHost: host,
+			Disk: func(string) (used, total int64) { return 0, 1 << 40 },
 		})
 		v.w.must(err)
 		process, served := n.process, make(chan error, 1)
 		n.served = served
 		go func() { served <- process.Serve(context.Background()) }()
 	}
+}
+
+func (v *varve) awaitReady(nodes ...*node) {
 	for _, n := range nodes {
 		select {
 		case <-n.process.Ready():
@@ -133,11 +155,23 @@ func (v *varve) running() []*node {
 	return slices.DeleteFunc(slices.Clone(v.nodes), func(n *node) bool { return n.served == nil })
 }
 
-// roles waits until a running node leads the samples' log.
-func (v *varve) roles() (leader *node, followers []*node) {
+// roles waits until a running node leads the samples' log of each shard.
+func (v *varve) roles() (leaders, followers []*node) {
+	for _, n := range v.running() {
+		if len(leaders) == 0 || n.second != leaders[len(leaders)-1].second {
+			leaders = append(leaders, v.leaderOf(n))
+		}
+		if !slices.Contains(leaders, n) {
+			followers = append(followers, n)
+		}
+	}
+	return leaders, followers
+}
+
+func (v *varve) leaderOf(asked *node) *node {
 	running := v.running()
 	if len(v.nodes) == 1 {
-		return running[0], nil
+		return asked
 	}
 	for began := time.Now(); time.Since(began) < beat; time.Sleep(100 * time.Millisecond) {
 		var status struct {
@@ -145,16 +179,15 @@ func (v *varve) roles() (leader *node, followers []*node) {
 				Groups []struct{ Name, Leader string }
 			}
 		}
-		v.w.must(json.Unmarshal(v.call(running[0], "GET", "/api/v1/status/cluster", nil), &status))
+		v.w.must(json.Unmarshal(v.call(asked, "GET", "/api/v1/status/cluster", nil), &status))
 		for _, g := range status.Data.Groups {
 			if i := slices.IndexFunc(running, func(n *node) bool { return n.name == g.Leader }); i >= 0 && g.Name == "samples" {
-				leader = running[i]
-				return leader, slices.Delete(running, i, i+1)
+				return running[i]
 			}
 		}
 	}
 	v.w.t.Fatalf("no node leads after %s", beat)
-	return nil, nil
+	return nil
 }
 
 // awaitWrites waits until a new cluster is complete.
