@@ -39,7 +39,7 @@ type storm struct {
 	refusing atomic.Bool
 	// sharded says that there are nodes for a second shard, and aimsAtSecond that it gets the faults.
 	sharded, aimsAtSecond bool
-	untimed               bool         // pauses are not judged
+	untimed               bool         // the load is light, and pauses are not judged
 	fired                 atomic.Int64 // alerts that were notified
 
 	mu       sync.Mutex

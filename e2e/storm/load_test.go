@@ -68,6 +68,9 @@ func newLoad(s *storm, makers []func(*storm) *door) *load {
 		if s.sharded {
 			d.every *= 3 // there are twice as many clients, and half of them need a relay
 		}
+		if s.untimed {
+			d.every *= 4 // six nodes must not starve on a small machine
+		}
 		l.doors = append(l.doors, d)
 	}
 	return l

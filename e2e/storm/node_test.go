@@ -70,7 +70,7 @@ func (s *storm) arguments(n *node) []string {
 		args = append(args, "--redis.protected-mode=false", "--mongo.protected-mode=false", "--etcd.protected-mode=false")
 	}
 	for _, flag := range eagerFlags {
-		if name, _, _ := strings.Cut(flag, "="); s.knowsFlag(n.program, name) {
+		if name, _, _ := strings.Cut(flag, "="); !s.untimed && s.knowsFlag(n.program, name) {
 			args = append(args, flag)
 		}
 	}
