@@ -161,7 +161,8 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 	}
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		// On a busy machine a hedge would pass the replica whose failure is tested.
-		if len(replicas) > 2 && address == listeners[2].Addr().String() && testutil.CollectAndCount(first.metrics.restarts) == 0 {
+		waits := len(replicas) > 2 && replicas[1].slow == nil
+		if waits && address == listeners[2].Addr().String() && testutil.CollectAndCount(first.metrics.restarts) == 0 {
 			return nil, errors.New("the second replica waits for a restart")
 		}
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
