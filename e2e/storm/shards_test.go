@@ -239,15 +239,17 @@ func (s *storm) expectBalance() {
 		status, err := s.nodes[0].status()
 		var most, mean float64
 		for _, shard := range status.Sharding.Shards {
+			var bytes float64 // Replicas flush one after another under load, so their mean counts.
 			for _, n := range shard.Nodes {
-				most = max(most, n.Bytes)
-				mean += n.Bytes / float64(len(s.nodes))
+				bytes += n.Bytes / float64(len(shard.Nodes))
 			}
+			most = max(most, bytes)
+			mean += bytes / 2
 		}
 		if mean == 0 || most > 1.2*mean {
 			return cmp.Or(err, fmt.Errorf("the shards are %+v", status.Sharding.Shards))
 		}
-		s.notef("  shard 2 takes %.1f %% of the samples; the fullest node has %.2f times the mean of %.0f bytes", 100*share, most/mean, mean)
+		s.notef("  shard 2 takes %.1f %% of the samples; the fuller shard has %.2f times the mean of %.0f bytes", 100*share, most/mean, mean)
 		return nil
 	})
 }
