@@ -231,10 +231,11 @@ func (s *space) createBallast(path string, size int64) error {
 	return errors.Join(err, file.Close())
 }
 
-// DiskBytes returns the size of the disk on which dir lies, and how much of it this process cannot use.
+// DiskBytes returns the used bytes and the size of the disk on which dir lies. As in the percentage
+// of df, reserved blocks count for neither.
 func DiskBytes(dir string) (used, total uint64, err error) {
 	usage, err := vfs.Default.GetDiskUsage(dir)
-	return usage.TotalBytes - min(usage.AvailBytes, usage.TotalBytes), usage.TotalBytes, err
+	return usage.UsedBytes, usage.UsedBytes + usage.AvailBytes, err
 }
 
 // FreeBytes returns the free bytes of the disk on which dir lies.
