@@ -174,7 +174,7 @@ func (s *storm) awaitWhole() {
 		})
 		n.exits = 0
 	}
-	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.program == program }); i >= 0 {
+	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.program == program && !n.spare.Load() }); i >= 0 {
 		s.await("varve cluster status exits with 0", func() error { return s.varve("cluster", "status", "--url="+s.nodes[i].url()) })
 	}
 }
