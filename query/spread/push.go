@@ -77,7 +77,7 @@ func evaluate(ctx context.Context, v *View, body []byte, send func([]byte) error
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer func() { _ = from.Close() }()
 	if q, ok := from.(*Querier); ok {
 		from = taskQuerier{q, v}
 	}
@@ -146,7 +146,7 @@ func (q taskQuerier) Count(ctx context.Context, c exec.Census) (groups []exec.Co
 	if err != nil {
 		return nil, 0, false, err
 	}
-	defer from.Close()
+	defer func() { _ = from.Close() }()
 	counter, ok := from.(exec.Counter)
 	if !ok {
 		return nil, 0, false, nil
