@@ -67,9 +67,9 @@ LONGEST := ./server ./tsdb ./query
 # Many tests wait for timers, so more packages run at once than there are cores. With the
 # race detector they keep the cores busy.
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + $(if $(DETECTOR),0,2))
-# Packages whose long tests of one goroutine skip the race detector: they run a
-# second time, whole and without it.
-SEQUENTIAL ?= ./tsdb ./query ./query/exec/...
+# Packages whose long tests skip the race detector: they run a second time, whole
+# and without it.
+SEQUENTIAL ?= ./server/shardtest ./tsdb ./query ./query/exec/...
 BENCH    ?= .
 PEERS    ?= bin/peers
 

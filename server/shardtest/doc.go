@@ -1,6 +1,7 @@
 // Package shardtest tests clusters of several shards. It runs whole nodes in one process, on virtual
 // time and over a network in memory, beside a single node that gets the same writes.
 //
+//	go test -short ./server/shardtest               a few of the tests
 //	VARVE_SHARD_LONG=1 go test ./server/shardtest   also the long forms
 //	go test -v ./server/shardtest -run NAME         a failure shows the nodes' logs
 //
