@@ -164,7 +164,7 @@ func (b *backups) restorers(m *placement.Map, n placement.Number, count int) ([]
 		case h.State != cluster.Up:
 		case !h.Place.Spare && h.Place.Number() == uint16(n):
 			return nil, fmt.Errorf("%s is up, and has newer data of shard %d than a backup: go on with that by varve cluster reset, "+
-				"or stop the node and empty its folder", h.Name, n)
+				"or stop the node and empty its folder. If you have just done that, try again in ten seconds", h.Name, n)
 		case m.ShardOf(h.Name) == s:
 			waiting++
 		}

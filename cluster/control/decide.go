@@ -105,7 +105,8 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 	}
 	for _, other := range m.Sharers() {
 		if other != n && (m.Shard(other).Detour != nil || f.survey[other].full()) {
-			return o, fmt.Errorf("shard %d takes no samples now, and would get slots", other)
+			return o, fmt.Errorf("shard %d takes no samples now, and would get slots: it needs disk space, "+
+				"and a detour ends after five sound minutes", other)
 		}
 	}
 	for _, err := range []error{f.majorities(m), forming(m), moving(m), f.undeleted} {
