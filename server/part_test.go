@@ -64,7 +64,7 @@ func TestOrderOfParts(t *testing.T) {
 		"early jobs":   "etcd, keyspaces, mongo, notifier, pace, scrape, self-scrape",
 		"recovered":    "log, keyspaces",
 		"jobs": "alertmanager, damage, documents, downsampling, flushes, large values, lent snapshots, months, retention, rules, " +
-			"scrubber, seals, sweep, sweep of all keys, sweep of changes",
+			"scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
 		"reload": "rules, alerts, samples, keyspaces",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
@@ -78,8 +78,8 @@ func TestOrderOfParts(t *testing.T) {
 	want["early jobs"] = "cluster, cluster log, etcd, flushes, keyspaces, mongo, notifier, pace, requests of other nodes, scrape, " +
 		"self-scrape, settings"
 	want["recovered"] = "log, keyspaces, settings"
-	want["jobs"] = "alertmanager, documents, downsampling, large values, lent snapshots, months, retention, rules, " +
-		"scrubber, seals, sweep, sweep of all keys, sweep of changes"
+	want["jobs"] = "alertmanager, deletions, documents, downsampling, large values, lent snapshots, limits, months, retention, rules, " +
+		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings"
 	want["leave"] = "backups, alerts, log" // Alertmanager writes its last rows before the handover.
 	want["close"] = fmt.Sprintf(closes, "log, ")

@@ -217,7 +217,7 @@ n3         unknown  learner  -          copies all  -        -
 	if _, out, errs := ask(t, "cluster", "remove", "n4", "--keep-voters", "--url="+s.URL); !strings.HasSuffix(path, "n4?keep_voters=true") || !strings.Contains(out, "n1 and n2 vote: an acknowledged write is on 2 disks") {
 		t.Errorf("%s%s, asked %s", out, errs, path)
 	}
-	if code, _, errs := ask(t, "cluster", "stats"); code != exitUsage || !strings.Contains(errs, "pause, resume, remove and reset") {
+	if code, _, errs := ask(t, "cluster", "stats"); code != exitUsage || !strings.Contains(errs, "restore, remove and reset") {
 		t.Errorf("exit %d, %s", code, errs)
 	}
 }

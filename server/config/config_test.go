@@ -97,7 +97,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"rules.alert.warm-up": "7s",
 		"redis.listen":        "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 
-		"backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",
+		"cluster.grow": "auto", "backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",
 
 		"kv.s3.endpoint": "127.0.0.1:3", "kv.s3.timeout": "7s", "topics.database": "7", "documents.database": "shop",
 		"etcd.listen": "127.0.0.1:4", "etcd.advertise-url": "http://127.0.0.1:4", "mongo.listen": "127.0.0.1:5",
@@ -122,15 +122,20 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 			}
 		}
 		yaml += " " + text + "\n"
-		flag, err1 := load("", nil, "--"+s.Name+"="+text)
-		env, err2 := load("", []string{EnvName(s.Name) + "=" + text})
-		file, err3 := load(yaml, nil, "--config.file=varve.yml")
-		if err := errors.Join(err1, err2, err3); err != nil {
+		var needed []string
+		if s.Name == "cluster.spare" || s.Name == "cluster.shard" {
+			needed = []string{"--cluster.join=127.0.0.1:7", "--cluster.listen=127.0.0.1:8"}
+		}
+		plain, err0 := load("", nil, needed...)
+		flag, err1 := load("", nil, append(needed, "--"+s.Name+"="+text)...)
+		env, err2 := load("", []string{EnvName(s.Name) + "=" + text}, needed...)
+		file, err3 := load(yaml, nil, append(needed, "--config.file=varve.yml")...)
+		if err := errors.Join(err0, err1, err2, err3); err != nil {
 			t.Errorf("%s: %v", s.Name, err)
 			continue
 		}
 		file.File = ""
-		if flag != env || flag != file || flag == Defaults() {
+		if flag != env || flag != file || flag == plain {
 			t.Errorf("%s=%s: flag, environment and file differ or do nothing", s.Name, text)
 		}
 	}
