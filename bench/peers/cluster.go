@@ -150,7 +150,13 @@ func cpuOnceQuiet(pid int) (time.Duration, error) { return bench.CPUTimeOnceQuie
 // flushAll flushes each process, and returns the folder in which the data is then.
 func (p *process) flushAll(ctx context.Context, s server, dir string) (data string, err error) {
 	for _, one := range p.all() {
-		if data, err = s.flush(ctx, one.base, dir); err != nil {
+		data, err = s.flush(ctx, one.base, dir)
+		// Restarted nodes have new ports, and take some seconds to learn that of their leader.
+		for try := 0; err != nil && s.isCluster() && try < 10; try++ {
+			time.Sleep(time.Second)
+			data, err = s.flush(ctx, one.base, dir)
+		}
+		if err != nil {
 			return "", err
 		}
 	}
