@@ -4,7 +4,7 @@ version: "2"
 
 run:
   build-tags: [e2e]
-  timeout: 15m
+  timeout: 45m # CI runs it at the lowest priority
 
 linters:
   enable: [forbidigo]

@@ -11,7 +11,22 @@ ARG TAGS=sd_all
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 go build -trimpath -tags "${TAGS}" -ldflags "-s -w -X main.version=${VERSION}" -o /out/varve ./cmd/varve
 # Folders of the image below, owned by the user that it runs as.
-RUN mkdir -p /out/data /out/tmp
+RUN mkdir -p /out/data /out/tmp /out/bin && ln -s ../varve /out/bin/prometheus
+
+# docker build --target prometheus makes the image for the Prometheus Operator.
+FROM scratch AS prometheus
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build --chown=65534:65534 /out/data /prometheus
+COPY --from=build --chown=65534:65534 /out/tmp /tmp
+COPY --from=build /out/bin /bin
+COPY --from=build /out/varve /varve
+USER 65534:65534
+WORKDIR /prometheus
+VOLUME /prometheus
+EXPOSE 9090
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["/varve", "health", "--url=http://127.0.0.1:9090"]
+ENTRYPOINT ["/bin/prometheus"]
+CMD ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

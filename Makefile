@@ -27,6 +27,7 @@
 #   make bench-rules    the same rules on Varve and Prometheus
 #   make bench-shards   samples and questions on six nodes, one node and VictoriaMetrics
 #   make bench-cluster  CPU time of three nodes beside one
+#   make bench-regions  latencies and lags of two regions, 70 ms apart
 #   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
@@ -67,9 +68,21 @@ LONGEST := ./server ./tsdb ./query
 # Many tests wait for timers, so more packages run at once than there are cores. With the
 # race detector they keep the cores busy.
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + $(if $(DETECTOR),0,2))
-# Packages whose long tests skip the race detector: they run a second time, whole
-# and without it.
-SEQUENTIAL ?= ./server/shardtest ./tsdb ./query ./query/exec/...
+# The race detector makes some tests ten times slower for little: they have one goroutine, or
+# other tests race their code. When it takes all packages, these run afterwards without it.
+# With UNRACED= UNRACED_TESTS= it takes them too.
+UNRACED ?= ./chunks/... ./ingest/csv ./ingest/influx ./ingest/text ./ingest/remotewrite ./query/exec/... ./server/lifetest ./server/twin \
+	./cluster/placement ./door/redis/lua ./ingest/otlp/reference ./model/document/documenttest ./server/config
+UNRACED_TESTS ?= $(shell sed 's/\#.*//' .ci/unraced)
+# Packages with tests that skip the race detector by themselves: they run a second time.
+SEQUENTIAL ?= ./tsdb ./query
+ALLRACED = $(and $(DETECTOR),$(filter ./...,$(PACKAGES)))
+SPARED = $(if $(and $(ALLRACED),$(UNRACED)),$(shell go list $(UNRACED)))
+# A pattern for UNRACED_TESTS, and the packages that have such a test and would not run it otherwise.
+SPARED_TESTS = $(if $(and $(ALLRACED),$(UNRACED_TESTS)),($(shell echo $(UNRACED_TESTS) | tr ' ' '|')))
+SPARED_TESTS_IN = $(filter-out $(SPARED) $(shell go list $(SEQUENTIAL) ./server/shardtest), \
+	$(shell go list -f '{{.ImportPath}} {{.Dir}}' ./... | \
+		while read -r name folder; do grep -qsE '^func $(SPARED_TESTS)\b' "$$folder"/*_test.go && echo "$$name"; done))
 BENCH    ?= .
 PEERS    ?= bin/peers
 
@@ -78,7 +91,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-redis soak-redis web web-browser clean
+.PHONY: run build release test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -123,8 +136,18 @@ web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 
 # make check has vet.
 test:
-	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 45m $(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(PACKAGES)
-	$(if $(and $(DETECTOR),$(filter ./...,$(PACKAGES))),$(STATIC) go test -vet=off -timeout 25m $(SEQUENTIAL))
+	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 45m $(if $(SPARED_TESTS),-skip '^$(SPARED_TESTS)$$') \
+		$(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(if $(SPARED),$(filter-out $(SPARED),$(shell go list ./...)),$(PACKAGES))
+	$(if $(ALLRACED),$(MAKE) --no-print-directory -k -j2 test-shards test-unraced)
+
+# Most tests of whole shards skip -short.
+test-shards:
+	$(STATIC) GOGC=$${GOGC:-200} go test -vet=off -timeout 25m ./server/shardtest
+
+test-unraced:
+	$(if $(SPARED_TESTS),$(STATIC) GOGC=$${GOGC:-200} go test -short -vet=off -timeout 25m -run '^$(SPARED_TESTS)$$' \
+		$(filter %/server,$(SPARED_TESTS_IN)) $(filter-out %/server,$(SPARED_TESTS_IN)))
+	$(STATIC) GOGC=$${GOGC:-200} go test -short -vet=off -timeout 25m $(SEQUENTIAL) $(SPARED)
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
 e2e soak soak-cluster: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
@@ -153,9 +176,14 @@ soak: build
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
 	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
+	VARVE_CHANGES_SEEDS=20 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Healthy' ./query/changes
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
-	VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run DifferentialOverShards ./query
+	VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run 'DifferentialOverShards|DifferentialAcrossTenants' ./query
+	VARVE_SHARD_LONG=1 VARVE_FORWARD_SEEDS=1000 VARVE_HA_SWITCHES=5000 $(STATIC) go test -timeout 24h -count=1 \
+		./door/keys/committest ./cluster/keymove ./forward ./ingest/ha
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SHARD_LONG=1 VARVE_HA_ROUNDS=10 $(STATIC) go test -tags e2e -count=1 -timeout 24h \
+		-run 'PairOfPrometheusServers|DuringAGrow' ./e2e ./e2e/redis
 	cd contrib/release && VARVE_SHARD_LONG=1 RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 1h \
 		-run 'ChartGrowsAndShrinks|ComposeFormsTwoShards' .
 	cd bench/peers && $(STATIC) go test -count=1 ./...
@@ -177,9 +205,10 @@ bin/varve-%:
 
 soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
-		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v ./e2e/storm
+		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v -p 1 ./e2e/storm ./e2e/regions
 	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
-	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run Simulated ./cluster/control
+	VARVE_PLANTED=1 VARVE_ROWS=1000000 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Vanished' ./cluster/follow
+	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./cluster/control
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 
 # go test fuzzes one target of one package at a time.
@@ -215,6 +244,9 @@ bench-queries: build
 bench-shards:
 	$(MAKE) bench-peers PEERFLAGS='--only varve,varve-shards,victoria-metrics $(PEERFLAGS)'
 	$(MAKE) bench-queries QUERYFLAGS='--only varve,varve-shards,victoria-metrics --sets hour $(QUERYFLAGS)'
+
+bench-regions: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(BENCH)' -benchtime 1x ./e2e/regions
 
 bench-cluster: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost

@@ -1,5 +1,5 @@
 # docker compose -f docker-compose.cluster.yml up: three nodes of Varve that keep
-# everything in common, on http://127.0.0.1:7480, 7481 and 7482. Each takes every
+# everything in common, on http://127.0.0.1:7480, 7580 and 7680. Each takes every
 # request, and any one of them may fail. The secret by which they know each other is
 # made at the first start. docs/operating/CLUSTER.md has the rest, also for machines of their own.
 name: varve-cluster
@@ -24,7 +24,7 @@ x-node: &node
 
 services:
   secret:
-    image: busybox:stable
+    image: busybox:1.37.0
     volumes: ["secret:/secret"]
     command:
       - sh
@@ -40,13 +40,13 @@ services:
   n2:
     <<: *node
     hostname: n2
-    ports: ["127.0.0.1:7481:7480"]
+    ports: ["127.0.0.1:7580:7480"]
     volumes: ["n2-data:/data", "secret:/secret:ro"]
 
   n3:
     <<: *node
     hostname: n3
-    ports: ["127.0.0.1:7482:7480"]
+    ports: ["127.0.0.1:7680:7480"]
     volumes: ["n3-data:/data", "secret:/secret:ro"]
 
 volumes:

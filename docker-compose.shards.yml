@@ -1,5 +1,5 @@
 # docker compose -f docker-compose.shards.yml up: six nodes of Varve in two shards, on
-# http://127.0.0.1:7480 to 7485. Each takes every request, and one of each shard may fail.
+# http://127.0.0.1:7480, 7580 and so on. Each takes every request, and one of each shard may fail.
 # n4, n5 and n6 start as spares, which are not ready, and become shard 2 within a minute.
 # docs/operating/SHARDS.md has the rest.
 name: varve-shards
@@ -25,7 +25,7 @@ x-node: &node
 
 services:
   secret:
-    image: busybox:stable
+    image: busybox:1.37.0
     volumes: ["secret:/secret"]
     command:
       - sh
@@ -41,34 +41,34 @@ services:
   n2:
     <<: *node
     hostname: n2
-    ports: ["127.0.0.1:7481:7480"]
+    ports: ["127.0.0.1:7580:7480"]
     volumes: ["n2-data:/data", "secret:/secret:ro"]
 
   n3:
     <<: *node
     hostname: n3
-    ports: ["127.0.0.1:7482:7480"]
+    ports: ["127.0.0.1:7680:7480"]
     volumes: ["n3-data:/data", "secret:/secret:ro"]
 
   n4:
     <<: *node
     hostname: n4
     environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n4:7481"}
-    ports: ["127.0.0.1:7483:7480"]
+    ports: ["127.0.0.1:7780:7480"]
     volumes: ["n4-data:/data", "secret:/secret:ro"]
 
   n5:
     <<: *node
     hostname: n5
     environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n5:7481"}
-    ports: ["127.0.0.1:7484:7480"]
+    ports: ["127.0.0.1:7880:7480"]
     volumes: ["n5-data:/data", "secret:/secret:ro"]
 
   n6:
     <<: *node
     hostname: n6
     environment: {<<: *environment, VARVE_CLUSTER_SHARD: "2", VARVE_CLUSTER_ADDRESS: "n6:7481"}
-    ports: ["127.0.0.1:7485:7480"]
+    ports: ["127.0.0.1:7980:7480"]
     volumes: ["n6-data:/data", "secret:/secret:ro"]
 
 volumes:

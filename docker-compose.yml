@@ -1,5 +1,5 @@
-# docker compose up: Varve, a Prometheus that scrapes and sends to it, a node
-# exporter, and Grafana with both dashboards on http://127.0.0.1:3000.
+# docker compose up: Varve scrapes a node exporter and evaluates rules, of which one fires.
+# Its web UI is on http://127.0.0.1:7480, and Grafana with its dashboards on http://127.0.0.1:3000.
 # Everything listens on this machine only, and nothing requires a password.
 name: varve
 
@@ -9,32 +9,24 @@ services:
     image: varve
     restart: unless-stopped
     ports: ["127.0.0.1:7480:7480"]
-    volumes: ["varve-data:/data"]
+    environment:
+      VARVE_CONFIG_FILE: /etc/varve/compose/varve.yml
+      VARVE_ALERTMANAGER_CONFIG_FILE: /etc/varve/compose/alertmanager.yml
+    volumes:
+      - ./contrib/compose:/etc/varve/compose:ro
+      - ./docs/alerts.yml:/etc/varve/alerts.yml:ro
+      - varve-data:/data
     stop_grace_period: 1m
 
-  prometheus:
-    image: prom/prometheus:latest
-    restart: unless-stopped
-    command:
-      - --config.file=/etc/prometheus/prometheus.yml
-      - --storage.tsdb.path=/prometheus
-    ports: ["127.0.0.1:9090:9090"]
-    volumes:
-      - ./web/grafana/prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - prometheus-data:/prometheus
-    depends_on:
-      varve:
-        condition: service_healthy
-
   node-exporter:
-    image: prom/node-exporter:latest
+    image: prom/node-exporter:v1.10.2
     restart: unless-stopped
     command: [--path.rootfs=/host]
     pid: host
     volumes: ["/:/host:ro"]
 
   grafana:
-    image: grafana/grafana:latest
+    image: grafana/grafana:13.2.4
     restart: unless-stopped
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
@@ -51,5 +43,4 @@ services:
 
 volumes:
   varve-data:
-  prometheus-data:
   grafana-data:

@@ -151,7 +151,11 @@ func (j *journal) writeRound() {
 	}
 	j.metrics.writeFailures.Inc()
 	j.metrics.unsaved.Set(float64(len(j.changes(true))))
-	if !j.failing {
+	switch {
+	case j.failing:
+	case errors.Is(err, ErrInactive), errors.Is(err, kv.ErrNotLeader), errors.Is(err, kv.ErrUnconfirmed):
+		j.log.Warn("last changes of the Alertmanager not stored, the leader has changed or lacks a majority", "err", err)
+	default:
 		j.log.Error("state of the Alertmanager not stored, trying again each second", "err", err)
 	}
 	j.failing = true

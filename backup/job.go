@@ -27,7 +27,7 @@ type Snapshot struct {
 // Take makes a snapshot, or says why this node cannot give a sound one.
 type Take func(context.Context) (Snapshot, error)
 
-// JobOptions configure a Job. All but Abstains must be set.
+// JobOptions configure a Job. All but Abstains and Yields must be set.
 type JobOptions struct {
 	// Open returns the repository, and what closes it.
 	Open     func() (Repository, func() error, error)
@@ -37,6 +37,7 @@ type JobOptions struct {
 	Source, Node string
 	Leads        func() bool
 	Abstains     func() bool // This node begins no scheduled backup at present.
+	Yields       func() bool // Its backup would lack something, so all others have their turns first.
 	Take         Take
 	Version      string
 	Now          func() time.Time
@@ -152,6 +153,9 @@ func (j *Job) myTurn(turn time.Duration) (at time.Time, scheduled bool) {
 	newest := j.newest
 	j.mu.Unlock()
 	at = j.dueAfter(newest)
+	if !at.IsZero() && j.options.Yields != nil && j.options.Yields() {
+		at = at.Add(3 * turn)
+	}
 	switch {
 	case at.IsZero(), j.options.Abstains != nil && j.options.Abstains():
 		return at, false

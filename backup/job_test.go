@@ -92,6 +92,7 @@ type fleet struct {
 	keep      int
 	leader    atomic.Int64
 	unsound   atomic.Int64 // a node, or -1
+	yields    atomic.Int64 // a node, or -1
 	damaged   atomic.Bool
 	snapshots atomic.Int64 // that are not removed
 	taken     atomic.Int64
@@ -100,6 +101,7 @@ type fleet struct {
 func newFleet(t *testing.T, keep int) *fleet {
 	f := &fleet{t: t, in: newMemory(), source: "cluster", keep: keep}
 	f.unsound.Store(-1)
+	f.yields.Store(-1)
 	return f
 }
 
@@ -112,6 +114,7 @@ func (f *fleet) start(node int64) (job *Job, stop func()) {
 		Schedule: Schedule{every: time.Hour}, Keep: f.keep, Source: f.source, Node: fmt.Sprint(node),
 		Leads: func() bool { return f.leader.Load() == node }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Random: func() uint64 { mu.Lock(); defer mu.Unlock(); return random.Uint64() },
+		Yields: func() bool { return f.yields.Load() == node },
 		Take: func(context.Context) (s Snapshot, _ error) {
 			if f.unsound.Load() == node {
 				return s, errors.New("this node is cut off")
@@ -329,6 +332,22 @@ func FuzzParseSchedule(f *testing.F) {
 		s, err := ParseSchedule(text)
 		if again, againErr := ParseSchedule(s.String()); err == nil && (againErr != nil || again != s) {
 			t.Errorf("%q becomes %s, and then %s: %v", text, s, again, againErr)
+		}
+	})
+}
+
+func TestANodeThatLacksSomethingGoesLast(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFleet(t, 0)
+		f.leader.Store(0)
+		f.yields.Store(0)
+		f.start(0)
+		_, stop := f.start(1)
+		time.Sleep(30 * time.Minute)
+		stop()
+		time.Sleep(time.Hour)
+		if all := f.backups(); len(all) != 2 || all[0].Node != "1" || all[1].Node != "0" {
+			t.Errorf("the backups are %+v", all)
 		}
 	})
 }

@@ -72,6 +72,11 @@ func (p Place) Number() uint16 {
 type Hints struct {
 	Leads bool   `json:"leads,omitempty"` // the samples
 	Map   uint64 `json:"map,omitempty"`   // the revision that it has logged
+	Uses  uint32 `json:"uses,omitempty"`  // a level that is in use, as far as it knows
+	// Redis is the address at which clients of Redis Cluster reach it.
+	Redis string `json:"redis,omitempty"`
+	// Process is the random number by which other regions know its process.
+	Process uint64 `json:"process,omitempty"`
 }
 
 // Figures are what a member reports each second.
@@ -98,6 +103,8 @@ type Member struct {
 	Heard  time.Time // when, by this node's clock; now for this node itself
 	// Ahead is by how much its clock is ahead of this node's, less the way of its heartbeat.
 	Ahead time.Duration
+	// Offset is the same without the way, from heartbeats in both directions. Nil: it is not measured.
+	Offset *time.Duration
 	// Notes are the last that it sent. Nil: none yet, its version has none, or it is this node.
 	Notes *Notes
 	// NoPackets says that its heartbeats come by stream alone.
@@ -142,6 +149,7 @@ type heartbeat struct {
 	Revision uint64  `json:"revision,omitempty"` // of the sender's notes
 	Notes    *Notes  `json:"notes,omitempty"`    // only while the receiver lacks them
 	Has      *uint64 `json:"has,omitempty"`      // the revision of the receiver's notes that the sender has
+	Ahead    *int64  `json:"ahead,omitempty"`    // how the sender sees the receiver's clock: see offset
 	Deaf     bool    `json:"deaf,omitempty"`     // the sender gets no packets from the receiver
 	Stream   bool    `json:"stream,omitempty"`   // this heartbeat is no packet
 }

@@ -77,6 +77,7 @@ func (r *roster) letters(b heartbeat, now time.Time) []letter {
 		}
 		has := l.link.revision
 		b.Has = &has
+		b.Ahead = l.offset.best()
 		b.Deaf = now.Sub(l.link.packet) >= freshMax
 		one := letter{id: id, address: l.gossip, beat: b}
 		one.notes = l.link.has != nil && *l.link.has < b.Revision && l.state(now) == Up

@@ -45,6 +45,7 @@ type life struct {
 	met     time.Time
 	heard   time.Time
 	ahead   time.Duration
+	offset  offset
 	warned  bool
 	link    exchange
 }
@@ -108,6 +109,7 @@ func (r *roster) hear(b heartbeat, now time.Time) {
 	l.number, l.figures, l.heard = b.Number, b.Figures, now
 	if b.Time != 0 {
 		l.ahead = time.UnixMilli(b.Time).Sub(now)
+		l.offset.take(l.ahead, b.Ahead)
 	}
 }
 
@@ -206,6 +208,10 @@ func (r *roster) list(now time.Time) []Member {
 	members := make([]Member, 0, len(r.lives))
 	for _, l := range r.current(now) {
 		m := Member{Node: l.Node, Figures: l.figures, Number: l.number, State: l.state(now), Heard: l.heard, Ahead: l.ahead}
+		m.Offset = l.offset.measured()
+		if l == r.lives[r.self] {
+			m.Offset = new(time.Duration)
+		}
 		m.Notes = l.link.notes
 		m.NoPackets = m.State == Up && l.link.streams >= streamsNoticed
 		m.Applied = maps.Clone(l.figures.Applied)

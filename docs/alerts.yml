@@ -185,8 +185,35 @@ groups:
         annotations:
           summary: The node cannot store even its own samples
           action: See the log; this is mostly a full disk.
+      - alert: VarveHAPairsSwitchOften
+        expr: increase(varve_ha_switches_total[1h]) > 5 * clamp_min(varve_ha_pairs, 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: HA pairs keep switching between their replicas
+          action: /api/v1/status/ha names the pairs. Raise ha.failover above their scrape interval, or look at their network.
+      - alert: VarveHABufferFull
+        expr: increase(varve_ha_overflow_samples_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
+          action: Give the node more memory, or lower ha.failover.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
+      - alert: VarveTakeoverWaits
+        expr: varve_takeover_waiting > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of Prometheus's history cannot go on
+          action: Remove the cause that `/api/v1/status/takeover` names; the copy then resumes by itself.
+      - alert: VarveTakeoverLostData
+        expr: varve_takeover_losses > 0
+        labels: {severity: info}
+        annotations:
+          summary: A part of Prometheus's history was not copied
+          action: Read the losses at `/api/v1/status/takeover`. The alert ends at a restart without Prometheus's files.
   - name: varve-notifications
     rules:
       - alert: VarveNotificationsFail
@@ -280,6 +307,26 @@ groups:
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
+      - alert: VarveCopyBehind
+        expr: max by (keyspace, node) (varve_copies_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copies of a keyspace cannot follow one of its nodes, so writes have fewer copies
+          action: Bring the node back or replace it. /kv/repair/KEYSPACE has the error.
+      - alert: VarveKeyspaceLost
+        expr: max by (keyspace) (varve_copies_lost) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A keyspace has lost its last copy, and began again empty
+          action: Import its keys. Then declare it with `varve kv declare --force`, which ends this alert.
+      - alert: VarveCopiesWithoutPolicy
+        expr: max by (keyspace) (varve_copies_without_policy) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes keep copies of a keyspace that has lost its policy, so requests do not see these keys
+          action: Declare the keyspace again, or drop the copies with DELETE /kv/repair/KEYSPACE.
   # Only the leader of shard 1 has these metrics, once the cluster has grown. VarveNoLeader
   # covers shard 1 itself. Rules fail while a shard is absent, so VarveShardWithoutMajority
   # and VarveShardOnDetour come in time only from somebody else who scrapes the nodes.
@@ -292,6 +339,19 @@ groups:
         annotations:
           summary: A shard has no majority, and queries that need its samples fail
           action: Start its nodes, or repair the network; `varve cluster status` names them. See SHARD-FAILURES.
+      - alert: VarveTransactionPrepared
+        expr: varve_commit_prepared_age_seconds > 60
+        labels: {severity: critical}
+        annotations:
+          summary: A transaction over shards has locked keys for more than a minute
+          action: Give its anchor a majority; `varve cluster status` names that shard and the keyspaces.
+      - alert: VarveCommitWaitRefused
+        expr: varve_commit_clock_offset_ratio > 0.4 and on () max(varve_commit_timed_total) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of a node is too far from the others for commit_wait
+          action: Have the clocks set by NTP, or raise `cluster.clock-offset-max` on all nodes.
       - alert: VarveShardOnDetour
         expr: max by (shard) (varve_cluster_shard_detour) > 0
         for: 1m
@@ -305,12 +365,25 @@ groups:
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
           action: "`varve cluster status` says for what it waits. A move needs all nodes of both shards."
+      - alert: VarveKeyMoveStalled
+        expr: max(varve_cluster_key_move_idle_seconds) > 900
+        labels: {severity: warning}
+        annotations:
+          summary: A move of keys between shards has made no progress for 15 minutes
+          action: "`varve cluster status` says for what it waits. A move needs a majority of both shards, and disk space on the target."
       - alert: VarveDeletionStalled
         expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has not carried out a deletion for an hour
           action: The Storage page says why. Give the shard a majority and disk space; the deletion goes on by itself.
+      - alert: VarveReplacementBlocked
+        expr: max(varve_cluster_replacements{state="blocked"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A node is down or drained, and no spare can take its place
+          action: Start the node, or a spare; `varve cluster status` says for what a replacement waits. See CLUSTER-CHANGES.
       - alert: VarveShardInOneZone
         expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
         for: 30m
@@ -318,6 +391,156 @@ groups:
         annotations:
           summary: One zone has a majority of a shard's nodes, so the shard fails with that zone
           action: Replace one of these nodes by a node in another zone; `varve cluster status` names the zone.
+  - name: varve-forwarding
+    rules:
+      - alert: VarveForwardingBehind
+        expr: max by (remote_name) (varve_forward_delay_seconds) > 120
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Samples wait for a destination of remote_write
+          action: Read its last error at /api/v1/status/forward. The samples stay queued.
+      - alert: VarveForwardingQueueFilling
+        expr: max by (remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The queue of a destination is almost full, and its oldest samples will not be sent
+          action: Bring the destination back, or raise forward.max-queue-bytes and reload.
+      - alert: VarveForwardingGap
+        expr: time() - max by (remote_name) (varve_forward_last_gap_timestamp_seconds) < 3600
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A destination has missed samples
+          action: /api/v1/status/forward has the times and the cause. Export that range, and import it there.
+      - alert: VarveForwardingRefused
+        expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A destination refuses samples, which are not sent again
+          action: Read its last refusal at /api/v1/status/forward.
+  - name: varve-regions
+    rules:
+      - alert: VarveRegionUnreachable
+        expr: max by (instance, peer) (varve_region_up) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A node does not reach another region, so samples and keys wait
+          action: varve region status has the last error. Check the network, region.peers and the secret.
+      - alert: VarveRegionBehind
+        expr: max by (instance, peer, kind) (varve_region_lag_seconds) > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: This region lacks more than a minute of another region's samples or keys
+          action: Run varve region status in both regions. Check the link's bandwidth, and this region's disks.
+      - alert: VarveReplicatedRowsLost
+        expr: increase(varve_crdt_checksum_failures_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A scan found rows of a replicated keyspace missing, and this region fetches them from its peers
+          action: Run varve scrub, and check the disk.
+      - alert: VarveManyLives
+        expr: max by (instance, keyspace) (varve_crdt_lives) >= 256
+        labels: {severity: warning}
+        annotations:
+          summary: A replicated keyspace has seen many starts during cuts, which slows its replication
+          action: Stop the restarts. To shed the lives, export the keyspace and import it under a new name.
+      - alert: VarveRegionClockOffset
+        expr: max by (instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clocks of two regions differ, so one wins conflicts and expires keys early
+          action: Synchronize the clocks with NTP.
+      - alert: VarveRegionGapOpen
+        expr: max by (peer) (varve_region_open_gaps) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Samples of another region are missing, and their copy has not ended
+          action: '`varve region status` has its progress and its last error.'
+      - alert: VarveRegionDeletionPending
+        expr: max by (peer) (varve_region_pending_deletions) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Another region may still have samples that were deleted
+          action: Bring that region back, or run `varve region status` there.
+      - alert: VarveRegionRulesDiffer
+        expr: max by (instance, keyspace) (varve_crdt_rules_differ) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Two regions declare a keyspace differently, so keys may not flow and writes may be refused
+          action: varve region status says what differs. Declare the keyspace alike in all regions.
+  # Only the leader has the metrics of topics.
+  - name: varve-data
+    rules:
+      - alert: VarveTopicGroupBehind
+        expr: max by (topic, group) (varve_topics_oldest_age_seconds) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A group has not acknowledged a message that is more than ten minutes old
+          action: The Topics page shows its consumers and pending messages. Start or add consumers, or delete a group that nobody reads.
+      - alert: VarveTopicLagGrows
+        expr: max by (topic, group) (varve_topics_lag_messages) > 1000 and max by (topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A group gets messages more slowly than they are published
+          action: Add consumers, or raise `max_pending`, before retention removes unread messages or the memory is full.
+      - alert: VarveTopicDeadLetters
+        expr: sum by (topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A group has given up messages after `max_deliveries`
+          action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
+      - alert: VarveTopicGroupsOmitted
+        expr: max(varve_topics_omitted_groups) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: Some groups have no metrics, and so no alerts
+          action: Delete the groups that nobody reads. The 1,000 that are furthest behind have metrics.
+      - alert: VarveDocumentsOrEtcdDamaged
+        expr: increase(varve_document_damaged_rows_total[1h]) > 0 or increase(varve_etcd_damaged_rows_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Reads have skipped damaged rows of documents or of etcd's keys
+          action: Run `varve scrub`, and check the disk. See DAMAGE.
+      - alert: VarveDocumentUpkeepFails
+        expr: increase(varve_document_background_failures_total[10m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Background work on documents keeps failing, so indexes may not be built and documents may not expire
+          action: The log names the step and the cause.
+      - alert: VarveDocumentQueriesSlow
+        expr: rate(varve_document_slow_queries_total[5m]) > 1
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: More than one query of documents per second is slow
+          action: The Documents page lists them with their plans. Add an index.
+      - alert: VarveMongoLoginsFail
+        expr: rate(varve_mongo_login_failures_total[15m]) > 0.1
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: Logins of MongoDB clients keep failing
+          action: A client has an old password, or somebody tries some. See MONGODB, *Users*.
+      - alert: VarveEtcdCallsFail
+        expr: sum by (instance) (rate(varve_etcd_calls_total{code=~"Internal|DataLoss|Unavailable|ResourceExhausted|DeadlineExceeded"}[5m])) / sum by (instance) (rate(varve_etcd_calls_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 5 % of the calls of etcd's clients fail
+          action: "Split `varve_etcd_calls_total` by `code`. Unavailable points to the leader, and ResourceExhausted to a full disk or a range that is too large."
   - name: varve-rules
     rules:
       - alert: VarveRulesNotLoaded

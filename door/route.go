@@ -5,6 +5,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/strict"
 )
 
@@ -48,12 +49,21 @@ type Route struct {
 	Consumes bool
 	// Shared marks a route of the whole node, which only the default tenant may call.
 	Shared bool
+	// AcrossTenants marks a read that may name several tenants. All other routes refuse that.
+	AcrossTenants bool
 
 	Runs Place
 	// AtShard1 has a node of another shard relay the request to the first shard, where Runs and Admit apply.
 	AtShard1 bool
+	// Over says which shard serves a request once the cluster has grown. There Runs and Admit apply.
+	// It returns placement.All if it has responded itself. It runs again after HeaderMoved, and may be nil.
+	Over func(*fasthttp.RequestCtx, Shards) placement.Number
 	// AtLeaderIf picks the requests that go to the leader, whatever Runs says. It may be nil.
 	AtLeaderIf func(*fasthttp.RequestCtx) bool
+	// HereIf picks the requests that need neither leader nor barrier, whatever Runs says. It may be nil.
+	HereIf func(*fasthttp.RequestCtx) bool
+	// Early picks the requests that are served while the node still recovers. It may be nil.
+	Early func(*fasthttp.RequestCtx) bool
 	// Admit runs on each node that a request reaches, before the request is forwarded or served.
 	// If it returns false, it has responded. It may be nil.
 	Admit func(*fasthttp.RequestCtx) bool
@@ -83,6 +93,12 @@ func (r Route) On(methods, path string, handle fasthttp.RequestHandler) Route {
 // At returns r with another place.
 func (r Route) At(place Place) Route {
 	r.Runs = place
+	return r
+}
+
+// By returns r with Over set.
+func (r Route) By(over func(*fasthttp.RequestCtx, Shards) placement.Number) Route {
+	r.Over = over
 	return r
 }
 

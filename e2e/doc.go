@@ -13,6 +13,8 @@
 //	VARVE_BINARY      the program to judge; without it, one is built
 //	E2E_SECONDS       how long the senders send (60)
 //	E2E_KILL_ROUNDS   how often the server is killed under writers (5)
+//	E2E_PROMETHEUS    a Prometheus 3, as the receiver and the peer of forwarding
+//	E2E_FORWARD_SAMPLES  how many samples queue while a receiver is away
 //	E2E_SEED          repeats the random choices of an earlier run
 //	GRAFANA_CONTRACT  full path of a script that judges the API as Grafana uses it
 //	VARVE_SOAK        a duration: send for so long, and kill 200 times

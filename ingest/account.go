@@ -15,6 +15,7 @@ type account struct {
 	byStorage series.Refusals // which Refused has, too
 	points    int64           // data points of OTLP of which not all was stored
 	lines     badLines
+	standby   Amounts // which were accepted and not stored
 }
 
 // add counts a part of the request: what its decoder refused, and what the

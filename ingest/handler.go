@@ -90,6 +90,9 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 	a := &account{}
 	p, err := h.remoteWrite(ctx, a)
 	status, text := h.verdict(ctx, a, err)
+	if status == fasthttp.StatusNoContent && a.standby != (Amounts{}) {
+		status = fasthttp.StatusAccepted
+	}
 	h.conclude(ctx, p, a, remoteWriteStatus(&ctx.Request.Header, status))
 	replyRemoteWrite(ctx, p, a, text)
 }
@@ -166,11 +169,12 @@ func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encodi
 	if *plain, err = h.unpack.decompress(*plain, body, e, size); err != nil {
 		return taken, err
 	}
-	if h.options.Forward != nil {
-		if stored, took, err := h.options.Forward(ctx, int(p-version1)+1, *plain); took {
-			a.add(series.Refusals{}, stored)
-			return taken, err
-		}
+	whole := Body{Version: int(p-version1) + 1, Plain: *plain}
+	if e == snappyBlock {
+		whole.Snappy = body
+	}
+	if took, err := h.offer(ctx, whole, a); took {
+		return taken, err
 	}
 	err = h.decode(ctx, w, p, *plain)
 	if p == version2 && errors.Is(err, remotewrite.ErrTooLarge) {

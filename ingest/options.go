@@ -48,9 +48,9 @@ type Options struct {
 	// Recognize returns what tells which series of a request's batch are stored
 	// already, or nil; default: it is always nil.
 	Recognize func(*fasthttp.RequestCtx) series.Known
-	// Forward may store an uncompressed request of remote write in place of the Appender, as
-	// that would. It reports whether it took the request. It may be nil.
-	Forward func(ctx *fasthttp.RequestCtx, version int, body []byte) (stored series.Outcome, took bool, err error)
+	// Forward may store a request of remote write in place of the Appender, for shards
+	// or HA pairs. It reports whether it took the request. It may be nil.
+	Forward func(ctx *fasthttp.RequestCtx, body Body) (r Receipt, took bool, err error)
 	// LabelRules are the limits of label sets.
 	LabelRules series.LabelRules
 	// OTLP says how OpenTelemetry's metrics become series; LabelRules and

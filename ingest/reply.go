@@ -51,15 +51,18 @@ func replyText(ctx *fasthttp.RequestCtx, text string) {
 // never gets the counts: it would take them for those of version 2.
 func replyRemoteWrite(ctx *fasthttp.RequestCtx, p protocol, a *account, text string) {
 	if p == version2 && ctx.Response.StatusCode() != fasthttp.StatusUnsupportedMediaType {
-		ctx.Response.Header.Set(headerSamples, strconv.Itoa(a.Samples))
-		ctx.Response.Header.Set(headerHistograms, strconv.Itoa(a.Histograms))
-		ctx.Response.Header.Set(headerExemplars, strconv.Itoa(a.Exemplars))
+		ctx.Response.Header.Set(headerSamples, strconv.Itoa(a.Samples+a.standby.Samples))
+		ctx.Response.Header.Set(headerHistograms, strconv.Itoa(a.Histograms+a.standby.Histograms))
+		ctx.Response.Header.Set(headerExemplars, strconv.Itoa(a.Exemplars+a.standby.Exemplars))
 	}
 	replyText(ctx, text)
 }
 
 // verdict chooses the status and the words for what came of a request.
 func (h *Handler) verdict(ctx *fasthttp.RequestCtx, a *account, err error) (status int, text string) {
+	if err != nil || !a.faultless() {
+		noteLost(ctx, a, err)
+	}
 	var r rejection
 	switch {
 	case err == nil && a.faultless():

@@ -6,6 +6,12 @@ import (
 	"github.com/varve-db/varve/door"
 )
 
+// The paths that the server has to know.
+const (
+	OTLPPath   = "/api/v1/otlp/v1/metrics"
+	ThanosPath = "/api/v1/receive"
+)
+
 // Routes lists all doors. Paths that end the same are the same door, mounted
 // where senders built for other servers look for it.
 func (h *Handler) Routes() (all []door.Route) {
@@ -14,8 +20,8 @@ func (h *Handler) Routes() (all []door.Route) {
 			all = append(all, door.Route{Needs: door.Write, Runs: door.AtLeader, Foreign: true, Reword: reword}.On(methods, path, handle))
 		}
 	}
-	write("POST", h.Handle, rewordRemoteWrite, "/api/v1/write", "/api/v1/push", "/api/prom/push")
-	write("POST", h.OTLP, rewordOTLP, "/api/v1/otlp/v1/metrics")
+	write("POST", h.Handle, rewordRemoteWrite, "/api/v1/write", "/api/v1/push", "/api/prom/push", ThanosPath)
+	write("POST", h.OTLP, rewordOTLP, OTLPPath, "/otlp/v1/metrics", "/v1/metrics")
 	write("POST", h.Influx, rewordInflux1, "/write", "/influx/write")
 	write("POST", h.Influx2, rewordInflux2, "/api/v2/write", "/influx/api/v2/write")
 	write("GET POST", h.InfluxQuery, nil, "/query", "/influx/query")

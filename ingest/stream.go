@@ -88,6 +88,9 @@ type begun struct{}
 // which is as much too fast: a long body would never come through.
 func Begun(ctx context.Context) bool { return ctx.Value(begun{}) != nil }
 
+// WithBegun returns a context for which Begun reports true.
+func WithBegun(ctx context.Context) context.Context { return context.WithValue(ctx, begun{}, true) }
+
 // firstPiece returns how much of a body is read at first; grows means that it may be
 // longer than was announced.
 func firstPiece(ctx *fasthttp.RequestCtx, grows bool) int {

@@ -221,6 +221,12 @@ func (n *Notifier) Alertmanagers() (active, dropped []string) {
 	return sortedURLs(s.sender.Alertmanagers()), sortedURLs(s.sender.DroppedAlertmanagers())
 }
 
+// Failing reports whether a request has failed, and no Alertmanager has accepted one shortly before or since.
+func (n *Notifier) Failing() bool {
+	s := n.session.Load()
+	return s != nil && time.Duration(s.failed.Load()-s.accepted.Load()) > failingAfter
+}
+
 func sortedURLs(urls []*url.URL) (list []string) {
 	for _, u := range urls {
 		list = append(list, u.String())

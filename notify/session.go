@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -19,8 +20,12 @@ import (
 	"github.com/varve-db/varve/internal/filesd"
 )
 
-// drainMax is how long a Notifier that stops keeps sending.
-const drainMax = 3 * time.Second
+const (
+	// drainMax is how long a Notifier that stops keeps sending.
+	drainMax = 3 * time.Second
+	// failingAfter lies above the usual timeout, so one Alertmanager that hangs beside one that works is no failure.
+	failingAfter = 30 * time.Second
+)
 
 // session is Prometheus's notifier and its discovery at work.
 type session struct {
@@ -32,6 +37,8 @@ type session struct {
 	inFlight sync.RWMutex       // each request holds it for reading
 	sending  sync.WaitGroup
 	finding  sync.WaitGroup
+
+	accepted, failed atomic.Int64 // when the last such request ended, in Unix nanoseconds
 }
 
 func startSession(o Options) (*session, error) {
@@ -57,7 +64,13 @@ func startSession(o Options) (*session, error) {
 			if err := o.Confirm(limited); err != nil {
 				return nil, err
 			}
-			return cmp.Or(o.Client, client).Do(request.WithContext(limited))
+			response, err := cmp.Or(o.Client, client).Do(request.WithContext(limited))
+			outcome := &s.failed
+			if err == nil && response.StatusCode/100 == 2 {
+				outcome = &s.accepted
+			}
+			outcome.Store(time.Now().UnixNano())
+			return response, err
 		},
 	}
 	s.sender = notifier.NewManager(options, model.UTF8Validation, o.Log)

@@ -87,8 +87,11 @@ func censusQuery(r *rand.Rand) string {
 // to those of Prometheus's engine.
 func TestCensusEqualsListing(t *testing.T) {
 	worlds, queries := 40, 60
-	if raceEnabled || testing.Short() {
+	switch {
+	case raceEnabled:
 		worlds = 3
+	case testing.Short():
+		worlds = 10
 	}
 	counted := 0
 	first := seeds.Of(t)

@@ -28,6 +28,7 @@ type world struct {
 	batches  []afterBatch
 	width    time.Duration
 	long     bool // series of thousands of samples, and steps of many
+	second   bool // it is read together with another database; see skipReaders
 }
 
 // worldSeries is a series with its samples in the order of being sent.

@@ -41,8 +41,11 @@ func TestDifferential(t *testing.T) {
 		}
 	} else {
 		worlds := uint64(400)
-		if testing.Short() || raceEnabled {
+		switch {
+		case raceEnabled:
 			worlds = 8
+		case testing.Short():
+			worlds = 150
 		}
 		start := time.Now()
 		for seed := uint64(1); seed <= worlds && time.Since(start) < worldsTime; seed++ {

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metricsql"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/ledger"
 	"github.com/varve-db/varve/query/plan"
@@ -109,7 +110,8 @@ type Request struct {
 	User   string
 	Origin ledger.Origin
 
-	running *running
+	running  *running
+	admitted bool // its Group has a slot
 }
 
 // Result is the answer to a Request. Close gives its memory back.
@@ -211,20 +213,23 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 		return nil, err
 	}
 	done := query.Stats()
-	queued := done.Timers.GetTimer(stats.ExecQueueTime).Start()
-	ctx, leave, err := e.admit(ctx, e.gate, r.Timeout, budget)
-	queued.Stop()
-	if err != nil {
-		return nil, err
+	if !r.admitted {
+		queued := done.Timers.GetTimer(stats.ExecQueueTime).Start()
+		admitted, leave, err := e.admit(ctx, e.gate, r.Timeout, budget)
+		queued.Stop()
+		if err != nil {
+			return nil, err
+		}
+		defer leave()
+		ctx = admitted
 	}
-	defer leave()
 	r.running.admit()
 	columns, ok := from.(Columnar)
 	if ok && !e.options.ReferenceOnly && !r.Reference {
 		r.running.on(executorColumnar)
 		result, err := e.columnar(ctx, columns, r, query, budget)
 		if !errors.Is(err, exec.ErrUnclaimed) {
-			if _, known := query.(*repeated); err == nil && !known {
+			if _, known := query.(*repeated); err == nil && !known && !r.admitted {
 				e.expressions.put(r.Query, query.Statement().(*parser.EvalStmt).Expr)
 			}
 			e.metrics.ran(done.Samples, budget, err)
@@ -232,6 +237,7 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 		}
 	}
 	if _, known := query.(*repeated); known {
+		var err error
 		if query, err = e.build(ctx, Limited(from, budget), r); err != nil {
 			return nil, err
 		}
@@ -273,7 +279,7 @@ func (e *Engine) build(ctx context.Context, from storage.Queryable, r Request) (
 		query, err = e.promql.NewRangeQuery(ctx, from, options, r.Query, r.Start, r.End, r.Step)
 	}
 	if err != nil {
-		return nil, &InvalidError{Err: err}
+		return nil, &InvalidError{Err: metricsql.Explain(r.Query, err)}
 	}
 	if statement, ok := query.Statement().(*parser.EvalStmt); ok {
 		if err := e.checkDepth(statement.Expr); err != nil {
@@ -336,7 +342,7 @@ func (e *Engine) Parse(query string) (parser.Expr, error) {
 	}
 	expr, err := e.parser.ParseExpr(query)
 	if err != nil {
-		return nil, &InvalidError{Err: err}
+		return nil, &InvalidError{Err: metricsql.Explain(query, err)}
 	}
 	return expr, e.checkDepth(expr)
 }

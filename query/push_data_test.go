@@ -44,6 +44,9 @@ func newFleet(t testing.TB, w *world, whole Columnar, shards int, evaluator *Eng
 func (w *world) local(t testing.TB) Columnar {
 	db := w.load(t)
 	t.Cleanup(func() { _ = db.Close() })
+	if w.second {
+		skipReaders(t, Local(db, series.DefaultTenant))
+	}
 	return Local(db, series.DefaultTenant)
 }
 

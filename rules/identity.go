@@ -19,6 +19,8 @@ type origin struct {
 	// identity is the kind, name and labels. It is empty if only rows are left of the rule.
 	identity    string
 	name, query string
+	// fingerprint is set for an alerting rule that has its definition.
+	fingerprint uint64
 }
 
 func identityOf(d *definition.Group, i int) string {

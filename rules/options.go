@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -53,6 +54,9 @@ type Settings struct {
 	ExternalURL           url.URL
 	// RulesMax bounds the stored rules of a tenant; 0 sets no bound.
 	RulesMax int
+	// SentElsewhere reports whether somebody else sends an alert of the rule with a fingerprint; see
+	// Ruler.Healthy. It may be nil, and must not block.
+	SentElsewhere func(tenant string, rule uint64, alert labels.Labels) bool
 }
 
 // Options tune a Ruler. The zero value works.

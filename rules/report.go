@@ -17,6 +17,8 @@ type snapshot struct {
 	counts  counts
 	written [][]labels.Labels // of each rule
 	removed bool
+
+	fingerprints []uint64 // of each rule
 }
 
 // Status describes the group after its last round.
@@ -41,6 +43,7 @@ func (g *Group) publish() {
 	}
 	for i, r := range g.rules {
 		s.Rules[i], s.written[i] = r.status(), r.written
+		s.fingerprints = append(s.fingerprints, r.fingerprint)
 	}
 	g.snapshot.Store(s)
 }

@@ -68,6 +68,7 @@ func newRules(d *definition.Group) []*rule {
 			r.recording = promrules.NewRecordingRule(r.name, noExpression, r.labels)
 		} else {
 			r.alerting = newAlerting(text, r.labels, d.Stored)
+			r.fingerprint = fingerprint(r)
 			r.inputs.Unnamed = r.inputs.Unnamed || r.alerting.queries()
 		}
 		list[i] = r

@@ -142,6 +142,9 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 		if a.State == promrules.StatePending || !a.ResolvedAt.After(a.LastSentAt) && !at.After(a.LastSentAt.Add(env.ResendDelay)) {
 			return
 		}
+		if g.leftToOther(rule, a) {
+			return
+		}
 		if query := rule.query; query != linked {
 			link, linked = g.settings.ExternalURL.String()+strutil.TableLinkForExpression(query), query
 		}

@@ -47,12 +47,13 @@ type Batch struct {
 	Refused Refusals
 	// Patience is how long the commit may wait for those of others, to share an fsync.
 	Patience time.Duration
+	// Source is kept in the log. Only a node with regions sets it.
+	Source Source
 
 	arena     []byte // encoded label sets; the one being built is its tail from open on
 	open      int
 	pending   int    // labels of the set being built
-	lastName  int    // where in arena its latest name starts
-	lastEnd   int    // and ends
+	lastName  Span   // where in arena its latest name is
 	lastKey   uint64 // first eight bytes of that name, big-endian
 	irregular bool   // it is out of order, or has an empty name or value
 	named     bool   // it has a metric name, which may be empty if irregular
@@ -111,6 +112,7 @@ func (b *Batch) Reset() {
 	b.BeginLabels()
 	b.Refused = Refusals{}
 	b.Patience = 0
+	b.Source = FromClient
 	if b.known != nil {
 		b.known.Close()
 		b.known = nil
@@ -155,7 +157,7 @@ func (b *Batch) StartOf(i int) int64 {
 // BeginLabels starts a label set, dropping one that was begun and not used.
 func (b *Batch) BeginLabels() {
 	b.arena, b.pending = b.arena[:b.open], 0
-	b.lastKey, b.lastName, b.lastEnd = 0, 0, 0
+	b.lastKey, b.lastName = 0, Span{}
 	b.irregular, b.named = false, false
 }
 
@@ -186,7 +188,7 @@ func (b *Batch) AddLabel(name, value []byte) {
 	if key == metricNameKey && n == keyBytes {
 		b.named = true
 	}
-	b.lastKey, b.lastName, b.lastEnd = key, at+1, at+1+n
+	b.lastKey, b.lastName = key, Span{at + 1, at + 1 + n}
 }
 
 // shortPairBytes is room for the encoding of a name and a value of less than
@@ -222,7 +224,7 @@ func (b *Batch) addAnyLabel(name, value []byte) {
 		b.irregular = true
 	}
 	b.named = b.named || string(name) == MetricName
-	b.lastKey, b.lastName, b.lastEnd = key, at, at+len(name)
+	b.lastKey, b.lastName = key, Span{at, at + len(name)}
 }
 
 const (
@@ -233,7 +235,7 @@ const (
 // follows reports whether name is greater than the set's latest name, the keys
 // of which being equal or out of order. An empty name never follows.
 func (b *Batch) follows(key uint64, name []byte) bool {
-	return key == b.lastKey && bytes.Compare(name, b.arena[b.lastName:b.lastEnd]) > 0
+	return key == b.lastKey && bytes.Compare(name, b.arena[b.lastName.Start:b.lastName.End]) > 0
 }
 
 // LabelRules are the limits that BeginRow holds a label set to. A zero field

@@ -95,7 +95,7 @@ func (b *Batch) scan() bool {
 		if key == metricNameKey && n == keyBytes {
 			b.named = true
 		}
-		b.lastKey, b.lastName, b.lastEnd = key, name, value
+		b.lastKey, b.lastName = key, Span{name, value}
 		b.pending++
 		at = value + 1 + int(a[value])
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
@@ -22,12 +23,16 @@ import (
 // tenantHeader names the tenant of a request, as Mimir, Loki and Grafana send it.
 const tenantHeader = "X-Scope-OrgID"
 
+// thanosTenantHeader stands in for it at the path of Thanos's receiver.
+const thanosTenantHeader = "THANOS-TENANT"
+
 // access finds out who sends a request, and for which tenant, before its handler
 // runs.
 type access struct {
-	gate   *auth.Gate
-	log    *slog.Logger
-	denied *prometheus.CounterVec
+	gate    *auth.Gate
+	log     *slog.Logger
+	denied  *prometheus.CounterVec
+	refused *refusedSenders
 	// tenants is nil while the store is not open.
 	tenants atomic.Pointer[tenant.Registry]
 }
@@ -37,6 +42,7 @@ type caller struct {
 	identity *auth.Identity
 	name     string         // of the tenant
 	tenant   *tenant.Tenant // nil: nothing was ever stored for it
+	several  bool           // name stands for several tenants; see across.go
 }
 
 // callerKey is the user value under which a request has its caller.
@@ -103,6 +109,9 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	c := &caller{identity: who}
 	ctx.SetUserValue(callerKey{}, c)
 	header := ctx.Request.Header.PeekAll(tenantHeader)
+	if len(header) == 0 && r.Path == ingest.ThanosPath {
+		header = ctx.Request.Header.PeekAll(thanosTenantHeader)
+	}
 	switch {
 	case len(header) > 1:
 		return &refusal{fasthttp.StatusBadRequest, kindBadData, "several " + tenantHeader + " headers: name one tenant"}
@@ -113,12 +122,16 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	default:
 		c.name = tenant.Default
 	}
+	ctx.Request.Header.Del(everyTenantHeader)
+	if a.namesSeveral(c) {
+		return a.admitSeveral(ctx, c, r)
+	}
 	if err := tenant.CheckName(c.name); err != nil {
 		return &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()}
 	}
 	switch {
 	case who.Tenants != nil && !slices.Contains(who.Tenants, c.name):
-		return a.deny(deniedTenant, who.Name+" may not name the tenant "+c.name+" (header "+tenantHeader+")")
+		return a.denyTenant(who, c.name)
 	case r.Shared && c.name != tenant.Default:
 		return a.deny(deniedTenant, "this endpoint covers the whole node, so it is open only to the tenant "+tenant.Default)
 	}
@@ -189,6 +202,10 @@ func (a *access) challenge(ctx *fasthttp.RequestCtx, err error) *refusal {
 
 func (a *access) lacks(who *auth.Identity, scope auth.Scope) *refusal {
 	return a.deny(deniedScope, "this needs the scope "+scope.String()+", which "+who.Name+" does not have")
+}
+
+func (a *access) denyTenant(who *auth.Identity, name string) *refusal {
+	return a.deny(deniedTenant, who.Name+" may not name the tenant "+name+" (header "+tenantHeader+")")
 }
 
 func (a *access) deny(reason, message string) *refusal {

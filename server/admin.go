@@ -29,6 +29,7 @@ type admin struct {
 	damage   func() (damageStatus, error)
 	verify   func(ctx context.Context) error // reads all tables, and queues their damage
 	pending  func() error                    // the queued damage; it may be nil
+	lacks    func() []string                 // what only other nodes have; it may be nil
 	now      func() time.Time
 	random   func() uint64
 	log      *slog.Logger

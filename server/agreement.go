@@ -73,8 +73,8 @@ func (a *agreement) reload(c config.Config) error {
 
 // needsRestart refuses what a single node refuses: a reload must not empty a database.
 func needsRestart(before, after config.Redis) error {
-	old, errBefore := before.Policies()
-	next, errAfter := after.Policies()
+	old, errBefore := before.AllPolicies()
+	next, errAfter := after.AllPolicies()
 	if err := errors.Join(errBefore, errAfter); err != nil {
 		return err
 	}

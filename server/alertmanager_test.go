@@ -121,3 +121,37 @@ func TestASenderMayAlertButNotSilence(t *testing.T) {
 	n.do("POST", v2+"silences", silence, "Authorization", "Bearer "+tokenOf("team")).want(t, "with both scopes", 200, "silenceID")
 	n.stop()
 }
+
+func TestRulesTellWithWhichLabelsAlertsAreSent(t *testing.T) {
+	folder := t.TempDir()
+	for name, text := range map[string]string{
+		"prometheus.yml": "global: {external_labels: {site: north}}\nrule_files: [rules.yml]\n" +
+			"alerting: {alert_relabel_configs: [{action: labeldrop, regex: replica}, {action: drop, source_labels: [alertname], regex: B}]}",
+		"rules.yml": "groups: [{name: g, interval: 100ms, rules: [{alert: A, expr: vector(1), labels: {replica: one}}, " +
+			"{alert: B, expr: vector(1)}]}]",
+	} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	args := []string{"--config.file=" + filepath.Join(folder, "prometheus.yml")}
+	loaded, err := config.Load(config.Sources{ReadFile: os.ReadFile, Args: args})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		c.Scrape = loaded.Scrape
+		o.Now = time.Now
+	})
+	for _, want := range []string{`"sentLabels":{"alertname":"A","site":"north"}`, `"sentLabels":{}`} {
+		eventually(t, want, func() string {
+			if body := n.get("/api/v1/rules?sent_labels=true").body; !strings.Contains(body, want) {
+				return body
+			}
+			return ""
+		})
+	}
+	if body := n.get("/api/v1/rules").body; strings.Contains(body, "sentLabels") {
+		t.Errorf("nobody asked for them: %s", body)
+	}
+}

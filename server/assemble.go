@@ -16,8 +16,8 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/downsample"
+	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
-	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -52,13 +52,17 @@ type base struct {
 	confirm    func(context.Context) error // fails unless this node still leads the samples
 	writeWait  time.Duration               // for a majority; 0 on a single node
 
-	storePart, logPart part
+	forwarder *forward.Forwarder // nil until its part is built
+	regions   regions
+
+	bottom struct{ store, log part }
 }
 
 // assembleStorage opens the store and lists the parts of a node, bottom-up. It also decides which
 // log owns the requests of each part.
 func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	b := &base{node: n, config: n.Config(), damage: newMending(n, n.Config())}
+	reloads := autoReloadParts(n)
 	open := b.openAlone
 	if b.config.Cluster.On() {
 		open = b.openMember
@@ -69,13 +73,17 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	b.config = n.Config() // with the retention that the store holds
 	b.memory = newMemory(n, b.config)
 	b.db.ChargeIndexTo(b.memory.Use("index"))
+	b.newLink()
 
 	group := b.common.group(join.GroupSamples)
 	samples, believed := samplesParts(ctx, b, group)
 	v := newValues(b, b.common.keyspaces(), believed)
 	keys, err := v.parts(ctx)
+	if b.config.Scrape.Forward.Agent {
+		keys = keys.withoutRoutes()
+	}
 	all := slices.Concat(
-		parts{v.uploads, b.storePart, {name: "transactions", close: v.close}, b.logPart},
+		parts{v.uploads, b.bottom.store, {name: "transactions", close: v.close}, b.bottom.log},
 		samples.ownedBy(join.GroupSamples),
 		keys.ownedBy(join.GroupValues))
 	if err != nil {
@@ -83,13 +91,25 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	operate := newAdmin(b, all.savers())
 	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, operate)}.ownedBy(join.GroupSamples)...)
-	all = append(all, b.relayPart())
-	all = append(all, parts{controlPart(b)}.ownedBy(join.GroupSamples)...)
+	all = append(append(all, b.relayPart()), reloads...)
+	all = append(all, parts{takeoverPart(b)}.ownedBy(join.GroupSamples)...)
+	all = append(all, parts{controlPart(b), forwardPart(b)}.ownedBy(join.GroupSamples)...)
 	if b.config.SelfScrape.Interval > 0 {
 		all = append(all, selfScrapePart(b))
 	}
+	grpc, err := otlpGRPCPart(ctx, b)
+	if err != nil {
+		return nil, errors.Join(err, all.close())
+	}
+	all = append(all, grpc)
+	linked, err := regionPart(ctx, b)
+	if err != nil {
+		return nil, errors.Join(err, all.close())
+	}
+	all = append(all, parts{linked}.ownedBy(join.GroupSamples)...)
 	for _, p := range all {
 		b.mount(p.log, p.earlyRoutes)
+		b.refuseOwn(p.earlyRoutes)
 		b.mount(p.log, p.routes)
 	}
 	return all, nil
@@ -97,10 +117,14 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 
 // mount has routes run where they say, and charges their bodies to the node's memory.
 func (b *base) mount(log uint16, routes []door.Route) {
+	b.node.standIn(routes)
 	if b.common != nil {
 		for i, r := range routes {
 			routes[i].Handle = b.reads.unlessSharded(r, b.common.place(log, r))
-			if b.common.Relays() && atShard1(log, &r) {
+			if r.Over != nil {
+				routes[i].Handle = b.overShards(r, routes[i].Handle)
+				routes[i].Admit = nil
+			} else if b.common.Relays() && atShard1(log, &r) {
 				routes[i].Handle = b.common.relay.serve
 				routes[i].Admit = nil
 			}
@@ -109,8 +133,10 @@ func (b *base) mount(log uint16, routes []door.Route) {
 	chargeBodies(b.memory, routes)
 }
 
-// atShard1 reports whether only the first shard serves a route of a log. It has all keyspaces.
-func atShard1(log uint16, r *door.Route) bool { return r.AtShard1 || log == join.GroupValues }
+// atShard1 reports whether only the first shard serves a route of a log.
+func atShard1(log uint16, r *door.Route) bool {
+	return r.AtShard1 || log == join.GroupValues && r.Over == nil
+}
 
 // openAlone opens the store of a single node. It closes what it has opened if a later step fails.
 func (b *base) openAlone(ctx context.Context) (err error) {
@@ -132,17 +158,21 @@ func (b *base) openAlone(ctx context.Context) (err error) {
 	b.rows = b.store
 	b.delete = b.db.Delete
 	b.confirm = lead.Alone.Barrier
-	b.storePart = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close()) }}
+	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close()) }}
 	report := func(ctx context.Context) error { return b.damage.queue.RunAlone(ctx, b.store, b.db) }
-	b.logPart = part{name: "log", recovered: b.db.Recovered, jobs: []job{{"flushes", b.db.Run}, {"damage", report}}}
+	b.bottom.log = part{name: "log", recovered: b.db.Recovered, jobs: []job{{"flushes", b.db.Run}, {"damage", report}}}
 	return errors.Join(b.db.SetDownsampling(b.config.Downsample.List()), b.damage.queue.Watch(b.db, false))
 }
 
 func (b *base) openStore(ctx context.Context) (err error) {
-	if b.store, err = b.damage.openStore(ctx, b.config); err == nil {
-		b.config = holdRetention(ctx, b.node, b.config, b.store)
+	if b.store, err = b.damage.openStore(ctx, b.config); err != nil {
+		return err
 	}
-	return err
+	if err := b.begin(); err != nil {
+		return errors.Join(err, b.store.Close())
+	}
+	b.config = holdRetention(ctx, b.node, b.config, b.store)
+	return nil
 }
 
 // openDatabase opens the tenants and the samples. A single node passes nil for log and share.
@@ -157,9 +187,14 @@ func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share shari
 	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log}
 	if b.common != nil {
 		o.MapVersion = func() uint64 { return b.common.Shards().Logged().Version }
+	} else {
+		o.LogHold = b.holdLog
 	}
-	b.db, err = openDB(ctx, b.node, c, b.store, o)
-	return err
+	if b.db, err = openDB(ctx, b.node, c, b.store, o); err != nil {
+		return err
+	}
+	defer closeFailed(&err, b.db)
+	return b.noteBeginning()
 }
 
 // samplesParts builds all that writes, reads and removes the samples of a store, whose log is group.
@@ -176,16 +211,17 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
 	deleting, deleters := b.shardDeletions()
-	reads := newQueryAPI(n, c, b.memory, api.Deps{
+	reads := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
-		Deleter: deleters, Leaders: b.common.leaders(ruler),
-	})
-	writes := ingest.New(tenantAppender{relabeler, b.known, n.options.Now}, ingestOptions(b, relabeler))
+		Leaders: b.common.leaders(ruler),
+	}))
+	pairs := newPairing(b, group, relabeler)
+	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))
 	samples := part{
 		name:        "samples",
 		earlyRoutes: b.writeRoutes(writes),
 		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", pace{n.resources.Cores}.run}},
-		routes:      kept.routes(),
+		routes:      slices.Concat(kept.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},
 			{"months", tsdb.NewMonths(b.db, kept.wantsMonths).Run},
@@ -212,7 +248,9 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		}
 	}
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
-	return parts{ruler.part(), alerts.part(b.common != nil), samples, b.routerPart(), queries}, kept.forget.Believed
+	all = parts{ruler.part(), alerts.part(b.common != nil), samples, pairs.part(), b.routerPart(), queries}
+	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
+	return append(all, catchUpPart(b, group, ruler, deleters)), kept.forget.Believed
 }
 
 // newAdmin takes the functions that run before each snapshot.
@@ -232,10 +270,10 @@ func newAdmin(b *base, first []func() error) *admin {
 
 func operationsPart(b *base, operate *admin) part {
 	return part{name: "operations", routes: append(b.common.ofThisNode(operate.routes()),
-		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", b.node.removeNode).Accepting("keep_voters").At(door.AtLeader),
+		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", b.node.removeNode).Accepting("keep_voters force").At(door.AtLeader),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/compare", b.common.compareNow),
-		memoryRoute(b.memory, b.node.registry),
-		diskRoute(b.config.Storage.Path, b.store))}
+		memoryRoute(b.memory, b.node.registry, b.node.memoryBasis()),
+		diskRoute(b.config.Storage.Path, b.store, b.db.Blocks))}
 }
 
 // lastWritesMax bounds what a stopping node still writes about itself.
@@ -245,7 +283,7 @@ func selfScrapePart(b *base) part {
 	n := b.node
 	s := &selfScrape{
 		gather: n.registry, appender: b.appender(), instance: instance(b.config.HTTP.Listen, n.Address()),
-		every: b.config.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics,
+		every: b.config.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics, label: b.regionLabel(),
 	}
 	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.run}}}
 	if b.common != nil {
@@ -303,11 +341,12 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		EpochAgeMax:   c.Storage.EpochAge,
 		CompressLog:   c.Storage.LogCompression,
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax),
-		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion,
+		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
+		Journal: c.Cluster.Region.Name != "",
 	})
 }
 
-func ingestOptions(b *base, relabeler *relabel.Relabeler) ingest.Options {
+func ingestOptions(b *base, pairs pairing) ingest.Options {
 	n := b.node
 	c := b.config
 	o := ingest.Options{
@@ -315,7 +354,7 @@ func ingestOptions(b *base, relabeler *relabel.Relabeler) ingest.Options {
 		MemoryBytes: int64(n.resources.Memory), WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
 		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
-		Forward: b.forwarding(relabeler),
+		Forward: pairs.take,
 	}
 	if !c.Ingest.InFlightBytesMax.Auto {
 		o.InFlightBytesMax = int64(c.Ingest.InFlightBytesMax.Bytes)

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -25,13 +26,15 @@ type backups struct {
 	cluster  *clustered  // nil: the node is alone
 	job      *backup.Job // nil without backup.to, and on further shards
 	loans    *loans
-	stopping chan struct{} // closed as soon as the node begins to stop
+	commits  *commit.Service // nil: the node is alone
+	stopping chan struct{}   // closed as soon as the node begins to stop
 }
 
 var errStopping = errors.New("the node stops")
 
 func backupsPart(on *base, group lead.Group, a *admin) part {
 	b := &backups{settings: on.config.Backup, admin: a, cluster: on.common, stopping: make(chan struct{})}
+	b.commits = on.node.health.commits.Load()
 	b.loans = &loans{admin: a, cluster: on.common}
 	b.loans.removeAll(ownPrefix) // of a process that was killed
 	p := part{name: "backups", routes: b.routes(), jobs: []job{{"lent snapshots", b.loans.run}}, leave: func() { close(b.stopping) }}
@@ -67,6 +70,7 @@ func (b *backups) newJob(o *base, group lead.Group) *backup.Job {
 	if o.common != nil {
 		options.Source = o.common.ClusterID()
 		options.Node = o.common.Name()
+		options.Yields = func() bool { return !o.common.severalShards() && len(b.admin.lacks()) > 0 }
 		options.Abstains = func() bool { return o.common.severalShards() && (!group.View().Here || o.common.Shards().Unsure()) }
 	}
 	return backup.NewJob(options)

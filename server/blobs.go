@@ -21,7 +21,7 @@ func (v *values) blobsPart(context.Context) (part, error) {
 		return part{}, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
 	options := blob.Options{
-		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.group,
+		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.own,
 		Replicated: v.transactions.Replicated(), Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if v.base.common == nil {

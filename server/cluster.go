@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -35,7 +37,8 @@ type clustered struct {
 	http  *fasthttp.Server
 	relay *relay // nil on the first shard
 
-	router *route.Router // nil until the parts are built
+	router   *route.Router  // nil until the parts are built
+	keyMoves *keymove.Mover // likewise
 }
 
 // Member returns the node's part in its cluster, or nil. All of it works once the node is ready.
@@ -82,8 +85,8 @@ func (b *base) openMember(ctx context.Context) (err error) {
 	b.delete = m.Delete
 	b.confirm = c.confirm
 	b.writeWait = commitMax
-	b.storePart = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close(), m.Close()) }}
-	b.logPart = c.logPart(b.db)
+	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close(), m.Close()) }}
+	b.bottom.log = c.logPart(b.db)
 	return nil
 }
 
@@ -168,6 +171,7 @@ func (a *access) adopt(ctx *fasthttp.RequestCtx) {
 	if known := a.tenants.Load(); known != nil {
 		c.tenant, _ = known.Find(c.name)
 	}
+	c.several = strings.Contains(c.name, tenant.Separator) || len(h.Peek(everyTenantHeader)) > 0
 	ctx.SetUserValue(callerKey{}, c)
 }
 
@@ -210,6 +214,9 @@ func (c *clustered) take(ctx context.Context, settings config.Config, store *peb
 		return err
 	}
 	remember(ctx, c.node, settings, store)
+	if err := c.keepCopies(store); err != nil {
+		return err
+	}
 	if c.Founds() {
 		if err := member.Found(store, settings.Common()); err != nil {
 			return err
@@ -227,6 +234,7 @@ const commitMax = 5 * time.Second
 // admin has flushes and seals write out what the open epoch has too: its leader ends it.
 func (c *clustered) admin(a *admin, db *tsdb.DB) {
 	a.member = c.Member
+	a.lacks = c.node.health.copies.Load().Lacks
 	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), db.Flush(ctx)) }
 	a.seal = func(ctx context.Context) ([]tsdb.SealReport, error) {
 		if err := c.EndEpoch(ctx); err != nil {

@@ -2,12 +2,12 @@ package server
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/mend/spans"
-	"github.com/varve-db/varve/cluster/placement"
 )
 
 // comparisonReport is the report on samples, and that on keys in a field of its own.
@@ -29,22 +29,20 @@ func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 	}
 	for _, other := range askOtherShards[comparisonReport](c, reportMax, methodCompare, struct{}{}) {
 		if other.err != nil {
-			other.reply = comparisonReport{Keys: spans.Report{Skipped: other.err.Error()}}
+			other.reply = comparisonReport{Keys: spans.Report{Skipped: fmt.Sprintf("shard %d: %v", other.shard, other.err)}}
 			for _, n := range c.Shards().Newest().Shard(other.shard).Nodes {
 				other.reply.Missing = append(other.reply.Missing, n.Name)
 			}
 		}
 		report.Merge(other.reply.Report)
-		if other.shard == placement.First {
-			report.Keys = other.reply.Keys
-		}
+		report.Keys.Merge(other.reply.Keys)
 	}
 	succeedAPI(ctx, report)
 }
 
-// compareShard compares the nodes of this node's shard. Only the first one has keys.
+// compareShard compares the nodes of this node's shard.
 func (c *clustered) compareShard(ctx context.Context) (report comparisonReport, err error) {
-	if report.Report, err = c.Compare(ctx); err == nil && !c.Relays() {
+	if report.Report, err = c.Compare(ctx); err == nil {
 		report.Keys, err = c.CompareKeys(ctx)
 	}
 	return report, err

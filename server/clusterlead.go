@@ -35,6 +35,17 @@ func (c *clustered) keyspaces() lead.Group {
 
 // place returns a handler that serves a route on the node that the route names. The log owns its data.
 func (c *clustered) place(log uint16, r door.Route) fasthttp.RequestHandler {
+	if hereIf := r.HereIf; hereIf != nil {
+		r.HereIf = nil
+		placed := c.place(log, r)
+		return func(ctx *fasthttp.RequestCtx) {
+			if hereIf(ctx) {
+				r.Handle(ctx)
+			} else {
+				placed(ctx)
+			}
+		}
+	}
 	atLeader := c.lead(log, r.Handle)
 	unlessAtLeader := func(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 		if r.AtLeaderIf == nil {
@@ -83,7 +94,7 @@ func forwardedCaller(ctx *fasthttp.RequestCtx) member.Caller {
 }
 
 // staleHeader tells how old an answer may be.
-const staleHeader = "X-Varve-Stale"
+const staleHeader = door.HeaderStale
 
 // read has a route answer with everything that was acknowledged anywhere, or, where that
 // cannot be had, with what is here if the request takes that.
@@ -137,6 +148,14 @@ func (c *clustered) staleAllowed(ctx *fasthttp.RequestCtx) (time.Duration, error
 // soundSamples has another replica answer a read of samples that meets damage here.
 func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
+		// A replica of an older version would take the names for that of one empty tenant.
+		if readsSeveral(ctx) {
+			if err := c.AllFleet(); err != nil {
+				ctx.SetConnectionClose() // nobody has read the body
+				comeAgain(ctx, "a read across tenants needs this version on all nodes: "+err.Error())
+				return
+			}
+		}
 		who := func() member.Caller { return forwardedCaller(ctx) }
 		if err := c.ReadSound(ctx, forwarded(ctx), who, func() { handle(ctx) }); err != nil {
 			ctx.SetConnectionClose() // the body may not have been read

@@ -2,8 +2,11 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -27,6 +30,17 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, "keep_voters has to be true or false")
 		return
 	}
+	force, err := strconv.ParseBool(cmp.Or(string(ctx.QueryArgs().Peek("force")), "false"))
+	if err != nil {
+		failAPI(ctx, kindBadData, "force has to be true or false")
+		return
+	}
+	if s := n.health.copies.Load(); s != nil && !force {
+		if last := s.LastCopies(context.Background(), name); len(last) > 0 {
+			failAPICode(ctx, fasthttp.StatusConflict, kindBadData, fmt.Sprintf(lastCopyRefusal, name, strings.Join(last, ", ")))
+			return
+		}
+	}
 	switch err := m.Remove(ctx, name, keepVoters); {
 	case err == nil:
 		n.log.Info("node removed from the cluster", "node", name, "keep_voters", keepVoters)
@@ -39,3 +53,6 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindUnavailable, err.Error())
 	}
 }
+
+const lastCopyRefusal = "%s has the last complete copy of %s: bring it back and raise copies, " +
+	"or accept the loss with force=true (varve cluster remove --force)"

@@ -23,6 +23,10 @@ type clusterStatus struct {
 	Spare bool `json:"spare,omitempty"`
 	// Sharding is absent while the cluster has never grown and has no spare. All else is about this node's shard.
 	Sharding *Sharding `json:"sharding,omitempty"`
+	// Transactions are those over shards that wait, on any shard.
+	Transactions []WaitingTransaction `json:"transactions,omitempty"`
+	// Copies has the keyspaces with copies, on any shard.
+	Copies []Copies `json:"copies,omitempty"`
 }
 
 // entering takes the member that this node is, before it is one.
@@ -56,7 +60,7 @@ func (u unlessSpare) Collect(ch chan<- prometheus.Metric) {
 func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 	c := n.Config().Cluster
 	if !c.On() {
-		succeedAPI(ctx, clusterStatus{Alone: true})
+		succeedAPI(ctx, clusterStatus{Alone: true, Copies: n.copies()})
 		return
 	}
 	status := member.Status{Node: c.Name, Waiting: n.health.phase().name, Groups: []member.GroupStatus{}, Nodes: []member.NodeStatus{}, Problems: []member.Problem{}}
@@ -70,6 +74,15 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 	}
 	if c := n.health.control.Load(); c != nil && n.health.phase().ready {
 		answer.Sharding = c.Status(context.Background())
+		answer.Transactions = n.health.commits.Load().Waiting(context.Background())
 	}
+	answer.Copies = n.copies()
 	succeedAPI(ctx, answer)
+}
+
+func (n *Node) copies() []Copies {
+	if s := n.health.copies.Load(); s != nil {
+		return s.Keyspaces(context.Background())
+	}
+	return nil
 }

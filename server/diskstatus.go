@@ -14,12 +14,13 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tsdb"
 )
 
 // diskStatus divides the data folder by purpose. The parts add up to Total.
 type diskStatus struct {
 	Total       int64 `json:"totalBytes"`
-	Partitions  int64 `json:"partitionBytes"`
+	Partitions  int64 `json:"partitionBytes"` // without the copies of months, which count as other tables
 	Log         int64 `json:"logBytes"`
 	Ballast     int64 `json:"ballastBytes"`
 	OtherTables int64 `json:"otherTableBytes"`
@@ -28,9 +29,9 @@ type diskStatus struct {
 	OtherFiles  int64 `json:"otherFileBytes"`
 }
 
-func diskRoute(folder string, store kv.SpaceUser) door.Route {
+func diskRoute(folder string, store kv.SpaceUser, blocks func() ([]tsdb.Block, error)) door.Route {
 	handle := func(ctx *fasthttp.RequestCtx) {
-		status, err := measureFolder(os.DirFS(folder), store)
+		status, err := measureFolder(os.DirFS(folder), store, blocks)
 		if err != nil {
 			failAPI(ctx, kindInternal, "measure the data folder: "+err.Error())
 			return
@@ -40,7 +41,7 @@ func diskRoute(folder string, store kv.SpaceUser) door.Route {
 	return nodeStatus.On("GET", "/api/v1/status/disk", handle)
 }
 
-func measureFolder(folder fs.FS, store kv.SpaceUser) (s diskStatus, err error) {
+func measureFolder(folder fs.FS, store kv.SpaceUser, blocks func() ([]tsdb.Block, error)) (s diskStatus, err error) {
 	entries, err := fs.ReadDir(folder, ".")
 	if err != nil {
 		return s, err
@@ -58,19 +59,28 @@ func measureFolder(folder fs.FS, store kv.SpaceUser) (s diskStatus, err error) {
 			return s, err
 		}
 	}
-	for _, rows := range []struct {
-		family byte
-		part   *int64
-	}{{keyspace.Partitions, &s.Partitions}, {keyspace.WriteAhead, &s.Log}, {keyspace.Replicated, &s.Log}} {
-		size, err := store.Usage([]byte{rows.family}, []byte{rows.family + 1})
+	generations, err := blocks()
+	if err != nil {
+		return s, err
+	}
+	for _, g := range generations {
+		s.assign(&s.Partitions, g.Stats.Bytes)
+	}
+	for _, family := range []byte{keyspace.WriteAhead, keyspace.Replicated} {
+		size, err := store.Usage([]byte{family}, []byte{family + 1})
 		if err != nil {
-			return s, fmt.Errorf("rows of family %c: %w", rows.family, err)
+			return s, fmt.Errorf("rows of family %c: %w", family, err)
 		}
-		moved := min(int64(size), s.OtherTables) // tables come and go during the walk
-		*rows.part += moved
-		s.OtherTables -= moved
+		s.assign(&s.Log, size)
 	}
 	return s, nil
+}
+
+// assign moves bytes of the tables to a part.
+func (s *diskStatus) assign(part *int64, size uint64) {
+	moved := min(int64(size), s.OtherTables) // tables come and go during the walk
+	*part += moved
+	s.OtherTables -= moved
 }
 
 func (s *diskStatus) addFile(path string, bytes int64) {

@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/door/documents"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
 )
 
 // documentsPart opens the document store, and serves it over HTTP.
@@ -16,16 +17,20 @@ func (v *values) documentsPart(context.Context) (part, error) {
 	c := v.base.config.Documents
 	// A sort keeps only keys from its limit on, so the limit has to fit into the node's memory.
 	sortBytesMax := min(int64(c.SortBytesMax), max(v.base.memory.Limit()/2, 1<<20))
-	store := document.New(v.transactions, document.Options{
+	options := document.Options{
 		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
 		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"),
 		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
-		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.group, GuardedNow: v.clock.now,
-	})
+		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.now, Units: v.units,
+	}
+	if v.placer != nil {
+		options.Everywhere = v.placer.collections
+	}
+	store := document.New(v.transactions, options)
 	v.documents = store
 	h := documents.New(store, documents.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
-		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes,
+		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes, Gathered: gathered,
 	})
 	return part{
 		name: "documents", routes: h.Routes(), cancel: h.Cancel, close: infallible(h.Close),
@@ -46,4 +51,9 @@ func (v *values) askOtherNodes(request *fasthttp.RequestCtx, uri string) map[str
 	limited, cancel := context.WithTimeout(context.Background(), gatherMax)
 	defer cancel()
 	return v.base.common.Gather(limited, uri)
+}
+
+// gathered reports whether another node has sent a request for itself, and not for a client.
+func gathered(request *fasthttp.RequestCtx) bool {
+	return forwarded(request) && len(request.Request.Header.Peek(member.HeaderScopes)) == 0
 }

@@ -260,7 +260,14 @@ func TestStopCancelsNothingThatFinishes(t *testing.T) {
 
 // TestMetricsAreDocumented lists every metric that the parts of a node register.
 func TestMetricsAreDocumented(t *testing.T) {
-	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, o *Options) { aloneInCluster(t)(c, o); withRedis(c, o) }))
+	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, o *Options) {
+		aloneInCluster(t)(c, o)
+		withRedis(c, o)
+		c.Etcd.Listen = "127.0.0.1:0"
+		c.Mongo.Listen = "127.0.0.1:0"
+		c.Cluster.Region.Name = "eu"
+		c.Cluster.Region.Listen = "127.0.0.1:0"
+	}))
 	eventually(t, "the Redis server, which has metrics of its own", func() string { return n.redis().lacks("PING", "PONG") })
 	all := make(chan *prometheus.Desc)
 	go func() { n.registry.Describe(all); close(all) }()

@@ -54,8 +54,15 @@ func failAPICode(ctx *fasthttp.RequestCtx, code int, kind errorKind, message str
 }
 
 // succeedAPI answers data in the notation of Prometheus's API.
-func succeedAPI(ctx *fasthttp.RequestCtx, data any) {
-	body, err := json.Marshal(map[string]any{"status": "success", "data": data})
+func succeedAPI(ctx *fasthttp.RequestCtx, data any) { succeedWarning(ctx, data, nil) }
+
+// succeedWarning is succeedAPI for a response that may lack something.
+func succeedWarning(ctx *fasthttp.RequestCtx, data any, warnings []string) {
+	envelope := map[string]any{"status": "success", "data": data}
+	if len(warnings) > 0 {
+		envelope["warnings"] = warnings
+	}
+	body, err := json.Marshal(envelope)
 	if err != nil {
 		failAPI(ctx, kindInternal, err.Error())
 		return

@@ -45,7 +45,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	n := v.base.node
 	c := v.base.config.Etcd
 	if !c.On() {
-		return part{name: "etcd"}, nil
+		return part{name: "etcd", routes: v.etcdBrowser(nil, nil)}, nil
 	}
 	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate)}
 	d.port, err = port.Open(ctx, port.Options{
@@ -81,7 +81,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	revisions := revision.New(v.transactions, keys)
 	d.server = etcd.New(revisions, o)
 	return part{
-		name: "etcd", earlyJobs: []job{{"etcd", d.run}}, close: d.port.Close,
+		name: "etcd", earlyJobs: []job{{"etcd", d.run}}, close: d.port.Close, routes: v.etcdBrowser(revisions, d.port),
 		follow: func(c config.Config) error {
 			revisions.SetHistory(c.Etcd.History)
 			return nil

@@ -10,6 +10,8 @@ import (
 
 	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/model/commit"
+	"github.com/varve-db/varve/server/copies"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -19,11 +21,13 @@ type phase struct {
 	ready bool
 }
 
+const replaying = "replaying the log"
+
 var (
 	phaseStarting   = phase{name: "starting"}
 	phaseRecovering = phase{name: "opening the store"}
 	phaseFull       = phase{name: "the disk is full, waiting for space to open the store"}
-	phaseReplaying  = phase{name: "replaying the log, writes are taken"}
+	phaseReplaying  = phase{name: replaying + ", writes are taken"}
 	phaseReady      = phase{name: "ready", ready: true}
 	phaseStopping   = phase{name: "stopping"}
 )
@@ -33,6 +37,8 @@ type health struct {
 	current atomic.Pointer[phase]
 	member  atomic.Pointer[member.Member]   // nil: not yet, or the node is alone
 	control atomic.Pointer[control.Control] // nil: not yet, or the node is alone
+	commits atomic.Pointer[commit.Service]  // the same
+	copies  atomic.Pointer[copies.Service]  // nil: not yet
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress
@@ -63,15 +69,21 @@ func (h *health) obstacle() error {
 	case p.ready, errors.Is(inCluster, member.ErrDiverged):
 		return inCluster
 	case inCluster != nil:
-		return fmt.Errorf("%s; %w", p.name, inCluster)
+		return fmt.Errorf("%s; %w", replaying, inCluster)
 	}
 	return errors.New(h.doing())
 }
 
 // doing says what a node does that does not serve yet.
 func (h *health) doing() string {
-	if m := h.member.Load(); m != nil && m.IsSpare() {
+	switch m := h.member.Load(); {
+	case m == nil:
+	case m.IsSpare():
 		return "this node is a spare, and serves no client until it is part of a shard"
+	case h.phase() == phaseReplaying:
+		if err := m.Serves(); err != nil {
+			return replaying + "; " + err.Error()
+		}
 	}
 	return h.phase().name
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/hot"
@@ -38,7 +39,9 @@ func (v *values) hotPart(context.Context) (part, error) {
 		Name: "varve_kv_rate_limited_total", Help: "HTTP requests refused because of a keyspace's rate or client_rate.",
 	})
 	n.registry.MustRegister(hotCollector{v, v.hot.cache})
-	return part{name: "hot keys", routes: []door.Route{nodeStatus.On("GET", "/kv/hot", v.tellHotKeys).Accepting("limit keyspace")}}, nil
+	report := nodeStatus.On("GET", "/kv/hot", v.tellHotKeys).Accepting("limit keyspace")
+	report.Over = func(_ *fasthttp.RequestCtx, s door.Shards) placement.Number { return s.Own() }
+	return part{name: "hot keys", routes: []door.Route{report}}, nil
 }
 
 // delay counts a request to a keyspace, and returns how long a refused one has to wait.
@@ -49,8 +52,11 @@ func (v *values) delay(ctx *fasthttp.RequestCtx, name string) time.Duration {
 	return 0
 }
 
-// admitKey samples and limits the requests to /kv/v1.
+// admitKey samples and limits the requests to /kv/v1, and limits those to /kv/commands.
 func (v *values) admitKey(ctx *fasthttp.RequestCtx) bool {
+	if segment, ok := bytes.CutPrefix(ctx.URI().PathOriginal(), []byte("/kv/commands/")); ok {
+		return v.withinRate(ctx, unescaped(segment))
+	}
 	segment, key, _ := bytes.Cut(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte("/kv/v1/")), []byte("/"))
 	name := unescaped(segment)
 	if !forwarded(ctx) && len(key) > 0 && v.hot.tracker.Due() {
@@ -86,8 +92,16 @@ func unescaped(segment []byte) string {
 	return string(segment)
 }
 
+func (v *values) countKey(name string, key []byte) {
+	if v.hot.tracker.Due() {
+		v.sampleKey(name, string(key))
+	}
+}
+
 func (v *values) sampleKey(name, key string) {
-	if _, isDatabase := policy.Database(name); !isDatabase { // those count their own keys
+	p, _, _ := v.policies.Get(name)
+	_, isDatabase := policy.Database(name)
+	if (!isDatabase || p.Engine == policy.CRDT) && v.mayKeep(name, []byte(key)) { // A database in memory counts its own keys.
 		v.hot.tracker.Sample([]byte(name+"/"+key), v.base.node.options.Now().UnixMilli())
 	}
 }
@@ -95,6 +109,10 @@ func (v *values) sampleKey(name, key string) {
 // rates returns the limits of a keyspace. One whose policy cannot be read has none.
 func (v *values) rates(name string) hot.Rates {
 	p, _, _ := v.policies.Get(name)
+	if p.Rate > 0 && p.Shard == policy.Split { // Each shard takes its part of the rate.
+		owned := v.units.Get(placement.Name{Kind: placement.Keyspace, Name: name}).Owned.Len()
+		p.Rate *= float64(owned) / placement.Slots
+	}
 	return hot.Rates{Keyspace: p.Rate, Client: p.ClientRate}
 }
 

@@ -136,6 +136,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 			defer f.access.audit(ctx, r)
 		}
 		if why := f.access.admit(ctx, r); why != nil {
+			f.access.refused.denied(ctx, r, why)
 			refuse(ctx, r, why)
 			return
 		}

@@ -73,7 +73,7 @@ func flipIn(t *testing.T, families ...byte) func(*pebblekv.Store, string) {
 // keysAgree waits until all nodes can read the same keys, and n has repaired spans without a copy of the store.
 func keysAgree(n *testNode) {
 	n.t.Helper()
-	n.answers(`"nodes":["a","b","c"],"absent":{},"spans":7,"unread":{},"differences":[]}`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
+	n.answers(`"nodes":["a","b","c"],"absent":{},"spans":10,"unread":{},"differences":[]}`, func() answer { return n.do("POST", "/api/v1/admin/cluster/compare", "") })
 	eventually(n.t, "a repair of spans", func() string {
 		var s mend.Status
 		n.get("/api/v1/status/damage").data(n.t, &s)

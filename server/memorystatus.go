@@ -15,6 +15,20 @@ type memoryStatus struct {
 	Uses       []memory.Held `json:"uses"`
 	// Kept is what is there without any request, each bounded by itself.
 	Kept []keptMemory `json:"kept"`
+	// Basis says how the limit of the Go heap comes about.
+	Basis memoryBasis `json:"basis"`
+}
+
+type memoryBasis struct {
+	Bytes    uint64 `json:"bytes"`      // that the node may use
+	Source   string `json:"source"`     // where it found that figure
+	KeyBytes uint64 `json:"keyBytes"`   // of Bytes, set aside at the start for the memory keyspaces
+	Given    bool   `json:"gomemlimit"` // the environment sets the limit
+}
+
+func (n *Node) memoryBasis() memoryBasis {
+	r := n.resources
+	return memoryBasis{r.Memory + r.KeyMemory, r.Source, r.KeyMemory, n.options.KeepMemoryLimit}
 }
 
 type keptMemory struct {
@@ -45,9 +59,9 @@ func keptMemories(from prometheus.Gatherer) []keptMemory {
 	return kept
 }
 
-func memoryRoute(b *memory.Budget, metrics prometheus.Gatherer) door.Route {
+func memoryRoute(b *memory.Budget, metrics prometheus.Gatherer, basis memoryBasis) door.Route {
 	tell := func(ctx *fasthttp.RequestCtx) {
-		succeedAPI(ctx, memoryStatus{b.Limit(), b.Waiting(), b.Held(), keptMemories(metrics)})
+		succeedAPI(ctx, memoryStatus{b.Limit(), b.Waiting(), b.Held(), keptMemories(metrics), basis})
 	}
 	return nodeStatus.On("GET", "/api/v1/status/memory", tell)
 }

@@ -45,6 +45,10 @@ type Options struct {
 	ScrapeHost string
 	// Disk returns the bytes of the disk on which a folder lies, for plans of shards; default: the machine's.
 	Disk func(folder string) (used, total int64)
+	// Prometheus is the command line of the Prometheus that the node replaces; nil: it replaces none.
+	Prometheus *config.Prometheus
+	// Takeover copies the history of that Prometheus. It may be nil.
+	Takeover Takeover
 }
 
 func (o Options) withDefaults() Options {
@@ -79,7 +83,7 @@ type Node struct {
 	listener  net.Listener
 	started   time.Time
 
-	config atomic.Pointer[config.Config]
+	config inForce
 	loaded atomic.Pointer[loaded]
 	health health
 	front  *front
@@ -95,6 +99,12 @@ type Node struct {
 
 	reloadMu sync.Mutex // held while a Config is applied
 	parts    parts      // nil until they run
+}
+
+// inForce is the Config of a node, and what its store adds to it.
+type inForce struct {
+	atomic.Pointer[config.Config]
+	earlier atomic.Bool // see config.Forward
 }
 
 // loaded is how the last reading of the configuration went.
@@ -138,7 +148,7 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.access = &access{gate: gate, log: n.log, denied: n.metrics.denied}
+	n.access = &access{gate: gate, log: n.log, denied: n.metrics.denied, refused: &refusedSenders{now: o.Now}}
 	listener, err := o.Network.Listen(ctx, c.HTTP.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", c.HTTP.Listen, err)
@@ -159,7 +169,11 @@ func (n *Node) Address() string { return n.listener.Addr().String() }
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Config returns the settings in force.
-func (n *Node) Config() config.Config { return *n.config.Load() }
+func (n *Node) Config() config.Config {
+	c := *n.config.Load()
+	c.Scrape.Forward.Earlier = n.config.earlier.Load()
+	return c
+}
 
 // Serve opens the store and serves until ctx ends, somebody quits the node, or
 // a part of it fails. It stops accepting, lets requests in flight finish, ends
@@ -236,7 +250,7 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 		routes = append(routes, p.earlyRoutes...)
 	}
 	n.follow(all, assembled)
-	n.enter(phaseReplaying, newTable(routes, n.unassembled))
+	n.enter(phaseReplaying, newTable(append(n.partlyEarly(all), routes...), n.unassembled))
 	goesOn, err := n.wait(ctx, failed, broken, recovered)
 	if goesOn {
 		for _, p := range all {
@@ -244,6 +258,9 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 			routes = append(routes, p.routes...)
 		}
 		n.enter(phaseReady, newTable(routes, notFound))
+		if m := n.Member(); m != nil {
+			m.Started()
+		}
 		close(n.ready)
 		_, err = n.wait(ctx, failed, broken, nil)
 	}
@@ -419,6 +436,7 @@ func (n *Node) warnWhenOpen() {
 	a, ok := n.listener.Addr().(*net.TCPAddr)
 	switch gate := n.access.gate; {
 	case !ok || a.IP.IsLoopback():
+	case !gate.Guarded() && n.options.Prometheus != nil: // It takes only the writes that its flags allow.
 	case !gate.Guarded():
 		n.log.Warn("listening beyond this machine without authentication: whoever reaches the port can read and write everything",
 			"address", n.Address())

@@ -242,6 +242,12 @@ func TestNotReadyDuringRecovery(t *testing.T) {
 	n.get("/-/ready").want(t, "ready", 503, "writes are taken")
 	n.do("POST", "/api/v1/write", "x").want(t, "write", 200, "served")
 	n.get("/api/v1/query?query=1").want(t, "query", 503, "replaying")
+	var passed fasthttp.RequestCtx
+	passed.Request.SetRequestURI("/api/v1/query")
+	n.front.handlePassed(&passed)
+	if len(passed.Response.Header.Peek(door.HeaderUndone)) == 0 {
+		t.Errorf("another node is not told to send its request again: %s", &passed.Response)
+	}
 	close(recovered)
 	n.awaitReady()
 	n.get("/-/ready").want(t, "ready", 200, "")

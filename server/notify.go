@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/alertmanager"
@@ -112,7 +113,15 @@ func (a *alerting) tenantName(id series.TenantID) string {
 func (a *alerting) alertmanagers() (found api.Alertmanagers) {
 	found.Active, found.Dropped = a.outside.Alertmanagers()
 	found.Embedded = a.embedded != nil || a.elsewhere
+	found.Relabel = a.sentLabels
 	return found
+}
+
+func (a *alerting) sentLabels(id series.TenantID, own labels.Labels) labels.Labels {
+	if sent := a.relabel(id, a.tenantName(id), []*notifier.Alert{{Labels: own}}); len(sent) > 0 {
+		return sent[0].Labels
+	}
+	return labels.EmptyLabels()
 }
 
 // externalURL returns where a browser reaches the node, without a slash at the end.

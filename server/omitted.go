@@ -29,7 +29,7 @@ func newOmissions(n *Node, c config.Config) omissions {
 
 // report is called at the start and after each reload.
 func (o omissions) report(c config.Config) {
-	for _, warning := range c.Backup.Warnings() {
+	for _, warning := range append(c.Backup.Warnings(), c.Scrape.Forward.Warnings()...) {
 		o.node.log.Warn("setting without effect", "reason", warning)
 	}
 	jobs, sections := splitOmitted(c)

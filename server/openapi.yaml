@@ -42,6 +42,7 @@ paths:
         '503': {$ref: '#/components/responses/Later'}
   /api/v1/push: {post: *remotewrite}
   /api/prom/push: {post: *remotewrite}
+  /api/v1/receive: {post: *remotewrite}
   /write:
     post: &influx
       tags: [write]
@@ -118,7 +119,7 @@ paths:
       requestBody: {required: true, content: {text/csv: {schema: {type: string}, example: '1767225600,kitchen,21.5'}}}
       responses: *stored
   /api/v1/otlp/v1/metrics:
-    post:
+    post: &otlp
       tags: [write]
       summary: OpenTelemetry's metrics, OTLP over HTTP in protobuf or JSON
       x-example: 'curl -d ''{"resourceMetrics":[]}'' -H ''Content-Type: application/json'' http://127.0.0.1:7480/api/v1/otlp/v1/metrics'
@@ -129,6 +130,8 @@ paths:
         '400': {$ref: '#/components/responses/Refused'}
         '429': {$ref: '#/components/responses/Later'}
         '503': {$ref: '#/components/responses/Later'}
+  /otlp/v1/metrics: {post: *otlp}
+  /v1/metrics: {post: *otlp}
   /api/v1/query:
     get: &query
       tags: [read]
@@ -198,6 +201,41 @@ paths:
         '200': {description: The result., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {}}}}}
         default: {$ref: '#/components/responses/Error'}
     post: *explain
+  /api/v1/query_changes:
+    get: &queryChanges
+      tags: [read]
+      summary: The label values and metrics that differ most in a range from the time before
+      x-example: 'curl http://127.0.0.1:7480/api/v1/query_changes --data-urlencode ''query=sum(rate(http_requests_total[5m]))'' -d start=1767225600 -d end=1767227400'
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/query'}
+        - {name: start, in: query, required: true, schema: {type: string}, description: The start of the range.}
+        - {name: end, in: query, schema: {type: string}, description: The end of the range; at the latest and by default now.}
+        - {name: baseline, in: query, schema: {type: string}, description: How long before start the comparison begins; by default four times the range.}
+        - {name: job, in: query, schema: {type: string}, description: Whose metrics are searched; by default the jobs of the query.}
+        - {name: 'match[]', in: query, schema: {type: string}, description: One selector for the series that are searched.}
+        - {name: limit, in: query, schema: {type: integer, default: 12, maximum: 100}, description: The most findings in each list.}
+        - {$ref: '#/components/parameters/timeout'}
+      responses: *object
+    post: *queryChanges
+  /api/v1/query_why:
+    get: &why
+      tags: [read]
+      summary: Which part of a query leaves its result empty, with corrections that return series
+      x-example: 'curl http://127.0.0.1:7480/api/v1/query_why --data-urlencode ''query=up{job="nodee"}'''
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/query'}
+        - {$ref: '#/components/parameters/time'}
+        - {$ref: '#/components/parameters/start'}
+        - {$ref: '#/components/parameters/end'}
+        - {name: step, in: query, schema: {type: string}, description: Makes it a range query.}
+        - {$ref: '#/components/parameters/timeout'}
+        - {$ref: '#/components/parameters/lookback'}
+        - {$ref: '#/components/parameters/resolution'}
+      responses: *object
+    post: *why
   /api/v1/query_exemplars:
     get: &exemplars
       tags: [read]
@@ -320,6 +358,28 @@ paths:
         - {name: state, in: query, schema: {type: string, enum: [active, dropped, any]}}
         - {name: scrapePool, in: query, schema: {type: string}}
       responses: *object
+  /api/v1/targets/dropped:
+    get:
+      tags: [status]
+      summary: Every job with its count of dropped targets; with scrapePool, those targets and the rule that dropped each
+      x-example: 'curl http://127.0.0.1:7480/api/v1/targets/dropped'
+      parameters:
+        - {name: scrapePool, in: query, schema: {type: string}}
+        - {name: search, in: query, schema: {type: string}, description: 'Words that the discovered labels contain, each a value or name=value.'}
+        - {name: rule, in: query, schema: {type: integer}, description: 'Only the targets that this rule dropped, counted from 1.'}
+        - {name: limit, in: query, schema: {type: integer, default: 50, maximum: 1000}}
+      responses: *object
+  /api/v1/targets/relabel_steps:
+    get: &relabelsteps
+      tags: [status]
+      summary: What each of a job's relabel_configs makes of a label set
+      x-example: 'curl http://127.0.0.1:7480/api/v1/targets/relabel_steps -d scrapePool=node --data-urlencode ''labels={"env":"prod"}'''
+      parameters:
+        - {name: scrapePool, in: query, required: true, schema: {type: string}}
+        - {name: labels, in: query, required: true, schema: {type: string}, description: A JSON object.}
+      x-answer: 400
+      responses: {'200': {description: The steps.}, '400': {description: 'There is no such job, or the labels are no JSON object.'}}
+    post: *relabelsteps
   /api/v1/targets/metadata:
     get:
       tags: [status]
@@ -344,6 +404,7 @@ paths:
         - {name: 'rule_name[]', in: query, schema: {type: array, items: {type: string}}}
         - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Selectors for the labels of rules.}
         - {name: exclude_alerts, in: query, schema: {type: boolean}}
+        - {name: sent_labels, in: query, schema: {type: boolean}, description: 'Gives each alert its sentLabels: those after external labels and relabelling, empty if it is dropped.'}
         - {name: group_limit, in: query, schema: {type: integer}, description: Groups on one page.}
         - {name: group_next_token, in: query, schema: {type: string}, description: The groupNextToken of the previous page.}
       responses: *object
@@ -377,6 +438,37 @@ paths:
       - {name: group, in: path, required: true, schema: {type: string}, example: uptime}
     get: {tags: [rules], summary: One rule group; ETag names its version, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/shop/uptime', responses: *definitions}
     delete: {tags: [rules], summary: Deletes a rule group, x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/shop/latency', x-answer: 404, parameters: [{$ref: '#/components/parameters/ifMatch'}], responses: *rulesdeleted}
+  /api/v1/views: {get: {tags: [pages], summary: The saved views of the web UI, x-example: 'curl http://127.0.0.1:7480/api/v1/views', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /api/v1/views/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: shop}]
+    get:
+      tags: [pages]
+      summary: One saved view; ETag names its version
+      x-example: 'curl http://127.0.0.1:7480/api/v1/views/billing'
+      x-answer: 404
+      responses: {'200': {description: The view.}, '404': {description: There is none.}}
+    put:
+      tags: [pages]
+      summary: Creates a view; with If-Match it replaces one, or renames it to the name in the body
+      x-example: 'curl -X PUT -d ''{"panels": [{"title": "Up", "queries": ["up"]}]}'' http://127.0.0.1:7480/api/v1/views/shop'
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
+      requestBody:
+        required: true
+        description: 'name, from, to, step, refresh, and up to 50 panels with title, queries, show, drawing, unit, exemplars and week.'
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        '200': {description: The view as it is stored.}
+        '400': {description: 'The view is invalid, or the tenant has 200.'}
+        '409': {description: The new name is taken.}
+        '412': {description: 'The view has another version, or exists and If-Match is missing.'}
+        '413': {description: It is larger than 128 KiB.}
+    delete:
+      tags: [pages]
+      summary: Deletes a view
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/api/v1/views/billing'
+      x-answer: 404
+      parameters: [{$ref: '#/components/parameters/ifMatch'}]
+      responses: {'200': {description: Deleted.}, '404': {description: There is none.}, '412': {description: The view has another version.}}
   /api/v1/alertmanagers: {get: {tags: [status], summary: The Alertmanagers that get alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
   /api/v1/features: {get: {tags: [status], summary: What this server can do, x-example: 'curl http://127.0.0.1:7480/api/v1/features', responses: *object}}
   /alertmanager:
@@ -474,7 +566,9 @@ paths:
   /api/v1/status/runtimeinfo: {get: {tags: [status], summary: 'Since when it runs, with how much memory and how many cores', x-example: 'curl http://127.0.0.1:7480/api/v1/status/runtimeinfo', responses: *object}}
   /api/v1/status/flags: {get: {tags: [status], summary: Settings in force, x-example: 'curl http://127.0.0.1:7480/api/v1/status/flags', responses: *object}}
   /api/v1/status/config: {get: {tags: [status], summary: 'The configuration as a file, its passwords, tokens and keys hidden', x-example: 'curl http://127.0.0.1:7480/api/v1/status/config', responses: *object}}
+  /api/v1/status/refused: {get: {tags: [status], summary: 'Refused samples of the last day by sender and reason, from all nodes', x-example: 'curl http://127.0.0.1:7480/api/v1/status/refused', responses: *object}}
   /api/v1/status/omitted: {get: {tags: [status], summary: Jobs and sections of the configuration that are left out, x-example: 'curl http://127.0.0.1:7480/api/v1/status/omitted', responses: *object}}
+  /api/v1/status/ha: {get: {tags: [status], summary: 'HA pairs of senders with their elected replicas, and replica labels that are stored', x-example: 'curl http://127.0.0.1:7480/api/v1/status/ha', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/status/access: {get: {tags: [status], summary: 'The user, tenant and permissions of the caller', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
   /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
   /api/v1/status/keyspaces: {get: {tags: [status], summary: 'Memory, hits, largest and hottest keys and slow commands of the Redis keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/keyspaces', responses: *object}}
@@ -506,7 +600,12 @@ paths:
   /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
   /api/v1/status/backup: {get: {tags: [status], summary: 'The last good backup in backup.to, the next one, and errors', x-example: 'curl http://127.0.0.1:7480/api/v1/status/backup', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
+  /api/v1/status/overview: {get: {tags: [status], summary: 'Samples written per second and refused, and when the disk will be full', x-example: 'curl http://127.0.0.1:7480/api/v1/status/overview', responses: *object}}
+  /api/v1/status/settings: {get: {tags: [status], summary: Each setting with its value and its default, x-example: 'curl http://127.0.0.1:7480/api/v1/status/settings', responses: *object}}
+  /api/v1/status/forward: {get: {tags: [status], summary: 'Delay, queue, last error and gaps of each destination of remote_write', x-example: 'curl http://127.0.0.1:7480/api/v1/status/forward', responses: *object}}
+  /api/v1/status/regions: {get: {tags: [status], summary: 'State and lag of the other regions, and of replicated keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/regions', responses: *object}}
   /api/v1/status/retention: {get: {tags: [status], summary: 'Retention in force, data that waits to be dropped, and policies that do not fit', x-example: 'curl http://127.0.0.1:7480/api/v1/status/retention', responses: *object}}
+  /api/v1/status/takeover: {get: {tags: [status], summary: 'Progress and losses of the copy of Prometheus''s data by varve prometheus', x-example: 'curl http://127.0.0.1:7480/api/v1/status/takeover', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
   /api/v1/status/active_queries:
     get:
@@ -627,11 +726,12 @@ paths:
       x-answer: 404
       parameters:
         - {name: keep_voters, in: query, description: 'Lets an even number of voters stay. Of three nodes, each write is then still on two disks, but both nodes have to be up.', schema: {type: boolean, default: false}}
+        - {name: force, in: query, description: Also removes a node that has the last copy of a keyspace., schema: {type: boolean, default: false}}
       responses:
         '204': {description: It is no member any more.}
-        '400': {description: keep_voters is neither true nor false.}
+        '400': {description: A parameter is neither true nor false.}
         '404': {description: 'The cluster has no such node, or this one is alone.'}
-        '409': {description: The node is alive.}
+        '409': {description: 'The node is alive, or has the last copy of a keyspace.'}
         '503': {$ref: '#/components/responses/Disabled'}
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: n3}]
   /api/v1/admin/scrub:
@@ -672,25 +772,37 @@ paths:
   /api/v1/admin/cluster/drain:
     post:
       tags: [admin]
-      summary: Gives the series and the history of a shard to the others, and then ends it
+      summary: Replaces a node by a spare, or gives all data of a shard to the others and ends it
       x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/drain?shard=3&dry_run=true'''
       x-answer: 404
       parameters:
-        - {name: shard, in: query, required: true, schema: {type: integer, minimum: 2}, example: 3}
+        - {name: shard, in: query, description: Either this or node., schema: {type: integer, minimum: 2}, example: 3}
+        - {name: node, in: query, description: The name of the node to replace., schema: {type: string}}
+        - {name: spares, in: query, description: 'The spares that may replace the node, separated by commas; by default all.', schema: {type: string}}
         - {name: lose_data, in: query, description: 'Ends a shard without a majority at once, and gives up its samples.', schema: {type: boolean, default: false}}
         - *dryRun
+      responses: *shardCommand
+  /api/v1/admin/cluster/place:
+    post:
+      tags: [admin]
+      summary: Moves a document database to a shard
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/place?database=shop&shard=2'''
+      x-answer: 409
+      parameters:
+        - {name: database, in: query, required: true, schema: {type: string}, example: shop}
+        - {name: shard, in: query, required: true, schema: {type: integer, minimum: 1}, example: 2}
       responses: *shardCommand
   /api/v1/admin/cluster/pause:
     post:
       tags: [admin]
-      summary: Stops the moves of history between shards
+      summary: Stops the moves of history and keys, and starts no replacement of a node
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/pause'
       x-answer: 404
       responses: *shardCommand
   /api/v1/admin/cluster/resume:
     post:
       tags: [admin]
-      summary: Lets the moves of history go on
+      summary: Lets moves and replacements go on
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/cluster/resume'
       x-answer: 404
       responses: *shardCommand
@@ -755,6 +867,38 @@ paths:
         - {$ref: '#/components/parameters/partial'}
       responses: *object
     post: *deletionPreview
+  /api/v1/admin/regions/copy:
+    get:
+      tags: [admin]
+      summary: The tenant's copies from other regions, of gaps and of history
+      x-example: 'curl http://127.0.0.1:7480/api/v1/admin/regions/copy'
+      x-answer: 400
+      responses:
+        '200': {description: The open or last copy of each kind and peer. Progress goes from 0 to 1., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {copies: [{peer: us, tenant: anonymous, history: true, cause: varve region copy, state: copying, progress: 0.4, samples: 518400, refused: 0, began: '2030-01-02T03:04:05Z'}]}}}}}
+        '400': {description: The node belongs to no region.}
+    post:
+      tags: [admin]
+      summary: Begins to copy the tenant's history from another region
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/regions/copy?from=us&start=2026-01-01T00:00:00Z'''
+      x-answer: 400
+      parameters:
+        - {name: from, in: query, required: true, schema: {type: string}, example: us}
+        - {name: start, in: query, required: true, schema: {type: string}, description: Unix seconds or RFC 3339., example: '2026-01-01T00:00:00Z'}
+        - {name: end, in: query, schema: {type: string}, description: 'Likewise. The default is the present, and with a label the first contact.'}
+        - {name: label, in: query, schema: {type: string}, description: 'name=value, added to the series that lack it.'}
+      responses:
+        '200': {description: The copy is stored. The response lists the copies.}
+        '400': {description: 'The region is no peer, it does not share the tenant, or another copy is under way.'}
+    delete:
+      tags: [admin]
+      summary: Ends the tenant's copy of history, or else gives up its open gap
+      x-example: 'curl -X DELETE ''http://127.0.0.1:7480/api/v1/admin/regions/copy?from=us'''
+      x-answer: 400
+      parameters:
+        - {name: from, in: query, required: true, schema: {type: string}, example: us}
+      responses:
+        '200': {description: The copy has ended. The response lists the copies.}
+        '400': {description: No copy is under way.}
   /api/v1/admin/retention/dry_run:
     post:
       tags: [admin]
@@ -779,6 +923,9 @@ paths:
         - {$ref: '#/components/parameters/ifNoneMatch'}
         - {name: Range, in: header, schema: {type: string}, description: 'One range of bytes, in declared keyspaces.', example: bytes=0-99}
         - {name: If-Range, in: header, schema: {type: string}, description: The range counts only if the value has this ETag.}
+        - {$ref: '#/components/parameters/r'}
+        - {$ref: '#/components/parameters/readHome'}
+        - {name: versions, in: query, schema: {type: string, enum: [all]}, description: 'With regions or copies: all concurrent values and the vector clock, as JSON.'}
       responses:
         '206': {description: The range; Content-Range says which., content: {application/octet-stream: {schema: {type: string, format: binary}}}}
         '416': {description: The value has no byte of the range.}
@@ -794,13 +941,14 @@ paths:
         - {$ref: '#/components/parameters/ifMatch'}
         - {$ref: '#/components/parameters/ifNoneMatch'}
         - {name: ttl, in: query, schema: {type: string}, description: 'After that time it is gone; never overrides the policy.', example: 8h}
+        - {$ref: '#/components/parameters/w'}
       requestBody: {required: true, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses: {'201': {description: The key is new.}, '204': {description: The value was replaced.}, '412': {description: A condition failed.}, '413': {description: It is too large.}}
     delete:
       tags: [keyspaces]
       summary: Removes a value
       x-example: 'curl -X DELETE http://127.0.0.1:7480/kv/v1/kitchen/menu/today'
-      parameters: [{$ref: '#/components/parameters/ifMatch'}]
+      parameters: [{$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/w'}]
       responses: {'204': {description: It is not there any more.}, '412': {description: A condition failed.}}
   /kv/v1/{keyspace}:
     x-route: /kv/v1/*
@@ -814,11 +962,14 @@ paths:
         - {name: after, in: query, schema: {type: string}, description: 'Only keys above it: a key, or the next of the page before.'}
         - {name: limit, in: query, schema: {type: integer, default: 100}}
         - {name: values, in: query, schema: {type: boolean, default: true}}
+        - {$ref: '#/components/parameters/r'}
+        - {$ref: '#/components/parameters/readHome'}
       responses: {'200': {description: Rows; next is the after of the next page., content: {application/json: {schema: {type: object}, example: {rows: [{key: a, value: '1', etag: '"5d"'}], next: a}}}}}
     post:
       tags: [keyspaces]
       summary: An atomic batch of puts, deletes and checks
       x-example: 'curl -d ''{"operations":[{"op":"put","key":"a","value":"1"},{"op":"delete","key":"b"}]}'' http://127.0.0.1:7480/kv/v1/kitchen'
+      parameters: [{$ref: '#/components/parameters/w'}]
       requestBody: {required: true, content: {application/json: {schema: {type: object}, example: {operations: [{op: put, key: a, value: '1'}, {op: delete, key: b}]}}}}
       responses: {'200': {description: A result an operation., content: {application/json: {schema: {type: object}, example: {results: [{etag: '"5d"'}, {existed: true}]}}}}, '412': {description: A condition failed; nothing was written.}}
   /kv/spaces:
@@ -826,33 +977,78 @@ paths:
       tags: [keyspaces]
       summary: The keyspaces that are declared or have keys on disk
       x-example: 'curl http://127.0.0.1:7480/kv/spaces'
-      parameters: [{name: after, in: query, schema: {type: string}, description: The next of the page before.}]
+      parameters: [{name: after, in: query, schema: {type: string}, description: The next of the page before.}, {name: sizes, in: query, schema: {type: boolean}, description: 'Adds keys, bytes and accuracy (exact, estimated or at least) for engine disk on shard 1.'}]
       responses: {'200': {description: A page of keyspaces., content: {application/json: {schema: {type: object}, example: {spaces: [{name: config, declared: true, policy: {engine: disk, durability: always}}]}}}}}
+  /kv/repair/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    get:
+      tags: [keyspaces]
+      summary: Shows the copies of a keyspace, with their hints and comparisons
+      x-example: 'curl http://127.0.0.1:7480/kv/repair/users'
+      x-answer: 404
+      responses:
+        '200': {description: How each copy stands., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}}}}
+        '404': {description: The keyspace has neither copies nor regions.}
+    post:
+      tags: [keyspaces]
+      summary: Starts to compare and repair the copies of a keyspace
+      x-example: 'curl -X POST http://127.0.0.1:7480/kv/repair/users'
+      x-answer: 404
+      responses:
+        '200': {description: The same. The repair has ended when repairing is false., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}}}}
+        '404': {description: The keyspace has neither copies nor regions.}
+    delete:
+      tags: [keyspaces]
+      summary: Drops the copies of this name that no policy names
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/kv/repair/users'
+      x-answer: 404
+      responses:
+        '204': {description: The nodes drop them.}
+        '404': {description: No node that responds has such a copy.}
+        '409': {description: The policy is damaged.}
   /kv/spaces/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: config}]
     get:
       tags: [keyspaces]
       summary: The policy of a keyspace
       x-example: 'curl http://127.0.0.1:7480/kv/spaces/config'
+      parameters: [{name: sizes, in: query, schema: {type: boolean}, description: 'Adds keys, bytes and accuracy (exact, estimated or at least) for engine disk on shard 1.'}]
       responses: {'200': {description: The policy with its defaults.}}
     put:
       tags: [keyspaces]
       summary: Declares what a keyspace is
       x-example: 'curl -X PUT -d ''{"watch":true}'' http://127.0.0.1:7480/kv/spaces/config'
+      parameters: [{$ref: '#/components/parameters/force'}]
       requestBody: {description: docs/keys/KEYS.md lists the fields., content: {application/json: {schema: {type: object}, example: {engine: memory, max_memory: 256MiB, overflow: disk}}}}
       responses: {'200': {description: The policy was replaced.}, '201': {description: The keyspace had none.}, '400': {description: The fields cannot work together.}, '409': {description: The engine cannot change.}}
     delete:
       tags: [keyspaces]
       summary: Deletes a keyspace with its keys
       x-example: 'curl -X DELETE http://127.0.0.1:7480/kv/spaces/scratch'
+      parameters: [{$ref: '#/components/parameters/force'}]
       responses: {'204': {description: It is gone.}}
   /kv/txn:
     post:
       tags: [keyspaces]
       summary: Reads, checks and writes in several keyspaces as one step
       x-example: 'curl -d ''{"operations":[{"op":"scan","space":"kitchen","prefix":"menu/"},{"op":"put","space":"orders","key":"1","value":"soup"}]}'' http://127.0.0.1:7480/kv/txn'
+      parameters: [{$ref: '#/components/parameters/w'}, {$ref: '#/components/parameters/r'}, {$ref: '#/components/parameters/readHome'}]
       requestBody: {required: true, content: {application/json: {schema: {type: object}, example: {operations: [{op: check, space: kitchen, prefix: menu/, if_match: '"p5d"'}, {op: put, space: orders, key: '1', value: soup}]}}}}
-      responses: {'200': {description: A result for each operation.}, '412': {description: A condition failed; nothing was written.}, '413': {description: It reads or writes too much.}}
+      responses: {'200': {description: 'A result for each operation. With "commit_wait": true in the body, also the time of the commit.'}, '412': {description: A condition failed; nothing was written.}, '413': {description: It reads or writes too much.}}
+  /kv/commands/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: carts}]
+    post:
+      tags: [keyspaces]
+      summary: 'Runs a Redis command, or a list of them as one step, on a keyspace with regions or copies'
+      x-example: 'curl -d ''["INCRBY","k",1]'' http://127.0.0.1:7480/kv/commands/carts'
+      x-answer: 400
+      parameters:
+        - {name: w, in: query, schema: {type: integer}, description: The sites that a write waits for.}
+        - {name: r, in: query, schema: {type: integer}, description: The sites that a read asks.}
+        - {name: read, in: query, schema: {type: string, enum: [home]}, description: Has the home serve a read.}
+      requestBody: {required: true, content: {application/json: {schema: {type: array, items: {}}, example: [[SADD, k, soup], [SET, raw, {base64: /w==}]]}}}
+      responses: {'200': {description: 'The result, or for a list the results. Bytes that are not UTF-8 come as {"base64":"..."}.'}, '400': {description: 'A command is refused, or the only one has failed. Nothing was written.'}, '413': {description: It reads or writes too much.}, '421': {description: This region does not hold a key.}, '503': {description: The home or a quorum is out of reach.}}
   /kv/watch/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: kitchen}]
     get:
@@ -865,6 +1061,83 @@ paths:
         - {name: after, in: query, schema: {type: string}, description: 'A position, or oldest; the present if absent.'}
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: Takes the place of after.}
       responses: {'200': {description: Events., content: {text/event-stream: {schema: {type: string}}}}, '409': {description: The keyspace's policy has no watch.}, '410': {description: The changes after the position are not kept.}}
+  /api/v1/admin/regions/promote:
+    post:
+      tags: [keyspaces]
+      summary: 'Makes this region the home of a keyspace, or of one of its rules'
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/regions/promote?keyspace=flags'''
+      x-answer: 404
+      parameters:
+        - {name: keyspace, in: query, required: true, schema: {type: string}, example: flags}
+        - {name: prefix, in: query, schema: {type: string}, description: The prefix of a rule. Without it the keys of no rule are meant.}
+        - {name: force, in: query, schema: {type: boolean}, description: Does not ask the present home.}
+      responses:
+        '200': {description: This region writes as the home., content: {application/json: {schema: {type: object}, example: {status: success, data: {keyspace: flags, rule: '', home: us}}}}}
+        '404': {description: No keyspace with regions has that name.}
+        '409': {description: The keys have no home or lie elsewhere.}
+        '503': {description: The present home is out of reach or its last writes have yet to arrive.}
+  /kv/browse/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: config}]
+    get:
+      tags: [keyspaces]
+      summary: Keys of all types with their sizes, or one key as the web UI shows it
+      x-example: 'curl ''http://127.0.0.1:7480/kv/browse/config?prefix=db/'''
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}, description: 'The next of the page before, which may have been empty.'}
+        - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
+        - {name: key, in: query, schema: {type: string}, description: 'Shows this key: the first 256 KiB of a string, or about 100 elements.'}
+        - {name: from, in: query, schema: {type: string}, description: The next of the page of elements before.}
+        - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
+        - {name: size, in: query, schema: {type: boolean}, description: 'Tells the size of a keyspace on disk, over all shards.'}
+      responses:
+        '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. refusals says which edits cannot work.'}
+        '404': {description: There is no such key.}
+    post:
+      tags: [keyspaces]
+      summary: Changes a key or an element, if it is still as it was shown
+      x-example: 'curl -d ''{"op":"create","value64":"b24="}'' ''http://127.0.0.1:7480/kv/browse/config?key=debug'''
+      parameters: [{name: key, in: query, required: true, schema: {type: string}}]
+      requestBody:
+        description: >-
+          op is create (type, name64, value64, ttl, content_type); set (etag, value64), expire (etag, ttl) or delete (etag);
+          or add_element, set_element or delete_element (type, name64, value64, and old64, the value that was shown).
+          A change keeps the expiry and the content type. It needs the scopes read and write.
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        '204': {description: Done.}
+        '409': {description: The op is among the refusals of the key.}
+        '412': {description: 'The key or element has changed, or exists already. Nothing was written.'}
+  /kv/etcd:
+    get:
+      tags: [keyspaces]
+      summary: The keys of etcd with their revisions and leases, or one of them
+      x-example: 'curl ''http://127.0.0.1:7480/kv/etcd?prefix=db/'''
+      x-answer: 404
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}, description: 'The next of the page before, which may have been empty.'}
+        - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
+        - {name: key, in: query, schema: {type: string}, description: 'Shows this key: the first 256 KiB of a string, or about 100 elements.'}
+        - {name: from, in: query, schema: {type: string}, description: The next of the page of elements before.}
+        - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
+      responses:
+        '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. refusals says which edits cannot work.'}
+        '404': {description: 'There is no such key, or no etcd.listen.'}
+    post:
+      tags: [keyspaces]
+      summary: Changes a key of etcd, if it is still as it was shown
+      x-example: 'curl -d ''{"op":"create","value64":"b24="}'' ''http://127.0.0.1:7480/kv/etcd?key=debug'''
+      x-answer: 404
+      parameters: [{name: key, in: query, required: true, schema: {type: string}}]
+      requestBody:
+        description: As at /kv/browse, for strings. set keeps the lease, and a ttl grants a new one.
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        '204': {description: Done.}
+        '409': {description: The op is among the refusals of the key.}
+        '412': {description: 'The key or element has changed, or exists already. Nothing was written.'}
+        '404': {description: The node has no etcd.listen.}
   /kv/hot:
     get:
       tags: [keyspaces]
@@ -883,6 +1156,7 @@ paths:
       parameters:
         - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
         - {name: after, in: query, schema: {type: string}, description: 'A name, or the next of the page before.'}
+        - {name: prefix, in: query, schema: {type: string}, description: Only names that begin with it.}
       responses:
         '200': {description: Topics; next is the after of the next page., content: {application/json: {schema: {type: object}, example: {topics: [{name: orders, length: 1, groups: []}]}}}}
         '429': {$ref: '#/components/responses/Later'}
@@ -926,6 +1200,7 @@ paths:
         - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
         - {name: wait, in: query, schema: {type: string}, description: 'How long to wait for a message, at most 1m.', example: 30s}
         - {name: after, in: query, schema: {type: string, default: start}, description: 'start, end or an id.'}
+        - {name: back, in: query, schema: {type: integer, maximum: 1000}, description: Begins so many messages before after.}
         - {name: Last-Event-ID, in: header, schema: {type: string}}
       responses:
         '200': {description: 'Messages; with Accept: text/event-stream, an event for each.', content: {application/json: {schema: {type: object}, example: {messages: [{id: 1767225600000-0, data: order 17}], next: 1767225600000-0}}, text/event-stream: {schema: {type: string}}}}
@@ -1033,7 +1308,7 @@ paths:
       tags: [keyspaces]
       summary: 'A page of documents'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users?sort=-age&limit=10'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
       responses: {'200': {description: 'documents, and a cursor if more follow.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1058,7 +1333,7 @@ paths:
       tags: [keyspaces]
       summary: 'One document, with its ETag'
       x-example: 'curl http://127.0.0.1:7480/kv/docs/users/1'
-      parameters: [{name: projection, in: query, schema: {type: string}}, {$ref: '#/components/parameters/ifNoneMatch'}]
+      parameters: [{name: projection, in: query, schema: {type: string}}, {$ref: '#/components/parameters/ifNoneMatch'}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
       responses: {'200': {description: 'The document.'}, '304': {description: 'It has not changed.'}, '404': {description: 'There is none.'}}
     put:
       tags: [keyspaces]
@@ -1086,7 +1361,7 @@ paths:
       tags: [keyspaces]
       summary: 'A page of documents'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_find?limit=10'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
       responses: {'200': {description: 'documents, and a cursor if more follow.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1287,6 +1562,11 @@ paths:
   /alerts: {get: {tags: [pages], summary: 'The Alerts page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/alerts', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
   /rules: {get: {tags: [pages], summary: 'The Rules page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/rules', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
   /targets: {get: {tags: [pages], summary: 'The Targets page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/targets', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /service-discovery: {get: {tags: [pages], summary: 'The Targets page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/service-discovery', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /config: {get: {tags: [pages], summary: 'The Status page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/config', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /flags: {get: {tags: [pages], summary: 'The Status page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/flags', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /status: {get: {tags: [pages], summary: 'The Status page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/status', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
+  /tsdb-status: {get: {tags: [pages], summary: 'The Cardinality page, for links to Prometheus', x-example: 'curl http://127.0.0.1:7480/tsdb-status', responses: {'200': {description: The web UI., content: {text/html: {schema: {type: string}}}}}}}
   /assets/{file}:
     x-route: /assets/*
     parameters: [{name: file, in: path, required: true, schema: {type: string}, description: 'As the page names it, with a checksum.', example: nothing.js}]
@@ -1296,9 +1576,13 @@ components:
     basic: {type: http, scheme: basic}
     bearer: {type: http, scheme: bearer}
   parameters:
+    w: {name: w, in: query, schema: {type: integer}, description: 'With regions or copies: how many sites a write waits for.'}
+    r: {name: r, in: query, schema: {type: integer}, description: 'With regions or copies: how many sites a read asks.'}
+    readHome: {name: read, in: query, schema: {type: string, enum: [home]}, description: The home region of the keys answers.}
+    force: {name: force, in: query, schema: {type: boolean}, description: Also drop replicated keys whose last change no other region has.}
     denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
     partial: {name: partial, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With allow, a read answers without the shards that are unavailable, and lists them in X-Varve-Partial.'}
-    tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: The tenant.}
+    tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: 'The tenant. Queries, series, labels and metadata also take a|b, or * for all.'}
     extraLabel: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: a label of every series of the request.', example: [job=node]}
     query: {name: query, in: query, required: true, schema: {type: string}, description: PromQL., example: sum by (job) (up)}
     time: {name: time, in: query, schema: {type: string}, description: 'Seconds since 1970, or RFC 3339; now if absent.', example: '1893456000'}

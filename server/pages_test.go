@@ -11,7 +11,8 @@ func TestLinksOfPrometheusServeTheApplication(t *testing.T) {
 	n := openNode(t, func(c *config.Config, _ *Options) { c.Web.RoutePrefix = "/metrics-store" }, fakeParts()).serve().awaitReady()
 	const application = `<div id="app">`
 	for _, prefix := range []string{"", "/prometheus", "/metrics-store"} {
-		for _, link := range []string{"/alerts", "/rules", "/targets?search=node", "/graph", "/graph?g0.expr=up&g0.tab=1", "/query?g0.expr=up"} {
+		for _, link := range []string{"/service-discovery", "/config", "/flags", "/status", "/tsdb-status",
+			"/alerts", "/rules", "/targets?search=node", "/graph", "/graph?g0.expr=up&g0.tab=1", "/query?g0.expr=up"} {
 			n.get(prefix+link).want(t, prefix+link, 200, application)
 		}
 	}

@@ -58,14 +58,14 @@ func TestOrderOfParts(t *testing.T) {
 		}
 	}
 	// Large values wait for their uploads only when the closed store has ended those.
-	const closes = "keys, mongo, documents, etcd, keyspaces, large values, queries, %stransactions, store, uploads"
+	const closes = "copies, keys, mongo, documents, etcd, keyspaces, large values, queries, %stransactions, store, uploads"
 	want := map[string]string{
 		"early routes": "samples",
-		"early jobs":   "etcd, keyspaces, mongo, notifier, pace, scrape, self-scrape",
+		"early jobs":   "copies, etcd, forward, keyspaces, mongo, notifier, pace, scrape, self-scrape",
 		"recovered":    "log, keyspaces",
-		"jobs": "alertmanager, damage, documents, downsampling, flushes, large values, lent snapshots, months, retention, rules, " +
-			"scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
-		"reload": "rules, alerts, samples, keyspaces",
+		"jobs": "alertmanager, damage, documents, downsampling, flushes, lags of topics, large values, lent snapshots, months, " +
+			"replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
+		"reload": "rules, alerts, samples, keyspaces, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
 		"leave":  "backups",
@@ -75,14 +75,17 @@ func TestOrderOfParts(t *testing.T) {
 	}
 	compare("a single node", startFull(t, t.TempDir(), everything), want)
 
-	want["early jobs"] = "cluster, cluster log, etcd, flushes, keyspaces, mongo, notifier, pace, requests of other nodes, scrape, " +
-		"self-scrape, settings"
+	want["early jobs"] = "cluster, cluster log, copies, etcd, flushes, forward, keyspaces, mongo, notifier, pace, requests of other nodes, " +
+		"scrape, self-scrape, settings"
 	want["recovered"] = "log, keyspaces, settings"
-	want["jobs"] = "alertmanager, deletions, documents, downsampling, large values, lent snapshots, limits, months, retention, rules, " +
+	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, lags of topics, large values, lent snapshots, limits, months, " +
+		"moves of keys, places of keyspaces, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
-	want["reload"] = "rules, alerts, samples, settings"
+	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, log" // Alertmanager writes its last rows before the handover.
-	want["close"] = fmt.Sprintf(closes, "log, ")
+	want["drain"] = "topics, relay"
+	want["cancel"] = "queries, documents, keys, relay"
+	want["close"] = "relay, " + fmt.Sprintf(closes, "log, ")
 	cluster := startCluster(t, func(_ string, c *config.Config, o *Options) { everything(c, o) })
 	compare("a member", cluster.nodes[0], want)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -35,22 +36,24 @@ func (v *values) redisPart(ctx context.Context) (part, error) {
 	n := v.base.node
 	c := v.base.config
 	options := keyspaces.Options{
-		Redis: c.Redis, Gate: n.access.gate, Rates: v.databaseRates, Policies: v.policies, TopicsDatabase: c.Topics.Database,
+		Redis: c.Redis, Gate: n.access.gate, Policies: v.policies, TopicsDatabase: c.Topics.Database,
 		Requests: v.base.memory.Use("redis").Prefer(), Files: n.resources.Files, Network: n.options.Network,
 		Store: v.base.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
+	options.Declared = keyspaces.Declared{Rates: v.databaseRates, MayKeep: v.mayKeep, Sites: v.sites}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)
 	options.OtherBytes = int64(n.resources.Memory+n.resources.KeyMemory) - options.MemoryBytes
 	if v.base.common != nil {
 		options.Member = v.base.common.Member
 		options.Settle = v.agreement.obey
 	}
-	service, err := keyspaces.Open(ctx, options)
+	service, err := keyspaces.Open(ctx, options, v.units)
 	if err != nil {
 		return part{}, err
 	}
 	v.keyspaces = service
+	v.kinds[placement.Redis] = keyspaces.NewSlots(service)
 	status := nodeStatus.On("GET", "/api/v1/status/keyspaces", func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, service.Status()) })
 	if c.Redis.On() {
 		status.Runs = door.AtLeader

@@ -109,6 +109,34 @@ func TestRedisKeysSurviveRestartAndBackup(t *testing.T) {
 	}
 }
 
+func TestRedisClusterHasLoginsPoliciesAndBackups(t *testing.T) {
+	var next config.Config
+	withCluster := func(c *config.Config, o *Options) {
+		c.Redis.ClusterListen = "127.0.0.1:0"
+		c.Redis.Overrides = "cluster:durability=always,max-memory=1MiB"
+		c.Web.EnableAdminAPI = true
+		next = *c
+		o.Reload = func() (config.Config, error) { return next, nil }
+	}
+	n := startFull(t, t.TempDir(), withCluster)
+	c := n.redis().want("CLUSTER INFO", "cluster_state:ok").want("CONFIG GET appendfsync", "always")
+	c.want("SETRANGE large 2000000 x", ":2000001").want("SET small 1", "OOM")
+	next.Redis.Overrides = "cluster:durability=none"
+	if err := n.Reload(); err == nil || !strings.Contains(err.Error(), "redis:cluster: a change of durability") {
+		t.Errorf("a reload that would drop the stored keys: %v", err)
+	}
+	next.Redis.Overrides = ""
+	if err := n.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	c.want("SET small 1", "+OK")
+	restored := startFull(t, restoredCopy(n), func(c *config.Config, o *Options) {
+		withCluster(c, o)
+		c.Web.ConfigFile = guarded(t)
+	})
+	restored.redis().want("CLUSTER SLOTS", "NOAUTH").want("MGET a b", "NOAUTH").want("AUTH alice wonder", "+OK").want("DBSIZE", ":2")
+}
+
 func TestRedisUsersTLSAndReload(t *testing.T) {
 	web := guarded(t)
 	files := wiretest.NewAuthority(t).Issue(t.TempDir(), &x509.Certificate{DNSNames: []string{"localhost"}})

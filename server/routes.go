@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/door"
 )
 
-var apiPaths = []string{"/api/", "/alertmanager/", "/kv/", "/write", "/influx/", "/query", "/federate"}
+var apiPaths = []string{"/api/", "/alertmanager/", "/kv/", "/write", "/influx/", "/query", "/federate", "/otlp/", "/v1/"}
 
 // These are the kinds of routes that each node serves by itself. The foreign ones are pages, or are
 // those of Prometheus, Alertmanager and Go.
@@ -40,6 +40,7 @@ func (n *Node) ownRoutes() []door.Route {
 		foreignPage.On("GET", "/version", n.version),
 		door.Route{Needs: door.Read, Runs: door.Here}.On("GET", "/api/v1/openapi.yaml", describe),
 		tenantStatus.On("GET", "/api/v1/status/access", n.tellAccess),
+		tenantStatus.On("GET", "/api/v1/status/settings", n.tellSettings),
 		nodeStatus.On("GET", "/api/v1/status/cluster", n.tellCluster),
 		foreignAdmin.On("POST PUT", "/-/reload", n.lifecycle(n.reload)),
 		foreignAdmin.On("POST PUT", "/-/quit", n.lifecycle(n.quitByRequest)))
@@ -60,10 +61,35 @@ func (n *Node) unassembled(ctx *fasthttp.RequestCtx) {
 	for _, p := range apiPaths {
 		if strings.HasPrefix(path, p) {
 			comeAgain(ctx, "the database is not ready: "+n.health.doing())
+			if forwarded(ctx) { // A node can win an election before it is ready. The first node tries again.
+				ctx.Response.Header.Set(door.HeaderUndone, "1")
+			}
 			return
 		}
 	}
 	notFound(ctx)
+}
+
+// partlyEarly returns the routes that serve some requests while the node recovers. They refuse all others.
+func (n *Node) partlyEarly(all parts) (routes []door.Route) {
+	for _, p := range all {
+		for _, r := range p.routes {
+			if r.Early == nil {
+				continue
+			}
+			admit := r.Admit
+			r.Admit = func(ctx *fasthttp.RequestCtx) bool {
+				if !r.Early(ctx) {
+					ctx.SetConnectionClose() // nobody has read the body
+					n.unassembled(ctx)
+					return false
+				}
+				return admit == nil || admit(ctx)
+			}
+			routes = append(routes, r)
+		}
+	}
+	return routes
 }
 
 func (n *Node) version(ctx *fasthttp.RequestCtx) {

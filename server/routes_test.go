@@ -22,7 +22,7 @@ func withAllRoutes(c *config.Config, _ *Options) {
 func describeRoute(r *door.Route, place string) string {
 	var traits []string
 	for trait, has := range map[string]bool{
-		"consumes": r.Consumes, "shared": r.Shared, "foreign": r.Foreign, "reworded": r.Reword != nil,
+		"across-tenants": r.AcrossTenants, "consumes": r.Consumes, "shared": r.Shared, "foreign": r.Foreign, "reworded": r.Reword != nil,
 		"conditional": r.Accepts.Conditional(), "parameters-by-request": r.AcceptsBy != nil,
 		fmt.Sprint("body=", r.BodyBytesMax):                  r.BodyBytesMax > 0,
 		"parameters=" + strings.Join(r.Accepts.Names(), ","): len(r.Accepts.Names()) > 0,
@@ -52,6 +52,9 @@ func describePlace(r *door.Route, log uint16) string {
 	if r.AtLeaderIf != nil {
 		place += ", some at the leader"
 	}
+	if r.HereIf != nil {
+		place += ", some here"
+	}
 	return place
 }
 
@@ -77,6 +80,8 @@ func TestRoutesKeepScopeAndPlace(t *testing.T) {
 			reaches := []string{"all shards", "own shard", "this node"}
 			if atShard1(p.log, &r) {
 				reaches = []string{"shard 1"}
+			} else if r.Over != nil {
+				reaches = []string{"where the keys lie", "all shards"}
 			}
 			listed := func(wanted string) bool { return slices.Contains(reaches, strings.TrimPrefix(wanted, line+" || ")) }
 			if at := slices.IndexFunc(want, listed); at >= 0 {

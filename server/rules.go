@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -41,15 +42,17 @@ type ruling struct {
 	slots  int
 	first  bool // the node is alone or of the first shard
 	engine atomic.Pointer[query.Engine]
+
+	sentByPeer func(tenant string, rule uint64, alert labels.Labels) bool // may be nil
 }
 
 func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	n := s.node
 	c := s.config
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
-	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard()}
+	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard(), sentByPeer: s.sentByPeer()}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
-	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant}
+	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant, s.localSource}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
@@ -82,6 +85,7 @@ func (r *ruling) apply(c config.Config) error {
 		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: engine.Parse, Names: jobs.NameValidation()},
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
+		SentElsewhere: r.sentByPeer,
 	})
 	if err != nil {
 		return fmt.Errorf("these rule files are not loaded, and the other files are in force: %w", err)
@@ -99,10 +103,11 @@ func (r *ruling) tenantName(id series.TenantID) string {
 // ruleBackend counts results as the tenant's samples. The database holds them to the tenant's
 // quotas of series. They are neither relabelled nor throttled: a rule cannot send them again.
 type ruleBackend struct {
-	from  backend.Rules
-	reads *sampleReads
-	to    appender
-	local func(series.TenantID) (series.TenantID, error) // see localTenant
+	from   backend.Rules
+	reads  *sampleReads
+	to     appender
+	local  func(series.TenantID) (series.TenantID, error) // see localTenant
+	source func() series.Source
 }
 
 // Query implements rules.Backend.
@@ -127,6 +132,7 @@ func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *seri
 	if err != nil {
 		return series.Outcome{}, err
 	}
+	batch.Source = b.source()
 	return b.to.Append(ctx, id, batch)
 }
 

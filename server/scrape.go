@@ -36,8 +36,9 @@ func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabe
 func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scraper {
 	n := b.node
 	o := scrape.Options{
-		LabelRules: labelRules(b.config), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
+		LabelRules: labelRules(b.config), Label: b.regionLabel(), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
 		Log: n.log, Registerer: n.registry, Group: group, Recovered: b.db.Recovered, HTTP: n.options.clientOptions(),
+		Refused: n.access.refused.scraped,
 		Numbers: func() scrape.Numbers {
 			numbers, _ := b.db.Recognize(series.DefaultTenant).(scrape.Numbers)
 			return numbers
@@ -95,6 +96,14 @@ func (s scraping) Active() []api.Target { return s.targets(s.Scraper.Active()) }
 func (s scraping) Dropped() ([]api.Target, map[string]int) {
 	list, counts := s.Scraper.Dropped()
 	return s.targets(list), counts
+}
+
+// Jobs implements api.Scraping.
+func (s scraping) Jobs() (all []api.Job) {
+	for _, job := range s.Scraper.Jobs() {
+		all = append(all, api.Job(job))
+	}
+	return all
 }
 
 func (s scraping) targets(list []scrape.Target) []api.Target {

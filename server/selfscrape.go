@@ -30,6 +30,7 @@ type selfScrape struct {
 	gather   prometheus.Gatherer
 	appender Appender
 	instance string
+	label    labels.Label // of the region; it may have no name
 	every    time.Duration
 	now      func() time.Time
 	log      *slog.Logger
@@ -189,6 +190,9 @@ func (s *selfScrape) add(name string, own []*dto.LabelPair, extraName, extraValu
 	s.scratch.Set(labels.MetricName, name)
 	s.scratch.Set(model.JobLabel, selfJob)
 	s.scratch.Set(model.InstanceLabel, s.instance)
+	if s.label.Name != "" && s.scratch.Get(s.label.Name) == "" {
+		s.scratch.Set(s.label.Name, s.label.Value)
+	}
 	ls := s.scratch.Labels()
 	if !s.addLabels(ls, v) {
 		return

@@ -22,10 +22,11 @@ import (
 // The first shard's leader backs up a cluster with several shards:
 //
 //  1. It calls one node of each shard, which verifies its store. That takes long, and holds up nothing.
-//  2. It takes its turn, so that no move or deletion begins. Each node passes its barriers and takes a
-//     checkpoint, if it has the leader's map and has carried out the same deletions.
-//  3. It confirms that it still leads, and that the map is the same: detours wait for no turn. Else
-//     it repeats step 2.
+//  2. It takes its turn, so that no move or deletion begins, and has all shards finish and hold back
+//     their transactions. Each node passes its barriers and takes a checkpoint, if it has the
+//     leader's map and has carried out the same deletions.
+//  3. It confirms that it still leads, that no hold has lapsed, and that the map is the same: detours
+//     wait for no turn. Else it repeats step 2.
 //  4. Each node uploads its checkpoint. The leader writes the manifest, and prunes.
 //
 // A node's checkpoint lives as long as its call.
@@ -195,12 +196,15 @@ func (b *backups) takeShards(ctx context.Context, allowed tolerance) (s backup.S
 }
 
 // openPart calls a shard's nodes by name until one has a sound store. So the same node makes each backup,
-// and the repository has most of its files.
+// and the repository has most of its files. Nodes that lack copies of keyspaces come last.
 func (b *backups) openPart(ctx context.Context, p *partCall, allowed tolerance) error {
 	client := b.cluster.Shards().Client
 	body, _ := json.Marshal(allowed) // No field can fail.
 	replicas := slices.DeleteFunc(client.Replicas(p.shard), func(r call.Replica) bool { return r.Silent })
-	slices.SortFunc(replicas, func(a, b call.Replica) int { return cmp.Compare(a.Name, b.Name) })
+	unlisted := b.cluster.node.health.copies.Load().Unlisted
+	slices.SortFunc(replicas, func(a, b call.Replica) int {
+		return cmp.Or(cmp.Compare(unlisted(p.shard, a.Name), unlisted(p.shard, b.Name)), cmp.Compare(a.Name, b.Name))
+	})
 	var failed error
 	for _, r := range replicas {
 		heard, end := b.whileHeard(ctx, p.shard, r.Name)
@@ -246,6 +250,11 @@ func (b *backups) checkpoints(ctx context.Context, parts []*partCall) (_ *backup
 		return nil, false, err
 	}
 	defer done()
+	keysMayMove, err := shards.KeyTurn(ctx, true)
+	if err != nil {
+		return nil, false, err
+	}
+	defer keysMayMove()
 	ctx, cancel := context.WithTimeout(ctx, checkpointMax)
 	defer cancel()
 	term := b.cluster.Term()
@@ -254,10 +263,15 @@ func (b *backups) checkpoints(ctx context.Context, parts []*partCall) (_ *backup
 	if !slices.EqualFunc(m.Serving(), parts, func(n placement.Number, p *partCall) bool { return n == p.shard }) {
 		return nil, false, errors.New("a shard has begun or ended during the backup")
 	}
+	release, err := b.holdTransactions(ctx, m)
+	if err != nil {
+		return nil, true, err
+	}
 	err = onParts(parts, func(p *partCall) error {
 		_ = shards.Client.Bring(ctx, p.shard) // A node that lacks the map refuses.
 		return p.step(ctx, partStep{At: &at})
 	})
+	lapsed := release()
 	if err == nil {
 		err = b.cluster.Barrier(ctx, join.GroupSamples)
 	}
@@ -272,7 +286,7 @@ func (b *backups) checkpoints(ctx context.Context, parts []*partCall) (_ *backup
 			return fmt.Errorf("%s: %s", p.node, p.last.Refusal)
 		}
 		return nil
-	}), b.cluster.stands(at))
+	}), b.cluster.stands(at), lapsed)
 	return &backup.Shards{Map: m.Encode(), Deletions: at.Deletions}, err != nil, err
 }
 

@@ -28,6 +28,8 @@ type (
 	Sharding = control.Status
 	// ShardOutcome is the response to a command for shards.
 	ShardOutcome = control.Outcome
+	// KeyShare is some slots of a keyspace or database, in such a response.
+	KeyShare = placement.KeyShare
 )
 
 // Slots is the number of slots that the shards share.
@@ -55,14 +57,16 @@ func controlPart(b *base) part {
 		p.jobs = []job{{"shards", c.Run}}
 	}
 	change := func(verb control.Verb) door.Route {
-		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(b.config.Web.EnableAdminAPI, shardCommand(c, verb)))
+		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(b.config.Web.EnableAdminAPI, b.shardCommand(c, verb)))
 	}
 	p.routes = []door.Route{
 		change(control.Grow).Accepting("history replicas spares dry_run"),
-		change(control.Drain).Accepting("shard lose_data dry_run"),
+		change(control.Drain).Accepting("shard node spares lose_data dry_run"),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/place", adminAPI(b.config.Web.EnableAdminAPI, b.common.placeDatabase)).
+			Accepting("database shard").At(door.AtLeader).OnShard1(),
 		change(control.Pause),
 		change(control.Resume),
-		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, control.Plan)).Accepting("nodes price history replicas"),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", b.shardCommand(c, control.Plan)).Accepting("nodes price history replicas"),
 	}
 	return p
 }
@@ -73,7 +77,8 @@ func newControl(b *base) *control.Control {
 	shards := m.Shards()
 	return control.New(control.Options{
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
-		Measure: b.measure, Spares: m.spares, Upgraded: m.AllShard, Describe: m.Describe, Moves: m.Moves,
+		Measure: b.measure, Spares: m.spares, Upgraded: m.AllShard, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
+		Replaces: m.AllFleet, Roster: m.Roster, KeyMoves: m.keyMoves.Progress, Pinned: b.pinned,
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done
@@ -82,7 +87,7 @@ func newControl(b *base) *control.Control {
 		Settings: func() control.Settings {
 			c := m.obeyed(n.Config())
 			return control.Settings{
-				GrowAuto: c.Cluster.Grow == config.GrowAuto, DetourAfter: c.Cluster.DetourAfter,
+				GrowAuto: c.Cluster.Grow == config.GrowAuto, DetourAfter: c.Cluster.DetourAfter, ReplaceAfter: c.Cluster.ReplaceAfter,
 				BytesMax: signed(c.Retention.Size), CopyRate: signed(c.Cluster.CopyRate),
 			}
 		},
@@ -140,7 +145,7 @@ func (b *base) measure(days bool) (u placement.Usage, full bool, err error) {
 }
 
 // shardCommand returns the handler of a command, which any node takes. A single node passes nil.
-func shardCommand(c *control.Control, verb control.Verb) fasthttp.RequestHandler {
+func (b *base) shardCommand(c *control.Control, verb control.Verb) fasthttp.RequestHandler {
 	return func(request *fasthttp.RequestCtx) {
 		if c == nil {
 			failAPICode(request, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
@@ -153,8 +158,13 @@ func shardCommand(c *control.Control, verb control.Verb) fasthttp.RequestHandler
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), commandMax)
 		defer cancel()
+		var aborted []string
+		if command.LoseData { // They end with the command.
+			aborted = undecidedBy(command.Shard, b.node.health.commits.Load().Waiting(ctx))
+		}
 		switch outcome, err := c.Do(ctx, command); {
 		case err == nil:
+			outcome.Warnings = append(outcome.Warnings, aborted...)
 			succeedAPI(request, outcome)
 		case errors.Is(err, control.ErrInvalid):
 			failAPI(request, kindBadData, err.Error())
@@ -172,6 +182,7 @@ func readCommand(verb control.Verb, args *fasthttp.Args) (control.Command, error
 	amount := func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
 	command := control.Command{
 		Verb:     verb,
+		Node:     string(args.Peek("node")),
 		History:  placement.History(args.Peek("history")),
 		Spares:   strings.FieldsFunc(string(args.Peek("spares")), func(r rune) bool { return r == ',' }),
 		DryRun:   readArgument(args, "dry_run", strconv.ParseBool, &wrong),

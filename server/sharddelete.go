@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/call"
 	deletions "github.com/varve-db/varve/cluster/deletion"
@@ -17,9 +16,9 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// shardDeletions returns the job that brings deletions to all shards, and the deleter of a request.
+// shardDeletions returns the job that brings deletions to all shards, and the deleter of a tenant.
 // A single node has neither.
-func (b *base) shardDeletions() ([]job, func(*fasthttp.RequestCtx) api.Deleter) {
+func (b *base) shardDeletions() ([]job, func(tenant string) api.Deleter) {
 	if b.common == nil {
 		return nil, nil
 	}
@@ -35,9 +34,7 @@ func (b *base) shardDeletions() ([]job, func(*fasthttp.RequestCtx) api.Deleter) 
 		}
 		return c.Reply(reply)
 	}})
-	return []job{{"deletions", all.Run}}, func(ctx *fasthttp.RequestCtx) api.Deleter {
-		return clusterDeleter{b, all, forwardedCaller(ctx).Tenant}
-	}
+	return []job{{"deletions", all.Run}}, func(tenant string) api.Deleter { return clusterDeleter{b, all, tenant} }
 }
 
 // tenantNumber returns the number that a tenant has in this node's shard, or tenant.None.

@@ -54,7 +54,7 @@ func newSampleReads(b *base) *sampleReads {
 	shards := b.common.Shards()
 	r.spread = spread.New(spread.Options{
 		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle,
-		Replica: r, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
+		Replica: r, Tenants: b.known.Names, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
 	})
 	return r
 }
@@ -92,10 +92,15 @@ func (r *sampleReads) Querier(id series.TenantID, mint, maxt int64) (*read.Queri
 	return q, err
 }
 
-// source is what a request may read: the samples of its tenant alone.
+// source is what a request may read: the samples of its tenants alone.
 func (r *sampleReads) source(ctx *fasthttp.RequestCtx) api.Source {
 	id := tenantOf(ctx)
-	if r.spread != nil && (r.sharded() || ctx.UserValue(unfenced{}) != nil) {
+	switch spreads := r.spread != nil && (r.sharded() || ctx.UserValue(unfenced{}) != nil); {
+	case readsSeveral(ctx) && spreads:
+		return r.acrossShards(ctx)
+	case readsSeveral(ctx):
+		return r.acrossHere(ctx)
+	case spreads:
 		return api.Source{Begin: (&session{reading: r, http: ctx, id: id}).begin}
 	}
 	if s := r.last.Load(); s != nil && s.Tenant == id {
@@ -209,20 +214,30 @@ type session struct {
 }
 
 func (s *session) begin(ctx context.Context, param func(string) string, timeout time.Duration) (api.Session, error) {
-	r := spread.Request{Tenant: forwardedCaller(s.http).Tenant, Timeout: timeout}
+	r, err := s.reading.spreadRequest(s.http, param, timeout)
+	if err != nil {
+		return nil, err
+	}
+	r.Tenant = forwardedCaller(s.http).Tenant
+	s.from = s.reading.spread.Source(ctx, r)
+	return s, nil
+}
+
+// spreadRequest returns what the answer to a request may lack. It names no tenant.
+func (r *sampleReads) spreadRequest(http *fasthttp.RequestCtx, param func(string) string, timeout time.Duration) (spread.Request, error) {
+	request := spread.Request{Timeout: timeout}
 	switch said := param("partial"); said {
 	case "", "deny":
 	case "allow":
-		r.Partial = true
+		request.Partial = true
 	default:
-		return nil, fmt.Errorf("invalid parameter \"partial\": %q is neither allow nor deny", said)
+		return request, fmt.Errorf("invalid parameter \"partial\": %q is neither allow nor deny", said)
 	}
 	var err error
-	if r.Stale, err = s.reading.common.staleAllowed(s.http); err != nil {
-		return nil, fmt.Errorf("stale: %w", err)
+	if request.Stale, err = r.common.staleAllowed(http); err != nil {
+		return request, fmt.Errorf("stale: %w", err)
 	}
-	s.from = s.reading.spread.Source(ctx, r)
-	return s, nil
+	return request, nil
 }
 
 // Source implements api.Session.

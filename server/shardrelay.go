@@ -14,6 +14,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/watch"
@@ -21,8 +22,8 @@ import (
 	"github.com/varve-db/varve/server/member"
 )
 
-// relay passes requests from a node of another shard to the first one. This node identifies the
-// client, and the first shard does all else. Bodies stream in both directions.
+// relay passes requests to another shard. This node identifies the client, and that shard does all else.
+// Bodies stream in both directions.
 type relay struct {
 	common  *clustered
 	limits  config.HTTP
@@ -34,9 +35,9 @@ type relay struct {
 	endPolls, endRequests context.CancelFunc
 }
 
-// relayPart gives a node of another shard its relay.
+// relayPart gives a member its relay.
 func (b *base) relayPart() part {
-	if b.common == nil || !b.common.Relays() {
+	if b.common == nil {
 		return part{name: "relay"}
 	}
 	r := &relay{
@@ -77,26 +78,29 @@ func takeRelayed(ctx *fasthttp.RequestCtx) bool {
 	return true
 }
 
+// serve has the first shard serve a request.
 func (r *relay) serve(ctx *fasthttp.RequestCtx) {
 	if ctx.UserValue(passedKey{}) != nil && !forwarded(ctx) {
 		ctx.SetConnectionClose()
 		comeAgain(ctx, "the node that was taken for one of shard 1 is of another shard")
 		return
 	}
+	r.to(ctx, placement.First, r.common.Relay)
+}
+
+// relayFunc is Member.Relay or Member.RelayRead.
+type relayFunc func(context.Context, *member.Relayed) (*http.Response, error)
+
+func (r *relay) to(ctx *fasthttp.RequestCtx, shard placement.Number, by relayFunc) {
 	life := r.requests
 	if ctx.QueryArgs().Has("wait") && ctx.IsGet() {
 		life = r.polls
 	}
 	life, cancel := context.WithCancel(life)
-	response, err := r.send(life, cancel, ctx)
+	response, err := r.send(life, cancel, &member.Relayed{Shard: shard, From: ctx, Caller: forwardedCaller(ctx)}, by)
 	if err != nil {
 		cancel()
 		comeAgain(ctx, err.Error())
-		return
-	}
-	body := &relayedResponse{response.Body, cancel, ctx.Conn(), r.limits.WriteTimeout}
-	if response.Header.Get(fasthttp.HeaderContentType) == "text/event-stream" && !ctx.IsHead() {
-		r.serveEvents(ctx, body)
 		return
 	}
 	ctx.SetStatusCode(response.StatusCode)
@@ -105,11 +109,20 @@ func (r *relay) serve(ctx *fasthttp.RequestCtx) {
 			ctx.Response.Header.Add(name, value)
 		}
 	}
+	body := &relayedResponse{response.Body, cancel, ctx.Conn(), r.limits.WriteTimeout, response.Trailer, &ctx.Response.Header}
+	if response.Header.Get(fasthttp.HeaderContentType) == "text/event-stream" && !ctx.IsHead() {
+		r.serveEvents(ctx, body)
+		return
+	}
+	for name := range response.Trailer {
+		_ = ctx.Response.Header.AddTrailer(name) // the other node has accepted the name
+	}
 	ctx.Response.SetBodyStream(body, int(response.ContentLength))
 }
 
 // send returns once nothing reads the client's request any more.
-func (r *relay) send(life context.Context, cancel func(), ctx *fasthttp.RequestCtx) (*http.Response, error) {
+func (r *relay) send(life context.Context, cancel func(), request *member.Relayed, by relayFunc) (*http.Response, error) {
+	ctx := request.From
 	size := ctx.Request.Header.ContentLength()
 	if ctx.Request.IsBodyStream() && (size > 0 || size == -1) {
 		body := &relayedRequest{from: ctx.RequestBodyStream(), left: size}
@@ -121,15 +134,19 @@ func (r *relay) send(life context.Context, cancel func(), ctx *fasthttp.RequestC
 				ctx.SetConnectionClose()
 			}
 		}()
-		return r.common.Relay(life, ctx, forwardedCaller(ctx), body, size)
+		request.Body = body
+		request.Size = size
+		return by(life, request)
 	}
 	defer r.clients.Conn(ctx.Conn(), cancel)()
 	if ctx.Request.IsBodyStream() || len(ctx.Request.Body()) == 0 {
-		return r.common.Relay(life, ctx, forwardedCaller(ctx), nil, 0)
+		return by(life, request)
 	}
 	body := &relayedRequest{from: bytes.NewReader(ctx.Request.Body())}
 	defer body.end()
-	return r.common.Relay(life, ctx, forwardedCaller(ctx), body, len(ctx.Request.Body()))
+	request.Body = body
+	request.Size = len(ctx.Request.Body())
+	return by(life, request)
 }
 
 func (r *relay) serveEvents(ctx *fasthttp.RequestCtx, body *relayedResponse) {
@@ -186,6 +203,10 @@ type relayedResponse struct {
 	cancel context.CancelFunc
 	client net.Conn
 	each   time.Duration
+
+	// Trailer has its values at the end of the body. They are copied to header, which is the client's.
+	trailer http.Header
+	header  *fasthttp.ResponseHeader
 }
 
 // Read implements io.Reader.
@@ -193,6 +214,11 @@ func (b *relayedResponse) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if b.each > 0 {
 		_ = b.client.SetWriteDeadline(time.Now().Add(b.each)) // on a closed connection the write fails
+	}
+	if errors.Is(err, io.EOF) {
+		for name := range b.trailer {
+			b.header.Set(name, b.trailer.Get(name))
+		}
 	}
 	return n, err
 }

@@ -141,7 +141,7 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 		if err != nil {
 			return nil, err
 		}
-		nodes, err := b.restorers(m, n, cmp.Or(o.Replicas, len(source.then.Shard(n).Nodes)))
+		nodes, err := b.restorers(m, n, cmp.Or(o.Replicas, source.then.Shard(n).Size()))
 		if err != nil {
 			return nil, err
 		}
@@ -149,6 +149,13 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 		if adopted := m.Restore(n, nodes, source.Name, source.then); !adopted.Empty() {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d may have got the history of %d slots from other shards "+
 				"since the backup: that history is not restored", n, adopted.Len()))
+		}
+		if len(m.Placed) > 0 && source.Name != m.Backup {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the keys of shard %d return to the time of the backup: "+
+				"later transactions over shards keep only their writes on the other shards", n))
+		}
+		for _, share := range m.KeysGained(source.then, n) {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s came to shard %d after the backup, and will be empty", share, n))
 		}
 		plans = append(plans, plan)
 	}

@@ -58,18 +58,21 @@ func (b *base) appender() appender {
 // routesWrites reports whether this node sends samples to the shards itself. A single node does not.
 func (c *clustered) routesWrites() bool { return c != nil && c.Shards().Sharded() }
 
-// forwarding returns ingest.Options.Forward. It leaves to the Appender the requests that are relabelled,
+// forwardFunc may store an uncompressed request of remote write without decoding it.
+type forwardFunc = func(ctx context.Context, id series.TenantID, version int, body []byte) (stored series.Outcome, took bool, err error)
+
+// forwarding is nil on a single node. It leaves to the Appender the requests that are relabelled,
 // and the first one of a tenant.
-func (b *base) forwarding(relabeler *relabel.Relabeler) func(*fasthttp.RequestCtx, int, []byte) (series.Outcome, bool, error) {
+func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 	if b.common == nil {
 		return nil
 	}
 	rules := labelRules(b.config)
-	return func(ctx *fasthttp.RequestCtx, version int, body []byte) (series.Outcome, bool, error) {
+	return func(ctx context.Context, id series.TenantID, version int, body []byte) (series.Outcome, bool, error) {
 		if !b.common.routesWrites() || relabeler.HasRules() {
 			return series.Outcome{}, false, nil
 		}
-		request := route.Request{Tenant: tenantOf(ctx), Version: version, Body: body, Rules: rules, Now: b.node.options.Now()}
+		request := route.Request{Tenant: id, Version: version, Body: body, Rules: rules, Now: b.node.options.Now()}
 		stored, took, err := b.common.router.Forward(ctx, request)
 		if errors.Is(err, tenant.ErrTooFast) {
 			err = fmt.Errorf("%w: %w", ingest.ErrThrottled, err)
@@ -81,14 +84,14 @@ func (b *base) forwarding(relabeler *relabel.Relabeler) func(*fasthttp.RequestCt
 // writeRoutes returns the doors for samples, and opens the router to other nodes. With shards a request
 // is served by the node that got it.
 func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
-	routes := h.Routes()
+	routes := b.node.access.refused.watch(h.Routes())
 	if b.common == nil {
 		return routes
 	}
 	b.common.router.Serve(b.common.Shards().Server, h)
 	for i, r := range routes {
 		// One node has to add up all deltas of a series.
-		routes[i].AtShard1 = b.config.OTLP.ConvertDeltas && strings.Contains(r.Path, "/otlp/")
+		routes[i].AtShard1 = b.config.OTLP.ConvertDeltas && strings.HasSuffix(r.Path, "/v1/metrics")
 		if r.Runs != door.AtLeader || routes[i].AtShard1 {
 			continue
 		}

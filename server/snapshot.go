@@ -101,6 +101,9 @@ func (a *admin) take(ctx context.Context, allowed tolerance, prefix string) (tak
 	if err := a.checkDamage(allowed.Damaged, &taken); err != nil {
 		return taken, err
 	}
+	if a.lacks != nil {
+		taken.Warnings = append(taken.Warnings, a.lacks()...)
+	}
 	for _, save := range a.first {
 		if err := save(); err != nil {
 			return taken, fmt.Errorf("%w: %w", errNoSnapshot, err)

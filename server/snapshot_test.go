@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"log/slog"
 	"os"
@@ -56,6 +57,24 @@ func TestBackupOfAMemberIsCurrentOrFails(t *testing.T) {
 	c.do("POST", snapshotPath+"?damaged=true", "").want(t, "on request", 200, `"warnings":["the snapshot has damaged data: a partition`)
 	a.answers(`{"node":"c","kind":"repair","text":"a partition is being fetched"}`, func() answer { return a.get("/api/v1/status/cluster") })
 	a.get("/metrics").want(t, "metrics", 200, `varve_cluster_problem{kind="repair",node="c"} 1`)
+
+	b.Damaged = true
+	if err := b.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var warned backup.Result
+	for decoder := json.NewDecoder(&out); decoder.More(); {
+		if err := decoder.Decode(&warned); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var said bytes.Buffer
+	restore.Name = warned.Name
+	restore.Path = t.TempDir()
+	restore.Out = &said
+	if err := restore.Run(t.Context()); err != nil || !strings.Contains(said.String(), "warning  the snapshot has damaged data") {
+		t.Errorf("the restore of a backup with a warning: %v\n%s", err, &said)
+	}
 
 	c.stop()
 	out.Reset()

@@ -52,7 +52,7 @@ func TestStatusTellsWhoHoldsMemory(t *testing.T) {
 	b := memory.New(64<<20, memory.Options{})
 	kept := prometheus.NewRegistry()
 	kept.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_kv_cache_bytes"}, func() float64 { return 5 }))
-	n := openNode(t, nil, fakeParts(memoryRoute(b, kept))).serve().awaitReady()
+	n := openNode(t, nil, fakeParts(memoryRoute(b, kept, memoryBasis{}))).serve().awaitReady()
 	use := b.Use("tests")
 	small, large := use.Open(nil), use.Open(nil)
 	defer small.Close()
@@ -64,6 +64,7 @@ func TestStatusTellsWhoHoldsMemory(t *testing.T) {
 		t.Fatal("a request holds more than there is")
 	}
 	n.get("/api/v1/status/memory").want(t, "status", 200,
-		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"blocks of tables","bytes":5}]}`)
+		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"blocks of tables","bytes":5}],`+
+			`"basis":{"bytes":0,"source":"","keyBytes":0,"gomemlimit":false}}`)
 	n.do("GET", "/api/v1/status/memory", "", tenantHeader, "blue").want(t, "status for a tenant", 403, "covers the whole node")
 }

@@ -23,7 +23,8 @@ var namedSegment = regexp.MustCompile(`\{\w+\}`)
 // readsBody matches the own routes whose handlers read a body. All others must refuse one.
 var readsBody = regexp.MustCompile(`^((PUT|POST|PATCH) /kv/.*` +
 	`|GET /kv/docs/\{collection\}(/_(find|count|distinct|aggregate|explain|export))?` +
-	`|(PUT|POST) /api/v1/(query_explain|admin/(deletions/preview|retention/dry_run|cluster/settings)))$`)
+	`|PUT /api/v1/views/\{name\}` +
+	`|(PUT|POST) /api/v1/(query_changes|query_explain|query_why|admin/(deletions/preview|retention/dry_run|cluster/settings)))$`)
 
 // samplePaths returns a path for each meaning of a pattern.
 func samplePaths(pattern string) []string {
@@ -159,7 +160,7 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"DELETE", "/kv/docs/c?_id=2", "", "unknown parameter", nil},
 		{"DELETE", "/kv/docs/c?_type=old", "", "unknown parameter", nil},
 		{"POST", "/kv/docs/c/_delete?_id.x=2", `{"filter":{}}`, "unknown parameter", nil},
-		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "takes none", nil},
+		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "the parameters are w", nil},
 		{"GET", "/kv/v1/s?reverse=true", "", "prefix, after, limit, values", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":""`), "operation 0: if_match is empty", nil},
 		{"POST", "/kv/v1/s", batch(`"ttl":""`), "no time to live", nil},

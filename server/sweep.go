@@ -76,7 +76,7 @@ func (v *values) sweep(name string, every time.Duration, step func(context.Conte
 		}
 	}
 	return job{name, func(ctx context.Context) error {
-		lead.Every(ctx, v.group, every, nil, steps)
+		lead.Every(ctx, v.own, every, nil, steps)
 		return nil
 	}}
 }

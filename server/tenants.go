@@ -128,12 +128,14 @@ func writeError(err error) error {
 // recognition tells the series that a request's tenant has. One that does not exist
 // yet has none. With shards their leaders recognize the series.
 func recognition(b *base) func(*fasthttp.RequestCtx) series.Known {
-	return func(ctx *fasthttp.RequestCtx) series.Known {
-		if id := tenantOf(ctx); id != tenant.None && !b.common.routesWrites() {
-			return b.db.Recognize(id)
-		}
-		return nil
+	return func(ctx *fasthttp.RequestCtx) series.Known { return b.recognize(tenantOf(ctx)) }
+}
+
+func (b *base) recognize(id series.TenantID) series.Known {
+	if id != tenant.None && !b.common.routesWrites() {
+		return b.db.Recognize(id)
 	}
+	return nil
 }
 
 // deletion deletes samples of a node, or of all that have them.

@@ -35,7 +35,18 @@ func (v *values) topicsPart(context.Context) (part, error) {
 	admit := func(ctx *fasthttp.RequestCtx) bool {
 		return v.withinRate(ctx, space.Name(v.keyspaces.TopicsDatabase()))
 	}
-	return part{name: "topics", routes: h.Routes(admit), drain: h.Stop}, nil
+	lags := pubsub.NewLags(v.servedTopics)
+	v.base.node.registry.MustRegister(lags)
+	return part{name: "topics", routes: h.Routes(admit), jobs: []job{{"lags of topics", lags.Run}}, drain: h.Stop}, nil
+}
+
+// servedTopics starts nothing, and reports false unless this node serves the topics.
+func (v *values) servedTopics() (pubsub.Engine, bool) {
+	term := v.keyspaces.Current()
+	if term == nil || v.base.common != nil && v.base.common.Relays() {
+		return pubsub.Engine{}, false
+	}
+	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase}, true
 }
 
 func (v *values) topicsEngine(ctx context.Context) (pubsub.Engine, error) {

@@ -22,6 +22,12 @@ type Source interface {
 	Close() error
 }
 
+// Skipper is a Source that leaves out data without a loss.
+type Skipper interface {
+	// Skipped describes that data.
+	Skipped() []string
+}
+
 // Part is a piece of a source that is either done or not.
 type Part struct {
 	Name string

@@ -28,9 +28,13 @@ type prometheusTSDB struct {
 	folder  string
 	filter  Filter
 	sandbox string
-	blocks  []*tsdb.Block
-	damaged []Loss // blocks that cannot be opened
-	head    int64  // from when on the head may have what no block has
+	blocks  []*block
+	pieces  []piece  // of blocks, which are read
+	coarse  []*block // downsampled ones, which are not opened
+	damaged []Loss   // blocks that cannot be read
+	replica []string // the labels that tell replicas apart
+	skipped []string // blocks that other blocks replace, with the reason
+	head    int64    // from when on the head may have what no block has
 }
 
 // OpenPrometheus opens a Prometheus's data folder, or a snapshot of it, without
@@ -38,21 +42,40 @@ type prometheusTSDB struct {
 // a day of a block; the head, with its exemplars and metadata, are two more. What
 // a Prometheus writes meanwhile may be missed: a snapshot is better than the
 // folder of one that runs.
-func OpenPrometheus(folder, temporary string, f Filter) (Source, error) {
+//
+// The folder may also be a copy of a bucket of Thanos or Mimir. Blocks that differ only in
+// replicaLabels are replicas, of which one is read for each stretch of time.
+func OpenPrometheus(folder, temporary string, f Filter, replicaLabels ...string) (Source, error) {
+	p, err := openPrometheus(folder, temporary, f, readOrigin)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.chooseReplicas(replicaLabels); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", folder, err), p.Close())
+	}
+	return p, nil
+}
+
+// errNoFolder means that a folder has no data of Prometheus.
+var errNoFolder = errors.New("no data folder of a Prometheus: it has neither blocks nor a folder wal")
+
+// openPrometheus opens a folder and takes all of each block. Origins describes the block in a folder.
+func openPrometheus(folder, temporary string, f Filter, origins func(string) (origin, error)) (*prometheusTSDB, error) {
 	sandbox, err := os.MkdirTemp(temporary, "varve-import-")
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", folder, err)
 	}
 	p := &prometheusTSDB{folder: folder, filter: f, sandbox: sandbox, head: math.MinInt64}
-	if err = p.openBlocks(); err != nil {
+	if err = p.openBlocks(origins); err != nil {
 		_ = p.Close()
 		return nil, fmt.Errorf("open the blocks of %s: %w", folder, err)
 	}
-	if _, err := os.Stat(filepath.Join(folder, "wal")); err != nil && len(p.blocks)+len(p.damaged) == 0 {
+	if _, err := os.Stat(filepath.Join(folder, "wal")); err != nil && len(p.blocks)+len(p.coarse)+len(p.damaged)+len(p.skipped) == 0 {
 		_ = p.Close()
-		return nil, fmt.Errorf("%s is no data folder of a Prometheus: it has neither blocks nor a folder wal", folder)
+		return nil, fmt.Errorf("%s is %w", folder, errNoFolder)
 	}
 	for _, b := range p.blocks {
+		p.pieces = append(p.pieces, piece{block: b, span: b.span})
 		// Blocks of late samples, and of some series, say nothing of where the log begins.
 		if c := b.Meta().Compaction; !c.FromOutOfOrder() && !c.FromStaleSeries() && !c.FromSelectedSeries() {
 			p.head = max(p.head, b.Meta().MaxTime)
@@ -73,7 +96,7 @@ func OpenPrometheus(folder, temporary string, f Filter) (Source, error) {
 // openBlocks opens the blocks, the oldest first. Prometheus's own way leaves out those
 // whose meta.json cannot be read, without a word, and opens none if another part of one
 // is damaged.
-func (p *prometheusTSDB) openBlocks() error {
+func (p *prometheusTSDB) openBlocks(origins func(string) (origin, error)) error {
 	entries, err := os.ReadDir(p.folder)
 	if err != nil {
 		return err
@@ -83,14 +106,26 @@ func (p *prometheusTSDB) openBlocks() error {
 		if _, err := ulid.ParseStrict(e.Name()); err != nil || !e.IsDir() {
 			continue
 		}
-		b, err := tsdb.OpenBlock(slog.New(slog.DiscardHandler), filepath.Join(p.folder, e.Name()), nil, tsdb.DefaultPostingsDecoderFactory)
+		path := filepath.Join(p.folder, e.Name())
+		b := &block{name: e.Name()}
+		b.origin, err = origins(path)
+		switch {
+		case err != nil:
+		case b.deleted:
+			p.skipped = append(p.skipped, "block "+b.name+" is marked for deletion")
+		case b.downsampled:
+			p.coarse = append(p.coarse, b)
+		default:
+			if b.Block, err = tsdb.OpenBlock(slog.New(slog.DiscardHandler), path, nil, tsdb.DefaultPostingsDecoderFactory); err == nil {
+				b.span = span{b.Meta().MinTime, b.Meta().MaxTime}
+				p.blocks = append(p.blocks, b)
+			}
+		}
 		if err != nil {
 			failed[e.Name()] = err
-			continue
 		}
-		p.blocks = append(p.blocks, b)
 	}
-	slices.SortStableFunc(p.blocks, func(x, y *tsdb.Block) int { return cmp.Compare(x.Meta().MinTime, y.Meta().MinTime) })
+	slices.SortStableFunc(p.blocks, func(x, y *block) int { return cmp.Compare(x.from, y.from) })
 	for _, b := range p.blocks {
 		for _, parent := range b.Meta().Compaction.Parents {
 			delete(failed, parent.ULID.String()) // b has all that it held
@@ -103,7 +138,16 @@ func (p *prometheusTSDB) openBlocks() error {
 }
 
 // Name implements Source.
-func (p *prometheusTSDB) Name() string { return p.filter.name(p.folder) }
+func (p *prometheusTSDB) Name() string {
+	name := p.filter.name(p.folder)
+	for _, label := range p.replica {
+		name += " --replica-label=" + label
+	}
+	return name
+}
+
+// Skipped implements Skipper.
+func (p *prometheusTSDB) Skipped() []string { return p.skipped }
 
 // Close implements Source.
 func (p *prometheusTSDB) Close() error {
@@ -128,9 +172,10 @@ func (p *prometheusTSDB) Parts(context.Context) ([]Part, error) {
 	if len(p.damaged) > 0 {
 		parts = append(parts, Part{Name: "damaged blocks", Size: 1, index: partDamaged})
 	}
-	for i, b := range p.blocks {
+	for i, piece := range p.pieces {
+		b := piece.block
 		meta := b.Meta()
-		days := daysOf(max(meta.MinTime, mint), min(meta.MaxTime-1, maxt))
+		days := daysOf(max(piece.from, mint), min(piece.to-1, maxt))
 		for _, d := range days {
 			d.Name = meta.ULID.String() + "/" + d.Name
 			d.Size = b.Size() * (d.to - d.from + 1) / max(meta.MaxTime-meta.MinTime, 1)
@@ -182,12 +227,17 @@ func (p *prometheusTSDB) Read(ctx context.Context, part Part, to Sink) error {
 		}
 		return nil
 	}
-	q, err := tsdb.NewBlockQuerier(p.blocks[part.index], part.from, part.to)
+	piece := p.pieces[part.index]
+	taken, err := piece.taken(ctx, part)
+	if err != nil {
+		return err
+	}
+	q, err := tsdb.NewBlockQuerier(piece.block.Block, part.from, part.to)
 	if err != nil {
 		return err
 	}
 	defer q.Close()
-	return p.readQuerier(ctx, q, part, to)
+	return p.readQuerier(ctx, q, part, to, view{piece.block.labels, taken})
 }
 
 // readHead reads what is not in a block yet. It opens a folder that has the head
@@ -210,7 +260,7 @@ func (p *prometheusTSDB) readHead(ctx context.Context, part Part, to Sink) (err 
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	defer q.Close()
-	return p.readQuerier(ctx, q, part, to)
+	return p.readQuerier(ctx, q, part, to, view{})
 }
 
 // openHead opens the folder that headAlone made.
@@ -285,7 +335,7 @@ var everything = []*labels.Matcher{{Type: labels.MatchEqual}}
 
 // readQuerier reads the samples of a part. What is damaged is counted, and what comes
 // after it is read.
-func (p *prometheusTSDB) readQuerier(ctx context.Context, q storage.Querier, part Part, to Sink) error {
+func (p *prometheusTSDB) readQuerier(ctx context.Context, q storage.Querier, part Part, to Sink, v view) error {
 	selectors := p.filter.Selectors
 	if len(selectors) == 0 {
 		selectors = [][]*labels.Matcher{everything}
@@ -294,14 +344,18 @@ func (p *prometheusTSDB) readQuerier(ctx context.Context, q storage.Querier, par
 	damage := func(err error) { to.Lost(Loss{Reason: "damaged " + name, N: 1, Example: err.Error()}) }
 	pack := &packer{to: to}
 	var it chunkenc.Iterator
-	for _, selector := range selectors {
+	for _, selector := range v.selectors(selectors) {
 		set := q.Select(ctx, false, nil, selector...)
 		for set.Next() {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
+			ls, wanted := v.show(set.At().Labels())
+			if !wanted {
+				continue
+			}
 			it = set.At().Iterator(it)
-			err := pack.samples(set.At().Labels(), it, part.from, part.to)
+			err := pack.samples(ls, it, part.from, part.to)
 			if err != nil && ctx.Err() != nil {
 				return err
 			}

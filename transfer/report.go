@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -24,7 +25,8 @@ type Report struct {
 	Requests, Retries              int
 	Bytes                          int64 // sent
 	Took                           time.Duration
-	Stopped                        bool `json:"-"` // by an error, so Lost is not all that is missing
+	ReplicaLabel                   string `json:"-"` // that of the server's HA pairs, if imported series of a pair have it
+	Stopped                        bool   `json:"-"` // by an error, so Lost is not all that is missing
 }
 
 // LostTotal returns how much was lost.
@@ -118,6 +120,12 @@ func (c *counts) request(bytes int) {
 	defer c.mu.Unlock()
 	c.r.Requests++
 	c.r.Bytes += int64(bytes)
+}
+
+func (c *counts) keepReplicaLabel(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.r.ReplicaLabel = cmp.Or(c.r.ReplicaLabel, name)
 }
 
 func (c *counts) retry() {

@@ -52,7 +52,11 @@ func (t *Target) write(ctx context.Context, q request, c *counts) error {
 		return err
 	}
 	written, confirmed := a.written()
+	c.keepReplicaLabel(a.header.Get(remotewrite.HeaderReplicaLabel))
 	switch {
+	case a.status == http.StatusAccepted:
+		return fmt.Errorf("write to %s: status 202: the server takes the samples for those of an HA pair's standby, and does not store them: "+
+			"let the header %s through, or drop the replica label with --drop-label", t.URL, remotewrite.HeaderImport)
 	case a.status/100 == 2 && !confirmed:
 		return fmt.Errorf("write to %s: the server does not say what it wrote: does it speak remote write 2.0?", t.URL)
 	case a.status/100 == 2, a.status == http.StatusBadRequest && confirmed:
@@ -133,6 +137,7 @@ func (t *Target) once(ctx context.Context, body []byte) (a answered, err error) 
 		q.Header[name] = values
 	}
 	q.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
+	q.Header.Set(remotewrite.HeaderImport, "true")
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Write-Version", "2.0.0")
 	reply, err := t.HTTP.Do(q)

@@ -129,6 +129,7 @@ func TestFinalAnswers(t *testing.T) {
 		{plain(401, "who are you?"), "status 401: who are you?"},
 		{plain(400, "no protobuf"), "status 400: no protobuf"},
 		{plain(204, ""), "does not say what it wrote"},
+		{answer(202, 1, ""), "does not store them"},
 	} {
 		to, requests := script(t, c.answer)
 		if _, err := Import(t.Context(), &made{parts: 9}, to, Options{Connections: 1}); err == nil || !strings.Contains(err.Error(), c.want) || *requests != 1 {

@@ -16,6 +16,11 @@ type state struct {
 	Source string   `json:"source"`
 	Target string   `json:"target"`
 	Done   []string `json:"done"` // ids of parts
+
+	// A Takeover does not read a part again for its losses, so it keeps them.
+	Lost []Loss `json:"lost,omitempty"`
+	// Begun counts, by the id of a part, the attempts of a Takeover that the end of the process cut short.
+	Begun map[string]int `json:"begun,omitempty"`
 }
 
 // loadState reads a state, or begins one; without a path nothing is kept.
@@ -46,6 +51,10 @@ func (s *state) isDone(part string) bool { return slices.Contains(s.Done, part) 
 // finish takes note that a part is done.
 func (s *state) finish(part string) error {
 	s.Done = append(s.Done, part)
+	return s.save()
+}
+
+func (s *state) save() error {
 	if s.path == "" {
 		return nil
 	}

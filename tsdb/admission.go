@@ -276,7 +276,7 @@ func (a *admission) claimPartition(start int64) bool {
 // of a row's series.
 func (a *admission) laterRowOf(row int) *series.Batch {
 	if a.later == nil {
-		a.later, a.laterRow = new(series.Batch), -1
+		a.later, a.laterRow = &series.Batch{Source: a.batch.Source}, -1
 	}
 	if a.laterRow != row {
 		a.laterRow = row

@@ -180,8 +180,9 @@ func (db *DB) append(
 	}
 	s.register = db.table.Registered(s.refs, epoch, s.register[:0])
 	db.encodeRecord(e, tenant, batch, s)
-	s.key = keyspace.AppendUint64(keyspace.AppendUint64(append(s.key[:0], keyspace.WriteAhead), e.ID), e.Sequence.Add(1))
-
+	at := db.rows.tail.begin(e, len(s.payload))
+	defer db.rows.tail.end(at)
+	s.key = keyspace.AppendUint64(keyspace.AppendUint64(append(s.key[:0], keyspace.WriteAhead), at.epoch), at.sequence)
 	s.batch.Reset()
 	s.batch.Set(s.key, s.payload)
 	for _, m := range changed {
@@ -224,7 +225,7 @@ func (db *DB) encodeRecord(e *view.OpenEpoch, tenant series.TenantID, batch *ser
 	counter := db.counter.Add(1)
 	e.Note(ownOrigin, counter)
 	s.payload = s.writer.Append(s.payload[:0], wal.Header{
-		Origin: ownOrigin, Counter: counter, Clock: db.clocks.tick(), Tenant: tenant,
+		Origin: ownOrigin, Counter: counter, Clock: db.clocks.tick(), Tenant: tenant, Source: batch.Source,
 	}, batch, s.refs, s.register)
 	if db.options.CompressLog {
 		s.payload = s.writer.Compress(s.payload)
@@ -247,7 +248,7 @@ func (c *clocks) tick() uint64 {
 func (db *DB) share(ctx context.Context, e *view.OpenEpoch, own *Own, s *appendScratch) error {
 	s.register = db.table.Registered(own.refs, uint32(e.ID), s.register[:0])
 	s.payload = metadata.AppendRows(s.payload[:0], own.tenant, own.metadata)
-	header := wal.Header{Origin: sharedOrigin, Clock: db.clocks.tick(), Tenant: own.tenant}
+	header := wal.Header{Origin: sharedOrigin, Clock: db.clocks.tick(), Tenant: own.tenant, Source: own.batch.Source}
 	s.payload = s.writer.Append(s.payload, header, own.batch, own.refs, s.register)
 	if len(s.payload) > db.recordBytes {
 		if a, b, ok := own.halves(); ok {

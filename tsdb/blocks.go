@@ -49,7 +49,7 @@ func (c *catalog) Blocks() ([]Block, error) {
 	}
 	defer c.readable.Views.Release(v)
 	all := v.All()
-	sizes, err := measureHeld(c.readable.Rows, all)
+	sizes, err := measureHeld(c.readable.Rows, all, len(all))
 	if err != nil {
 		return nil, err
 	}

@@ -34,8 +34,8 @@ type CheckReport struct {
 	Samples     uint64 `json:"samples"`
 	Exemplars   uint64 `json:"exemplars"`
 
-	// PartitionBytes is what the generations take on disk, or, where the store
-	// does not tell, the bytes of their keys and values.
+	// PartitionBytes is the sum of the sizes that DB.Blocks gives, or, where the store does not
+	// tell, the bytes of those generations' keys and values. BytesPerSample leaves out windows.
 	PartitionBytes uint64  `json:"partitionBytes"`
 	BytesPerSample float64 `json:"bytesPerSample"`
 
@@ -96,6 +96,9 @@ type checker struct {
 
 	digest digestSum // of the rows
 	sealed sealedDigest
+
+	partitions []block.Generation // that can be read, without the copies of months
+	rowBytes   []uint64           // of each of them
 }
 
 func (c *checker) note(key []byte, format string, args ...any) {
@@ -182,16 +185,14 @@ func (c *checker) run() error {
 	}
 	for i, id := range ids {
 		c.begin(sizes[i])
-		if err := c.generation(id, sizes[i]-1); err != nil {
+		if err := c.generation(id); err != nil {
 			return err
 		}
 	}
 	if err := c.strangers(); err != nil {
 		return err
 	}
-	if c.report.Samples > 0 {
-		c.report.BytesPerSample = float64(c.report.PartitionBytes) / float64(c.report.Samples)
-	}
+	c.measure()
 	c.report.Digest, c.report.SealedDigest = c.digest.String(), c.sealed.String()
 	if c.options.Progress != nil {
 		c.options.Progress(c.total, c.total)
@@ -315,10 +316,15 @@ func (c *checker) logRecords() func(key, value []byte) error {
 	}
 }
 
-// flushed reports whether the epoch is marked as flushed.
+// flushed reports whether the epoch or a later one is marked as flushed.
 func (c *checker) flushed(epoch uint64) bool {
-	_, err := c.rows.Reader.Get(epochKey(keyspace.FlushedEpochs, epoch))
-	return err == nil
+	from := epochKey(keyspace.FlushedEpochs, epoch)
+	it, err := c.rows.Reader.Scan(from, []byte{keyspace.FlushedEpochs + 1})
+	if err != nil {
+		return false
+	}
+	defer it.Close()
+	return it.SeekGE(from)
 }
 
 func (c *checker) metadata(key, value []byte) error {
@@ -333,8 +339,29 @@ func (c *checker) generic(_, _ []byte) error {
 	return nil
 }
 
-// generation verifies a generation, which takes so many bytes on disk.
-func (c *checker) generation(id block.ID, size int64) error {
+// measure reports the sizes as a running node does.
+func (c *checker) measure() {
+	sizes := c.rowBytes
+	if _, ok := c.rows.Reader.(kv.Store); ok {
+		sizes, _ = measureGenerations(c.rows.Reader, c.partitions, len(c.partitions)) // Damage is reported with its rows.
+	}
+	var rawBytes, rawSamples uint64
+	for i, size := range sizes {
+		c.report.PartitionBytes += size
+		if g := c.partitions[i]; g.ID.Resolution == block.Raw {
+			rawBytes += size
+			for _, f := range g.Flushes {
+				rawSamples += f.Samples
+			}
+		}
+	}
+	if rawSamples > 0 {
+		c.report.BytesPerSample = float64(rawBytes) / float64(rawSamples)
+	}
+}
+
+// generation verifies a generation.
+func (c *checker) generation(id block.ID) error {
 	v, err := block.Verify(c.ctx, c.rows.Reader, id, c.read)
 	if err != nil {
 		return err
@@ -351,10 +378,10 @@ func (c *checker) generation(id block.ID, size int64) error {
 	c.report.Series += v.Series
 	c.report.Samples += v.Samples
 	c.report.Exemplars += v.Exemplars
-	if _, ok := c.rows.Reader.(kv.Store); !ok {
-		size = int64(v.Bytes)
+	if len(v.Summaries) > 0 && !id.IsMonth() {
+		c.partitions = append(c.partitions, block.Generation{ID: id, Flushes: v.Summaries})
+		c.rowBytes = append(c.rowBytes, v.Bytes)
 	}
-	c.report.PartitionBytes += uint64(size)
 	for _, d := range v.Damage {
 		c.add(CheckDamage{Family: "partition", Generation: id.String(), Key: hex.EncodeToString(d.Key), Reason: d.Reason})
 	}

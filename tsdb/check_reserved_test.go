@@ -14,7 +14,7 @@ func TestCheckKnowsReservedFamilies(t *testing.T) {
 	store := memkv.New(memkv.Options{})
 	defer store.Close()
 	var batch kv.Batch
-	reserved := []byte{keyspace.Replicated, keyspace.Rules, keyspace.Catalog, keyspace.Spans, keyspace.Alertmanager, keyspace.Structures}
+	reserved := []byte{keyspace.Replicated, keyspace.Rules, keyspace.Catalog, keyspace.Elections, keyspace.Alertmanager, keyspace.Structures}
 	for _, family := range reserved {
 		batch.Set([]byte{family, 1, 2}, []byte("x"))
 	}

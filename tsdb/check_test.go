@@ -101,7 +101,7 @@ func TestCheckFindsPlantedDamage(t *testing.T) {
 		{"metadata", keyAt('M'), cut, "metadata row"},
 		{"node", nodeKey, cut, "19 bytes instead of 20"},
 		{"width", widthKey, longer, "9 bytes instead of 8"},
-		{"stranger", []byte("Zero"), nil, "no part of the program owns this row"},
+		{"stranger", []byte("zero"), nil, "no part of the program owns this row"},
 		{"short key", []byte("P\x00"), nil, "key of 2 bytes"},
 		{"flushed chunks", firstRow(t, content, 'c'), cut, ""},
 		{"cell", firstRow(t, content, 'v'), cut, "corrupt column"},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -19,8 +20,7 @@ func (c *catalog) Days(tenant series.TenantID) ([]series.DayUsage, error) {
 		return nil, err
 	}
 	defer c.readable.Views.Release(v)
-	own := slices.DeleteFunc(v.All(), func(g *view.Generation) bool { return g.ID.Tenant != tenant })
-	sizes, err := measureHeld(c.readable.Rows, own)
+	own, sizes, err := c.measureTenant(v, tenant)
 	if err != nil {
 		return nil, err
 	}
@@ -42,4 +42,28 @@ func (c *catalog) Days(tenant series.TenantID) ([]series.DayUsage, error) {
 		days = append(days, series.DayUsage{Start: start, Bytes: int64(bytes[start])})
 	}
 	return days, nil
+}
+
+// Sizes returns the disk space of each generation of a tenant, as Blocks and Days count it.
+func (c *catalog) Sizes(tenant series.TenantID) (map[block.ID]uint64, error) {
+	v, err := c.readable.Views.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer c.readable.Views.Release(v)
+	own, sizes, err := c.measureTenant(v, tenant)
+	if err != nil {
+		return nil, err
+	}
+	byID := make(map[block.ID]uint64, len(own))
+	for i, g := range own {
+		byID[g.ID] = sizes[i]
+	}
+	return byID, nil
+}
+
+func (c *catalog) measureTenant(v *view.View, tenant series.TenantID) (own []*view.Generation, sizes []uint64, err error) {
+	own = slices.DeleteFunc(v.All(), func(g *view.Generation) bool { return g.ID.Tenant != tenant })
+	sizes, err = measureHeld(c.readable.Rows, own, len(v.Generations)+len(v.Derived))
+	return own, sizes, err
 }

@@ -70,6 +70,11 @@ type Options struct {
 	Quota Quota
 	// Shared is the log that replicas have in common; nil: the database keeps one of its own.
 	Shared SharedLog
+	// LogHold returns the oldest epoch that the database's own log has to keep for a reader, also when it is
+	// flushed. It is asked at the start, after each flush, and each second while it holds one. Nil holds none.
+	LogHold func() uint64
+	// Journal has flushes and deletions noted, for WrittenSince and Erased.
+	Journal bool
 	// MapVersion returns the version of the map of shards when an epoch opens; nil: it is 0.
 	MapVersion func() uint64
 	// Yield is called by work that nobody waits for, such as seals that are due,

@@ -66,6 +66,9 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 	if err := e.upkeep.finishAdoptionLocked(ctx); err != nil {
 		return nil, nil, err
 	}
+	if err := e.upkeep.noteErasure(e.Deletion, e.before); err != nil {
+		return nil, nil, err
+	}
 	v, err := e.upkeep.current.Acquire()
 	if err != nil {
 		return nil, nil, err

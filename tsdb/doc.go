@@ -28,7 +28,7 @@
 //
 // Invariants: a sample is readable only after its batch is durable. An epoch's
 // rows leave the log only after the mark that it is flushed is durable, together
-// with its chunks. A view lists each flush and each epoch at most once, and a
+// with its chunks, and Options.LogHold has let go of it. A view lists each flush and each epoch at most once, and a
 // flush whose epoch is in the same view is read from memory.
 //
 // Read db.go first, then append.go, seal.go and read/select.go, each of which has the

@@ -73,9 +73,13 @@ func (es *epochs) freeze(ctx context.Context) error {
 }
 
 // follow opens the epoch with the given number, unless a later one is open. It waits while
-// too many epochs wait for their flush, unless the disk is too full for one.
+// too many epochs wait for their flush, unless the disk is too full for one. Nor does it wait
+// for a flush that waits for a request: that one's record may lie behind this entry in the log.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
 	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
+		if es.current.AwaitsAppends.Load() {
+			break
+		}
 		es.wakeUp()
 		select {
 		case <-ctx.Done():

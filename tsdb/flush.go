@@ -43,12 +43,17 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 			e = v.Epochs[i]
 		}
 		if e != nil {
+			u.current.AwaitsAppends.Store(true)
 			e.Active.Wait()
+			u.current.AwaitsAppends.Store(false)
 			err = u.flush(ctx, e)
 		}
 		u.current.Release(v)
-		if err != nil || e == nil {
+		if err != nil {
 			return err
+		}
+		if e == nil {
+			return u.dropHeldLog()
 		}
 	}
 }
@@ -77,7 +82,7 @@ func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
 	u.flushed.Store(e.ID)
-	if err := u.dropLog(e.ID); err != nil {
+	if err := u.dropFlushed(e.ID); err != nil {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
 	u.generations.trim(view.StartOf(started.UnixMilli(), u.width.Milliseconds()))
@@ -89,19 +94,15 @@ func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 	return nil
 }
 
-// dropLog removes the rows of a flushed epoch, and of all before it, from the
-// log. It needs no sync: the mark makes recovery skip them. The marks of earlier
-// epochs go as well. The store takes deleted rows off the disk in time; whoever asks
-// for a seal wants the space back at once, and gets it though he may no longer wait.
-func (u *upkeep) dropLog(epoch uint64) error {
-	from, upper := epochKey(keyspace.WriteAhead, 0), epochKey(keyspace.WriteAhead, epoch+1)
+// dropFlushed removes the marks before that of the last flushed epoch, and the log of all. It needs no
+// sync: the mark makes recovery skip the rows.
+func (u *upkeep) dropFlushed(epoch uint64) error {
 	var batch kv.Batch
-	batch.DeleteRange(from, upper)
 	batch.DeleteRange(epochKey(keyspace.FlushedEpochs, 0), epochKey(keyspace.FlushedEpochs, epoch))
-	if err := u.store.Apply(&batch, kv.NoSync); err != nil || u.jobs.Wanted.Load() == 0 {
+	if err := u.store.Apply(&batch, kv.NoSync); err != nil {
 		return err
 	}
-	return u.store.Excise(context.Background(), from, upper)
+	return u.dropLog(kv.NoSync)
 }
 
 // part is what an epoch holds of a partition.
@@ -223,6 +224,9 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 		if err := f.add(p); err != nil {
 			return err
 		}
+	}
+	if err := u.noteFlush(f.epoch.ID, f.done); err != nil {
+		return err
 	}
 	tables, err := f.writer.Tables()
 	if err != nil {

@@ -151,12 +151,11 @@ func (u *upkeep) dropFlushedLog(ctx context.Context) (last uint64, unsure bool, 
 	if err != nil || !marked && !unsure {
 		return last, unsure, err
 	}
-	var batch kv.Batch
-	batch.DeleteRange(epochKey(keyspace.WriteAhead, 0), epochKey(keyspace.WriteAhead, last+1))
-	if err := u.store.Apply(&batch, kv.Sync); err != nil {
+	u.flushed.Store(last)
+	if err := u.dropLog(kv.Sync); err != nil {
 		return 0, false, fmt.Errorf("drop flushed log: %w", err)
 	}
-	batch.Reset()
+	var batch kv.Batch
 	batch.DeleteRange(epochKey(keyspace.FlushedEpochs, 0), epochKey(keyspace.FlushedEpochs, last))
 	return last, unsure, u.store.Apply(&batch, kv.NoSync)
 }

@@ -229,7 +229,7 @@ func (db *DB) holdings() (map[PartitionKey]uint64, error) {
 		held[p] = 0
 	}
 	all := v.All()
-	sizes, err := measureHeld(db.store, all)
+	sizes, err := measureHeld(db.store, all, len(all))
 	if err != nil {
 		return nil, err
 	}

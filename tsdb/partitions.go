@@ -45,7 +45,7 @@ func (c *catalog) Partitions() ([]Partition, error) {
 
 // describePartitions describes the partitions of generations, which are in key order.
 func describePartitions(store kv.Reader, all []block.Generation) (out []Partition, err error) {
-	sizes, err := measureGenerations(store, all)
+	sizes, err := measureGenerations(store, all, len(all))
 	if err != nil {
 		return nil, err
 	}
@@ -68,8 +68,8 @@ func describePartitions(store kv.Reader, all []block.Generation) (out []Partitio
 const (
 	// smallBytesMax is the weight up to which generations and partitions count as small.
 	smallBytesMax = 128 << 10
-	// measuredAloneMax is up to how many generations each one is measured by itself.
-	measuredAloneMax = 8
+	// measuredAloneMax is up to how many generations each one is also measured by itself.
+	measuredAloneMax = 256
 	// tablesBytes is about what the tables of a generation take besides its rows.
 	tablesBytes = 4 << 10
 )
@@ -88,51 +88,71 @@ func generationWeight(g block.Generation) uint64 {
 // measureGenerations estimates the disk space of each generation. The store counts whole
 // blocks, which small generations share. So a tenant's neighbouring small ones are measured
 // together, and divide the result by weight. With an error of damage, the other sizes are valid.
-func measureGenerations(store kv.Reader, all []block.Generation) ([]uint64, error) {
+//
+// stored is the number of all generations in the store, so that a tenant's sizes are the same
+// in its own list and in that of all tenants.
+func measureGenerations(store kv.Reader, all []block.Generation, stored int) ([]uint64, error) {
 	sizes := make([]uint64, len(all))
 	var damage error
 	whole, ok := store.(kv.Store) // A snapshot has no disk.
 	for from, to := 0, 0; ok && from < len(all); from = to {
-		first, weight := all[from].ID, generationWeight(all[from])
-		shared := len(all) > measuredAloneMax && weight <= smallBytesMax
-		for to++; shared && to < len(all); to++ {
-			id, next := all[to].ID, generationWeight(all[to])
-			if monthBefore(id) != monthBefore(first) || next > smallBytesMax {
+		first := all[from].ID
+		small := generationWeight(all[from]) <= smallBytesMax
+		for to++; small && to < len(all); to++ {
+			if monthBefore(all[to].ID) != monthBefore(first) || generationWeight(all[to]) > smallBytesMax {
 				break
 			}
-			weight += next
 		}
-		n, err := measureRun(whole.Disk(), all[from:to], weight)
-		if err != nil {
+		if err := measureRun(whole.Disk(), all[from:to], sizes[from:to], stored <= measuredAloneMax); err != nil {
 			if damage = fmt.Errorf("measure %s: %w", first, err); !block.IsDamage(err) {
 				return nil, damage
 			}
-		}
-		for i := from; i < to; i++ {
-			sizes[i] = uint64(float64(generationWeight(all[i])) / float64(weight) * float64(n))
 		}
 	}
 	return sizes, damage
 }
 
-// measureRun returns the disk space of neighbouring generations that have a weight together.
-// Their span also holds what seals have left of their inputs, and the store counts a whole
-// block for each such rest. So an unlikely result is checked generation by generation.
-func measureRun(usage kv.SpaceUser, run []block.Generation, weight uint64) (uint64, error) {
+// measureRun fills in the disk space of neighbouring generations. Their span also holds what seals
+// and deletions have left of their inputs, and the store counts a whole block for each such rest.
+// So it measures them one by one too, if they are few or the result is unlikely, and takes the lower sum.
+func measureRun(usage kv.SpaceUser, run []block.Generation, sizes []uint64, few bool) error {
 	_, upper := run[len(run)-1].ID.Span()
 	together, err := usage.Usage(run[0].ID.Prefix(), upper)
-	if err != nil || len(run) == 1 || together <= weight+uint64(len(run))*tablesBytes {
-		return together, err
+	var weight uint64
+	for _, g := range run {
+		weight += generationWeight(g)
 	}
-	alone := uint64(0)
-	for i := 0; i < len(run) && alone < together; i++ {
-		n, err := usage.Usage(run[i].ID.Span())
-		if err != nil {
-			return together, err
+	for i, g := range run {
+		sizes[i] = uint64(float64(generationWeight(g)) / float64(weight) * float64(together))
+	}
+	if err != nil || generationWeight(run[0]) > smallBytesMax || !few && together <= weight+uint64(len(run))*tablesBytes {
+		return err
+	}
+	alone := make([]uint64, len(run))
+	var sum uint64
+	for i := range run {
+		if alone[i], err = measureAlone(usage, run[i].ID); err != nil {
+			return err
 		}
-		alone += n
+		if sum += alone[i]; sum > together {
+			return nil
+		}
 	}
-	return min(alone, together), nil
+	copy(sizes, alone)
+	return nil
+}
+
+// measureAlone leaves out the summaries. They are tiny, and one batch writes those of many generations,
+// so each would count the same block.
+func measureAlone(usage kv.SpaceUser, id block.ID) (uint64, error) {
+	lower, upper := id.Span()
+	from, to := id.SummarySpan()
+	before, err := usage.Usage(lower, from)
+	if err != nil {
+		return 0, err
+	}
+	after, err := usage.Usage(to, upper)
+	return before + after, err
 }
 
 // monthBefore names the last month copy whose keys would precede those of id. A measured span
@@ -143,12 +163,12 @@ func monthBefore(id block.ID) block.ID {
 }
 
 // measureHeld is measureGenerations for display: damage gives sizes of 0.
-func measureHeld(store kv.Reader, held []*view.Generation) ([]uint64, error) {
+func measureHeld(store kv.Reader, held []*view.Generation, stored int) ([]uint64, error) {
 	all := make([]block.Generation, len(held))
 	for i, g := range held {
 		all[i] = g.Generation
 	}
-	sizes, err := measureGenerations(store, all)
+	sizes, err := measureGenerations(store, all, stored)
 	if block.IsDamage(err) {
 		err = nil
 	}

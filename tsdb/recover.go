@@ -46,6 +46,7 @@ func (db *DB) recover(ctx context.Context) error {
 	if unsure && db.options.Shared == nil { // a shared log names the epochs
 		last += epochsApart
 	}
+	db.rows.tail.whole = last + 1
 	db.epochMu.Lock()
 	db.openEpoch(last + 1)
 	db.epochMu.Unlock()

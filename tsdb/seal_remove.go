@@ -22,6 +22,8 @@ type rowRemover struct {
 	sealsWanted *atomic.Int64
 	// grouped has the IDs of the inputs of group seals, until their rows are removed.
 	grouped sync.Map
+	// tail is the log, whose rows dropLog removes.
+	tail logTail
 }
 
 // Remove implements remover.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -192,6 +193,38 @@ func TestRecordAfterItsRequest(t *testing.T) {
 	}
 	mustAppend(t, leader, 0, sharedBatch(6, 4, now))
 	mustEqualReplicas(t, leader, follower, 10)
+}
+
+// The flush of a request's epoch waits for the request, whose record waits behind the turns.
+func TestManyTurnsAheadOfARecordDoNotStopTheLog(t *testing.T) {
+	l, leader, _, _ := replicated(t)
+	l.replicas = l.replicas[:1]
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	var flushing sync.WaitGroup
+	defer flushing.Wait()
+	l.before = func() {
+		l.before = nil
+		for i := range leader.options.BacklogMax + 2 {
+			l.entries = append(l.entries, testEntry{})
+			l.epoch = uint64(len(l.entries)) + testBase
+			if err := leader.Turn(ctx, l.epoch, true); err != nil {
+				t.Errorf("turn %d: %v", i+1, err)
+				return
+			}
+			if i == 0 {
+				flushing.Go(func() {
+					if err := leader.flushFrozen(ctx); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+		}
+	}
+	// The backlog may refuse the second try of the request.
+	if _, err := leader.Append(ctx, 0, sharedBatch(0, 5, testNow.UnixMilli())); err != nil && !errors.Is(err, ErrBacklog) {
+		t.Error(err)
+	}
 }
 
 // sharedFunc is a log with another way to commit.

@@ -25,7 +25,7 @@ func BenchmarkUsage(b *testing.B) {
 			b.Fatal(err)
 		}
 		found := 0
-		err = q.Usage(b.Context(), nil, func(_ labels.Labels, use series.Usage) error {
+		err = q.Usage(b.Context(), nil, nil, func(_ labels.Labels, use series.Usage) error {
 			found++
 			bytes += use.DiskBytes
 			return nil

@@ -5,7 +5,9 @@ import "github.com/valyala/fasthttp"
 // prometheusPaths are the pages of Prometheus that runbooks and notifications link to.
 // They serve the application, which translates the address (ui/src/prometheus.ts). A
 // redirect would lose the fragment of a link such as /rules#group.
-var prometheusPaths = []string{"/graph", "/alerts", "/rules", "/targets"}
+var prometheusPaths = []string{
+	"/graph", "/alerts", "/rules", "/targets", "/service-discovery", "/config", "/flags", "/status", "/tsdb-status",
+}
 
 // RoutePath returns the path whose route serves a request. Prometheus 3 has its graph
 // at /query, where InfluxDB's clients ask too; only the parameters tell them apart.

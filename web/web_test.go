@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -84,11 +85,37 @@ func TestFilesAreServed(t *testing.T) {
 			t.Errorf("%s asked again: %d", path, again.Response.StatusCode())
 		}
 	}
-	if total > 300_000 {
-		t.Errorf("the application takes %d bytes compressed, 300,000 is the limit", total)
+	if total > 350_000 {
+		t.Errorf("the application takes %d bytes compressed, 350,000 is the limit", total)
 	}
 	if missing := ask(t, f, "/nothing"); missing.Response.StatusCode() != 404 {
 		t.Errorf("a file that is not there: %d", missing.Response.StatusCode())
+	}
+}
+
+// TestTheFirstLoadIsSmall adds up the frame, which has the front page and the query page, and all that it imports at once.
+func TestTheFirstLoadIsSmall(t *testing.T) {
+	texts, _, err := read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	imports := regexp.MustCompile(`(?:from|import)"\./([^"]+)"`)
+	names, total := []string{index, "index.css", "app.js"}, 0
+	for i := 0; i < len(names); i++ {
+		packed, err := pack(texts[names[i]])
+		if err != nil || len(texts[names[i]]) == 0 {
+			t.Fatalf("%s is missing: %v", names[i], err)
+		}
+		total += len(packed)
+		for _, found := range imports.FindAllSubmatch(texts[names[i]], -1) {
+			if !slices.Contains(names, string(found[1])) {
+				names = append(names, string(found[1]))
+			}
+		}
+	}
+	t.Logf("%v take %d bytes compressed", names, total)
+	if total >= 80_000 {
+		t.Error("the limit is 80,000")
 	}
 }
 

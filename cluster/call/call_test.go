@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
@@ -92,6 +93,20 @@ func TestCallsFindTheLeaderAndShareAConnection(t *testing.T) {
 	}
 	if dials.Load() != 2 {
 		t.Errorf("%d connections, want one to each node", dials.Load())
+	}
+}
+
+func TestAMethodEndsAtItsLimit(t *testing.T) {
+	address := start(t, lead.Alone, Method{Limit: time.Millisecond, Serve: func(ctx context.Context, c *Call) error {
+		<-ctx.Done()
+		return echo(ctx, c)
+	}})
+	c, dials := clientOf(t, directoryOf(t, 1))
+	for _, body := range []string{"first", "second"} {
+		reply, err := c.Node(t.Context(), 1, address, Request{Method: "m", Body: []byte(body)})
+		if err != nil || string(reply) != body || dials.Load() != 1 {
+			t.Fatalf("%q came back as %q over %d connections: %v", body, reply, dials.Load(), err)
+		}
 	}
 }
 

@@ -34,6 +34,8 @@ type Request struct {
 	// Version is that of the map by which the caller routes. Only versioned methods look at it.
 	Version uint64
 	Body    []byte
+	// Once keeps Open and Node from sending it again after a connection has failed.
+	Once bool
 }
 
 // Replica is a node of a shard, with what the heartbeats say of it. All that is a hint.
@@ -46,7 +48,7 @@ type Replica struct {
 
 // Options connect a Client to its node.
 type Options struct {
-	Directory *directory.Directory
+	Directory *directory.Directory // nil: the servers have none either
 	// Dial connects to a node's Server.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Replicas returns a shard's nodes in the order in which reads prefer them: this node, then its
@@ -83,7 +85,7 @@ func (c *Client) Open(ctx context.Context, shard placement.Number, address strin
 
 func (c *Client) open(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, leader string, err error) {
 	s, leader, err = c.try(ctx, shard, address, r)
-	if errors.Is(err, errBehind) {
+	if errors.Is(err, errBehind) && c.options.Directory != nil {
 		if err = c.Bring(ctx, shard); err == nil {
 			s, leader, err = c.try(ctx, shard, address, r)
 		}
@@ -107,6 +109,10 @@ func (c *Client) try(ctx context.Context, shard placement.Number, address string
 		s.Close()
 		if fresh || !errors.Is(err, ErrBroken) || ctx.Err() != nil {
 			return nil, s.leader, err
+		}
+		c.Drop(address)
+		if r.Once {
+			return nil, "", err
 		}
 	}
 }
@@ -204,8 +210,14 @@ var errSilent = errors.New("the node has fallen silent")
 
 // whileHeard calls a node, and gives up when the call waits while the node misses its heartbeats.
 func (c *Client) whileHeard(ctx context.Context, shard placement.Number, address string, r Request) ([]byte, string, error) {
+	ctx, cancel := c.WhileHeard(ctx, shard, address)
+	defer cancel()
+	return c.node(ctx, shard, address, r)
+}
+
+// WhileHeard returns a context that ends when a node misses its heartbeats.
+func (c *Client) WhileHeard(ctx context.Context, shard placement.Number, address string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var look func()
 	look = func() {
 		switch {
@@ -216,8 +228,11 @@ func (c *Client) whileHeard(ctx context.Context, shard placement.Number, address
 			time.AfterFunc(silenceLook, look)
 		}
 	}
-	defer time.AfterFunc(silenceLook, look).Stop()
-	return c.node(ctx, shard, address, r)
+	first := time.AfterFunc(silenceLook, look)
+	return ctx, func() {
+		first.Stop()
+		cancel(nil)
+	}
 }
 
 // Bring has a shard log the newest map that this node knows, unless it has a newer one.

@@ -57,9 +57,17 @@ var (
 	ErrUnavailable error = &Error{"unavailable", "the node cannot serve the call now"}
 	// ErrBroken means that the connection failed. The call may have been carried out.
 	ErrBroken = errors.New("the connection to the node failed")
+	// ErrUnsent comes with ErrBroken if no connection could be opened. The last try has sent nothing.
+	ErrUnsent = errors.New("nothing was sent")
 
 	errBehind = &Error{"behind", "the shard has not logged the caller's map"}
 )
+
+// unsent adds ErrUnsent to an error, and leaves its text alone.
+type unsent struct{ error }
+
+// Unwrap returns both errors.
+func (u unsent) Unwrap() []error { return []error{u.error, ErrUnsent} }
 
 // failure is the body of an error frame.
 type failure struct {

@@ -43,7 +43,7 @@ func (c *Client) dial(ctx context.Context, address string) (*link, error) {
 	defer cancel()
 	conn, err := c.options.Dial(ctx, address)
 	if err != nil {
-		return nil, broken(err)
+		return nil, unsent{broken(err)}
 	}
 	return newLink(conn), nil
 }
@@ -57,6 +57,31 @@ func (c *Client) keep(address string, l *link) {
 		return
 	}
 	c.idle[address] = append(c.idle[address], idleLink{l, time.Now()})
+}
+
+// Warm connects to a node until so many idle connections are there.
+func (c *Client) Warm(ctx context.Context, address string, links int) error {
+	c.mu.Lock()
+	missing := links - len(c.idle[address])
+	c.mu.Unlock()
+	for range missing {
+		l, err := c.dial(ctx, address)
+		if err != nil {
+			return err
+		}
+		c.keep(address, l)
+	}
+	return nil
+}
+
+// Drop closes the idle connections to a node, which may have restarted.
+func (c *Client) Drop(address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, l := range c.idle[address] {
+		l.abort()
+	}
+	delete(c.idle, address)
 }
 
 // background runs f unless the client is closed.

@@ -34,6 +34,9 @@ type Method struct {
 	// Versioned serves it only if this replica has logged the caller's version of the map. The map may
 	// change while Serve runs: a handler compares again, and returns ErrOtherMap.
 	Versioned bool
+	// Limit, if set, has Serve run in the goroutine of the connection, which takes less CPU time. It then cannot
+	// receive frames, and ends after this time instead of when the caller leaves.
+	Limit time.Duration
 	// Serve ends when the caller leaves, at the latest.
 	Serve func(ctx context.Context, c *Call) error
 }
@@ -46,6 +49,9 @@ type Call struct {
 	frames chan []byte
 	ended  chan struct{} // closed when the handler has returned
 }
+
+// Conn returns the connection, for a look at who calls.
+func (c *Call) Conn() net.Conn { return c.link.Conn }
 
 // Send sends a frame at once.
 func (c *Call) Send(frame []byte) error {
@@ -87,9 +93,13 @@ type Server struct {
 	methods map[string]Method
 }
 
-// NewServer returns a server for a replica of group, the log of its shard's samples.
+// NewServer returns a server for a replica of group, the log of its shard's samples. Without a directory
+// it knows neither shards nor versions.
 func NewServer(d *directory.Directory, group lead.Group) *Server {
 	s := &Server{directory: d, group: group, methods: map[string]Method{}}
+	if d == nil {
+		return s
+	}
 	s.Handle(methodMap, Method{AtLeader: true, Serve: func(ctx context.Context, c *Call) error {
 		m, err := placement.Decode(c.Body)
 		if err != nil {
@@ -115,7 +125,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	return wire.Serve(ctx, l, connectionsMax, func(conn net.Conn, _ func()) { s.serve(ctx, newLink(conn)) })
 }
 
-// serve reads the frames of one connection. A handler runs beside it, so that it sees the caller leave.
+// serve reads the frames of one connection. A handler without a limit runs beside it, so that it sees the caller leave.
 func (s *Server) serve(ctx context.Context, l *link) {
 	c := &Call{ended: make(chan struct{})}
 	close(c.ended)
@@ -174,27 +184,34 @@ func readRequest(l *link, size int) (c *Call, ok bool) {
 
 // start runs the handler of a call, and sends the last frame.
 func (s *Server) start(ctx context.Context, c *Call) context.CancelFunc {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
+	s.mu.RLock()
+	m := s.methods[c.Method]
+	s.mu.RUnlock()
+	run := func(ctx context.Context) {
 		defer close(c.ended)
-		kind, body := s.lastFrame(s.handle(ctx, c))
+		kind, body := s.lastFrame(s.handle(ctx, m, c))
 		c.link.shrink()
 		_ = c.link.SetDeadline(time.Now().Add(idleMax))
 		if c.link.send(kind, body, nil) != nil {
 			c.link.abort()
 		}
-	}()
+	}
+	if m.Limit > 0 {
+		ctx, cancel := context.WithTimeout(ctx, m.Limit)
+		defer cancel()
+		run(ctx)
+		return cancel
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	go run(ctx)
 	return cancel
 }
 
-func (s *Server) handle(ctx context.Context, c *Call) error {
-	s.mu.RLock()
-	m, known := s.methods[c.Method]
-	s.mu.RUnlock()
+func (s *Server) handle(ctx context.Context, m Method, c *Call) error {
 	switch {
-	case c.shard != s.directory.Shard():
+	case s.directory != nil && c.shard != s.directory.Shard():
 		return fmt.Errorf("%w: it is of shard %d, not of shard %d", ErrUnavailable, s.directory.Shard(), c.shard)
-	case !known:
+	case m.Serve == nil:
 		return fmt.Errorf("%w: it does not serve %q", ErrUnavailable, c.Method)
 	case m.AtLeader && !s.group.View().Here:
 		return ErrNotLeader
@@ -234,7 +251,7 @@ func (s *Server) lastFrame(err error) (kind byte, body []byte) {
 		f.Code = coded.Code
 	}
 	switch {
-	case errors.Is(err, ErrOtherMap):
+	case errors.Is(err, ErrOtherMap) && s.directory != nil:
 		f.Map = s.directory.Newest().Encode()
 	case errors.Is(err, ErrNotLeader):
 		v := s.group.View()

@@ -104,7 +104,7 @@ func (s *Stream) refusal(body []byte) error {
 		return broken(err)
 	}
 	s.leader = f.Leader
-	if f.Map != nil {
+	if f.Map != nil && s.client.options.Directory != nil {
 		m, err := placement.Decode(f.Map)
 		if err != nil {
 			return err

@@ -51,11 +51,13 @@ type Command struct {
 	// History and Replicas are those of new shards. The defaults are auto and 3.
 	History  placement.History `json:"history,omitempty"`
 	Replicas int               `json:"replicas,omitempty"`
-	// Spares limits Grow to these nodes, unless it is empty.
+	// Spares limits Grow, or the drain of a node, to these nodes, unless it is empty.
 	Spares []string `json:"spares,omitempty"`
 	// Shard is the one to drain. LoseData ends it without its history.
 	Shard    placement.Number `json:"shard,omitempty"`
 	LoseData bool             `json:"loseData,omitempty"`
+	// Node is the one to drain in place of a shard.
+	Node string `json:"node,omitempty"`
 	// Nodes is the size that Plan estimates. The default is all nodes and spares.
 	Nodes int `json:"nodes,omitempty"`
 	// Price is the monthly cost of a node.
@@ -67,6 +69,8 @@ type Outcome struct {
 	placement.Plan
 	// Formed are the new shards.
 	Formed []Formed `json:"formed,omitempty"`
+	// Replacement is that of a drained node.
+	Replacement *Replacement `json:"replacement,omitempty"`
 	// Nodes and MonthlyCost answer Plan. Refusal says why the cluster would refuse that size.
 	Nodes       int     `json:"nodes,omitempty"`
 	MonthlyCost float64 `json:"monthlyCost,omitempty"`
@@ -106,6 +110,9 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	if err := c.options.Upgraded(); err != nil {
 		return Outcome{}, refuse(err)
 	}
+	if err := c.options.Replaces(); err != nil && command.Node != "" { // An older leader would not see the node's name.
+		return Outcome{}, refuse(err)
+	}
 	outcome, m, err := c.send(ctx, order{Command: command})
 	if err != nil || command.DryRun || command.Verb == Plan {
 		return outcome, err
@@ -114,6 +121,9 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 		for _, n := range f.Nodes {
 			command.Spares = append(command.Spares, n.Name)
 		}
+	}
+	if r := outcome.Replacement; r != nil {
+		command.Spares = []string{r.By}
 	}
 	_, _, err = c.send(ctx, order{Command: command, After: m.Command, ID: c.options.Random() | 1})
 	return outcome, err
@@ -129,10 +139,12 @@ func (command *Command) check() error {
 		return fmt.Errorf("nodes is %d: write a number from 1 to %d", command.Nodes, nodesMax)
 	case !(command.Price >= 0 && command.Price < 1e15):
 		return fmt.Errorf("price is %v: write what a node costs a month", command.Price)
-	case command.Verb == Drain && command.Shard == 0:
-		return errors.New("name the shard to drain by its number")
+	case command.Node != "" && (command.Shard != 0 || command.LoseData):
+		return errors.New("drain either a node or a shard; the drain of a node loses no data")
+	case command.Verb == Drain && command.Shard == 0 && command.Node == "":
+		return errors.New("name the node to drain, or the shard by its number")
 	case command.Verb == Drain && command.Shard == placement.First:
-		return errors.New("shard 1 cannot be drained: it keeps the map, the settings and all keys")
+		return errors.New("shard 1 cannot be drained: it keeps the map, the settings and all keys that are not placed elsewhere")
 	}
 	return nil
 }
@@ -181,7 +193,8 @@ func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 	if o.ID == 0 {
 		_, err = c.options.Maps.Logged().Next(edit)
 	} else if err = c.change(ctx, edit); err == nil {
-		c.options.Log.Info("command accepted", "verb", o.Verb, "shard", o.Shard, "spares", o.Spares, "lose_data", o.LoseData)
+		c.options.Log.Info("command accepted", "verb", o.Verb, "shard", o.Shard, "name", o.Node,
+			"spares", o.Spares, "lose_data", o.LoseData)
 	}
 	if err != nil && !errors.Is(err, errDone) {
 		if !errors.Is(err, ErrRefused) {
@@ -207,13 +220,18 @@ type decision func(next *placement.Map) (Outcome, error)
 func (c *Control) prepare(ctx context.Context, command Command) decision {
 	m := c.options.Maps.Logged()
 	if command.Verb == Pause || command.Verb == Resume {
-		return func(next *placement.Map) (Outcome, error) { return Outcome{}, pause(next, command.Verb == Pause) }
+		return func(next *placement.Map) (Outcome, error) { return Outcome{}, c.pause(next, command.Verb == Pause) }
 	}
 	if err := c.options.Upgraded(); err != nil {
 		return func(*placement.Map) (Outcome, error) { return Outcome{}, err }
 	}
 	s := c.survey(ctx, m, true)
 	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
+	f.mixed = c.options.Replaces()
+	f.now = c.options.Now()
+	if c.options.Pinned != nil {
+		f.pinned = c.options.Pinned(command.Shard)
+	}
 	f.undeleted = c.deleted(s, m.Sharers()...)
 	return func(next *placement.Map) (Outcome, error) {
 		c.options.Describe(next)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
@@ -42,6 +43,8 @@ type Settings struct {
 	GrowAuto bool
 	// DetourAfter is how long a shard may take no samples until the others get its slots. 0 is never.
 	DetourAfter time.Duration
+	// ReplaceAfter is how long a node may be down until a spare takes its place. 0 is never.
+	ReplaceAfter time.Duration
 	// BytesMax is retention.size, and CopyRate is cluster.copy-rate. 0 is no limit.
 	BytesMax, CopyRate int64
 }
@@ -68,10 +71,20 @@ type Options struct {
 	Spares  func() []Spare
 	// Upgraded returns nil if all nodes understand shards.
 	Upgraded func() error
+	// Replaces returns nil if all nodes understand replacements.
+	Replaces func() error
+	// Roster returns how the nodes of this shard stand, if this node leads it.
+	Roster func() []placement.Presence
 	// Describe records the first shard's nodes and ID in an edit of the map.
 	Describe func(next *placement.Map)
 	// Moves returns how far the moves of history are.
 	Moves func(context.Context) ([]move.Progress, error)
+	// Forwarded returns nil if a shard without slots has no samples left to forward. It may be nil.
+	Forwarded func(context.Context, placement.Number) error
+	// Pinned returns why a shard has data that cannot move, or nil. It may be nil.
+	Pinned func(placement.Number) error
+	// KeyMoves returns how the moves of keys stand, if this node leads them. It may be nil.
+	KeyMoves func() []keymove.Progress
 	// Deletions returns the number of the last deletion that this node has logged, and of the last that it has carried out.
 	Deletions func() (logged, done uint64)
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -18,11 +19,22 @@ type facts struct {
 	spares  []Spare
 	// undeleted says which shard has yet to carry out a deletion.
 	undeleted error
+	// pinned says what the command's shard has that cannot move.
+	pinned error
+	// mixed says which node does not understand replacements.
+	mixed error
+	now   time.Time
 }
 
-func pause(m *placement.Map, paused bool) error {
-	if m.Revision == 0 {
-		return errors.New("the cluster has never grown, so nothing moves")
+func (c *Control) pause(m *placement.Map, paused bool) error {
+	switch {
+	case m.Revision > 0:
+	case len(c.options.Spares()) == 0:
+		return errors.New("the cluster has never grown and has no spare, so nothing moves")
+	case !paused:
+		return errDone
+	default:
+		c.options.Describe(m)
 	}
 	m.Paused = paused
 	return nil
@@ -85,6 +97,9 @@ func (f *facts) preview(m *placement.Map, formed []placement.Number) (plan place
 }
 
 func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
+	if f.Node != "" {
+		return f.drainNode(m)
+	}
 	n := f.Shard
 	s := m.Shard(n)
 	switch {
@@ -109,11 +124,12 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 				"and a detour ends after five sound minutes", other)
 		}
 	}
-	for _, err := range []error{f.majorities(m), forming(m), moving(m), f.undeleted} {
+	for _, err := range []error{f.pinned, f.majorities(m), forming(m), moving(m), f.undeleted} {
 		if err != nil {
 			return o, err
 		}
 	}
+	o.Warnings = displaced(m, n)
 	o.Plan, err = f.planner.Drain(m, n)
 	return o, err
 }

@@ -46,6 +46,8 @@ type loop struct {
 	waiting map[placement.Number]string
 	// growthRefused is why the setting formed no shard at its last try.
 	growthRefused string
+	// down has since when each node counts as down, by name.
+	down map[string]time.Time
 }
 
 type timed struct {
@@ -122,7 +124,7 @@ func (c *Control) supply(ctx context.Context, n placement.Number) {
 	}
 }
 
-// round takes the steps that are due. A cluster of one shard asks no node.
+// round takes the steps that are due. A cluster that has never grown asks no node while all are up.
 func (l *loop) round(ctx context.Context) {
 	m := l.options.Maps.Logged()
 	l.waiting = map[placement.Number]string{}
@@ -136,9 +138,16 @@ func (l *loop) round(ctx context.Context) {
 			l.wait(m.Shards[i].Number, l.tend(ctx, &m.Shards[i], s))
 		}
 		l.give(ctx, m)
+		found.jobs.Replacements = l.replace(ctx, m, s)
 		found.jobs.Progress = l.progress(ctx, m)
 		found.status = l.describe(m, s, &found.jobs)
 		found.advanced = l.advanced(m, found.jobs.Progress)
+	} else {
+		s := survey{}
+		if l.options.Settings().ReplaceAfter > 0 && slices.ContainsFunc(l.options.Roster(), placement.Presence.Absent) {
+			s = l.survey(ctx, m, false)
+		}
+		found.jobs.Replacements = l.replace(ctx, m, s)
 	}
 	if l.growByItself(ctx); l.growthRefused != "" {
 		l.waiting[0] = l.growthRefused
@@ -190,9 +199,14 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 	switch {
 	case s.State == placement.Ended && s.Resting:
 		return l.wake(ctx, s)
-	case s.State == placement.Draining && len(l.options.Maps.Logged().Gives(n)) == 0:
+	case s.State == placement.Draining && len(l.options.Maps.Logged().Gives(n)) == 0 && l.options.Maps.Logged().FreeOfKeys(n):
+		if forwarded := l.options.Forwarded; forwarded != nil {
+			if err := forwarded(ctx, n); err != nil {
+				return err
+			}
+		}
 		return l.step(ctx, "drained shard ended", s, func(next *placement.Map) error {
-			next.End(n) // A draining shard gets no further hold.
+			next.End(n) // A draining shard gets no further hold, and no keys.
 			return nil
 		})
 	case s.Restore != "":

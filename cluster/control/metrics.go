@@ -20,6 +20,9 @@ var (
 	descDetour   = describeMetric("detour", "1 while other shards take the slots of a shard.")
 	descZone     = describeMetric("majority_in_one_zone", "1 if one zone has a majority of a shard's nodes.")
 	descMoveIdle = describeMetric("move_idle_seconds", "Time since a shard last got on with moving or erasing history; 0 without such work or while paused.")
+
+	descReplacements = prometheus.NewDesc("varve_cluster_replacements",
+		"Replacements of nodes by state: planned while a node is down, blocked, or running.", []string{"state"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -27,12 +30,24 @@ func (*Control) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descSlots, descSeries, descLeader, descFull, descDetour, descZone, descMoveIdle} {
 		to <- d
 	}
+	to <- descReplacements
 }
 
-// Collect implements prometheus.Collector. Only the first shard's leader has these metrics, once the cluster has grown.
+// Collect implements prometheus.Collector. Only the first shard's leader has these metrics, and those
+// of shards only once the cluster has a map.
 func (c *Control) Collect(to chan<- prometheus.Metric) {
 	last := c.last.Load()
-	if last == nil || last.status == nil {
+	if last == nil {
+		return
+	}
+	counts := map[string]float64{Planned: 0, Blocked: 0, Running: 0}
+	for _, r := range last.jobs.Replacements {
+		counts[r.State]++
+	}
+	for state, count := range counts {
+		to <- prometheus.MustNewConstMetric(descReplacements, prometheus.GaugeValue, count, state)
+	}
+	if last.status == nil {
 		return
 	}
 	one := map[bool]float64{true: 1}

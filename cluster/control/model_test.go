@@ -79,6 +79,7 @@ type world struct {
 	named     int
 	late      []call.Request
 	deletions []deletion
+	absences
 	ledger
 }
 
@@ -145,8 +146,12 @@ func (w *world) options(i int) Options {
 		Settings: func() Settings { return locked(w, func() Settings { return w.settings }) },
 		Spares:   func() []Spare { return locked(w, func() []Spare { return slices.Clone(w.spares) }) },
 		Upgraded: func() error { return locked(w, func() error { return w.mixed }) },
+		Replaces: func() error { return locked(w, func() error { return w.mixed }) },
+		Roster: func() []placement.Presence {
+			return locked(w, func() []placement.Presence { return w.rosterLocked(1) })
+		},
 		Random:   func() uint64 { return locked(w, w.random.Uint64) },
-		Describe: func(next *placement.Map) { next.Shards[0].Nodes = firstNodes() },
+		Describe: func(next *placement.Map) { next.Shards[0].Nodes, next.Shards[0].ID = firstNodes(), "first" },
 		Moves:    func(context.Context) ([]move.Progress, error) { return nil, nil },
 		Measure: func(days bool) (u placement.Usage, full bool, err error) {
 			w.set(func() { u, full = w.shards[1].measure(days), w.shards[1].full })
@@ -160,7 +165,9 @@ func (w *world) options(i int) Options {
 }
 
 func firstNodes() []placement.Node {
-	return []placement.Node{{Name: "f0", Address: "0"}, {Name: "f1", Address: "1"}, {Name: "f2", Address: "2"}}
+	return []placement.Node{
+		{Name: "f0", Address: "0", Zone: "z0"}, {Name: "f1", Address: "1", Zone: "z1"}, {Name: "f2", Address: "2", Zone: "z2"},
+	}
 }
 
 func (s *shard) measure(days bool) placement.Usage {
@@ -493,7 +500,7 @@ func (w *world) Replicas(n placement.Number) (replicas []call.Replica) {
 		nodes = firstNodes()
 	}
 	for _, node := range nodes {
-		replicas = append(replicas, call.Replica{Node: node, Silent: w.current.Shard(n).State == placement.Ended})
+		replicas = append(replicas, call.Replica{Node: node, Silent: w.current.Shard(n).State == placement.Ended || w.down[node.Name]})
 	}
 	return replicas
 }
@@ -509,8 +516,12 @@ func (w *world) Node(ctx context.Context, n placement.Number, address string, r 
 	if s == nil || s.away {
 		return nil, errAway
 	}
-	leads := w.current.Shard(n).Nodes[0].Address == address
-	return json.Marshal(report{Usage: s.measure(len(r.Body) > 0), Leads: leads, Full: s.full && leads, Deleted: uint64(s.deleted)})
+	nodes := w.current.Shard(n).Nodes
+	up := slices.DeleteFunc(slices.Clone(nodes), func(node placement.Node) bool { return w.down[node.Name] })
+	leads := 2*len(up) > len(nodes) && up[0].Address == address
+	return json.Marshal(report{
+		Usage: s.measure(len(r.Body) > 0), Leads: leads, Full: s.full && leads, Deleted: uint64(s.deleted), Roster: w.rosterLocked(n),
+	})
 }
 
 func (w *world) pass(ctx context.Context, node int, r call.Request) ([]byte, error) {

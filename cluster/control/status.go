@@ -23,7 +23,10 @@ type Status struct {
 	Shards   []ShardStatus    `json:"shards"` // by number, ended ones too
 	Spares   []Spare          `json:"spares"` // by name
 	Moves    []Move           `json:"moves"`
+	Keys     []KeyStatus      `json:"keys,omitempty"` // by kind and name
 	Warnings []string         `json:"warnings"`
+
+	Replacements []Replacement `json:"replacements"` // by shard
 }
 
 // ShardStatus is how one shard stands.
@@ -102,8 +105,9 @@ func (c *Control) Status(ctx context.Context) *Status {
 func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 	status := &Status{
 		Shard: c.options.Shard, Revision: m.Revision, Version: m.Version, Paused: m.Paused,
-		Spares: append([]Spare{}, c.options.Spares()...), Moves: []Move{}, Warnings: []string{},
+		Spares: append([]Spare{}, c.options.Spares()...), Moves: []Move{}, Keys: describeKeys(m, j), Warnings: []string{},
 	}
+	status.Replacements = replacements(m, j.Replacements)
 	status.Spares = slices.DeleteFunc(status.Spares, func(spare Spare) bool { return m.ShardOf(spare.Name) != nil })
 	slices.SortFunc(status.Spares, func(a, b Spare) int { return cmp.Compare(a.Name, b.Name) })
 	for i := range m.Shards {
@@ -118,7 +122,10 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 			}
 			status.Moves = append(status.Moves, *move)
 		}
-		shard.Summary = summarize(m, &shard, move)
+		shard.Summary = summarize(m, &shard, move, keysSummary(m, n, j))
+		if r := m.Shard(n).Replacement(); r != nil {
+			shard.Summary = strings.TrimPrefix(shard.Summary+"; replaces "+r.Node, "ok; ")
+		}
 		status.Shards = append(status.Shards, shard)
 		status.Warnings = append(status.Warnings, frailties(n, s[n].nodes())...)
 	}
@@ -152,6 +159,7 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 	}
 	for _, r := range all {
 		node := NodeStatus{Node: r.Node, Up: r.report != nil || s.State == placement.Forming && !r.Silent}
+		node.Up = node.Up || presence(all.roster(), r.Name).Entering
 		if r.report != nil {
 			node.Usage = r.report.Usage
 			node.Leads = r.report.Leads
@@ -163,7 +171,7 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 }
 
 // summarize says in words what a shard does. Move may be nil.
-func summarize(m *placement.Map, s *ShardStatus, move *Move) string {
+func summarize(m *placement.Map, s *ShardStatus, move *Move, keys string) string {
 	var parts []string
 	say := func(applies bool, text string) {
 		if applies {
@@ -187,6 +195,7 @@ func summarize(m *placement.Map, s *ShardStatus, move *Move) string {
 		parts = append(parts, move.summary(m.Paused))
 	}
 	say(move == nil && s.Erasing > 0, "erases what it gave away")
+	say(keys != "", keys)
 	say(s.Waiting != "", s.Waiting)
 	return cmp.Or(strings.Join(parts, "; "), "ok")
 }

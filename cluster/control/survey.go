@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -25,6 +26,8 @@ type report struct {
 	Full  bool `json:"full,omitempty"`
 	// Deleted is the number of the last deletion that the node has carried out.
 	Deleted uint64 `json:"deleted,omitempty"`
+	// Roster comes from a shard's leader alone.
+	Roster []placement.Presence `json:"roster,omitempty"`
 	// Jobs come from the first shard's leader alone.
 	Jobs *jobs `json:"jobs,omitempty"`
 }
@@ -34,14 +37,21 @@ type jobs struct {
 	// Waiting says why a step cannot be taken, by shard. Number 0 is for growth by the setting.
 	Waiting  map[placement.Number]string   `json:"waiting,omitempty"`
 	Progress map[placement.Number]Progress `json:"progress,omitempty"`
+	Keys     []keymove.Progress            `json:"keys,omitempty"`
+
+	Replacements []Replacement `json:"replacements,omitempty"`
 }
 
 func (c *Control) report(days bool) (r report, err error) {
 	r.Usage, r.Full, err = c.options.Measure(days)
 	r.Leads = c.options.Group.View().Here
+	r.Roster = c.options.Roster()
 	_, r.Deleted = c.options.Deletions()
 	if last := c.last.Load(); last != nil {
-		r.Jobs = &last.jobs
+		r.Jobs = new(last.jobs)
+		if c.options.KeyMoves != nil {
+			r.Jobs.Keys = c.options.KeyMoves()
+		}
 	}
 	return r, err
 }

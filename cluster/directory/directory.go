@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
@@ -52,6 +54,9 @@ type Directory struct {
 	newest  atomic.Pointer[placement.Map]
 	awaited atomic.Pointer[awaited] // see regain.go
 	turn    chan struct{}           // has an element while a job has its turn
+	keyTurn *semaphore.Weighted     // see keys.go
+	// logging has an element while a Change runs. Of several maps at once all but one would be void.
+	logging chan struct{}
 
 	mu      sync.Mutex // of changed, and of changes of the maps
 	changed chan struct{}
@@ -64,6 +69,8 @@ func Open(store kv.Store, o Options) (*Directory, error) {
 		return nil, err
 	}
 	d := &Directory{options: o, store: store, turn: make(chan struct{}, 1), changed: make(chan struct{})}
+	d.keyTurn = semaphore.NewWeighted(keyTurns)
+	d.logging = make(chan struct{}, 1)
 	d.logged.Store(m)
 	d.newest.Store(m)
 	return d, nil
@@ -141,6 +148,12 @@ func (d *Directory) Change(ctx context.Context, edit func(next *placement.Map) e
 	if d.Shard() != placement.First {
 		return nil, fmt.Errorf("shard %d cannot change the map", d.Shard())
 	}
+	select {
+	case d.logging <- struct{}{}:
+		defer func() { <-d.logging }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("wait for other changes of the map: %w", ctx.Err())
+	}
 	for {
 		present := d.Logged()
 		next, err := present.Next(edit)
@@ -175,15 +188,21 @@ func (d *Directory) Follow(ctx context.Context, m *placement.Map) error {
 	return nil
 }
 
+// propose spares the shard an epoch, and so a flush, if the map is only about keys. A map that reaches
+// the log in between has the same version, as versions never fall.
 func (d *Directory) propose(ctx context.Context, m *placement.Map) error {
-	void, err := d.options.Propose(ctx, append(entry.Begin(nil, entry.Map), m.Encode()...), nil)
+	kind := entry.Map
+	if m.DiffersOnlyInKeys(d.Logged()) {
+		kind = entry.KeyMap
+	}
+	void, err := d.options.Propose(ctx, append(entry.Begin(nil, kind), m.Encode()...), nil)
 	if err == nil && void != nil {
 		err = ErrOvertaken
 	}
 	return err
 }
 
-// Apply applies an entry of the kind entry.Map. The caller opens an epoch afterwards. An entry
+// Apply applies an entry of the kind entry.Map, after which the caller opens an epoch, or entry.KeyMap. An entry
 // is void unless it is newer than the present map. The first shard skips a revision only to regain a map.
 func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
 	if e.Again {

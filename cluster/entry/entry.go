@@ -33,6 +33,7 @@ const (
 	Digest                   // spans of keys that each replica hashes
 	Map                      // the map of shards, in JSON; it opens an epoch
 	Adopt                    // generations that another shard has given, in JSON
+	KeyMap                   // a Map that changes only where keys lie; it opens no epoch
 )
 
 const version = 1

@@ -28,6 +28,9 @@ func (n *Node) admitTo(ctx context.Context, a admission) error {
 			if err := n.recent(g, a); err != nil {
 				return err
 			}
+			if err := n.expected(new(g.Status()), a); err != nil {
+				return err
+			}
 			return admit(ctx, g, a.Member, n.o.Now())
 		})
 }

@@ -84,9 +84,13 @@ func b2i(b bool) int {
 func (c *copying) admitted(ctx context.Context, cluster string, members []answer) error {
 	ctx, cancel := context.WithTimeout(ctx, requestMax)
 	defer cancel()
+	a := admission{Cluster: cluster, Member: c.node.self(c.id), Level: c.node.o.Level}
+	if p := c.node.placed(); p.known.Shard(p.shard).Replacement().Enters(a.Member.Name) {
+		a.Revision = p.known.Revision
+	}
 	var failed error
 	for _, m := range members {
-		err := c.node.ask(ctx, m.named, pathAdmit, admission{Cluster: cluster, Member: c.node.self(c.id), Level: c.node.o.Level}, nil)
+		err := c.node.ask(ctx, m.named, pathAdmit, a, nil)
 		if err == nil {
 			return nil
 		}

@@ -25,7 +25,8 @@
 //
 // Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
 // A further shard is founded only while the first shard's log lists it without an id. A node removes
-// its store only if the map lists the id of that store's shard as ended. maps.go learns the map.
+// its store only if the map lists the id of that store's shard as ended, or the node as replaced.
+// maps.go learns the map. replace.go swaps a member for the successor that the map names.
 // restore.go has a founder begin with a store from a backup.
 //
 // Above: server. Below: cluster/directory, cluster/log, cluster/wire, tsdb.
@@ -37,7 +38,7 @@
 // in which cluster, and its spare copy; joining, a copy that is not complete; replaced, the store that a copy
 // has taken the place of, until that has caught up; copies, checkpoints that others copy;
 // kept-<time>, a store that a damaged copy has taken the place of; map.json, the newest map of
-// shards that a member knows.
+// shards that a member knows; replaced.json, the map by which a replaced node is a spare.
 //
 // Read node.go first, then enter.go and run.go.
 package join

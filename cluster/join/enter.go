@@ -118,7 +118,7 @@ func (n *Node) found(charter string) error {
 // askAll asks the nodes of this node's shard at once who they are.
 func (n *Node) askAll(ctx context.Context) []answer {
 	if n.Shard() == placement.First {
-		return ofFirstShard(n.askEach(ctx, n.o.Nodes, 0))
+		return n.withSuccessors(ctx, ofFirstShard(n.askEach(ctx, n.o.Nodes, 0)))
 	}
 	return n.askListed(ctx)
 }
@@ -216,7 +216,7 @@ func (n *Node) replace() error {
 func (n *Node) stored() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.data
+	return n.store.data
 }
 
 func (n *Node) self(id uint64) log.Member {
@@ -237,7 +237,8 @@ func (n *Node) find(answers []answer) {
 			n.address = a.named
 		}
 	}
-	if n.place.shard != placement.First { // It does not wait for the nodes that are down.
+	// A node of a further shard does not wait for named nodes that are down. Nor does any once they may have been replaced.
+	if n.place.shard != placement.First || n.place.known.Shard(placement.First).Replaces() {
 		answers = slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return a.err != nil })
 	}
 	if n.address == "" && !slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil }) {

@@ -32,6 +32,9 @@ func (n *Node) Map() *placement.Map { return n.placed().known }
 // recallPlace takes the node's place from its folder. A damaged mapFile is learned anew.
 func (n *Node) recallPlace() {
 	n.place = place{shard: max(n.identity.Shard, placement.First), known: placement.Initial()}
+	if stage := n.identity.Stage; stage == stageNone && !n.store.data || stage == stageEnded {
+		n.recallFormer()
+	}
 	if n.identity.Stage == stageNone {
 		n.place.shard = n.o.Shards.choose(n.place.known, n.o.Name, false)
 		return
@@ -43,7 +46,7 @@ func (n *Node) recallPlace() {
 	}
 	switch {
 	case err == nil:
-		n.place.known = m
+		n.learn(m)
 		n.place.saved = m.Revision
 	case !errors.Is(err, fs.ErrNotExist):
 		n.o.Log.Warn("the map of shards cannot be read, and is learned anew", "file", mapFile, "error", err)
@@ -114,7 +117,7 @@ func (n *Node) obeyMap(d *directory.Directory) error {
 		if err := n.become(identity{Stage: stageEnded, Cluster: n.Cluster(), Name: n.o.Name}); err != nil {
 			return err
 		}
-		return errEnded{}
+		return errEnded{"the shard of this node has ended"}
 	}
 	err := d.Foreign(p.known)
 	if s := p.known.Shard(p.shard); err == nil && s != nil && p.shard != placement.First && s.ID == "" && p.known.ShardOf(n.o.Name) != s {
@@ -127,7 +130,7 @@ func (n *Node) obeyMap(d *directory.Directory) error {
 }
 
 // errEnded is the ErrAnew of a node that becomes a spare.
-type errEnded struct{}
+type errEnded struct{ why string }
 
-func (errEnded) Error() string { return "the shard of this node has ended" }
-func (errEnded) Unwrap() error { return ErrAnew }
+func (e errEnded) Error() string { return e.why }
+func (errEnded) Unwrap() error   { return ErrAnew }

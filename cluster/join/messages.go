@@ -72,6 +72,8 @@ type hello struct {
 	Revision uint64 `json:"revision,omitempty"`
 	// Floor is its Parts.LevelFloor.
 	Floor uint32 `json:"floor,omitempty"`
+	// Progress is how far it is on its way in.
+	Progress Progress `json:"progress,omitzero"`
 }
 
 func (h *hello) check() error {
@@ -92,6 +94,8 @@ type admission struct {
 	Group uint16 `json:"group,omitempty"`
 	// Level is the node's Options.Level.
 	Level uint32 `json:"level,omitempty"`
+	// Revision is that of the map by which the node is a successor, if it is one.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 func (a *admission) check(cluster string) error {

@@ -146,7 +146,7 @@ type Node struct {
 	leaving  bool // no further request is taken
 	identity identity
 	address  string // as others dial it; empty: not known yet
-	data     bool   // the store has content
+	store    storeState
 	parts    *Parts // while Run does
 	repair   repair
 	place    place
@@ -155,6 +155,12 @@ type Node struct {
 		waiting string
 		at      time.Time
 	}
+}
+
+// storeState is what a node has found in its store.
+type storeState struct {
+	data     bool  // It has content.
+	complete int64 // as in its membership
 }
 
 // Progress says what a node waits for on its way into the cluster.
@@ -190,10 +196,10 @@ func Open(o Options) (*Node, error) {
 	}
 	n.close = sync.OnceValue(n.stopServing)
 	n.mendIdentity()
-	n.recallPlace()
 	if err := n.look(); err != nil {
 		return nil, err
 	}
+	n.recallPlace()
 	// What a process that was killed had begun to send.
 	if err := os.RemoveAll(filepath.Join(o.Folder, copiesFolder)); err != nil {
 		return nil, fmt.Errorf("remove old copies: %w", err)
@@ -217,7 +223,7 @@ func (n *Node) look() error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.data = len(found) > 0
+	n.store.data = len(found) > 0
 	return nil
 }
 
@@ -234,6 +240,17 @@ func (n *Node) ID() uint64 { return n.known().ID }
 // without data may not until all named nodes have a copy: else a lost disk would lose
 // what was acknowledged.
 func (n *Node) Complete() bool { return !n.known().Fresh }
+
+// CompleteAt returns a time at which the store had all that the cluster had acknowledged. It lasts over
+// a restart, and is zero if there is none.
+func (n *Node) CompleteAt() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.store.complete == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(n.store.complete).Add(-silentAfter) // The leader may have been silent for so long.
+}
 
 // Progress returns what the node waits for.
 func (n *Node) Progress() Progress {

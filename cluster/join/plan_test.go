@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // TestPlan names a member by its id and name; capitals vote, the first one leads. A
@@ -37,6 +38,21 @@ func TestPlan(t *testing.T) {
 		{"without b: of five", "1A 2B 3C 4D? 5E", "-2B =4D"},
 		{"without b: a learner", "1A 2b", "-2b"},
 		{"without b: it is none", "1A 3c", ""},
+		{"d for b: the swap", "1A 2B? 3C 4d", "-2B +4d"},
+		{"d for b: while b runs", "1A 2B 3C 4d", "-2B +4d"},
+		{"d for b: no vote without the log", "1A 2B? 3C 4d-", ""},
+		{"d for b: no vote while it is away", "1A 2B 3C 4d?", ""},
+		{"d for b: not admitted", "1A 2B? 3C", ""},
+		{"d for b: it makes no fifth voter", "1A 2B 3C 4d 5e", "-2B +4d"},
+		{"d for b: of a learner", "1A 2b? 4d", "-2b"},
+		{"d for b: both lives of b go", "1A 2B? 3C 4d 5b-", "-2B -5b +4d"},
+		{"d for b: another node returns meanwhile", "1A 2B 3C? 4d- 5c", "-3C +5c"},
+		{"d for b: b was removed", "1A 3c 4d", "+3c +4d"},
+		{"d for b: it is taken back", "1A 2b? 3C 4D", "-2b"},
+		{"d for b: a leader hands over first", "1B 2A 3C 4d", ""},
+		{"d for b: an only voter needs an heir", "1B 4d", "+4d"},
+		{"d for b: but a complete one", "1B 4d-", ""},
+		{"d for b: the heir removes it", "1D 2B", "-2B"},
 	} {
 		s := log.Status{ID: 1, Leader: 1, Last: 1000, Committed: 1000}
 		names := map[uint64]string{}
@@ -57,7 +73,11 @@ func TestPlan(t *testing.T) {
 			}
 			names[m.ID], s.Members = text[:2], append(s.Members, m)
 		}
-		changes := plan(&s, now)
+		var r *placement.Replacement
+		if strings.HasPrefix(c.name, "d for b") {
+			r = &placement.Replacement{By: placement.Node{Name: "d"}, Out: []string{"b"}}
+		}
+		changes := planReplacing(&s, r, now)
 		if strings.HasPrefix(c.name, "without b") {
 			var err error
 			if changes, err = planWithout(s, removal{Name: "b", KeepVoters: strings.HasSuffix(c.name, "kept")}, now); err != nil {

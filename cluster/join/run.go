@@ -56,6 +56,8 @@ type Parts struct {
 	Found func(error)
 	// LevelFloor is the lowest level among the members. A node below it is not admitted.
 	LevelFloor func() uint32
+	// Needed reports whether the store has rows that only this node may have. A replaced node keeps it so long.
+	Needed func() bool
 }
 
 // Run does a member's duties until ctx ends: it lets others copy the store, keeps their
@@ -75,14 +77,15 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 		n.mu.Unlock()
 		all.Wait()
 	}()
-	for id, g := range p.Groups {
-		all.Go(func() { n.leadGroup(ctx, id, g) })
+	for id := range p.Groups {
+		all.Go(func() { n.leadGroup(ctx, id, p.Groups) })
 	}
 	all.Go(func() { n.locate(ctx) })
 	all.Go(func() { n.verifySuspected(ctx, p) })
 	all.Go(func() { n.watchSplit(ctx) })
 	if p.Directory != nil {
 		all.Go(func() { n.pullMaps(ctx, p.Directory) })
+		all.Go(func() { n.probeUnheard(ctx) })
 	}
 	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, led: n.o.Now(), marked: n.o.Now()}
 	for {
@@ -109,13 +112,14 @@ func (n *Node) nextLook(ctx context.Context) bool {
 }
 
 // leadGroup changes the members of a group whenever this node leads it.
-func (n *Node) leadGroup(ctx context.Context, id uint16, g *log.Group) {
+func (n *Node) leadGroup(ctx context.Context, id uint16, groups map[uint16]*log.Group) {
+	g := groups[id]
 	for n.nextLook(ctx) {
 		s := g.Status()
 		if s.Leader != s.ID {
 			continue
 		}
-		changes := plan(&s, n.o.Now())
+		changes := n.planGroup(&s, groups)
 		if len(changes) == 0 {
 			continue
 		}
@@ -174,11 +178,8 @@ func (w *watcher) look(ctx context.Context) error {
 	w.addresses(members)
 	if led {
 		w.led = now
-	} else if now.Sub(w.led) >= leaderlessMax {
-		w.led = now
-		if w.removed(ctx, members) {
-			return ErrRemoved
-		}
+	} else if err := w.askWhy(ctx, members, now); err != nil {
+		return err
 	}
 	if old, ok := members[n.ID()]; ok && led && now.Sub(w.moved) >= movedPause {
 		if own := n.self(old.ID); own.Address != "" && (own.Address != old.Address || own.Name != old.Name) {
@@ -241,25 +242,40 @@ func (w *watcher) complete(now time.Time) bool {
 	return true
 }
 
-// removed asks the other members whether this node is still one: a leader does not tell.
-func (w *watcher) removed(ctx context.Context, members map[uint64]log.Member) bool {
-	own := w.node.ID()
-	answers := make(chan bool, len(members))
+// askWhy asks the others now and then whether this node is still a member: a leader does not tell.
+func (w *watcher) askWhy(ctx context.Context, members map[uint64]log.Member, now time.Time) error {
+	n := w.node
+	pause := leaderlessMax
+	if n.replaced() || n.replacement().Leaves(n.o.Name) {
+		pause = leavingPause
+	}
+	if now.Sub(w.led) < pause {
+		return nil
+	}
+	w.led = now
+	var addresses []string
 	for id, m := range members {
-		go func() {
-			if id == own {
-				answers <- false
-				return
+		if id != n.ID() {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	if s := n.Map().Shard(n.Shard()); s.Replaces() { // All members that this node knows may have been replaced.
+		for _, listed := range s.Nodes {
+			if listed.Name != n.o.Name && !slices.Contains(addresses, listed.Address) {
+				addresses = append(addresses, listed.Address)
 			}
-			h, err := w.node.askHello(ctx, m.Address, own)
-			answers <- err == nil && h.Cluster == w.node.Cluster() && h.Removed
-		}()
+		}
 	}
-	removed := false
-	for range members {
-		removed = <-answers || removed
+	disowning := slices.DeleteFunc(n.askEach(ctx, addresses, n.ID()), func(a answer) bool {
+		return a.err != nil || a.hello.Cluster != n.Cluster() || !a.hello.Removed
+	})
+	if len(disowning) == 0 {
+		return nil
 	}
-	return removed
+	if n.learnFrom(ctx, disowning); n.Map().Revision < disowning[0].hello.Revision {
+		return nil // The map may say that it was replaced.
+	}
+	return n.dismissed()
 }
 
 // addresses brings the book up to date.

@@ -89,13 +89,15 @@ func (n *Node) hello() hello {
 	i := n.identity
 	h := hello{
 		Version: protocolVersion, Life: n.life, Name: n.o.Name, Cluster: i.Cluster,
-		Member: i.Stage == stageMember || i.Stage == stageFounding, Data: n.data && i.Stage == stageNone,
+		Member: i.Stage == stageMember || i.Stage == stageFounding, Data: n.store.data && i.Stage == stageNone,
 		Damage: fmt.Sprintf("%.500s", damage), Shard: further(n.place.shard), Spare: n.place.shard == noShard,
 	}
+	h.Progress = n.progress
+	h.Progress.Waiting = fmt.Sprintf("%.300s", h.Progress.Waiting)
 	if h.Member {
 		h.Revision = n.place.known.Revision
 	}
-	if i.Stage == stageJoining && !n.data {
+	if i.Stage == stageJoining && !n.store.data {
 		h.Cluster = "" // nothing is here of it
 	}
 	if n.parts != nil {

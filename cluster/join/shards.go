@@ -53,6 +53,8 @@ type place struct {
 	known     *placement.Map // the newest
 	saved     uint64         // the revision in mapFile
 	outsiders int            // how many of the named nodes are spares or of further shards
+	// entering has the nodes that this leader does not hear and that are on their way in, by name.
+	entering map[string]Progress
 }
 
 // further returns a shard's number as files and messages have it. They leave out the first one.
@@ -107,7 +109,7 @@ func (o *ShardOptions) choose(m *placement.Map, name string, named bool) placeme
 	}
 	wanted := m.Shard(o.Only)
 	switch {
-	case o.Spare, m.ShardOf(name) != nil:
+	case o.Spare, m.ShardOf(name) != nil, m.Replaced(name) != nil:
 		return noShard
 	case wanted != nil && wanted.State == placement.Active && wanted.Restore == "" && !slices.Contains(m.Absent(), o.Only):
 		return o.Only
@@ -131,6 +133,9 @@ func (n *Node) survey(ctx context.Context) (decision, []answer) {
 			return decision{refuse: err}, nil
 		}
 	}
+	if err := n.leaveIfReplaced(ctx); err != nil {
+		return decision{refuse: err}, nil
+	}
 	self := n.hello()
 	if o := &n.o.Shards; self.Data && (o.Spare || o.Only > placement.First) {
 		return decision{refuse: fmt.Errorf("a spare begins with an empty folder, and %s has a store: move it away", n.o.Folder)}, nil
@@ -149,6 +154,8 @@ func (n *Node) survey(ctx context.Context) (decision, []answer) {
 	member := func(a answer) bool { return a.hello.Member }
 	if p.shard != placement.First || p.known.Revision > 0 && !self.Data && !slices.ContainsFunc(answers, member) {
 		answers = n.askListed(ctx)
+	} else {
+		answers = n.withSuccessors(ctx, answers)
 	}
 	return n.byMap(ctx, decide(n.hello(), answers), named), answers
 }
@@ -168,7 +175,7 @@ func (n *Node) standBy(ctx context.Context, named []answer) decision {
 	if !slices.ContainsFunc(named, func(a answer) bool { return a.hello.Member }) {
 		return decision{wait: "a response from a member among the nodes of cluster.join: this node is a spare"}
 	}
-	return decision{wait: "varve cluster grow to make it part of a shard: this node is a spare"}
+	return decision{wait: "varve cluster grow, or a node to replace: this node is a spare"}
 }
 
 // byMap keeps a decision from founding a shard again, and from joining other logs than the map lists.
@@ -267,6 +274,20 @@ func (n *Node) askListed(ctx context.Context) []answer {
 	return answers
 }
 
+// withSuccessors adds the listed nodes that respond to the named ones of the first shard, once that shard
+// has replaced nodes: none of the named ones may be left.
+func (n *Node) withSuccessors(ctx context.Context, named []answer) []answer {
+	if !n.Map().Shard(placement.First).Replaces() {
+		return named
+	}
+	for _, a := range n.askListed(ctx) {
+		if a.err == nil && !slices.ContainsFunc(named, func(b answer) bool { return b.hello.Name == a.hello.Name }) {
+			named = append(named, a)
+		}
+	}
+	return named
+}
+
 // hasEnded reports whether the map lists the id of this node's shard as ended.
 func (n *Node) hasEnded() bool {
 	i := n.known()
@@ -274,22 +295,26 @@ func (n *Node) hasEnded() bool {
 	return s != nil && (s.State == placement.Ended && s.ID == i.Cluster || slices.Contains(s.Retired, i.Cluster))
 }
 
-// vacate removes the store of a shard that has ended. The identity goes last, so that a process that is
-// killed meanwhile goes on.
+// vacate removes the store of a shard that has ended, or of a replaced node. The identity goes last, so that
+// a process that is killed meanwhile goes on.
 func (n *Node) vacate() error {
-	n.o.Log.Warn("the shard of this node has ended: it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
+	if n.replaced() {
+		n.o.Log.Warn("this node was replaced: it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
+	} else {
+		n.o.Log.Warn("the shard of this node has ended: it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
+	}
 	for _, name := range []string{n.o.Store, joiningFolder, replacedFolder} {
 		if err := os.RemoveAll(filepath.Join(n.o.Folder, name)); err != nil {
-			return fmt.Errorf("remove the store of a shard that has ended: %w", err)
+			return fmt.Errorf("remove the store of a former member: %w", err)
 		}
 	}
 	if err := removeIdentity(n.o.Folder); err != nil {
-		return fmt.Errorf("leave a shard that has ended: %w", err)
+		return fmt.Errorf("become a spare: %w", err)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.identity = identity{}
-	n.data = false
+	n.store.data = false
 	n.place = place{shard: noShard, known: n.place.known}
 	return nil
 }

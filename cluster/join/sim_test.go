@@ -74,7 +74,7 @@ func startSimulated(id sim.Identity) (sim.Node, error) {
 			return nil, err
 		}
 		s.groups[group] = g
-		s.duties.Go(func() { n.leadGroup(ctx, group, g) })
+		s.duties.Go(func() { n.leadGroup(ctx, group, map[uint16]*log.Group{group: g}) })
 	}
 	return s, nil
 }

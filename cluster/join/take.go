@@ -15,6 +15,18 @@ import (
 // Founds reports whether the store that Take gets begins a new cluster.
 func (n *Node) Founds() bool { return n.known().Stage == stageFounding }
 
+// Copied reports whether the store that Take gets is a new copy of another member's.
+func (n *Node) Copied() bool { return n.known().Stage == stageCopied }
+
+// Replaced returns the folder of the store that a copy has replaced, or nothing. It goes once the copy has caught up.
+func (n *Node) Replaced() string {
+	folder := filepath.Join(n.o.Folder, replacedFolder)
+	if _, err := os.Stat(folder); errors.Is(err, os.ErrNotExist) {
+		return ""
+	}
+	return folder
+}
+
 // Take makes sure that an opened store is this member's, before anything else reads it.
 //
 // A founder's store gets its groups now. It calls last for that, which opens the database
@@ -67,7 +79,8 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 		return err
 	}
 	// A process that was killed in CopyAnew has left a part of a copy.
-	return errors.Join(n.look(), os.RemoveAll(filepath.Join(n.o.Folder, joiningFolder)))
+	folder := n.o.Folder
+	return errors.Join(n.look(), os.RemoveAll(filepath.Join(folder, joiningFolder)), os.RemoveAll(filepath.Join(folder, formerFile)))
 }
 
 // foundGroups adds the beginnings of the cluster's logs to b.
@@ -103,6 +116,9 @@ func (n *Node) mark(b *kv.Batch, store kv.Store, row membership, i identity) err
 	if err := store.Apply(b, kv.Sync); err != nil {
 		return err
 	}
+	n.mu.Lock()
+	n.store.complete = row.Complete
+	n.mu.Unlock()
 	return n.become(i)
 }
 

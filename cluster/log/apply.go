@@ -91,7 +91,7 @@ func (g *Group) applyEntry(e *pb.Entry, at place, opens bool) bool {
 
 	var result any
 	var err error
-	if e.GetType() == pb.EntryNormal && (opens || len(entry.Data) > 0) {
+	if forMachine(e, opens) {
 		result, err = g.machine.Apply(&entry)
 	}
 	if err != nil {

@@ -71,7 +71,7 @@ func (h *Host) Group(id uint16, m Machine) (*Group, error) {
 func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	o := &h.options
 	g := &Group{id: id, host: h, machine: m, ended: make(chan struct{})}
-	g.steering = steering{reports: map[uint64]report{}, shunned: map[uint64]time.Time{}, led: o.Now()}
+	g.steering = steering{reports: map[uint64]report{}, shunned: map[uint64]time.Time{}, silent: map[uint64]time.Time{}, led: o.Now()}
 	row, err := o.Store.Get(groupKey(id, rowState))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, fmt.Errorf("the store has none: %w", err)

@@ -185,6 +185,9 @@ func (g *Group) observe(now time.Time) {
 	}
 	enough := max(held, g.log.outdated(now.Add(-o.KeepFor), uint64(keep)))
 	g.round.cut = min(enough, applied, g.state.taken, g.released.Load())
+	if kept := g.log.needed.Load(); kept > 0 { // It is read after the release, before which it was set.
+		g.round.cut = min(g.round.cut, kept-1)
+	}
 	if g.released.Load() > g.state.released {
 		g.unsaved.state = true
 	}

@@ -13,7 +13,7 @@ import (
 //	handicap u8 | sync time in µs | committed | count, ids heard | count, ids not reached
 //
 // with all numbers as uvarint. Later versions may append to it. A member of an older version
-// ignores the frame and sends none: it counts as fit.
+// ignores the frame and sends none: it counts as fit once it has been heard for standingMax.
 const frameStanding byte = 16
 
 const (
@@ -40,6 +40,9 @@ const (
 	abstaining
 	fullDisk
 	leaving
+
+	// unready is how a member that starts appears to others: less fit than one that abstains.
+	unready = abstaining | lagging
 )
 
 // String names the heaviest reason.
@@ -62,6 +65,7 @@ func (h handicap) String() string {
 // report is what a member tells of itself.
 type report struct {
 	handicap  handicap
+	starting  bool          // of the own report only; others find it in the handicap
 	sync      time.Duration // the mean of its last syncs, or the very last if that is longer; 0: unknown
 	committed uint64
 	heard     []uint64 // members whose reports it gets
@@ -70,7 +74,11 @@ type report struct {
 }
 
 func (r *report) encode(group uint16) []byte {
-	b := append(appendFrameHead(nil, frameStanding, group), byte(r.handicap))
+	h := r.handicap
+	if r.starting {
+		h |= unready
+	}
+	b := append(appendFrameHead(nil, frameStanding, group), byte(h))
 	b = binary.AppendUvarint(b, uint64(r.sync.Microseconds()))
 	b = binary.AppendUvarint(b, r.committed)
 	for _, ids := range [][]uint64{r.heard, r.unreached} {
@@ -116,6 +124,7 @@ func decodeReport(body []byte) (r report, err error) {
 type standing struct {
 	mu        sync.Mutex
 	declared  handicap // abstaining and leaving
+	starting  bool
 	unreached []uint64
 	syncs     [64]time.Duration // a ring
 	synced    int
@@ -125,6 +134,15 @@ type standing struct {
 // member that does not abstain, and lets others win elections. It still leads if no other can.
 func (h *Host) Abstain(on bool) {
 	h.standing.declare(abstaining, on)
+	h.wake()
+}
+
+// SetStarting says whether this node has yet to serve clients. Meanwhile only a leader that stops or
+// has a full disk hands over to it. Elections are not affected, because all nodes may start together.
+func (h *Host) SetStarting(on bool) {
+	h.standing.mu.Lock()
+	h.standing.starting = on
+	h.standing.mu.Unlock()
 	h.wake()
 }
 
@@ -164,7 +182,7 @@ func (s *standing) noteSync(took time.Duration) {
 func (s *standing) own() (r report, shortest time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r = report{handicap: s.declared, unreached: s.unreached}
+	r = report{handicap: s.declared, starting: s.starting, unreached: s.unreached}
 	count := 0
 	sum := time.Duration(0)
 	least := time.Hour

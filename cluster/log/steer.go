@@ -50,6 +50,7 @@ type steering struct {
 	waited  int    // ticks since it began
 	asked   bool   // Raft transfers the lead
 	shunned map[uint64]time.Time
+	silent  map[uint64]time.Time // when this member, as the leader, last missed another one
 	rested  time.Time
 
 	opened    uint64 // the last term that this node led and whose first entry it has applied
@@ -144,7 +145,8 @@ func (g *Group) report(now time.Time) {
 	if due {
 		own.at = now
 	}
-	changed := (own.handicap^s.own.handicap)&^lagging != 0 || !slices.Equal(own.unreached, s.own.unreached)
+	changed := (own.handicap^s.own.handicap)&^lagging != 0 || own.starting != s.own.starting ||
+		!slices.Equal(own.unreached, s.own.unreached)
 	s.own = own
 	members := g.members.Known
 	g.mu.Unlock()
@@ -257,6 +259,13 @@ func (g *Group) candidateLocked(id uint64, now time.Time) (h handicap, ok bool) 
 	}
 	// A member only answers its leader, so behind a slow disk its reports are the fresher sign.
 	silence := min(now.Sub(g.inbox.heard[id]), now.Sub(s.reports[id].at))
+	if silence >= heirSilenceMax {
+		s.silent[id] = now
+	}
+	// A member that returns may have restarted, and its first report can be a second late.
+	if missed := s.silent[id]; s.reports[id].at.Before(missed) && now.Sub(missed) < standingMax {
+		h |= unready
+	}
 	return h, id != g.host.options.ID && p.match > 0 && !p.behind && silence < heirSilenceMax
 }
 

@@ -291,6 +291,44 @@ func TestLeaverHandsOverToAnOlderVersion(t *testing.T) {
 	})
 }
 
+func TestOnlyALeaverHandsOverToANodeThatStarts(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		a, b, c := f.roles()
+		f.nodes[a].host.SetStarting(true)
+		f.want("the leader starts", f.settles(0), a)
+		f.nodes[b].host.SetStarting(true)
+		f.nodes[c].host.Abstain(true)
+		time.Sleep(time.Second)
+		f.nodes[a].host.Abstain(true)
+		f.want("the only willing node starts", f.settles(0), a)
+		f.nodes[a].host.Leave()
+		f.want("the leader leaves", f.settles(time.Second), c)
+		f.nodes[c].host.Leave()
+		f.want("the next one leaves too", f.settles(time.Second), b)
+	})
+}
+
+func TestNodeThatReturnsIsNoHeirBeforeItsReport(t *testing.T) {
+	for _, away := range []time.Duration{1500 * time.Millisecond, 5 * time.Second} {
+		withFleet(t, func(f *fleet) {
+			a, b, c := f.roles()
+			f.nodes[c].host.Abstain(true)
+			f.sever(a, b, true)
+			f.sever(c, b, true)
+			time.Sleep(away)
+			f.nodes[b].host.SetStarting(true)
+			f.nodes[a].host.Abstain(true)
+			f.nodes[b].old.Store(true) // Its first reports are lost.
+			time.AfterFunc(time.Second, func() { f.nodes[b].old.Store(false) })
+			f.sever(a, b, false)
+			f.sever(c, b, false)
+			f.want("the node starts", f.settles(0), a)
+			f.nodes[b].host.SetStarting(false)
+			f.want("the node is ready", f.settles(time.Second), b)
+		})
+	}
+}
+
 func TestLeaderGoesOnAfterAFailedHandover(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		a, b, c := f.roles()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -32,6 +33,8 @@ const (
 type storage struct {
 	store kv.Store
 	group uint16
+	// needed is the first entry that Group.Keep asks for; 0: none.
+	needed atomic.Uint64
 	// initial is what Raft begins with.
 	initial struct {
 		hard *pb.HardState

@@ -59,7 +59,7 @@ type Damage struct {
 }
 
 // keyFamilies follow from the log of the keyspaces alone, so a replica can give their rows.
-const keyFamilies = "BCJKSUVY"
+const keyFamilies = "BCJKQSUVYZu"
 
 // classify divides the damage of a span of rows by family.
 func classify(d Damage) (parts []Damage) {

@@ -29,6 +29,7 @@ func TestDamageIsClassifiedAndMerged(t *testing.T) {
 		{"Ka-Kc Kx-Kz", "keys Ka-Kc, keys Kx-Kz"},
 		{"Ka-Kc Kx-Kz Kb-Ky", "keys Ka-Kz"},
 		{"Jx-Kb", "keys Jx-K, keys K-Kb"},
+		{"Qc-Qq ua-ub", "keys Qc-Qq, keys ua-ub"},
 		{"Kx-Pa", "store Kx-Pa"},
 		{"Ra-Rb Na-Nb", "store Ra-Rb"},
 		{"-", "store -"},

@@ -81,6 +81,9 @@ func Open(o Options) (*Mover, error) {
 	return v, nil
 }
 
+// Limiter bounds all that this node copies to other shards.
+func (v *Mover) Limiter() *rate.Limiter { return v.rate }
+
 // RowChecks returns the checks of the rows that moves write.
 func RowChecks() directory.RowChecks {
 	return directory.RowChecks{

@@ -17,12 +17,31 @@ func (m *Map) Next(edit func(next *Map) error) (*Map, error) {
 		return nil, err
 	}
 	next.Holds = slices.DeleteFunc(next.Holds, func(h Hold) bool { return h.Slots.Empty() })
+	next.Placed = slices.DeleteFunc(next.Placed, Placed.atRest)
+	next.evenKeys()
 	next.Revision = m.Revision + 1
 	next.Version = m.Version
 	if !next.placesLike(m) {
 		next.Version++
 	}
 	return Decode(next.Encode()) // which checks it, and drops an index that edit may have built
+}
+
+// DiffersOnlyInKeys reports whether the maps are equal but for the places of keys, and one of them has some.
+func (m *Map) DiffersOnlyInKeys(other *Map) bool {
+	var rest [2]string
+	for i, one := range []*Map{m, other} {
+		bare, err := Decode(one.Encode())
+		if err != nil {
+			return false
+		}
+		bare.Revision = 0
+		bare.Placed = nil
+		bare.KeySlots = nil
+		bare.Attempts = 0
+		rest[i] = string(bare.Encode())
+	}
+	return rest[0] == rest[1] && len(m.Placed)+len(other.Placed) > 0
 }
 
 // placesLike reports whether both maps have the same owners and holders.

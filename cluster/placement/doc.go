@@ -1,4 +1,4 @@
-// Package placement says which shard has which series.
+// Package placement says which shard has which series and which keys.
 //
 // A series belongs to one of 16,384 slots. A slot has an owner, which takes its samples, and any
 // number of holders: former owners, each with samples below a time. A Map lists all that.
@@ -7,5 +7,6 @@
 // Concurrency: the package is pure. A Map that others can see is never changed: Next copies it.
 // Invariants: every slot has one owner. The version rises when owners or holders change, and for
 // nothing else. A shard is given no slot that it has yet to erase.
-// Read slot.go first, then map.go and change.go. The planner, which decides what changes, begins in plan.go.
+// Read slot.go first, then map.go, change.go and keys.go.
+// The planner, which decides what changes, begins in plan.go.
 package placement

@@ -19,6 +19,8 @@ type Plan struct {
 	// Loads are those of the shards afterwards.
 	Loads []Load `json:"loads"`
 	Lost  *Loss  `json:"lost,omitempty"`
+	// Keys are the keyspaces and databases that move.
+	Keys []KeyShare `json:"keys,omitempty"`
 }
 
 // Load is what each node of a shard carries.
@@ -36,6 +38,8 @@ type Load struct {
 type Loss struct {
 	Slots int     `json:"slots"`
 	Days  []int64 `json:"days"` // their starts, in Unix milliseconds
+	// Keys are the keyspaces and databases that it had.
+	Keys []KeyShare `json:"keys,omitempty"`
 }
 
 // stock says of which slots each shard has samples, day by day, before a change.
@@ -149,7 +153,7 @@ func (s *stock) daysOf(n Number) *Loss {
 
 // describe estimates what the holds of m will move.
 func (p *Planner) describe(m *Map, s *stock, given Set) Plan {
-	plan := Plan{Slots: given.Len()}
+	plan := Plan{Slots: given.Len(), Keys: m.keysToMove()}
 	sent := make([]int64, len(m.Shards)+1)
 	received := make([]int64, len(m.Shards)+1)
 	days := map[int64]bool{}

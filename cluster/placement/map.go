@@ -62,6 +62,12 @@ type Shard struct {
 	Resting bool `json:"resting,omitempty"`
 	// Restore names the backup from which it is being restored. It serves no samples meanwhile.
 	Restore string `json:"restore,omitempty"`
+	// Settled is the ID under which its rows of keys were last compared with the map.
+	Settled string `json:"settled,omitempty"`
+	// Vacated says that it is draining, has no keys, and has handed over what they left behind.
+	Vacated bool `json:"vacated,omitempty"`
+	// Succession has the replacements of its nodes. Read it through Replacement and Map.Replaced.
+	Succession *Succession `json:"succession,omitempty"`
 }
 
 // Detour records what a shard that took no samples has lent to the others.
@@ -91,12 +97,19 @@ type Map struct {
 	Version uint64  `json:"version"`
 	Shards  []Shard `json:"shards"` // by number, ended ones too
 	Holds   []Hold  `json:"holds,omitempty"`
-	// Paused stops the moves of history.
+	// Paused stops the moves of history and of keys.
 	Paused bool `json:"paused,omitempty"`
 	// Command names the operator's last command, so that a call that comes late or twice changes nothing.
 	Command uint64 `json:"command,omitempty"`
 	// Backup names the backup from which the first shard was restored.
 	Backup string `json:"backup,omitempty"`
+
+	// Placed lists the keyspaces and databases that do not rest on the first shard, by kind and name.
+	Placed []Placed `json:"placed,omitempty"`
+	// KeySlots says where the slots of all that is split are to lie. Without it that is the first shard.
+	KeySlots []Part `json:"keySlots,omitempty"`
+	// Attempts counts the attempts to move keys.
+	Attempts uint64 `json:"attempts,omitempty"`
 
 	indexed sync.Once
 	owners  *[Slots]Number
@@ -155,7 +168,7 @@ func (m *Map) Check() error {
 		}
 		given[h.Shard] = given[h.Shard].Union(h.Slots)
 	}
-	return nil
+	return m.checkPlaced()
 }
 
 // Shard returns the shard with a number, or nil.
@@ -166,11 +179,13 @@ func (m *Map) Shard(n Number) *Shard {
 	return &m.Shards[n-1]
 }
 
-// ShardOf returns the shard that lists a node and has not ended, or nil.
+// ShardOf returns the shard that lists a node and has not ended, or nil. It lists the nodes of a replacement too.
 func (m *Map) ShardOf(node string) *Shard {
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		if s.State != Ended && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == node }) {
+		r := s.Replacement()
+		listed := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == node })
+		if s.State != Ended && listed || r.Enters(node) || r.Leaves(node) {
 			return s
 		}
 	}

@@ -114,10 +114,12 @@ func (p *Planner) Lose(m *Map, n Number) (Plan, error) {
 	}
 	m.Holds = slices.DeleteFunc(m.Holds, func(h Hold) bool { return h.Shard == n })
 	m.mergeHolds()
+	keys := m.KeysOn(n)
 	m.End(n)
 	m.Shard(n).Lost = true
 	plan := p.describe(m, stock, given)
 	plan.Lost = stock.daysOf(n)
+	plan.Lost.Keys = keys
 	return plan, nil
 }
 
@@ -127,6 +129,7 @@ func (p *Planner) vacate(m *Map, shards []Number) (given Set, err error) {
 		given = given.Union(m.Home(n))
 		m.Shard(n).State = Draining
 		m.Shard(n).History = ""
+		m.unwant(n)
 	}
 	transfers, err := m.even(m.Sharers())
 	if err == nil {
@@ -190,7 +193,7 @@ func (m *Map) Return(n Number) error {
 	return nil
 }
 
-// End ends a shard that owns and holds nothing, in an edit of Next.
+// End ends a shard that owns and holds no samples, in an edit of Next. Keys that it still has are lost.
 func (m *Map) End(n Number) {
 	s := m.Shard(n)
 	s.State = Ended
@@ -198,6 +201,8 @@ func (m *Map) End(n Number) {
 	s.Restore = ""
 	s.Erasing = Set{}
 	s.Resting = true
+	s.Vacated = false
+	m.giveUpKeys(n)
 }
 
 // Sharers returns the shards among which the slots are divided, those on a detour too.

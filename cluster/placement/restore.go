@@ -1,9 +1,6 @@
 package placement
 
-import (
-	"fmt"
-	"math"
-)
+import "math"
 
 // Detach edits the map of a restored store, so that no node calls the cluster that was backed up.
 // The revision falls below a given one: any shard that is still running then has a newer map.
@@ -13,6 +10,7 @@ func (m *Map) Detach(backup string, below uint64) {
 	for i := range m.Shards {
 		s := &m.Shards[i]
 		s.Nodes = nil
+		s.Succession = nil
 		if s.State == Forming {
 			m.End(s.Number)
 		}
@@ -33,7 +31,7 @@ func (m *Map) Absent() (numbers []Number) {
 func (s *Shard) Pick(spares []Spare, count int) ([]Node, error) {
 	nodes := pick(spares, s.Number, count)
 	if len(nodes) < count {
-		return nil, fmt.Errorf("shard %d needs %d spares, and has %d: start more nodes with --cluster.spare", s.Number, count, len(nodes))
+		return nil, needsSpares(s.Number, count, len(nodes))
 	}
 	return nodes, nil
 }

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 )
 
@@ -27,7 +26,7 @@ func (m *Map) Form(spares []Spare, replicas int, history History) (formed []Numb
 		nodes := pick(spares, n, replicas)
 		if len(nodes) < replicas {
 			if err == nil || len(nodes) > 0 {
-				err = fmt.Errorf("shard %d needs %d spares, and has %d: start more nodes with --cluster.spare", n, replicas, len(nodes))
+				err = needsSpares(n, replicas, len(nodes))
 			}
 			continue
 		}

@@ -14,5 +14,5 @@
 // Invariants: what a replica answers depends on the entries that it has applied, not on
 // when it flushes or seals. The leader judges what is accepted; those who follow refuse
 // nothing. An entry of an epoch that has ended counts on no replica.
-// Read replica.go first, then apply.go, delete.go and numbered.go.
+// Read replica.go first, then apply.go, delete.go and numbered.go. tail.go reads the log for forwarding.
 package replica

@@ -43,6 +43,7 @@ type Replica struct {
 	opened chan struct{}
 	db     *tsdb.DB
 	group  *log.Group
+	hold   func() uint64 // see HoldLog
 
 	epoch     atomic.Uint64 // opened last
 	term      atomic.Uint64 // the last one in which this node led and had applied all before
@@ -200,6 +201,7 @@ func (r *Replica) Run(ctx context.Context) error {
 // Release tells the log how far its samples are in partitions.
 func (r *Replica) Release() {
 	if from := r.db.Unflushed(); from > 0 {
+		r.keep()
 		r.group.Release(from - 1)
 	}
 }

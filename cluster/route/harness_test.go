@@ -192,15 +192,15 @@ func (n *node) Leader(ctx context.Context, shard placement.Number, r call.Reques
 	return json.Marshal(reply)
 }
 
-func (n *node) forward(ctx *fasthttp.RequestCtx, version int, body []byte) (series.Outcome, bool, error) {
+func (n *node) forward(ctx *fasthttp.RequestCtx, body ingest.Body) (ingest.Receipt, bool, error) {
 	if n.single(n.Newest()) {
-		return series.Outcome{}, false, nil
+		return ingest.Receipt{}, false, nil
 	}
-	outcome, took, err := n.Forward(ctx, Request{Version: version, Body: body, Now: testNow})
+	outcome, took, err := n.Forward(ctx, Request{Version: body.Version, Body: body.Plain, Now: testNow})
 	if took {
 		n.forwarded.Add(1)
 	}
-	return outcome, took, err
+	return ingest.Receipt{Outcome: outcome}, took, err
 }
 
 // enforcing holds batches to their tenant's limits, as the server does.

@@ -111,6 +111,7 @@ func (r *Router) Append(ctx context.Context, id series.TenantID, b *series.Batch
 	b.Spell() // which leaves the local epoch: its flush must not wait for other shards
 	w := r.begin(t.Name, formRows)
 	defer r.end(w)
+	w.head.source = b.Source
 	w.addBatch(b)
 	err = r.deliver(ctx, w)
 	sum, refused := w.sum()

@@ -50,7 +50,7 @@ func TestGoldenBytes(t *testing.T) {
 	if err := decodeRows(&decoded, want); err != nil || !bytes.Equal(encodeRows(&decoded), want) {
 		t.Errorf("decoded and encoded again: %x, %v", encodeRows(&decoded), err)
 	}
-	packed, found := bytes.CutPrefix(appendPart(nil, head{formRows, "ab"}, want), []byte("\x03\x02ab"))
+	packed, found := bytes.CutPrefix(appendPart(nil, head{form: formRows, tenant: "ab"}, want), []byte("\x03\x02ab"))
 	if plain, err := s2.Decode(nil, packed); !found || err != nil || !bytes.Equal(plain, want) {
 		t.Errorf("part: %x, %v", packed, err)
 	}

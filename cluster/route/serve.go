@@ -69,13 +69,17 @@ const (
 type head struct {
 	form   form
 	tenant string
+	source series.Source
 }
+
+// sourceShift is where the source lies in the byte of the form.
+const sourceShift = 4
 
 // appendPart appends the body of a call of methodWrite:
 //
-//	u8 form, u8 length of the tenant's name, the name, the series as one block of S2
+//	u8 source << 4 | form, u8 length of the tenant's name, the name, the series as one block of S2
 func appendPart(dst []byte, h head, plain []byte) []byte {
-	dst = append(append(dst, byte(h.form), byte(len(h.tenant))), h.tenant...)
+	dst = append(append(dst, byte(h.source)<<sourceShift|byte(h.form), byte(len(h.tenant))), h.tenant...)
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], plain))]
 }
@@ -85,7 +89,11 @@ func (r *Router) serveWrite(ctx context.Context, c call.Request) (any, error) {
 		return nil, fmt.Errorf("%w: it is cut short", errCorrupt)
 	}
 	end := 2 + int(c.Body[1])
-	outcome, err := r.land(ctx, c.Version, head{form(c.Body[0]), string(c.Body[2:end])}, c.Body[end:], true)
+	h := head{form(c.Body[0] & (1<<sourceShift - 1)), string(c.Body[2:end]), series.Source(c.Body[0] >> sourceShift)}
+	if h.source > series.FromLocal {
+		return nil, fmt.Errorf("%w: it has the source %d", errCorrupt, h.source)
+	}
+	outcome, err := r.land(ctx, c.Version, h, c.Body[end:], true)
 	return newReceipt(outcome), err
 }
 
@@ -123,6 +131,7 @@ func (r *Router) land(ctx context.Context, version uint64, h head, body []byte, 
 		}
 		body = l.plain
 	}
+	l.batch.Source = h.source
 	l.batch.Recognize(r.options.Store.Recognize(t.ID))
 	if err := l.decode(h.form, body); err != nil {
 		return none, err

@@ -51,7 +51,7 @@ type write struct {
 
 func (r *Router) begin(tenant string, f form) *write {
 	w := r.writes.Get().(*write)
-	w.head = head{f, tenant}
+	w.head = head{form: f, tenant: tenant}
 	w.hasher.Reset(tenant)
 	w.pieces = w.pieces[:0]
 	return w

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/ed25519"
 	"crypto/hkdf"
@@ -33,6 +34,8 @@ type Credentials struct {
 	// NodeName is a name that the certificates of all nodes carry. Without it
 	// every server certificate of the CA is one of a node.
 	NodeName string
+	// Of says in errors whose files these are; default: "cluster".
+	Of string
 }
 
 const (
@@ -108,6 +111,7 @@ func newProver(files Credentials, read func(string) ([]byte, error), now func() 
 	if read == nil {
 		read = os.ReadFile
 	}
+	files.Of = cmp.Or(files.Of, "cluster")
 	p := &prover{files: files, read: read, now: now}
 	own := files.CertFile != "" || files.KeyFile != "" || files.CAFile != ""
 	switch {
@@ -139,12 +143,12 @@ func newProver(files Credentials, read func(string) ([]byte, error), now func() 
 func (p *prover) secret() ([]byte, error) {
 	content, err := p.text(p.files.SecretFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's secret: %w", err)
+		return nil, fmt.Errorf("read the %s's secret: %w", p.files.Of, err)
 	}
 	secret := bytes.TrimSpace(content)
 	if len(secret) < secretBytesMin {
-		return nil, fmt.Errorf("the cluster's secret in %s has %d bytes, and needs at least %d: openssl rand -hex 32 makes one",
-			p.files.SecretFile, len(secret), secretBytesMin)
+		return nil, fmt.Errorf("the %s's secret in %s has %d bytes, and needs at least %d: openssl rand -hex 32 makes one",
+			p.files.Of, p.files.SecretFile, len(secret), secretBytesMin)
 	}
 	return secret, nil
 }
@@ -238,7 +242,7 @@ func (p *prover) load() error {
 	for i, name := range []string{p.files.CertFile, p.files.KeyFile, p.files.CAFile} {
 		var err error
 		if content[i], err = p.text(name); err != nil {
-			return fmt.Errorf("read a certificate of the cluster: %w", err)
+			return fmt.Errorf("read a certificate of the %s: %w", p.files.Of, err)
 		}
 	}
 	if p.id != nil && bytes.Equal(content[0], p.content[0]) && bytes.Equal(content[1], p.content[1]) && bytes.Equal(content[2], p.content[2]) {

@@ -40,6 +40,9 @@ const (
 type Options struct {
 	Address string // host:port; port 0: any
 	Credentials
+	// NoPackets opens the port for connections only. Packets then returns nil.
+	NoPackets bool
+
 	Network  Network                           // default: TCP
 	ReadFile func(name string) ([]byte, error) // default: os.ReadFile
 	Now      func() time.Time                  // judges the operator's certificates; default: time.Now
@@ -84,7 +87,7 @@ func Listen(ctx context.Context, o Options) (*Port, error) {
 		shaking: make(chan struct{}, shakingMax), lanes: map[string]*lane{},
 	}
 	p.life, p.end = context.WithCancel(context.Background())
-	if err := p.open(ctx, o.Address); err != nil {
+	if err := p.open(ctx, o.Address, o.NoPackets); err != nil {
 		p.end()
 		return nil, err
 	}
@@ -93,7 +96,7 @@ func Listen(ctx context.Context, o Options) (*Port, error) {
 }
 
 // open finds a port number that is free for connections and for packets.
-func (p *Port) open(ctx context.Context, address string) error {
+func (p *Port) open(ctx context.Context, address string, noPackets bool) error {
 	for try := 1; ; try++ {
 		l, err := p.network.Listen(ctx, address)
 		if err != nil {
@@ -103,6 +106,10 @@ func (p *Port) open(ctx context.Context, address string) error {
 			l.Close()
 			return fmt.Errorf("listen for other nodes on %s: without a secret or certificates only this machine may connect: "+
 				"name a secret file, the same on all nodes, or listen on 127.0.0.1", address)
+		}
+		if noPackets {
+			p.listener = l
+			return nil
 		}
 		if p.prover.root == nil {
 			p.listener = l
@@ -192,7 +199,10 @@ func explained(err error) error {
 // returned belong to their callers.
 func (p *Port) Close() error {
 	p.end()
-	err := errors.Join(ignoreClosed(p.listener.Close()), ignoreClosed(p.packets.Close()))
+	err := ignoreClosed(p.listener.Close())
+	if p.packets != nil {
+		err = errors.Join(err, ignoreClosed(p.packets.Close()))
+	}
 	p.running.Wait()
 	return err
 }

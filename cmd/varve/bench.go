@@ -21,8 +21,6 @@ const benchHelp = `Measure a server, this one or another.
   varve bench ingest --series=100000 --pid=$(pgrep -x varve)
   varve bench ingest --url=http://127.0.0.1:8428/api/v1/write --rate=500000
   varve bench query --step=60s 'sum(rate(http_requests_total[5m]))'
-
-Say varve bench ingest --help or varve bench query --help for the flags.
 `
 
 const benchIngestHelp = `Send samples to a server and report what it took.
@@ -66,7 +64,7 @@ func benchIngestCommand(stdout io.Writer) *cobra.Command {
 	})
 	set := cmd.Flags()
 	f.to.URL = "http://127.0.0.1:7480/api/v1/write"
-	set.Var(&address{to: &f.to.URL}, "url", "remote write address of the server")
+	set.Var(&address{to: &f.to.URL, path: "/api/v1/write"}, "url", "remote write address of the server")
 	set.StringVar(&f.protocol, "protocol", "1", "version of remote write, 1 or 2, or influx for lines (with --hosts)")
 	set.StringArrayVar(&f.headers, "header", nil, "HTTP header of every request, as 'Name: value'")
 

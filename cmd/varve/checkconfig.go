@@ -81,7 +81,7 @@ func (p *program) checkConfig(flags []string) error {
 	for _, omitted := range c.Omitted() {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
 	}
-	for _, warning := range append(c.RetentionWarnings(), c.Backup.Warnings()...) {
+	for _, warning := range slices.Concat(c.RetentionWarnings(), c.Backup.Warnings(), c.Scrape.Forward.Warnings()) {
 		fmt.Fprintf(&report, "warning: %s\n", warning)
 	}
 	scrapeErr := checkScraping(&report, c)

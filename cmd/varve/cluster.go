@@ -36,8 +36,6 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster restore --shard=2
   varve cluster remove n3 --url=http://n1:7480
   varve cluster reset --storage.path=/var/lib/varve
-
-Say varve cluster status --help, and so on, for the flags.
 `
 
 const clusterStatusHelp = `Show the leader of a cluster, and the state and lag of each node.
@@ -95,6 +93,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
+		p.clusterPlaceCommand(),
 		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
@@ -137,6 +136,7 @@ func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 type clusterRemove struct {
 	url        string
 	keepVoters bool
+	force      bool
 	reach      connect.Options
 }
 
@@ -148,6 +148,7 @@ func (p *program) clusterRemoveCommand() *cobra.Command {
 	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node that runs")
 	set.BoolVar(&c.keepVoters, "keep-voters", false, "let all other voters go on voting, also an even number of them")
+	set.BoolVar(&c.force, "force", false, "also if the node has the last copy of a keyspace, which then begins again empty")
 	bindReach(set, &c.reach)
 	return cmd
 }
@@ -157,10 +158,14 @@ func (p *program) clusterRemove(ctx context.Context, c *clusterRemove, args []st
 		return fmt.Errorf("%w: varve cluster remove takes the name of one node, as varve cluster status shows it", errUsage)
 	}
 	path := "/api/v1/admin/cluster/nodes/" + url.PathEscape(args[0])
+	choices := url.Values{}
 	if c.keepVoters {
-		path += "?keep_voters=true"
+		choices.Set("keep_voters", "true")
 	}
-	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, path); err != nil {
+	if c.force {
+		choices.Set("force", "true")
+	}
+	if _, err := callNode(ctx, &c.reach, http.MethodDelete, c.url, strings.TrimSuffix(path+"?"+choices.Encode(), "?")); err != nil {
 		return err
 	}
 	fmt.Fprintf(p.stdout, "%s is no member of the cluster any more\n", terminal.Text(args[0]))

@@ -185,10 +185,12 @@ func TestLifeOfACluster(t *testing.T) {
 
 func TestClusterTable(t *testing.T) {
 	answer := `{"status":"success","data":{"alone":false,"cluster":"c1","node":"n2","complete":true,"waiting":"",
+		"transactions":[{"id":"0123456789abcdef","shard":1,"anchor":2,"seconds":70,"keys":1,"keyspaces":["a"]}],
 		"groups":[{"name":"samples","leader":"","applied":5,"committed":9,"error":"disk on fire"},{"name":"keyspaces","leader":"n1"}],
 		"nodes":[{"name":"n1","state":"up","role":"voter","leads":["keyspaces"],"http":"n1:7480","version":"1.2.3","lag":{"samples":0}},
 			{"name":"n2","self":true,"state":"up","role":"voter","full":true,"lag":{"samples":4,"keyspaces":1}},
-			{"name":"n3","state":"unknown","role":"learner","copying":true}]}}`
+			{"name":"n3","state":"unknown","role":"learner","copying":true}],
+		"copies":[{"keyspace":"one","state":"no policy","nodes":[{"node":"n5"}]},{"keyspace":"two","nodes":[{"node":"n5"},{"node":"n1"}]}]}}`
 	method, path := "", ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodDelete {
@@ -199,7 +201,9 @@ func TestClusterTable(t *testing.T) {
 		fmt.Fprint(w, answer)
 	}))
 	defer s.Close()
-	want := `cluster c1
+	want := `warning: no policy names the copies of one on [n5]: declare it again, or drop them with DELETE /kv/repair/one
+warning: transaction 01234567 has locked keys of ["a"] on shard 1 for 70 s, and waits for shard 2
+cluster c1
 no leader of samples: writes and up-to-date reads fail
 n2 has stopped to take samples: disk on fire
 n2 has reached its disk space reserve
@@ -216,6 +220,9 @@ n3         unknown  learner  -          copies all  -        -
 	}
 	if _, out, errs := ask(t, "cluster", "remove", "n4", "--keep-voters", "--url="+s.URL); !strings.HasSuffix(path, "n4?keep_voters=true") || !strings.Contains(out, "n1 and n2 vote: an acknowledged write is on 2 disks") {
 		t.Errorf("%s%s, asked %s", out, errs, path)
+	}
+	if ask(t, "cluster", "remove", "n5", "--force", "--url="+s.URL); !strings.HasSuffix(path, "n5?force=true") {
+		t.Errorf("a forced removal asks %s", path)
 	}
 	if code, _, errs := ask(t, "cluster", "stats"); code != exitUsage || !strings.Contains(errs, "restore, remove and reset") {
 		t.Errorf("exit %d, %s", code, errs)

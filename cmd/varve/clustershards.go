@@ -42,27 +42,29 @@ that takes, and the monthly cost. Nothing changes.
 
 `
 
-const clusterDrainHelp = `Give the series and all history of a shard to the others, and then end it. Its nodes empty
-their folders and become spares. Shard 1 cannot be drained.
+const clusterDrainHelp = `Replace a node by a spare, or give the series, history and keys of a shard to the others and
+end it. Drained nodes empty their folders and become spares. Shard 1 cannot be drained, but
+each of its nodes can. A node may be running or down.
 
+  varve cluster drain n5 --wait
   varve cluster drain --shard=3
   varve cluster drain --shard=3 --wait --yes
   varve cluster drain --shard=3 --lose-data
 
 --lose-data is for a shard that has lost its majority for good. It ends the shard at once,
-and gives up its samples. A node of that shard empties its folder if it ever comes back.
+and gives up its samples and keys. A node of that shard empties its folder if it ever comes back.
 Any node takes the request, if it was started with --web.enable-admin-api.
 
 `
 
-const clusterPauseHelp = `Stop the moves of history between shards, until varve cluster resume. Writes, queries and
-detours go on.
+const clusterPauseHelp = `Stop the moves of history and keys, and start no replacement of a node, until varve
+cluster resume. Writes, queries, detours and a replacement that has begun go on.
 
   varve cluster pause
 
 `
 
-const clusterResumeHelp = `Let the moves of history go on after varve cluster pause.
+const clusterResumeHelp = `Let moves and replacements go on after varve cluster pause.
 
   varve cluster resume
 
@@ -78,7 +80,7 @@ type shardCommand struct {
 	out   io.Writer
 	ask   func(question string) (bool, error) // nil: there is no terminal
 
-	history             string
+	history, node       string
 	replicas            uint16
 	nodes, shard        uint16
 	price               float64
@@ -91,8 +93,7 @@ func (p *program) newShardCommand(use, summary, help string, run shardAction) (*
 	c := &shardCommand{out: p.stdout}
 	cmd := newCommand(use, summary, help, func(ctx context.Context, args []string) error {
 		if len(args) > 0 {
-			return fmt.Errorf("%w: this version cannot drain a single node such as %q: drain a shard with --shard, "+
-				"or start a new node under the old one's name to replace it", errUsage, withoutLogin(args[0]))
+			c.node = args[0]
 		}
 		if terminal.SizeOf(os.Stdin, os.Getenv).Terminal {
 			c.ask = askAtTerminal
@@ -127,23 +128,25 @@ func (p *program) clusterPlanCommand() *cobra.Command {
 }
 
 func (p *program) clusterDrainCommand() *cobra.Command {
-	cmd, c := p.newShardCommand("drain", "empty and end a shard", clusterDrainHelp, (*shardCommand).drain)
-	cmd.Args = cobra.ArbitraryArgs // A node's name gets a refusal with the reason.
+	cmd, c := p.newShardCommand("drain [NODE]", "replace a node, or empty and end a shard", clusterDrainHelp, (*shardCommand).drain)
+	cmd.Args = cobra.MaximumNArgs(1)
 	set := cmd.Flags()
 	set.Uint16Var(&c.shard, "shard", 0, "number of the shard")
-	set.BoolVar(&c.wait, "wait", false, "return only when the shard has ended")
-	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and give up its samples")
+	set.BoolVar(&c.wait, "wait", false, "return only when the node is replaced, or the shard has ended")
+	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and give up its data")
 	set.BoolVar(&c.yes, "yes", false, "lose data without a question")
 	return cmd
 }
 
 func (p *program) clusterPauseCommand() *cobra.Command {
-	cmd, _ := p.newShardCommand("pause", "stop the moves of history", clusterPauseHelp, plainly("pause", "moves of history are paused"))
+	action := plainly("pause", "moves of history and replacements are paused")
+	cmd, _ := p.newShardCommand("pause", "stop moves and replacements", clusterPauseHelp, action)
 	return cmd
 }
 
 func (p *program) clusterResumeCommand() *cobra.Command {
-	cmd, _ := p.newShardCommand("resume", "let the moves of history go on", clusterResumeHelp, plainly("resume", "moves of history go on"))
+	action := plainly("resume", "moves of history and replacements go on")
+	cmd, _ := p.newShardCommand("resume", "let moves and replacements go on", clusterResumeHelp, action)
 	return cmd
 }
 
@@ -220,8 +223,11 @@ func (c *shardCommand) plan(ctx context.Context) error {
 }
 
 func (c *shardCommand) drain(ctx context.Context) error {
+	if c.node != "" {
+		return c.drainNode(ctx)
+	}
 	if c.shard == 0 {
-		return fmt.Errorf("%w: say which shard with --shard, as varve cluster status numbers them", errUsage)
+		return fmt.Errorf("%w: name a node, or say which shard with --shard, as varve cluster status numbers them", errUsage)
 	}
 	query := url.Values{"shard": {strconv.Itoa(int(c.shard))}}
 	if c.loseData {
@@ -238,8 +244,12 @@ func (c *shardCommand) drain(ctx context.Context) error {
 	}
 	o, err := c.send(ctx, http.MethodPost, "drain", query)
 	if err == nil && o.Loads != nil && !c.loseData {
-		err = c.say(fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
-			percent(o.Slots), c.shard, describeMove(&o)))
+		lines := []string{fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
+			percent(o.Slots), c.shard, describeMove(&o))}
+		for _, warning := range o.Warnings {
+			lines = append(lines, "warning: "+warning)
+		}
+		err = c.say(lines...)
 	}
 	if err != nil {
 		return err

@@ -35,6 +35,9 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	if err := writePlacedKeys(w, s); err != nil {
+		return err
+	}
 	var spares []string
 	for _, spare := range s.Spares {
 		name := inZone(spare.Name, spare.Zone)
@@ -46,8 +49,11 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	if len(spares) > 0 {
 		fmt.Fprintln(w, "spares:", strings.Join(spares, ", "))
 	}
+	for _, r := range s.Replacements {
+		fmt.Fprintln(w, r.Summary)
+	}
 	if s.Paused {
-		fmt.Fprintln(w, "moves of history are paused: varve cluster resume lets them go on")
+		fmt.Fprintln(w, "moves of history and replacements are paused: varve cluster resume lets them go on")
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
@@ -56,10 +62,50 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	return err
 }
 
+// writePlacedKeys writes the table of the keyspaces and databases that do not rest on shard 1.
+func writePlacedKeys(w io.Writer, s *server.Sharding) error {
+	if len(s.Keys) == 0 {
+		return nil
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nKIND\tNAME\tPLACED\tSHARDS\tSTATE")
+	for _, k := range s.Keys {
+		wanted := "all"
+		if k.Wanted != 0 {
+			wanted = fmt.Sprint(k.Wanted)
+		}
+		var parts []string
+		for _, p := range k.Parts {
+			parts = append(parts, fmt.Sprintf("%d (%s)", p.Shard, percent(p.Slots)))
+		}
+		if k.Move != nil {
+			k.Summary += fmt.Sprintf(" (%s sent)", terminal.Bytes(uint64(k.Move.Bytes)))
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", k.Kind, orDash(k.Name.Name), wanted, strings.Join(parts, ", "), k.Summary)
+	}
+	return table.Flush()
+}
+
+// listKeys returns shares of keyspaces and databases in words.
+func listKeys(shares []server.KeyShare) string {
+	texts := make([]string, len(shares))
+	for i, share := range shares {
+		if texts[i] = share.Name.String(); share.Slots < server.Slots {
+			texts[i] = percent(share.Slots) + " of " + texts[i]
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
 // shardFaults returns why another failure may stop a shard. Sharding may be nil.
 func shardFaults(s *server.Sharding) (faults []string) {
 	if s == nil {
 		return nil
+	}
+	for _, r := range s.Replacements {
+		if r.By != "" {
+			faults = append(faults, r.Node+" is being replaced")
+		}
 	}
 	for _, shard := range s.Shards {
 		switch {
@@ -105,6 +151,13 @@ func describeGrowth(o *server.ShardOutcome) (lines, spares []string) {
 }
 
 func describeMove(o *server.ShardOutcome) string {
+	if len(o.Keys) == 0 {
+		return describeHistory(o)
+	}
+	return fmt.Sprintf("%s These keys move too, and the estimates leave them out: %s.", describeHistory(o), listKeys(o.Keys))
+}
+
+func describeHistory(o *server.ShardOutcome) string {
 	text := fmt.Sprintf("%d days (%s) follow", o.Days, terminal.Bytes(uint64(o.Bytes)))
 	switch o.Days {
 	case 0:
@@ -124,12 +177,18 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 		date := func(t int64) string { return time.UnixMilli(t).UTC().Format(time.DateOnly) }
 		days = fmt.Sprintf("%s to %s", date(all[0]), date(all[len(all)-1]))
 	}
-	return []string{
+	lines := []string{
 		fmt.Sprintf("shard %d ends at once, and the other shards take its slots.", shard),
 		fmt.Sprintf("LOST FOR GOOD: the samples of up to %s of all series, of %s (UTC), and its late samples of other days.",
 			percent(o.Lost.Slots), days),
-		"Its nodes empty their folders if they come back.",
 	}
+	if keys := o.Lost.Keys; len(keys) > 0 {
+		lines = append(lines, fmt.Sprintf("LOST FOR GOOD: %s.", listKeys(keys)))
+	}
+	for _, warning := range o.Warnings {
+		lines = append(lines, "warning: "+warning)
+	}
+	return append(lines, "Its nodes empty their folders if they come back.")
 }
 
 func writePlan(w io.Writer, o *server.ShardOutcome) error {

@@ -17,14 +17,25 @@ func writeCluster(w io.Writer, data []byte) error {
 	var s struct {
 		Alone bool
 		member.Status
-		Sharding *server.Sharding
+		Sharding     *server.Sharding
+		Transactions []server.WaitingTransaction
+		Copies       []server.Copies
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return fmt.Errorf("read what the node says of its cluster: %w", err)
 	}
+	for _, k := range s.Copies {
+		if warning := k.Warning(); warning != "" {
+			fmt.Fprintln(w, "warning:", warning)
+		}
+	}
 	if s.Alone {
 		_, err := fmt.Fprintln(w, "this node is alone: it was started without --cluster.join")
 		return err
+	}
+	for _, t := range s.Transactions {
+		fmt.Fprintf(w, "warning: transaction %.8s has locked keys of %q on shard %d for %d s, and waits for shard %d\n",
+			t.ID, t.Keyspaces, t.Shard, t.Seconds, t.Anchor)
 	}
 	if s.Sharding != nil {
 		if err := writeShards(w, s.Sharding); err != nil {

@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-)
 
-// helpColumns is the width at which the descriptions of flags are wrapped.
-const helpColumns = 120
+	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/config"
+)
 
 // newCommand returns a command without flags. use is its name and then its arguments, as
 // in "remove NODE"; a name alone takes none. help has an example a line, indented.
@@ -48,10 +50,39 @@ func newGroup(name, summary, help string, children ...*cobra.Command) *cobra.Com
 		case isHelp(args[0]):
 			return cmd.Help()
 		}
-		return fmt.Errorf("%w: %s knows %s, not %q", errUsage, name, known, withoutLogin(args[0]))
+		return fmt.Errorf("%w: %s knows %s, not %q%s", errUsage, name, known, withoutLogin(args[0]), suggestCommand(cmd, args[0]))
 	}
 	group.AddCommand(children...)
 	return group
+}
+
+// otherWords are what other programs call some commands.
+var otherWords = map[string][]string{
+	"serve": {"run", "start"}, "docs": {"documents"}, "status": {"info"},
+	"scan": {"list", "ls", "keys"}, "put": {"set"}, "delete": {"rm"}, "spaces": {"keyspaces"}, "declare": {"create"},
+	"collections": {"list", "ls"}, "find": {"get", "query"},
+	"list": {"ls", "describe", "groups", "lag"}, "publish": {"send", "produce"}, "tail": {"read", "consume", "subscribe", "watch"},
+}
+
+// suggestCommand is config.Suggest for a word that names no command of a group. It also
+// knows the words of other programs, and the commands one level down.
+func suggestCommand(group *cobra.Command, word string) string {
+	names := commandNames(group.Commands())
+	var meant []string
+	for _, name := range names {
+		if slices.Contains(otherWords[name], word) {
+			meant = append(meant, name)
+		}
+	}
+	for _, child := range group.Commands() {
+		if slices.Contains(commandNames(child.Commands()), word) {
+			meant = append(meant, child.Name()+" "+word)
+		}
+	}
+	if len(meant) > 0 {
+		return " (did you mean " + strings.Join(meant, " or ") + "?)"
+	}
+	return config.Suggest(word, names)
 }
 
 func commandNames(commands []*cobra.Command) []string {
@@ -71,24 +102,14 @@ func isHelp(word string) bool {
 func execute(ctx context.Context, root *cobra.Command, args []string, stdout io.Writer) error {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(flagError)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(helpText(cmd)) })
+	columns := 0
+	if out, ok := stdout.(*os.File); ok && terminal.SizeOf(out, os.Getenv).Terminal {
+		columns = terminal.SizeOf(out, os.Getenv).Columns
+	}
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(helpText(cmd, columns)) })
 	root.SetOut(stdout)
 	root.SetArgs(append([]string{}, args...)) // With nil, cobra reads os.Args.
 	return root.ExecuteContext(ctx)
-}
-
-// helpText returns a command's description with its examples, then its flags.
-func helpText(cmd *cobra.Command) string {
-	var s strings.Builder
-	s.WriteString(strings.TrimSpace(cmd.Long) + "\n")
-	if cmd.DisableFlagParsing && cmd.HasSubCommands() {
-		return s.String()
-	}
-	s.WriteString("\nFlags:\n")
-	for line := range strings.Lines(cmd.Flags().FlagUsagesWrapped(helpColumns)) {
-		s.WriteString(strings.TrimRight(line, " \n") + "\n")
-	}
-	return s.String()
 }
 
 // walk visits a command and all below it.

@@ -215,6 +215,10 @@ func checkCommandLine(words []string) error {
 		_, err := config.Load(config.Sources{Args: args, ReadFile: readExampleFile})
 		return err
 	}
+	if cmd.Name() == "prometheus" {
+		_, err := config.ParsePrometheus(args)
+		return err
+	}
 	cmd.InitDefaultHelpFlag()
 	if err := cmd.Flags().Parse(args); err != nil {
 		return err

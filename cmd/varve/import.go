@@ -16,12 +16,14 @@ import (
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/transfer"
 )
 
 const importHelp = `Copy history into a server.
 
   varve import prometheus-tsdb /var/lib/prometheus/data
+  varve import prometheus-tsdb ./thanos-bucket --replica-label=prometheus_replica
   varve import remote-read http://prometheus:9090/api/v1/read --start=-90d --drop-label=replica
   varve import victoria-metrics http://victoria:8428 --start=2025-01-01 --match='{job="node"}'
   varve import jsonl history.jsonl.zst
@@ -48,7 +50,7 @@ type importer struct {
 	url           string
 	reach         connect.Options
 	match         []string
-	dropLabels    []string
+	labels        struct{ drop, replica []string }
 	start, end    string
 	sourceHeaders []string
 	precision, db string
@@ -84,6 +86,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.precision, "precision", "ns", "unit of times in the line protocol")
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
+	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; one is read for each time")
 	i.bindSending(set)
 	return cmd
 }
@@ -99,7 +102,7 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 
 // bindSending binds the flags that say how samples are sent.
 func (i *importer) bindSending(set *pflag.FlagSet) {
-	set.StringSliceVar(&i.dropLabels, "drop-label", nil, "label to remove from every series, as NAME or NAME=VALUE; several with commas")
+	set.StringSliceVar(&i.labels.drop, "drop-label", nil, "label to remove from every series, as NAME or NAME=VALUE; several with commas")
 	set.StringVar(&i.options.State, "state", "", "file that keeps what is done")
 	set.IntVar(&i.options.Connections, "connections", 2, "requests under way together")
 	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
@@ -110,6 +113,9 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 func (i *importer) run(ctx context.Context, args []string) error {
 	if len(args) != 2 {
 		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv", errUsage, strings.Join(importKinds, " "))
+	}
+	if len(i.labels.replica) > 0 && args[0] != "prometheus-tsdb" {
+		return fmt.Errorf("%w: --replica-label is for prometheus-tsdb", errUsage)
 	}
 	from, err := i.open(args[0], args[1])
 	if err != nil {
@@ -127,7 +133,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	}
 	i.options.Progress = i.progress
 	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries}
-	relabelled, err := transfer.DropLabels(from, i.dropLabels)
+	relabelled, err := transfer.DropLabels(from, i.labels.drop)
 	if err != nil {
 		return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
 	}
@@ -138,6 +144,14 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	report.Stopped = err != nil
 	if report.Samples+report.Histograms > 0 {
 		report.Warnings = relabelled.Warnings(ctx, to, stored)
+	}
+	if name := report.ReplicaLabel; name != "" {
+		report.Warnings = append(report.Warnings, fmt.Sprintf("the series were stored with the replica label %[1]s, which the server "+
+			"removes from what HA pairs write, so they do not continue those series: delete them, and import one replica with "+
+			"--drop-label=%[1]s, or a bucket with --replica-label=%[1]s", name))
+	}
+	if skipper, ok := from.(transfer.Skipper); ok {
+		report.Omitted = skipper.Skipped()
 	}
 	write := func(w io.Writer) error { return writeAsText(w, report.WriteText) }
 	if i.json {
@@ -155,12 +169,17 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 // importReport is what an import did, and what looks wrong about its labels.
 type importReport struct {
 	transfer.Report
+	Omitted  []string `json:",omitempty"` // without a loss
 	Warnings []string `json:",omitempty"`
 }
 
 // WriteText writes the report for a reader.
 func (r importReport) WriteText(w io.Writer) error {
 	err := r.Report.WriteText(w)
+	for _, text := range r.Omitted {
+		_, failed := fmt.Fprintf(w, "  skipped     %s\n", text)
+		err = errors.Join(err, failed)
+	}
 	for _, warning := range r.Warnings {
 		_, failed := fmt.Fprintf(w, "  warning     %s\n", warning)
 		err = errors.Join(err, failed)
@@ -180,7 +199,7 @@ func (i *importer) open(kind, source string) (transfer.Source, error) {
 	nullIsNaN := i.null == "nan"
 	switch kind {
 	case "prometheus-tsdb":
-		return transfer.OpenPrometheus(source, "", f)
+		return transfer.OpenPrometheus(source, "", f, i.labels.replica...)
 	case "remote-read", "victoria-metrics":
 		if f.Start.IsZero() {
 			return nil, fmt.Errorf("%w: %s needs --start", errUsage, kind)
@@ -214,7 +233,8 @@ func (i *importer) open(kind, source string) (transfer.Source, error) {
 		}
 		return from, err
 	}
-	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics and influx, not %q", errUsage, kind)
+	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics and influx, not %q%s",
+		errUsage, kind, config.Suggest(kind, append([]string{"csv"}, importKinds...)))
 }
 
 // filterOf reads what says which samples are wanted.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/server/config"
 )
 
 func TestImportDropsLabelsAndWarnsOfSplitSeries(t *testing.T) {
@@ -97,5 +99,20 @@ func TestImportThatFailsDoesNotClaimToHaveLostNothing(t *testing.T) {
 	out, err := importInto(t, "", "remote-read", source.URL+"/api/v1/read", "--start=-1h", "--url="+serveVarve(t))
 	if err == nil || strings.Contains(out, "nothing") || !strings.Contains(out, "incomplete") {
 		t.Errorf("%s, %v", out, err)
+	}
+}
+
+func TestImportStoresBothReplicasOfAPair(t *testing.T) {
+	url := serveVarve(t, func(c *config.Config) { c.Ingest.HA.ReplicaLabel = "replica" })
+	const advice = "or a bucket with --replica-label=replica"
+	const page = "m{cluster=\"eu\",replica=\"a\"} 1\nm{cluster=\"eu\",replica=\"b\"} 2\n"
+	if out, err := importInto(t, page, "text", "-", "--url="+url); err != nil || !strings.Contains(out, advice) {
+		t.Errorf("%s, %v", out, err)
+	}
+	if got := answerOf(t, url, "/api/v1/series?match[]=m"); strings.Count(got, "replica") != 2 {
+		t.Errorf("stored %s", got)
+	}
+	if out, err := importInto(t, page, "text", "-", "--url="+url, "--drop-label=replica"); err != nil || strings.Contains(out, advice) {
+		t.Errorf("without the label: %s, %v", out, err)
 	}
 }

@@ -26,8 +26,6 @@ const kvHelp = `Read, write and watch the keyspaces of a running server.
   varve kv watch config db/
   varve kv export config
   varve kv import config config.jsonl
-
-Say varve kv put --help, and so on, for the flags.
 `
 
 const kvGetHelp = `Write the value of a key to standard output, byte for byte.
@@ -70,11 +68,11 @@ After a lost connection the watch resumes without a gap.
 func (p *program) kvCommand() *cobra.Command {
 	return newGroup("kv", "read, write and watch keyspaces", kvHelp,
 		p.kvGetCommand(), p.kvPutCommand(), p.kvDeleteCommand(), p.kvScanCommand(), p.kvWatchCommand(),
-		p.kvImportCommand(), p.kvExportCommand(), p.kvSpacesCommand(), p.kvDeclareCommand(), p.kvDropCommand())
+		p.kvImportCommand(), p.kvExportCommand(), p.kvSpacesCommand(), p.kvDeclareCommand(), p.kvDropCommand(), p.kvRepairCommand())
 }
 
-// newKVCommand returns a command whose first argument, if it has one, is a keyspace. run gets
-// the others. In use, optional arguments stand in brackets.
+// newKVCommand returns a command whose first argument, if it has one, is a keyspace, a collection
+// or a topic. run gets the others. In use, optional arguments stand in brackets.
 func newKVCommand(use, summary, help string, run func(ctx context.Context, c *keys.Client, args []string) error) *cobra.Command {
 	var server string
 	var reach connect.Options
@@ -85,10 +83,10 @@ func newKVCommand(use, summary, help string, run func(ctx context.Context, c *ke
 				return fmt.Errorf("%w: --%s is empty: give a value, or leave it out", errUsage, name)
 			}
 		}
-		name, wanted, _ := strings.Cut(use, " ")
+		_, wanted, _ := strings.Cut(use, " ")
 		most := len(strings.Fields(wanted))
 		if len(args) < most-strings.Count(wanted, "[") || len(args) > most && !strings.Contains(wanted, "...") {
-			return fmt.Errorf("%w: varve kv %s takes %s, and got %d arguments", errUsage, name, wanted, len(args))
+			return fmt.Errorf("%w: %s takes %s, and got %d arguments", errUsage, cmd.CommandPath(), wanted, len(args))
 		}
 		client, err := reach.Client(1)
 		if err != nil {
@@ -122,9 +120,14 @@ func quotedTag(tag string) string {
 	return `"` + tag + `"`
 }
 
+func (p *program) warnOfKey(text string) {
+	fmt.Fprintln(p.stderr, "varve: warning:", terminal.Text(text))
+}
+
 func (p *program) kvGetCommand() *cobra.Command {
 	var etag bool
 	cmd := newKVCommand("get KEYSPACE KEY", "print a value", kvGetHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Warn = p.warnOfKey
 		response, err := c.Get(ctx, args[0])
 		if err != nil {
 			return err
@@ -133,7 +136,7 @@ func (p *program) kvGetCommand() *cobra.Command {
 		if etag {
 			fmt.Fprintln(p.stderr, terminal.Text(response.Header.Get("ETag")))
 		}
-		if out, ok := p.stdout.(*os.File); !ok || !terminal.SizeOf(out, os.Getenv).Terminal {
+		if !p.screen.Terminal {
 			_, err = io.Copy(p.stdout, response.Body)
 			return err
 		}
@@ -150,10 +153,11 @@ func (p *program) kvGetCommand() *cobra.Command {
 }
 
 func (p *program) kvPutCommand() *cobra.Command {
-	how := keys.Put{Warn: func(text string) { fmt.Fprintln(p.stderr, "varve: warning:", terminal.Text(text)) }}
+	var how keys.Put
 	var file string
 	var absent bool
 	cmd := newKVCommand("put KEYSPACE KEY [VALUE]", "write a value", kvPutHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Warn = p.warnOfKey
 		if len(args) > 1 && file != "" {
 			return fmt.Errorf("%w: give a VALUE or --file, not both", errUsage)
 		}
@@ -163,7 +167,7 @@ func (p *program) kvPutCommand() *cobra.Command {
 		var value io.Reader = strings.NewReader(optional(args, 1))
 		size := int64(len(optional(args, 1)))
 		if len(args) == 1 {
-			input, known, err := openInput(file)
+			input, known, err := p.openInput(ctx, file)
 			if err != nil {
 				return err
 			}
@@ -186,15 +190,29 @@ func (p *program) kvPutCommand() *cobra.Command {
 }
 
 // openInput opens a file or standard input. Its size is -1 if that is not known.
-func openInput(path string) (io.ReadCloser, int64, error) {
+func (p *program) openInput(ctx context.Context, path string) (io.ReadCloser, int64, error) {
 	if path == "" || path == "-" {
-		return io.NopCloser(os.Stdin), -1, nil
+		if in, ok := p.stdin.(*os.File); ok && terminal.SizeOf(in, os.Getenv).Terminal {
+			p.say("reading standard input; Ctrl-D ends it")
+		}
+		// No signal interrupts a read of standard input, so a goroutine waits for it until the process ends.
+		r, w := io.Pipe()
+		stop := context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
+		go func() {
+			defer stop()
+			_, err := io.Copy(w, p.stdin)
+			w.CloseWithError(err)
+		}()
+		return r, -1, nil
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, 0, err
 	}
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+	switch info, err := f.Stat(); {
+	case err == nil && info.IsDir():
+		return nil, 0, errors.Join(fmt.Errorf("%s is a folder: name a file", path), f.Close())
+	case err == nil && info.Mode().IsRegular() && info.Size() > 0:
 		return f, info.Size(), nil
 	}
 	return f, -1, nil
@@ -203,6 +221,7 @@ func openInput(path string) (io.ReadCloser, int64, error) {
 func (p *program) kvDeleteCommand() *cobra.Command {
 	var tag string
 	cmd := newKVCommand("delete KEYSPACE KEY", "delete a key", kvDeleteHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Warn = p.warnOfKey
 		return c.Delete(ctx, args[0], quotedTag(tag))
 	})
 	cmd.Flags().StringVar(&tag, "if-match", "", "delete only if the key has this entity tag")
@@ -211,14 +230,19 @@ func (p *program) kvDeleteCommand() *cobra.Command {
 
 var errEnoughKeys = errors.New("the limit is reached")
 
+func (p *program) sayWaiting(why error) {
+	fmt.Fprintf(p.stderr, "varve: trying again: %s\n", terminal.Text(why.Error()))
+}
+
 func (p *program) kvScanCommand() *cobra.Command {
 	var values bool
 	var limit int
 	cmd := newKVCommand("scan KEYSPACE [PREFIX]", "list keys", kvScanHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Waiting = p.sayWaiting
 		out, shown := bufio.NewWriter(p.stdout), 0
 		lines := json.NewEncoder(out)
 		lines.SetEscapeHTML(false)
-		omitted, err := c.Scan(ctx, optional(args, 0), values, func(row keys.Row) (err error) {
+		missing, err := c.Scan(ctx, optional(args, 0), values, func(row keys.Row) (err error) {
 			if values {
 				err = lines.Encode(row)
 			} else {
@@ -232,8 +256,14 @@ func (p *program) kvScanCommand() *cobra.Command {
 		if errors.Is(err, errEnoughKeys) {
 			err = nil
 		}
-		if omitted > 0 {
-			fmt.Fprintf(p.stderr, "varve: note: %d keys are not listed: %s\n", omitted, whyOmitted)
+		if err == nil && shown+missing.Omitted == 0 {
+			p.sayIfNoKeyspace(ctx, c)
+		}
+		if missing.Omitted > 0 {
+			fmt.Fprintf(p.stderr, "varve: note: %d keys are not listed: %s\n", missing.Omitted, whyOmitted)
+		}
+		if missing.Warning != "" {
+			fmt.Fprintf(p.stderr, "varve: note: %s\n", terminal.Text(missing.Warning))
 		}
 		return errors.Join(err, out.Flush())
 	})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -13,11 +14,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/transfer/keys"
 )
 
 const kvSpacesHelp = `List the keyspaces that are declared or have keys on disk, with their policies.
+A terminal gets a table, in which ~ marks an estimate, ≥ a lower bound and ? an unknown size.
+A pipe gets a line of arguments for varve kv declare for each keyspace.
 
   varve kv spaces
 
@@ -28,6 +33,8 @@ const kvDeclareHelp = `Say what a keyspace is. The fields replace its whole poli
   varve kv declare config watch=true
   varve kv declare sessions engine=memory max_memory=256MiB overflow=disk ttl=12h
   varve kv declare files value_max=5GiB
+  varve kv declare flags regions=eu,us home=eu
+  varve kv declare users copies=3 w=2 r=2
 
 `
 
@@ -40,42 +47,107 @@ const kvDropHelp = `Delete a keyspace with all its keys and its policy.
 // declaredSpace is a keyspace as the server shows it.
 type declaredSpace struct {
 	Name, Error string
+	Warning     string
 	Policy      map[string]json.RawMessage
+	Size        *spaceSize
 }
 
 // String returns the arguments of varve kv declare.
 func (s declaredSpace) String() string {
 	words := []string{s.Name}
 	for _, field := range slices.Sorted(maps.Keys(s.Policy)) {
-		words = append(words, field+"="+strings.Trim(string(s.Policy[field]), `"`))
+		value := strings.Trim(string(s.Policy[field]), `"`)
+		var names []string
+		if json.Unmarshal(s.Policy[field], &names) == nil {
+			value = strings.Join(names, ",")
+		}
+		words = append(words, field+"="+value)
 	}
 	return terminal.Text(strings.TrimSpace(strings.Join(append(words, s.Error), " ")))
 }
 
-func spacePath(c *keys.Client) string { return "/kv/spaces/" + url.PathEscape(c.Space) }
+const forceHelp = "also drop replicated keys whose last change no other region has"
+
+// nameFields hold names, also if those look like numbers.
+var nameFields = []string{"regions", "home", "nodes"}
+
+func spacePath(c *keys.Client, force bool) string {
+	path := "/kv/spaces/" + url.PathEscape(c.Space)
+	if force {
+		path += "?force=true"
+	}
+	return path
+}
 
 func (p *program) kvSpacesCommand() *cobra.Command {
-	return newKVCommand("spaces", "list keyspaces", kvSpacesHelp, func(ctx context.Context, c *keys.Client, _ []string) error {
-		for after := ""; ; {
-			var page struct {
-				Spaces []declaredSpace
-				Next   string
-			}
-			if err := c.Call(ctx, http.MethodGet, "/kv/spaces?after="+url.QueryEscape(after), nil, &page); err != nil {
-				return err
-			}
-			for _, space := range page.Spaces {
+	var sizes bool
+	cmd := newKVCommand("spaces", "list keyspaces", kvSpacesHelp, func(ctx context.Context, c *keys.Client, _ []string) error {
+		table := readable.Table{Right: []int{2, 3}}
+		table.Add("KEYSPACE", "ENGINE", "KEYS", "SIZE", "POLICY")
+		var inMemory map[string]spaceSize
+		if sizes {
+			inMemory = sizesInMemory(ctx, c)
+		}
+		err := eachKeyspace(ctx, c, sizes, func(space declaredSpace) {
+			if sizes {
+				table.Add(space.row(sizeOf(ctx, c, space, inMemory))...)
+			} else {
 				fmt.Fprintln(p.stdout, space)
 			}
-			if after = page.Next; after == "" {
-				return nil
+			if space.Warning != "" {
+				fmt.Fprintln(p.stderr, "warning:", terminal.Text(space.Name+": "+space.Warning))
 			}
+		})
+		if err != nil || !sizes {
+			return err
 		}
+		return table.Write(p.stdout, p.columns())
 	})
+	cmd.Flags().BoolVar(&sizes, "table", p.screen.Terminal, "print a table with keys and sizes, as a terminal gets it")
+	return cmd
+}
+
+// eachKeyspace visits the keyspaces that are declared or have keys on disk. sizes asks for their sizes.
+func eachKeyspace(ctx context.Context, c *keys.Client, sizes bool, visit func(declaredSpace)) error {
+	for after := ""; ; {
+		var page struct {
+			Spaces []declaredSpace
+			Next   string
+		}
+		path := "/kv/spaces?after=" + url.QueryEscape(after)
+		if sizes {
+			path += "&sizes=true"
+		}
+		err := c.Call(ctx, http.MethodGet, path, nil, &page)
+		if refusal, ok := errors.AsType[*keys.Refusal](err); ok && sizes && refusal.Status == http.StatusBadRequest {
+			sizes = false // An older server has none.
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, space := range page.Spaces {
+			visit(space)
+		}
+		if after = page.Next; after == "" {
+			return nil
+		}
+	}
+}
+
+// sayIfNoKeyspace follows an empty result. It is no error, since a keyspace that is not
+// declared exists only while it has keys.
+func (p *program) sayIfNoKeyspace(ctx context.Context, c *keys.Client) {
+	var names []string
+	err := eachKeyspace(ctx, c, false, func(space declaredSpace) { names = append(names, space.Name) })
+	if err == nil && !slices.Contains(names, c.Space) && !strings.HasPrefix(c.Space, "redis:") {
+		p.say("no such keyspace %q%s: it has no keys and is not declared", c.Space, config.Suggest(c.Space, names))
+	}
 }
 
 func (p *program) kvDeclareCommand() *cobra.Command {
-	return newKVCommand("declare KEYSPACE [FIELD=VALUE...]", "set the policy of a keyspace", kvDeclareHelp, func(ctx context.Context, c *keys.Client, args []string) error {
+	var force bool
+	cmd := newKVCommand("declare KEYSPACE [FIELD=VALUE...]", "set the policy of a keyspace", kvDeclareHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		fields := map[string]any{}
 		for _, arg := range args {
 			name, value, ok := strings.Cut(arg, "=")
@@ -83,7 +155,7 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 				return fmt.Errorf("%w: %q is not of the form FIELD=VALUE, such as watch=true", errUsage, arg)
 			}
 			name = strings.ReplaceAll(name, "-", "_")
-			if fields[name] = value; json.Valid([]byte(value)) {
+			if fields[name] = value; json.Valid([]byte(value)) && (!slices.Contains(nameFields, name) || value[0] == '[') {
 				fields[name] = json.RawMessage(value)
 			}
 		}
@@ -92,22 +164,30 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 			return err
 		}
 		var space declaredSpace
-		if err := c.Call(ctx, http.MethodPut, spacePath(c), bytes.NewReader(body), &space); err != nil {
+		if err := c.Call(ctx, http.MethodPut, spacePath(c, force), bytes.NewReader(body), &space); err != nil {
 			return err
+		}
+		if space.Warning != "" {
+			if _, err := fmt.Fprintln(p.stderr, "warning:", terminal.Text(space.Warning)); err != nil {
+				return err
+			}
 		}
 		_, err = fmt.Fprintln(p.stdout, space)
 		return err
 	})
+	cmd.Flags().BoolVar(&force, "force", false, forceHelp+", or accept a lost copy")
+	return cmd
 }
 
 func (p *program) kvDropCommand() *cobra.Command {
-	var yes bool
+	var yes, force bool
 	cmd := newKVCommand("drop KEYSPACE", "delete a keyspace", kvDropHelp, func(ctx context.Context, c *keys.Client, _ []string) error {
 		if !yes {
 			return fmt.Errorf("%w: this deletes all keys of %s: say --yes", errUsage, c.Space)
 		}
-		return c.Call(ctx, http.MethodDelete, spacePath(c), nil, nil)
+		return c.Call(ctx, http.MethodDelete, spacePath(c, force), nil, nil)
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "delete the keys for good")
+	cmd.Flags().BoolVar(&force, "force", false, forceHelp)
 	return cmd
 }

@@ -25,7 +25,7 @@ says how many did.
 `
 
 const kvExportHelp = `Write the keys that begin with PREFIX to standard output, as varve kv import reads them.
-Of a Redis database it writes the strings. If it leaves out keys, the exit code is 1.
+Of a Redis database it writes the strings. If it leaves out keys or concurrent values, the exit code is 1.
 
   varve kv export config
   varve kv export config db/
@@ -41,12 +41,12 @@ const (
 func (p *program) kvImportCommand() *cobra.Command {
 	var ttl string
 	cmd := newKVCommand("import KEYSPACE [FILE]", "store JSON lines", kvImportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
-		input, _, err := openInput(optional(args, 0))
+		input, _, err := p.openInput(ctx, optional(args, 0))
 		if err != nil {
 			return err
 		}
 		defer input.Close()
-		if err := c.Call(ctx, "GET", spacePath(c), nil, nil); keys.BlamesContent(err) {
+		if err := c.Call(ctx, "GET", spacePath(c, false), nil, nil); keys.BlamesContent(err) {
 			return err // the name would refuse every line
 		}
 		told, shown := time.Now(), 0
@@ -89,13 +89,29 @@ func (p *program) reportImport(counts keys.Counts) error {
 
 func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
-		count, omitted, err := c.Export(ctx, optional(args, 0), p.stdout)
+		c.Waiting = p.sayWaiting
+		count, missing, err := c.Export(ctx, optional(args, 0), p.stdout)
 		fmt.Fprintf(p.stderr, "%s exported\n", keyCount(count))
-		if err == nil && omitted > 0 {
-			err = fmt.Errorf("%d keys were left out: %s; a backup has all types", omitted, whyOmitted)
+		if err == nil && count+missing.Omitted == 0 {
+			p.sayIfNoKeyspace(ctx, c)
 		}
-		return err
+		return cmp.Or(err, leftOut(missing))
 	})
+}
+
+// leftOut returns an error that names all that an export lacks, or nil.
+func leftOut(m keys.Missing) error {
+	var lost []error
+	if m.Omitted > 0 {
+		lost = append(lost, fmt.Errorf("%d keys were left out: %s; Redis commands read the other types", m.Omitted, whyOmitted))
+	}
+	if m.Concurrent > 0 {
+		lost = append(lost, fmt.Errorf("%d concurrent values were left out: ?versions=all shows those of a key", m.Concurrent))
+	}
+	if m.Warning != "" {
+		lost = append(lost, errors.New(m.Warning))
+	}
+	return errors.Join(lost...)
 }
 
 // keyCount returns "1 key" or "n keys".

@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/terminal"
-	"github.com/varve-db/varve/server/config"
 )
 
 // Exit codes.
@@ -27,7 +27,7 @@ const (
 	exitOK     = 0
 	exitFailed = 1
 	exitUsage  = 2
-	// Of varve cluster status.
+	// Of varve status and varve cluster status.
 	exitDegraded   = 3
 	exitNotServing = 4
 )
@@ -38,27 +38,53 @@ func main() {
 	context.AfterFunc(ctx, restore)
 	terminal.EnableEscapes(os.Stdout)
 	terminal.EnableEscapes(os.Stderr)
-	p := program{args: os.Args[1:], env: os.Environ(), stdout: os.Stdout, stderr: os.Stderr, readFile: os.ReadFile}
+	p := program{
+		args: arguments(os.Args), env: os.Environ(), readFile: os.ReadFile,
+		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, screen: terminal.SizeOf(os.Stdout, os.Getenv),
+	}
 	os.Exit(p.run(ctx))
 }
 
 // program is one invocation.
 type program struct {
 	args, env      []string
+	stdin          io.Reader
 	stdout, stderr io.Writer
+	screen         terminal.Size // behind stdout
 	readFile       func(path string) ([]byte, error)
+}
+
+// description says what the product is. The README, the packages, the unit and the chart say the same.
+const description = "database for metrics, keys and documents in one binary"
+
+// columns returns the width at which output wraps: the terminal's, or 0 for a pipe.
+func (p *program) columns() int {
+	if p.screen.Terminal {
+		return p.screen.Columns
+	}
+	return 0
+}
+
+// say writes a remark to standard error, in which texts of others may be.
+func (p *program) say(format string, args ...any) {
+	fmt.Fprintln(p.stderr, wrapped("varve: "+fmt.Sprintf(format, args...), p.columns()))
 }
 
 // rootCommand returns the tree of commands. Help lists them in this order.
 func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
-		Use: "varve", Short: "a time-series database that speaks Prometheus",
+		Use: "varve", Short: description,
 		Args: cobra.ArbitraryArgs, DisableFlagParsing: true, RunE: unknownCommand,
+		PersistentPreRunE: p.readEnvironment,
 	}
 	commands := []*cobra.Command{
 		p.serveCommand(),
+		p.prometheusCommand(),
+		p.statusCommand(),
 		p.queryCommand(),
 		p.kvCommand(),
+		p.docsCommand(),
+		p.topicCommand(),
 		benchCommand(p.stdout),
 		p.backupCommand(),
 		p.restoreCommand(),
@@ -69,6 +95,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.checkConfigCommand(),
 		p.passwordCommand(),
 		p.clusterCommand(),
+		p.regionCommand(),
 		p.retentionCommand(),
 		p.healthCommand(),
 		p.scrubCommand(),
@@ -83,7 +110,7 @@ func (p *program) rootCommand() *cobra.Command {
 }
 
 func unknownCommand(root *cobra.Command, args []string) error {
-	suggestion := config.Suggest(args[0], commandNames(root.Commands()))
+	suggestion := suggestCommand(root, args[0])
 	return fmt.Errorf("%w: unknown command %q%s; varve help lists the commands", errUsage, withoutLogin(args[0]), suggestion)
 }
 
@@ -91,9 +118,11 @@ func unknownCommand(root *cobra.Command, args []string) error {
 var errUsage = errors.New("usage")
 
 func (p *program) run(ctx context.Context) int {
+	p.screen.Columns = cmp.Or(p.screen.Columns, 80)
+	p.screen.Rows = cmp.Or(p.screen.Rows, 24)
 	root, args := p.rootCommand(), slices.Clone(p.args)
 	if len(args) == 0 {
-		fmt.Fprint(p.stdout, helpText(root))
+		fmt.Fprint(p.stdout, helpText(root, p.columns()))
 		return exitUsage
 	}
 	switch name := strings.TrimLeft(args[0], "-"); {
@@ -115,7 +144,7 @@ func (p *program) exitCode(err error) int {
 	switch {
 	case errors.Is(err, errUsage):
 		return exitUsage
-	case errors.Is(err, errDegraded):
+	case errors.Is(err, errDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errProblem):
 		return exitDegraded
 	case errors.Is(err, errNotServing):
 		return exitNotServing
@@ -125,18 +154,19 @@ func (p *program) exitCode(err error) int {
 
 func rootHelp(commands []*cobra.Command) string {
 	var s strings.Builder
-	s.WriteString("Varve is a time-series database that speaks Prometheus.\n\nCommands:\n")
+	s.WriteString("Varve is a " + description + ".\n\nCommands:\n")
 	for _, c := range commands {
 		fmt.Fprintf(&s, "  varve %-12s  %s\n", c.Name(), c.Short)
 	}
 	s.WriteString(`
 Examples:
-  varve serve                                  data in ./data, HTTP on 127.0.0.1:7480
+  varve serve                            data in ./data, HTTP on 127.0.0.1:7480
+  varve status                           what fires, what is down, and more
+  varve query varve_build_info           a node stores its own metrics
   varve serve --storage.path=/var/lib/varve --retention.time=180d
-  varve serve --config.file=varve.yml          the same settings in a file
-  VARVE_RETENTION_SIZE=200GiB varve serve      the same settings in the environment
-  varve query 'sum by (job) (rate(http_requests_total[5m]))'
-  varve health --url=http://127.0.0.1:7480     for a container's health check
+  varve serve --config.file=varve.yml    the same settings in a file
+  VARVE_RETENTION_TIME=180d varve serve  the same settings in the environment
+  VARVE_URL=https://n1:7480 varve status
 
 Say varve help <command>, or varve <command> --help, for the flags of a command.
 `)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer"
 )
@@ -23,7 +24,7 @@ import (
 func (p *program) queryCommand() *cobra.Command {
 	c := questioner{
 		stdout: p.stdout, stderr: p.stderr, now: time.Now(),
-		screen: terminal.SizeOf(os.Stdout, os.Getenv),
+		screen: p.screen,
 	}
 	c.color = c.screen.Terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	return c.command()
@@ -31,10 +32,10 @@ func (p *program) queryCommand() *cobra.Command {
 
 // questioner is one invocation of varve query.
 type questioner struct {
-	stdout, stderr io.Writer
-	now            time.Time // its zone is the user's
-	screen         terminal.Size
-	color, exact   bool
+	stdout, stderr    io.Writer
+	now               time.Time // its zone is the user's
+	screen            terminal.Size
+	color, exact, why bool
 
 	server, at, start, end, step, format string
 	timeout                              time.Duration
@@ -44,7 +45,7 @@ type questioner struct {
 
 const queryHelp = `Run a PromQL query on a server.
 
-  varve query up
+  varve query varve_build_info
   varve query 'sum by (job) (rate(http_requests_total[5m]))' --start=-6h
   varve query 'topk(5, count by (__name__) ({__name__=~".+"}))' --time=2026-01-31T12:00
   varve query up --start=-1d --step=1h --format=csv
@@ -52,6 +53,9 @@ const queryHelp = `Run a PromQL query on a server.
 Times are now, relative to now (-90m, now-1d), 19:40, yesterday, Unix seconds, or dates
 such as 2026-01-31, 2026-01 and 2026-01-31T12:00:05+01:00, local unless they name a zone.
 --start=2026-01 --end=2026-01 is the whole month.
+
+On a terminal the table is readable: shared labels stand above it, and values are
+rounded and have units. --format=table has every label and digit, as a pipe gets them.
 
 In CSV a label that a spreadsheet would take for a formula has a ' in front of it,
 unless --exact is given.
@@ -70,8 +74,10 @@ func (c *questioner) command() *cobra.Command {
 	set.StringVar(&c.start, "start", "", "start of a range query")
 	set.StringVar(&c.end, "end", "", "end of a range query; a day, month or year is included (default now)")
 	set.StringVar(&c.step, "step", "", "step of a range query (default: one that fits the terminal)")
-	set.StringVar(&c.format, "format", "", "table, graph, json or csv (default: graph for ranges, else table)")
+	set.StringVar(&c.format, "format", "",
+		"readable, table, graph, json or csv (default: graph for ranges, else readable or, in a pipe, table)")
 	set.BoolVar(&c.exact, "exact", false, "in CSV, put no ' before text that looks like a formula")
+	set.BoolVar(&c.why, "why", true, "print why a result is empty to standard error; json and csv need the flag")
 	bindDuration(set, &c.timeout, "timeout", 0, "time that the server may take (default: its own limit)")
 	bindHeader(set, &c.headers)
 	bindReach(set, &c.reach)
@@ -118,16 +124,22 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 	if err := c.write(answer, question); err != nil {
 		return err
 	}
+	if len(answer.Series) == 0 && answer.Kind != "string" {
+		c.sayWhyEmpty(ctx, &client, question)
+	}
 	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) {
 		return errors.New("the result is incomplete or approximate, as the warnings say")
 	}
 	return nil
 }
 
-// check refuses flags that contradict each other.
+// check refuses flags that contradict each other, and completes them.
 func (c *questioner) check(set *pflag.FlagSet) error {
-	if formats := []string{"", "table", "graph", "json", "csv"}; !slices.Contains(formats, c.format) {
+	if formats := []string{"", "readable", "table", "graph", "json", "csv"}; !slices.Contains(formats, c.format) {
 		return fmt.Errorf("%w: --format is %q, it must be%s", errUsage, c.format, strings.Join(formats, " "))
+	}
+	if !set.Changed("why") && (c.format == "json" || c.format == "csv") {
+		c.why = false
 	}
 	switch {
 	case c.exact && c.format != "csv":
@@ -179,6 +191,9 @@ func (c *questioner) write(a terminal.Answer, q terminal.Question) error {
 	format := c.format
 	if format == "" {
 		format = "table"
+		if c.screen.Terminal {
+			format = "readable"
+		}
 		if q.Step > 0 {
 			format = "graph"
 		}
@@ -187,6 +202,8 @@ func (c *questioner) write(a terminal.Answer, q terminal.Question) error {
 	case "json":
 		_, err := fmt.Fprintf(c.stdout, "%s\n", strings.TrimRight(string(a.Raw), "\n"))
 		return err
+	case "readable":
+		return readable.Result{Answer: a, Query: q.Query, Zone: c.now.Location()}.Write(c.stdout, c.screen.Columns)
 	case "csv":
 		return terminal.WriteCSV(c.stdout, a, c.exact)
 	case "graph":

@@ -25,7 +25,7 @@ func bindReach(set *pflag.FlagSet, o *connect.Options) {
 	set.StringVar(&o.Tenant, "tenant", "", "tenant, sent as X-Scope-OrgID")
 	set.VisitAll(func(f *pflag.Flag) {
 		if a, ok := f.Value.(*address); ok {
-			a.login = &o.Login
+			a.reach = o
 		}
 	})
 }
@@ -38,7 +38,8 @@ func bindHeader(set *pflag.FlagSet, to *[]string) {
 // address is the flag of a server's: HTTP is spoken unless it names a scheme.
 type address struct {
 	to    *string
-	login **url.Userinfo // that the address had
+	path  string           // that a server's address from the environment lacks
+	reach *connect.Options // gets the login that the address had
 }
 
 func (*address) Type() string     { return "string" }
@@ -50,8 +51,8 @@ func (a *address) Set(text string) error {
 	if err != nil {
 		return err
 	}
-	if a.login != nil {
-		*a.login, u.User = u.User, nil
+	if a.reach != nil {
+		a.reach.Login, u.User = u.User, nil
 	}
 	*a.to = u.String()
 	return nil

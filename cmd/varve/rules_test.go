@@ -70,8 +70,8 @@ func TestCheckConfigWarnsOfAPatternWithoutRuleFiles(t *testing.T) {
 	}
 }
 
-func TestShippedAlertsOfShards(t *testing.T) {
-	wantRules(t, 0, "ok (tests: 5)", "test", "testdata/alerts_test.yml")
+func TestShippedAlerts(t *testing.T) {
+	wantRules(t, 0, "ok (tests: 10)", "test", "testdata/alerts_test.yml")
 }
 
 func TestRulesCommandsNeedFiles(t *testing.T) {

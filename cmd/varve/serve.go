@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -20,12 +22,12 @@ import (
 
 const serveHelp = `varve serve runs the database.
 
-  varve serve                                  data in ./data, HTTP on 127.0.0.1:7480
+  varve serve                            data in ./data, HTTP on 127.0.0.1:7480
   varve serve --storage.path=/var/lib/varve --retention.time=180d
-  varve serve --config.file=varve.yml          the same settings in a file
+  varve serve --config.file=varve.yml    the same settings in a file
 
 Every flag is also an environment variable (--storage.path: VARVE_STORAGE_PATH)
-and a setting of --config.file; flags win over the environment, that over the file.
+and a setting of --config.file. Flags win over variables, those over the file.
 
 `
 
@@ -44,16 +46,20 @@ func withSettings(cmd *cobra.Command) *cobra.Command {
 
 // serve runs a node until ctx ends.
 func (p *program) serve(ctx context.Context, args []string) error {
+	return p.serveWith(ctx, server.Options{Reload: func() (config.Config, error) {
+		return config.Load(config.Sources{Args: args, Env: p.env, ReadFile: p.readFile})
+	}})
+}
+
+// serveWith runs a node with the settings that o.Reload returns, and completes o.
+func (p *program) serveWith(ctx context.Context, o server.Options) error {
 	// Both hold for the life of the process. A SIGHUP would end it, so one that comes before the
 	// node is open waits here.
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	// Go ends a crash with exitUsage, which no service manager should restart. This makes it SIGABRT.
 	debug.SetTraceback("crash")
-	load := func() (config.Config, error) {
-		return config.Load(config.Sources{Args: args, Env: p.env, ReadFile: p.readFile})
-	}
-	c, err := load()
+	c, err := o.Reload()
 	if errors.Is(err, pflag.ErrHelp) {
 		return err // cobra shows the help.
 	}
@@ -62,7 +68,14 @@ func (p *program) serve(ctx context.Context, args []string) error {
 	}
 	log, level := server.NewLogger(p.stderr, c.Log)
 	log.Info("varve starts", "version", build().Version, "storage", c.Storage.Path)
-	o := server.Options{Build: build(), Log: log, Level: level, Reload: load, KeepMemoryLimit: p.has("GOMEMLIMIT")}
+	if o.Prometheus == nil && hasPrometheusData(c.Storage.Path) {
+		log.Warn("the folder has data of a Prometheus, which varve serve does not read", "storage", c.Storage.Path,
+			"advice", "varve prometheus takes over that history, and varve import prometheus-tsdb copies it")
+	}
+	o.Build = build()
+	o.Log = log
+	o.Level = level
+	o.KeepMemoryLimit = p.has("GOMEMLIMIT")
 	for {
 		c, err = serveOnce(ctx, c, o, hangup)
 		if !errors.Is(err, server.ErrAgain) || ctx.Err() != nil {
@@ -70,6 +83,14 @@ func (p *program) serve(ctx context.Context, args []string) error {
 		}
 		log.Warn("the node begins again, to copy another one's data or as a spare", "reason", err)
 	}
+}
+
+// hasPrometheusData reports whether a folder has the log or a block of a Prometheus.
+func hasPrometheusData(folder string) bool {
+	return slices.ContainsFunc([]string{"wal/[0-9]*", "0*/meta.json"}, func(pattern string) bool {
+		found, _ := fs.Glob(os.DirFS(folder), pattern) // The patterns are valid.
+		return len(found) > 0
+	})
 }
 
 // serveOnce opens and serves a node. It returns the settings that were in force at its end.

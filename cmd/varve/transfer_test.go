@@ -27,11 +27,14 @@ import (
 )
 
 // serveVarve runs a server in the test's process and returns its address.
-func serveVarve(t *testing.T) string {
+func serveVarve(t *testing.T, edits ...func(*config.Config)) string {
 	t.Helper()
 	c := config.Defaults()
 	c.HTTP.Listen, c.Storage.Path, c.SelfScrape.Interval = "127.0.0.1:0", t.TempDir(), 0
 	c.Storage.Memory = config.AutoSize{Bytes: 256 << 20}
+	for _, edit := range edits {
+		edit(&c)
+	}
 	node, err := server.Open(t.Context(), c, server.Options{KeepMemoryLimit: true, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

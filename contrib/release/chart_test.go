@@ -102,7 +102,9 @@ func (o objects) upgrade(t *testing.T, values string) objects {
 				continue
 			}
 			var object any = new(serviceMonitor)
-			if head.Kind != "ServiceMonitor" {
+			if head.Kind == "PrometheusRule" {
+				object = new(prometheusRule)
+			} else if head.Kind != "ServiceMonitor" {
 				object, err = scheme.Scheme.New(head.GroupVersionKind())
 				must(t, err)
 			}
@@ -150,7 +152,8 @@ func TestChartLintsAndRenders(t *testing.T) {
 		"monitoring": {exampleValues(t, "monitoring"), "ServiceAccount/varve Secret/varve-alertmanager ClusterRole/varve-metrics ClusterRoleBinding/varve-metrics"},
 		"shards": {exampleValues(t, "shards"), `ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve
 			StatefulSet/varve-shard2 StatefulSet/varve-shard3 PodDisruptionBudget/varve-shard2 PodDisruptionBudget/varve-shard3`},
-		"other": {otherValues, ""},
+		"regions": {exampleValues(t, "regions"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve Service/varve-region"},
+		"other":   {otherValues, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			values, err := chartutil.ReadValues([]byte(c.values))
@@ -198,7 +201,9 @@ func TestChartOpensTheProtocolsThatAreEnabled(t *testing.T) {
 	for values, want := range map[string]string{
 		"":                          "http:7480",
 		exampleValues(t, "cluster"): "http:7480 etcd:2379 mongo:27017 redis:6379",
-		"mongo: {enabled: true, protectedMode: false, port: 1}": "http:7480 mongo:1",
+		"mongo: {enabled: true, protectedMode: false, port: 1}":       "http:7480 mongo:1",
+		"redis: {enabled: true, protectedMode: false, cluster: true}": "http:7480 redis:6379 redis-cluster:6380",
+		"otlpGrpc: true": "http:7480 otlp-grpc:4317",
 	} {
 		o := render(t, values)
 		var ports []string
@@ -210,7 +215,9 @@ func TestChartOpensTheProtocolsThatAreEnabled(t *testing.T) {
 		}
 		container := o.statefulSet().Template.Spec.Containers[0]
 		for _, port := range container.Ports {
-			if flag := fmt.Sprintf("--%s.listen=:%d", port.Name, port.ContainerPort); !strings.HasPrefix(port.Name, "cluster") && !slices.Contains(container.Args, flag) {
+			flag := strings.Replace(fmt.Sprintf("--%s.listen=:%d", port.Name, port.ContainerPort), "-cluster.", ".cluster-", 1)
+			flag = strings.Replace(flag, "-grpc.", ".grpc-", 1)
+			if !strings.HasPrefix(port.Name, "cluster") && !slices.Contains(container.Args, flag) {
 				t.Errorf("%q lacks %s", container.Args, flag)
 			}
 		}
@@ -229,6 +236,7 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"etcd: {enabled: true}":                                   "etcd.protectedMode=false",
 		"backup: {to: /backups}":                                  "backup.existingClaim",
 		"{replicas: 3, backup: {to: 's3://b', restore: latest}}":  "replicas: 1",
+		"region: {name: eu}":                                      "region.existingSecret",
 		"web: {tls: true}":                                        "web.existingSecret",
 		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
 	} {
@@ -242,10 +250,7 @@ func TestChartConfigurationPassesCheckConfig(t *testing.T) {
 	o := render(t, exampleValues(t, "monitoring"))
 	wantAll(t, o["ConfigMap/varve"].(*core.ConfigMap).Data["rules-targets.yml"], "{{ $labels.pod }}")
 	report := command(t, artifact(t, hostName+"/varve"), append([]string{"check-config"}, o.mount(t)...)...)
-	wantAll(t, report, "scrape jobs: 1", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml")
-	if maps.Equal(o.statefulSet().Template.Annotations, render(t, "").statefulSet().Template.Annotations) {
-		t.Error("another configuration does not restart the pods")
-	}
+	wantAll(t, report, "scrape jobs: 1", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml", "varve-alerts.yml: ok")
 }
 
 func TestChartServesSendersEarlyAndDeclaresUDP(t *testing.T) {

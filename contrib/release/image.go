@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -21,14 +22,62 @@ import (
 // imageUser is the unprivileged user and group of the image.
 const imageUser = 65532
 
+// prometheusUser is the user and group of Prometheus's image, who owns the files in its volume.
+const prometheusUser = 65534
+
+// imageKind is what differs between the images of a release. The Dockerfile has a stage for each.
+type imageKind struct {
+	suffix string // of the tag
+	files  tree
+	config v1.Config
+	health []string
+}
+
+var serveImage = imageKind{
+	files: tree{"data/": {mode: 0o750, owner: imageUser}},
+	config: v1.Config{
+		User:         fmt.Sprintf("%d:%[1]d", imageUser),
+		Entrypoint:   []string{"/varve"},
+		Cmd:          []string{"serve", "--storage.path=/data", "--http.listen=:7480"},
+		Volumes:      map[string]struct{}{"/data": {}},
+		ExposedPorts: map[string]struct{}{"7480/tcp": {}},
+	},
+	health: []string{"CMD", "/varve", "health"},
+}
+
+// prometheusImage has the paths of Prometheus's image. Under the link's name, Varve runs varve prometheus.
+var prometheusImage = imageKind{
+	suffix: "-prometheus",
+	files: tree{
+		"bin/":           {mode: 0o755},
+		"bin/prometheus": {mode: 0o777, link: "../varve"},
+		"prometheus/":    {mode: 0o775, owner: prometheusUser},
+	},
+	config: v1.Config{
+		User:         fmt.Sprintf("%d:%[1]d", prometheusUser),
+		WorkingDir:   "/prometheus",
+		Entrypoint:   []string{"/bin/prometheus"},
+		Cmd:          []string{"--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"},
+		Volumes:      map[string]struct{}{"/prometheus": {}},
+		ExposedPorts: map[string]struct{}{"9090/tcp": {}},
+	},
+	health: []string{"CMD", "/varve", "health", "--url=http://127.0.0.1:9090"},
+}
+
+func (b *bundle) imageWriter(kind imageKind) func(io.Writer) error {
+	return func(w io.Writer) error { return b.writeImage(w, kind) }
+}
+
 // writeImage writes an OCI image layout as a tar file. It also has the manifest.json that
 // Docker's classic image store needs.
-func (b *bundle) writeImage(w io.Writer) error {
+func (b *bundle) writeImage(w io.Writer, kind imageKind) error {
 	var layer bytes.Buffer
-	if err := b.imageFiles().writeTarGzip(&layer, "", b.date); err != nil {
+	files := b.imageFiles()
+	maps.Copy(files, kind.files)
+	if err := files.writeTarGzip(&layer, "", b.date); err != nil {
 		return err
 	}
-	image, err := b.image(layer.Bytes())
+	image, err := b.image(layer.Bytes(), kind)
 	if err != nil {
 		return err
 	}
@@ -40,11 +89,11 @@ func (b *bundle) writeImage(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	tag := "varve:" + b.version
+	tag := "varve:" + b.version + kind.suffix
 	descriptor.ArtifactType = ""
 	descriptor.Platform = &v1.Platform{OS: b.target.os, Architecture: b.target.arch}
 	descriptor.Annotations = map[string]string{
-		"org.opencontainers.image.ref.name": b.version,
+		"org.opencontainers.image.ref.name": b.version + kind.suffix,
 		"io.containerd.image.name":          "docker.io/library/" + tag, // how runtimes spell a bare name
 	}
 	configPath, layerPath := blobPath(manifest.Config), blobPath(manifest.Layers[0])
@@ -72,7 +121,6 @@ func (b *bundle) imageFiles() tree {
 		"varve":          b.files["varve"],
 		"LICENSE":        b.files["LICENSE"],
 		noticesFile:      b.files[noticesFile],
-		"data/":          {mode: 0o750, owner: imageUser},
 		"tmp/":           {mode: 0o1777},
 		"etc/":           {mode: 0o755},
 		"etc/ssl/":       {mode: 0o755},
@@ -95,33 +143,27 @@ func rootCertificates() []byte {
 }
 
 // image returns the image with one compressed layer. It runs as the Dockerfile's does.
-func (b *bundle) image(compressed []byte) (v1.Image, error) {
+func (b *bundle) image(compressed []byte, kind imageKind) (v1.Image, error) {
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(compressed)), nil }
 	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
 	if err != nil {
 		return nil, err
 	}
+	config := kind.config
+	config.Healthcheck = &v1.HealthConfig{
+		Test: kind.health, Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: time.Minute, Retries: 3,
+	}
+	config.Labels = map[string]string{
+		"org.opencontainers.image.title":       "Varve",
+		"org.opencontainers.image.description": summary,
+		"org.opencontainers.image.version":     b.version,
+		"org.opencontainers.image.licenses":    license,
+	}
 	created := v1.Time{Time: b.date}
 	scratch := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	configured, err := mutate.ConfigFile(scratch, &v1.ConfigFile{
 		OS: b.target.os, Architecture: b.target.arch, Created: created, RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{
-			User:         fmt.Sprintf("%d:%[1]d", imageUser),
-			Entrypoint:   []string{"/varve"},
-			Cmd:          []string{"serve", "--storage.path=/data", "--http.listen=:7480"},
-			Volumes:      map[string]struct{}{"/data": {}},
-			ExposedPorts: map[string]struct{}{"7480/tcp": {}},
-			Healthcheck: &v1.HealthConfig{
-				Test:     []string{"CMD", "/varve", "health"},
-				Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: time.Minute, Retries: 3,
-			},
-			Labels: map[string]string{
-				"org.opencontainers.image.title":       "Varve",
-				"org.opencontainers.image.description": summary,
-				"org.opencontainers.image.version":     b.version,
-				"org.opencontainers.image.licenses":    license,
-			},
-		},
+		Config: config,
 	})
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ package main
 
 import (
 	"crypto/x509"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,12 +17,13 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
+	"sigs.k8s.io/yaml"
 )
 
 // unpackImage verifies all digests of the image and extracts its layers.
-func unpackImage(t *testing.T) (root string, config v1.Config) {
+func unpackImage(t *testing.T, name string) (root string, config v1.Config) {
 	folder, root := t.TempDir(), t.TempDir()
-	command(t, "tar", "-xf", artifact(t, hostName+".oci.tar"), "-C", folder)
+	command(t, "tar", "-xf", artifact(t, name), "-C", folder)
 	index, err := layout.ImageIndexFromPath(folder)
 	must(t, err)
 	must(t, validate.Index(index))
@@ -41,7 +43,7 @@ func unpackImage(t *testing.T) (root string, config v1.Config) {
 }
 
 func TestImageServesFromItsLayers(t *testing.T) {
-	root, config := unpackImage(t)
+	root, config := unpackImage(t, hostName+".oci.tar")
 	if !x509.NewCertPool().AppendCertsFromPEM([]byte(read(t, root+"/etc/ssl/certs/ca-certificates.crt"))) {
 		t.Error("the image has no root certificates")
 	}
@@ -62,8 +64,44 @@ func TestImageServesFromItsLayers(t *testing.T) {
 	}
 }
 
-func TestImageInDockersFormatAgreesWithTheDockerfile(t *testing.T) {
-	image, err := tarball.ImageFromPath(artifact(t, hostName+".oci.tar"), nil)
+// TestPrometheusImageTakesTheOperatorsArguments also loads the PrometheusRule, as the operator writes it into a file.
+func TestPrometheusImageTakesTheOperatorsArguments(t *testing.T) {
+	root, config := unpackImage(t, hostName+"_prometheus.oci.tar")
+	var object struct {
+		Kind string
+		Spec map[string]any
+	}
+	must(t, yaml.Unmarshal([]byte(read(t, artifact(t, "varve-"+testVersion+"-prometheusrule.yaml"))), &object))
+	rules, err := yaml.Marshal(object.Spec)
+	must(t, err)
+	write(t, root+"/etc/prometheus/rules/varve.yaml", string(rules))
+	write(t, root+"/etc/prometheus/prometheus.yml", "rule_files: [rules/*.yaml]\n")
+	must(t, os.Chmod(root+"/tmp", 0o555)) // The operator mounts the root read-only.
+	line := slices.Concat(config.Entrypoint, config.Cmd)
+	jail := &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: prometheusUser, Gid: prometheusUser}}
+	if os.Geteuid() != 0 {
+		jail = nil
+		line = below(root, line)
+	}
+	address := freeAddress(t)
+	n := launch(t, address, &exec.Cmd{
+		Path: line[0], Args: append(line, "--web.listen-address="+address), SysProcAttr: jail, Env: []string{"VARVE_STORAGE_DISK_RESERVE=16MiB"},
+	})
+	n.waitUntilReady()
+	wantAll(t, object.Kind+n.get("/api/v1/rules"), "PrometheusRule", `"VarveDiskFull"`)
+	// The operator's reloader finds the process by this name.
+	if name := read(t, fmt.Sprintf("/proc/%d/comm", n.pid)); name != "prometheus\n" {
+		t.Errorf("the process is named %q", name)
+	}
+}
+
+func TestImagesInDockersFormatAgreeWithTheDockerfile(t *testing.T) {
+	wantAsInDockerfile(t, hostName+".oci.tar")
+	wantAsInDockerfile(t, hostName+"_prometheus.oci.tar")
+}
+
+func wantAsInDockerfile(t *testing.T, name string) {
+	image, err := tarball.ImageFromPath(artifact(t, name), nil)
 	must(t, err)
 	file, err := image.ConfigFile()
 	must(t, err)

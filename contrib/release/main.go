@@ -1,5 +1,5 @@
 // Command release builds all files of a release: archives, packages, images, the Helm
-// chart, lists of components and checksums. It needs only Go; make release runs it.
+// chart, the alerts, lists of components and checksums. It needs only Go; make release runs it.
 //
 // It is a module of its own, so the product does not depend on its packaging.
 // Read main.go first; each kind of artifact has a file.
@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	summary = "Database for metrics and key-value data that speaks Prometheus"
+	summary = "Database for metrics, keys and documents in one binary"
 	license = "Apache-2.0"
 )
 
@@ -98,6 +98,9 @@ func (r *release) writeAll(ctx context.Context, targets []target) error {
 	if err := r.publish("varve-"+r.version+".tgz", r.writeChart); err != nil {
 		return err
 	}
+	if err := r.publish("varve-"+r.version+"-prometheusrule.yaml", writePrometheusRule); err != nil {
+		return err
+	}
 	return os.WriteFile(filepath.Join(r.out, "SHA256SUMS"), r.checksums, 0o644)
 }
 
@@ -116,7 +119,8 @@ func (r *release) writeTarget(ctx context.Context, t target, shared tree) error 
 	return errors.Join(
 		r.publish(b.name()+".deb", b.writeDeb),
 		r.publish(b.name()+".rpm", b.writeRPM),
-		r.publish(b.name()+".oci.tar", b.writeImage),
+		r.publish(b.name()+".oci.tar", b.imageWriter(serveImage)),
+		r.publish(b.name()+"_prometheus.oci.tar", b.imageWriter(prometheusImage)),
 	)
 }
 

@@ -131,6 +131,7 @@ func freeAddress(t *testing.T) string {
 type node struct {
 	t            *testing.T
 	client, flag string // the binary for commands, and their --url
+	pid          int
 	ended        chan struct{}
 	stop         func()
 }
@@ -145,11 +146,19 @@ func start(t *testing.T, jail *syscall.SysProcAttr, line ...string) *node {
 func startWith(t *testing.T, jail *syscall.SysProcAttr, environment, line []string) *node {
 	t.Helper()
 	address := freeAddress(t)
+	cmd := exec.Command(line[0], slices.Concat(line[1:], []string{"--http.listen=" + address, "--storage.disk-reserve=16MiB"})...)
+	cmd.SysProcAttr, cmd.Env = jail, environment
+	return launch(t, address, cmd)
+}
+
+// launch starts a server that listens on an address.
+func launch(t *testing.T, address string, cmd *exec.Cmd) *node {
+	t.Helper()
 	n := &node{t: t, client: artifact(t, hostName+"/varve"), flag: "--url=" + address, ended: make(chan struct{})}
 	var logged bytes.Buffer
-	cmd := exec.Command(line[0], slices.Concat(line[1:], []string{"--http.listen=" + address, "--storage.disk-reserve=16MiB"})...)
-	cmd.SysProcAttr, cmd.Env, cmd.Dir, cmd.Stderr = jail, environment, "/", &logged
+	cmd.Dir, cmd.Stderr = "/", &logged
 	must(t, cmd.Start())
+	n.pid = cmd.Process.Pid
 	var exit error
 	go func() {
 		exit = cmd.Wait()
@@ -209,12 +218,14 @@ func TestChecksumsCoverAllFiles(t *testing.T) {
 	sums := read(t, artifact(t, "SHA256SUMS"))
 	for _, name := range []string{
 		hostName + ".tar.gz", hostName + ".deb", hostName + ".rpm", hostName + ".oci.tar", hostName + ".cdx.json", "varve-" + testVersion + ".tgz",
+		hostName + "_prometheus.oci.tar", "varve-" + testVersion + "-prometheusrule.yaml",
 	} {
 		wantAll(t, sums, fmt.Sprintf("%x  %s\n", sha256.Sum256([]byte(read(t, artifact(t, name)))), name))
 	}
 }
 
 func TestTwoRunsGiveTheSameBytes(t *testing.T) {
+	t.Parallel() // So it runs after the tests that start servers.
 	first, again := read(t, artifact(t, "SHA256SUMS")), t.TempDir()
 	must(t, releaseForHost(again))
 	if second := read(t, again+"/SHA256SUMS"); first != second {

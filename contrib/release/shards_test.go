@@ -71,7 +71,7 @@ func TestChartKeepsItsPodsWhenShardsChange(t *testing.T) {
 	o := render(t, "replicas: 3")
 	const nodes = ".varve-nodes.metrics.svc.cluster.local"
 	want := []string{
-		"serve", "--storage.path=/data", "--http.listen=:7480", "--config.file=/etc/varve/config/varve.yml",
+		"serve", "--storage.path=/data", "--http.listen=:7480", "--config.file=/etc/varve/config/varve.yml", "--config.auto-reload",
 		"--cluster.join=varve-0" + nodes + ",varve-1" + nodes + ",varve-2" + nodes, "--cluster.secret-file=/etc/varve/cluster/secret",
 	}
 	if got := o.statefulSet().Template.Spec.Containers[0].Args; !slices.Equal(got, want) {
@@ -132,7 +132,7 @@ func TestChartSelectsEachShardByItself(t *testing.T) {
 }
 
 func TestChartGivesWayToOwnSettings(t *testing.T) {
-	pod := render(t, `{replicas: 3, config: {cluster: {grow: manual, zone: a}}, topologySpreadConstraints: [
+	pod := render(t, `{replicas: 3, config: {cluster: {grow: manual, zone: a, replace-after: 1h}}, topologySpreadConstraints: [
 		{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule},
 		{maxSkew: 1, topologyKey: row, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {a: b}}}]}`).statefulSet().Template.Spec
 	if variables := pod.Containers[0].Env; len(variables) != 1 {

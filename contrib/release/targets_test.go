@@ -16,6 +16,7 @@ import (
 // TestAllTargetsTypeCheck finds what would stop a cross build, in seconds instead of hours.
 // It checks our packages in full and the declarations of their dependencies.
 func TestAllTargetsTypeCheck(t *testing.T) {
+	t.Parallel() // So it runs after the tests that start servers.
 	targets, err := parseTargets(allTargets)
 	if err != nil {
 		t.Fatal(err)

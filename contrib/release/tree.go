@@ -22,6 +22,7 @@ type file struct {
 	content []byte
 	mode    int64
 	owner   int
+	link    string // the target of a symbolic link
 }
 
 func plainFile(content []byte) file { return file{content: content, mode: 0o644} }
@@ -52,6 +53,10 @@ func (t tree) writeTar(w io.Writer, prefix string, date time.Time) error {
 		}
 		if strings.HasSuffix(name, "/") {
 			header.Typeflag = tar.TypeDir
+		}
+		if f.link != "" {
+			header.Typeflag = tar.TypeSymlink
+			header.Linkname = f.link
 		}
 		if err := archive.WriteHeader(&header); err != nil {
 			return err

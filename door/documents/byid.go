@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/hex"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/extjson"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // parseID reads the last segment of a path. An integer, 24 hexadecimal
@@ -69,11 +71,13 @@ func (c *call) id(inBody value.Value) (value.Value, error) {
 	if value.Equal(inBody, second) {
 		return second, nil
 	}
-	if _, err := c.store.Get(c.ctx, c.name, value.ToRaw(second)); errors.Is(err, document.ErrNotFound) {
-		return first, nil
-	}
-	if _, err := c.store.Get(c.ctx, c.name, value.ToRaw(first)); errors.Is(err, document.ErrNotFound) {
-		return second, nil
+	for _, pair := range [][2]value.Value{{second, first}, {first, second}} {
+		switch _, err := c.store.Get(c.ctx, c.name, value.ToRaw(pair[0])); {
+		case errors.Is(err, document.ErrNotFound):
+			return pair[1], nil
+		case errors.Is(err, unit.ErrElsewhere), errors.Is(err, unit.ErrFrozen): // It is not known whether the document exists.
+			return first, err
+		}
 	}
 	return first, nil
 }
@@ -109,6 +113,7 @@ func (c *call) condition() (cond document.Condition, err error) {
 func (c *call) get() error {
 	p := c.parameters(value.Missing)
 	projection := p.spec("projection", 0)
+	write := p.writer()
 	id, err := c.id(value.Missing)
 	if err = cmp.Or(p.err, err); err != nil {
 		return err
@@ -126,7 +131,25 @@ func (c *call) get() error {
 		c.http.SetStatusCode(fasthttp.StatusNotModified)
 		return nil
 	}
-	c.send(fasthttp.StatusOK, extjson.Append(nil, value.Document(found.Body)))
+	text := write(nil, value.Document(found.Body))
+	if p.flag("exact") {
+		if err := c.warnIfInexact(text, found.Body); err != nil {
+			return err
+		}
+	}
+	c.send(fasthttp.StatusOK, text)
+	return nil
+}
+
+// warnIfInexact tells a client whose PUT of text would store other bytes than doc. JSON cannot say
+// a repeated name, or a field that has the name of a wrapper such as $date.
+func (c *call) warnIfInexact(text, doc []byte) error {
+	if err := c.account.Take(int64(len(text) + len(doc))); err != nil {
+		return err
+	}
+	if read, err := extjson.Parse(text); err != nil || !bytes.Equal(read.Data, doc) {
+		c.http.Response.Header.Set("Varve-Warning", "JSON cannot say this document exactly: change it with a MongoDB client")
+	}
 	return nil
 }
 

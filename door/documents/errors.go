@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 func badRequest(place, format string, args ...any) error {
@@ -35,6 +36,8 @@ func toRefusal(err error) *door.Refusal {
 		return door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such document")
 	case errors.Is(err, document.ErrConditionFailed):
 		return door.Refuse(fasthttp.StatusPreconditionFailed, "precondition_failed", "the version is not the expected one; read it again")
+	case errors.Is(err, unit.ErrElsewhere), errors.Is(err, unit.ErrFrozen):
+		return door.Unavailable("%v", err)
 	case shared.Status != fasthttp.StatusInternalServerError: // It may wrap the error of a context too.
 	case errors.Is(err, context.Canceled):
 		return door.RefusalFor(kv.ErrClosed)
@@ -68,6 +71,9 @@ func (c *call) fail(err error, done any) {
 	r := toRefusal(err)
 	if errors.Is(err, kv.ErrNotLeader) && !c.wrote {
 		c.http.Response.Header.Set(door.HeaderUndone, "1")
+	}
+	if errors.Is(err, unit.ErrElsewhere) && !c.wrote {
+		c.http.Response.Header.Set(door.HeaderMoved, "1")
 	}
 	if r.Status == fasthttp.StatusServiceUnavailable {
 		c.http.Response.Header.Set(fasthttp.HeaderRetryAfter, "5")

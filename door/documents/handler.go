@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
@@ -45,6 +46,8 @@ type Options struct {
 	// Gather sends a GET to the other nodes of a cluster, unless request came from one of
 	// them. It returns their answers by name, with nil for a node that gave none. It may be nil.
 	Gather func(request *fasthttp.RequestCtx, uri string) map[string][]byte
+	// Gathered reports whether a request is one that Gather has sent. It may be nil.
+	Gathered func(*fasthttp.RequestCtx) bool
 }
 
 // Handler serves the documents of one store.
@@ -102,7 +105,7 @@ func (h *Handler) Routes() []door.Route {
 		if methods == "GET POST" || methods == "GET" && path == base { // queries
 			accepts = accepts.WithBody()
 		}
-		r := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, Accepts: accepts}
+		r := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, Accepts: accepts, Over: h.shardOf}
 		return r.On(methods, path, h.handler(serve, accepts.Names()))
 	}
 	write := func(methods, path string, serve func(*call) error, parameters string) door.Route {
@@ -113,13 +116,13 @@ func (h *Handler) Routes() []door.Route {
 	}
 	return []door.Route{
 		read("GET", "/kv/docs", (*call).overview, "database"),
-		read("GET", base, (*call).find, queryParameters+" cursor"),
+		read("GET", base, (*call).find, queryParameters+" cursor exact"),
 		write("POST", base, (*call).insert, ""),
 		write("PUT", base, (*call).create, ""),
 		write("DELETE", base, (*call).drop, ""),
 		read("GET", base+"/_info", (*call).info, ""),
 		write("POST", base+"/_rename", (*call).rename, "to replace"),
-		read("GET POST", base+"/_find", (*call).find, queryParameters+" cursor"),
+		read("GET POST", base+"/_find", (*call).find, queryParameters+" cursor exact"),
 		read("GET POST", base+"/_count", (*call).count, "filter skip limit hint"),
 		read("GET POST", base+"/_distinct", (*call).distinct, "field filter"),
 		read("GET POST", base+"/_aggregate", (*call).aggregate, "pipeline hint"),
@@ -136,7 +139,7 @@ func (h *Handler) Routes() []door.Route {
 		write("POST", base+"/_import", (*call).importDocuments, "format mode delimiter decimal types fields charset exact"),
 		read("GET", base+"/_import", (*call).importProgress, "").At(door.AtLeader),
 		read("GET POST", base+"/_export", (*call).export, queryParameters+" format fields delimiter canonical exact"),
-		read("GET", base+"/{id}", (*call).get, "projection"),
+		read("GET", base+"/{id}", (*call).get, "projection exact"),
 		write("PUT", base+"/{id}", (*call).put, ""),
 		write("PATCH", base+"/{id}", (*call).patch, "arrayFilters upsert projection"),
 		write("DELETE", base+"/{id}", (*call).remove, ""),
@@ -195,6 +198,16 @@ func (h *Handler) fullName(name string) (string, error) {
 		name = h.defaultDatabase() + "." + name
 	}
 	return name, document.CheckName(name)
+}
+
+// shardOf returns the shard of a request's collection. Any shard lists the collections.
+func (h *Handler) shardOf(request *fasthttp.RequestCtx, s door.Shards) placement.Number {
+	collection, named := request.UserValue("collection").(string)
+	if !named {
+		return s.Own()
+	}
+	name, _ := h.fullName(collection) // the handler refuses a wrong one
+	return s.Map().OwnerOf(document.Unit(name), nil)
 }
 
 // hold waits for a place, unless the request has one.

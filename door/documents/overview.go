@@ -2,6 +2,7 @@ package documents
 
 import (
 	"encoding/json"
+	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // slowQueriesMax bounds the slow queries of all nodes in one answer.
@@ -50,7 +52,7 @@ func (c *call) overview() error {
 	if p.err != nil {
 		return p.err
 	}
-	collections, err := c.store.List(c.ctx, database)
+	collections, err := c.listFor(database)
 	if err != nil {
 		return err
 	}
@@ -77,6 +79,18 @@ func (c *call) overview() error {
 	slices.SortStableFunc(o.SlowQueries, func(a, b slowQuery) int { return b.Time.Compare(a.Time) })
 	o.SlowQueries = o.SlowQueries[:min(len(o.SlowQueries), slowQueriesMax)]
 	return c.answer(fasthttp.StatusOK, o)
+}
+
+// listFor returns the collections of an overview. Another node wants only this one's uses.
+func (c *call) listFor(database string) ([]document.Collection, error) {
+	if c.options.Gathered == nil || !c.options.Gathered(c.http) {
+		return c.store.List(c.ctx, database)
+	}
+	collections, err := c.store.ListHere(c.ctx, database)
+	if errors.Is(err, unit.ErrElsewhere) {
+		return nil, nil
+	}
+	return collections, err
 }
 
 // include adds the activity of another node.

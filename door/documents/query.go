@@ -29,6 +29,14 @@ func (p *parameters) query() document.Query {
 	}
 }
 
+// writer returns how documents become JSON.
+func (p *parameters) writer() func([]byte, value.Value) []byte {
+	if p.flag("exact") {
+		return extjson.AppendExact
+	}
+	return extjson.Append
+}
+
 // open starts a query. One with a sort may hold many documents, so it waits for its turn.
 func (c *call) open(q document.Query, places chan struct{}) (*document.Cursor, error) {
 	if value.Len(q.Sort) > 0 {
@@ -42,6 +50,7 @@ func (c *call) open(q document.Query, places chan struct{}) (*document.Cursor, e
 func (c *call) find() error {
 	p := c.request()
 	q := p.query()
+	write := p.writer()
 	size := cmp.Or(q.Limit, pageDocuments)
 	if size > pageDocumentsMax {
 		p.fail(badRequest("limit", "a page has at most %d documents; follow its cursor, or use _export", pageDocumentsMax))
@@ -64,7 +73,7 @@ func (c *call) find() error {
 		if n > 1 {
 			body = append(body, ',')
 		}
-		body = extjson.Append(body, value.Document(cursor.Document()))
+		body = write(body, value.Document(cursor.Document()))
 		if err := c.account.Take(int64(len(body) - before)); err != nil {
 			return err
 		}
@@ -72,7 +81,7 @@ func (c *call) find() error {
 			token = cursor.Token()
 		}
 	}
-	if body = append(body, ']'); token != "" && cursor.Next(c.ctx) {
+	if body = append(body, ']'); token != "" && cursor.More(c.ctx) {
 		body = extjson.AppendString(append(body, `,"cursor":`...), token)
 	}
 	if err := cursor.Err(); err != nil {

@@ -50,7 +50,14 @@ func open(t *testing.T, o doorOptions) *fixture {
 	}
 	d.handler = New(o.store, o.options)
 	listener := fasthttputil.NewInmemoryListener()
-	server := &fasthttp.Server{Handler: d.handler.Handle, StreamRequestBody: o.stream,
+	route := func(ctx *fasthttp.RequestCtx) {
+		if strings.HasPrefix(string(ctx.Path()), commandsPath) {
+			d.handler.HandleCommands(ctx)
+		} else {
+			d.handler.Handle(ctx)
+		}
+	}
+	server := &fasthttp.Server{Handler: route, StreamRequestBody: o.stream,
 		MaxRequestBodySize: 64 << 20, ReadBufferSize: 32 << 10, Logger: quiet{}}
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -340,7 +347,7 @@ func TestExpiredKeyIsNew(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	d := open(t, doorOptions{options: Options{OldNodes: func() bool { return true }}}) // next is as they read it
+	d := open(t, doorOptions{options: Options{Cluster: Cluster{OldNodes: func() bool { return true }}}}) // next is as they read it
 	d.want(200, `{"rows":[]}`, "GET", "/kv/v1/ks", "")
 	for _, p := range []string{"ks/a", "ks/a%00", "ks/b%2F1", "ks/b%2F2", "ks/b%ff", "ks/c%20d", "ks2/z", "k/y"} {
 		d.want(201, "", "PUT", "/kv/v1/"+p, "v<>")

@@ -74,7 +74,7 @@ func (h *Handler) batch(ctx *fasthttp.RequestCtx, t target) error {
 		return err
 	}
 	warning := h.dropTypes(operations)
-	did, err := h.writeBatch(t.policy.Engine, operations)
+	did, err := h.writeBatch(t, operations)
 	if err != nil {
 		return err
 	}
@@ -157,8 +157,8 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 		if len(s.Value) > h.valueBytesMax(t) {
 			return s, door.TooLarge("the value has %d bytes, more than %d", len(s.Value), h.valueBytesMax(t))
 		}
-		if len(o.ContentType) > record.ContentTypeBytesMax || strings.ContainsFunc(o.ContentType, unicode.IsControl) {
-			return s, door.BadRequest("content_type has up to %d printable bytes", record.ContentTypeBytesMax)
+		if err := checkContentType(o.ContentType); err != nil {
+			return s, err
 		}
 		s.ContentType = o.ContentType
 		if o.TTL != nil {
@@ -178,6 +178,13 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 		return s, nil
 	}
 	return s, door.BadRequest("op is %q, not put, delete or check", clip(o.Op))
+}
+
+func checkContentType(text string) error {
+	if len(text) > record.ContentTypeBytesMax || strings.ContainsFunc(text, unicode.IsControl) {
+		return door.BadRequest("content_type has up to %d printable bytes", record.ContentTypeBytesMax)
+	}
+	return nil
 }
 
 func (o operation) checkNoValue() error {

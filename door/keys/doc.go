@@ -27,7 +27,8 @@
 // An error is {"status":"error","errorType":"...","error":"..."}.
 //
 // The package also serves transactions (txn.go), watches (watch.go), the policies of keyspaces
-// (spaces.go) and large values (large.go). Keyspaces in memory are behind an Engine.
+// (spaces.go) and large values (large.go). Keyspaces in memory are behind an Engine. A Browser
+// (browse.go) shows and edits keys of all engines and types for people, and browseetcd.go those of etcd.
 //
 // Read handler.go first, then errors.go, value.go, condition.go, list.go and batch.go.
 package keys

@@ -50,8 +50,8 @@ func (h *Handler) findPolicy(t *target) (err error) {
 }
 
 func (h *Handler) checkEngine(p policy.Policy) error {
-	if p.Engine == policy.Memory && h.options.Engine == nil {
-		return door.BadRequest("this server has no engine memory")
+	if p.Engine == policy.Memory && h.options.Engine == nil || p.Engine == policy.CRDT && h.options.Cluster.Sites == nil {
+		return door.BadRequest("this server has no engine %s", p.Engine)
 	}
 	return nil
 }
@@ -59,6 +59,8 @@ func (h *Handler) checkEngine(p policy.Policy) error {
 // valueBytesMax bounds a value that is read whole.
 func (h *Handler) valueBytesMax(t target) int {
 	switch limit := int64(t.policy.ValueMax); {
+	case t.policy.Engine == policy.CRDT:
+		return min(int(cmp.Or(limit, policy.CRDTValueBytesMax)), h.options.ValueBytesMax)
 	case limit == 0:
 		return h.options.ValueBytesMax
 	case t.policy.Engine == policy.Memory:
@@ -69,6 +71,9 @@ func (h *Handler) valueBytesMax(t target) int {
 }
 
 func (h *Handler) read(t target) (*record.Record, error) {
+	if t.policy.Engine == policy.CRDT {
+		return h.readOnSites(t)
+	}
 	if t.policy.Engine != policy.Memory {
 		return h.records.Get(t.space, t.key)
 	}
@@ -87,7 +92,7 @@ func (h *Handler) scan(t target, r record.Range, visit func([]byte, record.Recor
 }
 
 func (h *Handler) write(t target, o *record.Operation) (record.Result, error) {
-	if t.policy.Engine != policy.Memory {
+	if t.policy.Engine == policy.Disk {
 		ctx, end := h.writing()
 		defer end()
 		return h.records.Write(ctx, o)
@@ -96,7 +101,7 @@ func (h *Handler) write(t target, o *record.Operation) (record.Result, error) {
 	if err := b.Add(*o); err != nil {
 		return record.Result{}, err
 	}
-	results, err := h.writeBatch(policy.Memory, b)
+	results, err := h.writeBatch(t, b)
 	if failed, ok := errors.AsType[*record.OperationError](err); ok {
 		err = failed.Err
 	}
@@ -106,11 +111,14 @@ func (h *Handler) write(t target, o *record.Operation) (record.Result, error) {
 	return results[0], nil
 }
 
-func (h *Handler) writeBatch(engine string, b *record.Batch) ([]record.Result, error) {
+func (h *Handler) writeBatch(t target, b *record.Batch) ([]record.Result, error) {
+	if t.policy.Engine == policy.CRDT {
+		return h.writeOnSites(t, b)
+	}
 	ctx, end := h.writing()
 	defer end()
-	if engine != policy.Memory {
-		return h.records.WriteBatch(ctx, b)
+	if t.policy.Engine != policy.Memory {
+		return h.commits.Write(ctx, b)
 	}
 	for i := range b.Operations() {
 		if o := &b.Operations()[i]; o.Action == record.Put {

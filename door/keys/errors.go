@@ -9,8 +9,11 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/model/unit"
 )
 
 func methodNotAllowed(ctx *fasthttp.RequestCtx, allowed string) error {
@@ -37,13 +40,19 @@ func refusalOf(err error) *door.Refusal {
 	}
 	switch {
 	case errors.Is(err, kv.ErrFull), door.NeedsRepair(err): // The shared table comes first for these.
+	case errors.Is(err, cells.ErrUnconfirmed):
+		return door.Unavailable("%v: %v", door.RefusalFor(kv.ErrUnconfirmed), err)
+	case sitesUnavailable(err):
+		return door.Unavailable("%v", err)
+	case errors.Is(err, commit.ErrUnavailable), errors.Is(err, commit.ErrClock), errors.Is(err, record.ErrUndecided):
+		return door.Unavailable("%v", err)
 	case errors.Is(err, record.ErrBusy):
 		return refusalOf(txn.ErrBusy)
 	case errors.Is(err, txn.ErrBusy), errors.Is(err, kv.ErrNotLeader):
 		return door.Unavailable("nothing was written: %v", door.RefusalFor(err))
 	case errors.Is(err, record.ErrUnknown), errors.Is(err, kv.ErrUnconfirmed):
 		return door.RefusalFor(kv.ErrUnconfirmed)
-	case errors.Is(err, ErrUnavailable):
+	case errors.Is(err, ErrUnavailable), errors.Is(err, unit.ErrElsewhere), errors.Is(err, unit.ErrFrozen):
 		return door.Unavailable("%v", err)
 	case errors.Is(err, ErrNoMemory):
 		return door.Refuse(fasthttp.StatusInsufficientStorage, "full", "%v", err)
@@ -64,6 +73,14 @@ func refusalOfClient(err error) *door.Refusal {
 	if r, ok := errors.AsType[*door.Refusal](err); ok {
 		return r
 	}
+	switch {
+	case errors.Is(err, cells.ErrUnsupported):
+		return door.BadRequest("%v", withoutOperation(err))
+	case errors.Is(err, cells.ErrTooLarge):
+		return door.TooLarge("%v", withoutOperation(err))
+	case errors.Is(err, cells.ErrElsewhere):
+		return door.Refuse(fasthttp.StatusMisdirectedRequest, "elsewhere", "%v", withoutOperation(err))
+	}
 	if twice, ok := errors.AsType[*record.RepeatedError](err); ok {
 		return door.BadRequest("the key is written by operation %d too", twice.First)
 	}
@@ -83,6 +100,18 @@ func refusalOfClient(err error) *door.Refusal {
 	return door.Refuse(fasthttp.StatusPreconditionFailed, "precondition_failed", "%s fails: %s", header, state)
 }
 
+func withoutOperation(err error) error {
+	if at, ok := errors.AsType[*record.OperationError](err); ok {
+		return at.Err
+	}
+	return err
+}
+
+// sitesUnavailable reports whether an error is due to other sites. The status tells of those, and the log does not.
+func sitesUnavailable(err error) bool {
+	return errors.Is(err, cells.ErrUnavailable) || errors.Is(err, cells.ErrUnconfirmed) || errors.Is(err, cells.ErrNoPart)
+}
+
 // retryAfterSeconds is what clients are told to wait, as everywhere in the server.
 const retryAfterSeconds = "5"
 
@@ -91,11 +120,28 @@ func (h *Handler) fail(ctx *fasthttp.RequestCtx, err error) {
 	if errors.Is(err, kv.ErrNotLeader) {
 		ctx.Response.Header.Set(door.HeaderUndone, "1")
 	}
-	if r.Status >= fasthttp.StatusInternalServerError && r.Status != fasthttp.StatusInsufficientStorage {
-		h.options.Log.Error("request failed", "method", string(ctx.Method()), "path", string(ctx.Path()), "error", err)
+	switch {
+	case errors.Is(err, unit.ErrElsewhere):
+		ctx.Response.Header.Set(door.HeaderMoved, "1")
+	case errors.Is(err, kv.ErrNotLeader): // The next leader gets the request.
+	case sitesUnavailable(err):
+	case errors.Is(err, kv.ErrUnconfirmed), errors.Is(err, record.ErrUnknown):
+		h.options.Log.Warn("request failed", "method", string(ctx.Method()), "path", h.loggedPath(ctx), "error", err)
+	case r.Status >= fasthttp.StatusInternalServerError && r.Status != fasthttp.StatusInsufficientStorage:
+		h.options.Log.Error("request failed", "method", string(ctx.Method()), "path", h.loggedPath(ctx), "error", err)
 	}
 	if r.Status == fasthttp.StatusServiceUnavailable {
 		ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, retryAfterSeconds)
 	}
 	door.Send(ctx, r.Status, r.JSON())
+}
+
+// loggedPath leaves out a key that may belong to other regions.
+func (h *Handler) loggedPath(ctx *fasthttp.RequestCtx) string {
+	if t, err := parseTarget(ctx.URI().PathOriginal()); err == nil {
+		if p, _, damage := h.options.Policies.Get(t.space.Name()); len(p.Regions) > 0 || damage != nil {
+			return pathPrefix + t.space.Name()
+		}
+	}
+	return string(ctx.Path())
 }

@@ -76,7 +76,8 @@ func TestErrorResponses(t *testing.T) {
 		got := fmt.Sprintf(format,
 			header.StatusCode(), ctx.Response.Body(), header.Peek("Retry-After"), header.Peek("Varve-Undone") != nil, log.Len() > 0)
 		body := fmt.Sprintf(`{"status":"error","errorType":%q,"error":%q}`+"\n", c.kind, c.text)
-		want := fmt.Sprintf(format, c.status, body, map[int]string{503: "5"}[c.status], errors.Is(c.err, kv.ErrNotLeader), c.status == 500 || c.status == 503)
+		undone := errors.Is(c.err, kv.ErrNotLeader)
+		want := fmt.Sprintf(format, c.status, body, map[int]string{503: "5"}[c.status], undone, !undone && (c.status == 500 || c.status == 503))
 		if got != want {
 			t.Errorf("%v:\n got %s\nwant %s", c.err, got, want)
 		}

@@ -16,8 +16,12 @@ import (
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/commit"
+	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // Options tunes a Handler; the zero value works.
@@ -62,10 +66,29 @@ type Options struct {
 	// MayRead reports whether the caller of a transaction may see stored values; nil: all may.
 	MayRead func(*fasthttp.RequestCtx) bool
 	// Large keeps large values; nil: there are none.
-	Large LargeValues
+	Large   LargeValues
+	Cluster Cluster
+}
+
+// Cluster is what a member's Handler knows of the other nodes. The zero value is a single node's.
+type Cluster struct {
+	// Units says which keys this shard serves; nil: all.
+	Units *unit.Catalog
+	// Placer reaches the other shards; nil: the node is alone.
+	Placer Placer
 	// OldNodes reports whether the cluster may have a node that takes every after for a key.
 	// Pages then have a next that it can read. It may be nil.
 	OldNodes func() bool
+	// Commits connects batches to the other shards.
+	Commits commit.Options
+	// Sites has the keyspaces that other regions or nodes write too; nil: there are none.
+	Sites cells.Service
+	// CheckHidden refuses a policy, in place of a damaged one, that would hide keys of engine crdt. It may be nil.
+	CheckHidden func(space string, p policy.Policy) error
+	// Remarks says where the policy of such a keyspace misleads. It may be nil.
+	Remarks func(space string, p policy.Policy) []string
+	// CountKey notes that a command uses a key of such a keyspace, for the report of hot keys. It may be nil.
+	CountKey func(space string, key []byte)
 }
 
 func (o Options) withDefaults() Options {
@@ -94,33 +117,48 @@ func (o Options) withDefaults() Options {
 
 // Handler serves the generic keyspaces of one store.
 type Handler struct {
+	store   kv.Store
 	records *record.Store
+	commits *commit.Service
 	options Options
 	metrics *metrics
 	memory  *memory.Use
+	fetches hot.Fetches[door.Fetched]
 }
 
 // New returns a Handler on store, which outlives it.
 func New(store kv.Store, options Options) *Handler {
 	options = options.withDefaults()
 	held := options.Memory.Use("keyspaces")
-	return &Handler{
+	prepared := commit.NewTable(options.Transactions)
+	h := &Handler{
+		store: store,
 		records: record.New(store, record.Options{
 			Now: options.Now, Log: options.Log, Memory: held,
-			Transactions: options.Transactions, Policies: options.Policies, Get: options.Get, Retire: options.Retire,
+			Transactions: options.Transactions, Policies: options.Policies, Units: options.Cluster.Units,
+			Get: options.Get, Retire: options.Retire, Prepared: prepared,
 		}),
 		options: options,
 		metrics: newMetrics(options.Registerer),
 		memory:  held,
 	}
+	options.Cluster.Commits.Memory = held
+	h.commits = commit.New(h.records, options.Transactions, prepared, options.Cluster.Commits)
+	return h
 }
+
+// Commits returns what runs the batches of h, for the calls of other shards.
+func (h *Handler) Commits() *commit.Service { return h.commits }
 
 // Records returns what h serves, for other doors to the same keyspaces.
 func (h *Handler) Records() *record.Store { return h.records }
 
 // Close waits for writes that go on without their clients, as record.Store does. Without
 // WriteWait there are none of requests.
-func (h *Handler) Close() { h.records.Close() }
+func (h *Handler) Close() {
+	h.commits.Close()
+	h.records.Close()
+}
 
 // SweepDue removes expired records as record.Store does, and counts them.
 func (h *Handler) SweepDue(ctx context.Context, now time.Time, max int) (record.Swept, error) {
@@ -136,19 +174,25 @@ func (h *Handler) Sweep(ctx context.Context, now time.Time, max int) (record.Swe
 	return did, err
 }
 
-// Routes returns all routes. Admit sees the requests below /kv/v1/, and may be nil.
+// Routes returns all routes. Admit sees the requests below /kv/v1/ and /kv/commands/, and may be nil.
 func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 	read := door.Route{Needs: door.Read, Runs: door.AfterBarrier, AtLeaderIf: h.InMemory, Shared: true, Admit: admit, AcceptsBy: Accepts}
 	write := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit, AcceptsBy: Accepts}
 	show := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, BodyBytesMax: door.Bodyless}
+	read.HereIf = h.HasCopies
+	write.HereIf = h.HasCopies
+	transact := door.Route{Needs: door.Write, Runs: door.AtLeader, HereIf: h.TransactionHasCopies, Shared: true}
+	command := door.Route{Needs: door.Write, Runs: door.AtLeader, HereIf: h.commandsHaveCopies, Shared: true, Admit: admit}
+	declare := door.Route{Needs: door.Admin, Runs: door.AtLeader, Shared: true}
 	return []door.Route{
-		read.On("GET", "/kv/v1/*", h.Handle),
-		write.On("DELETE POST PUT", "/kv/v1/*", h.Handle),
-		door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true}.On("POST", "/kv/txn", h.HandleTransaction),
-		show.On("GET", "/kv/watch/{name}", h.HandleWatch).Accepting("prefix after").At(door.HereAfterBarrier),
-		show.On("GET", "/kv/spaces", h.HandleSpaces).Accepting("after"),
-		show.On("GET", "/kv/spaces/{name}", h.HandleSpaces),
-		door.Route{Needs: door.Admin, Runs: door.AtLeader, Shared: true}.On("DELETE PUT", "/kv/spaces/{name}", h.HandleSpaces),
+		read.On("GET", "/kv/v1/*", h.Handle).By(h.keysShard),
+		write.On("DELETE POST PUT", "/kv/v1/*", h.Handle).By(h.keysShard),
+		transact.On("POST", "/kv/txn", h.HandleTransaction).Accepting("w r read").By(h.transactionShard),
+		command.On("POST", "/kv/commands/{name}", h.HandleCommands).Accepting("w r read").By(h.commandsShard),
+		show.On("GET", "/kv/watch/{name}", h.HandleWatch).Accepting("prefix after").At(door.HereAfterBarrier).By(watchShard),
+		show.On("GET", "/kv/spaces", h.HandleSpaces).Accepting("after sizes"),
+		show.On("GET", "/kv/spaces/{name}", h.HandleSpaces).Accepting("sizes"),
+		declare.On("DELETE PUT", "/kv/spaces/{name}", h.HandleSpaces).Accepting("force").By(onFirst),
 	}
 }
 
@@ -156,8 +200,11 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.route) }
 
 var (
-	listRule = strict.Parameters("prefix after limit values")
-	putRule  = strict.Parameters("ttl").WithConditions()
+	listRule   = strict.Parameters("prefix after limit values r read")
+	getRule    = strict.Parameters("r read versions").WithConditions()
+	putRule    = strict.Parameters("ttl w").WithConditions()
+	deleteRule = strict.Parameters("w").WithConditions()
+	batchRule  = strict.Parameters("w")
 )
 
 // Accepts returns what Handle understands of a request. The server refuses the rest.
@@ -166,12 +213,14 @@ func Accepts(ctx *fasthttp.RequestCtx) strict.Rule {
 	switch {
 	case hasKey && ctx.IsPut():
 		return putRule
+	case hasKey && ctx.IsDelete():
+		return deleteRule
 	case hasKey:
-		return strict.Rule{}.WithConditions()
+		return getRule
 	case ctx.IsGet() || ctx.IsHead():
 		return listRule
 	}
-	return strict.Rule{}
+	return batchRule
 }
 
 func (h *Handler) serve(ctx *fasthttp.RequestCtx, route func(*fasthttp.RequestCtx) error) {
@@ -187,9 +236,13 @@ func (h *Handler) route(ctx *fasthttp.RequestCtx) error {
 	if err == nil {
 		err = h.findPolicy(&t)
 	}
+	if err == nil {
+		err = checkSiteParameters(ctx.QueryArgs(), &t)
+	}
 	if err != nil {
 		return err
 	}
+	t.request = ctx
 	method := string(ctx.Method())
 	if !t.hasKey {
 		switch method {
@@ -205,6 +258,9 @@ func (h *Handler) route(ctx *fasthttp.RequestCtx) error {
 	}
 	switch method {
 	case fasthttp.MethodGet, fasthttp.MethodHead:
+		if ctx.QueryArgs().Has("versions") {
+			return h.versions(ctx, t)
+		}
 		return h.get(ctx, t)
 	case fasthttp.MethodPut:
 		return h.put(ctx, t)
@@ -225,7 +281,7 @@ func (h *Handler) writing() (ctx context.Context, end context.CancelFunc) {
 // readText returns a body of JSON, however an editor has saved it.
 func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte, error) {
 	body, err := readBody(ctx, limit, held)
-	if err != nil || len(body) == 0 || body[0] == '{' && !bytes.HasPrefix(body, []byte("{\x00")) {
+	if err != nil || !needsDecoding(body) {
 		return body, err
 	}
 	text, err := new(intake.Opener).Open(bytes.NewReader(body))
@@ -234,6 +290,11 @@ func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte
 	}
 	defer text.Close()
 	return readCharged(text, limit, held)
+}
+
+// needsDecoding reports whether a body is other than plain JSON.
+func needsDecoding(body []byte) bool {
+	return len(body) > 0 && (body[0] != '{' || bytes.HasPrefix(body, []byte("{\x00")))
 }
 
 // readBody returns the request's body, up to limit bytes, whether or not the

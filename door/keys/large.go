@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
@@ -219,7 +220,9 @@ func (h *Handler) openLarge(t target, r *record.Record, head *blob.Head, part sp
 
 // readStored reads a key from the store itself, past any cache and any read that began earlier.
 func (h *Handler) readStored(t target) (found *record.Record, err error) {
-	_, err = h.records.List(record.Range{Space: t.space, Prefix: t.key}, func(key []byte, r record.Record) (bool, error) {
+	var slot placement.Set
+	slot.Add(placement.KeySlot(t.key))
+	_, err = h.records.List(record.Range{Space: t.space, Prefix: t.key, Slots: &slot}, func(key []byte, r record.Record) (bool, error) {
 		if len(key) == len(t.key) {
 			r.Payload = bytes.Clone(r.Payload)
 			found = &r

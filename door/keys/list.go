@@ -7,10 +7,12 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/blob"
+	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
 
@@ -36,6 +38,10 @@ type pageAnswer struct {
 	Rows    []rowAnswer `json:"rows"`
 	Next    string      `json:"next,omitempty"`
 	Omitted int         `json:"omitted,omitempty"`
+	Warning string      `json:"warning,omitempty"`
+	// Only /kv/browse has these. Searched is the share of a hash table that lies before Next.
+	Searched *float64    `json:"searched,omitempty"`
+	Size     *sizeAnswer `json:"size,omitempty"`
 }
 
 type rowAnswer struct {
@@ -47,6 +53,11 @@ type rowAnswer struct {
 	Type    string  `json:"content_type,omitempty"`
 	ETag    string  `json:"etag,omitempty"`
 	Expires string  `json:"expires,omitempty"`
+	// Concurrent counts the values of other sites that Value hides.
+	Concurrent int `json:"concurrent,omitempty"`
+	// Only /kv/browse has these. Size counts the elements of another Kind than string.
+	Kind string      `json:"type,omitempty"`
+	Etcd *etcdAnswer `json:"etcd,omitempty"`
 }
 
 // setValue shows the size of a large value, and the bytes of any other. A damaged head has neither.
@@ -75,6 +86,7 @@ type pageRequest struct {
 	limit         int
 	values        bool
 	held          *memory.Account
+	slots         *placement.Set // nil: all
 }
 
 func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
@@ -101,6 +113,9 @@ func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
 
 func (h *Handler) list(ctx *fasthttp.RequestCtx, t target) error {
 	request, err := h.pageRequest(ctx.QueryArgs())
+	if err == nil {
+		request.slots, err = h.wantedSlots(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -117,7 +132,11 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 	page := pageAnswer{Rows: []rowAnswer{}}
 	size := 0
 	keys := record.Range{Space: t.space, Prefix: request.prefix, After: request.after, Omitted: func(n int) { page.Omitted += n }}
-	next, err := h.scan(t, keys, func(key []byte, r record.Record) (more bool, err error) {
+	bytesMax := h.options.PageBytesMax
+	if keys.Slots = request.slots; keys.Slots != nil { // The pages of all parts make one.
+		bytesMax = int(int64(bytesMax) * int64(keys.Slots.Len()) / placement.Slots)
+	}
+	add := func(key []byte, r record.Record) (more bool, err error) {
 		var row rowAnswer
 		row.Key, row.Key64 = textOrBase64(key)
 		if request.values {
@@ -133,9 +152,16 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 		}
 		size += len(key)
 		page.Rows = append(page.Rows, row)
-		return len(page.Rows) < request.limit && size < h.options.PageBytesMax, nil
-	})
-	if len(next) > 0 && h.options.OldNodes != nil && h.options.OldNodes() {
+		return len(page.Rows) < request.limit && size < bytesMax, nil
+	}
+	var next []byte
+	var err error
+	if t.policy.Engine == policy.CRDT {
+		next, err = h.listOnSites(t, request, &page, add)
+	} else {
+		next, err = h.scan(t, keys, add)
+	}
+	if len(next) > 0 && request.slots == nil && h.options.Cluster.OldNodes != nil && h.options.Cluster.OldNodes() {
 		page.Next = escape(next)
 	} else {
 		page.Next = strict.Next(next)

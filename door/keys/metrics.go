@@ -13,6 +13,8 @@ type metrics struct {
 	requests *prometheus.CounterVec
 	seconds  prometheus.Histogram
 	swept    prometheus.Counter
+	shared   prometheus.Counter
+	fetches  prometheus.Counter
 }
 
 func newMetrics(registerer prometheus.Registerer) *metrics {
@@ -27,6 +29,12 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		}),
 		swept: auto.NewCounter(prometheus.CounterOpts{
 			Name: "varve_kv_api_swept_keys_total", Help: "Expired keys removed.",
+		}),
+		fetches: auto.NewCounter(prometheus.CounterOpts{
+			Name: "varve_kv_hot_fetches_total", Help: "Fetches of hot keys from other shards.",
+		}),
+		shared: auto.NewCounter(prometheus.CounterOpts{
+			Name: "varve_kv_hot_shared_reads_total", Help: "Reads of hot keys of other shards that needed no fetch of their own.",
 		}),
 	}
 }

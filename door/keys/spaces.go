@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -21,6 +22,13 @@ type spaceAnswer struct {
 	Name     string        `json:"name"`
 	Declared bool          `json:"declared"`
 	Policy   policy.Policy `json:"policy,omitzero"`
+	// Shards has the keys now. Moving says that they are on their way to where the policy wants them.
+	Shards []placeAnswer `json:"shards,omitempty"`
+	Moving bool          `json:"moving,omitempty"`
+	// Size is that of a keyspace on disk whose keys this shard has, if it was asked for.
+	Size *sizeAnswer `json:"size,omitempty"`
+	// Warning says what a declared policy does not promise.
+	Warning string `json:"warning,omitempty"`
 	// Error says why the policy cannot be read.
 	Error string `json:"error,omitempty"`
 }
@@ -43,7 +51,11 @@ func (h *Handler) routeSpaces(ctx *fasthttp.RequestCtx) error {
 	}
 	switch string(ctx.Method()) {
 	case fasthttp.MethodGet, fasthttp.MethodHead:
-		return door.Respond(ctx, fasthttp.StatusOK, h.describe(space.Name()))
+		one := []spaceAnswer{h.describe(space.Name())}
+		if err := h.addSizes(ctx.QueryArgs(), one); err != nil {
+			return err
+		}
+		return door.Respond(ctx, fasthttp.StatusOK, one[0])
 	case fasthttp.MethodPut:
 		return h.declare(ctx, space)
 	case fasthttp.MethodDelete:
@@ -63,10 +75,22 @@ func namedSpace(ctx *fasthttp.RequestCtx, path string) (record.Keyspace, error) 
 
 func (h *Handler) describe(name string) spaceAnswer {
 	p, declared, err := h.options.Policies.Get(name)
+	answer := spaceAnswer{Name: name, Declared: declared, Policy: p, Warning: h.remarks(name, p, "")}
 	if err != nil {
-		return spaceAnswer{Name: name, Declared: declared, Error: err.Error()}
+		answer = spaceAnswer{Name: name, Declared: declared, Error: err.Error()}
 	}
-	return spaceAnswer{Name: name, Declared: declared, Policy: p}
+	if h.options.Cluster.Placer != nil {
+		answer.describePlace(h.placed())
+	}
+	return answer
+}
+
+// remarks adds those of the sites to a warning, which may be empty.
+func (h *Handler) remarks(name string, p policy.Policy, warning string) string {
+	if h.options.Cluster.Remarks == nil || p.Engine != policy.CRDT {
+		return warning
+	}
+	return strings.TrimPrefix(strings.Join(append([]string{warning}, h.options.Cluster.Remarks(name, p)...), "; "), "; ")
 }
 
 // listSpaces answers with a page of the keyspaces that are declared or have keys on disk.
@@ -94,6 +118,9 @@ func (h *Handler) listSpaces(ctx *fasthttp.RequestCtx) error {
 	for _, name := range names {
 		page.Spaces = append(page.Spaces, h.describe(name))
 	}
+	if err := h.addSizes(ctx.QueryArgs(), page.Spaces); err != nil {
+		return err
+	}
 	return door.Respond(ctx, fasthttp.StatusOK, page)
 }
 
@@ -107,8 +134,12 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 		p, err = p.Complete(space.Name())
 	}
 	if err == nil {
-		err = h.checkEngine(p)
+		err = cmp.Or(h.checkEngine(p), h.checkPlace(space, p), h.checkHidden(space, p))
 	}
+	if err != nil {
+		return err
+	}
+	force, err := forced(ctx.QueryArgs())
 	if err != nil {
 		return err
 	}
@@ -119,10 +150,15 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 		created, err = h.records.Declare(writing, space, p)
 		return err
 	}
-	if needsEngine(space, p) || h.mayBeInMemory(space) {
+	if p.Engine == policy.CRDT {
+		created, err = h.declareOnSites(writing, space, &p, force)
+	} else if needsEngine(space, p) || h.mayBeInMemory(space) {
 		err = h.options.Engine.Declare(writing, space.Name(), p, store)
 	} else {
 		err = store()
+	}
+	if err == nil && h.options.Cluster.Placer != nil {
+		err = h.options.Cluster.Placer.Settle(context.Background(), space)
 	}
 	if err != nil {
 		return err
@@ -131,19 +167,33 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 	if created {
 		status = fasthttp.StatusCreated
 	}
-	return door.Respond(ctx, status, spaceAnswer{Name: space.Name(), Declared: true, Policy: p})
+	answer := spaceAnswer{Name: space.Name(), Declared: true, Policy: p, Warning: h.remarks(space.Name(), p, p.Warning())}
+	if h.options.Cluster.Placer != nil {
+		answer.describePlace(h.placed())
+	}
+	return door.Respond(ctx, status, answer)
 }
 
 // drop takes as long as the keyspace is large, so it has no deadline.
 func (h *Handler) drop(ctx *fasthttp.RequestCtx, space record.Keyspace) error {
-	p, _, _ := h.options.Policies.Get(space.Name())
+	p, _, damage := h.options.Policies.Get(space.Name())
 	if h.mayBeInMemory(space) {
 		p.Engine = policy.Memory
 	}
 	forget := func() error { return h.records.Drop(context.Background(), space) }
-	err := h.checkEngine(p)
-	switch {
+	force, err := forced(ctx.QueryArgs())
+	if err == nil && damage != nil && h.options.Cluster.Sites != nil { // It may have had regions or copies.
+		err = h.options.Cluster.Sites.Drop(context.Background(), space.Name(), force, func() error { return nil })
+	}
+	switch err = cmp.Or(err, h.checkEngine(p)); {
 	case err != nil:
+	case p.Engine == policy.CRDT:
+		if h.placed().PlaceOf(space.Unit()) != nil {
+			forget = func() error { return h.dropPlaced(space) }
+		}
+		err = h.options.Cluster.Sites.Drop(context.Background(), space.Name(), force, forget)
+	case h.placed().PlaceOf(space.Unit()) != nil:
+		err = h.dropPlaced(space)
 	case needsEngine(space, p):
 		err = h.options.Engine.Drop(context.Background(), space.Name(), forget)
 	default:
@@ -151,6 +201,19 @@ func (h *Handler) drop(ctx *fasthttp.RequestCtx, space record.Keyspace) error {
 	}
 	if err == nil {
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
+	}
+	return err
+}
+
+// dropPlaced drops a keyspace that other shards have a part in.
+func (h *Handler) dropPlaced(space record.Keyspace) error {
+	ctx := context.Background()
+	err := h.options.Cluster.Placer.Clear(ctx, space)
+	if err == nil {
+		err = h.records.CopyPolicy(ctx, space, nil)
+	}
+	if err == nil {
+		err = h.options.Cluster.Placer.Settle(ctx, space)
 	}
 	return err
 }

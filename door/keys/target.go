@@ -26,6 +26,7 @@ type target struct {
 
 	policy   policy.Policy
 	declared bool
+	request  *fasthttp.RequestCtx // for the parameters and headers of engine crdt
 }
 
 // parseTarget reads a path as it was sent: decoding it first would mix up the
@@ -36,6 +37,9 @@ func parseTarget(path []byte) (target, error) {
 		return target{}, door.Refuse(fasthttp.StatusNotFound, "not_found", "paths begin with %s{keyspace}", pathPrefix)
 	}
 	name, rawKey, hasKey := bytes.Cut(rest, []byte{'/'})
+	if bytes.HasPrefix(name, []byte("redis%3A")) || bytes.HasPrefix(name, []byte("redis%3a")) { // Clients escape no other byte of a name.
+		name = append([]byte("redis:"), name[len("redis%3A"):]...)
+	}
 	if err := checkName(string(name)); err != nil {
 		return target{}, err
 	}

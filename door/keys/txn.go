@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"math"
 	"strconv"
 
@@ -20,9 +19,11 @@ import (
 //	  {"op":"check","space":"shifts","prefix":"tuesday/","if_match":"\"p...\""},
 //	  {"op":"put","space":"accounts","key":"b","value":"1"}]}
 //
-// All reads and conditions see the state before the transaction.
+// All reads and conditions see the state before the transaction. With "commit_wait":true the
+// answer has the time of the commit.
 type txnRequest struct {
 	Operations []txnOperation `json:"operations"`
+	CommitWait bool           `json:"commit_wait"`
 }
 
 type txnOperation struct {
@@ -35,6 +36,7 @@ type txnOperation struct {
 type txnAnswer struct {
 	Results []txnResult `json:"results"`
 	Warning string      `json:"warning,omitempty"`
+	Time    string      `json:"time,omitempty"`
 }
 
 type txnResult struct {
@@ -67,7 +69,12 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 	if err != nil {
 		return err
 	}
-	batch, engine, err := h.decodeTransaction(body)
+	var request txnRequest
+	batch, first, err := h.decodeTransaction(body, &request)
+	first.request = ctx
+	if err == nil {
+		err = checkSiteParameters(ctx.QueryArgs(), &first)
+	}
 	if err == nil {
 		err = h.admit(ctx, batch)
 	}
@@ -85,16 +92,37 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 		charged = bytes
 		return nil
 	}
-	warning := h.dropTypes(batch)
-	did, err := h.writeBatch(engine, batch)
+	answer := txnAnswer{Warning: h.dropTypes(batch)}
+	var did []record.Result
+	if request.CommitWait {
+		did, answer.Time, err = h.writeTimed(first.policy.Engine, batch)
+	} else {
+		did, err = h.writeBatch(first, batch)
+	}
 	if err != nil {
 		return err
 	}
-	results := make([]txnResult, len(did))
+	answer.Results = make([]txnResult, len(did))
 	for i, o := range batch.Operations() {
-		results[i] = resultFor(o.Action, did[i])
+		answer.Results[i] = resultFor(o.Action, did[i])
 	}
-	return door.Respond(ctx, fasthttp.StatusOK, txnAnswer{results, warning})
+	return door.Respond(ctx, fasthttp.StatusOK, answer)
+}
+
+// commitTimeLayout has a fixed width, so that times sort as texts.
+const commitTimeLayout = "2006-01-02T15:04:05.000000Z"
+
+func (h *Handler) writeTimed(engine string, b *record.Batch) (did []record.Result, at string, err error) {
+	if engine == policy.Memory {
+		return nil, "", door.BadRequest("commit_wait needs engine disk: a keyspace in memory has one lock, which would be held for the wait")
+	}
+	if engine == policy.CRDT {
+		return nil, "", door.BadRequest("commit_wait needs engine disk: the writes of several sites have no one order")
+	}
+	ctx, end := h.writing()
+	defer end()
+	did, committed, err := h.commits.WriteTimed(ctx, b)
+	return did, committed.UTC().Format(commitTimeLayout), err
 }
 
 // admit checks that the caller may read what a transaction returns, and counts it as one request
@@ -126,16 +154,16 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 	return nil
 }
 
-func (h *Handler) decodeTransaction(body []byte) (batch *record.Batch, engine string, err error) {
+// decodeTransaction also returns the keyspace of the first operation.
+func (h *Handler) decodeTransaction(body []byte, request *txnRequest) (batch *record.Batch, first target, err error) {
 	if err := h.checkItems(body); err != nil {
-		return nil, "", err
+		return nil, first, err
 	}
-	var request txnRequest
-	if err := decodeStrictly(body, &request); err != nil {
-		return nil, "", err
+	if err := decodeStrictly(body, request); err != nil {
+		return nil, first, err
 	}
 	if err := h.checkOperations(len(request.Operations)); err != nil {
-		return nil, "", err
+		return nil, first, err
 	}
 	batch = record.NewBatch(len(request.Operations))
 	for i, o := range request.Operations {
@@ -144,9 +172,11 @@ func (h *Handler) decodeTransaction(body []byte) (batch *record.Batch, engine st
 		if err == nil {
 			err = h.findPolicy(&t)
 		}
-		if engine = cmp.Or(engine, t.policy.Engine); err == nil && engine != t.policy.Engine {
-			err = door.BadRequest("%s has engine %s and %s has engine %s: a transaction stays in one engine",
-				request.Operations[0].Space, engine, o.Space, t.policy.Engine)
+		if i == 0 {
+			first = t
+		}
+		if err == nil {
+			err = checkTogether(first, t)
 		}
 		var checked record.Operation
 		if err == nil {
@@ -156,10 +186,22 @@ func (h *Handler) decodeTransaction(body []byte) (batch *record.Batch, engine st
 			err = batch.Add(checked)
 		}
 		if err != nil {
-			return nil, "", &record.OperationError{Operation: i, Err: err}
+			return nil, first, &record.OperationError{Operation: i, Err: err}
 		}
 	}
-	return batch, engine, nil
+	return batch, first, nil
+}
+
+// checkTogether refuses two keyspaces that cannot be in one transaction.
+func checkTogether(a, b target) error {
+	if a.policy.Engine != b.policy.Engine {
+		return door.BadRequest("%s has engine %s and %s has engine %s: a transaction stays in one engine",
+			a.space.Name(), a.policy.Engine, b.space.Name(), b.policy.Engine)
+	}
+	if a.policy.Engine == policy.CRDT && a.space.Name() != b.space.Name() {
+		return door.BadRequest("%s and %s have engine crdt: a transaction stays in one such keyspace", a.space.Name(), b.space.Name())
+	}
+	return nil
 }
 
 func (h *Handler) txnOperation(o txnOperation, t target) (record.Operation, error) {
@@ -198,8 +240,8 @@ func prefixOperation(o txnOperation, t target) (s record.Operation, err error) {
 		return s, door.BadRequest("there is both a key and a prefix")
 	case len(s.Key) > keyBytesMax:
 		return s, door.BadRequest("the prefix has %d bytes, more than %d", len(s.Key), keyBytesMax)
-	case t.policy.Engine == policy.Memory:
-		return s, door.BadRequest("a prefix in a transaction needs engine disk, and %s has engine memory", o.Space)
+	case t.policy.Engine != policy.Disk:
+		return s, door.BadRequest("a prefix in a transaction needs engine disk, and %s has engine %s", o.Space, t.policy.Engine)
 	case o.Op == opScan:
 		return s, nil
 	case !s.If.Match.Set && !s.If.NoneMatch.Set:

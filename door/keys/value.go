@@ -21,6 +21,8 @@ const (
 	headerWarning = "Varve-Warning"
 )
 
+var errNoKey = door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such key")
+
 func (h *Handler) get(ctx *fasthttp.RequestCtx, t target) error {
 	wanted, err := headerCondition(ctx)
 	if err != nil {
@@ -53,7 +55,7 @@ func (h *Handler) answerRecord(ctx *fasthttp.RequestCtx, t target, wanted record
 		return failed
 	}
 	if r == nil {
-		return door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such key")
+		return errNoKey
 	}
 	tag := r.Tag()
 	ctx.Response.Header.Set(fasthttp.HeaderETag, tag)

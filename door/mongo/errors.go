@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // MongoDB's error codes that only the protocol has. model/document/value has the others.
@@ -98,7 +99,7 @@ func classify(err error, applied bool) *value.Error {
 		code = value.MaxTimeMSExpired
 	case errors.Is(err, errKilled):
 		code = interrupted
-	case errors.Is(err, kv.ErrNotLeader) && !unknown:
+	case !unknown && (errors.Is(err, kv.ErrNotLeader) || errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen)):
 		code = notPrimary
 	case unknown, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		code = leaderChanged

@@ -24,6 +24,29 @@ import (
 // ServeForwarded.
 const Protocol = "varve-mongo"
 
+// Shards says which log has a database.
+type Shards interface {
+	Of(database string) lead.Group
+	// Own is the log of this node's shard.
+	Own() lead.Group
+	// Placed reports whether other shards than the first may have databases.
+	Placed() bool
+}
+
+// group returns the log whose leader runs a command. What another node has forwarded runs in this shard or nowhere.
+func (r *request) group() lead.Group {
+	switch o := &r.server.options; {
+	case o.Shards == nil:
+		return o.Cluster
+	case r.connection.forwarded:
+		return o.Shards.Own()
+	case r.command.name == "renameCollection":
+		return o.Shards.Of(value.Text(value.Get(r.doc, r.command.name)))
+	default:
+		return o.Shards.Of(r.database)
+	}
+}
+
 // upstream is a client's connection to the leader.
 type upstream struct {
 	net.Conn
@@ -79,10 +102,15 @@ func (r *request) untilLeader(ctx context.Context, try func(lead.View) (again bo
 		wait = r.timeLimit
 	}
 	unfinished := false
-	err := lead.Do(ctx, r.server.options.Cluster, wait, func(v lead.View) (again bool, err error) {
-		unfinished, err = try(v)
-		return unfinished, err
-	})
+	var err error
+	for until, moved := time.Now().Add(wait), true; moved; {
+		r.log = r.group()
+		err = lead.Do(ctx, r.log, time.Until(until), func(v lead.View) (again bool, err error) {
+			unfinished, err = try(v)
+			moved = unfinished && r.group() != r.log
+			return unfinished && !moved, err
+		})
+	}
 	if unfinished && limited && ctx.Err() == nil {
 		return errTimeLimit
 	}
@@ -121,7 +149,7 @@ func (r *request) attempt(ctx context.Context, v lead.View) error {
 	if r.connection.forwarded {
 		return kv.ErrNotLeader
 	}
-	err := r.connection.reachLeader(ctx, v, r.user)
+	err := r.connection.reachLeader(ctx, r.log, v, r.user)
 	if errors.Is(err, lead.ErrNoDoor) {
 		err = fmt.Errorf("%w (mongo.listen has to be set on all nodes)", err)
 	}
@@ -132,12 +160,12 @@ func (r *request) attempt(ctx context.Context, v lead.View) error {
 }
 
 // reachLeader keeps the connection to the leader while the view and the user's rights last.
-func (c *connection) reachLeader(ctx context.Context, v lead.View, user User) error {
+func (c *connection) reachLeader(ctx context.Context, g lead.Group, v lead.View, user User) error {
 	if u := c.upstream; u != nil && u.view == v.Changed && u.user == user {
 		return nil
 	}
 	c.leaveLeader()
-	conn, err := lead.Dial(ctx, c.server.options.Cluster, v, Protocol)
+	conn, err := lead.Dial(ctx, g, v, Protocol)
 	if err != nil {
 		return err
 	}

@@ -2,12 +2,14 @@ package mongo
 
 import (
 	"context"
+	"errors"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 func (r *request) createIndexes(ctx context.Context) error {
@@ -27,8 +29,9 @@ func (r *request) createIndexes(ctx context.Context) error {
 	if r.err != nil {
 		return r.err
 	}
-	r.applied = true // the build may go on after an error
 	created, err := r.server.documents.CreateIndexes(ctx, name, indexes, true)
+	// The build may go on after an error. It moves with its database, so the command can follow it.
+	r.applied = !errors.Is(err, unit.ErrElsewhere) && !errors.Is(err, unit.ErrFrozen)
 	if len(created.Names) > 0 && r.user.Rights&door.Read == 0 { // a build has failed
 		err = document.Conceal(err)
 	}

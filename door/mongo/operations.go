@@ -90,7 +90,8 @@ func (r *request) currentOp(context.Context) error {
 		}
 	}
 	list, err := filtered(r.describeOperations(!r.flag("$ownOps")), conditions.Raw())
-	r.reply("inprog", list)
+	shards := r.server.options.Shards
+	r.reply("inprog", list, "info", when(shards != nil && shards.Placed(), "only the operations on shard 1 are listed"))
 	return cmp.Or(r.err, err)
 }
 

@@ -174,6 +174,13 @@ func parseReceipt(row []byte) (number int64, o outcome, err error) {
 	return number, o, nil
 }
 
+// NewerReceipt reports whether a receipt from another shard tells of more than the one under the same key here.
+func NewerReceipt(arriving, present []byte) bool {
+	number, o, _ := parseReceipt(arriving) // A damaged one counts as 0.
+	before, had, _ := parseReceipt(present)
+	return number > before || number == before && o.done > had.done
+}
+
 // sweepReceipts deletes the receipts that readReceipt no longer looks at, an hour later.
 func (s *Server) sweepReceipts(ctx context.Context, hour uint32) error {
 	lower, upper := receiptKey(0, nil), receiptKey(max(hour, 2)-2, nil)

@@ -148,3 +148,16 @@ func TestFailedRetryTellsOfTheFirstAttempt(t *testing.T) {
 	c.want(insert, "OutOfDiskSpace", "a part of the command")
 	c.want(insert, "'n':1001")
 }
+
+func TestOnlyANewerReceiptReplacesOne(t *testing.T) {
+	present := (&outcome{done: 2}).receipt(5)
+	for _, c := range []struct {
+		number int64
+		done   int
+		want   bool
+	}{{6, 0, true}, {5, 3, true}, {5, 2, false}, {4, 9, false}} {
+		if got := NewerReceipt((&outcome{done: c.done}).receipt(c.number), present); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

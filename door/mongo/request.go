@@ -10,6 +10,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door/mongo/wire"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
@@ -36,10 +37,11 @@ type request struct {
 	horizon    time.Time     // operationTime; zero: the reply has none
 
 	out       []byte
-	bodyStart int  // in out
-	hangUp    bool // the connection ends after the reply
-	relayed   bool // out is the leader's reply
-	unread    int  // bytes of it that out lacks
+	bodyStart int        // in out
+	hangUp    bool       // the connection ends after the reply
+	relayed   bool       // out is the leader's reply
+	unread    int        // bytes of it that out lacks
+	log       lead.Group // that has the database, in a cluster
 	// applied says that a part of a write is stored, whatever error follows.
 	applied bool
 }
@@ -86,7 +88,7 @@ func (r *request) execute(ctx context.Context) (err error) {
 	defer end()
 	r.err = nil // of an earlier attempt
 	if r.command.traits&reads != 0 && r.server.clustered() {
-		err = noLeader(r.server.options.Cluster.Barrier(ctx))
+		err = noLeader(r.log.Barrier(ctx))
 	}
 	if err == nil {
 		err = r.command.handle(r, ctx)

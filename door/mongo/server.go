@@ -31,6 +31,7 @@ type Options struct {
 	// Cluster is nil on a single node. With it the server calls itself a router, so that drivers
 	// take a list of nodes.
 	Cluster       lead.Group
+	Shards        Shards        // nil: Cluster has all databases
 	Memory        *memory.Use   // is charged for large messages and batches; may be nil
 	LeaderWait    time.Duration // 10 seconds
 	ClientsMax    int           // 10,000

@@ -140,7 +140,7 @@ func (c *session) hello(args [][]byte) {
 		c.out.RESP3 = version == 3
 		c.send(pairs{
 			"server", "redis", "version", script.RedisVersion, "proto", version, "id", c.about.id,
-			"mode", "standalone", "role", "master", "modules", array{},
+			"mode", c.mode(), "role", []string{"master", "replica"}[oneIf(c.atReplica())], "modules", array{},
 		})
 	}
 }

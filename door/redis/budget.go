@@ -74,6 +74,8 @@ func outOfMemory(what string, err error) string {
 
 // heldMemory is what a session has charged, beside the buffers of its link.
 type heldMemory struct {
+	nameBytes int // of watched keys, subscriptions and tracked prefixes
+
 	output, state charge
 	done          <-chan struct{} // ends a wait
 	// refusable says that the running command may get an error in place of its reply.
@@ -231,7 +233,7 @@ func (m *sharedMemory) await(held *charge, bytes int, done <-chan struct{}) erro
 
 // stateBytes is what the session keeps between commands.
 func (c *session) stateBytes() int {
-	bytes := c.nameBytes + cap(c.transaction.requests)
+	bytes := c.held.nameBytes + cap(c.transaction.requests)
 	if c.blocked != nil {
 		bytes += c.blocked.bytes
 	}

@@ -81,7 +81,7 @@ func (c *session) joinChannel(k channelKind, name string) {
 	} else if c.subscriptions[k] == nil {
 		c.subscriptions[k] = map[string]struct{}{}
 	}
-	all := &c.server.channels
+	all := c.channels()
 	c.subscriptions[k][name] = struct{}{}
 	if all.subscribers[k].insert(name, c); k == patternChannel && len(all.subscribers[k][name]) == 1 {
 		literal := literalBeginning(name)
@@ -98,7 +98,7 @@ func (c *session) leaveChannel(k channelKind, name string) {
 	if _, ok := c.subscriptions[k][name]; !ok {
 		return
 	}
-	all := &c.server.channels
+	all := c.channels()
 	delete(c.subscriptions[k], name)
 	if all.subscribers[k].remove(name, c); k == patternChannel && len(all.subscribers[k][name]) == 0 {
 		literal := literalBeginning(name)
@@ -128,7 +128,13 @@ func (all *channels) place(pattern string, at int) {
 }
 
 func (k channelKind) publish(c *session, args [][]byte) {
-	c.reply.Int(int64(c.server.channels.publish(k, args[1], args[2])))
+	if c.cluster != nil && k == plainChannel {
+		if problem := c.server.cluster.post(args[1], args[2]); problem != "" {
+			c.reply.Error(problem)
+			return
+		}
+	}
+	c.reply.Int(int64(c.channels().publish(k, args[1], args[2])))
 }
 
 // publish returns the number of subscriptions that got the message. A pattern that is left
@@ -170,7 +176,7 @@ func (k channelKind) list(c *session, args [][]byte) {
 		c.failSubcommand(args)
 		return
 	}
-	names := slices.Sorted(maps.Keys(c.server.channels.subscribers[k]))
+	names := slices.Sorted(maps.Keys(c.channels().subscribers[k]))
 	var work glob.Work
 	names = slices.DeleteFunc(names, func(name string) bool { return len(args) == 3 && !work.Filter(args[2], []byte(name)) })
 	c.sendMatches(&work, names)
@@ -179,8 +185,8 @@ func (k channelKind) list(c *session, args [][]byte) {
 func (k channelKind) countSubscribers(c *session, args [][]byte) {
 	c.reply.Array(2 * len(args[2:]))
 	for _, name := range args[2:] {
-		c.send(string(name), len(c.server.channels.subscribers[k][string(name)]))
+		c.send(string(name), len(c.channels().subscribers[k][string(name)]))
 	}
 }
 
-func (k channelKind) count(c *session, _ [][]byte) { c.send(len(c.server.channels.subscribers[k])) }
+func (k channelKind) count(c *session, _ [][]byte) { c.send(len(c.channels().subscribers[k])) }

@@ -17,10 +17,11 @@ const labelBytesMax = 4096
 type clients struct {
 	memory sharedMemory // needs no lock
 
-	byID     map[int64]*session
-	monitors []*session
-	blocked  int
-	reloads  int // of users
+	byID      map[int64]*session
+	monitors  []*session
+	receivers []*session // were given output in this hold of the lock
+	blocked   int
+	reloads   int // of users
 
 	pause       *time.Timer // nil unless CLIENT PAUSE is in force
 	pausedUntil time.Duration
@@ -53,7 +54,11 @@ func (c *session) quit([][]byte) {
 
 func (c *session) reset([][]byte) {
 	c.release()
-	c.database, c.about.name, c.out.RESP3, c.out.off = 0, "", false, false
+	c.database, _ = c.databases()
+	c.about.name, c.out.RESP3, c.out.off = "", false, false
+	if c.cluster != nil {
+		c.cluster.readOnly = false
+	}
 	c.logOut()
 	c.reply.Simple("RESET")
 }
@@ -99,9 +104,9 @@ func (c *session) describe() string {
 	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d "+
 		"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=%d obl=0 oll=0 omem=%d tot-mem=%d cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
 		a.id, a.address, a.localAddress, a.name, (now-a.connected)/time.Second, (now-a.active)/time.Second,
-		cmp.Or(strings.Join(flags, ""), "N"), c.database,
+		cmp.Or(strings.Join(flags, ""), "N"), c.selected(),
 		len(c.subscriptions[plainChannel]), len(c.subscriptions[patternChannel]), len(c.subscriptions[shardChannel]), queued,
-		len(c.transaction.requests), len(c.out.Buf), cap(c.transaction.requests)+cap(c.out.Buf)+c.nameBytes,
+		len(c.transaction.requests), len(c.out.Buf), cap(c.transaction.requests)+cap(c.out.Buf)+c.held.nameBytes,
 		a.command, c.user(), c.tracking.redirectID(), 2+oneIf(c.out.RESP3), a.library, a.version)
 }
 
@@ -272,7 +277,8 @@ func (all *clients) unpause() {
 
 func (c *session) pausedFor(cmd *command) bool {
 	all := &c.server.clients
-	return all.pause != nil && (all.pausedAll || cmd.mayWrite() || cmd.Name == "exec" && c.transaction.writes)
+	return all.pause != nil && len(c.out.ahead.replies) == 0 &&
+		(all.pausedAll || cmd.mayWrite() || cmd.Name == "exec" && c.transaction.writes)
 }
 
 func (cmd *command) mayWrite() bool {

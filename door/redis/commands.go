@@ -42,7 +42,7 @@ func connectionCommands() []row {
 
 func serverCommands() []row {
 	return []row{
-		{"info", -1, inScripts, (*session).info},
+		{"info", -1, inScripts | countsKeys, (*session).info},
 		{"time", 1, inScripts, (*session).time},
 		{"role", 1, 0, (*session).role},
 		{"flushall", -1, needsWrite | inScripts, (*session).flushAll},

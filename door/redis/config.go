@@ -44,7 +44,8 @@ type parameter struct {
 }
 
 // parameters describes draft and policy; the set functions change those.
-func (s *Server) parameters(draft *settings, policy *space.Policy) []parameter {
+func (c *session) parameters(draft *settings, policy *space.Policy) []parameter {
+	first, end := c.databases()
 	logged := policy.Durability != space.None
 	return []parameter{
 		{"appendonly", []string{"no", "yes"}[oneIf(logged)], nil},
@@ -69,10 +70,10 @@ func (s *Server) parameters(draft *settings, policy *space.Policy) []parameter {
 		integerParameter("busy-reply-threshold", &draft.scriptMilliseconds, 0, time.Hour.Milliseconds()),
 		integerParameter("lua-time-limit", &draft.scriptMilliseconds, 0, time.Hour.Milliseconds()),
 		{"client-query-buffer-limit", inputBytesMax, nil},
-		{"cluster-enabled", "no", nil},
-		{"databases", len(s.databases), nil},
-		{"maxclients", s.options.ClientsMax, nil},
-		{"port", s.options.Port, nil},
+		{"cluster-enabled", []string{"no", "yes"}[oneIf(c.cluster != nil)], nil},
+		{"databases", end - first, nil},
+		{"maxclients", c.server.options.ClientsMax, nil},
+		{"port", c.port(), nil},
 		{"proto-max-bulk-len", resp.ArgumentBytesMax, nil},
 		{"save", "", nil},
 		{"timeout", 0, nil},
@@ -112,7 +113,7 @@ func (c *session) configGet(args [][]byte) {
 	for i, arg := range args[2:] {
 		patterns[i] = bytes.ToLower(arg)
 	}
-	for _, p := range c.server.parameters(&c.server.settings, &policy) {
+	for _, p := range c.parameters(&c.server.settings, &policy) {
 		name := []byte(p.name)
 		if slices.ContainsFunc(patterns, func(pattern []byte) bool { return work.Match(pattern, name) }) {
 			found = append(found, p.name, fmt.Sprint(p.value))
@@ -122,16 +123,17 @@ func (c *session) configGet(args [][]byte) {
 }
 
 func (c *session) configSet(args [][]byte) {
-	c.okUnless(c.server.configure(c.database, texts(args[2:])))
+	c.okUnless(c.configure(texts(args[2:])))
 }
 
 // configure applies all changes or none.
-func (s *Server) configure(database int, changes []string) (problem string) {
+func (c *session) configure(changes []string) (problem string) {
+	s, database := c.server, c.database
 	if len(changes)%2 != 0 {
 		return syntaxError
 	}
 	draft, policy := s.settings, s.set.Policy(database)
-	parameters := s.parameters(&draft, &policy)
+	parameters := c.parameters(&draft, &policy)
 	for change := range slices.Chunk(changes, 2) {
 		switch i := slices.IndexFunc(parameters, func(p parameter) bool { return strings.EqualFold(p.name, change[0]) }); {
 		case i < 0:

@@ -63,8 +63,11 @@ type link struct {
 }
 
 // ServeConn answers a client until it leaves, ctx ends or the Server closes. It closes conn.
-func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
-	c := &session{server: s, link: link{memory: &s.clients.memory, socket: conn, doneReading: make(chan struct{}, 1)}}
+func (s *Server) ServeConn(ctx context.Context, conn net.Conn) { s.serveSession(ctx, conn, &session{}) }
+
+func (s *Server) serveSession(ctx context.Context, conn net.Conn, c *session) {
+	c.server = s
+	c.link = link{memory: &s.clients.memory, socket: conn, doneReading: make(chan struct{}, 1)}
 	c.about = description{address: conn.RemoteAddr().String(), localAddress: conn.LocalAddr().String(), command: "NULL"}
 	c.reply, c.login.remote = &c.out.Writer, conn.RemoteAddr()
 	c.out.Allow, c.out.deferred.Allow = c.allowOutput, func(int) bool { return !c.closing }

@@ -12,7 +12,7 @@ func (s *Server) databaseNumber(arg []byte) (n int, problem string) {
 		return 0, notInteger
 	case number < math.MinInt32 || number > math.MaxInt32:
 		return 0, "ERR value is out of range, value must between -2147483648 and 2147483647"
-	case number < 0 || number >= int64(len(s.databases)):
+	case number < 0 || number >= int64(s.set.Databases()):
 		return 0, noSuchDatabase
 	default:
 		return int(number), ""
@@ -21,7 +21,10 @@ func (s *Server) databaseNumber(arg []byte) (n int, problem string) {
 
 func (c *session) selectDatabase(args [][]byte) {
 	n, problem := c.server.databaseNumber(args[1])
-	if c.okUnless(problem); problem == "" {
+	if c.cluster != nil && (n != 0 || problem == noSuchDatabase) {
+		problem = "ERR SELECT is not allowed in cluster mode"
+	}
+	if c.okUnless(problem); problem == "" && c.cluster == nil {
 		c.database = n
 	}
 }
@@ -31,9 +34,17 @@ func (c *session) flushAll(args [][]byte) {
 		c.reply.Error(syntaxError)
 		return
 	}
+	if c.cluster != nil {
+		if refusal := c.flushRefusal(); refusal != "" {
+			c.reply.Error(refusal)
+			return
+		}
+	}
 	c.server.invalidateOnce(func() {
-		for n := range c.server.databases {
-			c.server.set.DB(n).Flush()
+		for n, end := c.databases(); n < end; n++ {
+			if !c.server.Replicated(n) {
+				c.server.set.DB(n).Flush()
+			}
 		}
 	})
 	c.reply.OK()
@@ -43,6 +54,8 @@ func (c *session) swapDatabases(args [][]byte) {
 	a, firstProblem := c.server.databaseNumber(args[1])
 	b, secondProblem := c.server.databaseNumber(args[2])
 	switch {
+	case c.cluster != nil:
+		c.reply.Error("ERR SWAPDB is not allowed in cluster mode")
 	case firstProblem != "" && firstProblem != noSuchDatabase:
 		c.reply.Error("ERR invalid first DB index")
 	case secondProblem != "" && secondProblem != noSuchDatabase:
@@ -87,7 +100,14 @@ func saveAndSay(status string) handler {
 
 func (c *session) lastSave([][]byte) { c.send(c.server.set.Persistence().LastSave.Unix()) }
 
-func (c *session) role([][]byte) { c.send(array{"master", 0, array{}}) }
+func (c *session) role([][]byte) {
+	if !c.atReplica() {
+		c.send(array{"master", 0, array{}})
+		return
+	}
+	master, _ := c.myself()
+	c.send(array{"slave", c.hostOf(master), master.Port, "connected", 0})
+}
 
 // wait counts replicas of Redis's kind, of which there are none.
 func (c *session) wait(args [][]byte) {

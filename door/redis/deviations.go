@@ -16,8 +16,9 @@ var deviations = map[string]string{
 	"client|reply":     "Refused inside MULTI.",
 	"client|setinfo":   "Accepted, as from Redis 7.2 on.",
 	"client|tracking":  "BCAST sends a message for each change instead of collecting keys. SWAPDB invalidates all keys. Read keys are forgotten once no client tracks.",
+	"cluster|nodes":    "Needs the [cluster listener](../keys/SHARDS.md#redis-cluster), as all of its group. The epoch is the shard's number.",
 	"command|docs":     "Has only groups and subcommands; the summary is the deviation from Redis.",
-	"command|info":     "Has no tips and key specifications. Commands that touch no data have fewer flags and categories.",
+	"command|info":     "Has no tips, and leaves keys that move to COMMAND GETKEYS. Commands that touch no data have fewer flags and categories.",
 	"config|get":       "Knows the parameters under [CONFIG](../keys/REDIS.md#config).",
 	"config|set":       "Memory, eviction and appendfsync apply to the selected database.",
 	"eval":             "See [Scripts](../keys/REDIS.md#scripts).",
@@ -37,6 +38,7 @@ var deviations = map[string]string{
 	"watch":            "Returns -BUSY while a script is busy.",
 }
 
+// clusterDisabled has the words that clients look for.
 const clusterDisabled = "This instance has cluster support disabled"
 
 // refused lists the commands of Redis 7.0 that Varve does not have, and why.
@@ -44,7 +46,10 @@ var refused = []struct {
 	names  []string
 	reason string
 }{
-	{strings.Fields("asking cluster readonly readwrite restore-asking"), clusterDisabled},
+	{strings.Fields(`cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots
+		cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|links cluster|meet cluster|replicas
+		cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves restore-asking`),
+		"The command varve cluster manages nodes and slots"},
 	{strings.Fields("failover psync replconf replicaof sentinel slaveof sync"), "Nodes replicate with --cluster.join"},
 	{strings.Fields("acl|deluser acl|dryrun acl|load acl|log acl|save acl|setuser"), "Users and scopes are set in web.config.file"},
 	{strings.Fields("config|rewrite"), "Lasting settings belong in the configuration file"},

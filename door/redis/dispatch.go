@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
 )
@@ -77,6 +78,22 @@ func (c *session) runRequests(mayWait bool) (more bool) {
 			}
 			c.awaitDisk(cmd, l.parser.Args)
 			now, began = s.uptime(), s.uptime()
+		}
+		if (s.Replicated(c.database) || cmd.has(countsKeys)) && refusal == "" && c.runsAhead(cmd, l.parser.Args) {
+			if l.rounds = 0; !mayWait {
+				return true
+			}
+			if c.runAhead(cmd); c.closing {
+				break
+			}
+			now = s.uptime()
+			began = now
+		}
+		if c.cluster != nil && refusal == "" {
+			var held bool
+			if refusal, held = c.route(cmd, l.parser.Args); held {
+				break
+			}
 		}
 		l.consumed += size
 		if now = c.answer(cmd, l.parser.Args, refusal, now); c.held.wanted > 0 {
@@ -174,6 +191,7 @@ func (c *session) appendDeferred() {
 // refusal says why the session may not run the command now, or returns "".
 func (c *session) refusal(cmd *command, args [][]byte) string {
 	switch {
+	case len(c.out.ahead.replies) > 0: // It has run.
 	case c.link.parser.Guest && !cmd.has(beforeAuth):
 		return "NOAUTH Authentication required."
 	case c.transaction.open && cmd.has(notInMulti):
@@ -197,7 +215,7 @@ func (c *session) refuse(cmd *command, args [][]byte, refusal string) {
 	case is(args[0], "post") || is(args[0], "host:"):
 		// A web page could otherwise send commands in the body of a request.
 		c.failAndClose(reasonProtocol, "ERR Protocol error: this port speaks the Redis protocol, not HTTP")
-	case cmd.Name == "exec":
+	case cmd.Name == "exec" && !redirects(refusal):
 		c.abortTransaction(refusal)
 	default:
 		c.transaction.failed = c.transaction.open
@@ -211,7 +229,7 @@ func (c *session) runTimed(cmd *command, args [][]byte, start time.Duration) tim
 	end := s.uptime()
 	cmd.counts.duration += end - start
 	if limit := s.settings.slowMicroseconds; limit >= 0 && (end-start).Microseconds() >= limit && !cmd.has(secret) && cmd.Name != "exec" {
-		c.logSlow(args, end-start)
+		c.logSlow(c.shown(cmd, args), end-start)
 	}
 	return end
 }
@@ -219,13 +237,13 @@ func (c *session) runTimed(cmd *command, args [][]byte, start time.Duration) tim
 // run runs a permitted command of a client, a transaction or a script.
 func (c *session) run(cmd *command, args [][]byte) {
 	if len(c.server.clients.monitors) > 0 {
-		c.showToMonitors(cmd, args)
+		c.showToMonitors(cmd, c.shown(cmd, args))
 	}
 	c.checkOutput()
 	start, outer := len(c.reply.Buf), c.held.refusable
 	c.prepareReply(cmd)
 	if cmd.data == nil {
-		cmd.handle(c, args)
+		c.handle(cmd, args)
 	} else if c.execute(cmd, args) == memory.Blocked {
 		c.block(cmd)
 	}
@@ -241,12 +259,32 @@ func (c *session) run(cmd *command, args [][]byte) {
 	}
 }
 
+// handle runs a command of this package.
+func (c *session) handle(cmd *command, args [][]byte) {
+	if cmd.guard != nil {
+		if refusal := cmd.guard(c, cmd, args); refusal != "" {
+			c.reply.Error(refusal)
+			return
+		}
+	}
+	cmd.handle(c, args)
+}
+
 // execute passes a data command to the selected database.
 func (c *session) execute(cmd *command, args [][]byte) memory.Outcome {
+	if c.server.Replicated(c.database) || len(c.out.ahead.replies) > 0 {
+		return c.executeReplicated(cmd, args)
+	}
 	set, call := c.server.set, &c.call
 	if cmd.Flags&memory.DenyOOM != 0 && !call.AllowOOM {
 		if err := set.Writable(c.database); err != nil {
 			c.reply.Error("MISCONF " + err.Error())
+			return memory.Failed
+		}
+	}
+	if c.cluster != nil {
+		if refusal := c.admitKeys(cmd, args); refusal != "" {
+			c.reply.Error(refusal)
 			return memory.Failed
 		}
 	}
@@ -255,9 +293,13 @@ func (c *session) execute(cmd *command, args [][]byte) memory.Outcome {
 		set.NoteWrite(c.database)
 	}
 	if cmd.Flags&memory.CrossDatabase != 0 {
-		if n, named := cmd.data.OtherDatabase(args); !named {
+		if n, named := cmd.data.OtherDatabase(args); !named || c.cluster != nil {
 			call.Other = db
 		} else if call.Other = nil; n >= 0 && n < set.Databases() {
+			if c.server.Replicated(n) {
+				c.reply.Error(cells.NotAvailable(spelled(cmd.Name), cells.CrossingReason))
+				return memory.Failed
+			}
 			call.Other = set.DB(n)
 		}
 	}

@@ -2,7 +2,7 @@
 // blocking, channels, client tracking, scripts and the server's own commands.
 //
 // Above: server/keyspaces, which accepts connections. Below: model/space for the lock
-// and the log, model/memory for data commands, door and door/redis/script.
+// and the log, model/memory for data commands, model/unit for the slots, door and door/redis/script.
 //
 // A request takes these steps:
 //
@@ -12,6 +12,12 @@
 //     Replies collect in the session, as do messages from other sessions.
 //  3. Unlocking yields a ticket. No byte is sent before the log calls it safe.
 //  4. All replies leave in one write.
+//
+// Clients of the cluster listener have one further database and their own channels. cluster.go has
+// the commands of Redis Cluster, slots.go redirects, export.go moves slots, and broadcast.go takes
+// messages to other shards.
+//
+// The commands of a replicated database leave the lock for model/cells: see replicated.go.
 //
 // Concurrency: all methods of Server may run together. Locks are taken in the
 // order Server.mu, the Set's lock, link.mu, eventLoop.mu. Server.lock takes the

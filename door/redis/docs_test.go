@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -57,8 +58,13 @@ func TestListsAgreeWithTheTable(t *testing.T) {
 func commandReference(table *commandTable) string {
 	list := func(names ...string) string { return "`" + spelled(strings.Join(names, "`, `")) + "`" }
 	groups, differing := map[string][]string{}, map[string][]string{}
-	var admin []string
+	var admin, replicatedWrites, refusedReads []string
 	for _, cmd := range table.sorted {
+		if args := [][]byte{[]byte(cmd.Name), nil}; cells.CommandWrites(args) {
+			replicatedWrites = append(replicatedWrites, cmd.Name)
+		} else if cmd.data != nil && cmd.Flags&memory.ReadOnly != 0 && cells.CommandRefusal(cmd.data, args) != "" {
+			refusedReads = append(refusedReads, cmd.Name)
+		}
 		if (cmd.children == nil || cmd.handle != nil) && !strings.HasSuffix(cmd.Name, "|help") {
 			groups[cmd.Group] = append(groups[cmd.Group], cmd.Name)
 		}
@@ -72,6 +78,8 @@ func commandReference(table *commandTable) string {
 	}
 	text += "\nThese need the scope `admin`: " + list(admin...) + ".\n"
 	text += "\nThese data commands need `write` without `read`, except for `SET … GET` and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
+	text += "\n## Replicated databases\n\nA [replicated database](../keys/REPLICATED.md#redis-clients) takes these writes: " +
+		list(replicatedWrites...) + ". It refuses `ZADD … INCR`.\n\nIt takes all reads except " + list(refusedReads...) + ".\n"
 	text += "\n## Deviations from Redis 7.0\n\n- " + strings.Join(memory.Deviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
 	for _, cmd := range table.sorted {
 		if names := differing[cmd.Deviation]; cmd.Deviation != "" && names[0] == cmd.Name {

@@ -26,8 +26,12 @@ func start(t testing.TB, options Options) *fixture {
 }
 
 func startOn(t testing.TB, store kv.Store, options Options) *fixture {
+	return startSet(t, store, space.Options{}, options)
+}
+
+func startSet(t testing.TB, store kv.Store, databases space.Options, options Options) *fixture {
 	t.Helper()
-	set, err := space.Open(store, space.Options{})
+	set, err := space.Open(store, databases)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ const (
 // HotKey is a hot key of a database.
 type HotKey struct {
 	hot.Key
-	Database int
+	Database int // or space.Cluster
 }
 
 // HotKeys returns the hot keys of all databases, hottest first.
@@ -31,19 +31,31 @@ func (s *Server) HotKeys() (keys []HotKey, err error) {
 
 func (s *Server) hotKeysLocked() (keys []HotKey) {
 	for n := range s.databases {
-		for _, key := range s.set.DB(n).HotKeys(s.set.Now()) {
-			keys = append(keys, HotKey{key, n})
+		found := s.set.DB(n).HotKeys(s.set.Now())
+		if d := s.databases[n].replicated; d != nil {
+			found = d.hot.Hot(s.set.Now())
+		}
+		for _, key := range found {
+			keys = append(keys, HotKey{key, s.outerNumber(n)})
 		}
 	}
 	slices.SortStableFunc(keys, func(a, b HotKey) int { return cmp.Compare(b.PerSecond, a.PerSecond) })
 	return keys
 }
 
+// outerNumber returns the number of a database for space.Name.
+func (s *Server) outerNumber(n int) int {
+	if n == s.set.Databases() {
+		return space.Cluster
+	}
+	return n
+}
+
 func (c *session) hotKeysGet([][]byte) {
-	keys := c.server.hotKeysLocked()
+	keys := slices.DeleteFunc(c.server.hotKeysLocked(), func(k HotKey) bool { return (k.Database == space.Cluster) != (c.cluster != nil) })
 	entries := make(array, min(len(keys), hotKeysMax))
 	for i := range entries {
-		entries[i] = pairs{"key", keys[i].Name, "db", keys[i].Database, "qps", int64(math.Round(keys[i].PerSecond))}
+		entries[i] = pairs{"key", keys[i].Name, "db", keys[i].Database % space.Cluster, "qps", int64(math.Round(keys[i].PerSecond))}
 	}
 	c.send(entries)
 }
@@ -51,6 +63,9 @@ func (c *session) hotKeysGet([][]byte) {
 func (c *session) hotKeysReset([][]byte) {
 	for n := range c.server.databases {
 		c.server.set.DB(n).ResetHotKeys()
+		if d := c.server.databases[n].replicated; d != nil {
+			d.hot = &hot.SharedTracker{}
+		}
 	}
 	c.reply.OK()
 }
@@ -61,13 +76,13 @@ func (c *session) aboveRate() string {
 	s := c.server
 	d, now := &s.databases[c.database], s.set.Now()
 	if uint64(now-d.ratesRead) >= ratesMillis && s.options.Rates != nil {
-		d.rates, d.ratesRead = s.options.Rates(c.database), now
+		d.rates, d.ratesRead = s.options.Rates(s.outerNumber(c.database)), now
 	}
 	if d.rates == (hot.Rates{}) {
 		return ""
 	}
 	host := c.about.address[:max(strings.LastIndexByte(c.about.address, ':'), 0)]
-	refusal := d.limiter.Admit(space.Name(c.database), c.login.user+"@"+host, d.rates, s.options.Now())
+	refusal := d.limiter.Admit(space.Name(s.outerNumber(c.database)), c.login.user+"@"+host, d.rates, s.options.Now())
 	if refusal == nil {
 		return ""
 	}

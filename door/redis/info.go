@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/door/redis/script"
+	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
 )
 
@@ -23,30 +24,43 @@ func (c *session) info(args [][]byte) {
 		name   string
 		fields func() pairs
 	}{
-		{"Server", c.server.infoServer}, {"Clients", c.server.infoClients}, {"Memory", c.infoMemory},
-		{"Persistence", c.infoPersistence}, {"Stats", c.server.infoStats},
-		{"Replication", func() pairs { return pairs{"role", "master", "connected_slaves", 0} }},
+		{"Server", c.infoServer}, {"Clients", c.server.infoClients}, {"Memory", c.infoMemory},
+		{"Persistence", c.infoPersistence}, {"Stats", c.infoStats},
+		{"Replication", c.infoReplication},
 		{"Commandstats", c.server.infoCommands},
-		{"Cluster", func() pairs { return pairs{"cluster_enabled", 0} }},
-		{"Keyspace", c.server.infoKeyspace},
+		{"Cluster", func() pairs { return pairs{"cluster_enabled", oneIf(c.cluster != nil)} }},
+		{"Keyspace", c.infoKeyspace},
 	} {
 		byDefault := section.name != "Commandstats" && (len(args) == 1 || asked("default"))
 		if byDefault || asked(section.name) || asked("all") || asked("everything") {
-			text := []byte("# " + section.name + "\r\n")
-			for field := range slices.Chunk(section.fields(), 2) {
-				text = fmt.Appendf(text, "%v:%v\r\n", field[0], field[1])
-			}
-			sections = append(sections, string(text))
+			sections = append(sections, "# "+section.name+"\r\n"+infoLines(section.fields()))
 		}
 	}
 	c.reply.Verbatim("txt", strings.Join(sections, "\r\n"))
 }
 
-func (s *Server) infoServer() pairs {
+func infoLines(fields pairs) string {
+	var text []byte
+	for field := range slices.Chunk(fields, 2) {
+		text = fmt.Appendf(text, "%v:%v\r\n", field[0], field[1])
+	}
+	return string(text)
+}
+
+func (c *session) infoReplication() pairs {
+	if !c.atReplica() {
+		return pairs{"role", "master", "connected_slaves", 0}
+	}
+	master, _ := c.myself()
+	return pairs{"role", "slave", "master_host", c.hostOf(master), "master_port", master.Port, "master_link_status", "up"}
+}
+
+func (c *session) infoServer() pairs {
+	s := c.server
 	return pairs{
-		"redis_version", script.RedisVersion, "varve_version", s.options.Version, "redis_mode", "standalone",
+		"redis_version", script.RedisVersion, "varve_version", s.options.Version, "redis_mode", c.mode(),
 		"os", runtime.GOOS, "arch_bits", strconv.IntSize, "process_id", os.Getpid(),
-		"run_id", fmt.Sprintf("%x", sha1.Sum([]byte(s.started.String()))), "tcp_port", s.options.Port,
+		"run_id", fmt.Sprintf("%x", sha1.Sum([]byte(s.started.String()))), "tcp_port", c.port(),
 		"server_time_usec", s.options.Now().UnixMicro(),
 		"uptime_in_seconds", int64(s.uptime() / time.Second), "uptime_in_days", int64(s.uptime() / (24 * time.Hour)),
 	}
@@ -96,7 +110,8 @@ func (c *session) infoPersistence() pairs {
 	}
 }
 
-func (s *Server) infoStats() pairs {
+func (c *session) infoStats() pairs {
+	s, subscribers := c.server, &c.channels().subscribers
 	total := s.totals()
 	var calls, failures int64
 	for _, cmd := range s.commands.withUnknown() {
@@ -107,8 +122,8 @@ func (s *Server) infoStats() pairs {
 		"total_connections_received", s.counters.connections, "total_commands_processed", calls,
 		"rejected_connections", s.counters.disconnects[reasonClients],
 		"expired_keys", total.Expired, "evicted_keys", total.Evicted, "keyspace_hits", total.Hits, "keyspace_misses", total.Misses,
-		"pubsub_channels", len(s.channels.subscribers[plainChannel]), "pubsub_patterns", len(s.channels.subscribers[patternChannel]),
-		"pubsubshard_channels", len(s.channels.subscribers[shardChannel]),
+		"pubsub_channels", len(subscribers[plainChannel]), "pubsub_patterns", len(subscribers[patternChannel]),
+		"pubsubshard_channels", len(subscribers[shardChannel]),
 		"tracking_total_keys", len(s.tracking.readers), "total_error_replies", failures,
 	}
 }
@@ -123,9 +138,14 @@ func (s *Server) infoCommands() (fields pairs) {
 	return fields
 }
 
-func (s *Server) infoKeyspace() (fields pairs) {
-	for n := range s.databases {
-		if stats := s.set.DB(n).Stats(); stats.Keys > 0 {
+func (c *session) infoKeyspace() (fields pairs) {
+	first, end := c.databases()
+	for n := range end - first {
+		stats := c.server.set.DB(first + n).Stats()
+		if d := c.server.databases[first+n].replicated; d != nil {
+			stats = memory.Stats{Keys: d.keys}
+		}
+		if stats.Keys > 0 {
 			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring))
 		}
 	}

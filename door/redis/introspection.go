@@ -48,9 +48,13 @@ func describeCommands(commands []*command) array {
 	described := make(array, len(commands))
 	for i, cmd := range commands {
 		if cmd != nil {
+			flags := cmd.Flags.Names()
+			if cmd.Group == "pubsub" && cmd.handle != nil { // redis-py finds channels by it
+				flags = append(flags, "pubsub")
+			}
 			described[i] = array{
-				cmd.Name, cmd.Arity, statusSet(cmd.Flags.Names()), cmd.FirstKey, cmd.LastKey, cmd.KeyStep,
-				statusSet(cmd.Categories), stringSet{}, stringSet{}, describeCommands(cmd.children),
+				cmd.Name, cmd.Arity, statusSet(flags), cmd.FirstKey, cmd.LastKey, cmd.KeyStep,
+				statusSet(cmd.Categories), stringSet{}, cmd.keySpecs(), describeCommands(cmd.children),
 			}
 		}
 	}

@@ -36,8 +36,11 @@ func (s *Server) Stats() Stats {
 
 func (s *Server) statsLocked() Stats {
 	stats := Stats{Clients: len(s.clients.byID), Blocked: s.clients.blocked}
-	for _, subscribers := range s.channels.subscribers {
+	for kind, subscribers := range s.channels.subscribers {
 		stats.Channels += len(subscribers)
+		if s.cluster != nil {
+			stats.Channels += len(s.cluster.channels.subscribers[kind])
+		}
 	}
 	for _, cmd := range s.commands.sorted {
 		stats.Commands += uint64(cmd.counts.calls)

@@ -18,7 +18,7 @@ func (c *session) showToMonitors(cmd *command, args [][]byte) {
 	if c == c.server.scripts.run.session {
 		origin = "lua"
 	}
-	line := fmt.Appendf(nil, "+%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, c.database, origin)
+	line := fmt.Appendf(nil, "+%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, c.selected(), origin)
 	for _, arg := range args {
 		line = appendQuoted(append(line, ' '), arg)
 	}

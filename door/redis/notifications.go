@@ -1,8 +1,11 @@
 package redis
 
 import (
+	"errors"
 	"strconv"
 	"strings"
+
+	"github.com/varve-db/varve/model/unit"
 )
 
 // The letters of notify-keyspace-events, in the order in which Redis shows them.
@@ -28,9 +31,17 @@ func (s *Server) notify(database int, class byte, event string, key []byte) {
 	if strings.IndexByte(events, class) < 0 {
 		return
 	}
+	all := &s.channels
+	if database == s.set.Databases() {
+		if errors.Is(s.cluster.Row().Key(key), unit.ErrElsewhere) { // the key's own shard tells of it
+			return
+		}
+		all = &s.cluster.channels
+		database = 0
+	}
 	publish := func(prefix string, suffix, message []byte) {
 		channel := strconv.AppendInt(append(make([]byte, 0, 128), prefix...), int64(database), 10)
-		s.channels.publish(plainChannel, append(append(channel, "__:"...), suffix...), message)
+		all.publish(plainChannel, append(append(channel, "__:"...), suffix...), message)
 	}
 	if strings.Contains(events, "K") {
 		publish("__keyspace@", key, []byte(event))

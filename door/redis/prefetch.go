@@ -33,7 +33,7 @@ func (p *prefetcher) collect(c *session, requests int) {
 
 // load prefetches the collected keys in the session's database.
 func (p *prefetcher) load(c *session) {
-	if len(p.keys) > 1 && !c.server.scripts.busy {
+	if len(p.keys) > 1 && !c.server.scripts.busy && !c.server.Replicated(c.database) {
 		c.server.set.DB(c.database).Prefetch(p.keys)
 	}
 	clear(p.keys)

@@ -136,6 +136,8 @@ func (how invocation) handle(c *session, request [][]byte) {
 // refusal checks beforehand a script that declares that it may write.
 func (how invocation) refusal(c *session, flags script.Flags) string {
 	switch {
+	case flags&script.NoCluster != 0 && c.cluster != nil:
+		return "ERR Can not run script on cluster, 'no-cluster' flag is set."
 	case flags&script.Declared == 0 || flags&script.NoWrites != 0:
 		return ""
 	case how.readOnly:
@@ -164,6 +166,12 @@ func (h *scripting) Call(args [][]byte, out *reply.Writer) {
 	case cmd.has(needsWrite) && h.server.set.DB(c.database).EffectBytes() > scriptEffectBytesMax:
 		out.Error(fmt.Sprintf("ERR the script has written more than the limit of %d MiB", scriptEffectBytesMax>>20))
 	default:
+		if c.cluster != nil {
+			if refusal := c.scriptRefusal(cmd, args, r.script.Flags); refusal != "" {
+				out.Error(refusal)
+				break
+			}
+		}
 		c.reply, c.call.AllowOOM = out, (r.allowOOM || r.wrote) && !r.overdrawn
 		c.run(cmd, args)
 		r.wrote = r.wrote || cmd.Flags&memory.Write != 0 && out.Buf[0] != '-'

@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/door"
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
@@ -28,10 +29,17 @@ type Options struct {
 	// ScriptTime is how long a script runs before others get -BUSY; the default is 5 s.
 	ScriptTime time.Duration
 	// Rates returns the limits of a database. It is called under the lock, at most ten times a
-	// second for each. Nil limits nothing.
+	// second for each. The Redis Cluster database is space.Cluster. Nil limits nothing.
 	Rates func(database int) hot.Rates
 	// Memory is charged for large requests and replies, and for scripts. Nil bounds only each one.
 	Memory *budget.Use
+	// Cluster is needed for ServeClusterConn, and the Set then has the Redis Cluster database. It may be nil.
+	Cluster *Cluster
+	// Replicated runs the commands of the databases that Server.Replicate names, and returns their
+	// replies. It is called without the lock, and bounds its own waiting.
+	Replicated func(*cells.Request) ([][]byte, error)
+	// MayKeep reports whether the list of hot keys, the slow log and MONITOR may have a key of such a database. Nil allows all.
+	MayKeep func(keyspace string, key []byte) bool
 	// Version and Port appear in INFO.
 	Version string
 	Port    int
@@ -55,8 +63,7 @@ type Server struct {
 	// this one, so that other clients can be told -BUSY.
 	mu        sync.Mutex
 	clients   clients
-	current   *session   // whose command runs
-	receivers []*session // were given output in this hold of the lock
+	current   *session // whose command runs
 	databases []database
 	ready     []databaseKey // may unblock a client
 	channels  channels
@@ -66,6 +73,7 @@ type Server struct {
 	slow      slowLog
 	counters  counters
 	prefetch  prefetcher
+	cluster   *clusterState // nil without Options.Cluster
 }
 
 // database lists who waits for changes to a database's keys, and has its limits.
@@ -76,6 +84,8 @@ type database struct {
 	limiter   hot.Limiter
 	rates     hot.Rates
 	ratesRead int64 // Unix milliseconds
+
+	replicated *replicatedDatabase // nil: the Set has the keys
 }
 
 type databaseKey struct {
@@ -96,7 +106,10 @@ func New(set *space.Set, options Options) *Server {
 	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
 	s.clients.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
 	s.clients.byID = map[int64]*session{}
-	s.databases = make([]database, set.Databases())
+	s.databases = make([]database, set.Databases()+oneIf(options.Cluster != nil))
+	if c := options.Cluster; c != nil {
+		s.cluster = &clusterState{Cluster: *c, database: set.Databases(), owned: c.Row().Owned, posted: make(chan struct{}, 1)}
+	}
 	s.lock()
 	s.loadSettings()
 	s.scripts.open(s)
@@ -168,16 +181,16 @@ func (s *Server) unlock() (ticket space.Ticket) {
 
 // wakeReceivers lets sessions send what this hold gave them, once its writes are safe.
 func (s *Server) wakeReceivers() {
-	if len(s.receivers) == 0 {
+	if len(s.clients.receivers) == 0 {
 		return
 	}
 	ticket := s.set.Ticket()
-	for _, c := range s.receivers {
+	for _, c := range s.clients.receivers {
 		c.out.ticket, c.out.received = c.out.ticket.Join(ticket), false
 		c.link.wake()
 	}
-	clear(s.receivers)
-	s.receivers = s.receivers[:0]
+	clear(s.clients.receivers)
+	s.clients.receivers = s.clients.receivers[:0]
 }
 
 func (s *Server) uptime() time.Duration { return time.Since(s.started) }
@@ -194,6 +207,12 @@ func (s *Server) installHooks() {
 			},
 			Flushed: func() { s.keysReplaced(n, db) },
 			Ready:   func(key []byte) { s.keyReady(n, key) },
+		}
+		if changed := hooks.Changed; n == s.set.Databases() {
+			hooks.Changed = func(key []byte) {
+				s.cluster.noteChange(key)
+				changed(key)
+			}
 		}
 		if s.settings.events != "" {
 			hooks.Notify = func(class byte, event string, key []byte) { s.notify(n, class, event, key) }

@@ -30,6 +30,8 @@ type session struct {
 	link   link
 	about  description
 	login  login
+	// cluster is nil for a client of the standalone listener.
+	cluster *clusterSession
 
 	out      output
 	reply    *reply.Writer // out.Writer, or the writer of a script's command
@@ -42,7 +44,6 @@ type session struct {
 	blocked       *blockedCommand
 	subscriptions [channelKinds]map[string]struct{}
 	tracking      trackingOptions
-	nameBytes     int
 	delay         space.Delay
 	held          heldMemory
 }
@@ -61,9 +62,10 @@ type output struct {
 	reply.Writer
 	ticket   space.Ticket
 	deferred reply.Writer // messages that came during the session's own command
-	received bool         // the session is in Server.receivers
+	received bool         // the session is in clients.receivers
 	off      bool         // CLIENT REPLY OFF
 	skip     int          // replies that CLIENT REPLY SKIP still drops
+	ahead    aheadReplies
 }
 
 // messages returns the writer for a message that no request asked for.
@@ -85,7 +87,7 @@ func (c *session) messages() *reply.Writer {
 func (c *session) markReceived() {
 	if !c.out.received {
 		c.out.received = true
-		c.server.receivers = append(c.server.receivers, c)
+		c.server.clients.receivers = append(c.server.clients.receivers, c)
 	}
 }
 
@@ -131,7 +133,7 @@ func (c *session) release() {
 
 // roomForNames answers with an error if the session may not hold these names too.
 func (c *session) roomForNames(names [][]byte) bool {
-	total := c.nameBytes
+	total := c.held.nameBytes
 	for _, name := range names {
 		total += len(name) + nameOverhead
 	}
@@ -139,7 +141,7 @@ func (c *session) roomForNames(names [][]byte) bool {
 		c.failf("ERR the connection's watched keys, subscriptions and prefixes would exceed the limit of %d MiB", namesBytesMax>>20)
 		return false
 	}
-	if err := c.holdState(total - c.nameBytes); err != nil {
+	if err := c.holdState(total - c.held.nameBytes); err != nil {
 		c.reply.Error(outOfMemory("the names", err))
 		return false
 	}
@@ -154,7 +156,7 @@ func (m *sessionsByName) insert(name string, c *session) {
 		*m = sessionsByName{}
 	}
 	(*m)[name] = append((*m)[name], c)
-	c.nameBytes += len(name) + nameOverhead
+	c.held.nameBytes += len(name) + nameOverhead
 }
 
 func (m *sessionsByName) remove(name string, c *session) {
@@ -163,7 +165,7 @@ func (m *sessionsByName) remove(name string, c *session) {
 	} else {
 		delete(*m, name)
 	}
-	c.nameBytes -= len(name) + nameOverhead
+	c.held.nameBytes -= len(name) + nameOverhead
 }
 
 func without(sessions []*session, c *session) []*session {

@@ -40,7 +40,9 @@ func (s *Server) SlowCommands() []SlowCommand {
 
 func (c *session) logSlow(args [][]byte, took time.Duration) {
 	s := c.server
-	entry := SlowCommand{ID: s.slow.total, Time: s.options.Now(), Duration: took, Database: c.database, Client: c.about.address, Name: c.about.name}
+	entry := SlowCommand{
+		ID: s.slow.total, Time: s.options.Now(), Duration: took, Database: c.selected(), Client: c.about.address, Name: c.about.name,
+	}
 	for _, arg := range args[:min(len(args), slowArgumentsMax)] {
 		text := string(arg[:min(len(arg), slowArgumentBytesMax)])
 		if len(arg) > len(text) {

@@ -26,6 +26,7 @@ const (
 	waits  // it may release or yield the lock, so no event loop runs it
 	secret // its arguments may hold a password
 	runsScript
+	countsKeys // of all databases, the replicated ones included
 
 	needsAll = needsRead | needsWrite | needsAdmin
 )
@@ -37,6 +38,7 @@ type command struct {
 	memory.Command
 	data     *memory.Command
 	handle   handler
+	guard    guard // may be nil
 	traits   traits
 	children []*command
 	counts   commandCounts
@@ -70,7 +72,7 @@ func newCommandTable() *commandTable {
 	}
 	for group, rows := range map[string][]row{
 		"connection": connectionCommands(), "server": serverCommands(), "transactions": transactionCommands(),
-		"pubsub": channelCommands(), "scripting": scriptCommands(),
+		"pubsub": channelCommands(), "scripting": scriptCommands(), "cluster": clusterCommands(),
 	} {
 		for _, r := range rows {
 			if parent, _, nested := strings.Cut(r.name, "|"); nested && t.byName[parent+"|help"] == nil {
@@ -81,6 +83,9 @@ func newCommandTable() *commandTable {
 			}
 			t.insert(r.command(group))
 		}
+	}
+	for name, guard := range replicatedGuards() {
+		t.byName[name].guard = guard
 	}
 	slices.SortFunc(t.sorted, func(a, b *command) int { return strings.Compare(a.Name, b.Name) })
 	return t
@@ -111,7 +116,7 @@ func dataCommand(data *memory.Command) *command {
 func (r row) command(group string) *command {
 	cmd := &command{handle: r.handle, traits: r.traits}
 	cmd.Name, cmd.Group, cmd.Arity, cmd.Deviation = r.name, group, r.arity, deviations[r.name]
-	if group != "server" {
+	if group != "server" && group != "cluster" {
 		cmd.Categories = append(cmd.Categories, "@"+strings.TrimSuffix(group, "s"))
 	}
 	if cmd.has(needsAdmin) {
@@ -133,6 +138,8 @@ func (r row) command(group string) *command {
 		cmd.FirstKey, cmd.LastKey, cmd.KeyStep = 1, 1, 1
 	case "memory|usage":
 		cmd.FirstKey, cmd.LastKey, cmd.KeyStep = 2, 2, 1
+	case "cluster|countkeysinslot", "cluster|getkeysinslot":
+		cmd.Flags |= memory.WholeKeyspace
 	case "eval_ro", "evalsha_ro", "fcall_ro":
 		cmd.Flags |= memory.ReadOnly
 	}
@@ -196,8 +203,6 @@ func refusedByName(name string) string {
 	for _, r := range refused {
 		if !slices.Contains(r.names, name) {
 			continue
-		} else if r.reason == clusterDisabled { // clients look for these exact words
-			return "ERR " + clusterDisabled
 		}
 		return "ERR Varve does not support " + spelled(name) + ". " + r.reason
 	}

@@ -25,6 +25,8 @@ type transaction struct {
 	database int   // selected after the queued commands
 	growing  []int // databases that the queued commands add to
 	watched  []databaseKey
+
+	replicated bool // a queued command may be for a replicated database
 }
 
 func (c *session) multi([][]byte) {
@@ -46,14 +48,20 @@ func (c *session) queue(cmd *command, args [][]byte) {
 		c.refuse(cmd, args, outOfMemory("the transaction", err))
 		return
 	}
-	if cmd.Flags&memory.DenyOOM != 0 && !slices.Contains(t.growing, t.database) {
+	if cmd.data != nil && c.server.Replicated(t.database) {
+		if problem := c.commandRefusal(cmd, args); problem != "" {
+			c.refuse(cmd, args, problem)
+			return
+		}
+		t.mayReplicate()
+	} else if cmd.Flags&memory.DenyOOM != 0 && !slices.Contains(t.growing, t.database) {
 		if problem := c.server.fullError(t.database); problem != "" {
 			c.refuse(cmd, args, problem)
 			return
 		}
 		t.growing = append(t.growing, t.database)
 	}
-	if cmd.Name == "select" {
+	if cmd.Name == "select" && c.cluster == nil {
 		if n, problem := c.server.databaseNumber(args[1]); problem == "" {
 			t.database = n
 		}
@@ -85,7 +93,7 @@ func (c *session) exec([][]byte) {
 		c.reply.Error("EXECABORT Transaction discarded because of previous errors.")
 	case t.conflict:
 		c.reply.NullArray()
-	default:
+	case c.execReplicated():
 		c.runQueued()
 	}
 }

@@ -174,6 +174,9 @@ func TestTheLifeOfATopic(t *testing.T) {
 		GET /t/messages?limit=2 -> 200 {"messages":[{"id":"1000-0","data":"<first>"},{"id":"1000-1","data64":"AP8="}],"next":"1000-1"}
 		GET /t/messages?after=1000-1 -> 200 {"messages":[{"id":"1000-2","data":"","fields":{"a":"b"}}],"next":"1000-2"}
 		GET /t/messages?after=end -> 200 {"messages":[],"next":"1000-2"}
+		GET /t/messages?after=end&back=1 -> 200 {"messages":[{"id":"1000-2","data":"","fields":{"a":"b"}}],"next":"1000-2"}
+		GET /t/messages?after=1000-1&back=9&limit=1 -> 200 {"messages":[{"id":"1000-0","data":"<first>"}],"next":"1000-0"}
+		GET /t/messages?back=-1 -> 400 ...use 1 to 1000...
 		GET /t/groups/g/messages -> 404 ...has no group...
 		PUT /t/groups/g -> 201 {"created":true}
 		PUT /t/groups/g {"after":"end"} -> 200 {"created":false}
@@ -189,6 +192,8 @@ func TestTheLifeOfATopic(t *testing.T) {
 		GET /t/groups/g/messages -> 200 {"messages":[{"id":"1000-2",...,"deliveries":2}]}
 		POST /t/groups/g/nack {"ids":["1000-2"],"delay":"1h"} -> 200 {"nacked":1}
 		GET /t.dead/messages -> 200 ..."fields":{"a":"b","dead_deliveries":"2","dead_group":"g","dead_id":"1000-2","dead_topic":"t"}...
+		GET /t -> 200 ...,"dead_letters":1}
+		GET ?prefix=t. -> 200 {"topics":[{"name":"t.dead",...,"groups":[]}]}
 		POST /a%2Fb%20c/messages x -> 201 ...
 		GET ?limit=1 -> 200 {"topics":[{"name":"a/b c",...}],"next":"~...
 		GET ?after=a%2Fb+c -> 200 {"topics":[{"name":"t",...},{"name":"t.dead",...}]}

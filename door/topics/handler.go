@@ -84,13 +84,13 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 	consume := door.Route{Needs: door.Write, Consumes: true, Runs: door.ByHandler, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
 	settle := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true}
 	return []door.Route{
-		read.On("GET", "/kv/topics", h.serve(h.list)).Accepting("limit after"),
+		read.On("GET", "/kv/topics", h.serve(h.list)).Accepting("limit after prefix"),
 		read.On("GET", topic, h.serve(h.describe)),
 		write.On("PUT", topic, h.serve(h.configure)),
 		remove.On("DELETE", topic, h.serve(h.delete)),
 		write.On("POST", topic+"/messages", h.serve(h.publishOne)),
 		write.On("POST", topic+"/batch", h.serve(h.publishMany)),
-		read.On("GET", topic+"/messages", h.serve(h.read)).Accepting("limit wait after").At(door.ByHandler),
+		read.On("GET", topic+"/messages", h.serve(h.read)).Accepting("limit wait after back").At(door.ByHandler),
 		read.On("GET", group, h.serve(h.describeGroup)).Accepting("limit"),
 		write.On("PUT", group, h.serve(h.createGroup)).Accepting("after"),
 		remove.On("DELETE", group, h.serve(h.deleteGroup)),

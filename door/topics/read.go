@@ -28,12 +28,13 @@ type reading struct {
 	pubsub.Subscription
 	events bool
 	wait   time.Duration
+	back   int // it begins so many messages before After
 }
 
 func (r *request) reading() (reading, error) {
 	out := reading{events: bytes.Contains(r.Request.Header.Peek(fasthttp.HeaderAccept), []byte(eventStream))}
 	out.Topic, out.Consumer = r.topic, memory.Consumer{Group: r.group, Name: r.parameter("consumer")}
-	var limitErr, afterErr error
+	var limitErr, afterErr, backErr error
 	out.Limit, limitErr = r.count("limit", pageDefault, pageMax)
 	wait, waitErr := parseMillis("wait", r.parameter("wait"), waitMillisMax)
 	out.wait = time.Duration(wait) * time.Millisecond
@@ -44,6 +45,7 @@ func (r *request) reading() (reading, error) {
 		after := cmp.Or(r.parameter("after"), "start")
 		out.After, afterErr = parsePlace("after", after)
 		out.FromStart = after == "start"
+		out.back, backErr = r.count("back", 0, pageMax)
 	case r.IsHead():
 		return out, door.Refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed",
 			"HEAD would take messages without showing them: use GET")
@@ -54,7 +56,7 @@ func (r *request) reading() (reading, error) {
 	default:
 		out.Consumer.Window = out.Limit
 	}
-	return out, cmp.Or(limitErr, waitErr, afterErr, checkName("consumer", out.Consumer.Name))
+	return out, cmp.Or(limitErr, waitErr, afterErr, backErr, checkName("consumer", out.Consumer.Name))
 }
 
 func (h *Handler) read(r *request) error {
@@ -69,6 +71,14 @@ func (h *Handler) read(r *request) error {
 	}
 	if h.options.Relay != nil {
 		if relayed, err := h.relay(r); relayed {
+			return err
+		}
+	}
+	if wanted.back > 0 {
+		if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
+			wanted.After, err = t.Rewind(wanted.After, wanted.back)
+			return err
+		}); err != nil {
 			return err
 		}
 	}

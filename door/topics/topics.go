@@ -68,6 +68,8 @@ type topicAnswer struct {
 	First     string        `json:"first,omitempty"`
 	Last      string        `json:"last"`
 	Groups    []groupAnswer `json:"groups"`
+	// DeadLetters is the length of the topic for dead letters.
+	DeadLetters int64 `json:"dead_letters,omitempty"`
 }
 
 type groupAnswer struct {
@@ -75,6 +77,7 @@ type groupAnswer struct {
 	LastDelivered string           `json:"last_delivered"`
 	Lag           int              `json:"lag"`
 	Pending       int              `json:"pending"`
+	OldestAge     float64          `json:"oldest_age_seconds,omitempty"`
 	Consumers     []consumerAnswer `json:"consumers,omitempty"`
 	Oldest        []pendingAnswer  `json:"oldest_pending,omitempty"`
 }
@@ -94,6 +97,7 @@ type pendingAnswer struct {
 
 func showTopic(name string, info memory.TopicInfo) topicAnswer {
 	out := topicAnswer{Name: name, Length: info.Length, Bytes: info.Bytes, Published: info.Published, Last: info.Last.String(), Groups: []groupAnswer{}}
+	out.DeadLetters = info.DeadLetters
 	if info.Configured {
 		out.Settings = showSettings(info.Settings)
 	}
@@ -108,6 +112,7 @@ func showTopic(name string, info memory.TopicInfo) topicAnswer {
 
 func showGroup(g memory.GroupInfo) groupAnswer {
 	out := groupAnswer{Name: g.Name, LastDelivered: g.LastDelivered.String(), Lag: g.Lag, Pending: g.Pending}
+	out.OldestAge = float64(g.OldestAge) / 1000
 	for _, c := range g.Consumers {
 		out.Consumers = append(out.Consumers, consumerAnswer{c.Name, c.Pending, time.UnixMilli(c.Seen).UTC()})
 	}
@@ -122,7 +127,7 @@ func (h *Handler) list(r *request) error {
 	if err != nil {
 		return err
 	}
-	topics, next, err := h.broker.List(h.life, string(strict.After(r.QueryArgs().Peek("after"))), limit)
+	topics, next, err := h.broker.List(h.life, r.parameter("prefix"), string(strict.After(r.QueryArgs().Peek("after"))), limit)
 	if err != nil {
 		return err
 	}

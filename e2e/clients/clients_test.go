@@ -23,10 +23,11 @@ import (
 )
 
 // startVarve starts the binary that VARVE_BINARY names and returns its address.
-func startVarve(t *testing.T) string {
+func startVarve(t *testing.T, flags ...string) string {
 	t.Helper()
 	address := processtest.FreeAddress(t)
-	varve := processtest.Start(t, processtest.Binary(t), "serve", "--storage.path", t.TempDir(), "--http.listen", address)
+	args := append([]string{"serve", "--storage.path", t.TempDir(), "--http.listen", address}, flags...)
+	varve := processtest.Start(t, processtest.Binary(t), args...)
 	t.Cleanup(func() {
 		if !varve.Stop(syscall.SIGTERM, time.Minute) {
 			t.Error("varve does not end after SIGTERM")

@@ -39,6 +39,7 @@ func run(b *testing.B, program string, args ...string) {
 
 type node struct {
 	name, url, redisPort string
+	flags                []string
 	process              *processtest.Process
 }
 
@@ -62,6 +63,7 @@ func start(b *testing.B, binary string, count int) (all nodes) {
 		if count > 1 {
 			flags = append(flags, "--cluster.name="+n.name, "--cluster.listen="+addresses[i], "--cluster.join="+strings.Join(addresses[:count], ","))
 		}
+		n.flags = flags
 		n.process = processtest.Start(b, binary, flags...)
 		all = append(all, n)
 	}
@@ -83,8 +85,10 @@ func await(b *testing.B, what string, done func() bool) {
 	}
 }
 
-func (n *node) call(method, path string) ([]byte, error) {
-	request, err := http.NewRequest(method, n.url+path, nil)
+func (n *node) call(method, path string) ([]byte, error) { return n.send(method, path, "") }
+
+func (n *node) send(method, path, content string) ([]byte, error) {
+	request, err := http.NewRequest(method, n.url+path, strings.NewReader(content))
 	if err != nil {
 		return nil, err
 	}

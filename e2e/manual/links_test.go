@@ -97,7 +97,9 @@ func TestLinksLead(t *testing.T) {
 func TestPrintedLinksLead(t *testing.T) {
 	seen := 0
 	walk(t, ".go .ts .tsx .yml .yaml .service .tpl .txt .json", func(path, text string) {
-		for _, m := range printed.FindAllStringSubmatch(text, -1) {
+		// The pattern is slow, and few lines can match.
+		lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "docs/") })
+		for _, m := range printed.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
 			seen++
 			fragment := strings.TrimPrefix(m[3], "#")
 			if m[1] != "" {

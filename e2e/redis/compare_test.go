@@ -17,8 +17,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "record the replies of the transcripts from Redis")
 
-func startReference(t *testing.T) *server {
-	s := startRedis(t)
+func startReference(t *testing.T, flags ...string) *server {
+	s := startRedis(t, flags...)
 	if !strings.Contains(s.dial().Do("INFO", "server"), "redis_version:7.0.") {
 		t.Skip("the replies are those of Redis 7.0, and redis-server has another version")
 	}
@@ -34,6 +34,13 @@ func TestTranscriptsAreThoseOfRedis(t *testing.T) {
 	for _, path := range paths {
 		t.Run(filepath.Base(path), func(t *testing.T) { resptest.Replay(t, path, startReference(t).dial, *rewrite) })
 	}
+}
+
+func TestClusterTranscriptIsThatOfRedis(t *testing.T) {
+	s := startReference(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t))
+	s.dial().Expect("+OK", "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+	s.dial().Await("cluster_state:ok", "CLUSTER", "INFO")
+	resptest.Replay(t, "../../door/redis/testdata/cluster/master.txt", s.dial, *rewrite)
 }
 
 func TestEveryCommandOfRedisIsKnownOrRefusedByName(t *testing.T) {

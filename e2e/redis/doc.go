@@ -9,6 +9,7 @@
 //	VARVE_REQUESTS    random requests that are compared with Redis
 //	VARVE_KEYS        keys in BenchmarkMemory
 //	VARVE_LOAD        a part of the names of the rows that BenchmarkProcessorTime runs
+//	VARVE_SHARD_LONG  300,000 keys lie under the clients of Redis Cluster, which may pause for 2 s
 //	VARVE_PLANTED=1   also builds servers with planted bugs, which must be noticed
 //
 // Read server_test.go first.

@@ -16,7 +16,12 @@ import (
 // found starts a new cluster and its load.
 func (s *storm) found(more ...func(*storm) *door) {
 	s.load = newLoad(s, slices.Concat(doors, more))
+	s.begin()
+}
+
+func (s *storm) begin() {
 	s.start(s.serving()...)
+	s.start(s.far...)
 	s.awaitWhole()
 	s.load.start()
 	s.settle()
@@ -30,6 +35,7 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	founder.program = single
 	founder.alone = true
 	s.start(founder)
+	s.start(s.far...)
 	s.await("the single node is ready", founder.ready)
 	s.load.start()
 	s.awaitService(founder)
@@ -119,6 +125,17 @@ func (n *node) sees(other *node, state string) error {
 	return err
 }
 
+// seesOthersLead returns an error unless each log has a leader, and it is not the deposed node.
+func (n *node) seesOthersLead(deposed *node) error {
+	status, err := n.status()
+	for _, g := range status.Groups {
+		if g.Leader == deposed.name || g.Leader == "" {
+			return fmt.Errorf("the logs are %v", status.Groups)
+		}
+	}
+	return err
+}
+
 func (n *node) ready() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -182,7 +199,7 @@ func (s *storm) awaitWhole() {
 // settle waits until the cluster is whole and every client is served.
 func (s *storm) settle() {
 	s.awaitWhole()
-	s.awaitService(s.nodes...)
+	s.awaitService(s.all()...)
 }
 
 // seal writes all samples into sealed partitions.
@@ -199,14 +216,17 @@ func (s *storm) finish() {
 	s.notef("the end")
 	s.settle()
 	s.load.finish()
-	s.verify(s.nodes...)
+	s.verify(s.all()...)
 	s.expectAgreement()
-	s.verify(s.nodes...)
+	s.verify(s.all()...)
 	s.stopAndCheck()
 }
 
 // expectAgreement needs a cluster that takes no samples.
 func (s *storm) expectAgreement() {
+	if len(s.far) > 0 {
+		s.expectConvergence()
+	}
 	s.expect("all nodes have sealed the same", 10*time.Second, func() error {
 		s.seal()
 		var digests []string
@@ -232,10 +252,14 @@ func (s *storm) expectAgreement() {
 }
 
 func (s *storm) stopAndCheck() {
-	for _, n := range s.nodes {
-		s.stop(n)
+	if s.untimed {
+		s.stop(s.all()...)
+	} else {
+		for _, n := range s.all() {
+			s.stop(n)
+		}
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.all() {
 		if err := s.varve("check", "--storage.path="+n.folder); err != nil {
 			s.failf("%s: %v", n, err)
 		}
@@ -250,7 +274,7 @@ func (s *storm) backUp(n *node, repository string) error {
 func (s *storm) restoreCluster() {
 	s.notef("restore the cluster")
 	repository := filepath.Join(s.newDisk(), "backups")
-	s.start(s.nodes...)
+	s.start(s.all()...)
 	s.awaitWhole()
 	s.must(s.backUp(s.any(), repository))
 	s.kill(s.nodes...)
@@ -260,7 +284,7 @@ func (s *storm) restoreCluster() {
 	s.must(s.varve("restore", "--from="+repository, "--storage.path="+s.any().folder))
 	s.start(s.nodes...)
 	s.awaitWhole()
-	s.verify(s.nodes...)
+	s.verify(s.all()...)
 	s.expectAgreement()
 	s.stopAndCheck()
 }

@@ -12,6 +12,7 @@
 //	VARVE_STORM         a duration: run all kinds of faults, again and again for so long
 //	VARVE_STORM_FAULTS  a regular expression: run only the faults with such names
 //	VARVE_STORM_NODES   the number of nodes (3)
+//	VARVE_STORM_LIGHT   a quarter of the load, and no pauses are judged
 //	VARVE_STORM_BITS    how many bits TestDamage flips
 //	VARVE_STORM_KEEP    keep the logs of a run that passes, too
 //	VARVE_OLDER         the program that TestUpgrade begins with
@@ -21,8 +22,12 @@
 // its own network and a disk in memory. Faults that lack root, ip, nft, tc or strace are
 // skipped and named.
 //
-// TestShards runs the same doors and faults on two shards, through a grow and a drain. With
-// VARVE_STORM and VARVE_OLDER it begins as an upgrade.
+// With VARVE_STORM the cluster of TestStorm is one region, and a single node another. regionDoors
+// then write in both, and to a keyspace with copies. TestRegions is the short form of that.
+//
+// TestShards runs the same doors and faults on two shards, through a grow, moves of keys, a drain
+// and a restore. placements says where the doors' keys lie. With VARVE_STORM and VARVE_OLDER it
+// begins as an upgrade.
 //
 // A new door is a file with a function that returns a door, and a row in doors. A new fault is
 // a function and a row in faults.

@@ -31,6 +31,7 @@ type fault struct {
 	short  bool   // it is part of the short form
 	needs  string // a tool, or root; a tool needs root too
 	shards int    // it needs this number of shards; 0: any
+	far    bool   // it needs the other region
 }
 
 var faults = []fault{
@@ -63,6 +64,13 @@ var faults = []fault{
 	{name: "put an old folder back", victim: (*storm).any, run: putOldFolderBack, pause: pauseMax},
 	{name: "change flags", victim: (*storm).leader, run: changeFlags},
 	{name: "back up and restore", victim: (*storm).any, run: backUpAndRestore, pause: pauseMax, gentle: true, short: true, shards: 1},
+
+	{name: "cut between the regions", victim: theFarNode, run: cutRegions, pause: pauseMax, gentle: true, needs: "nft", far: true},
+	{name: "cut between the regions for long", victim: theFarNode, run: cutRegionsForLong, needs: "nft", far: true},
+	{name: "kill the other region", victim: theFarNode, run: killRegion, pause: pauseMax, gentle: true, far: true},
+	{name: "fill the other region's disk", victim: theFarNode, run: fillRegionsDisk, pause: pauseMax, gentle: true, needs: "root", far: true},
+	{name: "restore the other region", victim: theFarNode, run: restoreRegion, pause: pauseMax, gentle: true, far: true},
+	{name: "replace the other region", victim: theFarNode, run: replaceRegion, pause: pauseMax, gentle: true, far: true},
 
 	{name: "freeze a follower under queries", victim: (*storm).follower, run: freezeUnderQueries, pause: pauseMax, shards: 2},
 	{name: "kill the majority of shard 2", victim: ofSecond, run: killMajority, shards: 2},
@@ -109,6 +117,10 @@ func (s *storm) suffer(f fault) {
 	f.run(s, victim)
 	s.settle()
 	s.judgePauses(f, victim, began, mixed)
+	s.verify(s.far...)
+	if f.far {
+		victim = s.any()
+	}
 	s.verify(victim)
 	s.expect("the nodes do not differ", patience/3, victim.compare)
 }
@@ -124,7 +136,7 @@ func (s *storm) judgePauses(f fault, victim *node, began time.Time, mixed bool) 
 	var excused string
 	for _, c := range s.load.clients {
 		pauses, failures := c.takeRecord()
-		if c.node == victim || c.door.roams {
+		if c.node == victim || c.door.roams || c.needsLink() {
 			continue
 		}
 		for _, p := range pauses {
@@ -185,8 +197,8 @@ func killNode(s *storm, n *node) {
 }
 
 func killAll(s *storm, _ *node) {
-	s.kill(s.nodes...)
-	s.start(s.nodes...)
+	s.kill(s.all()...)
+	s.start(s.all()...)
 }
 
 func stopNode(s *storm, n *node) {
@@ -260,8 +272,13 @@ func cutOff(s *storm, n *node) {
 		}
 		return nil
 	})
+	fresh, stale := "vector(1)", "count(storm_number)&stale=1h"
+	if s.sharded { // only a query for samples asks a shard, and the other one is out of reach
+		fresh = "count(storm_number)"
+		stale += "&partial=allow"
+	}
 	refusals := []struct{ method, path, body string }{
-		{http.MethodGet, "/api/v1/query?query=vector(1)", ""},
+		{http.MethodGet, "/api/v1/query?query=" + fresh, ""},
 		{http.MethodPost, "/api/v1/import/prometheus", "storm_alone 1\n"},
 		{http.MethodPut, "/kv/v1/alone/key", "no"},
 	}
@@ -269,7 +286,7 @@ func cutOff(s *storm, n *node) {
 		func() error { return expectError(s.varve("health", "--url="+n.url()), "varve health succeeds") },
 		func() error { return expectError(s.backUp(n, filepath.Join(s.folder, "alone")), "a backup succeeds") },
 		func() error {
-			r, err := n.call(s.t.Context(), http.MethodGet, "/api/v1/query?query=count(storm_number)&stale=1h", "")
+			r, err := n.call(s.t.Context(), http.MethodGet, "/api/v1/query?query="+stale, "")
 			if err == nil && r.header.Get("X-Varve-Stale") == "" {
 				return errors.New("a stale answer is not marked")
 			}
@@ -403,15 +420,7 @@ func fillAllDisks(s *storm, n *node) {
 
 func slowDisk(s *storm, n *node) {
 	defer s.delaySyncs(n, []time.Duration{700 * time.Millisecond, 1100 * time.Millisecond}[s.dice.IntN(2)])()
-	s.expect(n.name+" hands over", 20*time.Second, func() error {
-		status, err := s.shard(n.second, n)[0].status()
-		for _, g := range status.Groups {
-			if g.Leader == n.name || g.Leader == "" {
-				return fmt.Errorf("the logs are %v", status.Groups)
-			}
-		}
-		return err
-	})
+	s.expect(n.name+" hands over", 20*time.Second, func() error { return s.shard(n.second, n)[0].seesOthersLead(n) })
 	s.awaitService(s.others(n)...)
 	time.Sleep(3 * time.Second)
 }

@@ -29,6 +29,7 @@ type storm struct {
 	folder string // logs and settings; kept after a failure
 	host   string // the address at which nodes reach the test
 	nodes  []*node
+	far    []*node // the single node of the other region, if there is one
 	load   *load
 	stalls *stalls
 	// suffered counts the faults by name; pauses has the longest pause of each time.
@@ -41,6 +42,7 @@ type storm struct {
 	sharded, aimsAtSecond bool
 	untimed               bool         // the load is light, and pauses are not judged
 	fired                 atomic.Int64 // alerts that were notified
+	backups               string       // the folder to which all shards back up
 
 	mu       sync.Mutex
 	timeline []string

@@ -48,18 +48,22 @@ func keysDoor(*storm) *door {
 			_, err := n.call(ctx, http.MethodPut, "/kv/v1/kept/"+keyOf(id), content(id, smallSize))
 			return err
 		},
-		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
-			rows, err := n.rows(ctx, "kept", pagePrefix(from))
-			for _, r := range rows {
-				id, err := pair(r.Key, r.Value)
-				if err != nil {
-					return nil, err
-				}
-				found = append(found, id)
-			}
-			return found, err
-		},
+		list: listKeys("kept", ""),
 	})
+}
+
+func listKeys(space, prefix string) func(context.Context, *node, int) ([]int, error) {
+	return func(ctx context.Context, n *node, from int) (found []int, _ error) {
+		rows, err := n.rows(ctx, space, prefix+pagePrefix(from))
+		for _, r := range rows {
+			id, err := pair(r.Key, r.Value)
+			if err != nil {
+				return nil, err
+			}
+			found = append(found, id)
+		}
+		return found, err
+	}
 }
 
 // conditionsDoor has all clients contend for a few keys.
@@ -67,12 +71,14 @@ func conditionsDoor(s *storm) *door {
 	return contestedDoor(s, "conditions", 300*time.Millisecond, &registers{width: 3, size: 20, ask: askByHTTP("rivals")})
 }
 
+const filesPolicy = `"value_max":"1GiB"`
+
 // largeValuesDoor does the same with one value that is stored in chunks. Another one stays as it is.
 func largeValuesDoor(s *storm) *door {
 	const size, lasting = 1<<20 + 100_000, "/kv/v1/files/lasting"
 	d := contestedDoor(s, "large values", 6*time.Second, &registers{width: 1, size: size, ask: askByHTTP("files")})
 	d.prepare = func(ctx context.Context, n *node) error {
-		if err := declare("files", `{"value_max":"1GiB"}`)(ctx, n); err != nil {
+		if err := declare("files", "{"+filesPolicy+"}")(ctx, n); err != nil {
 			return err
 		}
 		_, err := n.call(ctx, http.MethodPut, lasting, content(0, size))

@@ -21,6 +21,7 @@ type ledger struct {
 	entries []entry // by number
 	closed  bool    // no write is under way any more
 	parted  bool    // a write that fails may stay in part
+	wavers  bool    // a read may miss a write that is not acknowledged, although an earlier one has found it
 }
 
 type entry struct {
@@ -56,6 +57,21 @@ func (l *ledger) size() int {
 	return len(l.entries)
 }
 
+// newestPage returns the page of the last writes, and sometimes any other.
+func (l *ledger) newestPage() int {
+	page := max(l.size()-3, 0) / pageSize
+	if rand.IntN(4) == 0 {
+		return rand.IntN(page + 1)
+	}
+	return page
+}
+
+func (l *ledger) isAcknowledged(id int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return id < len(l.entries) && l.entries[id].acknowledged
+}
+
 // compare judges the numbers that a read has found in [from, to). The read began at asOf.
 func (l *ledger) compare(found []int, from, to int, asOf time.Time) error {
 	l.mu.Lock()
@@ -74,7 +90,7 @@ func (l *ledger) compare(found []int, from, to int, asOf time.Time) error {
 			return wrongf("write %d is there twice", id)
 		case l.entries[id].refused:
 			return wrongf("write %d was refused, and is there", id)
-		case l.entries[id].certain.IsZero():
+		case l.entries[id].certain.IsZero() && !l.wavers:
 			l.entries[id].certain = time.Now()
 		}
 		there[id] = true
@@ -127,6 +143,8 @@ type shelf struct {
 	list func(ctx context.Context, n *node, from int) ([]int, error)
 	// parted says that several shards store a write, each by itself.
 	parted bool
+	// wavers says that reads ask a quorum, so only an acknowledgement makes a write certain.
+	wavers bool
 }
 
 // numberedDoor writes to a shelf. Most of its reads ask for the newest page, others for any.
@@ -145,11 +163,7 @@ func numberedDoor(name string, every time.Duration, sh shelf) *door {
 			return l.write(func(id int) error { return sh.put(ctx, n, id) })
 		},
 		read: func(ctx context.Context, n *node) error {
-			page := max(l.size()-3, 0) / pageSize
-			if rand.IntN(4) == 0 {
-				page = rand.IntN(page + 1)
-			}
-			return readPage(ctx, n, page, time.Now())
+			return readPage(ctx, n, l.newestPage(), time.Now())
 		},
 		verify: func(ctx context.Context, n *node, asOf time.Time) error {
 			var reads errgroup.Group

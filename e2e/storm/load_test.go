@@ -16,7 +16,7 @@ import (
 
 // doors make the load.
 var doors = []func(*storm) *door{
-	samplesDoor, historyDoor, alertsDoor,
+	samplesDoor, historyDoor, alertsDoor, forwardDoor,
 	keysDoor, conditionsDoor, largeValuesDoor, transactionsDoor, documentsDoor,
 	mongoWritesDoor, mongoCountersDoor, topicsDoor, redisKeysDoor, redisTransactionsDoor, etcdKeysDoor, etcdConditionsDoor,
 }
@@ -42,8 +42,15 @@ type door struct {
 	// judge is called after the last write, while the streams still run. It returns figures.
 	judge func() string
 
+	// leave makes the receiver of the door's samples go away, or return.
+	leave func(away bool)
+
+	// crosses says that the far region is prepared too, and has clients. passes says that its writes need the link.
+	crosses, passes bool
 	// roams says that the door's driver chooses the node itself.
 	roams bool
+	// queues says that its clients wait long for their turns, so the storm does not wait for each.
+	queues bool
 	// breaks reports whether the manual allows a failure when the leader hands over.
 	breaks func(error) bool
 }
@@ -57,6 +64,7 @@ type load struct {
 	doors   []*door
 	clients []*client
 	rushing atomic.Int64 // until this Unix nanosecond clients pause less
+	apart   bool         // the regions cannot reach each other
 
 	stopClients, stopStreams func()
 }
@@ -86,11 +94,15 @@ func (l *load) flags() (flags []string) {
 func (l *load) start() {
 	s := l.s
 	var clients, streams []func(context.Context)
+	l.prepareFar()
 	for _, d := range l.doors {
 		if d.prepare != nil {
 			s.await(d.name+" is prepared", func() error { return attempt(d.prepare, s.nodes[0]) })
 		}
-		for _, n := range s.nodes {
+		for _, n := range s.all() {
+			if !d.opensAt(n) {
+				continue
+			}
 			for i, do := range []operation{d.write, d.read} {
 				if do != nil {
 					c := &client{door: d, node: n, writes: i == 0, do: do, wake: make(chan struct{}, 1)}
@@ -109,6 +121,18 @@ func (l *load) start() {
 	l.stopStreams = s.runAll(streams)
 	l.stopClients = s.runAll(clients)
 }
+
+func (l *load) prepareFar() {
+	for _, n := range l.s.far {
+		for _, d := range l.doors {
+			if d.prepare != nil && d.crosses {
+				l.s.await(d.name+" is prepared at "+n.name, func() error { return attempt(d.prepare, n) })
+			}
+		}
+	}
+}
+
+func (d *door) opensAt(n *node) bool { return d.crosses || n.region != farRegion }
 
 // runAll runs functions until stop is called or the test ends.
 func (s *storm) runAll(all []func(context.Context)) (stop func()) {
@@ -186,6 +210,8 @@ func (c *client) String() string {
 	}
 	return fmt.Sprintf("reads of %s at %s", c.door.name, c.node)
 }
+
+func (c *client) needsLink() bool { return c.writes && c.door.passes && c.node.region == farRegion }
 
 func (c *client) run(ctx context.Context, l *load) {
 	const retryPause, rushFactor = 100 * time.Millisecond, 8
@@ -276,6 +302,9 @@ func (l *load) served(nodes ...*node) func() error {
 	since := time.Now()
 	return func() (err error) {
 		for _, c := range l.clients {
+			if c.door.queues || l.apart && c.needsLink() {
+				continue
+			}
 			served, waiting, lastErr := c.state()
 			if served.After(since) || c.node.spare.Load() || !slices.Contains(nodes, c.node) || c.door.roams && len(nodes) < len(l.s.serving()) {
 				continue
@@ -288,6 +317,18 @@ func (l *load) served(nodes ...*node) func() error {
 			}
 		}
 		return err
+	}
+}
+
+// resting returns an attempt that succeeds once no client of a spare has a request under way.
+func (l *load) resting(n *node) func() error {
+	return func() error {
+		for _, c := range l.clients {
+			if _, waiting, _ := c.state(); c.node == n && !waiting.IsZero() {
+				return fmt.Errorf("%s go on", c)
+			}
+		}
+		return nil
 	}
 }
 
@@ -329,8 +370,12 @@ func (s *storm) verify(nodes ...*node) {
 
 func (s *storm) verifyAsOf(n *node, asOf time.Time) {
 	for _, d := range s.load.doors {
-		if d.verify != nil {
-			s.expect(fmt.Sprintf("%s has all of %s", n, d.name), patience/3, func() error {
+		limit := patience / 3
+		if d.crosses {
+			limit = patience
+		}
+		if d.verify != nil && d.opensAt(n) {
+			s.expect(fmt.Sprintf("%s has all of %s", n, d.name), limit, func() error {
 				ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 				defer cancel()
 				return d.verify(ctx, n, asOf)

@@ -39,12 +39,17 @@ func (s *storm) plugIn(n *node) {
 	}))
 	s.t.Cleanup(func() { n.network.Close() })
 	host := fmt.Sprintf("10.77.%d.%d", switches, n.index+1)
+	if n.region == farRegion {
+		host = fmt.Sprintf("10.77.%d.200", switches)
+	}
 	s.configure(nil, "ip -batch -", fmt.Sprintf("link add %s type veth peer name out netns /proc/%d/fd/%d\nlink set %[1]s master switch%[4]d up",
 		n.port(), os.Getpid(), n.network.Fd(), switches))
 	s.configure(n.network, "ip -batch -", "link set lo up\naddress add "+host+"/24 dev out\nlink set out up")
 	n.http = host + ":7480"
 	n.between = host + ":7481"
+	n.link = host + ":7482"
 	n.redis = host + ":6379"
+	n.redisCluster = host + ":6380"
 	n.mongo = host + ":27017"
 	n.etcd = host + ":2379"
 }
@@ -130,7 +135,7 @@ func (s *storm) separate(packets string, n *node, others ...*node) {
 }
 
 func (s *storm) heal() {
-	for _, n := range s.nodes {
+	for _, n := range s.all() {
 		s.configure(n.network, "nft -f -", "add table ip storm\ndelete table ip storm")
 	}
 	s.notef("  the network is healed")

@@ -23,16 +23,17 @@ type node struct {
 	name   string
 	index  int // among the nodes of the cluster; -1: it is none of them
 	folder string
+	region string // "": it is of none
 	// The addresses of its ports.
-	http, redis, mongo, etcd, between string
-	network                           *os.File // its namespace; nil: that of the test
+	http, redis, redisCluster, mongo, etcd, between, link string
+	network                                               *os.File // its namespace; nil: that of the test
 
 	program string
 	flags   []string // beyond those of all nodes
 	alone   bool     // it starts as a single node
 	plain   bool     // it starts with only the flags that the first release knows
 	second  bool     // it starts as a spare, and is of shard 2 while there is one
-	// spare says that it is of no shard, so its clients rest.
+	// spare says that it is of no shard, or that its region is brought forward, so its clients rest.
 	spare atomic.Bool
 
 	process *processtest.Process // nil: it is not meant to run
@@ -47,7 +48,7 @@ func (n *node) url() string { return "http://" + n.http }
 
 func (s *storm) newNode(name string) *node {
 	n := &node{name: name, index: -1, program: program, folder: filepath.Join(s.newDisk(), "data")}
-	for _, address := range []*string{&n.http, &n.redis, &n.mongo, &n.etcd, &n.between} {
+	for _, address := range []*string{&n.http, &n.redis, &n.redisCluster, &n.mongo, &n.etcd, &n.between, &n.link} {
 		*address = processtest.FreeAddress(s.t)
 	}
 	s.t.Cleanup(func() { s.kill(n) })
@@ -70,7 +71,7 @@ func (s *storm) arguments(n *node) []string {
 		args = append(args, "--redis.protected-mode=false", "--mongo.protected-mode=false", "--etcd.protected-mode=false")
 	}
 	for _, flag := range eagerFlags {
-		if name, _, _ := strings.Cut(flag, "="); !s.untimed && s.knowsFlag(n.program, name) {
+		if name, _, _ := strings.Cut(flag, "="); (!s.untimed || !s.sharded) && s.knowsFlag(n.program, name) {
 			args = append(args, flag)
 		}
 	}
@@ -86,6 +87,12 @@ func (s *storm) arguments(n *node) []string {
 		}
 		args = append(args, "--cluster.join="+strings.Join(join, ","), "--cluster.listen="+n.between, "--cluster.name="+n.name,
 			"--cluster.secret-file="+filepath.Join(s.folder, "secret"))
+	}
+	if s.sharded && n.program == program {
+		args = append(args, "--redis.cluster-listen="+n.redisCluster, "--backup.to="+s.backups, "--backup.schedule=none")
+	}
+	if n.region != "" {
+		args = append(args, s.regionFlags(n)...)
 	}
 	if n.second {
 		args = append(args, "--cluster.spare")
@@ -174,22 +181,27 @@ func (s *storm) kill(nodes ...*node) {
 	}
 }
 
-// stop ends a node cleanly.
-func (s *storm) stop(n *node) {
+// stop ends nodes cleanly, all at once.
+func (s *storm) stop(nodes ...*node) {
 	const stopMax = 10 * time.Second
 	s.supervise()
-	p := n.process
-	s.signal(n, syscall.SIGTERM)
-	n.process = nil
-	s.expect(n.name+" ends after SIGTERM", stopMax, func() error {
-		if !p.Ended() {
-			return errNotYet
+	processes := make([]*processtest.Process, len(nodes))
+	for i, n := range nodes {
+		processes[i] = n.process
+		s.signal(n, syscall.SIGTERM)
+		n.process = nil
+	}
+	for i, p := range processes {
+		s.expect(nodes[i].name+" ends after SIGTERM", stopMax, func() error {
+			if !p.Ended() {
+				return errNotYet
+			}
+			return nil
+		})
+		p.Kill() // It should have ended.
+		if p.Err != nil {
+			s.failf("after SIGTERM %s ended with %v", nodes[i], p.Err)
 		}
-		return nil
-	})
-	p.Kill() // It should have ended.
-	if p.Err != nil {
-		s.failf("after SIGTERM %s ended with %v", n, p.Err)
 	}
 }
 
@@ -203,7 +215,7 @@ func (s *storm) restartCleanly(n *node) {
 // in the end with an empty folder, so that one run can find more than one fault.
 func (s *storm) supervise() {
 	const exitsMax = 3
-	for _, n := range s.nodes {
+	for _, n := range s.all() {
 		if n.process == nil || !n.process.Ended() {
 			continue
 		}

@@ -25,8 +25,8 @@ type redisConn struct {
 	replies *resp.Client
 }
 
-func dialRedis(ctx context.Context, n *node) (*redisConn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.redis)
+func dialRedis(ctx context.Context, address string) (*redisConn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errRefused, err)
 	}
@@ -58,11 +58,11 @@ func (c *redisConn) do(ctx context.Context, commands ...[]string) (reply []byte,
 // redisPool keeps connections that have worked.
 type redisPool struct {
 	mu   sync.Mutex
-	idle map[*node][]*redisConn
+	idle map[string][]*redisConn // by address
 }
 
 func newRedisPool(s *storm) *redisPool {
-	p := &redisPool{idle: map[*node][]*redisConn{}}
+	p := &redisPool{idle: map[string][]*redisConn{}}
 	s.t.Cleanup(func() {
 		for _, conns := range p.idle {
 			for _, c := range conns {
@@ -73,11 +73,15 @@ func newRedisPool(s *storm) *redisPool {
 	return p
 }
 
-// do returns the last reply as resp.Format writes it.
-func (p *redisPool) do(ctx context.Context, n *node, commands ...[]string) (_ string, err error) {
-	c := p.take(n)
+func (p *redisPool) do(ctx context.Context, n *node, commands ...[]string) (string, error) {
+	return p.doAt(ctx, n.redis, commands...)
+}
+
+// doAt returns the last reply as resp.Format writes it.
+func (p *redisPool) doAt(ctx context.Context, address string, commands ...[]string) (_ string, err error) {
+	c := p.take(address)
 	if c == nil {
-		if c, err = dialRedis(ctx, n); err != nil {
+		if c, err = dialRedis(ctx, address); err != nil {
 			return "", err
 		}
 	}
@@ -89,41 +93,37 @@ func (p *redisPool) do(ctx context.Context, n *node, commands ...[]string) (_ st
 	text := resp.Format(reply)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idle[n] = append(p.idle[n], c)
+	p.idle[address] = append(p.idle[address], c)
 	return text, nil
 }
 
-func (p *redisPool) take(n *node) *redisConn {
+func (p *redisPool) take(address string) *redisConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle[n]) == 0 {
+	if len(p.idle[address]) == 0 {
 		return nil
 	}
-	c := p.idle[n][0]
-	p.idle[n] = p.idle[n][1:]
+	c := p.idle[address][0]
+	p.idle[address] = p.idle[address][1:]
 	return c
 }
 
 func words(line string) []string { return strings.Fields(line) }
 
-// redisKeysDoor sets numbered keys in the databases 2 and 3, for which oddFlags have policies.
-// Database 3 also holds more than those allow.
-func redisKeysDoor(s *storm) *door {
-	const ballastKeys, ballastSize = 24, 64 << 10
-	pool := newRedisPool(s)
-	database := func(id int) []string { return []string{"SELECT", strconv.Itoa(2 + id%2)} }
-	d := numberedDoor("Redis", 400*time.Millisecond, shelf{
+// redisShelf keeps even and odd numbers apart. do sends a command to where a number lies.
+func redisShelf(key func(id int) string, do func(ctx context.Context, n *node, id int, args []string) (string, error)) shelf {
+	return shelf{
 		put: func(ctx context.Context, n *node, id int) error {
-			_, err := pool.do(ctx, n, database(id), []string{"SET", keyOf(id), content(id, smallSize)})
+			_, err := do(ctx, n, id, []string{"SET", key(id), content(id, smallSize)})
 			return err
 		},
 		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
 			for first := from; first < from+2; first++ {
 				get := []string{"MGET"}
 				for id := first; id < from+pageSize; id += 2 {
-					get = append(get, keyOf(id))
+					get = append(get, key(id))
 				}
-				reply, err := pool.do(ctx, n, database(first), get)
+				reply, err := do(ctx, n, first, get)
 				if err != nil {
 					return nil, err
 				}
@@ -140,7 +140,40 @@ func redisKeysDoor(s *storm) *door {
 			}
 			return found, nil
 		},
-	})
+	}
+}
+
+// redisClusterDoor sets numbered keys in a slot of each shard. It begins at its node, and follows MOVED.
+func redisClusterDoor(s *storm) *door {
+	const hopsMax = 4
+	pool := newRedisPool(s)
+	key := func(id int) string { return []string{"{a}", "{b}"}[id%2] + keyOf(id) }
+	send := func(ctx context.Context, n *node, _ int, args []string) (string, error) {
+		for hops, address := 0, n.redisCluster; ; hops++ {
+			reply, err := pool.doAt(ctx, address, args)
+			if err == nil || !strings.Contains(err.Error(), "-MOVED ") {
+				return reply, err
+			}
+			if hops == hopsMax {
+				return "", fmt.Errorf("%w: %w", errRefused, err)
+			}
+			address = err.Error()[strings.LastIndex(err.Error(), " ")+1:]
+		}
+	}
+	d := numberedDoor("Redis Cluster", 400*time.Millisecond, redisShelf(key, send))
+	d.roams = true
+	return d
+}
+
+// redisKeysDoor sets numbered keys in the databases 2 and 3, for which oddFlags have policies.
+// Database 3 also holds more than those allow.
+func redisKeysDoor(s *storm) *door {
+	const ballastKeys, ballastSize = 24, 64 << 10
+	pool := newRedisPool(s)
+	send := func(ctx context.Context, n *node, id int, args []string) (string, error) {
+		return pool.do(ctx, n, []string{"SELECT", strconv.Itoa(2 + id%2)}, args)
+	}
+	d := numberedDoor("Redis", 400*time.Millisecond, redisShelf(keyOf, send))
 	d.breaks = closed
 	set, exists := []string{"MSET"}, []string{"EXISTS"}
 	for i := range ballastKeys {

@@ -9,7 +9,9 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/snappy"
@@ -47,7 +49,8 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 	if err := n.decode(ctx, http.MethodGet, path, "", &answer); err != nil {
 		return nil, err
 	}
-	if len(answer.Warnings) > 0 {
+	// The ledgers know which samples may still be on their way from the other region.
+	if slices.ContainsFunc(answer.Warnings, func(w string) bool { return n.region == "" || !strings.Contains(w, "a gap is being copied") }) {
 		return nil, wrongf("%s warns: %q", path, answer.Warnings)
 	}
 	points := map[int64]map[string]float64{}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,13 +24,14 @@ import (
 // lookback is short, so that rules work again soon after a detour has begun.
 const lookback = time.Minute
 
-// TestShards grows a cluster to two shards, drains the second and grows again, while nodes are killed.
-// The long form adds 20,000 samples a second, and the faults on both shards before the drain.
+// TestShards grows a cluster to two shards, moves keys, drains the second shard and grows again, while nodes
+// fail. It then restores a backup. The long form adds 20,000 samples a second, and the faults on both shards.
 func TestShards(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
 	s.sharded = true
-	s.untimed = length == 0
+	s.untimed = length == 0 || os.Getenv("VARVE_STORM_LIGHT") != ""
+	s.backups = filepath.Join(s.newDisk(), "backups")
 	chosen := s.chooseFaults(length > 0)
 	older := os.Getenv("VARVE_OLDER")
 	first := s.serving()
@@ -43,7 +45,11 @@ func TestShards(t *testing.T) {
 		n.second = true
 		n.spare.Store(true)
 	}
-	s.found(flowDoor, singlesDoor, fixedDoor)
+	more := []func(*storm) *door{flowDoor, singlesDoor, fixedDoor, bankDoor}
+	if first[0].program == program {
+		more = append(more, redisClusterDoor)
+	}
+	s.found(more...)
 	s.seal()
 	for _, n := range first {
 		if n.program != program {
@@ -52,18 +58,67 @@ func TestShards(t *testing.T) {
 		}
 	}
 	s.start(s.nodes[len(first):]...)
+	leave := s.door("forwarding").leave
+	leave(true)
 	s.grow()
 	s.expectBalance()
+	var backedUp time.Time
+	s.amidMoves(func() {
+		s.shakeLeaders()
+		backedUp = s.backUpShards()
+	})
 	// A fault meets the other shard in the next round.
 	order := s.dice.Perm(len(chosen))
 	for i, end := 0, time.Now().Add(length); time.Now().Before(end); i++ {
 		s.aimsAtSecond = (i%len(order)+i/len(order))%2 == 0
-		s.suffer(chosen[order[i%len(order)]])
+		leave(i%3 == 2)
+		if f := chosen[order[i%len(order)]]; s.dice.IntN(2) == 0 {
+			s.suffer(f)
+		} else {
+			s.amidMoves(func() { s.suffer(withMoves(f)) })
+		}
+		s.await("the moves end", func() error { return s.rests("active", halfOfSlots) })
 	}
 	s.aimsAtSecond = false
-	s.drain()
+	if length > 0 {
+		s.amidMoves(func() { backedUp = s.backUpShards() })
+	}
+	leave(true)
+	s.drain(func() { leave(false) })
 	s.grow()
 	s.finish()
+	s.restoreShards(backedUp)
+}
+
+// withMoves allows for the requests that wait for a move which the fault has stopped, and fail after 5 s.
+func withMoves(f fault) fault {
+	f.name += " amid moves"
+	f.gentle = false
+	if f.pause > 0 {
+		f.pause += 5 * time.Second
+	}
+	return f
+}
+
+// shakeLeaders freezes the leader that is the anchor of transactions, and cuts off the one that directs moves.
+// Each is away until another node leads.
+func (s *storm) shakeLeaders() {
+	shake := func(name string, second bool, begin, end func(*node)) {
+		s.aimsAtSecond = second
+		n := s.leader()
+		s.aimsAtSecond = false
+		s.notef("%s: %s", name, n)
+		s.suffered[name]++
+		s.load.rush(2 * time.Second)
+		time.Sleep(time.Duration(200+s.dice.IntN(400)) * time.Millisecond)
+		begin(n)
+		s.await(n.name+" is deposed", func() error { return s.shard(second, n)[0].seesOthersLead(n) })
+		end(n)
+	}
+	shake("freeze the leader of shard 2", true, func(n *node) { s.signal(n, syscall.SIGSTOP) }, func(n *node) { s.signal(n, syscall.SIGCONT) })
+	if faultNamed("cut the leader off").lacks() == "" {
+		shake("cut the leader of shard 1 off", false, func(n *node) { s.separate(allPackets, n, s.others(n)...) }, func(*node) { s.heal() })
+	}
 }
 
 // flowDoor sends 2,000 series at the present time, ten times a second in the long form.
@@ -81,6 +136,7 @@ func flowDoor(s *storm) *door {
 	}
 	d.read = nil // a page has 200,000 samples
 	d.roams = true
+	d.queues = s.untimed
 	d.flags = []string{"--query.lookback-delta=" + lookback.String()}
 	return d
 }
@@ -132,16 +188,21 @@ type sharding struct {
 		Slots, Held, Erasing int
 		Nodes                []struct{ Bytes float64 }
 	}
+	Keys []struct {
+		Name, Summary string
+		SlotsLeft     int
+		Parts         []struct{ Shard, Slots int }
+	}
 }
 
-// rests returns an error until shard 2 has a state and a number of slots, and no history is left to move or erase.
+// rests returns an error until shard 2 has a state and a number of slots, and nothing is left to move or erase.
 func (s *storm) rests(state string, slots int) error {
 	status, err := s.nodes[0].status()
 	all := status.Sharding.Shards
 	if len(all) != 2 || all[1].State != state || all[1].Slots != slots || all[0].Held+all[0].Erasing+all[1].Held+all[1].Erasing > 0 {
 		return cmp.Or(err, fmt.Errorf("the shards are %+v", all))
 	}
-	return nil
+	return status.keysRest()
 }
 
 const halfOfSlots = 8192
@@ -167,13 +228,21 @@ func (s *storm) grow() {
 		n.spare.Store(false)
 	}
 	s.churn("grow", func() error { return s.rests("active", halfOfSlots) })
+	s.sendHome()
+	s.expectHome()
+	s.notef("  the keys are at home")
 	s.settle()
+	s.notef("  all clients are served")
 	s.verify(s.nodes[0], ofSecond(s))
 }
 
-func (s *storm) drain() {
+// drain calls meanwhile once it is under way.
+func (s *storm) drain(meanwhile func()) {
 	s.await("drain is accepted", func() error { return s.varve("cluster", "drain", "--shard=2", "--url="+ofSecond(s).url()) })
-	s.churn("drain", func() error { return s.rests("ended", 0) })
+	s.churn("drain", func() error {
+		meanwhile()
+		return s.rests("ended", 0)
+	})
 	for _, n := range s.shard(true) {
 		n.spare.Store(true)
 	}

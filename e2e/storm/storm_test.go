@@ -13,12 +13,19 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-// TestStorm runs each short fault once, or all faults for the time in VARVE_STORM.
+// TestStorm runs each short fault once, or all faults for the time in VARVE_STORM. Then the cluster is one
+// of two regions, and has a keyspace with copies.
 func TestStorm(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
+	s.untimed = os.Getenv("VARVE_STORM_LIGHT") != ""
+	open := doors
+	if length > 0 {
+		s.addRegion()
+		open = slices.Concat(doors, regionDoors)
+	}
 	chosen := s.chooseFaults(length > 0)
-	s.foundFromSingleNode(program, doors)
+	s.foundFromSingleNode(program, open)
 	end := time.Now().Add(length)
 	for round := 0; round == 0 || time.Now().Before(end); round++ {
 		for _, i := range s.dice.Perm(len(chosen)) {
@@ -47,12 +54,18 @@ func lengthAndSeed(t *testing.T) (length time.Duration, seed int) {
 }
 
 // chooseFaults returns the faults that are asked for, and names those that cannot run here.
-func (s *storm) chooseFaults(long bool) (chosen []fault) {
-	pattern := os.Getenv("VARVE_STORM_FAULTS")
+func (s *storm) chooseFaults(long bool) []fault {
+	return s.faultsMatching(os.Getenv("VARVE_STORM_FAULTS"), long)
+}
+
+func (s *storm) faultsMatching(pattern string, long bool) (chosen []fault) {
 	asked, err := regexp.Compile(pattern)
 	s.must(err)
 	for _, f := range faults {
 		if !asked.MatchString(f.name) || pattern == "" && !long && !f.short || f.shards > 0 && f.shards > 1 != s.sharded {
+			continue
+		}
+		if f.far && len(s.far) == 0 {
 			continue
 		}
 		if lack := f.lacks(); lack != "" {

@@ -18,6 +18,8 @@ import (
 	"github.com/varve-db/varve/transfer/keys"
 )
 
+const watchPolicy = `"watch":true,"watch_age":"24h"`
+
 // transactionsDoor runs list-append transactions, which have to be serializable. A watcher at
 // each node has to see every change once, in order.
 func transactionsDoor(s *storm) *door {
@@ -36,7 +38,7 @@ func transactionsDoor(s *storm) *door {
 	}
 	return &door{
 		name: "transactions", every: 400 * time.Millisecond,
-		prepare: declare(watched, `{"watch":true,"watch_age":"24h"}`),
+		prepare: declare(watched, "{"+watchPolicy+"}"),
 		write: func(ctx context.Context, n *node) (err error) {
 			w.Step(rand.New(rand.NewPCG(rand.Uint64(), 0)), poster(ctx, n, &err))
 			return err

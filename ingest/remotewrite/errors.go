@@ -15,6 +15,9 @@ var (
 	ErrTooLarge = errors.New("remote write request expands to too much data")
 )
 
+// ErrTooManyGroups means that a Divider has found more groups than its caller takes.
+var ErrTooManyGroups = errors.New("the request mixes too many replicas of HA pairs")
+
 func malformed(at int, what string) error {
 	return fmt.Errorf("%w: %s at byte %d", ErrMalformed, what, at)
 }

@@ -21,6 +21,7 @@ import (
 type cache struct {
 	target *scrape.Target
 	config *config.ScrapeConfig
+	label  labels.Label // see Options.Label
 
 	// entries are in the order of the last page that was taken whole. Those of failed
 	// scrapes follow. Their indices hold until the scrape is finished.
@@ -98,7 +99,15 @@ func (c *cache) relabel(exposed labels.Labels) labels.Labels {
 	if !relabel.ProcessBuilder(b, c.config.MetricRelabelConfigs...) {
 		return labels.EmptyLabels()
 	}
-	return b.Labels()
+	return c.withLabel(b.Labels())
+}
+
+// withLabel adds Options.Label to a series that lacks it.
+func (c *cache) withLabel(ls labels.Labels) labels.Labels {
+	if c.label.Name == "" || ls.IsEmpty() || ls.Has(c.label.Name) {
+		return ls
+	}
+	return labels.NewBuilder(ls).Set(c.label.Name, c.label.Value).Labels()
 }
 
 // size counts series and families.

@@ -37,11 +37,10 @@ type scrapeJob struct {
 	failureLog atomic.Pointer[logging.JSONFileLogger]
 	// overLimit is the error with which all scrapes fail while there are too many targets.
 	overLimit atomic.Pointer[error]
+	dropped   atomic.Pointer[dropped]
 
-	mu           sync.Mutex // for writes, and for reads by other goroutines
-	loops        map[uint64]*loop
-	dropped      []*scrape.Target // at most keep_dropped_targets
-	droppedCount int
+	mu    sync.Mutex // for writes, and for reads by other goroutines
+	loops map[uint64]*loop
 }
 
 func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
@@ -51,6 +50,7 @@ func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
 	}
 	j := &scrapeJob{session: r, name: c.JobName, log: r.scraper.options.Log.With(jobKey, c.JobName), seed: r.seed, settings: settings}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
+	j.dropped.Store(&dropped{config: c})
 	j.failureLog.Store(r.failureLogs[c.ScrapeFailureLogFile])
 	r.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
 	return j, nil
@@ -96,8 +96,7 @@ func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
 	c, builder := j.settings.config, labels.NewBuilder(labels.EmptyLabels())
 	wanted, invalid := map[uint64]discovered{}, ""
 	failed := j.session.metrics.jobs.syncFailed.WithLabelValues(j.name)
-	var dropped []*scrape.Target
-	droppedCount := 0
+	left := &dropped{config: c}
 	for _, group := range groups {
 		for i, own := range group.Targets {
 			ls, err := scrape.PopulateLabels(builder, c, own, group.Labels)
@@ -113,17 +112,11 @@ func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
 				wanted[hashText(fmt.Sprintf("%016d%s", ls.Hash(), target.URL()))] = discovered{target, own, group.Labels}
 				continue
 			}
-			droppedCount++
-			if c.KeepDroppedTargets == 0 || uint(droppedCount) <= c.KeepDroppedTargets {
-				dropped = append(dropped, target)
-			}
+			left.add(discovered{target, own, group.Labels})
 		}
 	}
 	j.session.scraper.jobErrors.change(j.name, func(e *jobError) { e.target = invalid })
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.dropped = dropped
-	j.droppedCount = droppedCount
+	j.dropped.Store(left)
 	return wanted
 }
 
@@ -225,7 +218,9 @@ func (j *scrapeJob) active() []*scrape.Target {
 }
 
 func (j *scrapeJob) droppedTargets() (kept []*scrape.Target, count int) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.dropped, j.droppedCount
+	d := j.dropped.Load()
+	for _, t := range d.kept {
+		kept = append(kept, t.Target)
+	}
+	return kept, d.count
 }

@@ -52,7 +52,7 @@ func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
 		stop:        make(chan struct{}), stopped: make(chan struct{}),
 	}
 	if kept == nil {
-		l.cache = &cache{target: target, config: j.settings.config}
+		l.cache = &cache{target: target, config: j.settings.config, label: j.session.scraper.options.Label}
 		target.SetMetadataStore(&l.cache.families)
 	}
 	return l
@@ -217,7 +217,7 @@ func (p *pass) report(values [len(reports)]float64) error {
 	for i, r := range reports[:count] {
 		known := &c.reports[i]
 		if known.labels.IsEmpty() {
-			known.labels = reportLabels(r.name, c.target)
+			known.labels = c.withLabel(reportLabels(r.name, c.target))
 		}
 		opts := storage.AOptions{RejectOutOfOrder: true}
 		if !p.repeated {

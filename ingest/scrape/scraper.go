@@ -37,6 +37,8 @@ type Options struct {
 	Tenant series.TenantID
 	// LabelRules are what label sets are held to; a scrape that breaks one fails.
 	LabelRules series.LabelRules
+	// Label is added, after metric_relabel_configs, to each series that lacks it, unless it has no name.
+	Label labels.Label
 	// Stored returns the labels under which a series is stored, and whether it is,
 	// where the Appender changes them. The default is that it does not.
 	Stored func(ls series.Labels) (series.Labels, bool)
@@ -62,6 +64,9 @@ type Options struct {
 	// Host decides when in its interval a target is scraped. Nodes with the same one keep the
 	// instants when they take over. The default is the machine's name.
 	Host string
+
+	// Refused is told what a stored scrape lost. The target is its URL without parameters. It may be nil.
+	Refused func(job, target string, lost series.Refusals)
 
 	// HTTP changes the clients for targets, for example how they dial.
 	HTTP []commonconfig.HTTPClientOption

@@ -189,6 +189,11 @@ func (t *transaction) Commit() error {
 		target = t.cache.target
 	}
 	s.refusals.commit(target, refused, now)
+	if target != nil && s.options.Refused != nil {
+		address := target.URL()
+		address.RawQuery = "" // It may hold a token.
+		s.options.Refused(t.cache.config.JobName, address.String(), refused)
+	}
 	if s.refused.due(now) {
 		s.options.Log.Warn("scraped samples refused", "target", target, "refused", refused.String())
 	}

@@ -1,6 +1,6 @@
 // Package connect makes HTTP clients from what a command is told about a server:
-// credentials, certificates and a tenant, all of them in files, so that no secret
-// is seen in a list of processes.
+// credentials, certificates and a tenant, all of them in files or the environment,
+// so that no secret is seen in a list of processes.
 //
 // Above: cmd/varve. Below: net/http.
 // Concurrency: the clients may be used together; Options belong to one command.
@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 )
 
 // Options are how a server is reached. The zero value sends no credentials.
@@ -24,6 +25,8 @@ type Options struct {
 	TokenFile    string
 	User         string
 	PasswordFile string
+	Token        string        // in place of TokenFile
+	Password     string        // in place of PasswordFile
 	Login        *url.Userinfo // that stood in the server's address
 	CAFile       string        // of the server's certificate; default: the machine's
 	CertFile     string        // of the client
@@ -31,27 +34,38 @@ type Options struct {
 	Tenant       string
 }
 
+// Check refuses credentials that contradict each other or are incomplete. It reads no file.
+func (o *Options) Check() error {
+	switch {
+	case o.Token != "" && o.TokenFile != "" || o.Password != "" && o.PasswordFile != "":
+		return errors.New("a secret and a file with one: give one of them")
+	case o.hasToken() && o.User != "":
+		return errors.New("a token and a user: give one of them")
+	case o.Login != nil && (o.hasToken() || o.User != ""):
+		return errors.New("a login in the address and another one: give one of them")
+	case (o.User == "") != (o.PasswordFile == "" && o.Password == ""):
+		return errors.New("a user and a password file go together")
+	}
+	return nil
+}
+
+func (o *Options) hasToken() bool { return o.TokenFile != "" || o.Token != "" }
+
 // Headers returns what every request carries.
 func (o *Options) Headers() (http.Header, error) {
+	if err := o.Check(); err != nil {
+		return nil, err
+	}
 	h := http.Header{}
-	if o.TokenFile != "" && o.User != "" {
-		return nil, errors.New("a token and a user: give one of them")
-	}
-	if o.Login != nil && (o.TokenFile != "" || o.User != "") {
-		return nil, errors.New("a login in the address and another one: give one of them")
-	}
-	if (o.User == "") != (o.PasswordFile == "") {
-		return nil, errors.New("a user and a password file go together")
-	}
 	switch {
-	case o.TokenFile != "":
-		token, err := readSecret(o.TokenFile)
+	case o.hasToken():
+		token, err := readSecret(o.TokenFile, o.Token)
 		if err != nil {
 			return nil, err
 		}
 		h.Set("Authorization", "Bearer "+token)
 	case o.User != "":
-		password, err := readSecret(o.PasswordFile)
+		password, err := readSecret(o.PasswordFile, o.Password)
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +150,11 @@ func (s signed) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.next.RoundTrip(r)
 }
 
-func readSecret(path string) (string, error) {
+// readSecret returns the line of a file, or without a path the given secret.
+func readSecret(path, given string) (string, error) {
+	if path == "" {
+		return strings.TrimRight(given, "\r\n"), nil
+	}
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)

@@ -80,19 +80,10 @@ const replyBytesMax = 512 << 20
 // Ask sends the question and reads the answer. An error that the server
 // reports is a *ServerError.
 func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
-	path, form := q.form()
-	address := strings.TrimSuffix(c.Server, "/") + "/api/v1/" + path
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
+	path, _ := q.form()
+	reply, err := c.Send(ctx, path, q)
 	if err != nil {
-		return Answer{}, fmt.Errorf("request to %s: %w", c.Server, err)
-	}
-	for name, values := range c.Header {
-		request.Header[name] = values
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	reply, err := c.HTTP.Do(request)
-	if err != nil {
-		return Answer{}, fmt.Errorf("request to %s: %w", c.Server, err)
+		return Answer{}, err
 	}
 	defer reply.Body.Close()
 	raw, err := io.ReadAll(io.LimitReader(reply.Body, replyBytesMax+1))
@@ -103,6 +94,25 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 		return Answer{}, fmt.Errorf("read the response of %s: it is longer than %d MiB; select fewer series or use a longer step", c.Server, replyBytesMax>>20)
 	}
 	return parseReply(reply.StatusCode, raw)
+}
+
+// Send posts the question to a path below /api/v1. The caller closes the reply's body.
+func (c *Client) Send(ctx context.Context, path string, q Question) (*http.Response, error) {
+	_, form := q.form()
+	address := strings.TrimSuffix(c.Server, "/") + "/api/v1/" + path
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
+	if err != nil {
+		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
+	}
+	for name, values := range c.Header {
+		request.Header[name] = values
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	reply, err := c.HTTP.Do(request)
+	if err != nil {
+		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
+	}
+	return reply, nil
 }
 
 func (q Question) form() (path string, form url.Values) {

@@ -13,8 +13,12 @@ const (
 	WriteAhead byte = 'W'
 	// FlushedEpochs marks the epochs whose rows are in partitions: E | epoch u64.
 	FlushedEpochs byte = 'E'
+	// Forwarding holds how far each destination of remote_write has got: F | kind byte | name.
+	Forwarding byte = 'F'
 	// Shards holds the map of shards and the state of their jobs: G | kind byte | ...
 	Shards byte = 'G'
+	// Elections holds the elected replica of each HA pair: H | tenant string | pair string.
+	Elections byte = 'H'
 	// Partitions holds everything of a partition, contiguous:
 	// P | tenant u32 | resolution u8 | window start i64 | shard u16 | generation u32 | family byte | ...
 	Partitions byte = 'P'
@@ -46,21 +50,22 @@ const (
 	Revisions byte = 'V'
 	// Policies holds what keyspaces were declared to be: Y | keyspace string.
 	Policies byte = 'Y'
+	// Commits holds transactions over shards until all have applied them: Q | kind byte | id.
+	Commits byte = 'Q'
+	// Regional holds the keys that regions share: Z | keyspace string | prefix string | kind byte | ...
+	Regional byte = 'Z'
+	// Copies holds this node's own copy of keyspaces with quorums, as Regional does. No log writes it.
+	Copies byte = 'I'
+	// Units holds which slots of a keyspace or database a shard serves: u | kind string | name string.
+	Units byte = 'u'
+	// Views holds the saved views of the web UI: v | tenant u32 | name bytes.
+	Views byte = 'v'
 )
-
-// Families that are reserved: this version writes none of them, and takes them for sound.
-const (
-	Spans byte = 'H' // stores inside the store
-)
-
-// Reserved is the owner of families that this version does not write.
-const Reserved = "a later version"
 
 // Family is one row of the table of owners.
 type Family struct {
 	Prefix byte
-	// Owner is the package that alone writes the family, from the module's root. It
-	// is Reserved for what a later version writes.
+	// Owner is the package that alone writes the family, from the module's root.
 	Owner string
 	// Holds says what the rows are.
 	Holds string
@@ -74,14 +79,17 @@ func Families() []Family {
 		{Catalog, "model/space", "catalog of the memory keyspaces"},
 		{Generations, "tsdb", "directory of the readable generations"},
 		{FlushedEpochs, "tsdb", "marks of flushed epochs"},
+		{Forwarding, "forward", "how far the destinations of forwarding have got"},
 		{Shards, "cluster/directory", "the map of shards and the state of their jobs"},
-		{Spans, Reserved, "kept for stores inside the store"},
+		{Elections, "ingest/ha", "the elected replicas of HA pairs"},
+		{Copies, "model/cells", "this node's copy of keyspaces with quorums"},
 		{Documents, "model/document", "collections, documents and indexes"},
 		{Generic, "model/record", "rows of the generic keyspaces"},
 		{Alertmanager, "alertmanager", "alerts, silences and the notification log"},
 		{MetricMetadata, "tsdb", "type, unit and help of metrics"},
 		{Node, "tsdb", "node identity and store-wide settings"},
 		{Partitions, "tsdb", "series, postings, chunks and exemplars of partitions"},
+		{Commits, "model/commit", "transactions over shards that are prepared or committed"},
 		{Replicated, "cluster/log", "logs that replicas keep in common"},
 		{Structures, "model/space", "log and rows of the memory keyspaces"},
 		{Tenants, "tenant", "names of tenants"},
@@ -90,6 +98,9 @@ func Families() []Family {
 		{WriteAhead, "tsdb", "write batches of epochs that are not yet flushed"},
 		{Deletions, "tsdb", "records of deletions"},
 		{Policies, "model/policy", "policies of declared keyspaces"},
+		{Regional, "model/cells", "keys that regions share"},
+		{Units, "model/unit", "the slots of keys that a shard serves"},
+		{Views, "web/views", "saved views"},
 	}
 }
 

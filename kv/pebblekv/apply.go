@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // batchBytesMax bounds one batch: Pebble cannot hold 4 GiB, and a batch is
@@ -35,10 +34,11 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	if err := s.space.admit(size, batch); err != nil {
 		return fmt.Errorf("apply batch: %w", err)
 	}
-	if format > formatFirst {
+	if format > max(formatFirst, int(s.space.format.Load())) {
 		if err := s.raiseFormat(format); err != nil {
 			return wrap("apply batch", err)
 		}
+		s.space.format.Store(int32(format))
 	}
 	err = s.commit(batch, size, durability)
 	if batch.Relieves() {
@@ -58,8 +58,8 @@ func weigh(batch *kv.Batch) (size int64, format int, err error) {
 			return 0, 0, errors.New("a range deletion has no upper bound")
 		}
 		size += int64(len(op.Key) + len(op.Value) + 16)
-		if len(op.Key) > 0 && op.Key[0] == keyspace.Shards && op.Kind == kv.OpSet {
-			format = formatShards
+		if len(op.Key) > 0 && op.Kind == kv.OpSet {
+			format = max(format, formatOfFamily(op.Key[0]))
 		}
 	}
 	if size > batchBytesMax {

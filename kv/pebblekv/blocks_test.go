@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/varve-db/varve/kv"
@@ -154,6 +155,18 @@ func TestDamagedBlockBackwards(t *testing.T) {
 	}
 	if lost := len(pairs)/2 - before - behind; lost < 1 || lost > 2*blockBytes/1000 {
 		t.Errorf("%d rows before the block, %d behind it, %d lost", before, behind, lost)
+	}
+}
+
+func TestCancelledCompactionIsNoFailure(t *testing.T) {
+	var text lockedText
+	o := testOptions(t, vfs.NewMem())
+	o.Logger = slog.New(slog.NewTextHandler(&text, nil))
+	s := mustOpen(t, testDir, o)
+	defer mustClose(t, s)
+	s.events.backgroundError(pebble.ErrCancelledCompaction)
+	if n := s.events.backgroundErrors.Load(); n > 0 || strings.Contains(text.String(), "ERROR") {
+		t.Errorf("%d errors are counted, and the log has:\n%s", n, text.String())
 	}
 }
 

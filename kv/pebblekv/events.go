@@ -1,6 +1,7 @@
 package pebblekv
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -143,6 +144,9 @@ func (e *events) first(known map[string]struct{}, file string) bool {
 // backgroundError is told of what failed in the background. Damage makes the same work
 // fail for good: it is logged once for each file.
 func (e *events) backgroundError(err error) {
+	if errors.Is(err, pebble.ErrCancelledCompaction) { // An ingest or excise came between, and the engine tries again.
+		return
+	}
 	e.backgroundErrors.Add(1)
 	info := pebble.ExtractDataCorruptionInfo(err)
 	if info == nil || e.first(e.failedWork, info.Path) {

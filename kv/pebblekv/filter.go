@@ -25,7 +25,7 @@ func keyValue(key []byte) bool {
 		return false
 	}
 	switch key[0] {
-	case keyspace.Generic, keyspace.Structures, keyspace.Documents, keyspace.Revisions:
+	case keyspace.Generic, keyspace.Structures, keyspace.Documents, keyspace.Revisions, keyspace.Regional, keyspace.Copies:
 		return true
 	}
 	return false

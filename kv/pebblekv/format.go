@@ -22,9 +22,28 @@ import (
 const (
 	formatFirst  = 1
 	formatShards = 2 // it has rows of keyspace.Shards
+	formatKeys   = 3 // it has rows of keyspace.Units or keyspace.Commits
+	// formatRegions has rows of replicated keys, or log records with the flags of regions.
+	formatRegions = 4
+	formatViews   = 5 // it has rows of keyspace.Views
 	// formatVersion is the newest that this version reads and writes.
-	formatVersion = formatShards
+	formatVersion = formatViews
 )
+
+// formatOfFamily returns the format that a row of a family needs.
+func formatOfFamily(family byte) int {
+	switch family {
+	case keyspace.Shards:
+		return formatShards
+	case keyspace.Units, keyspace.Commits:
+		return formatKeys
+	case keyspace.Copies, keyspace.Regional:
+		return formatRegions
+	case keyspace.Views:
+		return formatViews
+	}
+	return formatFirst
+}
 
 const (
 	formatFile     = "FORMAT"
@@ -122,15 +141,26 @@ func (s *Store) format() int {
 
 // formatOfRows returns the lowest format that the rows allow. Rows that cannot be read count as the newest.
 func (s *Store) formatOfRows() int {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyspace.Shards}, UpperBound: []byte{keyspace.Shards + 1}})
-	if err != nil {
-		return formatVersion
-	}
-	found := it.First()
-	if it.Close() != nil || found {
-		return formatShards
+	for _, family := range []byte{keyspace.Views, keyspace.Copies, keyspace.Regional, keyspace.Units, keyspace.Commits, keyspace.Shards} {
+		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{family}, UpperBound: []byte{family + 1}})
+		if err != nil {
+			return formatVersion
+		}
+		if found := it.First(); it.Close() != nil || found {
+			return formatOfFamily(family)
+		}
 	}
 	return formatFirst
+}
+
+// AllowRegions keeps older versions from opening the store. It comes before the first log record with
+// the flags of regions, which they would take for damage.
+func (s *Store) AllowRegions() error {
+	if err := s.enter("raise the format"); err != nil {
+		return err
+	}
+	defer s.leave()
+	return wrap("raise the format", s.raiseFormat(formatRegions))
 }
 
 // raiseFormat makes FORMAT say at least this number, durably. It comes before the rows that need it.

@@ -26,7 +26,7 @@ func TestFormatRisesWithTheFirstRowOfShards(t *testing.T) {
 			t.Errorf("%s: FORMAT is %s, want %d", what, text, format)
 		}
 	}
-	for i, keys := range [][]string{{"F", "H"}, {"Gm"}} {
+	for i, keys := range [][]string{{"F", "H"}, {"Gm"}, {"u"}, {"Z"}} {
 		for _, key := range keys {
 			put(t, s, kv.Sync, key, "1")
 		}

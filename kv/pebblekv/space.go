@@ -51,6 +51,7 @@ type space struct {
 	floor   int64 // everything that takes space stops below this
 
 	refused, fullEvents atomic.Uint64
+	format              atomic.Int32 // The FORMAT of dir says at least this.
 
 	mu      sync.Mutex
 	known   bool // the disk tells its free space
@@ -134,6 +135,9 @@ func (s *space) check(size, limit int64) error {
 
 // Room implements kv.Disk.
 func (s *Store) Room() kv.Room { return s.space.room() }
+
+// Reserve returns the free bytes below which writes are refused; 0 if there is no such bound.
+func (s *Store) Reserve() int64 { return max(s.space.reserve, 0) }
 
 func (s *space) room() kv.Room {
 	if s.reserve < 0 {

@@ -1,6 +1,7 @@
 package document
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // MongoDB's limits for names.
@@ -70,7 +72,7 @@ func (s *Store) Drop(ctx context.Context, name string) error {
 		return err
 	}
 	var id uint64
-	err := s.rows.Update(ctx, catalogLane, func(tx *txn.Tx) (err error) {
+	err := s.update(ctx, name, catalogLane, func(tx *txn.Tx) (err error) {
 		if id, err = readID(tx, name); id == 0 && err == nil {
 			return noCollection(name)
 		}
@@ -92,9 +94,9 @@ func (s *Store) Rename(ctx context.Context, from, to string, dropTarget bool) er
 		return err
 	}
 	var replaced uint64
-	err := s.rows.Update(ctx, catalogLane, func(tx *txn.Tx) error {
+	err := s.update(ctx, from, catalogLane, func(tx *txn.Tx) error {
 		id, err := readID(tx, from)
-		if err == nil {
+		if err = cmp.Or(err, s.mayRenameTo(to)); err == nil {
 			replaced, err = readID(tx, to)
 		}
 		switch {
@@ -180,12 +182,18 @@ func (s *Store) listRows(ctx context.Context, prefix []byte) ([]listed, error) {
 	return all, errors.Join(err, refused)
 }
 
-// List describes the collections of a database, or of all if that is "", in the order of their names.
-func (s *Store) List(ctx context.Context, database string) ([]Collection, error) {
-	if database != "" {
-		database += "."
+// ListHere is List for the databases that this shard serves.
+func (s *Store) ListHere(ctx context.Context, database string) ([]Collection, error) {
+	var names []listed
+	var err error
+	if database == "" {
+		names, err = s.listRows(ctx, nameKey(""))
+	} else {
+		err = s.options.Units.Read(ctx, Unit(database), func(row *unit.Row) (err error) {
+			names, err = s.listRows(ctx, nameKey(database+"."))
+			return cmp.Or(row.Slots(nil), err)
+		})
 	}
-	names, err := s.listRows(ctx, nameKey(database))
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +202,7 @@ func (s *Store) List(ctx context.Context, database string) ([]Collection, error)
 		described, err := s.Describe(ctx, name.key)
 		if err == nil {
 			all = append(all, described)
-		} else if !isRefusal(err) { // that one was dropped meanwhile
+		} else if !isRefusal(err) && (database != "" || !errors.Is(err, unit.ErrElsewhere)) { // dropped or moved
 			return nil, err
 		}
 	}

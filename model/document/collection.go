@@ -40,6 +40,10 @@ type collection struct {
 
 // view returns the durable state of a collection. The caller calls its release.
 func (s *Store) view(ctx context.Context, name string) (*collection, error) {
+	return s.served(ctx, name, s.viewRows)
+}
+
+func (s *Store) viewRows(ctx context.Context, name string) (*collection, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err
 	}

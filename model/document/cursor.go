@@ -75,6 +75,15 @@ func (c *Cursor) Next(ctx context.Context) bool {
 	return found && c.err == nil
 }
 
+// More reports whether another document follows, which does not count as returned. Only Err and Close may follow it.
+func (c *Cursor) More(ctx context.Context) bool {
+	more := c.Next(ctx)
+	if more {
+		c.returned--
+	}
+	return more
+}
+
 // nextResult applies skip, limit and projection.
 func (c *Cursor) nextResult(ctx context.Context) (bson.Raw, bool, error) {
 	q := &c.reading.query

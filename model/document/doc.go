@@ -15,7 +15,7 @@
 // and filters what they meet. Until the next write, spare.go passes the snapshot on to other queries.
 //
 // Above: door/documents and door/mongo.
-// Below: kv/txn, kv/changes, cluster/lead for the leader's jobs, and this package's children.
+// Below: kv/txn, kv/changes, model/unit, cluster/lead for the leader's jobs, and this package's children.
 // Concurrency: a Store may be used together; a Cursor, a Stream and a Writer by one goroutine.
 // Invariant: an index has exactly the entries of the stored documents that it covers, which are
 // all of them once it is ready. Verify checks it.

@@ -40,6 +40,8 @@ type Explanation struct {
 	DocumentsExamined int64   `json:"documents_examined" bson:"documents_examined"`
 	Returned          int64   `json:"returned" bson:"returned"`
 	Seconds           float64 `json:"seconds" bson:"seconds"`
+	// SuggestedIndex is the key, as JSON, of an index that would spare the query most of its reading.
+	SuggestedIndex string `json:"suggested_index,omitempty" bson:"-"`
 }
 
 // SlowQuery is a query that took longer than Options.SlowQuery.
@@ -51,6 +53,8 @@ type SlowQuery struct {
 	Filter      string      `json:"filter" bson:"filter"`
 	Sort        string      `json:"sort,omitempty" bson:"sort,omitempty"`
 	Explanation Explanation `json:"explanation" bson:"explanation"`
+	// Shape is Filter with ? in the place of each value.
+	Shape string `json:"shape" bson:"-"`
 }
 
 // Explain runs a query, drops its results, and says how it found them.
@@ -90,6 +94,7 @@ func (c *Cursor) explanation() Explanation {
 		e.Returned = c.stages.returned
 	}
 	e.Reason, e.Rejected = r.planner.Explain(r.plan)
+	e.SuggestedIndex = c.suggestIndex()
 	return e
 }
 
@@ -109,8 +114,10 @@ func (s *Store) account(c *Cursor) {
 	s.metrics.slow.Inc()
 	slow := SlowQuery{Time: s.options.Now(), Collection: r.collection.name, Operation: r.query.operation, Filter: "{}", Explanation: c.explanation()}
 	slow.Explanation.Rejected = slices.Clone(slow.Explanation.Rejected[:min(len(slow.Explanation.Rejected), slowRejectedMax)])
+	slow.Shape = slow.Filter
 	if r.query.filter != nil {
 		slow.Filter = cutJSON(r.query.filter.Raw)
+		slow.Shape = cutText(appendShape(nil, value.Document(r.query.filter.Raw)))
 	}
 	if r.query.order != nil {
 		var b value.Builder
@@ -134,6 +141,10 @@ func cutJSON(doc bson.Raw) string {
 	if err != nil {
 		return "{}"
 	}
+	return cutText(text)
+}
+
+func cutText(text []byte) string {
 	if len(text) > slowTextBytesMax {
 		return strings.ToValidUTF8(string(text[:slowTextBytesMax]), "") + "..."
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/model/document/extjson"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -124,4 +125,12 @@ func TestSlowQueriesAreListedWithTheirPlans(t *testing.T) {
 	slow := f.SlowQueries()
 	wantEqual(t, "slow queries", len(slow), slowQueriesMax)
 	wantEqual(t, "newest", fmt.Sprint(slow[0].Filter, slow[0].Sort, slow[0].Explanation.Plan.Kind), `{"n":104}{"n":-1}collection scan`)
+}
+
+func TestShapeHasNoValues(t *testing.T) {
+	filter, err := extjson.Parse([]byte(`{a: 1, b: {$in: [1, 2]}, $or: [{c: /x/}, {d: {$gt: ISODate("2026-01-01T00:00:00Z")}}], e: {}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, "shape", string(appendShape(nil, filter)), `{"a":?,"b":{"$in":?},"$or":[{"c":?},{"d":{"$gt":?}}],"e":{}}`)
 }

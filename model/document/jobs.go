@@ -52,7 +52,9 @@ func (s *Store) round(ctx context.Context) (names []string) {
 	all, err := s.listRows(ctx, nameKey(""))
 	s.report("list collections", "", err)
 	for _, one := range all {
-		names = append(names, one.key)
+		if s.serves(one.key) == nil {
+			names = append(names, one.key)
+		}
 	}
 	return names
 }

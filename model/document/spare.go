@@ -134,18 +134,22 @@ func (s *spare) close() {
 
 // viewForQuery is view through a spare.
 func (s *Store) viewForQuery(ctx context.Context, name string) (*collection, error) {
+	return s.served(ctx, name, s.viewSpare)
+}
+
+func (s *Store) viewSpare(ctx context.Context, name string) (*collection, error) {
 	known, moment := s.cached(name), s.traffic.moment()
 	reader := s.spares.take(known, moment)
 	if reader.Snapshot != nil {
 		c, err := s.loadAt(moment, reader, name, known)
 		if err != nil {
 			reader.close()
-			return s.view(ctx, name)
+			return s.viewRows(ctx, name)
 		}
 		c.release = func() { s.spares.give(reader, s.traffic.moment()) }
 		return c, nil
 	}
-	c, err := s.view(ctx, name)
+	c, err := s.viewRows(ctx, name)
 	// The snapshot shows the rows of the moment only if that has lasted until now.
 	if err != nil || moment == 0 || moment != s.traffic.moment() || c.cache != known {
 		return c, err

@@ -2,6 +2,7 @@ package document
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/unit"
 )
 
 const (
@@ -52,6 +54,10 @@ type Options struct {
 	GuardedNow func() time.Time
 	// Group tells Run when this node leads; the default is lead.Alone.
 	Group lead.Group
+	// Units says which databases this shard serves; nil: all.
+	Units *unit.Catalog
+	// Everywhere is List in a cluster, which asks ListHere on each shard. It may be nil.
+	Everywhere func(ctx context.Context, database string) ([]Collection, error)
 }
 
 // Store holds the collections of a node.

@@ -22,7 +22,7 @@ func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) 
 	for {
 		known := s.cached(name)
 		var w *Writer
-		err := s.rows.Update(ctx, known.lane, func(tx *txn.Tx) (err error) {
+		err := s.update(ctx, name, known.lane, func(tx *txn.Tx) (err error) {
 			if w, err = s.begin(ctx, tx, name, known); err != nil {
 				return err
 			}

@@ -32,13 +32,19 @@ func dump(r *request) {
 	if !r.Reserve(size) {
 		return
 	}
-	r.text = append(append(r.text[:0], dumpMagic...), byte(e.kind()))
-	if c := r.db.collection(&e); c != nil {
-		c.cells(func(cell, value []byte) { r.text = effect.AppendField(effect.AppendField(r.text, cell), value) })
+	r.text = r.db.appendDump(r.text[:0], &e)
+	r.Bulk(r.text)
+}
+
+func (db *DB) appendDump(dst []byte, e *entry) []byte {
+	start := len(dst)
+	dst = append(append(dst, dumpMagic...), byte(e.kind()))
+	if c := db.collection(e); c != nil {
+		c.cells(func(cell, value []byte) { dst = effect.AppendField(effect.AppendField(dst, cell), value) })
 	} else {
-		r.text = append(r.text, e.payload()...)
+		dst = append(dst, e.payload()...)
 	}
-	r.Bulk(binary.LittleEndian.AppendUint64(r.text, xxh3.Hash(r.text)))
+	return binary.LittleEndian.AppendUint64(dst, xxh3.Hash(dst[start:]))
 }
 
 type restoreOptions struct {

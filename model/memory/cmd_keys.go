@@ -69,7 +69,7 @@ func keys(r *request) {
 	}
 	n := 0
 	for ref := range r.db.keys.All {
-		if e := r.db.view(ref); !r.db.expired(&e) && r.match(r.args[1], e.key) {
+		if e := r.db.view(ref); !r.db.expired(&e) && !r.hides(e.key) && r.match(r.args[1], e.key) {
 			r.Bulk(e.key)
 			n++
 		}
@@ -82,13 +82,17 @@ func randomkey(r *request) {
 		r.randomStoredKey()
 		return
 	}
-	for r.db.keys.Len() > 0 {
-		e := r.db.view(r.db.keys.Random(r.db.random))
-		if !r.db.expired(&e) {
+	const hiddenMax = 1000
+	for hidden := 0; r.db.keys.Len() > 0 && hidden < hiddenMax; {
+		switch e := r.db.view(r.db.keys.Random(r.db.random)); {
+		case r.db.expired(&e):
+			r.db.expire(e.ref)
+		case r.hides(e.key):
+			hidden++
+		default:
 			r.Bulk(e.key)
 			return
 		}
-		r.db.expire(e.ref)
 	}
 	r.Null()
 }

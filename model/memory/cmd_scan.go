@@ -76,7 +76,8 @@ func scan(r *request) {
 	r.BulkInt(int64(cursor))
 	start, n := len(r.Buf), 0
 	for _, ref := range r.refs {
-		if e := r.db.view(ref); !r.db.expired(&e) && r.matches(o, e.key) && (o.typeAt == 0 || r.is(o.typeAt, e.kind().String())) {
+		e := r.db.view(ref)
+		if !r.db.expired(&e) && !r.hides(e.key) && r.matches(o, e.key) && (o.typeAt == 0 || r.is(o.typeAt, e.kind().String())) {
 			r.Bulk(e.key)
 			n++
 		}

@@ -33,6 +33,7 @@ type collection struct {
 	owner     arena.Ref // the key's record
 	bytes     int64     // of the records, and of a stream's groups
 	accounted int64     // what the statistics hold for this collection
+	version   uint32    // differs after each change, and each time that it is loaded
 	kind      effect.Type
 }
 
@@ -226,6 +227,8 @@ func (c *collection) account() {
 	}
 	c.db.resized(c.kind, c.owner, c.accounted, size)
 	c.accounted = size
+	c.db.stats.collectionVersion++
+	c.version = c.db.stats.collectionVersion
 }
 
 func (c *collection) log(op effect.Op, cell, value []byte) {

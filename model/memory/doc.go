@@ -16,5 +16,6 @@
 //
 // Read db.go first, then request.go, keys.go and collection.go. commands.go is
 // the table, and each cmd_*.go has one group of commands. overflow.go outlines a DB that is
-// larger than its memory, and values.go serves doors that send no commands.
+// larger than its memory, values.go, inspect.go and edit.go serve doors that send no commands,
+// and move.go takes keys to another DB.
 package memory

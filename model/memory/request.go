@@ -32,6 +32,8 @@ type Call struct {
 	AllowOOM bool
 	// Other is the database that Command.OtherDatabase names, or nil if there is none.
 	Other *DB
+	// Hide names keys that KEYS, SCAN and RANDOMKEY leave out, in a DB that does not overflow. It may be nil.
+	Hide func(key []byte) bool
 	// Wait is set when a command blocks for the first time.
 	Wait Wait
 }
@@ -124,6 +126,8 @@ func (r *request) checkLoad(err error) {
 		r.fail("IOERR cannot load keys from disk: " + err.Error())
 	}
 }
+
+func (r *request) hides(key []byte) bool { return r.call.Hide != nil && r.call.Hide(key) }
 
 func (r *request) failed() bool { return r.refusal != "" }
 

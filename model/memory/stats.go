@@ -48,6 +48,8 @@ type statistics struct {
 	hits, misses, expired, evicted, changes, damaged, loads, drops int64
 
 	overheadBytes int64 // of the order of keys, and of the names of changed keys
+	// collectionVersion is the last one that a collection got.
+	collectionVersion uint32
 
 	types   [effect.Types]usage
 	largest []sizedKey // largest first; the sizes may be stale

@@ -102,6 +102,8 @@ type group struct {
 	full    bool        // it has MaxPending entries, and a reader waits for an ack
 	blocked bool        // a Redis client may wait for its messages
 	changed signal      // for the readers of other doors
+
+	deadLetters int64 // since the topic was loaded
 }
 
 type consumer struct {

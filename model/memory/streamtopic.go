@@ -373,6 +373,7 @@ func (c *collection) deadLetter(g *group, id streamID, deliveries int64) (moved 
 		fields = effect.AppendField(fields, field)
 	}
 	db.ensureTopic(target, key).appendMessage(fields)
+	g.deadLetters++
 	return c.acknowledge(g, id)
 }
 

@@ -66,6 +66,8 @@ type TopicInfo struct {
 	Length, Bytes, Published int64
 	First, Last              MessageID
 	Groups                   []GroupInfo
+	// DeadLetters is the length of the topic for dead letters, which other topics may share.
+	DeadLetters int64
 }
 
 // GroupInfo describes a group.
@@ -73,6 +75,8 @@ type GroupInfo struct {
 	Name          string
 	LastDelivered MessageID
 	Lag, Pending  int
+	// OldestAge is the age of the oldest message without an ack, delivered or not, in milliseconds.
+	OldestAge int64
 	// Consumers and Oldest are set by DescribeGroup only.
 	Consumers []ConsumerInfo
 	Oldest    []PendingInfo
@@ -178,12 +182,18 @@ func (t Topic) Describe() (info TopicInfo, err error) {
 		for _, g := range byName(c.stream.groups) {
 			info.Groups = append(info.Groups, c.describeGroup(g))
 		}
+		if key := []byte(info.Settings.DeadLetter); len(key) > 0 && t.db.load(key) == nil {
+			if e := t.db.peek(key); e.exists() && e.kind() == effect.Stream {
+				info.DeadLetters = int64(t.db.collection(&e).len())
+			}
+		}
 	})
 	return info, err
 }
 
 func (c *collection) describeGroup(g *group) GroupInfo {
-	return GroupInfo{Name: string(g.name), LastDelivered: MessageID(g.last), Lag: c.len() - c.rankAfter(c.order, g.last), Pending: g.pending.Len()}
+	lag, age := c.backlog(g, c.db.stamp.Now)
+	return GroupInfo{Name: string(g.name), LastDelivered: MessageID(g.last), Lag: lag, Pending: g.pending.Len(), OldestAge: age}
 }
 
 // DescribeGroup returns the state of a group with its consumers and its oldest pending messages.
@@ -282,6 +292,14 @@ func (t Topic) Read(after MessageID, accept func(size int) bool) (page Page, err
 		page.Last = MessageID(last)
 	})
 	return page, err
+}
+
+// Rewind returns the place that lies n messages before another, or before the first message.
+func (t Topic) Rewind(after MessageID, n int) (place MessageID, err error) {
+	err = t.exec(ReadOnly, func(_ *request, c *collection) {
+		place = MessageID(c.placeBefore(max(c.rankAfter(c.order, c.resolve(after))-n, 0)))
+	})
+	return place, err
 }
 
 // lostByRestore reports whether a reader's place lies between the last message that a backup had

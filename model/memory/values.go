@@ -19,6 +19,9 @@ const (
 	pageKeysMax   = 10_000
 )
 
+// summaryBytes has room for the head that a caller puts before its values.
+const summaryBytes = 16
+
 // Value is what a key holds. Only a string has Bytes.
 type Value struct {
 	Type    effect.Type
@@ -75,8 +78,11 @@ type Listing struct {
 	Next []byte
 	// Others counts the keys of other types than string behind the last row.
 	Others int
+	// Hashed says that the keys come in the order of a hash.
+	Hashed bool
 
 	bytes, looked int
+	summarized    *DB // set by Summaries
 }
 
 // Listed is a string with its key. After continues behind it.
@@ -85,31 +91,70 @@ type Listed struct {
 	Value
 	// Others counts the keys of other types between the row before and this one.
 	Others int
+	// Size is set by Summaries: the bytes of a string, or the elements of a collection that is in memory.
+	Size int
 }
 
 // List returns the next strings whose keys have a prefix. An ordered DB lists them in the order
 // of keys, and after is a key. Any other lists them in the order of a hash, and after is empty or
 // comes from a Listing. Its pages may be empty.
-func (db *DB) List(prefix, after []byte, stamp Stamp) (p Listing, err error) {
+func (db *DB) List(prefix, after []byte, stamp Stamp) (Listing, error) {
+	return db.list(Listing{}, prefix, after, stamp)
+}
+
+// Summaries is List for the keys of all types. A string has only its first summaryBytes.
+func (db *DB) Summaries(prefix, after []byte, stamp Stamp) (Listing, error) {
+	return db.list(Listing{summarized: db}, prefix, after, stamp)
+}
+
+func (db *DB) list(p Listing, prefix, after []byte, stamp Stamp) (_ Listing, err error) {
 	db.setStamp(stamp)
 	if err := db.loadAll(); err != nil {
-		return p, err
+		return Listing{}, err
 	}
 	if db.order != nil {
 		err = db.listOrdered(&p, prefix, after)
 	} else {
+		p.Hashed = true
 		err = db.listHashed(&p, prefix, after)
 	}
+	p.summarized = nil
 	return p, err
+}
+
+// Searched returns the share of all hashes that lie before the After or Next of a Hashed listing.
+func Searched(after []byte) float64 {
+	cursor, err := hex.AppendDecode(nil, after)
+	if err != nil || len(cursor) != 16 {
+		return 1
+	}
+	return float64(binary.BigEndian.Uint64(cursor[8:])) / (1 << 64)
+}
+
+func (db *DB) summarize(k *walkedKey, after []byte) Listed {
+	row := Listed{Key: bytes.Clone(k.key), After: after, Value: Value{Type: k.kind, Expires: k.expires}}
+	if k.kind == effect.String {
+		row.Size = len(k.value)
+		row.Bytes = beginning(k.value, summaryBytes)
+	} else if e := db.find(k.key); e.exists() {
+		row.Size = db.collection(&e).len()
+	}
+	return row
 }
 
 // take adds a live string to the page, and reports whether the page has room for more.
 func (p *Listing) take(k *walkedKey, after func() []byte) bool {
-	if p.looked++; k.live && k.kind == effect.String {
-		p.Rows = append(p.Rows, Listed{bytes.Clone(k.key), after(), Value{Bytes: bytes.Clone(k.value), Expires: k.expires}, p.Others})
+	switch p.looked++; {
+	case !k.live:
+	case p.summarized != nil:
+		p.Rows = append(p.Rows, p.summarized.summarize(k, after()))
+		p.bytes += len(k.key)
+	case k.kind == effect.String:
+		value := Value{Bytes: bytes.Clone(k.value), Expires: k.expires}
+		p.Rows = append(p.Rows, Listed{Key: bytes.Clone(k.key), After: after(), Value: value, Others: p.Others})
 		p.bytes += len(k.key)
 		p.Others = 0
-	} else if k.live {
+	default:
 		p.Others++
 	}
 	if p.bytes += len(k.value); len(p.Rows) < pageValuesMax && p.bytes < pageBytesMax && p.looked < pageKeysMax {

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -33,6 +35,8 @@ type Catalog struct {
 
 	mu       sync.RWMutex     // locked while a batch with a policy is applied
 	declared map[string]entry // nil: not read yet. It is replaced, never changed.
+	changed  chan struct{}    // nil: nobody waits
+	copies   atomic.Bool      // one of them has copies
 }
 
 type entry struct {
@@ -50,10 +54,24 @@ func NewCatalog(store *txn.Store, log *slog.Logger) *Catalog {
 		c.mu.Lock()
 		return func() {
 			defer c.mu.Unlock()
-			c.declared = c.rereadLocked(b)
+			c.setLocked(c.rereadLocked(b))
+			if c.changed != nil {
+				close(c.changed)
+				c.changed = nil
+			}
 		}
 	})
 	return c
+}
+
+// Changed returns a channel that is closed when a policy may have changed.
+func (c *Catalog) Changed() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.changed == nil {
+		c.changed = make(chan struct{})
+	}
+	return c.changed
 }
 
 func changesPolicy(op kv.Op) bool { return len(op.Key) > 0 && op.Key[0] == keyspace.Policies }
@@ -65,7 +83,7 @@ func (c *Catalog) rereadLocked(b *kv.Batch) map[string]entry {
 		if !changesPolicy(op) {
 			continue
 		}
-		if all == nil || op.Kind == kv.OpDeleteRange {
+		if all == nil || op.Kind == kv.OpDeleteRange || bytes.Equal(op.Key, deletedKey) {
 			return nil
 		}
 		value, err := c.store.Get(op.Key) // the batch may have failed
@@ -123,15 +141,32 @@ func (c *Catalog) entries() (map[string]entry, error) {
 		c.log.Error("policies of keyspaces are damaged: declare them again", "near", string(key), "error", err)
 	}
 	err := kv.Walk(c.store, []byte{keyspace.Policies}, []byte{keyspace.Policies + 1}, damaged, func(key, value []byte) bool {
-		name, p, err := decode(key, value)
-		all[name] = entry{p, err}
+		if !bytes.Equal(key, deletedKey) {
+			name, p, err := decode(key, value)
+			all[name] = entry{p, err}
+		}
 		return true
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read policies: %w", err)
 	}
-	c.declared = all
+	c.setLocked(all)
 	return all, nil
+}
+
+func (c *Catalog) setLocked(all map[string]entry) {
+	copies := false
+	for _, e := range all {
+		copies = copies || e.policy.Copies > 0
+	}
+	c.declared = all
+	c.copies.Store(copies)
+}
+
+// AnyCopies reports whether some keyspace has copies.
+func (c *Catalog) AnyCopies() bool {
+	all, _ := c.entries() // Requests report policies that cannot be read.
+	return len(all) > 0 && c.copies.Load()
 }
 
 // Set adds the complete policy of a keyspace to a transaction.
@@ -145,6 +180,10 @@ func Delete(tx *txn.Tx, name string) { tx.Delete(rowKey(name)) }
 
 // CheckRow reports damage in a row of the family.
 func CheckRow(key, value []byte) error {
+	if bytes.Equal(key, deletedKey) {
+		_, err := decodeDeleted(value)
+		return err
+	}
 	_, _, err := decode(key, value)
 	return err
 }
@@ -156,7 +195,7 @@ func decode(key, value []byte) (name string, p Policy, err error) {
 		return "", p, err
 	}
 	var r row
-	if json.Unmarshal(value, &r) != nil || r.Version != rowVersion || r.Engine != Disk && r.Engine != Memory {
+	if json.Unmarshal(value, &r) != nil || r.Version != rowVersion || r.Engine != Disk && r.Engine != Memory && r.Engine != CRDT {
 		return name, p, fmt.Errorf("%w: the policy of %s cannot be read: declare it again", kv.ErrCorrupt, name)
 	}
 	return name, r.Policy, nil

@@ -36,7 +36,7 @@ func TestCatalogReadsOnlyWhatChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		names, _ := c.Names()
-		if got, declared, err := c.Get(name); got != want || !declared || err != nil || len(names) != min(i, 2) {
+		if got, declared, err := c.Get(name); !got.Equal(want) || !declared || err != nil || len(names) != min(i, 2) {
 			t.Fatalf("%s has %+v, %v; declared are %q", name, got, err, names)
 		}
 	}

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/varve-db/varve/model/policy/sites"
 )
 
 // ErrInvalid means that a policy cannot work. The error names the fields.
@@ -71,7 +74,14 @@ type Policy struct {
 	// External is s3://bucket/prefix, where values above ExternalAbove are stored.
 	External      string `json:"external,omitempty"`
 	ExternalAbove Size   `json:"external_above,omitempty"`
+
+	// Shard is where the keys lie in a cluster with shards.
+	Shard Shard `json:"shard,omitempty"`
+	sites.Sites
 }
+
+// Equal reports whether two policies are the same.
+func (p Policy) Equal(o Policy) bool { return reflect.DeepEqual(p, o) }
 
 // Database returns n if name is redis:n, the keyspace of a Redis database.
 func Database(name string) (n int, ok bool) {
@@ -93,10 +103,17 @@ func Undeclared(name string) Policy {
 
 // Complete returns p with its defaults, or why the keyspace name cannot have it.
 func (p Policy) Complete(name string) (Policy, error) {
+	if p.Engine == CRDT || p.Engine == "" && p.Given() {
+		p.Engine = CRDT
+		return p.completeCRDT(name)
+	}
+	if p.Given() {
+		return p, invalid("regions, copies and their kin need engine crdt, and engine is %.64s: leave engine out", p.Engine)
+	}
 	p.Engine = cmp.Or(p.Engine, Undeclared(name).Engine)
 	if _, ok := Database(name); ok {
-		if p != (Policy{Engine: Memory, Rate: p.Rate, ClientRate: p.ClientRate}) {
-			return p, invalid("%s takes only rate and client_rate: the setting redis.policies has the rest", name)
+		if !p.Equal(Policy{Engine: Memory, Rate: p.Rate, ClientRate: p.ClientRate}) {
+			return p, invalid("%s takes only rate and client_rate, or regions: the setting redis.policies has the rest", name)
 		}
 		return p, p.checkRanges()
 	}
@@ -136,7 +153,7 @@ func (p Policy) checkNames() error {
 		return invalid("%s is %.64q: use one of %s", field, value, strings.Join(allowed, ", "))
 	}
 	return cmp.Or(
-		oneOf("engine", p.Engine, Disk, Memory),
+		oneOf("engine", p.Engine, Disk, Memory, CRDT),
 		oneOf("durability", p.Durability, Always, EverySec, None),
 		oneOf("eviction", p.Eviction, evictions...),
 		oneOf("overflow", p.Overflow, Refuse, Evict, Disk),
@@ -169,15 +186,17 @@ func (p Policy) checkEngine() error {
 	if p.Engine == Memory {
 		return cmp.Or(
 			refuseIf(p.Watch, "watch needs engine disk: engine memory keeps no changes"),
+			refuseIf(p.Shard != 0 && p.Shard != 1, "shard needs engine disk: keyspaces in memory lie on shard 1"),
 			refuseIf(p.External != "", "external needs engine disk, and engine is memory"),
 			refuseIf(p.ValueMax > MemoryValueBytesMax, "value_max %s is too large for engine memory: use up to 64MiB, or engine disk", p.ValueMax),
 		)
 	}
 	return cmp.Or(
-		refuseIf(p.Durability != "" && p.Durability != Always, "durability %s needs engine memory: engine disk syncs every write", p.Durability),
-		refuseIf(p.MaxMemory != 0, "max_memory needs engine memory, and engine is disk"),
-		refuseIf(p.Eviction != "", "eviction needs engine memory, and engine is disk"),
-		refuseIf(p.Overflow != "", "overflow needs engine memory, and engine is disk"),
+		refuseIf(p.Durability != "" && p.Durability != Always,
+			"durability %s needs engine memory: engine %s syncs every write", p.Durability, p.Engine),
+		refuseIf(p.MaxMemory != 0, "max_memory needs engine memory, and engine is %s", p.Engine),
+		refuseIf(p.Eviction != "", "eviction needs engine memory, and engine is %s", p.Engine),
+		refuseIf(p.Overflow != "", "overflow needs engine memory, and engine is %s", p.Engine),
 	)
 }
 
@@ -187,6 +206,7 @@ func (p Policy) checkPairs() error {
 		refuseIf(evicts != (p.Overflow == Evict), "eviction %s contradicts overflow %s: leave one of them out", p.Eviction, p.Overflow),
 		refuseIf(evicts && p.Durability == Always, "overflow evict with eviction %s drops keys that durability always promises to keep", p.Eviction),
 		refuseIf(p.Overflow == Disk && p.Durability == None, "overflow disk needs stored keys, and durability none stores nothing"),
+		refuseIf(p.Watch && p.Shard == Split, `watch needs one order of all changes, which shard "all" does not have`),
 		refuseIf(!p.Watch && p.WatchAge != 0, "watch_age needs watch"),
 		refuseIf(!p.Watch && p.WatchBytes != 0, "watch_bytes needs watch"),
 		refuseIf(p.Rate > 0 && p.ClientRate > p.Rate, "client_rate %g is above rate %g", p.ClientRate, p.Rate),

@@ -80,7 +80,7 @@ func FuzzParse(f *testing.F) {
 		shown, _ := json.Marshal(p)
 		stored, _ := json.Marshal(row{rowVersion, p})
 		again, err := complete("app", string(shown))
-		if _, read, damage := decode(rowKey("app"), stored); err != nil || damage != nil || again != p || read != p {
+		if _, read, damage := decode(rowKey("app"), stored); err != nil || damage != nil || !again.Equal(p) || !read.Equal(p) {
 			t.Errorf("%+v became %+v, %v and %+v, %v", p, again, err, read, damage)
 		}
 	})

@@ -1,10 +1,11 @@
 // Package pubsub serves topics to doors other than the Redis protocol. A topic is a stream in
 // one database of the memory engine, where its groups, timeouts and dead letters are decided.
-// This package adds the waiting: for the log, for messages and for memory.
+// This package adds the waiting: for the log, for messages and for memory. It also measures how far
+// groups are behind.
 //
-// Above: door/topics. Below: model/memory, model/space, and an Engine that server takes from door/redis.
+// Above: door/topics, server. Below: model/memory, model/space, and an Engine from door/redis.
 // Concurrency: a Broker may be shared; a Subscription and a Batch belong to one goroutine.
 // Invariant: no result is returned before all that it rests on is synced, in a cluster on a
 // majority.
-// Read broker.go first, then subscription.go, lines.go and list.go.
+// Read broker.go first, then subscription.go, lines.go, list.go and lags.go.
 package pubsub

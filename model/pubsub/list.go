@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -27,10 +28,10 @@ type Listed struct {
 	memory.TopicInfo
 }
 
-// List returns up to limit topics whose names follow after, in order. If there may be more,
-// next is the after of their page. Its time grows with the keys of the database.
-func (b *Broker) List(ctx context.Context, after string, limit int) (topics []Listed, next string, err error) {
-	names, err := b.names(ctx, after, limit+1)
+// List returns up to limit topics whose names have a prefix and follow after, in order. If there may
+// be more, next is the after of their page. Its time grows with the keys of the database.
+func (b *Broker) List(ctx context.Context, prefix, after string, limit int) (topics []Listed, next string, err error) {
+	names, err := b.names(ctx, prefix, after, limit+1)
 	if err != nil {
 		return nil, "", err
 	}
@@ -51,7 +52,7 @@ func (b *Broker) List(ctx context.Context, after string, limit int) (topics []Li
 }
 
 // names scans the database in short holds of the lock.
-func (b *Broker) names(ctx context.Context, after string, limit int) (names []string, err error) {
+func (b *Broker) names(ctx context.Context, prefix, after string, limit int) (names []string, err error) {
 	e, err := b.current(ctx)
 	if err != nil {
 		return nil, err
@@ -80,7 +81,7 @@ func (b *Broker) names(ctx context.Context, after string, limit int) (names []st
 		for item, rest, ok := resp.Cut(out.Buf); ok; item, rest, ok = resp.Cut(rest) {
 			if text := string(item.Text); item.Type == '$' && cursor == "" {
 				cursor = text
-			} else if text > after && ValidName(text) {
+			} else if text > after && strings.HasPrefix(text, prefix) && ValidName(text) {
 				names = append(names, text)
 			}
 		}

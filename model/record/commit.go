@@ -37,10 +37,31 @@ type write struct {
 	more      func(*txn.Tx) error // further writes in the same batch, if set
 	reading   func(bytes int) error
 	readBytes int
+	outcome   error // of apply
 }
 
 // begin locks rows and whole keyspaces for a write, which is to be ended.
 func (s *Store) begin(ctx context.Context, rows [][]byte, whole []Keyspace) (*write, error) {
+	w := s.newWrite() // The fence comes first: a later term may have prepared transactions that lock has missed.
+	var err error
+	if w.unlock, err = s.lock(ctx, rows, whole); err != nil {
+		return nil, err
+	}
+	w.now = s.options.Now()
+	return w, nil
+}
+
+func (s *Store) newWrite() *write {
+	w := &write{store: s.store, options: &s.options}
+	if s.replicated != nil {
+		w.store = s.replicated.Fence()
+		w.fenced = true
+	}
+	return w
+}
+
+// lock takes this node's locks, and then waits for prepared transactions. None can be added meanwhile.
+func (s *Store) lock(ctx context.Context, rows [][]byte, whole []Keyspace) (unlock func(), err error) {
 	unlockSpaces, err := s.spaces.lock(ctx, rows, whole)
 	if err != nil {
 		return nil, fmt.Errorf("%w: another one of the keyspace goes on: %w", ErrBusy, err)
@@ -50,15 +71,25 @@ func (s *Store) begin(ctx context.Context, rows [][]byte, whole []Keyspace) (*wr
 		unlockSpaces()
 		return nil, fmt.Errorf("%w: another one of the key goes on: %w", ErrBusy, err)
 	}
-	w := &write{store: s.store, now: s.options.Now(), options: &s.options, unlock: func() {
+	unlock = func() {
 		unlockRows()
 		unlockSpaces()
-	}}
-	if s.replicated != nil {
-		w.store = s.replicated.Fence()
-		w.fenced = true
 	}
-	return w, nil
+	var prefixes [][]byte
+	for _, k := range whole {
+		prefixes = append(prefixes, k.prefix)
+	}
+	if err := s.options.Prepared.AwaitLocks(ctx, rows, prefixes); err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
+}
+
+// forget drops what w would write.
+func (w *write) forget() {
+	w.batch.Reset()
+	w.left, w.events, w.more = nil, nil, nil
 }
 
 // end unlocks the rows, unless the write continues.
@@ -76,6 +107,7 @@ func (s *Store) commit(ctx context.Context, w *write, durability kv.Durability) 
 	}
 	if ctx.Done() == nil {
 		err := w.apply(durability)
+		w.outcome = err
 		if err == nil {
 			s.clean(w)
 		}
@@ -93,6 +125,7 @@ func (s *Store) commit(ctx context.Context, w *write, durability kv.Durability) 
 		defer func() { <-s.slots }()
 		defer unlock()
 		err := w.apply(durability)
+		w.outcome = err
 		select {
 		case applied <- err:
 		case forget := <-gone:
@@ -117,8 +150,7 @@ func (s *Store) refuse(ctx context.Context, w *write, err error) error {
 	if !w.fenced || !errors.Is(err, ErrCondition) {
 		return err
 	}
-	w.batch.Reset()
-	w.left, w.events, w.more = nil, nil, nil
+	w.forget()
 	lost := s.commit(ctx, w, kv.NoSync)
 	switch {
 	case lost == nil:

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
@@ -29,7 +31,7 @@ func (s *Store) Declare(ctx context.Context, space Keyspace, p policy.Policy) (c
 	}
 	w.more = func(tx *txn.Tx) error {
 		policy.Set(tx, space.name, p)
-		if before.Watch != p.Watch || damage != nil {
+		if s.hasKeys(space) && (before.Watch != p.Watch || damage != nil) {
 			return s.options.changeLog(space.name).Reset(tx, w.now)
 		}
 		return nil
@@ -44,15 +46,20 @@ func (w *write) checkChange(space Keyspace, before policy.Policy, declared bool,
 	if count, _ := w.options.Policies.Count(); !declared && count >= policy.DeclaredMax {
 		return fmt.Errorf("%w: %d keyspaces are declared, which is the limit", ErrConflict, count)
 	}
-	if before.Engine == policy.Memory && p.Engine != policy.Memory {
-		return fmt.Errorf("%w: %s has engine memory: export and delete it before it gets engine disk", ErrConflict, space.name)
+	_, database := policy.Database(space.name)
+	if before.Engine != p.Engine && (before.Engine == policy.CRDT || before.Engine == policy.Memory && !database) {
+		return fmt.Errorf("%w: %s has engine %s: export and delete it before it gets engine %s",
+			ErrConflict, space.name, before.Engine, p.Engine)
 	}
-	if p.Engine != policy.Memory {
+	if before.Engine == policy.CRDT && (before.Copies == 0) != (p.Copies == 0) {
+		return fmt.Errorf("%w: %s cannot change between regions and copies: export it, delete it, declare it and import", ErrConflict, space.name)
+	}
+	if p.Engine == policy.Disk {
 		return nil
 	}
 	rows, err := firstRows(w.store, space, nil, 1)
 	if len(rows) > 0 {
-		return fmt.Errorf("%w: %s has keys on disk: export and delete it before it gets engine memory", ErrConflict, space.name)
+		return fmt.Errorf("%w: %s has keys on disk: export and delete it before it gets engine %s", ErrConflict, space.name, p.Engine)
 	}
 	return err
 }
@@ -62,30 +69,46 @@ const dropBatchRows = 4096
 
 // Drop removes the keys of a keyspace, batch by batch, and then its policy. After an error the
 // rest is still there. Keys that are written meanwhile may stay. Watchers begin anew.
-func (s *Store) Drop(ctx context.Context, space Keyspace) error {
+func (s *Store) Drop(ctx context.Context, space Keyspace) error { return s.Clear(ctx, space, nil) }
+
+// Clear is Drop for the keys of some slots, and leaves the policy. Without slots it is Drop.
+func (s *Store) Clear(ctx context.Context, space Keyspace, slots *placement.Set) error {
 	var after []byte
 	for {
-		last, err := s.dropBatch(ctx, space, after)
+		err := s.options.Units.Await(ctx, func() error {
+			last, err := s.dropBatch(ctx, space, slots, after)
+			if err == nil {
+				after = last
+			}
+			return err
+		})
 		if err != nil {
 			return fmt.Errorf("drop keyspace: %w", err)
 		}
-		if after = last; after == nil {
+		if after == nil {
 			return nil
 		}
 	}
 }
 
 // dropBatch returns the last row that it has removed, or nil once it has removed the policy.
-func (s *Store) dropBatch(ctx context.Context, space Keyspace, after []byte) (last []byte, err error) {
+func (s *Store) dropBatch(ctx context.Context, space Keyspace, slots *placement.Set, after []byte) (last []byte, err error) {
 	w, err := s.begin(ctx, nil, []Keyspace{space})
 	if err != nil {
 		return nil, err
 	}
 	defer w.end()
+	if err := s.options.Units.Get(space.Unit()).Slots(slots); err != nil {
+		return nil, err
+	}
 	rows, err := firstRows(w.store, space, after, dropBatchRows)
 	if err != nil {
 		return nil, err
 	}
+	if len(rows) > 0 {
+		last = rows[len(rows)-1].key
+	}
+	rows = slices.DeleteFunc(rows, func(row storedRow) bool { return !within(slots, row.key[len(space.prefix):]) })
 	for _, row := range rows {
 		deleteRow(&w.batch, row.key, &row.Record)
 		w.left = append(w.left, garbage{row: row.key, size: row.size})
@@ -94,14 +117,13 @@ func (s *Store) dropBatch(ctx context.Context, space Keyspace, after []byte) (la
 		}
 	}
 	if len(rows) > 0 {
-		last = rows[len(rows)-1].key
 		// The range lets a full disk take the batch, however many large values it retires.
-		w.batch.DeleteRange(last, append(bytes.Clone(last), 0))
+		w.batch.DeleteRange(rows[0].key, append(bytes.Clone(rows[0].key), 0))
 	}
 	p, declared, damage := s.options.Policies.Get(space.name)
 	if declared {
 		w.more = func(tx *txn.Tx) error {
-			if last == nil {
+			if last == nil && slots == nil {
 				policy.Delete(tx, space.name)
 			}
 			if p.Watch || damage != nil {

@@ -14,5 +14,6 @@
 // Doors bound the sizes of names, keys and values.
 //
 // Read store.go first, then record.go, write.go, commit.go, list.go and sweep.go. prefix.go
-// has the reads of transactions, events.go and watch.go the changes, declare.go the policies.
+// has the reads of transactions, events.go and watch.go the changes, declare.go the policies, and
+// part.go what model/commit needs for transactions over shards.
 package record

@@ -16,6 +16,9 @@ var (
 	// ErrUnknown means that the caller's context ended before the store answered: the write
 	// goes on, and may happen or not.
 	ErrUnknown = errors.New("the write goes on, and it is not known yet whether it happens")
+	// ErrUndecided means that a transaction over shards has kept a key locked for the whole wait.
+	// Nothing was read or written.
+	ErrUndecided = errors.New("a transaction over shards has locked the key, and is not decided yet")
 	// ErrTooLarge means that a batch reads more than it may. Nothing was written.
 	ErrTooLarge = errors.New("the transaction reads too much")
 	// ErrConflict means that a keyspace's keys or policy rule a request out.

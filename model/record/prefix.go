@@ -26,6 +26,39 @@ type Row struct {
 	Record
 }
 
+// Sum is what the tag of a prefix takes of one record.
+type Sum struct {
+	Key           []byte
+	Version, Hash uint64
+}
+
+func (s Sum) appendTo(dst []byte) []byte {
+	dst = append(binary.AppendUvarint(dst, uint64(len(s.Key))), s.Key...)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, s.Version), s.Hash)
+}
+
+func prefixTag(sum *xxh3.Hasher) string { return fmt.Sprintf(`"p%x"`, sum.Sum128().Bytes()) }
+
+var errManyKeys = fmt.Errorf("%w: more than %d keys have the prefix", ErrTooLarge, PrefixRowsMax)
+
+// JoinPrefix takes the rows and sums of all parts of a prefix, in any order. It returns the result
+// that a whole keyspace would have, and checks the condition.
+func JoinPrefix(parts Result, c Condition) (Result, error) {
+	if len(parts.Sums) > PrefixRowsMax {
+		return Result{}, errManyKeys
+	}
+	slices.SortFunc(parts.Rows, func(a, b Row) int { return bytes.Compare(a.Key, b.Key) })
+	slices.SortFunc(parts.Sums, func(a, b Sum) int { return bytes.Compare(a.Key, b.Key) })
+	var summary []byte
+	sum := xxh3.New()
+	for _, one := range parts.Sums {
+		summary = one.appendTo(summary[:0])
+		_, _ = sum.Write(summary) // a hash takes everything
+	}
+	result := Result{Existed: len(parts.Sums) > 0, Tag: prefixTag(sum), Rows: parts.Rows}
+	return result, c.checkPrefix(result)
+}
+
 // readPrefix reads the live records under lower, and checks the operation's condition against
 // their tag. The tag changes when a key there appears, changes or goes. The keyspace is locked.
 func (w *write) readPrefix(lower []byte, o *Operation) (Result, error) {
@@ -42,6 +75,9 @@ func (w *write) readPrefix(lower []byte, o *Operation) (Result, error) {
 		if it.Err() != nil {
 			break
 		}
+		if !within(o.Slots, key) {
+			continue
+		}
 		r, err := decodeRecord(stored)
 		if err == nil {
 			err = w.countRead(len(key) + len(r.Payload))
@@ -53,11 +89,14 @@ func (w *write) readPrefix(lower []byte, o *Operation) (Result, error) {
 			continue
 		}
 		if live++; live > PrefixRowsMax {
-			return Result{}, fmt.Errorf("%w: more than %d keys have the prefix", ErrTooLarge, PrefixRowsMax)
+			return Result{}, errManyKeys
 		}
-		summary = append(binary.AppendUvarint(summary[:0], uint64(len(key))), key...)
-		summary = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(summary, r.Version), xxh3.Hash(r.Payload))
-		_, _ = sum.Write(summary) // a hash takes everything
+		if o.Slots != nil {
+			result.Sums = append(result.Sums, Sum{bytes.Clone(key), r.Version, xxh3.Hash(r.Payload)})
+		} else {
+			summary = Sum{key, r.Version, xxh3.Hash(r.Payload)}.appendTo(summary[:0])
+			_, _ = sum.Write(summary) // a hash takes everything
+		}
 		if o.Action == ReadPrefix {
 			r.Payload = bytes.Clone(r.Payload)
 			result.Rows = append(result.Rows, Row{bytes.Clone(key), r})
@@ -66,7 +105,10 @@ func (w *write) readPrefix(lower []byte, o *Operation) (Result, error) {
 	if err := it.Err(); err != nil {
 		return Result{}, fmt.Errorf("read a prefix: %w", err)
 	}
-	result.Existed, result.Tag = live > 0, fmt.Sprintf(`"p%x"`, sum.Sum128().Bytes())
+	if o.Slots != nil {
+		return result, nil
+	}
+	result.Existed, result.Tag = live > 0, prefixTag(sum)
 	return result, o.If.checkPrefix(result)
 }
 

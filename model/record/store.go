@@ -2,17 +2,20 @@ package record
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // Options tunes a Store; the zero value works.
@@ -31,6 +34,10 @@ type Options struct {
 	// A cluster needs Transactions, which fence its writes.
 	Transactions *txn.Store
 	Policies     *policy.Catalog
+	// Units says which keys this shard serves; nil: all.
+	Units *unit.Catalog
+	// Prepared has the locks and writes of transactions over shards; nil: there are none.
+	Prepared Prepared
 	// Get reads the rows of Store.Get in place of the kv.Store, if set. Its bytes are not changed.
 	Get func(row []byte) ([]byte, error)
 	// Retire adds to a batch what is to happen to a large value that loses its key, if set.
@@ -46,6 +53,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Retire == nil {
 		o.Retire = func(*kv.Batch, []byte) {}
+	}
+	if o.Prepared == nil {
+		o.Prepared = nonePrepared{}
 	}
 	if o.WritesMax <= 0 {
 		o.WritesMax = 4096
@@ -98,14 +108,28 @@ func NewKeyspace(name []byte) Keyspace {
 // Name returns the keyspace's name.
 func (k Keyspace) Name() string { return k.name }
 
+// Unit returns the name by which the keyspace is placed on shards.
+func (k Keyspace) Unit() placement.Name {
+	return placement.Name{Kind: placement.Keyspace, Name: k.name}
+}
+
 // row returns the row key of key: K | keyspace string | key bytes.
 func (k Keyspace) row(key []byte) []byte {
 	return append(bytes.Clone(k.prefix), key...)
 }
 
 // Get returns the record of a key, or nil when there is none.
-func (s *Store) Get(space Keyspace, key []byte) (*Record, error) {
-	live, _, err := present(s.options.Get, space.row(key), s.options.Now())
+func (s *Store) Get(space Keyspace, key []byte) (live *Record, err error) {
+	row := space.row(key)
+	if err := s.options.Prepared.AwaitWrites(row, false); err != nil {
+		return nil, err
+	}
+	err = s.options.Units.Read(context.Background(), space.Unit(), func(owned *unit.Row) (err error) {
+		if err = owned.Key(key); err == nil {
+			live, _, err = present(s.options.Get, row, s.options.Now())
+		}
+		return err
+	})
 	return live, err
 }
 

@@ -175,6 +175,8 @@ func (s *Store) remove(ctx context.Context, due [][]byte, now time.Time) (remove
 }
 
 func (s *Store) removeTogether(ctx context.Context, due [][]byte, now time.Time) (removed int, err error) {
+	// A prepared transaction may wait for long. The next round finds what it has locked.
+	due = slices.DeleteFunc(slices.Clone(due), func(key []byte) bool { return s.options.Prepared.Locks(rowOf(key)) })
 	rows := make([][]byte, 0, len(due))
 	for _, key := range due {
 		if row := rowOf(key); row != nil {
@@ -188,8 +190,11 @@ func (s *Store) removeTogether(ctx context.Context, due [][]byte, now time.Time)
 		return 0, err
 	}
 	defer w.end()
+	rows = slices.DeleteFunc(rows, s.elsewhere)
 	for _, key := range due {
-		w.batch.Delete(key)
+		if row := rowOf(key); !s.elsewhere(row) || isAbsent(w.store, row) {
+			w.batch.Delete(key)
+		}
 	}
 	for _, row := range rows {
 		_, stale, err := present(w.store.Get, row, now)
@@ -210,4 +215,19 @@ func (s *Store) removeTogether(ctx context.Context, due [][]byte, now time.Time)
 		return 0, err
 	}
 	return len(w.left), nil
+}
+
+// elsewhere reports whether a row is of a key that this shard does not serve.
+func (s *Store) elsewhere(row []byte) bool {
+	if s.options.Units == nil || row == nil {
+		return false
+	}
+	name, key, err := keyspace.CutString(row[1:])
+	return err == nil && s.options.Units.Get(Keyspace{name: name}.Unit()).Key(key) != nil
+}
+
+// isAbsent reports whether a row is gone, as after a move. Its expiry row may have outlived it.
+func isAbsent(r kv.Reader, row []byte) bool {
+	_, err := r.Get(row)
+	return errors.Is(err, kv.ErrNotFound)
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // Positions returns which changes of a watched keyspace are kept. What is read afterwards has
@@ -18,15 +20,25 @@ func (s *Store) Positions(ctx context.Context, space Keyspace) (changes.Head, er
 	if err != nil {
 		return changes.Head{}, err
 	}
+	if p.Shard == policy.Split {
+		return changes.Head{}, fmt.Errorf("%w: %s is split over all shards, and only a whole keyspace can be watched", ErrConflict, space.name)
+	}
 	if !p.Watch {
 		return changes.Head{}, fmt.Errorf(`%w: %s keeps no changes: declare it with "watch": true`, ErrConflict, space.name)
 	}
-	view, err := s.options.Transactions.View(ctx, lane)
-	if err != nil {
-		return changes.Head{}, err
-	}
-	head, err := s.options.changeLog(space.name).Head(view)
-	return head, errors.Join(err, view.Close())
+	var head changes.Head
+	err = s.options.Units.Read(ctx, space.Unit(), func(owned *unit.Row) error {
+		if err := owned.Slots(nil); err != nil {
+			return err
+		}
+		view, err := s.options.Transactions.View(ctx, lane)
+		if err != nil {
+			return err
+		}
+		head, err = s.options.changeLog(space.name).Head(view)
+		return errors.Join(err, view.Close())
+	})
+	return head, err
 }
 
 // Next waits until a watched keyspace has durable changes after a position. It returns those of
@@ -34,6 +46,9 @@ func (s *Store) Positions(ctx context.Context, space Keyspace) (changes.Head, er
 // The error is changes.ErrTooOld if the log cannot continue.
 func (s *Store) Next(ctx context.Context, space Keyspace, prefix []byte, after uint64) (events []Event, last uint64, err error) {
 	page, err := s.options.changeLog(space.name).Next(ctx, s.options.Transactions, lane, after)
+	if moved := s.options.Units.Get(space.Unit()).Slots(nil); errors.Is(moved, unit.ErrElsewhere) {
+		err = moved // The log is removed here, and continues on the other shard.
+	}
 	if err != nil {
 		return nil, after, err
 	}
@@ -62,7 +77,7 @@ func (s *Store) TrimChanges(ctx context.Context, now time.Time) error {
 	names, err := s.options.Policies.Names()
 	for _, name := range names {
 		p, _, _ := s.options.Policies.Get(name)
-		if !p.Watch {
+		if !p.Watch || !s.options.Units.Get(Keyspace{name: name}.Unit()).Whole() {
 			continue
 		}
 		log := s.options.changeLog(name)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/policy"
 )
@@ -38,6 +39,9 @@ type Operation struct {
 	Space  Keyspace
 	Key    []byte
 	If     Condition
+	// Slots limits ReadPrefix and CheckPrefix to one part of a split keyspace; nil is all of it.
+	// JoinPrefix then checks the condition.
+	Slots *placement.Set
 
 	// Value is what Put writes.
 	Value []byte
@@ -61,11 +65,21 @@ type Result struct {
 	Tag string
 	// Rows are what Read and ReadPrefix found.
 	Rows []Row
+	// Sums stand for the records of a part of a prefix, which has no Tag.
+	Sums []Sum
 }
 
 // Write carries out one operation. It is on stable storage when Write returns. When ctx
 // ends before, the error is ErrBusy, or ErrUnknown if the write goes on.
-func (s *Store) Write(ctx context.Context, o *Operation) (Result, error) {
+func (s *Store) Write(ctx context.Context, o *Operation) (result Result, err error) {
+	err = s.options.Units.Await(ctx, func() (err error) {
+		result, err = s.writeOne(ctx, o)
+		return err
+	})
+	return result, err
+}
+
+func (s *Store) writeOne(ctx context.Context, o *Operation) (Result, error) {
 	row := o.Space.row(o.Key)
 	w, err := s.begin(ctx, [][]byte{row}, nil)
 	if err != nil {
@@ -128,21 +142,38 @@ func (b *Batch) Operations() []Operation { return b.operations }
 
 // WriteBatch carries out b as Write does one operation, and returns a result for each. An
 // OperationError says which operation kept it from happening.
-func (s *Store) WriteBatch(ctx context.Context, b *Batch) ([]Result, error) {
+func (s *Store) WriteBatch(ctx context.Context, b *Batch) (results []Result, err error) {
+	err = s.options.Units.Await(ctx, func() (err error) {
+		results, err = s.writeBatch(ctx, b)
+		return err
+	})
+	return results, err
+}
+
+func (s *Store) writeBatch(ctx context.Context, b *Batch) ([]Result, error) {
 	w, err := s.begin(ctx, b.rows, b.whole)
 	if err != nil {
 		return nil, err
 	}
 	defer w.end()
+	results, err := s.judge(ctx, w, b)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.commit(ctx, w, kv.Sync); err != nil {
+		return nil, fmt.Errorf("write batch: %w", err)
+	}
+	return results, nil
+}
+
+// judge adds the operations of b to w, which has their locks.
+func (s *Store) judge(ctx context.Context, w *write, b *Batch) (results []Result, err error) {
 	w.reading = b.Reading
-	results := make([]Result, len(b.operations))
+	results = make([]Result, len(b.operations))
 	for i := range b.operations {
 		if results[i], err = w.add(b.rows[i], &b.operations[i]); err != nil {
 			return nil, s.refuse(ctx, w, &OperationError{i, err})
 		}
-	}
-	if err := s.commit(ctx, w, kv.Sync); err != nil {
-		return nil, fmt.Errorf("write batch: %w", err)
 	}
 	return results, nil
 }
@@ -154,10 +185,17 @@ func (w *write) add(row []byte, o *Operation) (Result, error) {
 		return Result{}, err
 	}
 	if p.Engine != policy.Disk {
-		return Result{}, fmt.Errorf("%w: the keyspace has just moved to memory", ErrBusy)
+		return Result{}, fmt.Errorf("%w: the keyspace has just got engine %s", ErrBusy, p.Engine)
 	}
+	owned := w.options.Units.Get(o.Space.Unit())
 	if o.Action == ReadPrefix || o.Action == CheckPrefix {
+		if err := owned.Slots(o.Slots); err != nil {
+			return Result{}, err
+		}
 		return w.readPrefix(row, o)
+	}
+	if err := owned.Key(o.Key); err != nil {
+		return Result{}, err
 	}
 	before, stale, err := present(w.store.Get, row, w.now)
 	if err == nil {

@@ -33,7 +33,12 @@ type catalogEntry struct {
 }
 
 // Name returns the name of the keyspace that is database n.
-func Name(n int) string { return namePrefix + strconv.Itoa(n) }
+func Name(n int) string {
+	if n == Cluster {
+		return namePrefix + "cluster"
+	}
+	return namePrefix + strconv.Itoa(n)
+}
 
 // Swap exchanges the keys of two databases. Policies stay with the numbers. It needs the lock.
 func (s *Set) Swap(a, b int) error {

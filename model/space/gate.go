@@ -102,7 +102,7 @@ func (s *Set) Ticket() (t Ticket) {
 	h := &s.hold
 	changing := s.databases
 	if !h.named {
-		changing = changing[:1+s.Databases()]
+		changing = changing[:s.numbered]
 	}
 	for _, d := range changing {
 		if d.db.EffectBytes() == 0 {

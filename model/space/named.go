@@ -16,6 +16,8 @@ const (
 	NamedMax = 256
 	// relogBytesMax bounds a keyspace that becomes durable: all its keys are logged in one hold.
 	relogBytesMax = 64 << 20
+	// clusterKeyspace is the name under which the Redis Cluster database is stored. No user can declare it.
+	clusterKeyspace = ""
 )
 
 // location says where the rows of a keyspace lie: under its id or, with namedID, its name.
@@ -160,7 +162,8 @@ func (s *Set) newDatabase(at location, p Policy) (*database, error) {
 	if at.id == namedID {
 		d.source = rows.NewOrderedSource(s.store, at.prefix())
 	}
-	d.db = memory.New(memory.Options{HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: at.id == namedID, Damaged: o.damaged})
+	listed := at.id == namedID && at.name != clusterKeyspace
+	d.db = memory.New(memory.Options{HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged})
 	if p.Durability == None {
 		return d, nil
 	}

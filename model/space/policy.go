@@ -105,12 +105,26 @@ func (s *Set) reachablePolicyLocked(d *database) Policy {
 
 // SetPolicy changes the policy of database n for the life of the Set. It needs the lock.
 func (s *Set) SetPolicy(n int, p Policy) error {
-	policies := s.policiesLocked()
 	if p.MaxMemory == s.Policy(n).MaxMemory { // a database that shares goes on sharing
-		p.MaxMemory = policies[n].MaxMemory
+		p.MaxMemory = s.database(n).policy.MaxMemory
 	}
+	if n == s.Databases() {
+		return s.SetClusterPolicy(p)
+	}
+	policies := s.policiesLocked()
 	policies[n] = p
 	return s.SetPolicies(policies)
+}
+
+// SetClusterPolicy changes Options.Cluster, which must not be nil. It needs the lock.
+func (s *Set) SetClusterPolicy(p Policy) error {
+	if old := s.database(s.Databases()).policy; (old.Durability == None) != (p.Durability == None) {
+		return fmt.Errorf("%s: a change of durability from %s to %s needs a restart", Name(Cluster), old.Durability, p.Durability)
+	}
+	if err := s.CheckDeclaration(clusterKeyspace, p); err != nil {
+		return fmt.Errorf("%s: %w", Name(Cluster), err)
+	}
+	return s.Declare(clusterKeyspace, p)
 }
 
 // SetPolicies changes the policies of all databases, or of none. It needs the lock.

@@ -26,6 +26,9 @@ const (
 	// its durability is Always.
 	Internal = -1
 
+	// Cluster stands for the Redis Cluster database in Name.
+	Cluster = DatabasesMax
+
 	databasesDefault = 16
 
 	segmentBytesMin, segmentBytesMax = 4 << 20, 64 << 20
@@ -48,6 +51,8 @@ type Options struct {
 	Policies []Policy
 	// Named has the keyspaces that Declare would add.
 	Named map[string]Policy
+	// Cluster is the policy of the Redis Cluster database, whose number in the Set is Databases(). Nil: there is none.
+	Cluster *Policy
 	// MaxMemory bounds all databases together; 0: no limit.
 	MaxMemory int64
 	// OtherMemory is what the node has beside MaxMemory; 0: plenty.
@@ -111,7 +116,8 @@ type Set struct {
 	closed  sync.Once
 
 	mu          sync.Mutex
-	databases   []*database // Internal, those that clients select, the named ones
+	databases   []*database // Internal, those that clients select, the named ones, which begin with Options.Cluster
+	numbered    int         // how many of them keep their number
 	hold        hold
 	afterExpiry func()
 }
@@ -192,7 +198,11 @@ func (s *Set) attach() error {
 		}
 		s.databases = append(s.databases, d)
 	}
-	return nil
+	if o.Cluster != nil {
+		err = s.Declare(clusterKeyspace, *o.Cluster)
+	}
+	s.numbered = len(s.databases)
+	return err
 }
 
 // Databases returns the number of databases that clients can select.

@@ -1,6 +1,7 @@
 package space
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -65,7 +66,8 @@ func (s *Set) publishLocked() {
 	}
 	for i, d := range s.named() {
 		if d.removedAt == 0 {
-			list = append(list, Keyspace{d.name, -1 - i, s.reachablePolicyLocked(d), d.db.Stats(), d.db.Largest(), d.db.Hottest(s.Now())})
+			name := cmp.Or(d.name, Name(Cluster))
+			list = append(list, Keyspace{name, -1 - i, s.reachablePolicyLocked(d), d.db.Stats(), d.db.Largest(), d.db.Hottest(s.Now())})
 		}
 	}
 	s.status.Store(&list)

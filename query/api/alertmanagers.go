@@ -2,7 +2,11 @@ package api
 
 import (
 	"context"
+	"slices"
 
+	"github.com/prometheus/prometheus/model/labels"
+
+	rulestatus "github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 )
 
@@ -12,6 +16,8 @@ type Alertmanagers struct {
 	Active, Dropped []string
 	// Embedded reports whether the server's own Alertmanager gets them too.
 	Embedded bool
+	// Relabel returns the labels with which a tenant's alert is sent, or none if it is dropped. It may be nil.
+	Relabel func(series.TenantID, labels.Labels) labels.Labels
 }
 
 func (a *API) listAlertmanagers(_ context.Context, c *call) (answer, error) {
@@ -40,4 +46,25 @@ func appendAlertmanager(dst []byte, url *string) []byte {
 	o := openObject(dst)
 	o.text("url", *url)
 	return o.close()
+}
+
+// addSentLabels sets the SentLabels of all alerts. It replaces the alerts of a rule by copies.
+func (a *API) addSentLabels(tenant series.TenantID, groups []rulestatus.Group) {
+	if a.deps.Alertmanagers == nil {
+		return
+	}
+	relabel := a.deps.Alertmanagers().Relabel
+	for _, g := range groups {
+		for i, r := range g.Rules {
+			if r.Alerting == nil || relabel == nil {
+				continue
+			}
+			own := *r.Alerting
+			own.Alerts = slices.Clone(own.Alerts)
+			for k, alert := range own.Alerts {
+				own.Alerts[k].SentLabels = new(relabel(tenant, alert.Labels))
+			}
+			g.Rules[i].Alerting = &own
+		}
+	}
 }

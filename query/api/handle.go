@@ -58,6 +58,9 @@ func rcNote(rc *fasthttp.RequestCtx) (error, bool) {
 	return note, ok
 }
 
+// ignoredParams narrow a request in VictoriaMetrics.
+var ignoredParams = []string{"extra_label", "extra_filters", "extra_filters[]"}
+
 // json makes a handler of f that answers in the API's JSON.
 func (a *API) json(name string, f func(context.Context, *call) (answer, error)) func(*fasthttp.RequestCtx) {
 	run := func(ctx context.Context, c *call) error {
@@ -77,6 +80,11 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 		}
 		if note, ok := rcNote(c.http); ok {
 			answer.warnings = answer.warnings.Add(note)
+		}
+		for _, name := range ignoredParams {
+			if len(c.params.all(name)) > 0 {
+				answer.warnings = answer.warnings.Add(fmt.Errorf("the parameter %s is ignored: put its matchers into the selectors", name))
+			}
 		}
 		c.http.SetContentType("application/json")
 		return c.send(envelope(answer))

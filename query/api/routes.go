@@ -12,6 +12,7 @@ import (
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
 		"max_source_resolution partial")
+	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution")
 	previewRule = strict.Parameters("match[] start end timeout partial")
 )
 
@@ -21,6 +22,10 @@ func (a *API) Routes() []door.Route {
 	query := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true}
 	leader := query.At(door.AtLeader) // Only the leader scrapes and evaluates rules.
 	status := query.At(door.Here)
+	across := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true, AcrossTenants: true}
+	explain := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule, AcrossTenants: true}
+	search := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: changesRule, AcrossTenants: true}
+	why := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: whyRule, AcrossTenants: true}
 	ownStatus := door.Route{Needs: door.Read, Runs: door.Here}
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader}
 	preview := door.Route{Needs: door.Admin, Runs: door.AtLeader, Accepts: previewRule}
@@ -32,24 +37,28 @@ func (a *API) Routes() []door.Route {
 		return r.On("POST PUT", "/api/v1"+path, a.serve(endpoint(path), f, failJSON))
 	}
 	return []door.Route{
-		v1(query, read, "/query", a.query),
-		v1(query, read, "/query_range", a.queryRange),
-		v1(door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule}, read, "/query_explain", a.queryExplain),
-		v1(query, read, "/query_exemplars", a.queryExemplars),
-		v1(query, read, "/format_query", a.formatQuery),
-		v1(query, read, "/parse_query", a.parseQuery),
-		v1(query, read, "/labels", a.labelNames),
-		v1(query, read, "/label/{name}/values", a.labelValues),
-		v1(query, read, "/series", a.series),
-		v1(query, get, "/metadata", a.metadata),
+		v1(across, read, "/query", a.query),
+		v1(across, read, "/query_range", a.queryRange),
+		v1(explain, read, "/query_explain", a.queryExplain),
+		v1(search, read, "/query_changes", a.queryChanges),
+		v1(why, read, "/query_why", a.queryWhy),
+		v1(across, read, "/query_exemplars", a.queryExemplars),
+		v1(across, read, "/format_query", a.formatQuery),
+		v1(across, read, "/parse_query", a.parseQuery),
+		v1(across, read, "/labels", a.labelNames),
+		v1(across, read, "/label/{name}/values", a.labelValues),
+		v1(across, read, "/series", a.series),
+		v1(across, get, "/metadata", a.metadata),
 		v1(leader, get, "/scrape_pools", a.scrapePools),
 		v1(leader, get, "/targets", a.targets),
 		v1(leader, get, "/targets/metadata", a.targetMetadata),
+		v1(leader, read, "/targets/relabel_steps", a.relabelSteps),
+		v1(ownStatus.At(door.AtLeader).Accepting("scrapePool search rule limit"), get, "/targets/dropped", a.droppedTargets),
 		v1(query, get, "/alertmanagers", a.listAlertmanagers),
 		v1(leader, get, "/rules", a.rules),
 		v1(leader, get, "/alerts", a.alerts),
-		v1(query, get, "/features", a.features),
-		v1(status, read, "/status/buildinfo", a.buildInfo),
+		v1(across, get, "/features", a.features),
+		v1(across.At(door.Here), read, "/status/buildinfo", a.buildInfo),
 		v1(status, get, "/status/runtimeinfo", a.runtimeInfo),
 		v1(status, get, "/status/flags", a.flags),
 		v1(status, get, "/status/config", a.config),

@@ -88,6 +88,9 @@ func (a *API) rules(ctx context.Context, c *call) (answer, error) {
 		}
 		report.Groups = append(report.Groups, g)
 	}
+	if filter.sentLabels {
+		a.addSentLabels(c.from.Tenant, report.Groups)
+	}
 	return ruleAnswer(report, warnings)
 }
 
@@ -121,6 +124,7 @@ type ruleFilter struct {
 	selectors            [][]*labels.Matcher
 	kind                 string // a prefix of the rule's type
 	excludeAlerts        bool
+	sentLabels           bool
 }
 
 func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
@@ -139,6 +143,11 @@ func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
 	if s := strings.ToLower(p.get("exclude_alerts")); s != "" {
 		if f.excludeAlerts, err = strconv.ParseBool(s); err != nil {
 			return f, invalidParam("exclude_alerts", fmt.Errorf("error converting exclude_alerts: %w", err))
+		}
+	}
+	if s := p.get("sent_labels"); s != "" {
+		if f.sentLabels, err = strconv.ParseBool(s); err != nil {
+			return f, invalidParam("sent_labels", err)
 		}
 	}
 	return f, nil

@@ -22,6 +22,8 @@ type Scraping interface {
 	// Dropped returns the targets that relabelling dropped, which may be cut, and
 	// how many there are in each job.
 	Dropped() ([]Target, map[string]int)
+	// Jobs returns all that are configured.
+	Jobs() []Job
 }
 
 // Target is something that is, or could be, scraped.
@@ -55,6 +57,7 @@ type nothing struct{}
 
 func (nothing) Pools() []string                     { return nil }
 func (nothing) Active() []Target                    { return nil }
+func (nothing) Jobs() []Job                         { return nil }
 func (nothing) Dropped() ([]Target, map[string]int) { return nil, nil }
 
 // scraping tells about targets to those whose samples they become: the default

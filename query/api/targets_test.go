@@ -16,6 +16,8 @@ type listed struct{}
 
 func (listed) Pools() []string { return []string{"a", "b"} }
 
+func (listed) Jobs() []Job { return nil }
+
 func (listed) Active() []Target {
 	one := func(pool, instance string) Target {
 		return Target{

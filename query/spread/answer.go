@@ -32,6 +32,7 @@ const (
 	askSeries      = "series"      // a label list
 	askNames       = "names"       // texts
 	askValues      = "values"      // texts
+	askTenants     = "tenants"     // texts
 	askExemplars   = "exemplars"   // see appendExemplars
 	askExtent      = "extent"      // JSON, like all below
 	askMetadata    = "metadata"    // the descriptions by metric
@@ -144,6 +145,8 @@ func (a *asked) answer(ctx context.Context) ([]byte, error) {
 		return a.series(ctx)
 	case askNames, askValues:
 		return a.labels(ctx)
+	case askTenants:
+		return appendTexts(nil, a.view.node.options.Tenants()), nil
 	case askExemplars:
 		return a.exemplars(ctx)
 	case askExtent:

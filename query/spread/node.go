@@ -74,6 +74,8 @@ type Options struct {
 	// Serve adds a method to the node's server.
 	Serve   func(name string, m call.Method)
 	Replica Replica
+	// Tenants lists the tenants that this node knows. The first shard knows all.
+	Tenants func() []string
 	// Pulls admits the reads of other nodes. It runs no query, so coordinators cannot block each other.
 	Pulls      *query.Engine
 	Registerer prometheus.Registerer

@@ -15,7 +15,9 @@ import (
 
 const (
 	// hedgeAfter is how long a replica has for its barrier before the next one is asked too. One opening
-	// in hedgeShare may do so, and all others wait for hedgeAfterMax.
+	// in hedgeShare may do so, and all others wait for hedgeAfterMax. Both grow for a shard whose openings
+	// usually take longer, as between distant zones. Each opening counts for that with at most usualMax.
+	usualMax      = 300 * time.Millisecond
 	hedgeAfter    = 50 * time.Millisecond
 	hedgeAfterMax = 250 * time.Millisecond
 	hedgeShare    = 10
@@ -39,6 +41,7 @@ type choices struct {
 	mu    sync.Mutex
 	spent int // each hedge adds hedgeShare, and each opening takes one away
 	kept  map[placement.Number]choice
+	usual map[placement.Number]time.Duration // a moving average of the openings that have won
 }
 
 type choice struct {
@@ -68,6 +71,27 @@ func (c *choices) keep(shard placement.Number, address string) {
 	if now := time.Now(); c.kept[shard].address != address || !now.Before(c.kept[shard].until) {
 		c.kept[shard] = choice{address, now.Add(keptFor)}
 	}
+}
+
+// patience returns how long a replica of a shard has before the next one may be asked too.
+func (c *choices) patience(shard placement.Number) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(hedgeAfter, 2*c.usual[shard])
+}
+
+// noteOpening records how long the replica that has won a race took from the time when it was asked.
+func (c *choices) noteOpening(shard placement.Number, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.usual == nil {
+		c.usual = map[placement.Number]time.Duration{}
+	}
+	took = min(took, usualMax)
+	if usual, known := c.usual[shard]; known {
+		took = usual + (took-usual)/4
+	}
+	c.usual[shard] = took
 }
 
 func (c *choices) mayHedge() bool {
@@ -122,7 +146,8 @@ func (v *Views) race(shard placement.Number, replicas []call.Replica, o opening,
 	ctx, cancel := context.WithTimeoutCause(v.ctx, wait, errSilent)
 	defer cancel()
 	results := make(chan *handle)
-	hedge := time.NewTimer(hedgeAfter)
+	patience := v.node.choices.patience(shard)
+	hedge := time.NewTimer(patience)
 	defer hedge.Stop()
 	next, running, denied := 0, 0, false
 	ask := func() {
@@ -130,7 +155,7 @@ func (v *Views) race(shard placement.Number, replicas []call.Replica, o opening,
 			go v.openAt(ctx, &handle{Ref: Ref{Shard: shard, Address: replicas[next].Address}, replica: replicas[next]}, o, results)
 			next++
 			running++
-			hedge.Reset(hedgeAfter)
+			hedge.Reset(patience)
 		}
 	}
 	last := errors.New("none of its nodes is known")
@@ -165,10 +190,14 @@ func (v *Views) race(shard placement.Number, replicas []call.Replica, o opening,
 
 // openAt opens a view at one replica, and closes it again if the race has ended.
 func (v *Views) openAt(race context.Context, h *handle, o opening, results chan<- *handle) {
+	began := time.Now()
 	if h.replica.Self {
 		h.local, h.opened, h.err = v.node.open(race, v.Map.Version, o)
 	} else {
 		h.err = v.dial(race, h, o)
+	}
+	if h.err == nil && race.Err() == nil {
+		v.node.choices.noteOpening(h.Shard, time.Since(began))
 	}
 	h.ID = h.opened.ID
 	select {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/storage"
@@ -30,6 +31,35 @@ type Request struct {
 	Stale time.Duration
 	// Timeout shortens the search for a replica; 0 is none.
 	Timeout time.Duration
+	// Absent is shared by the sources of one request, so that it waits only once for a shard. It may be nil.
+	Absent *Absent
+}
+
+// Absent remembers the shards that gave no view. The zero value works.
+type Absent struct{ handles sync.Map }
+
+// absence is a failed search for a replica. That for a detoured shard is shorter.
+type absence struct {
+	shard    placement.Number
+	version  uint64
+	detoured bool
+}
+
+// openUnlessAbsent is open, unless another source of the request has tried that in vain.
+func (v *Views) openUnlessAbsent(shard placement.Number, o opening, detoured bool) *handle {
+	absent := v.source.request.Absent
+	if absent == nil {
+		return v.open(shard, o, detoured)
+	}
+	key := absence{shard, v.Map.Version, detoured}
+	if h, ok := absent.handles.Load(key); ok {
+		return h.(*handle)
+	}
+	h := v.open(shard, o, detoured)
+	if h.err != nil && v.ctx.Err() == nil && !errors.Is(h.err, call.ErrOtherMap) {
+		absent.handles.Store(key, h)
+	}
+	return h
 }
 
 // Source is a tenant's samples in all shards, for one request. It implements query.Tracked. It opens
@@ -161,6 +191,29 @@ func (s *Source) Run(read func() error) error {
 
 // Close closes the views. It is called once.
 func (s *Source) Close() { s.views.close() }
+
+// Tenants returns the names of all tenants, from a replica of the first shard that has passed its barrier.
+// Without that shard it fails, also if r allows a partial answer.
+func (n *Node) Tenants(ctx context.Context, r Request) (names []string, err error) {
+	s := n.Source(ctx, r)
+	defer s.Close()
+	err = s.Run(func() error {
+		handles, err := s.views.need(times{}, new(placement.Set), false) // Only the first shard is needed for no slots.
+		if err != nil {
+			return err
+		}
+		if first := handles[0]; first.err != nil {
+			return fmt.Errorf("%w: shard 1 lists the tenants: %v", api.ErrUnavailable, first.err)
+		}
+		d, err := s.views.ask(ctx, handles[0], question{Kind: askTenants})
+		if err != nil {
+			return err
+		}
+		names = d.texts()
+		return d.err
+	})
+	return names, err
+}
 
 // Queryable returns a tenant's samples for readers that cannot start again: each querier opens its
 // views at once, and holds them until it is closed.

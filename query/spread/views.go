@@ -119,7 +119,7 @@ func (v *Views) need(t times, slots *placement.Set, withExtent bool) (needed []*
 			o.Times = &t
 		}
 		group.Go(func() {
-			if needed[i] = v.open(n, o, v.detoured(n, t.Min)); errors.Is(needed[i].err, call.ErrOtherMap) {
+			if needed[i] = v.openUnlessAbsent(n, o, v.detoured(n, t.Min)); errors.Is(needed[i].err, call.ErrOtherMap) {
 				v.fail(call.ErrOtherMap)
 			}
 		})

@@ -79,6 +79,9 @@ type Alert struct {
 	ActiveAt        time.Time     `json:"activeAt"`
 	KeepFiringSince time.Time     `json:"keepFiringSince,omitzero"`
 	Value           string        `json:"value"`
+	// SentLabels are those with which Alertmanagers get the alert. They are empty if relabelling
+	// drops it, and nil unless a request asks for them.
+	SentLabels *labels.Labels `json:"sentLabels,omitempty"`
 }
 
 // The states of an Alert.

@@ -20,12 +20,17 @@ type Cluster struct {
 	CAFile     string
 	StaleReads time.Duration
 	CopyRate   uint64
+	// ClockOffsetMax is how long commit_wait waits.
+	ClockOffsetMax time.Duration
 
-	Spare       bool
-	Zone        string
-	Shard       int // 0: any
-	Grow        string
-	DetourAfter time.Duration
+	Spare        bool
+	Zone         string
+	Shard        int // 0: any
+	Grow         string
+	DetourAfter  time.Duration
+	ReplaceAfter time.Duration
+
+	Region Region // a section of its own, which a single node may have too
 }
 
 // The values of cluster.grow.
@@ -33,6 +38,9 @@ const (
 	GrowManual = "manual"
 	GrowAuto   = "auto"
 )
+
+// replaceAfterMin keeps an election or a short stall from replacing a node.
+const replaceAfterMin = 5 * time.Second
 
 // zoneBytesMax keeps what a node tells of itself within the bounds of the gossip.
 const zoneBytesMax = 63
@@ -57,10 +65,13 @@ func (c *Cluster) settings() []Setting {
 			value: durationValue{&c.StaleReads}},
 		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Bytes per second that this node sends to those that copy its data, all together; 0: no limit.",
 			value: sizeValue{&c.CopyRate}},
+		{Name: "cluster.clock-offset-max", Default: "50ms", value: durationValue{&c.ClockOffsetMax},
+			Help: "How far the clocks of two nodes may differ, and how long a transaction with commit_wait waits. The same on all nodes."},
 		{Name: "cluster.spare", Default: "false", value: boolValue{&c.Spare},
-			Help: "With an empty folder, wait until varve cluster grow makes this node part of a new shard. A spare serves no client."},
+			Help: "With an empty folder, wait until varve cluster grow makes this node part of a new shard, or it replaces a node. " +
+				"A spare serves no client."},
 		{Name: "cluster.zone", Default: "", value: textValue{&c.Zone},
-			Help: "Zone of this node. A new shard spreads over zones, and reads prefer replicas of their own zone."},
+			Help: "Zone of this node. A new shard spreads over zones. Replacements and reads prefer the same zone."},
 		{Name: "cluster.shard", Default: "0", value: countValue{&c.Shard},
 			Help: "The only shard that this node may enter with an empty folder. It is a spare until that shard runs, " +
 				"and then joins it unless cluster.spare is set. 0: any shard."},
@@ -68,6 +79,8 @@ func (c *Cluster) settings() []Setting {
 			Help: "With auto, the cluster forms a new shard as soon as three spares for it are there."},
 		{Name: "cluster.detour-after", Default: "30s", value: durationValue{&c.DetourAfter},
 			Help: "How long a shard may take no samples until the other shards take them in its place; 0: never."},
+		{Name: "cluster.replace-after", Default: "30m", value: durationValue{&c.ReplaceAfter},
+			Help: "How long a node may be down until a spare takes its place; 0: never."},
 	}
 }
 
@@ -75,6 +88,9 @@ func (c *Cluster) settings() []Setting {
 func (c *Cluster) On() bool { return strings.Trim(c.Join, ", ") != "" }
 
 func (c *Cluster) validate(all *Config) error {
+	if c.ClockOffsetMax < time.Millisecond || c.ClockOffsetMax > time.Second {
+		return check(false, "cluster.clock-offset-max is %s: use 1ms to 1s", c.ClockOffsetMax)
+	}
 	if !c.On() {
 		return check(!c.Spare && c.Shard == 0, "cluster.spare and cluster.shard need cluster.join: name the nodes of the first shard there")
 	}
@@ -88,6 +104,8 @@ func (c *Cluster) validate(all *Config) error {
 		check(c.Shard >= 0 && c.Shard <= math.MaxUint16, "cluster.shard is %d: use 0 to %d", c.Shard, math.MaxUint16),
 		check(len(c.Zone) <= zoneBytesMax, "cluster.zone has %d bytes: use at most %d", len(c.Zone), zoneBytesMax),
 		check(c.DetourAfter >= 0, "cluster.detour-after is %s: use 0s or more", c.DetourAfter),
+		check(c.ReplaceAfter == 0 || c.ReplaceAfter >= replaceAfterMin, "cluster.replace-after is %s: use 0s, or %s or more",
+			c.ReplaceAfter, replaceAfterMin),
 	}
 	seen := map[string]bool{}
 	for _, node := range c.Nodes() {

@@ -58,10 +58,13 @@ type AutoSize struct {
 // are of the machine: they are the default one's.
 func (c Config) SeenBy(id series.TenantID) Config {
 	if id != series.DefaultTenant {
-		c.Scrape, c.Retention.Policies, c.Tenants.Limits = Scrape{StartTimestamps: c.Scrape.StartTimestamps}, nil, nil
+		c.Scrape.Forward.file = nil
+		c.Scrape = Scrape{StartTimestamps: c.Scrape.StartTimestamps, Forward: c.Scrape.Forward}
+		c.Retention.Policies, c.Tenants.Limits = nil, nil
 		c.Alertmanager.File, c.Alertmanager.Loaded, c.Alertmanager.omitted = "", nil, nil
 		c.File, c.Storage.Path, c.Web.ConfigFile = "", "", ""
 		c.Backup.To = ""
+		c.Cluster.Region.Tenants = ""
 	}
 	return c
 }
@@ -73,8 +76,18 @@ func (c Config) YAML() string {
 	for _, s := range c.settings() {
 		d.put(s.Name, s.value.String())
 	}
+	return c.finish(&d)
+}
+
+// Sections is YAML without the settings.
+func (c Config) Sections() string {
+	return strings.TrimPrefix(c.finish(&document{nested: map[string]any{}}), "{}\n")
+}
+
+// finish adds the sections to a document, and returns its text.
+func (c Config) finish(d *document) string {
 	for _, l := range c.listed() {
-		l.write(&d)
+		l.write(d)
 	}
 	text, err := yaml.Marshal(d.nested)
 	if err != nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -94,13 +95,20 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"http.listen":   "127.0.0.1:1", "storage.epoch-age": "1h", "retention.time": "3d", "http.shutdown-timeout": "7s", "query.queue-wait": "7s", "ingest.max-wait": "7s",
 		"ingest.max-body-bytes": "6MiB", "ingest.max-decoded-bytes": "900MiB", "http.read-header-timeout": "9s", "otlp.translation-strategy": "NoTranslation",
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
-		"rules.alert.warm-up": "7s",
-		"redis.listen":        "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
+		"rules.alert.warm-up": "7s", "cluster.clock-offset-max": "70ms",
+
+		"redis.cluster-listen": "127.0.0.1:12", "redis.cluster-advertise": "node:12",
+		"redis.listen": "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 
 		"cluster.grow": "auto", "backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",
 
+		"ha.pair-labels": "a,b",
+
+		"region.name": "eu", "region.peers": "us=127.0.0.1", "region.tenants": "", "region.alerts": "all",
+
 		"kv.s3.endpoint": "127.0.0.1:3", "kv.s3.timeout": "7s", "topics.database": "7", "documents.database": "shop",
 		"etcd.listen": "127.0.0.1:4", "etcd.advertise-url": "http://127.0.0.1:4", "mongo.listen": "127.0.0.1:5",
+		"otlp.grpc-listen": "127.0.0.1:7",
 	}
 	for _, s := range Settings() {
 		if s.Name == "alertmanager.config.file" {
@@ -121,8 +129,11 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 				yaml += "\n"
 			}
 		}
-		yaml += " " + text + "\n"
+		yaml += " " + cmp.Or(text, `""`) + "\n"
 		var needed []string
+		if s.Name == "region.peers" {
+			needed = []string{"--region.name=eu"}
+		}
 		if s.Name == "cluster.spare" || s.Name == "cluster.shard" {
 			needed = []string{"--cluster.join=127.0.0.1:7", "--cluster.listen=127.0.0.1:8"}
 		}

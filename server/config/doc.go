@@ -6,5 +6,6 @@
 // tenant).
 // Concurrency: a Config is a value; nothing here keeps state.
 // Invariant: what Load returns without an error has passed Validate.
-// Read section.go and config.go first, then load.go.
+// Read section.go and config.go first, then load.go. The file prometheus.go translates
+// Prometheus's command line for varve prometheus.
 package config

@@ -19,6 +19,8 @@ type Ingest struct {
 	LabelNameBytesMax  int
 	LabelValueBytesMax int
 	LabelsBytesMax     int
+
+	HA HA // a section of its own
 }
 
 func (i *Ingest) settings() []Setting {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -68,6 +69,9 @@ func Load(from Sources) (Config, error) {
 				return Config{}, err
 			}
 		}
+		if err = c.readDestinations(text); err != nil {
+			return Config{}, err
+		}
 	}
 	if err := c.fill(flags, env, file); err != nil {
 		return Config{}, err
@@ -96,8 +100,9 @@ func Defaults() Config {
 // fill gives every setting the text of the first source that has it.
 func (c *Config) fill(flags, env map[string]string, file map[string]located) error {
 	var errs []error
+	agent := cmp.Or(flags[agentSetting], env[agentSetting], file[agentSetting].text)
 	for _, s := range c.settings() {
-		text, origin := s.Default, "default of "+s.Name
+		text, origin := defaultOf(s, agent), "default of "+s.Name
 		if v, ok := file[s.Name]; ok {
 			text, origin = v.text, v.where+": "+s.Name
 		}
@@ -146,21 +151,35 @@ func (f *flagText) Type() string          { return f.kind }
 // for a service whose name begins with "varve": they are no settings.
 var serviceLink = regexp.MustCompile(`^VARVE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
 
+// ClientNames returns what the commands that ask a server take from the environment, named
+// as flags are. A server passes over these variables, so no setting may have such a name.
+func ClientNames() []string {
+	return []string{
+		"url", "tenant", "auth.token", "auth.token-file", "auth.user", "auth.password", "auth.password-file",
+		"tls.ca-file", "tls.cert-file", "tls.key-file",
+	}
+}
+
 func readEnv(env []string) (map[string]string, error) {
 	known := map[string]string{EnvName(FileSetting): FileSetting}
 	for _, s := range Settings() {
 		known[EnvName(s.Name)] = s.Name
 	}
+	var clients []string
+	for _, name := range ClientNames() {
+		clients = append(clients, EnvName(name))
+	}
 	got := map[string]string{}
 	var errs []error
 	for _, e := range env {
 		name, text, _ := strings.Cut(e, "=")
-		if !strings.HasPrefix(name, envPrefix) || serviceLink.MatchString(name) {
+		if !strings.HasPrefix(name, envPrefix) || serviceLink.MatchString(name) || slices.Contains(clients, name) {
 			continue
 		}
 		setting, ok := known[name]
 		if !ok {
-			errs = append(errs, fmt.Errorf("environment variable %s is not a setting%s", name, Suggest(name, keys(known))))
+			meant := Suggest(name, append(keys(known), clients...))
+			errs = append(errs, fmt.Errorf("environment variable %s is not a setting%s", name, meant))
 			continue
 		}
 		got[setting] = text
@@ -183,40 +202,4 @@ func keys(m map[string]string) []string {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// Suggest names the candidate that is nearest to a name that nobody knows, as in
-// " (did you mean storage.path?)"; "" if none is near.
-func Suggest(name string, candidates []string) string {
-	best, bestDistance := "", 4
-	for _, c := range candidates {
-		if d := distance(name, c); d < bestDistance {
-			best, bestDistance = c, d
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return fmt.Sprintf(" (did you mean %s?)", best)
-}
-
-// distance is the number of insertions, deletions and replacements between a and b.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

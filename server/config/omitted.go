@@ -32,7 +32,7 @@ func (o Omission) String() string {
 
 // Omitted returns the parts of the configuration files that are not in force.
 func (c Config) Omitted() []Omission {
-	return slices.Concat(c.Scrape.omitted.all(), c.Alertmanager.omitted.all())
+	return slices.Concat(c.Scrape.omitted.all(), c.Scrape.Forward.omitted(), c.Alertmanager.omitted.all())
 }
 
 // omissions is an immutable list behind a pointer, which keeps Config comparable. Nil
@@ -67,7 +67,6 @@ const noOTLPSetting = "Varve's OTLP receiver has no such setting"
 // foreignSections are the keys of Prometheus's file that Varve leaves out, each with
 // the reason.
 var foreignSections = map[string]string{
-	"remote_write":      "Varve does not forward samples, so these receivers get none",
 	"remote_read":       "Varve queries only its own data: copy older data with varve import",
 	"runtime":           "Varve sizes its garbage collector by storage.memory",
 	"tracing":           "Varve sends no traces",

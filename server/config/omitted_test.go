@@ -50,7 +50,7 @@ func TestPrometheusFileIsAcceptedAndOmissionsAreNamed(t *testing.T) {
 		got = append(got, fmt.Sprint(o.Line, " ", o.Name))
 	}
 	want := []string{
-		"4 global.query_log_file", "8 alerting.alertmanagers[0]", "14 mixed", "16 merged", "18 remote_write", "19 remote_read",
+		"4 global.query_log_file", "8 alerting.alertmanagers[0]", "14 mixed", "16 merged", "19 remote_read",
 		"22 storage.tsdb", "24 runtime", "25 tracing", "27 otlp.promote_resource_attributes",
 	}
 	if !slices.Equal(got, want) {
@@ -145,7 +145,7 @@ func TestKubePrometheusFile(t *testing.T) {
 			sections = append(sections, o.Name)
 		}
 	}
-	if !slices.Equal(sections, []string{"storage.tsdb", "remote_write"}) || len(c.Scrape.Jobs.JobNames()) != 1 {
+	if !slices.Equal(sections, []string{"storage.tsdb"}) || len(c.Scrape.Jobs.JobNames()) != 1 {
 		t.Errorf("jobs %q, left out %v", c.Scrape.Jobs.JobNames(), c.Omitted())
 	}
 }

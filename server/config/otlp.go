@@ -1,6 +1,8 @@
 package config
 
 import (
+	"net"
+
 	"github.com/prometheus/otlptranslator"
 )
 
@@ -11,6 +13,7 @@ type OTLP struct {
 	ScopeLabels   bool
 	CustomBuckets bool
 	ConvertDeltas bool
+	GRPCListen    string // empty: off
 }
 
 func (o *OTLP) settings() []Setting {
@@ -19,6 +22,8 @@ func (o *OTLP) settings() []Setting {
 		string(otlptranslator.NoUTF8EscapingWithSuffixes), string(otlptranslator.NoTranslation),
 	}
 	return []Setting{
+		{Name: "otlp.grpc-listen", Default: "", Help: "Address for OTLP over gRPC, such as 127.0.0.1:4317. Empty: off.",
+			value: textValue{&o.GRPCListen}},
 		{Name: "otlp.translation-strategy", Default: strategies[0], Help: "How OpenTelemetry's names become those of metrics and labels, as Prometheus's setting of that name.",
 			value: choiceValue{&o.Strategy, strategies}},
 		{Name: "otlp.promote-resource-attributes", Default: "", Help: "Resource attributes that become labels of every series, with commas between them; * promotes all. The others are labels of target_info.",
@@ -32,5 +37,8 @@ func (o *OTLP) settings() []Setting {
 	}
 }
 
-// validate accepts all values.
-func (*OTLP) validate(*Config) error { return nil }
+func (o *OTLP) validate(*Config) error {
+	_, port, err := net.SplitHostPort(o.GRPCListen)
+	return check(o.GRPCListen == "" || err == nil && port != "",
+		"otlp.grpc-listen is %q: write it as host:port, or :port for all addresses", o.GRPCListen)
+}

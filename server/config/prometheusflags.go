@@ -28,9 +28,7 @@ var prometheusFlags = []struct{ prefix, advice string }{
 	{"rules.max-concurrent-evals", "use --rules.max-concurrency"},
 	{"rules.alert.for-grace-period", "leave it out: an alert's for goes on after a restart"},
 	{"auto-gomemlimit", "use --storage.memory"},
-	{"config.auto-reload", "leave it out, and reload by SIGHUP or /-/reload"},
 	{"enable-feature", "leave it out: exemplars, native histograms and experimental functions need no flag"},
-	{"agent", "Varve has no agent mode: it does not forward samples"},
 	{"storage.tsdb.", noSetting}, {"storage.remote.", noSetting}, {"storage.agent.", noSetting}, {"auto-gomaxprocs", noSetting},
 	{"alertmanager.notification-", noSetting}, {"alertmanager.drain-", noSetting}, {"scrape.discovery-reload-interval", noSetting},
 	{"scrape.adjust-timestamps", noSetting}, {"scrape.timestamp-tolerance", noSetting}, {"web.remote-write-receiver.", noSetting},
@@ -53,5 +51,5 @@ func PrometheusAdvice(args []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	return "\nThese flags are Prometheus's:" + strings.Join(slices.Compact(lines), "")
+	return "\nThese flags are Prometheus's:" + strings.Join(slices.Compact(lines), "") + "\nvarve prometheus takes them as they are."
 }

@@ -15,6 +15,8 @@ import (
 // Redis configures the keyspaces that Redis clients use. Without Listen only HTTP reaches them.
 type Redis struct {
 	Listen        string
+	ClusterListen string
+	Advertise     string // redis.cluster-advertise
 	ProtectedMode bool
 	Databases     int
 	Durability    string
@@ -30,6 +32,11 @@ func (r *Redis) settings() []Setting {
 	return []Setting{
 		{Name: "redis.listen", Default: "", Help: "Address for Redis clients, such as 127.0.0.1:6379. Users and TLS come from the web configuration. Empty: off.",
 			value: textValue{&r.Listen}},
+		{Name: "redis.cluster-listen", Default: "", value: textValue{&r.ClusterListen},
+			Help: "Address for Redis Cluster clients, which get one further database that is split over the shards. Empty: off."},
+		{Name: "redis.cluster-advertise", Default: "", value: textValue{&r.Advertise},
+			Help: "host:port at which Redis Cluster clients are told to reach this node. " +
+				"Empty: redis.cluster-listen, with the host of cluster.address if it listens on all addresses."},
 		{Name: "redis.protected-mode", Default: "true", Help: "Refuse Redis clients of other machines while the web configuration requires no credentials.",
 			value: boolValue{&r.ProtectedMode}},
 		{Name: "redis.databases", Default: "16", Help: "Number of databases that SELECT can choose from.",
@@ -51,23 +58,39 @@ func (r *Redis) settings() []Setting {
 	}
 }
 
-// On reports whether the node serves Redis clients.
-func (r Redis) On() bool { return r.Listen != "" }
+// On reports whether the node serves Redis clients, of either listener.
+func (r Redis) On() bool { return r.Listen != "" || r.ClusterListen != "" }
 
 func (r *Redis) validate(*Config) error {
 	if r.Databases < 1 || r.Databases > space.DatabasesMax {
 		return fmt.Errorf("redis.databases is %d: use 1 to %d", r.Databases, space.DatabasesMax)
 	}
 	_, port, err := net.SplitHostPort(r.Listen)
+	_, clusterPort, clusterErr := net.SplitHostPort(r.ClusterListen)
+	host, number := SplitAdvertised(r.Advertise)
 	_, policiesErr := r.Policies()
 	return errors.Join(
-		check(!r.On() || err == nil && port != "", "redis.listen is %q: write it as host:port, or :port for all addresses", r.Listen),
+		check(r.Listen == "" || err == nil && port != "", "redis.listen is %q: write it as host:port, or :port for all addresses", r.Listen),
+		check(r.ClusterListen == "" || clusterErr == nil && clusterPort != "",
+			"redis.cluster-listen is %q: write it as host:port, or :port for all addresses", r.ClusterListen),
+		check(r.Advertise == "" || host != "" && number > 0, "redis.cluster-advertise is %q: write it as host:port", r.Advertise),
 		check(r.MaxMemory.Auto || r.MaxMemory.Bytes >= 1<<20, "redis.max-memory is %s: use 1MiB or more, or auto", FormatSize(r.MaxMemory.Bytes)),
 		check(r.ClientsMax > 0, "redis.max-clients is %d: use 1 or more", r.ClientsMax),
 		check(r.SlowerThan > 0, "redis.slower-than is %s: use 1ms or more", r.SlowerThan),
 		check(r.ScriptTime > 0, "redis.script-time is %s: use 1ms or more", r.ScriptTime),
 		policiesErr,
 	)
+}
+
+// SplitAdvertised returns the host and the port of an address for Redis Cluster clients, or nothing.
+func SplitAdvertised(address string) (host string, port int) {
+	const hostBytesMax = 253
+	host, digits, _ := net.SplitHostPort(address) // an error leaves no digits
+	number, err := strconv.ParseUint(digits, 10, 16)
+	if err != nil || len(host) > hostBytesMax || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", 0
+	}
+	return host, int(number)
 }
 
 // Memory returns the part of a node's memory that keys may take. Without a listener the node
@@ -86,6 +109,12 @@ func (r Redis) Memory(node uint64) (uint64, error) {
 
 // Policies returns the policy of each database.
 func (r Redis) Policies() ([]space.Policy, error) {
+	r.ClusterListen = ""
+	return r.AllPolicies()
+}
+
+// AllPolicies returns Policies, and with its listener last the policy of the Redis Cluster database.
+func (r Redis) AllPolicies() ([]space.Policy, error) {
 	durability, err := space.ParseDurability(r.Durability)
 	if err != nil {
 		return nil, fmt.Errorf("redis.durability: %w", err)
@@ -94,15 +123,21 @@ func (r Redis) Policies() ([]space.Policy, error) {
 	if err := common.Validate(); err != nil {
 		return nil, fmt.Errorf("redis.eviction: %w", err)
 	}
-	policies := make([]space.Policy, r.Databases)
+	policies := make([]space.Policy, r.Databases+1)
 	for n := range policies {
 		policies[n] = common
 	}
 	if err = override(policies, r.Overrides); err == nil {
 		err = space.ValidatePolicies(policies, int64(r.MaxMemory.Bytes))
 	}
+	if err == nil && policies[r.Databases].Overflow {
+		err = errors.New("the database cluster cannot have overflow=disk: its slots move from memory")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("redis.policies: %w", err)
+	}
+	if r.ClusterListen == "" {
+		return policies[:r.Databases], nil
 	}
 	return policies, nil
 }
@@ -113,8 +148,10 @@ func override(policies []space.Policy, text string) error {
 	for _, field := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
 		if number, rest, ok := strings.Cut(field, ":"); ok {
 			n, err := strconv.Atoi(number)
-			if err != nil || n < 0 || n >= len(policies) {
-				return fmt.Errorf("%q is not a database from 0 to %d", number, len(policies)-1)
+			if number == "cluster" {
+				n = len(policies) - 1
+			} else if err != nil || n < 0 || n >= len(policies)-1 {
+				return fmt.Errorf("%q is not a database from 0 to %d", number, len(policies)-2)
 			}
 			if policy, field = &policies[n], rest; field == "" {
 				continue

@@ -23,6 +23,7 @@ func TestRedisPolicies(t *testing.T) {
 	for text, complaint := range map[string]string{
 		"durability=always":                        "names no database",
 		"3:durability=always":                      "from 0 to 2",
+		"cluster:overflow=disk":                    "cannot have overflow",
 		"1:durability=often":                       "everysec, always, none",
 		"1:colour=red":                             "colour=red",
 		"1:eviction=oldest":                        "oldest",

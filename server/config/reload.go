@@ -3,7 +3,35 @@ package config
 import (
 	"errors"
 	"fmt"
+	"os"
+	"time"
 )
+
+const autoReloadSetting, autoReloadIntervalSetting = "config.auto-reload", "config.auto-reload-interval"
+
+// AutoReload says whether and how often a node looks for changes of its files.
+type AutoReload struct {
+	On       bool
+	Interval time.Duration
+}
+
+// Fingerprint differs when a setting, a section or a file that they name differs. It reads the files.
+func (c Config) Fingerprint() string {
+	return Digest(fmt.Sprint(c.Values(), c.Common().Values(), c.Compared(), c.RuleFileNames(), c.Omitted(), c.fileDigests()))
+}
+
+// fileDigests covers the secrets that the sections hide. It has the configuration file and each file with a job, by path.
+func (c Config) fileDigests() map[string]string {
+	digests := map[string]string{c.File: ""}
+	for _, place := range c.Scrape.places.all() {
+		digests[place.File] = ""
+	}
+	for path := range digests {
+		text, _ := os.ReadFile(path) // Load reports a file that cannot be read.
+		digests[path] = Digest(string(text))
+	}
+	return digests
+}
 
 var (
 	// ErrBlank keeps a file that is being written from putting all settings back,
@@ -27,6 +55,9 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	}
 	if wanted.Tenants.Limits == nil && c.Tenants.Limits != nil {
 		return c, nil, fmt.Errorf("%s: %w", wanted.File, ErrUnlimited)
+	}
+	if err := c.Scrape.Forward.follow(wanted.Scrape.Forward); err != nil {
+		return c, nil, err
 	}
 	wanted = wanted.Holding(c.Retention.Time)
 	c.Blank = wanted.Blank

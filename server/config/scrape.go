@@ -23,6 +23,10 @@ type Scrape struct {
 	LateWindow time.Duration
 	// Strict refuses a configuration of which a part would be left out.
 	Strict bool
+	// AutoReload follows the files without being asked.
+	AutoReload AutoReload
+	// Forward is a section of its own, with settings and keys.
+	Forward Forward
 	// Jobs and Relabel stand in the file, in sections that are no settings.
 	Jobs    scrape.Config
 	Relabel relabel.Rules
@@ -39,11 +43,15 @@ func (s *Scrape) settings() []Setting {
 			value: durationValue{&s.LateWindow}},
 		{Name: "config.strict", Default: "false", Help: "Refuse to start or reload if a part of the configuration would be left out: a section that only Prometheus has, a kind of discovery that this build lacks, a broken rule file.",
 			Live: true, value: boolValue{&s.Strict}},
+		{Name: autoReloadSetting, Default: "false", value: boolValue{&s.AutoReload.On},
+			Help: "Reload when the configuration file, its rule files, its scrape_config_files or the Alertmanager's files change."},
+		{Name: autoReloadIntervalSetting, Default: "30s", value: durationValue{&s.AutoReload.Interval},
+			Help: "How often config.auto-reload reads the files."},
 	}
 }
 
 func (s *Scrape) validate(c *Config) error {
-	var errs []error
+	errs := []error{within(autoReloadIntervalSetting, s.AutoReload.Interval, time.Second, 24*time.Hour)}
 	for _, o := range c.Omitted() {
 		if isTSDB(o) && s.tsdb != nil && s.tsdb.held {
 			continue // the file was judged when it was loaded; a folder's history is not its fault

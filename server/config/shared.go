@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/varve-db/varve/forward"
 )
 
 // KeyMemorySetting is shared, but a node cannot obey it: it sets memory aside before it opens
@@ -26,10 +28,11 @@ var sharedNames = []string{
 var localNames = []string{
 	FileSetting, "storage.path", "storage.memory", "storage.disk-reserve", "http.listen",
 	"web.config.file", "web.external-url", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
-	"alertmanager.config.file", "etcd.advertise-url", "log.level", "log.format",
+	"alertmanager.config.file", "etcd.advertise-url", "redis.cluster-advertise", "log.level", "log.format",
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",
-	"cluster.spare", "cluster.zone", "cluster.shard",
+	autoReloadSetting, autoReloadIntervalSetting, "forward.max-queue-bytes", "cluster.spare", "cluster.zone", "cluster.shard",
 	"cluster.secret-file", "cluster.cert-file", "cluster.key-file", "cluster.ca-file",
+	"region.listen", "region.secret-file", "region.cert-file", "region.key-file", "region.ca-file",
 }
 
 // Shared has values of the shared settings as text, by name. One that is missing is each
@@ -79,7 +82,7 @@ func (c Config) Compared() map[string]string {
 		switch {
 		case obeyed, slices.Contains(localNames, name):
 			delete(values, name)
-		case strings.HasSuffix(name, ".listen") && value != "":
+		case strings.HasSuffix(name, "listen") && value != "":
 			values[name] = "on"
 		default:
 			values[name] = Brief(value)
@@ -88,6 +91,9 @@ func (c Config) Compared() map[string]string {
 	values["rule files"] = Digest(ruleFiles(c.Scrape.Jobs.RuleFiles()))
 	values["scrape configuration"] = Digest(c.Scrape.Jobs.Content())
 	values["relabeling"] = Digest(c.Scrape.Relabel.YAML())
+	if sent := c.Scrape.Forward.sent(); len(sent) > 0 {
+		values[forward.Key] = Digest(forward.YAML(sent) + strings.Join(c.Scrape.Forward.file.tenants, ","))
+	}
 	values["limits"] = Digest(limitsYAML(c.Tenants.Limits))
 	values["Alertmanager configuration"] = ""
 	if loaded := c.Alertmanager.Loaded; loaded != nil {

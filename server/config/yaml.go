@@ -27,6 +27,12 @@ func parseYAML(path string, content []byte) (map[string]located, error) {
 	for _, s := range known.settings() {
 		w.names[s.Name] = true
 		w.ordered = append(w.ordered, s.Name)
+		if _, several := s.value.(*Names); several {
+			w.sets = append(w.sets, s.Name)
+		}
+		if _, mapped := s.value.(*Residency); mapped {
+			w.tables = append(w.tables, s.Name)
+		}
 	}
 	for _, l := range known.listed() {
 		w.lists = append(w.lists, l.keys()...)
@@ -52,6 +58,8 @@ type yamlWalk struct {
 	names   map[string]bool
 	ordered []string
 	lists   []string // keys of listed sections, which read them
+	sets    []string // settings that may be written as a list
+	tables  []string // settings that may be written as a mapping of lists
 	errs    []error
 }
 
@@ -96,11 +104,30 @@ func (w *yamlWalk) setting(name string, key, val *yaml.Node) {
 		w.fail(key, "setting %q is set twice, first at %s", name, before.where)
 		return
 	}
+	var items []string
+	if val.Kind == yaml.SequenceNode && slices.Contains(w.sets, name) && val.Decode(&items) == nil {
+		val = &yaml.Node{Kind: yaml.ScalarNode, Value: strings.Join(items, ","), Line: val.Line}
+	}
+	if val.Kind == yaml.MappingNode && slices.Contains(w.tables, name) {
+		val = &yaml.Node{Kind: yaml.ScalarNode, Value: tableText(val), Line: val.Line}
+	}
 	if val.Kind != yaml.ScalarNode || val.Tag == "!!null" {
 		w.fail(val, "setting %q must have one value", name)
 		return
 	}
 	w.got[name] = located{val.Value, fmt.Sprintf("%s:%d", w.path, val.Line)}
+}
+
+// tableText returns a mapping of lists as lines such as "a: b,c".
+func tableText(table *yaml.Node) (text string) {
+	for pair := range slices.Chunk(table.Content, 2) {
+		var items []string
+		if pair[1].Decode(&items) != nil {
+			items = []string{pair[1].Value}
+		}
+		text += pair[0].Value + ": " + strings.Join(items, ",") + "\n"
+	}
+	return text
 }
 
 func (w *yamlWalk) isSection(name string) bool {

@@ -24,21 +24,17 @@ const (
 
 // serveClient answers a client here, or relays it to the leader.
 func (s *Service) serveClient(ctx context.Context, conn net.Conn) {
-	conn, err := s.port.Secure(ctx, conn)
-	if err != nil {
+	conn, ok := admit(ctx, s.port, conn)
+	if !ok {
 		return
 	}
-	if s.port.Protects(conn.RemoteAddr()) {
-		refuse(conn, "DENIED "+s.port.ProtectedMessage())
-		return
-	}
-	err = lead.Do(ctx, s.group, leaderWait, func(v lead.View) (again bool, err error) {
+	err := lead.Do(ctx, s.group, leaderWait, func(v lead.View) (again bool, err error) {
 		if t := s.open(v); t != nil {
 			t.Server.ServeConn(ctx, conn)
 			return false, nil
 		}
 		if v.Address == "" {
-			return true, s.obstacle()
+			return true, s.obstacle(s.group)
 		}
 		err = s.relay.Forward(ctx, conn, v)
 		return err != nil, err
@@ -46,6 +42,16 @@ func (s *Service) serveClient(ctx context.Context, conn net.Conn) {
 	if err != nil && ctx.Err() == nil {
 		refuse(conn, "TRYAGAIN "+err.Error())
 	}
+}
+
+// admit does the handshake of TLS, and refuses a client in protected mode.
+func admit(ctx context.Context, p *port.Port, conn net.Conn) (_ net.Conn, ok bool) {
+	conn, err := p.Secure(ctx, conn)
+	if err == nil && p.Protects(conn.RemoteAddr()) {
+		refuse(conn, "DENIED "+p.ProtectedMessage())
+		return nil, false
+	}
+	return conn, err == nil
 }
 
 // open returns the term if it takes new clients, or nil.

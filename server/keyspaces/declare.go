@@ -15,7 +15,7 @@ import (
 // that promises durability is stored only once the keys are.
 func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, store func() error) error {
 	if p.Engine != policy.Memory {
-		return e.change(ctx, name, store, func(set *space.Set) error { return checkEmpty(set, name) })
+		return e.change(ctx, name, store, func(t *Term) error { return checkEmpty(t.Set, name) })
 	}
 	wanted, err := spacePolicy(p)
 	if err != nil {
@@ -26,7 +26,8 @@ func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, stor
 			return fmt.Errorf("%w: %w", keys.ErrUnavailable, err)
 		}
 	}
-	return e.change(ctx, name, store, func(set *space.Set) error {
+	return e.change(ctx, name, store, func(t *Term) error {
+		set := t.Set
 		if err := set.CheckDeclaration(name, wanted); err != nil {
 			return fmt.Errorf("%w: %w", record.ErrConflict, err)
 		}
@@ -50,12 +51,12 @@ func checkEmpty(set *space.Set, name string) error {
 // Drop implements keys.Engine. The keys go first, so a crash leaves an empty keyspace and no rows
 // without a policy.
 func (e *Engine) Drop(ctx context.Context, name string, forget func() error) error {
-	return e.change(ctx, name, forget, func(set *space.Set) error { return set.Remove(name) })
+	return e.change(ctx, name, forget, func(t *Term) error { return t.Set.Remove(name) })
 }
 
 // change prepares the Set, stores a policy, and has the Set follow what is then stored. Operations
 // that find the two at odds wait for it.
-func (e *Engine) change(ctx context.Context, name string, store func() error, prepare func(*space.Set) error) error {
+func (e *Engine) change(ctx context.Context, name string, store func() error, prepare func(*Term) error) error {
 	t, err := e.term(ctx)
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func (e *Engine) change(ctx context.Context, name string, store func() error, pr
 	s.declaring.Lock()
 	defer s.declaring.Unlock()
 	var failure error
-	ticket, err := t.Server.Do(func() { failure = prepare(t.Set) })
+	ticket, err := t.Server.Do(func() { failure = prepare(t) })
 	if err != nil {
 		return e.notBegun(err)
 	}
@@ -75,7 +76,7 @@ func (e *Engine) change(ctx context.Context, name string, store func() error, pr
 	return err
 }
 
-// followPolicy gives a named keyspace its stored policy.
+// followPolicy gives a named keyspace or a database its stored policy.
 func (s *Service) followPolicy(t *Term, name string) error {
 	s.declaring.Lock()
 	defer s.declaring.Unlock()
@@ -83,6 +84,9 @@ func (s *Service) followPolicy(t *Term, name string) error {
 }
 
 func (s *Service) followPolicyLocked(t *Term, name string) error {
+	if n, database := policy.Database(name); database {
+		return s.followDatabaseLocked(t, n)
+	}
 	p, declared, failure := s.storedPolicy(name)
 	if !declared || failure != nil {
 		return failure
@@ -109,6 +113,9 @@ func (s *Service) storedPolicy(name string) (p space.Policy, declared bool, err 
 
 // storedPolicies leaves out those that are damaged. The requests for them report that.
 func (s *Service) storedPolicies() (map[string]space.Policy, error) {
+	if s.options.Member.Relays() { // The first shard has the keys of these policies.
+		return nil, nil
+	}
 	names, err := s.options.Policies.Names()
 	named := map[string]space.Policy{}
 	for _, name := range names {
@@ -126,4 +133,19 @@ func spacePolicy(p policy.Policy) (space.Policy, error) {
 		return converted, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
 	return converted, nil
+}
+
+// longLock is a mutex whose holder may wait for other nodes.
+type longLock chan struct{}
+
+func (l longLock) Lock()   { l <- struct{}{} }
+func (l longLock) Unlock() { <-l }
+
+func (l longLock) TryLock() bool {
+	select {
+	case l <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }

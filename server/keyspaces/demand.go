@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/space/journal"
 )
 
 const (
@@ -37,6 +38,13 @@ func (s *Service) Current() *Term { return s.term.Load() }
 // Term returns the present term to a caller inside the process. The first call starts the
 // keyspaces of a node without a listener. A node that does not lead returns kv.ErrNotLeader.
 func (s *Service) Term(ctx context.Context) (*Term, error) {
+	if s.options.Member.Relays() { // Its terms have only the Redis Cluster database.
+		return nil, kv.ErrNotLeader
+	}
+	return s.ownTerm(ctx)
+}
+
+func (s *Service) ownTerm(ctx context.Context) (*Term, error) {
 	if t := s.term.Load(); t != nil && t.goesOn() {
 		return t, nil
 	}
@@ -48,19 +56,19 @@ func (s *Service) Term(ctx context.Context) (*Term, error) {
 			return t, nil
 		case s.ended.Load():
 			return nil, kv.ErrClosed
-		case !s.group.View().Here:
+		case !s.own.View().Here:
 			return nil, kv.ErrNotLeader
 		}
 		if s.want(); !sleep.For(ctx, termPoll) {
-			return nil, fmt.Errorf("%w: %w", ErrNotServing, s.obstacle())
+			return nil, fmt.Errorf("%w: %w", ErrNotServing, s.obstacle(s.own))
 		}
 	}
 }
 
-// obstacle returns why this node has no term.
-func (s *Service) obstacle() error {
-	switch failure, v := s.failure.Load(), s.group.View(); {
-	case failure != nil:
+// obstacle returns why this node has no term of a log.
+func (s *Service) obstacle(g lead.Group) error {
+	switch failure, v := s.failure.Load(), g.View(); {
+	case failure != nil && g == s.own:
 		return *failure
 	case !v.Here:
 		return cmp.Or(v.Err, lead.ErrNoLeader)
@@ -72,7 +80,7 @@ func (s *Service) obstacle() error {
 func (s *Service) want() {
 	s.wanting.Do(func() {
 		defer close(s.wanted)
-		if s.port != nil {
+		if s.options.On() {
 			return
 		}
 		s.options.FirstUse()
@@ -80,6 +88,14 @@ func (s *Service) want() {
 			s.options.Log.Warn("the next start will not set memory aside for the memory keyspaces", "error", err)
 		}
 	})
+}
+
+// resume makes a leader serve the keyspaces that another node served before, without a request.
+// Otherwise topics whose clients are all down would have no retention and no metrics.
+func (s *Service) resume() {
+	if m := s.options.Member; m != nil && !m.Relays() && s.own.View().Here && !s.isWanted() && journal.WasTrimmed(s.options.Store) {
+		s.want()
+	}
 }
 
 func (s *Service) isWanted() bool {

@@ -48,14 +48,9 @@ func (e *Engine) WriteBatch(ctx context.Context, b *record.Batch) ([]record.Resu
 
 // List implements keys.Engine.
 func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, record.Record) (bool, error)) (next []byte, err error) {
-	t, err := e.term(ctx)
+	t, err := e.loadedTerm(ctx)
 	if err != nil {
 		return nil, err
-	}
-	select {
-	case <-t.Set.Loaded(): // else the page would load all keys under the lock
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: its keys are being loaded", keys.ErrUnavailable)
 	}
 	var page memory.Listing
 	at := &target{name: r.Space.Name()}
@@ -85,6 +80,20 @@ func (e *Engine) List(ctx context.Context, r record.Range, visit func([]byte, re
 	}
 	omit(page.Others)
 	return page.Next, nil
+}
+
+// loadedTerm returns the term once its keys are loaded.
+func (e *Engine) loadedTerm(ctx context.Context) (*Term, error) {
+	t, err := e.term(ctx)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-t.Set.Loaded(): // else the page would load all keys under the lock
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: its keys are being loaded", keys.ErrUnavailable)
+	}
+	return t, nil
 }
 
 // step is work on some keyspaces, in one hold of the lock.
@@ -119,7 +128,7 @@ func (e *Engine) perform(ctx context.Context, t *Term, s *step) error {
 		var stale *target
 		var failure error
 		ticket, err := t.Server.Do(func() {
-			if stale = locate(t.Set, s.targets); stale == nil && (!mayWait || !needsDisk(t.Set, s.targets, &delay)) {
+			if stale = locate(t, s.targets); stale == nil && (!mayWait || !needsDisk(t.Set, s.targets, &delay)) {
 				failure = s.run()
 			}
 		})
@@ -171,13 +180,16 @@ func (e *Engine) readPolicies(t *Term, targets []*target) error {
 }
 
 // locate finds the databases of targets. It returns a target whose policy the Set does not have.
-func locate(set *space.Set, targets []*target) (stale *target) {
+func locate(t *Term, targets []*target) (stale *target) {
+	set := t.Set
 	for _, at := range targets {
 		if at.named {
 			n, present, found := set.Find(at.name)
 			if at.number = n; !found || present != at.policy {
 				return at
 			}
+		} else if t.Server.Replicated(at.number) {
+			return at
 		}
 		at.db = set.DB(at.number)
 	}

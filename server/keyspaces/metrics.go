@@ -63,7 +63,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(c.metrics[name], kind, float64(value), labels...)
 	}
 	counters := &c.service.counters
-	send("relayed_connections", c.service.relay.Connections())
+	relayed := c.service.relay.Connections()
+	if c.service.cluster != nil {
+		relayed += c.service.cluster.toMaster.Connections()
+	}
+	send("relayed_connections", relayed)
 	send("logged_bytes_total", counters.LoggedBytes.Load())
 	send("checkpoints_total", counters.Checkpoints.Load())
 	send("checkpoint_failures_total", counters.CheckpointFailures.Load())

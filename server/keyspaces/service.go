@@ -3,6 +3,7 @@ package keyspaces
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -17,9 +18,11 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/space"
+	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
@@ -38,7 +41,7 @@ type Options struct {
 	Policies       *policy.Catalog // of the named keyspaces
 	FirstUse       func()          // is called before the keyspaces start without a listener
 	Gate           *auth.Gate
-	Rates          func(database int) hot.Rates // nil limits nothing
+	Declared       Declared
 	TopicsDatabase int
 	// Settle runs before a member's term begins, and calls Follow if the cluster has other
 	// settings. After an error the term does not begin.
@@ -53,12 +56,23 @@ type Options struct {
 	Network  wire.Network // nil: the machine's
 }
 
+// Declared carries out what the declared policy of a database says. The zero value works while none has regions.
+type Declared struct {
+	// Rates and MayKeep are those of redis.Options.
+	Rates   func(database int) hot.Rates
+	MayKeep func(keyspace string, key []byte) bool
+	// Sites has the keys of the replicated databases.
+	Sites cells.Service
+}
+
 // Service is a node's part in serving the memory keyspaces. Until a listener or a caller wants
 // them, it only checkpoints the log that a cluster sends.
 type Service struct {
 	options  Options
-	group    lead.Group
-	port     *port.Port // nil: redis.listen is not set
+	group    lead.Group   // the log that has the databases and the named keyspaces
+	own      lead.Group   // the log whose leader has a term: with cluster, that of this node's shard
+	cluster  *clusterPort // nil: redis.cluster-listen is not set
+	port     *port.Port   // nil: redis.listen is not set
 	relay    port.Relay
 	counters space.Counters
 	term     atomic.Pointer[Term]
@@ -70,30 +84,29 @@ type Service struct {
 	wanted  chan struct{} // closed by want
 
 	// declaring is held while a named keyspace and its stored policy may differ. It comes before mu.
-	declaring sync.Mutex
+	declaring longLock
 	// mu is held while a term begins or ends, and while policies change.
 	mu       sync.Mutex
-	policies []space.Policy
+	policies []space.Policy // of the databases; with cluster, last that of its database
 }
 
-// Open takes the port. Clients wait until Run.
-func Open(ctx context.Context, o Options) (s *Service, err error) {
-	s = &Service{options: o, group: o.Member.Keyspaces(), wanted: make(chan struct{})}
+// Open takes the ports. Clients wait until Run. Units is nil on a node that is alone.
+func Open(ctx context.Context, o Options, units *unit.Catalog) (s *Service, err error) {
+	s = &Service{options: o, group: o.Member.Keyspaces(), own: o.Member.Keyspaces(), wanted: make(chan struct{})}
+	s.declaring = make(longLock, 1)
 	s.relay = port.Relay{Section: "redis", Gate: o.Gate, Group: s.group, Protocol: relayProtocol}
 	s.topics.Store(int64(o.TopicsDatabase))
 	if err := s.Reload(o.Redis); err != nil {
 		return nil, err
 	}
-	if o.On() {
-		s.port, err = port.Open(ctx, port.Options{
-			Protocol: "Redis", Section: "redis", Listen: o.Listen, ProtectedMode: o.ProtectedMode, Gate: o.Gate, Log: o.Log,
-			Network:    o.Network,
-			ClientsMax: o.ClientsMax, Files: o.Files, FilesPerClient: 6, // A relayed client takes two.
-		})
-		if err != nil {
-			return nil, err
-		}
-		s.options.ClientsMax = s.port.ClientsMax()
+	if o.Listen != "" {
+		s.port, err = s.openPort(ctx, "Redis", o.Listen)
+	}
+	if o.ClusterListen != "" && err == nil {
+		err = s.openCluster(ctx, units)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
 	}
 	if o.On() || WereUsed(o.Folder) {
 		s.want()
@@ -102,12 +115,28 @@ func Open(ctx context.Context, o Options) (s *Service, err error) {
 	return s, nil
 }
 
-// Address returns the listener's address, or nothing if there is no listener.
-func (s *Service) Address() string {
-	if s.port == nil {
-		return ""
+func (s *Service) openPort(ctx context.Context, protocol, address string) (*port.Port, error) {
+	o := &s.options
+	p, err := port.Open(ctx, port.Options{
+		Protocol: protocol, Section: "redis", Listen: address, ProtectedMode: o.ProtectedMode, Gate: o.Gate, Log: o.Log,
+		Network:    o.Network,
+		ClientsMax: o.ClientsMax, Files: o.Files, FilesPerClient: 6, // A relayed client takes two.
+	})
+	if err == nil {
+		o.ClientsMax = p.ClientsMax()
 	}
-	return s.port.Address()
+	return p, err
+}
+
+// Address returns the address of the standalone listener, else that of the cluster listener, or nothing.
+func (s *Service) Address() string {
+	switch {
+	case s.port != nil:
+		return s.port.Address()
+	case s.cluster != nil:
+		return s.cluster.listener.Address()
+	}
+	return ""
 }
 
 // Run serves until ctx ends. It closes all connections and syncs the log before it returns.
@@ -132,6 +161,9 @@ func (s *Service) Run(ctx context.Context) error {
 			running.Go(func() { port.Accept(ctx, m.Door(relayProtocol), most, s.serveRelayed) })
 		}
 	}
+	if s.cluster != nil {
+		s.cluster.run(ctx, &running)
+	}
 	s.runTerms(ctx)
 	return nil
 }
@@ -139,7 +171,7 @@ func (s *Service) Run(ctx context.Context) error {
 // Started returns once Run serves, has failed to, or leaves it to another node.
 func (s *Service) Started(ctx context.Context) error {
 	for s.isWanted() && s.term.Load() == nil && s.failure.Load() == nil {
-		if !s.group.View().Here {
+		if !s.own.View().Here {
 			break
 		}
 		if !sleep.For(ctx, time.Millisecond) {
@@ -151,7 +183,7 @@ func (s *Service) Started(ctx context.Context) error {
 
 // Reload takes over changed policies.
 func (s *Service) Reload(c config.Redis) error {
-	policies, err := c.Policies()
+	policies, err := s.policiesOf(c)
 	if err != nil {
 		return err
 	}
@@ -172,7 +204,7 @@ func (s *Service) Reload(c config.Redis) error {
 // Follow takes over the settings of a cluster. A change that the present term cannot follow ends
 // it, and the next one begins with the new settings.
 func (s *Service) Follow(c config.Config) error {
-	policies, err := c.Redis.Policies()
+	policies, err := s.policiesOf(c.Redis)
 	if err == nil {
 		err = space.ValidatePolicies(policies, s.options.MemoryBytes)
 	}
@@ -193,6 +225,11 @@ func (s *Service) Follow(c config.Config) error {
 	return nil
 }
 
+func (s *Service) policiesOf(c config.Redis) ([]space.Policy, error) {
+	c.ClusterListen = s.options.ClusterListen
+	return c.AllPolicies()
+}
+
 // TopicsDatabase returns the number of the database that has the topics.
 func (s *Service) TopicsDatabase() int { return int(s.topics.Load()) }
 
@@ -200,7 +237,11 @@ func (s *Service) changePoliciesLocked(policies []space.Policy) error {
 	if t := s.term.Load(); t != nil {
 		t.Set.Lock()
 		defer t.Set.Unlock()
-		return t.Set.SetPolicies(policies)
+		err := t.Set.SetPolicies(policies[:t.Set.Databases()])
+		if s.cluster != nil && err == nil {
+			err = t.Set.SetClusterPolicy(policies[t.Set.Databases()])
+		}
+		return err
 	}
 	return cmp.Or(space.ValidatePolicies(policies, s.options.MemoryBytes), space.ValidateChange(s.policies, policies))
 }
@@ -213,10 +254,13 @@ func (s *Service) Save() error {
 	return nil
 }
 
-// Close frees the port of a Service that has not run.
-func (s *Service) Close() error {
-	if s.port == nil {
-		return nil
+// Close frees the ports of a Service that has not run.
+func (s *Service) Close() (err error) {
+	if s.port != nil {
+		err = s.port.Close()
 	}
-	return s.port.Close()
+	if s.cluster != nil {
+		err = errors.Join(err, s.cluster.listener.Close())
+	}
+	return err
 }

@@ -1,10 +1,12 @@
 package keyspaces
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/model/space"
 )
 
@@ -48,6 +50,8 @@ type keyspace struct {
 	Types          []typeUsage `json:"types"`
 	Largest        []largeKey  `json:"largest"`
 	Hottest        []hotKey    `json:"hottest"`
+	// Warning says that other shards have a part of the keyspace, which the figures leave out.
+	Warning string `json:"warning,omitempty"`
 }
 
 type typeUsage struct {
@@ -95,7 +99,13 @@ func (s *Service) Status() Status {
 	status.Serving, status.Loading, status.LogBytes = true, log.Loading, log.LogBytes
 	status.Clients, status.BlockedClients, status.Channels, status.Commands = clients.Clients, clients.Blocked, clients.Channels, clients.Commands
 	for _, k := range t.Set.Keyspaces() {
-		status.Keyspaces = append(status.Keyspaces, describeKeyspace(k))
+		one := describeKeyspace(k)
+		if s.cluster != nil && k.Name == space.Name(space.Cluster) {
+			if owned := s.cluster.units.Get(clusterUnit).Owned.Len(); owned < placement.Slots {
+				one.Warning = fmt.Sprintf("this covers only the %d of %d slots that this shard has", owned, placement.Slots)
+			}
+		}
+		status.Keyspaces = append(status.Keyspaces, one)
 	}
 	for _, c := range t.Server.SlowCommands() {
 		arguments := make([]string, len(c.Arguments))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/mend/spans"
@@ -11,6 +12,7 @@ import (
 	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
@@ -41,6 +43,8 @@ type Term struct {
 	lead *strong.Term  // nil: the node is alone
 	rows *strong.Lease // nil: the node is alone
 	tail tailFiles     // none in a cluster
+	// undecided has the databases whose policy with regions may yet be stored. Service.declaring guards it.
+	undecided map[int]bool
 }
 
 func (t *Term) goesOn() bool {
@@ -65,7 +69,7 @@ func (s *Service) runTerms(ctx context.Context) {
 	checkpoints := time.NewTicker(followerCheckpoint)
 	defer checkpoints.Stop()
 	for ctx.Err() == nil {
-		v := s.group.View()
+		v := s.own.View()
 		wanted := s.wanted
 		err := s.serveTerm(ctx)
 		if errors.Is(err, errFollows) {
@@ -79,6 +83,7 @@ func (s *Service) runTerms(ctx context.Context) {
 			select {
 			case <-checkpoints.C:
 				err = s.checkpoint(ctx)
+				s.resume()
 			case <-v.Changed:
 				continue
 			case <-wanted:
@@ -106,7 +111,7 @@ func (s *Service) watchTerm(ctx context.Context, t *Term, users auth.Revision) {
 	check := time.NewTicker(termCheck)
 	defer check.Stop()
 	var resume func()
-	for v := s.group.View(); ctx.Err() == nil && t.goesOn(); v = s.group.View() {
+	for v := s.own.View(); ctx.Err() == nil && t.goesOn(); v = s.own.View() {
 		switch {
 		case !v.Here && resume == nil:
 			resume = t.Server.Hold()
@@ -138,7 +143,11 @@ func (s *Service) serveTerm(ctx context.Context) error {
 		return err
 	}
 	s.options.Log.Info("serving the memory keyspaces", "max_memory", s.options.MemoryBytes)
+	var beside sync.WaitGroup
+	period, end := context.WithCancel(ctx)
+	s.cluster.runTerm(period, t, &beside)
 	s.watchTerm(ctx, t, users)
+	end()
 	cause := t.Set.Err()
 	_, damaged := errors.AsType[*strong.DamagedError](cause)
 	if errors.Is(cause, kv.ErrNotLeader) && !damaged || errors.Is(cause, kv.ErrClosed) {
@@ -147,6 +156,7 @@ func (s *Service) serveTerm(ctx context.Context) error {
 	s.term.Store(nil)
 	t.Set.Stop() // connections may wait for a majority that is gone
 	t.Server.Close()
+	beside.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.options.Log.Info("no longer serving the memory keyspaces")
@@ -155,10 +165,10 @@ func (s *Service) serveTerm(ctx context.Context) error {
 }
 
 func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
-	if !s.isWanted() {
+	if !s.isWanted() || !s.own.View().Here {
 		return nil, errFollows
 	}
-	t, o, options := &Term{}, &s.options, s.spaceOptions()
+	t, o, options := &Term{undecided: map[int]bool{}}, &s.options, s.spaceOptions()
 	store := o.Store
 	if o.Member != nil {
 		if t.lead, err = o.Member.BeginTerm(ctx); err != nil {
@@ -181,6 +191,10 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	options.Policies = s.policies
+	if last := len(s.policies) - 1; s.cluster != nil {
+		options.Policies = s.policies[:last]
+		options.Cluster = &s.policies[last]
+	}
 	t.TopicsDatabase = s.TopicsDatabase()
 	if options.Named, err = s.storedPolicies(); err == nil {
 		t.Set, err = space.Open(store, options)
@@ -191,8 +205,13 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	t.Server = redis.New(t.Set, redis.Options{
 		Authenticate: s.authenticate, ClientsMax: o.ClientsMax, SlowerThan: o.SlowerThan, ScriptTime: o.ScriptTime,
 		Version: o.Version, Port: s.portNumber(), Now: o.Now, Logger: o.Log, Registerer: o.Registerer,
-		Rates: o.Rates, Memory: o.Requests,
+		Rates: o.Declared.Rates, Memory: o.Requests, Cluster: s.cluster.door(),
+		MayKeep:    o.Declared.MayKeep,
+		Replicated: func(r *cells.Request) ([][]byte, error) { return s.runCommands(ctx, t, r) },
 	})
+	for n := range t.Set.Databases() {
+		_ = s.followDatabaseLocked(t, n) // The Server is open, and no script runs.
+	}
 	s.failure.Store(nil)
 	s.term.Store(t)
 	return t, nil

@@ -14,11 +14,15 @@ import (
 
 // Usage implements usage.Source.
 func (s Source) Usage(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher, visit usage.Visitor) (annotations.Annotations, error) {
+	sizes, err := s.db.Sizes(s.tenant)
+	if err != nil {
+		return nil, err
+	}
 	q, err := s.opener.Querier(s.tenant, mint, maxt)
 	if err != nil {
 		return nil, err
 	}
-	err = q.Usage(ctx, selectors, visit)
+	err = q.Usage(ctx, selectors, sizes, visit)
 	return q.Warnings(), errors.Join(err, q.Close())
 }
 

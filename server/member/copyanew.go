@@ -15,9 +15,19 @@ func (m *Member) parts() join.Parts {
 	return join.Parts{
 		Store: m.store, Peers: book{m}, Groups: m.groups(),
 		Damaged: m.Damage().Err, Found: m.queueFindings, LevelFloor: m.LevelFloor,
-		Directory: m.shards.Directory, Charter: m.charter,
+		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed,
 	}
 }
+
+// KeepStoreWhile has a replaced node keep its store while needed says so. It comes before Run.
+func (m *Member) KeepStoreWhile(needed func() bool) { m.needed = needed }
+
+// Replaced returns the folder of the store that a copy has replaced, until that copy has caught up. Untaken says that
+// the copy is new, and that Take is yet to come.
+func (m *Member) Replaced() (folder string, untaken bool) { return m.node.Replaced(), m.node.Copied() }
+
+// ID returns the Raft id. A node gets another one with each new store.
+func (m *Member) ID() uint64 { return m.node.ID() }
 
 // copyAnew is the repairer of the whole store. It does not return success: once the node has
 // its turn, Run ends with join.ErrAnew, and the queue notices the new store at the next start.

@@ -84,6 +84,9 @@ func (m *Member) Gather(ctx context.Context, uri string) map[string][]byte {
 			addresses[node.Name] = node.Address
 		}
 	}
+	for _, node := range otherNodes(m.shards.Newest(), m.shards.Shard()) {
+		addresses[node.Name] = node.Address
+	}
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	answers := map[string][]byte{}

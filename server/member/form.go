@@ -61,6 +61,11 @@ func (m *Member) form(ctx context.Context, number placement.Number, names []stri
 	if err != nil {
 		return err
 	}
+	for _, s := range m.Spares() {
+		if s.Level < m.LevelFloor() && slices.Contains(names, s.Name) {
+			return fmt.Errorf("%w: %s runs %s", ErrMixedVersions, s.Name, s.Version)
+		}
+	}
 	_, err = m.shards.Change(ctx, func(next *placement.Map) error {
 		m.Describe(next)
 		err := addShard(next, placement.Shard{Number: number, State: placement.Forming, Nodes: nodes})
@@ -123,6 +128,7 @@ func addShard(m *placement.Map, s placement.Shard) error {
 type charterSettings struct {
 	Common *config.Common `json:"common"` // nil: the cluster says nothing of them
 	Shared config.Shared  `json:"shared"`
+	Began  *Beginning     `json:"began,omitempty"`
 }
 
 // charter implements join.Parts.Charter.
@@ -137,6 +143,7 @@ func (m *Member) charter(ctx context.Context) (c join.Charter, err error) {
 	if s.Shared, err = m.Shared(); err != nil {
 		return c, err
 	}
+	s.Began, _ = ReadBeginning(m.store) // A damaged row counts as none here too.
 	c.Map = m.shards.Logged()
 	c.Settings, err = json.Marshal(s)
 	return c, err
@@ -158,6 +165,9 @@ func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, er
 	}
 	if own, err = own.Share(s.Shared); err != nil {
 		return own, fmt.Errorf("take the cluster's settings for keys: %w", err)
+	}
+	if err := WriteBeginning(store, s.Began); err != nil {
+		return own, err
 	}
 	if backup := c.Map.Shard(m.node.Shard()).Restore; backup != "" {
 		// The store keeps its map, so that the log takes from it what the present one does not give it.

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -66,6 +67,7 @@ func (l *leading) open(m *Member) {
 	l.mu.Lock()
 	l.host = m.host
 	l.host.Abstain(len(l.reasons) > 0)
+	l.host.SetStarting(true)
 	l.mu.Unlock()
 	m.samples.Log().Follow(m.values.Group())
 	for id, opened := range m.groups() {
@@ -107,7 +109,7 @@ func (m *Member) Group(id uint16) lead.Group {
 // Keyspaces returns the log that has the cluster's keyspaces, which is the first shard's.
 func (m *Member) Keyspaces() lead.Group {
 	if m.Relays() {
-		return m.shards.first
+		return m.keyspacesOf(placement.First)
 	}
 	return m.Group(join.GroupValues)
 }

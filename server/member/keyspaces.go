@@ -3,15 +3,16 @@ package member
 import (
 	"context"
 
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/kv"
 )
 
 // BeginTerm begins a period in which this node serves the memory keyspaces. It fails at once
-// on a node that does not lead them.
+// on a node that does not lead its shard's log of them.
 func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
-	if !m.Keyspaces().View().Here {
+	if !m.group(join.GroupValues).View().Here {
 		return nil, kv.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, barrierMax)
@@ -22,3 +23,15 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 // KeyspacesLeader returns the address of the other node that leads the keyspaces. It is empty
 // if this node leads, or none.
 func (m *Member) KeyspacesLeader() string { return m.group(join.GroupValues).View().Address }
+
+// Address returns the address of the cluster port, as other nodes dial it.
+func (m *Member) Address() string { return m.node.Address() }
+
+// AdvertiseRedis tells the other nodes where clients of Redis Cluster reach this one.
+func (m *Member) AdvertiseRedis(address string) { m.shards.redis.Store(&address) }
+
+func (m *Member) hintAtRedis(h *cluster.Hints) {
+	if address := m.shards.redis.Load(); address != nil {
+		h.Redis = *address
+	}
+}

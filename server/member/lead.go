@@ -80,9 +80,14 @@ func (m *Member) Name() string { return m.name }
 // Barrier returns once everything is applied here that any node has acknowledged.
 func (m *Member) Barrier(ctx context.Context, group uint16) error { return m.group(group).Barrier(ctx) }
 
-// Age returns how old an answer may be that does without a barrier.
+// Age returns how old an answer may be that does without a barrier. For keys it is known after a restart too:
+// they lie in the store, while samples come back only as far as the log knows them to be committed.
 func (m *Member) Age(group uint16) time.Duration {
-	return m.options.Now().Sub(m.group(group).lastConfirmed())
+	current := m.group(group).lastConfirmed()
+	if complete := m.node.CompleteAt(); complete.After(current) && (group == join.GroupValues || !current.IsZero()) {
+		current = complete
+	}
+	return max(m.options.Now().Sub(current), 0)
 }
 
 // Delete removes samples on all nodes; this one has to lead.

@@ -28,23 +28,33 @@ const levelsLook = time.Second
 type levels struct {
 	mu     sync.Mutex
 	stored map[uint64]uint32 // replaced, never changed
+	fleet  fleetRow          // see fleet.go
 }
 
 // AllMend returns nil if every member has mendLevel, also those that are down. The error wraps
 // ErrMixedVersions.
-func (m *Member) AllMend() error { return allHave(mendLevel, m.logMembers(), m.lastLevels()) }
+func (m *Member) AllMend() error { return m.allHave(mendLevel) }
 
 // AllShard returns nil if every node of every shard has shardLevel, also those that are down. This node
 // is of the first shard. A store of a further shard opens at no lower level. The error wraps ErrMixedVersions.
-func (m *Member) AllShard() error { return allHave(shardLevel, m.logMembers(), m.lastLevels()) }
+func (m *Member) AllShard() error { return m.allHave(shardLevel) }
 
-// LevelFloor returns the lowest level among the members whose level is known. The logs may hold
-// entries of that level, so a node below it may not join.
+// allHave needs no member's level below the one in use. That of a node which copies its store is not known.
+func (m *Member) allHave(needed uint32) error {
+	if m.keys.levels.fleet.used.Load() >= needed {
+		return nil
+	}
+	return allHave(needed, m.logMembers(), m.lastLevels())
+}
+
+// LevelFloor returns the lowest level among the members whose level is known, or the level in use. The logs
+// may hold entries of that level, so a node below it may not join.
 func (m *Member) LevelFloor() uint32 {
 	floor := uint32(level)
 	for _, one := range m.lastLevels() {
 		floor = min(floor, one)
 	}
+	floor = max(floor, m.keys.levels.fleet.used.Load())
 	if m.shards.Newest().Revision > 0 {
 		return max(floor, shardLevel)
 	}
@@ -115,19 +125,21 @@ func (m *Member) keepLevels(ctx context.Context) error {
 		if !sleep.For(ctx, levelsLook) {
 			return nil
 		}
-		if last := m.lastLevels(); !maps.Equal(last, stored) && m.storeLevels(last) == nil { // else at the next look
+		m.keepFleet()
+		if last := m.lastLevels(); !maps.Equal(last, stored) && m.storeOwn(levelsKey, last) == nil { // else at the next look
 			stored = last
 		}
 	}
 }
 
-func (m *Member) storeLevels(last map[uint64]uint32) error {
-	row, err := json.Marshal(last)
+// storeOwn writes a row of this node alone, in JSON.
+func (m *Member) storeOwn(key []byte, content any) error {
+	row, err := json.Marshal(content)
 	if err != nil {
 		return err
 	}
 	var b kv.Batch
 	b.UseReserve()
-	b.Set(levelsKey, row)
+	b.Set(key, row)
 	return m.store.Apply(&b, kv.Sync)
 }

@@ -71,6 +71,7 @@ type Member struct {
 
 	leading leading // see group.go
 	running atomic.Pointer[running]
+	needed  func() bool // see copyanew.go
 }
 
 // Enter makes this node a member of its cluster. It waits for other nodes as long as it has
@@ -119,6 +120,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 func (m *Member) newSamples() *replica.Replica {
 	return replica.New(replica.Options{Log: m.options.Log, Others: map[entry.Kind]func(*log.Entry, []byte) (any, error){
 		entry.Registration: m.register, entry.Settings: m.settle, entry.Rows: m.applyRows, entry.Adopt: m.applyAdopt,
+		entry.KeyMap: m.applyMap,
 	}, Turning: map[entry.Kind]func(*log.Entry, []byte) (any, error){
 		entry.Map: m.applyMap,
 	}})
@@ -148,6 +150,7 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	if err != nil {
 		return err
 	}
+	m.readFleet()
 	o := &m.options
 	opened := make(chan struct{}) // frames may come before there is a host
 	m.peers, err = wire.OpenPeers(m.port, wire.PeersOptions{
@@ -210,7 +213,7 @@ func (m *Member) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
-	jobs = append(jobs, m.followFirst, m.shards.mover.Run)
+	jobs = append(jobs, m.followShards, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })
@@ -231,7 +234,11 @@ const (
 	graceLevel = 4 // retention.grace
 	mendLevel  = 5 // digests of keys, repairs, and the settings of keyspaces
 	shardLevel = 6 // the map of shards, and all that goes by it
-	level      = shardLevel
+	fleetLevel = 7 // keys over shards, forwarding, HA pairs, and replacements
+
+	regionLevel = 8 // regions, and keyspaces with copies
+	viewLevel   = 9 // saved views
+	level       = viewLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.
@@ -279,6 +286,9 @@ func (m *Member) report(ctx context.Context) error {
 		}
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
+		figures.Hints.Uses = m.keys.levels.fleet.used.Load()
+		figures.Hints.Process = m.shards.process.Load()
+		m.hintAtRedis(&figures.Hints)
 		for id, g := range m.groups() {
 			s := g.Status()
 			figures.Applied[id], figures.Full = s.Applied, s.Full

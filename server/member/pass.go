@@ -28,6 +28,7 @@ import (
 const (
 	HeaderUser   = "Varve-Passed-User"
 	HeaderScopes = "Varve-Passed-Scopes"
+	HeaderSender = "Varve-Passed-Sender" // the client's address
 )
 
 const (
@@ -173,6 +174,7 @@ func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
 		h.Del(name)
 	}
 	h.Del(HeaderClient)
+	h.Set(HeaderSender, ctx.RemoteAddr().String())
 	h.Set(HeaderUser, c.User)
 	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
 	h.Set(c.TenantHeader, c.Tenant)

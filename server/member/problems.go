@@ -19,7 +19,8 @@ type Problem struct {
 
 // Advisory reports whether the cluster can lose a node as safely with this problem as without.
 func (p Problem) Advisory() bool {
-	return p.Kind == ProblemUDP || p.Kind == ProblemSettings || p.Kind == "voters"
+	return p.Kind == ProblemUDP || p.Kind == ProblemSettings || p.Kind == ProblemReplicaLabel ||
+		p.Kind == ProblemForward || p.Kind == "voters"
 }
 
 // Kinds of problems.
@@ -27,6 +28,9 @@ const (
 	ProblemUnready  = "unready"
 	ProblemUDP      = "udp"
 	ProblemSettings = "settings"
+	ProblemForward  = "forward"
+	// ProblemReplicaLabel is about senders: both replicas of an HA pair are stored.
+	ProblemReplicaLabel = "replica-label"
 )
 
 // Bounds of what a node publishes.

@@ -59,10 +59,11 @@ func (g *group) reachesLeader() error {
 	return g.m.leading.reach.failure(g.View().Address)
 }
 
-// Leaderless reports whether a group has had no leader here for longer than an election takes.
+// Leaderless reports whether a group has had no leader here for longer than an election takes, or none since the start.
 func (m *Member) Leaderless(group uint16) bool {
-	opened := m.group(group).log.Load()
-	return opened == nil || opened.Lag().Leaderless >= leaderlessAfter
+	g := m.group(group)
+	opened := g.log.Load()
+	return opened == nil || opened.Lag().Leaderless >= leaderlessAfter || g.lastConfirmed().IsZero() && g.View().Err != nil
 }
 
 // Recovered returns once this node has caught up with the others, however long that takes. It
@@ -137,6 +138,9 @@ func (m *Member) confirm(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
+
+// Started tells the leaders that this node serves all routes, so that they may hand over to it.
+func (m *Member) Started() { m.host.SetStarting(false) }
 
 // Abstain makes this node leave the lead of both logs to others, until all its reasons are
 // withdrawn. It hands over, is no heir, and lets others win elections. It still leads if no

@@ -3,6 +3,8 @@ package member
 import (
 	"context"
 
+	"golang.org/x/time/rate"
+
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/move"
@@ -36,3 +38,6 @@ func (m *Member) applyAdopt(e *log.Entry, body []byte) (any, error) {
 func (m *Member) Moves(ctx context.Context) ([]move.Progress, error) {
 	return m.shards.mover.Progress(ctx)
 }
+
+// CopyLimiter enforces cluster.copy-rate for the moves between shards.
+func (m *Member) CopyLimiter() *rate.Limiter { return m.shards.mover.Limiter() }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/cluster"
@@ -27,8 +28,11 @@ type Shards struct {
 	Client *call.Client
 	Server *call.Server
 
-	first *group      // see shardrelay.go
-	mover *move.Mover // see shardmoves.go
+	others others                 // see shardrelay.go
+	mover  *move.Mover            // see shardmoves.go
+	redis  atomic.Pointer[string] // see keyspaces.go
+
+	process atomic.Uint64 // see regions.go
 }
 
 // Shards may be called once Take has returned.
@@ -83,10 +87,11 @@ func (m *Member) Heard() []cluster.Member {
 	return nil
 }
 
-// heardInShard is Heard without the spares and the nodes of other shards.
+// heardInShard is Heard without the spares, the nodes of other shards, and those that were replaced.
 func (m *Member) heardInShard() []cluster.Member {
 	own := uint16(m.node.Shard())
-	return slices.DeleteFunc(m.Heard(), func(h cluster.Member) bool { return h.Place.Number() != own })
+	known := m.node.Map()
+	return slices.DeleteFunc(m.Heard(), func(h cluster.Member) bool { return h.Place.Number() != own || known.Replaced(h.Name) != nil })
 }
 
 // replicas implements call.Options.Replicas. What a node says of itself counts more than the map.

@@ -70,7 +70,7 @@ func (m *Member) startGossip(ctx context.Context, place cluster.Place) (*cluster
 		known := m.node.Map()
 		for _, number := range known.Serving() {
 			for _, n := range known.Shard(number).Nodes {
-				if number != placement.First { // cluster.join names those
+				if number != placement.First || known.Shard(number).Replaces() { // Else cluster.join names them.
 					addresses = append(addresses, n.Address)
 				}
 			}

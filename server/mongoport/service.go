@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/kv/txn"
@@ -48,6 +49,7 @@ func Open(ctx context.Context, o Options) (*Service, error) {
 	o.Server.Users = users{o.Port.Gate}
 	if o.Member != nil {
 		o.Server.Cluster = o.Member.Keyspaces()
+		o.Server.Shards = shards{o.Member}
 	}
 	s.server = mongo.New(o.Documents, o.Rows, o.Server)
 	return s, nil
@@ -60,7 +62,7 @@ func (s *Service) Run(ctx context.Context) error {
 	running.Go(func() { s.server.Run(ctx) })
 	if m := s.options.Member; m != nil {
 		running.Go(func() {
-			lead.While(ctx, m.Keyspaces(), func(leading context.Context) {
+			lead.While(ctx, m.Group(join.GroupValues), func(leading context.Context) {
 				<-leading.Done()
 				s.server.CloseCursors()
 			})

@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/copies"
 	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
@@ -201,6 +202,13 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 		}
 		taken.Warnings = []string{"the snapshot has " + damage}
 	}
+	if replicated {
+		lacks, err := copies.LacksOffline(ctx, store, was.Name)
+		if err != nil {
+			return "", err
+		}
+		taken.Warnings = append(taken.Warnings, lacks...)
+	}
 	dir = filepath.Join(b.Path, config.SnapshotFolder, fmt.Sprintf("backup-%016x", b.Options.Random()))
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return "", fmt.Errorf("make folder: %w", err)
@@ -313,11 +321,14 @@ func (r Restore) Run(ctx context.Context) (err error) {
 		return fmt.Errorf("restore into %s: it holds a store; choose another folder, or move that one away", r.Path)
 	}
 	m, err := backup.Load(ctx, from, r.Name)
-	if err == nil && m.Shards != nil {
-		m, err = m.Part(uint16(placement.First), "")
-	}
 	if err != nil {
 		return err
+	}
+	warnings := m.Warnings
+	if m.Shards != nil {
+		if m, err = m.Part(uint16(placement.First), ""); err != nil {
+			return err
+		}
 	}
 	temporary := filepath.Join(r.Path, restoring)
 	if err := os.MkdirAll(temporary, 0o750); err != nil {
@@ -341,8 +352,12 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(os.RemoveAll(temporary), platform.SyncFolder(r.Path)); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	return r.report(restored{report, going}, fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s%s",
-		report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files, r.Path, going, nextSteps(report)))
+	text := fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s",
+		report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files, r.Path, going)
+	for _, warning := range warnings {
+		text += "warning  " + terminal.Text(warning) + "\n"
+	}
+	return r.report(restored{report, going, warnings}, text+nextSteps(report))
 }
 
 // nextSteps says how the other shards of a backup are restored.
@@ -362,6 +377,8 @@ If the other shards still run, only step 1 is needed.
 type restored struct {
 	backup.Report
 	Outlook
+	// Warnings say what the backup lacks.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // prepare gives a restored store an identity of its own, and returns what expires of it.

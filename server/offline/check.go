@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,18 +15,26 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/replica"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/ingest/ha"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/blob"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/revision"
 	"github.com/varve-db/varve/model/space"
+	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/region/catchup"
+	"github.com/varve-db/varve/server/region/samples"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/web/views"
 )
 
 // ErrDamaged says that a folder was read and is not whole.
@@ -72,9 +81,24 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 	defer func() { err = errors.Join(err, store.Close()) }()
 	var generic uint64
 	families := RowChecks()
-	families[keyspace.Generic] = func(_, value []byte) error {
+	families[keyspace.Generic] = func(row, value []byte) error {
 		generic++
-		return record.CheckRow(value, func(head []byte) error { return blob.Verify(store, head) })
+		return record.CheckRow(value, func(head []byte) error {
+			name, key, err := keyspace.CutString(row[1:])
+			if err == nil && unit.Disowns(store, record.NewKeyspace([]byte(name)).Unit(), key) {
+				return nil // A move sends the chunks after the record.
+			}
+			return blob.Verify(store, head)
+		})
+	}
+	for _, family := range []byte{keyspace.Regional, keyspace.Copies} {
+		families[family] = func(row, value []byte) error {
+			if cells.IsKey(row, value) {
+				generic++
+				return nil
+			}
+			return cells.CheckRow(row, value)
+		}
 	}
 	report, err = tsdb.Check(ctx, store, tsdb.CheckOptions{Families: families, Progress: func(done, total int64) {
 		fmt.Fprintf(c.Progress, "\rchecked %3d %% of %s ", done*100/max(total, 1), terminal.Bytes(uint64(total)))
@@ -84,19 +108,37 @@ func (c Inspection) check(ctx context.Context) (report tsdb.CheckReport, err err
 	return report, err
 }
 
+// checkForwarding checks a row of keyspace.Forwarding, whose second byte names its owner.
+func checkForwarding(key, value []byte) error {
+	if bytes.Equal(key, samples.RowKey) {
+		return samples.CheckRow(value)
+	}
+	if own, err := catchup.CheckRow(key, value); own {
+		return err
+	}
+	return forward.CheckRow(key, value)
+}
+
 // RowChecks returns the checks that look at one row alone, by family. They also suit a store in use.
 func RowChecks() map[byte]func(key, value []byte) error {
 	shards := move.RowChecks()
 	shards[directory.KindDeletion] = replica.CheckDeletion
 	return map[byte]func(key, value []byte) error{
 		keyspace.Alertmanager: alertmanager.CheckRow,
+		keyspace.Forwarding:   checkForwarding,
+		keyspace.Elections:    ha.CheckRow,
 		keyspace.Rules:        rows.Check,
 		keyspace.Catalog:      space.CheckRow,
 		keyspace.Structures:   space.CheckRow,
 		keyspace.Blobs:        blob.CheckRow,
 		keyspace.Changes:      record.CheckChange,
+		keyspace.Commits:      commit.CheckRow,
 		keyspace.Documents:    document.CheckRow,
 		keyspace.Policies:     policy.CheckRow,
+		keyspace.Regional:     cells.CheckRow,
+		keyspace.Copies:       cells.CheckRow,
+		keyspace.Units:        unit.CheckRow,
+		keyspace.Views:        views.CheckRow,
 		keyspace.Shards:       shards.Check,
 		keyspace.Revisions:    revision.CheckRow,
 		keyspace.Generic:      func(_, value []byte) error { return record.CheckRow(value, func([]byte) error { return nil }) },
@@ -125,7 +167,7 @@ func writeCheck(w io.Writer, r tsdb.CheckReport) error {
 		{"series", fmt.Sprintf("%d", r.Series)},
 		{"samples", fmt.Sprintf("%d", r.Samples)},
 		{"exemplars", fmt.Sprintf("%d", r.Exemplars)},
-		{"size", fmt.Sprintf("%s, %.3f bytes a sample", terminal.Bytes(r.PartitionBytes), r.BytesPerSample)},
+		{"size", fmt.Sprintf("%s in partitions, %.2f bytes per raw sample", terminal.Bytes(r.PartitionBytes), r.BytesPerSample)},
 		{"log", fmt.Sprintf("%d records with %d samples not flushed yet", r.LogRecords, r.LogSamples)},
 		{"metadata", fmt.Sprintf("%d metrics", r.Metadata)},
 		{"keyspaces", fmt.Sprintf("%d keys", r.Generic)},

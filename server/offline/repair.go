@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -81,7 +82,8 @@ func (r Repair) Run(ctx context.Context) (err error) {
 			return err
 		}
 		if gone { // watchers may have seen what is lost
-			if err := store.MarkRestored(); err != nil {
+			err := errors.Join(store.MarkRestored(), cells.Uncheck(store, keyspace.Regional), cells.Uncheck(store, keyspace.Copies))
+			if err != nil {
 				return err
 			}
 		}

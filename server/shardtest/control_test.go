@@ -62,7 +62,8 @@ func TestCommandsAreCarriedOutOrRefusedWithTheReason(t *testing.T) {
 		refused(1, "grow?replicas=x", "400", "replicas cannot be")
 		refused(1, "drain?shard=1", "400", "shard 1 cannot be drained")
 		refused(1, "drain?shard=2", "409", "there is no shard 2")
-		refused(1, "pause", "409", "never grown")
+		refused(1, "drain?node=n2", "409", "a spare needs no drain")
+		refused(1, "drain?node=n1&shard=2", "400", "either a node or a shard")
 		f.contains("plan", f.get(1, commands+"plan?nodes=10&price=500"), `"slots":12288`, `"monthlyCost":5000`)
 		f.contains("dry run", f.demand(1, http.MethodPost, commands+"grow?replicas=1&dry_run=true", ""), `"shard":3`, "has one node")
 		if revision := f.current().Revision; revision != 0 {

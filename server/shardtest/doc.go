@@ -8,5 +8,5 @@
 // Above: nobody. Below: whole nodes, through their settings and their HTTP API, and through
 // server/member where a test changes the map by hand.
 // Concurrency: one cluster runs at a time.
-// Read harness_test.go first.
+// Read harness_test.go first. regions_test.go puts several such fleets on one network, as regions.
 package shardtest

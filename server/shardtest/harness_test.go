@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +46,10 @@ type layout struct {
 	file string
 	// ahead is how far the clocks of some nodes are ahead.
 	ahead map[int]time.Duration
+	// zones puts the nodes into so many zones in turn: n1 into a, n2 into b, and so on.
+	zones int
+	// apart is how long a message takes from one zone to another, one way. Clients are beside each node.
+	apart time.Duration
 }
 
 // fleet is a cluster of whole nodes.
@@ -57,6 +60,7 @@ type fleet struct {
 	client  http.Client
 	nodes   []*node // by number
 	log     logLines
+	outpost outpost // see regions_test.go
 }
 
 // node is a machine with a folder. A test may change flags, folder and address while it is stopped.
@@ -74,12 +78,25 @@ type node struct {
 
 // shortTests run with -short, and so under the race detector, where whole nodes are slow.
 var shortTests = []string{
+	"TestRedisClusterGrowsLosesAMasterAndDrains",
 	"TestGrowEvensOutSamplesAndDisks", "TestWritesAtAnyNodeDuringSwitches", "TestPushedQueriesEqualOneNodes",
 	"TestDeletionsReachEachShardOnce", "TestKeysAndRulesLieOnShard1", "TestABackupDuringAMove",
+	"TestAPairOverShardsAndHomes", "TestSamplesCrossOnceAmongThreeRegions",
+	"TestARestoredRegionIsBroughtForward", "TestAHomeWritesAndHandsOver",
 }
 
 // withFleet runs a test once all members of a layout are ready.
 func withFleet(t *testing.T, l layout, test func(f *fleet)) {
+	inBubble(t, func(t *testing.T) {
+		f := newFleet(t, l, wiretest.New(1))
+		defer time.Sleep(time.Hour) // fasthttp's workers end
+		defer f.stopAll()
+		f.begin()
+		test(f)
+	})
+}
+
+func inBubble(t *testing.T, test func(t *testing.T)) {
 	if name, _, _ := strings.Cut(t.Name(), "/"); testing.Short() && !slices.Contains(shortTests, name) {
 		t.Skip("it runs without -short")
 	}
@@ -88,23 +105,30 @@ func withFleet(t *testing.T, l layout, test func(f *fleet)) {
 	// Two collections empty the pools, which hold timers and channels of the last bubble.
 	runtime.GC()
 	runtime.GC()
-	bubble.Test(t, func(t *testing.T) {
-		f := &fleet{t: t, layout: l, network: wiretest.New(1)}
-		host := f.network.Host("client", "127.0.0.250")
-		f.client.Transport = &http.Transport{
-			DisableKeepAlives: true, DisableCompression: true,
-			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) },
-		}
-		f.nodes = []*node{{name: "reference", address: "127.0.0.200", folder: t.TempDir()}}
-		defer f.close()
-		f.begin()
-		test(f)
-	})
+	// Each node lowers GOGC, and restores what it has found, which another node may have lowered.
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	bubble.Test(t, test)
+}
+
+func newFleet(t *testing.T, l layout, network *wiretest.Network) *fleet {
+	f := &fleet{t: t, layout: l, network: network}
+	host := f.network.Host("client", "127.0.0.250")
+	f.client.Transport = &http.Transport{
+		DisableKeepAlives: true, DisableCompression: true,
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) },
+	}
+	f.nodes = []*node{{name: "reference", address: "127.0.0.200", folder: t.TempDir()}}
+	return f
 }
 
 func (f *fleet) begin() {
 	if f.layout.reference {
 		f.start(reference)
+		defer f.awaitReady(reference)
+	}
+	if len(f.layout.shards) == 0 { // a region of a single node
+		f.awaitReady(f.add())
+		return
 	}
 	shards := make([][]int, len(f.layout.shards))
 	for i, size := range f.layout.shards {
@@ -124,12 +148,9 @@ func (f *fleet) begin() {
 	for i, nodes := range shards[1:] {
 		f.form(placement.Number(i+2), nodes...)
 	}
-	if f.layout.reference {
-		f.awaitReady(reference)
-	}
 }
 
-func (f *fleet) close() {
+func (f *fleet) stopAll() {
 	all := make([]int, len(f.nodes))
 	for i := range all {
 		all[i] = i
@@ -138,15 +159,29 @@ func (f *fleet) close() {
 	if f.t.Failed() && testing.Verbose() {
 		f.t.Log(f.log.String())
 	}
-	time.Sleep(time.Hour) // fasthttp's workers end
 }
 
 // add starts a further node with an empty folder, and returns its number.
 func (f *fleet) add(flags ...string) int {
 	i := len(f.nodes)
-	f.nodes = append(f.nodes, &node{name: fmt.Sprint("n", i), address: fmt.Sprint("127.0.0.", i), folder: f.t.TempDir(), flags: flags})
+	f.nodes = append(f.nodes, &node{name: fmt.Sprint("n", i), address: f.outpost.address(i), folder: f.t.TempDir(), flags: flags})
+	f.outpost.added(f, f.nodes[i])
+	for other := 1; other < i; other++ {
+		if f.zone(other) != f.zone(i) {
+			f.network.Delay(f.nodes[i].address, f.nodes[other].address, f.layout.apart)
+			f.network.Delay(f.nodes[other].address, f.nodes[i].address, f.layout.apart)
+		}
+	}
 	f.start(i)
 	return i
+}
+
+// zone returns the zone that the layout gives a node, or nothing.
+func (f *fleet) zone(i int) string {
+	if f.layout.zones == 0 {
+		return ""
+	}
+	return string(rune('a' + (i-1)%f.layout.zones))
 }
 
 // settings reads a node's configuration. Its cluster.join names the nodes of the first shard.
@@ -159,14 +194,17 @@ func (f *fleet) settings(i int) func() (config.Config, error) {
 	if f.layout.file != "" {
 		args = append(args, "--config.file=varve.yml")
 	}
-	if i != reference {
+	if i != reference && len(f.layout.shards) > 0 {
 		var first []string
 		for number := range f.layout.shards[0] {
-			first = append(first, fmt.Sprint("127.0.0.", number+1, ":7481"))
+			first = append(first, f.outpost.address(number+1)+":7481")
 		}
 		args = append(args, "--cluster.join="+strings.Join(first, ","), "--cluster.listen="+n.address+":7481", "--cluster.name="+n.name)
+		if zone := f.zone(i); zone != "" {
+			args = append(args, "--cluster.zone="+zone)
+		}
 	}
-	args = slices.Concat(args, f.layout.flags, n.flags, f.layout.flagsOf[i])
+	args = slices.Concat(args, f.outpost.settings(n), f.layout.flags, n.flags, f.layout.flagsOf[i])
 	return func() (config.Config, error) {
 		return config.Load(config.Sources{Args: args, ReadFile: func(path string) ([]byte, error) {
 			if path != "varve.yml" {
@@ -303,6 +341,7 @@ func (f *fleet) cut(a, b int, cut bool) {
 // isolate cuts some nodes off from all others, or connects them again. Clients still reach them.
 func (f *fleet) isolate(cut bool, nodes ...int) {
 	for _, a := range nodes {
+		f.outpost.isolate(f.nodes[a], cut)
 		for b := range f.nodes {
 			if !slices.Contains(nodes, b) {
 				f.cut(a, b, cut)
@@ -442,89 +481,6 @@ func moveFrom(history bool) int64 {
 		return math.MinInt64
 	}
 	return placement.Unbounded
-}
-
-// response has the code 0 and the error as its body if none came.
-type response struct {
-	code   int
-	header http.Header
-	body   string
-}
-
-func (r response) String() string { return fmt.Sprint(r.code, " ", r.body) }
-
-// ask sends one request. Headers are names and values in turn.
-func (f *fleet) ask(i int, method, path, body string, headers ...string) response {
-	request, err := http.NewRequestWithContext(f.t.Context(), method, "http://"+f.nodes[i].address+":7480"+path, strings.NewReader(body))
-	if err != nil {
-		return response{body: err.Error()}
-	}
-	for pair := range slices.Chunk(headers, 2) {
-		request.Header.Set(pair[0], pair[1])
-	}
-	reply, err := f.client.Do(request)
-	if err != nil {
-		return response{body: err.Error()}
-	}
-	defer reply.Body.Close()
-	text, err := io.ReadAll(reply.Body)
-	if err != nil {
-		return response{body: err.Error()}
-	}
-	return response{reply.StatusCode, reply.Header, string(text)}
-}
-
-func (f *fleet) get(i int, path string, headers ...string) response {
-	return f.ask(i, http.MethodGet, path, "", headers...)
-}
-
-// demand is ask for a request that has to succeed.
-func (f *fleet) demand(i int, method, path, body string, headers ...string) response {
-	f.t.Helper()
-	r := f.ask(i, method, path, body, headers...)
-	if r.code/100 != 2 {
-		f.t.Fatalf("%s %s at %s: %.600s", method, path, f.nodes[i].name, r)
-	}
-	return r
-}
-
-// both is demand at a node, and at the reference if there is one.
-func (f *fleet) both(i int, method, path, body string, headers ...string) {
-	f.t.Helper()
-	f.demand(i, method, path, body, headers...)
-	if f.layout.reference {
-		f.demand(reference, method, path, body, headers...)
-	}
-}
-
-// write sends lines of the text format to a node and to the reference. Give them times: the clock moves
-// between the two requests.
-func (f *fleet) write(i int, lines string, headers ...string) {
-	f.t.Helper()
-	f.both(i, http.MethodPost, "/api/v1/import/prometheus", lines, headers...)
-}
-
-// instant returns the path of an instant query.
-func instant(query string, at time.Time) string {
-	return "/api/v1/query?" + url.Values{"query": {query}, "time": {at.UTC().Format(time.RFC3339Nano)}}.Encode()
-}
-
-// ranged returns the path of a range query.
-func ranged(query string, start, end time.Time, step time.Duration) string {
-	return "/api/v1/query_range?" + url.Values{
-		"query": {query}, "start": {start.UTC().Format(time.RFC3339Nano)}, "end": {end.UTC().Format(time.RFC3339Nano)},
-		"step": {fmt.Sprint(step.Seconds())},
-	}.Encode()
-}
-
-// same expects a node to give the reference's successful response, and returns its body.
-func (f *fleet) same(i int, path string, headers ...string) string {
-	f.t.Helper()
-	want := f.demand(reference, http.MethodGet, path, "", headers...)
-	if got := f.get(i, path, headers...); got.String() != want.String() {
-		f.t.Errorf("%s at %s:\n got %.1500s\nwant %.1500s", path, f.nodes[i].name, got, want)
-	}
-	return want.body
 }
 
 // contains expects some texts in a response, an error or a text.

@@ -46,12 +46,14 @@ func TestRoutesRunWhereTheListSays(t *testing.T) {
 		f.stop(1)
 		var mu sync.Mutex
 		relayed := 0
-		walk("shard 1", func(method, path string) {
-			f.contains(method+" "+path, f.ask(2, method, path, ""), "503 ", "shard 1")
-			mu.Lock()
-			defer mu.Unlock()
-			relayed++
-		})
+		for _, reach := range []string{"shard 1", "where the keys lie"} {
+			walk(reach, func(method, path string) {
+				f.contains(method+" "+path, f.ask(2, method, path, ""), "503 ", "shard 1")
+				mu.Lock()
+				defer mu.Unlock()
+				relayed++
+			})
+		}
 		if relayed < 60 {
 			f.t.Errorf("only %d routes were walked", relayed)
 		}
@@ -164,8 +166,10 @@ func (f *fleet) talk(i int, port string, request []byte) string {
 }
 
 // mongoMessage returns a command as an OP_MSG.
-func (f *fleet) mongoMessage(command ...bson.E) (message []byte) {
-	body, err := bson.Marshal(append(bson.D(command), bson.E{Key: "$db", Value: "shop"}))
+func (f *fleet) mongoMessage(command ...bson.E) []byte { return f.mongoMessageTo("shop", command...) }
+
+func (f *fleet) mongoMessageTo(database string, command ...bson.E) (message []byte) {
+	body, err := bson.Marshal(append(bson.D(command), bson.E{Key: "$db", Value: database}))
 	f.must(err)
 	for _, word := range []int{21 + len(body), 1, 0, 2013, 0} {
 		message = binary.LittleEndian.AppendUint32(message, uint32(word))

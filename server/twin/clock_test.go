@@ -142,6 +142,7 @@ func (w *twins) pass(beats int) {
 		w.t.Fatalf("the step took until %s into its beat", sinceBeat())
 	}
 	for range beats {
+		w.sendPair()
 		w.renderPages()
 		sleepUntil(beat)
 	}

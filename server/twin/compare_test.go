@@ -23,7 +23,10 @@ const rewrittenMax = 6 * time.Minute
 // compare ends the seed if the sides differ in what they have sent since the last call, or in
 // their samples since a time.
 func (w *twins) compare(since time.Time) {
-	w.compareSamples(since)
+	for _, n := range w.varve.regions() {
+		w.compareSamples(n, since)
+	}
+	w.comparePair()
 	sent, notified := w.varve.outside.take()
 	wantSent, wantNotified := w.prometheus.outside.take()
 	w.compareLines("sent alerts", sent, wantSent)
@@ -107,20 +110,27 @@ func firstDifferences(got, want pointsBySeries, kind func(series string) (name s
 }
 
 // compareSamples reads Varve by remote read, which has histograms and stale markers.
-func (w *twins) compareSamples(since time.Time) {
+func (w *twins) compareSamples(n *node, since time.Time) {
 	from, to := since.Truncate(beat).UnixMilli(), time.Now().Add(time.Hour).UnixMilli()
 	request, err := (&prompb.ReadRequest{Queries: []*prompb.Query{{
 		StartTimestampMs: from, EndTimestampMs: to, Matchers: []*prompb.LabelMatcher{{Type: prompb.LabelMatcher_RE, Name: "__name__", Value: ".+"}},
 	}}}).Marshal()
 	w.must(err)
-	answer, err := snappy.Decode(nil, w.varve.call(w.varve.any(), "POST", "/api/v1/read", snappy.Encode(nil, request),
+	answer, err := snappy.Decode(nil, w.varve.call(n, "POST", "/api/v1/read", snappy.Encode(nil, request),
 		"Content-Type", "application/x-protobuf", "Content-Encoding", "snappy"))
 	w.must(err)
 	var got prompb.ReadResponse
 	w.must(got.Unmarshal(answer))
 
-	for _, text := range firstDifferences(w.points(got.Results[0].Timeseries), w.points(w.readPrometheus(from, to)), w.kindOfSeries) {
-		w.t.Error(text)
+	want := w.points(w.readPrometheus(from, to))
+	if n.host == farHost {
+		want = w.withoutResults(want)
+		for _, s := range got.Results[0].Timeseries {
+			s.Labels = append(s.Labels, prompb.Label{Name: siteLabel, Value: w.files.site})
+		}
+	}
+	for _, text := range firstDifferences(w.points(got.Results[0].Timeseries), want, w.kindOfSeries) {
+		w.t.Errorf("at %s %s", n.name, text)
 	}
 }
 
@@ -148,6 +158,8 @@ func (w *twins) readPrometheus(from, to int64) (all []*prompb.TimeSeries) {
 	return all
 }
 
+const scrapedSamples = "scraped samples"
+
 func (w *twins) kindOfSeries(series string) (name string, rounded bool) {
 	switch {
 	case strings.HasPrefix(series, `{__name__="ALERTS`):
@@ -155,7 +167,7 @@ func (w *twins) kindOfSeries(series string) (name string, rounded bool) {
 	case strings.Contains(strings.SplitN(series, ",", 2)[0], ":"):
 		return "recorded samples", w.settings.windows && strings.HasPrefix(series, `{__name__="`+roundedPrefix)
 	}
-	return "scraped samples", false
+	return scrapedSamples, false
 }
 
 func (w *twins) points(result []*prompb.TimeSeries) pointsBySeries {

@@ -57,7 +57,13 @@ type span struct {
 func (s span) start() time.Time { return s.end.Add(-time.Duration(s.steps) * s.every) }
 
 func (w *twins) compareQuery(text string, rounded bool, s span) {
-	got, warnings := w.askVarve(text, s)
+	for _, n := range w.varve.regions() {
+		w.compareQueryAt(n, text, rounded, s)
+	}
+}
+
+func (w *twins) compareQueryAt(n *node, text string, rounded bool, s span) {
+	got, warnings := w.askVarve(n, text, s)
 	want := w.askPrometheus(text, s)
 	if s.steps > 0 && slices.ContainsFunc(warnings, func(text string) bool { return strings.Contains(text, "is approximate") }) {
 		for _, side := range []pointsBySeries{got, want} { // only the last step has to be exact
@@ -68,11 +74,11 @@ func (w *twins) compareQuery(text string, rounded bool, s span) {
 	}
 	name := fmt.Sprintf("answers to %s at %s, and %d steps of %s before,", text, stamp(s.end), s.steps, s.every)
 	for _, difference := range firstDifferences(got, want, func(string) (string, bool) { return name, rounded }) {
-		w.t.Fatalf("%s\n\twarnings: %q", difference, warnings)
+		w.t.Fatalf("at %s %s\n\twarnings: %q", n.name, difference, warnings)
 	}
 }
 
-func (w *twins) askVarve(text string, s span) (pointsBySeries, []string) {
+func (w *twins) askVarve(n *node, text string, s span) (pointsBySeries, []string) {
 	path, arguments := "/api/v1/query?", url.Values{"query": {text}, "time": {s.end.Format(time.RFC3339Nano)}}
 	if s.steps > 0 {
 		path = "/api/v1/query_range?"
@@ -88,7 +94,7 @@ func (w *twins) askVarve(text string, s span) (pointsBySeries, []string) {
 			}
 		}
 	}
-	w.must(json.Unmarshal(w.varve.call(w.varve.any(), "GET", path+arguments.Encode(), nil), &answer))
+	w.must(json.Unmarshal(w.varve.call(n, "GET", path+arguments.Encode(), nil), &answer))
 	all := pointsBySeries{}
 	for _, series := range answer.Data.Result {
 		if series.Value != nil {

@@ -16,6 +16,8 @@ type drawn struct {
 	windows, expiry bool
 	// grows says that a cluster gets a second shard for a part of the script.
 	grows bool
+	// regions says that there is a second region.
+	regions bool
 }
 
 const (
@@ -43,6 +45,7 @@ var settings = []func(r *rand.Rand, d *drawn){
 		}
 	},
 	func(r *rand.Rand, d *drawn) { d.grows = d.nodes > 1 && r.IntN(2) == 0 },
+	func(r *rand.Rand, d *drawn) { d.regions = r.IntN(3) == 0 },
 }
 
 func oneOf(flag string, values ...string) func(*rand.Rand, *drawn) {
@@ -58,5 +61,5 @@ func drawSettings(seed uint64) (d drawn) {
 }
 
 func (d drawn) String() string {
-	return fmt.Sprintf("%d node(s) %s\n%s", d.nodes, strings.Join(d.flags, " "), d.sections)
+	return fmt.Sprintf("%d node(s), regions: %t, %s\n%s", d.nodes, d.regions, strings.Join(d.flags, " "), d.sections)
 }

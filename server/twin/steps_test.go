@@ -2,7 +2,6 @@ package twin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -49,6 +48,7 @@ var steps = []step{
 	{name: "lose a follower", weight: 3, do: (*twins).loseFollower, cluster: true},
 	{name: "flush, seal or downsample", weight: 4, do: (*twins).maintain},
 	{name: "another tenant writes", weight: 1, do: (*twins).writeAsNeighbour},
+	{name: "a sender of the pair fails", weight: 2, do: (*twins).failSender},
 	{name: "query", weight: 4, do: (*twins).query},
 }
 
@@ -221,6 +221,7 @@ func (w *twins) stop(end func(...*node)) {
 	w.stopReference()
 	end(followers...)
 	end(leaders...)
+	end(w.varve.far...)
 }
 
 // restart may edit the files and change the paths during the outage.
@@ -327,7 +328,7 @@ func (w *twins) writeHistory(from, until time.Time, every time.Duration) {
 			s.Values, s.Timestamps = append(s.Values, v), append(s.Timestamps, ms)
 		})
 	}
-	var lines []byte
+	var taken []*exported
 	for _, name := range slices.Sorted(maps.Keys(history)) {
 		s, own := history[name], labels.FromMap(history[name].Metric)
 		for i, ms := range s.Timestamps {
@@ -337,17 +338,15 @@ func (w *twins) writeHistory(from, until time.Time, every time.Duration) {
 		if old := w.expiredCount(name, s.Timestamps); old > 0 { // Varve would refuse them
 			s.Values, s.Timestamps = s.Values[old:], s.Timestamps[old:]
 		}
-		line, err := json.Marshal(s)
-		w.must(err)
-		lines = append(append(lines, line...), '\n')
+		taken = append(taken, s)
 	}
 	w.must(toPrometheus.Commit())
-	w.varve.call(w.varve.any(), "POST", "/api/v1/import", lines)
+	w.varve.load(taken)
 }
 
 func (w *twins) runUpkeep(actions ...string) {
 	for _, action := range actions {
-		for _, n := range w.varve.running() {
+		for _, n := range w.varve.everywhere() {
 			w.varve.call(n, "POST", "/api/v1/admin/tsdb/"+action, nil)
 		}
 	}

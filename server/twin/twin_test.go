@@ -22,11 +22,11 @@ import (
 	"github.com/varve-db/varve/internal/seeds"
 )
 
-// The short form is three tours. On one node it takes each kind of step once, in a cluster those of
-// clusterTour, and with two shards those of shardTour. Between them their seeds draw every feature of storage.
+// The short form is three tours. On one node it takes each kind of step once, in a cluster with a second region
+// those of clusterTour, and with two shards those of shardTour. Between them their seeds draw every feature of storage.
 const singleTourSeed, clusterTourSeed, shardTourSeed = 1072, 1025, 1026
 
-var shardTour = []string{"a target changes", "query"}
+var shardTour = []string{"a target changes", "a sender of the pair fails", "query"}
 
 var clusterTour = []string{"lose the leader", "lose a follower", "kill", "move a rule", "flush, seal or downsample", "query"}
 
@@ -109,6 +109,7 @@ type twins struct {
 	settings      drawn
 	files         files
 	plant         plant
+	pair          pair
 	script        []string
 
 	varve        *varve
@@ -129,6 +130,9 @@ func runSeed(t *testing.T, seed uint64, dir string) {
 	if seed == clusterTourSeed || seed == shardTourSeed {
 		w.settings.nodes = 3
 		w.settings.grows = seed == shardTourSeed
+	}
+	if slices.Contains([]uint64{singleTourSeed, clusterTourSeed, shardTourSeed}, seed) {
+		w.settings.regions = seed == clusterTourSeed
 	}
 	defer func() { t.Logf("VARVE_SEED=%d: %s%s", seed, w.settings, strings.Join(w.script, "\n")) }()
 	w.drawFiles()
@@ -215,7 +219,7 @@ func (w *twins) logger(name string) *slog.Logger {
 // start starts both sides in this beat.
 func (w *twins) start() {
 	sleepUntil(startsAt)
-	w.varve.start(w.varve.nodes...)
+	w.varve.start(slices.Concat(w.varve.nodes, w.varve.far)...)
 	w.startReference()
 }
 
@@ -245,7 +249,7 @@ func (w *twins) reload() {
 
 func (w *twins) close() {
 	w.stopReference()
-	w.varve.stop(w.varve.running()...)
+	w.varve.stop(w.varve.everywhere()...)
 	w.varve.outside.server.Close()
 	w.prometheus.outside.server.Close()
 	sleep(10 * time.Minute) // goroutines of libraries end when they wake

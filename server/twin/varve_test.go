@@ -25,6 +25,7 @@ type varve struct {
 	outside *outside
 	client  *http.Client
 	nodes   []*node
+	far     []*node // the single node of the second region, if there is one
 }
 
 type node struct {
@@ -40,6 +41,9 @@ func (w *twins) newVarve() *varve {
 	v := &varve{w: w, outside: w.openOutside("varve")}
 	v.client = newClient(v.outside.network.Host("operator", "127.0.1.2"))
 	v.addNodes(w.settings.nodes)
+	if w.settings.regions {
+		v.addRegion()
+	}
 	return v
 }
 
@@ -55,12 +59,15 @@ func (v *varve) sharded() bool { return len(v.nodes) > v.w.settings.nodes }
 
 func (v *varve) arguments(n *node) []string {
 	f := &v.w.files
-	args := append([]string{
-		"--config.file=" + f.path("varve.yml"), "--alertmanager.config.file=" + f.path("alertmanager.yml"),
+	args := slices.Concat([]string{
 		"--storage.path=" + n.name, "--storage.memory=256MiB", "--storage.disk-reserve=0", "--retention.time=1000d",
 		"--http.listen=" + n.host + ":7480", "--web.external-url=" + externalURL, "--web.enable-admin-api", "--web.enable-lifecycle",
-		"--self-scrape.interval=0",
-	}, v.w.settings.flags...)
+		"--self-scrape.interval=0", "--ha.replica-label=prometheus_replica", "--ha.failover=45s",
+	}, v.w.settings.flags, v.regionFlags(n))
+	if n.host == farHost {
+		return append(args, "--config.file="+f.path("far.yml"))
+	}
+	args = append(args, "--config.file="+f.path("varve.yml"), "--alertmanager.config.file="+f.path("alertmanager.yml"))
 	if len(v.nodes) == 1 {
 		return args
 	}

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,10 @@ type Client struct {
 	HTTP   *http.Client
 	Server string
 	Space  string
+	// Waiting gets the refusal of a request before its first retry. It may be nil.
+	Waiting func(error)
+	// Warn gets the warnings in the headers of a response, also of a refusal. It may be nil.
+	Warn func(string)
 }
 
 // Refusal is an answer that is no success.
@@ -24,10 +29,15 @@ type Refusal struct {
 	Message string
 	// RetryAfter is the server's advice in seconds, or 0.
 	RetryAfter int
+	// Body is the whole answer, which may say what was done before the refusal.
+	Body []byte
 }
 
 // Error returns the server's words.
 func (r *Refusal) Error() string { return fmt.Sprintf("%s (%d)", r.Message, r.Status) }
+
+// refusalBytesMax has room for the report of an import of documents.
+const refusalBytesMax = 4 << 20
 
 // Row is a key as listings, exports and imports have it.
 type Row struct {
@@ -53,8 +63,6 @@ func (r Row) Name() string {
 type Put struct {
 	TTL, ContentType     string
 	IfMatch, IfNoneMatch string
-	// Warn gets the server's warning, if there is one. It may be nil.
-	Warn func(string)
 }
 
 // Get returns the answer that holds a value. The caller closes its body.
@@ -74,9 +82,6 @@ func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int6
 		return "", err
 	}
 	defer response.Body.Close()
-	if warning := response.Header.Get("Varve-Warning"); warning != "" && how.Warn != nil {
-		how.Warn(warning)
-	}
 	return response.Header.Get("ETag"), nil
 }
 
@@ -89,27 +94,41 @@ func (c *Client) Delete(ctx context.Context, key, ifMatch string) error {
 	return response.Body.Close()
 }
 
-// Scan visits the keys with a prefix, until visit fails. It counts the keys that pages cannot
-// show: other types of Redis than strings, and damaged values.
-func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (omitted int, err error) {
+// Missing is what the pages of a scan have not shown.
+type Missing struct {
+	// Omitted counts the keys of other types of Redis than strings, and damaged values.
+	Omitted int
+	// Concurrent counts the values of other sites that the shown ones hide.
+	Concurrent int
+	// Warning is the server's first one, such as that other regions hold further keys.
+	Warning string
+}
+
+// Scan visits the keys with a prefix, until visit fails.
+func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (missing Missing, err error) {
 	path := fmt.Sprintf("/kv/v1/%s?limit=1000&values=%t&prefix=%s&after=", url.PathEscape(c.Space), values, url.QueryEscape(prefix))
 	for after := ""; ; {
 		var page struct {
-			Rows    []Row
-			Next    string
-			Omitted int
+			Rows []struct {
+				Row
+				Concurrent int
+			}
+			Next, Warning string
+			Omitted       int
 		}
-		if err := retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path+after, nil, &page) }); err != nil {
-			return omitted, err
+		if err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path+after, nil, &page) }); err != nil {
+			return missing, err
 		}
-		omitted += page.Omitted
+		missing.Omitted += page.Omitted
+		missing.Warning = cmp.Or(missing.Warning, page.Warning)
 		for _, row := range page.Rows {
-			if err := visit(row); err != nil {
-				return omitted, err
+			missing.Concurrent += row.Concurrent
+			if err := visit(row.Row); err != nil {
+				return missing, err
 			}
 		}
 		if after = page.Next; after == "" {
-			return omitted, nil
+			return missing, nil
 		}
 	}
 }
@@ -132,6 +151,20 @@ func (c *Client) Call(ctx context.Context, method, path string, body io.Reader, 
 	return nil
 }
 
+// Open is Read for an answer that is streamed. The caller closes its body.
+func (c *Client) Open(ctx context.Context, path string) (response *http.Response, err error) {
+	err = c.retry(ctx, func() (err error) {
+		response, err = c.do(ctx, http.MethodGet, path, nil, nil)
+		return err
+	})
+	return response, err
+}
+
+// Read is Call for a GET, which it repeats while the server is busy or elects a leader.
+func (c *Client) Read(ctx context.Context, path string, answer any) error {
+	return c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path, nil, answer) })
+}
+
 func (c *Client) keyPath(key string) string {
 	return "/kv/v1/" + url.PathEscape(c.Space) + "/" + url.PathEscape(key)
 }
@@ -148,17 +181,23 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, pr
 	if err != nil {
 		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
 	}
+	if warning := response.Header.Get("Varve-Warning"); warning != "" && c.Warn != nil {
+		c.Warn(warning)
+	}
+	if age := response.Header.Get("X-Varve-Stale"); age != "" && c.Warn != nil {
+		c.Warn("the response may be " + age + " old")
+	}
 	if response.StatusCode/100 == 2 {
 		return response, nil
 	}
 	defer response.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10)) // the status is known either way
+	text, _ := io.ReadAll(io.LimitReader(response.Body, refusalBytesMax)) // the status is known either way
 	var told struct{ Error string }
 	if json.Unmarshal(text, &told) != nil || told.Error == "" {
 		told.Error = fmt.Sprintf("%.200s", strings.TrimSpace(string(text)))
 	}
 	wait, _ := strconv.Atoi(response.Header.Get("Retry-After"))
-	return nil, &Refusal{response.StatusCode, told.Error, wait}
+	return nil, &Refusal{response.StatusCode, told.Error, wait, text}
 }
 
 func setHeaders(r *http.Request, pairs ...string) {

@@ -24,12 +24,12 @@ type exportedRow struct {
 	TTL string `json:"ttl,omitempty"`
 }
 
-// Export writes the keys with a prefix as JSON lines. It returns their number, and that of the
-// keys that Scan omits. Each page of keys shows one moment, the whole export does not.
-func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count, omitted int, err error) {
+// Export writes the keys with a prefix as JSON lines. It returns their number, and what
+// Scan has not shown. Each page of keys shows one moment, the whole export does not.
+func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count int, missing Missing, err error) {
 	source, err := c.treatment(ctx)
 	if err != nil {
-		return 0, 0, err
+		return 0, missing, err
 	}
 	buffered := bufio.NewWriter(to)
 	lines := json.NewEncoder(buffered)
@@ -41,13 +41,13 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 		}
 		return lines.Encode(line)
 	}
-	omitted, err = c.Scan(ctx, prefix, true, func(row Row) error {
+	missing, err = c.Scan(ctx, prefix, true, func(row Row) error {
 		row.ETag = ""
 		if row.Value != nil || row.Value64 != nil {
 			count++
 			return write(row)
 		}
-		err := retry(ctx, func() error { return c.exportLarge(ctx, row, write, lines) })
+		err := c.retry(ctx, func() error { return c.exportLarge(ctx, row, write, lines) })
 		if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
 			return nil // it was deleted meanwhile
 		}
@@ -57,7 +57,7 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 		count++
 		return nil
 	})
-	return count, omitted, errors.Join(err, buffered.Flush())
+	return count, missing, errors.Join(err, buffered.Flush())
 }
 
 func (c *Client) exportLarge(ctx context.Context, row Row, write func(Row) error, lines *json.Encoder) error {

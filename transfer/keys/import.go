@@ -162,7 +162,7 @@ func (i *Import) send(ctx context.Context, batch []*line) error {
 	if err != nil {
 		return err
 	}
-	err = retry(ctx, func() error {
+	err = i.Client.retry(ctx, func() error {
 		return i.Client.Call(ctx, http.MethodPost, "/kv/v1/"+url.PathEscape(i.Client.Space), bytes.NewReader(body), nil)
 	})
 	if !BlamesContent(err) {
@@ -183,7 +183,7 @@ func (i *Import) put(ctx context.Context, l *line) error {
 	if l.Value != nil {
 		value = []byte(*l.Value)
 	}
-	return i.account([]*line{l}, retry(ctx, func() error {
+	return i.account([]*line{l}, i.Client.retry(ctx, func() error {
 		_, err := i.Client.Put(ctx, l.Name(), bytes.NewReader(value), int64(len(value)), Put{TTL: l.TTL, ContentType: l.ContentType})
 		return err
 	}))

@@ -23,7 +23,7 @@ func (c *Client) treatment(ctx context.Context) (treatment, error) {
 		Declared bool
 		Policy   struct{ TTL string }
 	}
-	err := retry(ctx, func() error { return c.Call(ctx, http.MethodGet, "/kv/spaces/"+url.PathEscape(c.Space), nil, &space) })
+	err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, "/kv/spaces/"+url.PathEscape(c.Space), nil, &space) })
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
 		return treatment{}, nil // the server has no policies
 	}

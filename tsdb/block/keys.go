@@ -372,3 +372,8 @@ func (id ID) Span() (lower, upper []byte) {
 	lower = id.Prefix()
 	return lower, keyspace.PrefixEnd(lower)
 }
+
+// SummarySpan returns the bounds of the keys of the generation's summaries. They lie amid its other keys.
+func (id ID) SummarySpan() (lower, upper []byte) {
+	return append(id.Prefix(), familySummary), append(id.Prefix(), familySummary+1)
+}

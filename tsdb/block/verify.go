@@ -30,6 +30,8 @@ type Verified struct {
 	Readable bool // it has a summary
 	Sealed   bool
 	Flushes  int
+	// Summaries are those of the flushes, ascending.
+	Summaries []Summary
 
 	Series, Samples, Exemplars uint64 // decoded
 	Rows, Bytes                uint64 // keys and values
@@ -130,6 +132,9 @@ func (v *verifier) run() error {
 		return v.rows.Walk(v.ctx, v.prefix, func(_, _ []byte) ([]byte, error) { return nil, nil })
 	}
 	v.out.Readable, v.out.Flushes = true, len(v.order)
+	for _, flush := range v.order {
+		v.out.Summaries = append(v.out.Summaries, v.flushes[flush].Summary)
+	}
 	if v.outdated { // nobody reads more of it than that
 		return v.rows.Walk(v.ctx, v.prefix, func(_, _ []byte) ([]byte, error) { return nil, nil })
 	}

@@ -17,8 +17,10 @@ import (
 //
 // It selects one metric at a time, so its memory is that of the largest metric. It counts
 // samples by the headers of chunks, and decodes a series only if its chunks overlap or cross
-// an end of the range.
-func (q *Querier) Usage(ctx context.Context, selectors [][]*labels.Matcher, visit func(labels.Labels, series.Usage) error) error {
+// an end of the range. The series of a generation divide its disk space, which sizes has.
+func (q *Querier) Usage(
+	ctx context.Context, selectors [][]*labels.Matcher, sizes map[block.ID]uint64, visit func(labels.Labels, series.Usage) error,
+) error {
 	if len(selectors) == 0 {
 		selectors = [][]*labels.Matcher{nil}
 	}
@@ -33,7 +35,7 @@ func (q *Querier) Usage(ctx context.Context, selectors [][]*labels.Matcher, visi
 	slices.Sort(names)
 	walk := usageWalk{visit: visit, budget: peakBudget{parent: series.BudgetFrom(ctx)}}
 	for _, from := range append([]*Querier{q}, q.outlasting()...) {
-		if err := walk.addSource(from); err != nil {
+		if err := walk.addSource(from, sizes); err != nil {
 			return err
 		}
 	}
@@ -61,13 +63,13 @@ type usageSource struct {
 	overheads []block.Overhead
 }
 
-func (w *usageWalk) addSource(q *Querier) error {
+func (w *usageWalk) addSource(q *Querier, sizes map[block.ID]uint64) error {
 	from := usageSource{Querier: q}
 	for i := range q.readers {
 		r := &q.readers[i]
 		// Without facts: a walk over all series would evict what queries have cached.
 		r.Reader = block.NewReader(q.storage.Rows, r.held.Generation)
-		overhead, err := r.Overhead()
+		overhead, err := r.Overhead(sizes[r.held.ID])
 		if err != nil && !block.IsDamage(err) { // reading the rows reports damage
 			return err
 		}

@@ -12,6 +12,9 @@ import (
 
 // Current is the view that new readers get.
 type Current struct {
+	// AwaitsAppends is set while a flush waits for the requests of its epoch.
+	AwaitsAppends atomic.Bool
+
 	remover Remover
 	named   atomic.Int64 // generations that some view names
 

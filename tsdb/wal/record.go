@@ -28,7 +28,8 @@ var ErrCorrupt = errors.New("corrupt log record")
 //	version        u8       1
 //	flags          u8       bit 0: the registrations are compressed with s2;
 //	                        bit 1: all behind the tenant is compressed, see compress.go;
-//	                        bit 2, only with bit 1: in planes, see planes.go
+//	                        bit 2, only with bit 1: in planes, see planes.go;
+//	                        bit 3: from another region; bit 4, never with bit 3: not for other regions
 //	origin         uvarint  0: the node and incarnation that own the folder
 //	counter        uvarint  of the origin's batches
 //	clock          uvarint  hybrid logical clock: milliseconds << 16 | count
@@ -47,6 +48,7 @@ const (
 	recordCompressed = 1
 	recordPacked     = 2
 	recordPlanes     = 4
+	sourceShift      = 3 // Bits 3 and 4 are a series.Source.
 
 	registrationCompressMin = 256 // bytes, below which compression is not tried
 )
@@ -57,6 +59,7 @@ type Header struct {
 	Counter uint64
 	Clock   uint64
 	Tenant  series.TenantID
+	Source  series.Source
 }
 
 // Encoder appends records; it keeps its buffers between calls.
@@ -71,7 +74,7 @@ type Encoder struct {
 // register lists the rows whose labels it carries.
 func (w *Encoder) Append(dst []byte, h Header, batch *series.Batch, refs []index.Ref, register []int) []byte {
 	flagsAt := len(dst) + 1
-	dst = append(dst, recordVersion, 0)
+	dst = append(dst, recordVersion, byte(h.Source)<<sourceShift)
 	dst = binary.AppendUvarint(dst, h.Origin)
 	dst = binary.AppendUvarint(dst, h.Counter)
 	dst = binary.AppendUvarint(dst, h.Clock)
@@ -301,12 +304,13 @@ func DecodeHeader(src []byte) (h Header, err error) {
 
 // read reads the header of a record and returns a reader of what follows.
 func (h *Header) read(src []byte) (*reader, error) {
-	if len(src) < 2 || src[0] != recordVersion || src[1]&^(recordCompressed|recordPacked|recordPlanes) != 0 ||
+	if len(src) < 2 || src[0] != recordVersion || series.Source(src[1]>>sourceShift) > series.FromLocal ||
 		src[1]&(recordPacked|recordPlanes) == recordPlanes {
 		return nil, fmt.Errorf("%w: %d bytes of an unknown version", ErrCorrupt, len(src))
 	}
 	r := &reader{fields.New(src)}
 	r.Take(2)
+	h.Source = series.Source(src[1] >> sourceShift)
 	h.Origin, h.Counter, h.Clock = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	h.Tenant = series.TenantID(r.Uvarint())
 	if r.Bad() {

@@ -13,8 +13,13 @@ export default defineConfig({
     rollupOptions: {
       output: {
         entryFileNames: 'app.js',
-        // The PromQL parser, which the editor and the analysis share, is its package's index.es.
-        chunkFileNames: ({ name }) => (name === 'index.es' ? 'parser.js' : '[name].js'),
+        chunkFileNames: ({ name, facadeModuleId }) => {
+          // The PromQL parser, which the editor and the analysis share, is its package's index.es.
+          if (name === 'index.es') return 'parser.js'
+          return name === 'page' && facadeModuleId ? `${facadeModuleId.split('/').at(-2)}.js` : '[name].js'
+        },
+        // What the first page needs is one file.
+        codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] },
         assetFileNames: 'index[extname]',
       },
     },

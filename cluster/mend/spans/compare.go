@@ -1,6 +1,7 @@
 package spans
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ const (
 
 // Report is what a comparison has found.
 type Report struct {
-	// Skipped says why nothing was compared.
+	// Skipped says why the keys of a shard were not compared.
 	Skipped string `json:"skipped,omitempty"`
 	// Nodes gave digests. Absent has the reason for each other node.
 	Nodes  []string          `json:"nodes"`
@@ -30,6 +31,23 @@ type Report struct {
 	Spans       int            `json:"spans"`
 	Unread      map[string]int `json:"unread"`
 	Differences []Difference   `json:"differences"`
+}
+
+// Merge adds the report of another shard.
+func (r *Report) Merge(other Report) {
+	r.Skipped = cmp.Or(r.Skipped, other.Skipped)
+	r.Nodes = append(r.Nodes, other.Nodes...)
+	r.Absent = joined(r.Absent, other.Absent)
+	r.Spans += other.Spans
+	r.Unread = joined(r.Unread, other.Unread)
+	r.Differences = append(r.Differences, other.Differences...)
+}
+
+func joined[V any](a, b map[string]V) map[string]V {
+	all := map[string]V{}
+	maps.Copy(all, a)
+	maps.Copy(all, b)
+	return all
 }
 
 // Difference is a span in which replicas differ.

@@ -176,7 +176,10 @@ func family(prefix byte) strong.Span {
 }
 
 // logged are the families whose rows the log writes. They are equal on all replicas at an index.
-var logged = []byte{keyspace.Blobs, keyspace.Documents, keyspace.Generic, keyspace.Changes, keyspace.Revisions, keyspace.Policies}
+var logged = []byte{
+	keyspace.Blobs, keyspace.Documents, keyspace.Generic, keyspace.Commits,
+	keyspace.Changes, keyspace.Revisions, keyspace.Policies, keyspace.Regional, keyspace.Units,
+}
 
 // Memory returns the spans of the memory keyspaces. Each node folds its log into these rows at
 // its own pace, so they are compared by their content, and replaced only together.

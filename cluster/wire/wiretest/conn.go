@@ -9,17 +9,24 @@ import (
 	"time"
 )
 
-// pipeBytesMax is what a writer may be ahead of its reader.
-const pipeBytesMax = 256 << 10
+const (
+	// pipeBytesMax is what a writer may be ahead of its reader.
+	pipeBytesMax = 256 << 10
+	// farBytesMax is the same for a link with a delay, where TCP widens its window.
+	farBytesMax = 4 << 20
+)
 
 // pipe is one direction of a connection.
 type pipe struct {
 	net      *Network
 	from, to netip.Addr
+	delay    time.Duration
 
 	mu      sync.Mutex
 	content []byte
+	flying  int  // bytes at the end of content that have not arrived
 	ended   bool // by the writer
+	ending  bool // The end has not arrived.
 	left    bool // by the reader
 	// Deadlines of the reader and of the writer.
 	read, write time.Time
@@ -27,7 +34,7 @@ type pipe struct {
 }
 
 func newPipe(n *Network, from, to netip.Addr) *pipe {
-	return &pipe{net: n, from: from, to: to, changed: make(chan struct{})}
+	return &pipe{net: n, from: from, to: to, delay: n.delay(from, to), changed: make(chan struct{})}
 }
 
 func (p *pipe) change(f func()) {
@@ -35,6 +42,14 @@ func (p *pipe) change(f func()) {
 	defer p.mu.Unlock()
 	f()
 	p.noteLocked()
+}
+
+// sendLocked has bytes at the end of content arrive after the delay.
+func (p *pipe) sendLocked(bytes int) {
+	if p.delay > 0 && bytes > 0 {
+		p.flying += bytes
+		time.AfterFunc(p.delay, func() { p.change(func() { p.flying -= bytes }) })
+	}
 }
 
 func (p *pipe) noteLocked() {
@@ -84,11 +99,11 @@ func (c *conn) Read(b []byte) (n int, err error) {
 			return false, net.ErrClosed
 		case cut:
 			return false, nil
-		case len(c.in.content) > 0:
-			n = copy(b, c.in.content)
+		case len(c.in.content) > c.in.flying:
+			n = copy(b, c.in.content[:len(c.in.content)-c.in.flying])
 			c.in.content = c.in.content[n:]
 			return true, nil
-		case c.in.ended:
+		case c.in.ended && !c.in.ending && c.in.flying == 0:
 			return false, io.EOF
 		}
 		return len(b) == 0, nil
@@ -105,8 +120,13 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			if c.out.left && !cut {
 				return false, io.ErrClosedPipe
 			}
-			more := min(len(b)-n, pipeBytesMax-len(c.out.content))
+			window := pipeBytesMax
+			if c.out.delay > 0 {
+				window = farBytesMax
+			}
+			more := min(len(b)-n, window-len(c.out.content))
 			c.out.content = append(c.out.content, b[n:n+more]...)
+			c.out.sendLocked(more)
 			n += more
 			return more > 0, nil
 		})
@@ -116,7 +136,13 @@ func (c *conn) Write(b []byte) (n int, err error) {
 
 func (c *conn) Close() error {
 	c.in.change(func() { c.in.left = true })
-	c.out.change(func() { c.out.ended = true })
+	c.out.change(func() {
+		if !c.out.ended && c.out.delay > 0 {
+			c.out.ending = true
+			time.AfterFunc(c.out.delay, func() { c.out.change(func() { c.out.ending = false }) })
+		}
+		c.out.ended = true
+	})
 	return nil
 }
 

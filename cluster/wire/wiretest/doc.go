@@ -1,5 +1,5 @@
 // Package wiretest has what tests of a cluster need: a network in memory, which is
-// cut and loses packets, and a CA.
+// cut, delays and loses packets, and a CA.
 //
 // Above: tests of the cluster. Below: cluster/wire, whose Network it implements.
 // Concurrency: everything may be used by many goroutines. In a bubble of

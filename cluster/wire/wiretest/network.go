@@ -18,6 +18,7 @@ type Network struct {
 	lost      float64
 	hosts     map[string]netip.Addr // by name
 	cuts      map[[2]netip.Addr]bool
+	delays    map[[2]netip.Addr]time.Duration
 	listeners map[netip.AddrPort]*listener
 	packets   map[netip.AddrPort]*packetConn
 	changed   chan struct{} // closed when cuts change
@@ -29,7 +30,7 @@ func New(seed uint64) *Network {
 	return &Network{
 		random: rand.New(rand.NewPCG(seed, 0)), hosts: map[string]netip.Addr{}, cuts: map[[2]netip.Addr]bool{},
 		listeners: map[netip.AddrPort]*listener{}, packets: map[netip.AddrPort]*packetConn{},
-		changed: make(chan struct{}), port: 40000,
+		delays: map[[2]netip.Addr]time.Duration{}, changed: make(chan struct{}), port: 40000,
 	}
 }
 
@@ -58,6 +59,20 @@ func (n *Network) Cut(from, to string, cut bool) {
 	n.cuts[[2]netip.Addr{netip.MustParseAddr(from), netip.MustParseAddr(to)}] = cut
 	close(n.changed)
 	n.changed = make(chan struct{})
+}
+
+// Delay sets how long packets, and the bytes of new connections, take from one address to another.
+// A dial takes a round trip.
+func (n *Network) Delay(from, to string, d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delays[[2]netip.Addr{netip.MustParseAddr(from), netip.MustParseAddr(to)}] = d
+}
+
+func (n *Network) delay(from, to netip.Addr) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.delays[[2]netip.Addr{from, to}]
 }
 
 func (n *Network) cut(from, to netip.Addr) (bool, <-chan struct{}) {
@@ -130,6 +145,13 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		}
 		select {
 		case <-changed:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("dial %s: %w", to, ctx.Err())
+		}
+	}
+	if trip := h.net.delay(h.at, to.Addr()) + h.net.delay(to.Addr(), h.at); trip > 0 {
+		select {
+		case <-time.After(trip):
 		case <-ctx.Done():
 			return nil, fmt.Errorf("dial %s: %w", to, ctx.Err())
 		}
@@ -238,11 +260,20 @@ func (p *packetConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	p.net.mu.Lock()
 	other, lost := p.net.packets[at], p.net.random.Float64() < p.net.lost
 	p.net.mu.Unlock()
-	if other != nil && !lost {
+	if other == nil || lost {
+		return len(b), nil
+	}
+	sent := packet{content: append([]byte(nil), b...), from: p.at}
+	arrive := func() {
 		select {
-		case other.in <- packet{content: append([]byte(nil), b...), from: p.at}:
+		case other.in <- sent:
 		default: // as a full socket
 		}
+	}
+	if d := p.net.delay(p.at.Addr(), at.Addr()); d > 0 {
+		time.AfterFunc(d, arrive)
+	} else {
+		arrive()
 	}
 	return len(b), nil
 }

@@ -1,4 +1,4 @@
-# Unit tests of the alerts for shards in docs/alerts.yml.
+# Unit tests of the alerts for shards, topics, documents and etcd in docs/alerts.yml.
 rule_files: [../../../docs/alerts.yml]
 tests:
   - name: a shard loses its majority, and shard 1 elects another leader
@@ -43,6 +43,20 @@ tests:
           - {labels: '{alertname="VarveMoveStalled", shard="1"}', value: 1}
       - expr: count by (alertname, shard) (ALERTS{alertstate="firing"})
         eval_time: 72m
+  - name: a move of keys stalls
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x30}
+      - {series: 'varve_cluster_key_move_idle_seconds{instance="n1"}', values: 0+60x20 0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="VarveKeyMoveStalled"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 22m
   - name: a deletion stalls
     interval: 1m
     input_series:
@@ -81,3 +95,77 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, shard) (ALERTS{alertstate="firing"})
         eval_time: 90m
+  - name: a transaction stays prepared, and a clock matters once commit_wait is used
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x20}
+      - {series: 'varve_commit_prepared_age_seconds{instance="n1"}', values: 0 30 90 0x17}
+      - {series: 'varve_commit_clock_offset_ratio{instance="n1"}', values: 0.5x20}
+      - {series: 'varve_commit_timed_total{instance="n2"}', values: 0x9 1x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="VarveTransactionPrepared"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="VarveCommitWaitRefused"}', value: 1}
+  - name: one group is stuck through a failover, one is too slow, and one catches up
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x100}
+      - {series: 'varve_topics_oldest_age_seconds{instance="n1", topic="t", group="stuck"}', values: 0+60x13 stale}
+      - {series: 'varve_topics_oldest_age_seconds{instance="n2", topic="t", group="stuck"}', values: _x13 780+60x10 0x20}
+      - {series: 'varve_topics_lag_messages{instance="n1", topic="t", group="slow"}', values: 0+200x40}
+      - {series: 'varve_topics_lag_messages{instance="n1", topic="t", group="catching up"}', values: 9000-100x40}
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="VarveTopicGroupBehind", group="stuck"}', value: 1}
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="VarveTopicLagGrows", group="slow"}', value: 1}
+  - name: dead letters of a known group and of a new one, and groups without metrics
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x100}
+      - {series: 'varve_topics_dead_letters_total{instance="n1", topic="t", group="known"}', values: 0x69 1x20}
+      - {series: 'varve_topics_dead_letters_total{instance="n1", topic="t", group="new"}', values: _x70 2x20}
+      - {series: 'varve_topics_dead_letters_total{instance="n1", topic="t", group="past"}', values: 3x90}
+      - {series: 'varve_topics_omitted_groups{instance="n1"}', values: 0x9 5x80}
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 71m
+        exp_samples:
+          - {labels: '{alertname="VarveTopicDeadLetters", group="known"}', value: 1}
+          - {labels: '{alertname="VarveTopicDeadLetters", group="new"}', value: 1}
+          - {labels: '{alertname="VarveTopicGroupsOmitted"}', value: 1}
+  - name: documents, MongoDB's logins and etcd's calls
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x100}
+      - {series: 'varve_etcd_damaged_rows_total{instance="n1"}', values: 0x20 1x30}
+      - {series: 'varve_document_background_failures_total{instance="n1"}', values: 0+1x50}
+      - {series: 'varve_document_slow_queries_total{instance="n1"}', values: 0+120x50}
+      - {series: 'varve_mongo_login_failures_total{instance="n1"}', values: 0+20x50}
+      - {series: 'varve_etcd_calls_total{instance="n1", code="OK"}', values: 0+100x50}
+      - {series: 'varve_etcd_calls_total{instance="n1", code="Unavailable"}', values: 0+10x50}
+      - {series: 'varve_etcd_calls_total{instance="n2", code="NotFound"}', values: 0+100x50}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="VarveDocumentsOrEtcdDamaged"}', value: 1}
+          - {labels: '{alertname="VarveDocumentUpkeepFails"}', value: 1}
+          - {labels: '{alertname="VarveDocumentQueriesSlow"}', value: 1}
+          - {labels: '{alertname="VarveMongoLoginsFail"}', value: 1}
+          - {labels: '{alertname="VarveEtcdCallsFail"}', value: 1}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: varve
-description: Database for metrics and key-value data that speaks Prometheus
+description: Database for metrics, keys and documents in one binary
 type: application
 # make release replaces both versions.
 version: 0.0.0

@@ -14,8 +14,8 @@ imagePullSecrets: []
 fullnameOverride: ""
 
 # The configuration file, as a map: Varve's settings and the sections of a prometheus.yml.
-# A change restarts the pods one at a time. It goes into a ConfigMap, so keep passwords in
-# files (extraVolumes).
+# The pods reload it within about two minutes. Only a setting that follows no reload restarts
+# them, one at a time. It goes into a ConfigMap, so keep passwords in files (extraVolumes).
 config: {}
 #  retention: {time: 180d}
 #  scrape_configs: []
@@ -25,6 +25,11 @@ config: {}
 rules: {}
 #  node.yml:
 #    groups: []
+# Existing ConfigMaps whose keys are rule files. A change of their content is reloaded.
+ruleConfigMaps: []
+
+alerts:
+  enabled: true # Varve evaluates its alerts about itself
 
 alertmanager:
   # Either of these turns on the embedded Alertmanager.
@@ -37,10 +42,15 @@ web:
   existingSecret: ""
   tls: false # set it if web.yml turns TLS on
 
+# Take OTLP over gRPC on port 4317, with the users and TLS of HTTP.
+otlpGrpc: false
+
 redis:
   # Serve Redis clients. Needs web.existingSecret, or protectedMode: false.
   enabled: false
   port: 6379
+  # Also serve Redis Cluster clients on port 6380. They have to reach the pods by their names.
+  cluster: false
   protectedMode: true
 
 mongo:
@@ -64,6 +74,18 @@ cluster:
   # Flags for the hook that checks a lower `shards`. It needs them with web.existingSecret, whose
   # files it has in /etc/varve/web.
   hookArgs: [] # such as --auth.token-file=/etc/varve/web/token, --tls.ca-file=/etc/varve/web/ca.crt
+
+region:
+  # The name of this release's region. Empty: it exchanges nothing (docs/operating/REGIONS.md).
+  name: ""
+  peers: [] # such as us=varve.us.example:7482
+  # A Secret with the key "secret", the same in all regions.
+  existingSecret: ""
+  # The Service RELEASE-region, at which the other regions reach this one.
+  service:
+    type: LoadBalancer
+    port: 7482
+    annotations: {}
 
 backup:
   # Where backups go: s3://bucket/path, or /backups with existingClaim. Empty makes none.
@@ -104,6 +126,15 @@ serviceMonitor:
   # More fields of the endpoint, such as basicAuth or tlsConfig.
   endpoint:
     interval: 30s
+
+prometheusRule:
+  # The same alerts for the Prometheus that scrapes Varve. Only that one sees Varve down.
+  enabled: false
+  labels: {}
+
+dashboards:
+  enabled: false # a ConfigMap with Varve's dashboards, for Grafana's sidecar
+  labels: {grafana_dashboard: "1"}
 
 podDisruptionBudget:
   enabled: true # lets one node of each shard be evicted at a time

@@ -10,7 +10,7 @@ import (
 var ErrCycle = errors.New("the transactions depend on each other in a cycle")
 
 // checkGraph looks for a cycle of write-write, write-read and read-write dependencies, as in
-// Adya's definition of serializability.
+// Adya's definition of serializability. A transaction also follows those that ended before it began.
 func checkGraph(history []*transaction, final map[int][]int) error {
 	after := map[int][]int{} // by id: the transactions that have to follow it
 	depend := func(first, second int) {
@@ -26,6 +26,11 @@ func checkGraph(history []*transaction, final map[int][]int) error {
 	for _, t := range history {
 		if t.outcome != committed {
 			continue
+		}
+		for _, later := range history {
+			if later.outcome == committed && t.done < later.call {
+				depend(t.id, later.id)
+			}
 		}
 		for list, read := range t.reads {
 			if len(read) > 0 {

@@ -8,10 +8,13 @@ import (
 // Flags are what a script or function declares about itself.
 type Flags uint8
 
-// The flags. Those for replicas and for Redis Cluster are accepted and change nothing.
+// The flags. allow-stale is accepted and changes nothing.
 const (
 	NoWrites Flags = 1 << iota
 	AllowOOM
+	_
+	NoCluster
+	AllowCrossSlot
 	// Declared marks functions and scripts with a #! line: without NoWrites they
 	// count as writing before they run.
 	Declared Flags = 1 << 7

@@ -23,6 +23,8 @@ func main() {
 		useClient(address, 2)
 		useClient(address, 3)
 		fmt.Println("passed")
+	case "cluster":
+		useCluster(address)
 	case "enqueue":
 		enqueue(asynq.NewClient(asynq.RedisClientOpt{Addr: address}))
 	case "work":

@@ -17,7 +17,7 @@ import (
 func Append(dst []byte, v value.Value) []byte {
 	switch v.Type {
 	case value.TypeDocument, value.TypeArray:
-		return appendContainer(dst, v)
+		return appendContainer(dst, v, Append)
 	case value.TypeString:
 		return AppendString(dst, value.Text(v))
 	case value.TypeInt32, value.TypeInt64:
@@ -39,6 +39,17 @@ func Append(dst []byte, v value.Value) []byte {
 		}
 	}
 	return AppendCanonical(dst, v)
+}
+
+// AppendExact is Append, except that every int64 has its wrapper. So each value is read back with its type.
+func AppendExact(dst []byte, v value.Value) []byte {
+	switch v.Type {
+	case value.TypeDocument, value.TypeArray:
+		return appendContainer(dst, v, AppendExact)
+	case value.TypeInt64:
+		return append(Append(append(dst, `{"$numberLong":"`...), v), `"}`...)
+	}
+	return Append(dst, v)
 }
 
 // AppendCanonical appends v, which must be valid, as canonical Extended JSON, which keeps every type.
@@ -69,7 +80,7 @@ func AppendString(dst []byte, text string) []byte {
 	return append(append(dst, text[from:]...), '"')
 }
 
-func appendContainer(dst []byte, v value.Value) []byte {
+func appendContainer(dst []byte, v value.Value, item func([]byte, value.Value) []byte) []byte {
 	brackets := "{}"
 	if v.Type == value.TypeArray {
 		brackets = "[]"
@@ -82,7 +93,7 @@ func appendContainer(dst []byte, v value.Value) []byte {
 		if v.Type == value.TypeDocument {
 			dst = append(AppendString(dst, c.Name), ':')
 		}
-		dst = Append(dst, c.Value)
+		dst = item(dst, c.Value)
 	}
 	return append(dst, brackets[1])
 }

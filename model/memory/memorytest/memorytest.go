@@ -1,6 +1,6 @@
 // Package memorytest makes random commands for tests of memory keyspaces.
 //
-// Above: tests. Below: nothing. Concurrency: a Generator belongs to one goroutine.
+// Above: tests. Below: internal/resp. Concurrency: a Generator belongs to one goroutine.
 // Read grammar.go first.
 package memorytest
 

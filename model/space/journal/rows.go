@@ -71,6 +71,12 @@ func (s Segment) Trim(b *kv.Batch) {
 	b.DeleteRange([]byte(rowPrefix), appendKey(nil, s.Mark.Next))
 }
 
+// WasTrimmed reports whether a checkpoint has ever folded records of the log.
+func WasTrimmed(r kv.Reader) bool {
+	_, err := r.Get([]byte(markKey))
+	return err == nil
+}
+
 // Read visits the oldest records, until enough returns true. A record is valid during the
 // call. Read reports unreadable and missing rows to damaged, and skips their records.
 // A pinned segment is read whole, whatever enough returns.

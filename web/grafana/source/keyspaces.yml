@@ -98,6 +98,23 @@ rows:
           - ['new', 'sum(rate(varve_redis_connections_total{$i}[$r]))']
           - ['failed logins', 'sum(rate(varve_redis_auth_failures_total{$i}[$r]))']
           - ['closed for {{reason}}', 'sum by (reason) (rate(varve_redis_disconnects_total{$i}[$r])) > 0 or idle']
+  - title: Topics
+    panels:
+      - title: Lag and pending messages
+        about: Messages that a group has yet to get, and those without an acknowledgement, for the ten groups with the most.
+        queries:
+          - ['{{topic}} / {{group}} lag', 'topk(10, max by (topic, group) (varve_topics_lag_messages{$i})) or idle']
+          - ['{{topic}} / {{group}} pending', 'topk(10, max by (topic, group) (varve_topics_pending_messages{$i})) or idle']
+      - title: Oldest unacknowledged message
+        about: Its age, for the ten groups that are furthest behind. The Topics page shows their consumers.
+        unit: s
+        queries:
+          - ['{{topic}} / {{group}}', 'topk(10, max by (topic, group) (varve_topics_oldest_age_seconds{$i})) or idle']
+      - title: Dead letters
+        about: Messages that groups gave up after max_deliveries. Beyond 1,000 groups, some have no metrics.
+        queries:
+          - ['{{topic}} / {{group}}', 'sum by (topic, group) (increase(varve_topics_dead_letters_total{$i}[$r])) > 0 or idle']
+          - ['groups without metrics', 'max(varve_topics_omitted_groups{$i}) or idle']
   - title: Durability
     panels:
       - title: Log written

@@ -179,6 +179,23 @@ rows:
           - ['background errors', 'sum(increase(varve_kv_background_errors_total{$i}[$r]))']
           - ['write stalls', 'sum(increase(varve_kv_write_stalls_total{$i}[$r]))']
           - ['damaged rows', 'sum(increase(varve_tsdb_damaged_rows_total{$i}[$r]))']
+  - title: Regions
+    panels:
+      - title: Lag behind other regions
+        about: How far samples and keys are behind each peer. It is zero without regions.
+        unit: s
+        queries:
+          - ['{{peer}} {{kind}}', 'max by (peer, kind) (varve_region_lag_seconds{$i}) or idle']
+      - title: Unreachable regions
+        about: Nodes whose last ping of a peer has failed. varve region status has the error.
+        queries:
+          - ['{{peer}}', 'sum by (peer) (1 - varve_region_up{$i}) or idle']
+      - title: Round trips and clocks
+        about: Duration of a ping, and how far the peer's clock is off.
+        unit: s
+        queries:
+          - ['{{peer}} round trip', 'max by (peer) (varve_region_round_trip_seconds{$i}) or idle']
+          - ['{{peer}} clock', 'max by (peer) (abs(varve_region_clock_offset_seconds{$i})) or idle']
   - title: Process
     panels:
       - title: CPU

@@ -17,6 +17,13 @@ function ask(): Promise<Reply<Access>> {
 // useAccess asks once while the application is open, and again only after a failure.
 export const useAccess = () => useData('access', ask, 5000)
 
+// otherTenant is the caller's tenant, unless that owns the node or is not known.
+export const otherTenant = () => ask().then(({ data }) => (data.wholeNode ? '' : data.tenant), () => '')
+
+// scrapesOf says why a tenant sees nothing that the server scrapes; it is empty if it does.
+export const scrapesOf = (a?: Access) =>
+  !a || a.wholeNode ? '' : `What this server scrapes belongs to the tenant anonymous. The tenant ${a.tenant} has only what is sent to it.`
+
 // against says why somebody may not change or end anything; it is empty if they may.
 export function against(a: Access): string {
   if (!a.scopes.includes('admin')) return `This takes the scope admin, which ${a.user} does not have.`

@@ -69,7 +69,9 @@ export interface Access {
 }
 // MemoryStatus is what requests hold of the memory that they share, by what they do.
 // What is kept without any request has bounds of its own.
-export interface MemoryStatus { limitBytes: number; waiting: number; uses: MemoryUse[]; kept: { name: string; bytes: number }[] }
+export interface MemoryStatus { limitBytes: number; waiting: number; uses: MemoryUse[]; kept: { name: string; bytes: number }[]; basis?: MemoryBasis }
+// MemoryBasis is the memory that the node may use, and what it has set aside of that for keys.
+export interface MemoryBasis { bytes: number; source: string; keyBytes: number; gomemlimit: boolean }
 export interface MemoryUse { name: string; bytes: number; peakBytes: number; refused: number }
 // Damage is what cannot be read of the stored data, as far as reads have met it.
 export interface Damage { parts: DamagedPart[]; blocks: { file: string; offset: number; bytes: number }[]; setAsideBytes: number }
@@ -110,8 +112,26 @@ export interface ClusterStatus {
   problems?: { node: string; kind: string; text: string }[] // of all nodes
   spare?: boolean // this node is part of no shard
   sharding?: Sharding // with spares or further shards; all else is about this node's shard
+  transactions?: WaitingTransaction[] // of all shards
+  copies?: Copies[] // of all shards
 }
-export interface Sharding { shard: number; paused: boolean; shards: Shard[]; spares: Spare[]; moves: Move[]; warnings: string[] }
+// Copies is a keyspace whose nodes each take reads and writes.
+export interface Copies {
+  keyspace: string; id?: string; copies: number; w: number; r: number
+  state: 'ok' | 'degraded' | 'lost' | 'no policy'; repairing: boolean; nodes: CopyNode[]
+}
+export interface CopyNode {
+  node: string; state: 'ok' | 'filling' | 'no response' | 'no policy'; error?: string; keys: number; repairs: number
+  lost?: string // when the node began the keyspace again empty
+  peers: {
+    node: string; state: string; error?: string; hints: number; phase?: string; progress?: number; repairError?: string
+    comparison?: { ended: number; changed: number; lost: boolean }
+  }[]
+}
+export interface Sharding {
+  shard: number; paused: boolean; shards: Shard[]; spares: Spare[]; moves: Move[]; warnings: string[]
+  keys?: Placed[]; replacements: Replacement[]
+}
 export interface Shard {
   number: number; state: 'forming' | 'active' | 'draining' | 'ended'; summary: string
   nodes: { name: string; zone?: string; up: boolean; leads: boolean }[]
@@ -122,6 +142,18 @@ export interface Shard {
 export interface Spare { name: string; address: string; zone?: string; for?: number; diskUsed: number; diskTotal: number }
 // Move is the history that a shard has yet to give to others. Its figures are 0 until they are counted.
 export interface Move { from: number; to: number[]; days: number; daysDone: number; bytes: number; bytesDone: number; secondsLeft: number; waiting?: string }
+// Placed is a keyspace or database that does not rest on shard 1. Wanted is its shard, or 0 for all.
+export interface Placed {
+  kind: 'keyspace' | 'database' | 'redis'; name: string; wanted: number; parts: KeyPart[]; slotsLeft: number; summary: string
+  move?: { bytes: number }
+}
+export interface KeyPart { shard: number; slots: number }
+// WaitingTransaction is prepared on a shard, which has yet to learn the outcome from the anchor.
+export interface WaitingTransaction { id: string; shard: number; anchor: number; seconds: number; keys: number; keyspaces: string[] | null }
+// Replacement puts a spare in the place of a node. Its bytes are 0 unless the spare copies.
+export interface Replacement {
+  shard: number; node: string; drain: boolean; state: 'planned' | 'blocked' | 'running'; since: string; bytes: number; bytesDone: number; summary: string
+}
 // ClusterGroup is a log that the nodes have in common, of samples or of keyspaces.
 export interface ClusterGroup { name: string; leader: string; term: number; applied: number; committed: number; error: string }
 // ClusterNode is a life of a node's store. One that comes back with another store is two of
@@ -145,13 +177,13 @@ export class ApiError extends Error {
 
 const base = './api/v1/'
 
-async function read<T>(response: Response): Promise<Reply<T>> {
+export async function read<T>(response: Response): Promise<Reply<T>> {
   const text = await response.text()
   let body: { status?: string; data?: T; error?: string; errorType?: string; warnings?: string[]; infos?: string[] }
   try {
     body = JSON.parse(text)
   } catch {
-    throw new ApiError(text.slice(0, 300) || `the server returned ${response.status}`, 'unreadable', response.status)
+    throw new ApiError(text.slice(0, 300) || `the server returned ${response.status}`, response.status === 404 ? 'not_found' : 'unreadable', response.status)
   }
   if (body.status !== 'success') throw new ApiError(body.error ?? `the server returned ${response.status}`, body.errorType ?? 'unknown', response.status)
   return { data: body.data as T, warnings: body.warnings, infos: body.infos }
@@ -187,6 +219,11 @@ export async function post<T>(path: string, parameters: Parameters, signal?: Abo
 // postText asks with a body that is a text of its own.
 export async function postText<T>(path: string, body: string): Promise<Reply<T>> {
   return read<T>(await fetch(base + path, { method: 'POST', body, headers: { 'Content-Type': 'application/yaml' } }))
+}
+
+// send makes a request with any method, and with JSON if there is a body.
+export async function send<T>(method: string, path: string, headers: Record<string, string>, body?: unknown): Promise<Reply<T>> {
+  return read<T>(await fetch(base + path, { method, headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) }))
 }
 
 // metrics are the sums of the node's own metrics, as it exposes them.

@@ -5,7 +5,7 @@ import { get, type Block, type Cardinality, type NameValue, type QueryData } fro
 import { choiceNames, Daily, rowsDefault, type Choices } from './daily'
 import { count, formatNumber, quoted } from './format'
 import { Bars, Card, Facts, Problem, useData } from './parts'
-import { formatRoute, useRoute } from './route'
+import { formatRoute, type Route } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
 import { countBy, narrow, tableLink } from './usage'
@@ -72,8 +72,8 @@ function largestDay(blocks: Block[], name: string): string {
   return new Date(blocks.reduce((a, b) => (bytes(b) > bytes(a) ? b : a)).minTime).toISOString().slice(0, 10)
 }
 
-export function CardinalityPage() {
-  const { parameters } = useRoute()
+export function CardinalityPage({ route }: { route: Route }) {
+  const { parameters } = route
   const choices = Object.fromEntries(choiceNames.map((name) => [name, parameters.get(name) ?? ''])) as Choices
   const choose = (changed: Partial<Choices>) => {
     location.hash = formatRoute('cardinality', new URLSearchParams(Object.entries({ ...choices, ...changed }).filter(([, value]) => value !== '')))
@@ -104,17 +104,17 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
     <>
       <Problem error={error} />
       {h && <Facts rows={[['Active series', count(h.numSeries)], ['Label pairs', count(h.numLabelPairs)], ['Open chunks', count(h.chunkCount)],
-        ...(born ? [['Series born an hour', count(Math.round(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
+        ...(born ? [['New series per hour', count(Math.round(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
       <div class="columns">
         <Card title="Metrics with the most series"><Bars unit="series" rows={data?.seriesCountByMetricName ?? []} onPick={toMetric} /></Card>
         <Card title="Labels with the most values"><Bars unit="values" rows={data?.labelValueCountByLabelName ?? []} onPick={toLabel} /></Card>
         <Card title="Label pairs with the most series"><Bars unit="series" rows={data?.seriesCountByLabelValuePair ?? []} onPick={(p) => void toPair(p)} /></Card>
         {born && <>
-          <Card title="Born in the last hour, by metric"><Bars unit="series born" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
+          <Card title="New in the last hour, by metric"><Bars unit="new series" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
           <Card title="Labels with the most new values"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
-          <Card title="Born in the last hour, by label pair"><Bars unit="series born" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
+          <Card title="New in the last hour, by label pair"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
         </>}
-        <Card title="Bytes on disk, by metric, all days" class="whole">
+        <Card title="Encoded samples by metric, all sealed days, without index" class="whole">
           {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Counted of sealed partitions.'}</p>}
           {access?.wholeNode && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toDay} />}
         </Card>

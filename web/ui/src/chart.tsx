@@ -8,6 +8,7 @@ import { colour } from './colours'
 import { stack, type Heatmap } from './data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from './format'
 import { Legend } from './legend'
+import { MarkControls, MarkLayer, proposal, type Span } from './mark'
 import { sortRows } from './rows'
 import { formatTime } from './time'
 import { traceLink, type Dot } from './traces'
@@ -29,6 +30,7 @@ interface Props {
   onZoom(from: number, to: number): void
   onPan?(share: number): void
   onFilter?(index: number, label: string, value: string): void
+  onExplain?(index: number, from: number, to: number): void // asks what changed in a marked range
 }
 
 // The marks of the time axis: seconds between them, their text, and the text that
@@ -274,6 +276,7 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
   const host = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | null>(null)
   const [tip, setTip] = useState<Tip | null>(null)
+  const [box, setBox] = useState<Record<string, number>>({}) // the area within the axes
   const heat = p.drawing === 'heatmap' ? p.heat : null
   const stacked = p.drawing === 'stacked'
   const drawn = useMemo(() => (heat ? [] : stacked ? stacks(shown, hidden) : shown), [shown, heat, stacked && hidden])
@@ -290,7 +293,9 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
     const blank = (line: GraphLine) => stacked && hidden(line)
     const setCursor = (i: number | null, u: uPlot) => setTip(i !== null && element.matches(':hover') ? tipAt(u, i, drawn, isHidden.current, dotAt(u, list, heat)) : null)
     const data = [p.times, ...drawn.map((l) => l.values)] as uPlot.AlignedData
-    const u = new uPlot(options(p, drawn, blank, list, element.clientWidth, setCursor), data, element)
+    const settings = options(p, drawn, blank, list, element.clientWidth, setCursor)
+    settings.hooks!.setSize = [({ bbox }) => setBox(Object.fromEntries(Object.entries(bbox).map(([side, n]) => [side, n / uPlot.pxRatio])))]
+    const u = new uPlot(settings, data, element)
     plot.current = u
     hideLines()
     // New values come below a cursor that stays where it is.
@@ -312,7 +317,7 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
     }
   }, [p.times, drawn, p.unit, p.utc, p.dark, p.threshold, heat, exemplars])
   useEffect(hideLines, [hidden])
-  return { host, tip, heat }
+  return { host, tip, heat, box }
 }
 
 export function Chart(p: Props) {
@@ -322,7 +327,8 @@ export function Chart(p: Props) {
   // A series that was picked from an earlier answer hides nothing once it is gone.
   const only = useMemo(() => picked.filter((key) => shown.some((l) => l.key === key)), [picked, shown])
   const hidden = useMemo((): Choice => (line) => only.length > 0 && !only.includes(line.key), [only])
-  const { host, tip, heat } = usePlot(p, shown, hidden)
+  const { host, tip, heat, box } = usePlot(p, shown, hidden)
+  const [span, setSpan] = useState<Span | null>(null)
   const toggle = ({ key }: GraphLine, add: boolean) => {
     if (add) setPicked(only.includes(key) ? only.filter((other) => other !== key) : [...only, key])
     else setPicked(only.length === 1 && only[0] === key ? [] : [key])
@@ -334,7 +340,16 @@ export function Chart(p: Props) {
     <div class="chart">
       <div class={trace ? 'plot linked' : 'plot'} ref={host} onClick={() => trace && open(trace, '_blank', 'noopener,noreferrer')}>
         {tip && <Tooltip tip={tip} lines={shown} hidden={hidden} heat={heat} times={p.times} unit={p.unit} places={places} utc={p.utc} dark={p.dark} linked={trace !== ''} />}
+        {span && <MarkLayer times={p.times} span={span} onSpan={setSpan} box={box} />}
       </div>
+      {p.onExplain && p.times.length > 2 && (
+        <div class="toolbar slim">
+          <button type="button" aria-expanded={span !== null} onClick={() => setSpan(span ? null : proposal(p.times))}>What changed?</button>
+          {span && <span class="note">Drag across the graph, or move the sliders, to mark the range that looks wrong.</span>}
+          {span && <MarkControls times={p.times} span={span} onSpan={setSpan} utc={p.utc} tags={[...new Map(p.lines.map((l) => [l.index, l.tag]))]}
+            onFind={(index) => p.onExplain!(index, ...span)} />}
+        </div>
+      )}
       {heat ? <Scale top={heat.top} dark={p.dark} /> : legend}
       {p.lines.length > shown.length && !heat && <p class="note">The {shown.length} largest of {count(p.lines.length)} series are drawn; the table has all.</p>}
     </div>

@@ -4,12 +4,17 @@ import type { ComponentChildren } from 'preact'
 import { useRef } from 'preact/hooks'
 import { ofNode, useAccess } from './access'
 import { get, type ClusterNode, type ClusterStatus } from './api'
+import { CopiesCard } from './copies'
 import { about, formatNumber, visible } from './format'
-import { follow, judge, lags, lagText, list, present, secondsLeft, shardsOf, trouble, type Trail, type Trouble, type Verdict } from './nodes'
+import {
+  follow, judge, judgeCopies, lags, lagText, list, present, secondsLeft, shardsOf, trouble, withCopies,
+  type Trail, type Trouble, type Verdict,
+} from './nodes'
 import { Card, Facts, Problem, useData } from './parts'
-import { Moves, Shards, Spares } from './shards'
+import { Placements, Transactions } from './placed'
+import { Moves, Replacements, Shards, Spares } from './shards'
 import { useUTC } from './store'
-import { formatTime } from './time'
+import { toSecond } from './time'
 
 export function ClusterPage() {
   const { data: access, error: refused } = useAccess()
@@ -23,33 +28,48 @@ export function ClusterPage() {
   }, 2000)
   if (access && !access.wholeNode) return <Card title="Nodes"><p class="empty">{ofNode(access, 'The state of the cluster is')}</p></Card>
   if (!data) return <Problem error={error} />
-  if (data.alone) return <><Problem error={error} /><Alone /></>
+  if (data.alone) return <><Problem error={error} /><CopiesAlone c={data} /><Alone /></>
   return <Together c={data} trail={trail.current} error={error} />
+}
+
+function Judged({ state, text, reasons }: Verdict) {
+  return (
+    <section class={`card verdict ${state}`} role="status">
+      <h2>{text}</h2>
+      {reasons.length > 0 && <ul>{reasons.map((r) => <li key={r}>{r}</li>)}</ul>}
+    </section>
+  )
+}
+
+function CopiesAlone({ c }: { c: ClusterStatus }) {
+  const [utc] = useUTC()
+  const verdict = judgeCopies(c.copies, toSecond(utc))
+  return verdict ? <Judged {...verdict} /> : null
 }
 
 function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?: Error }) {
   const [utc] = useUTC()
-  const when = (time: string | number) => formatTime(Math.floor(new Date(time).getTime() / 1000) * 1000, utc)
+  const when = toSecond(utc)
   const nodes = c.groups?.length ? present(c.nodes ?? [], trail) : []
   const others = list(nodes.filter((n) => !n.self).map((n) => n.http))
-  const { state, text, reasons }: Verdict = error ? {
+  const verdict: Verdict = error ? {
     state: 'bad', text: `This node has not responded since ${when(trail.at(-1)!.at)}: what follows was true then.`,
     reasons: [`${visible(error.message)}.`, ...(others ? [`Other nodes may respond: ${others}.`] : [])],
   } : judge(c, trail, when)
   const now = nodes.find((n) => n.self)?.heard ?? ''
   const shards = shardsOf(c)
   // Another shard's failure is no reason to reset this one.
-  const refused = state === 'bad' && !shards.some((s) => s.number === c.sharding?.shard && s.majority)
+  const refused = verdict.state === 'bad' && !shards.some((s) => s.number === c.sharding?.shard && s.majority)
   return (
     <>
-      <section class={`card verdict ${state}`} role="status">
-        <h2>{text}</h2>
-        {reasons.length > 0 && <ul>{reasons.map((r) => <li key={r}>{r}</li>)}</ul>}
-      </section>
+      <Judged {...withCopies(verdict, judgeCopies(c.copies, when))} />
       {c.copy && <Copy from={c.copy.from} done={c.copy.done} total={c.copy.total} />}
       {c.sharding && <>
         {shards.length > 0 && <Shards shards={shards} />}
+        {c.sharding.replacements.length > 0 && <Replacements all={c.sharding.replacements} when={when} />}
+        {c.transactions && <Transactions all={c.transactions} />}
         {c.sharding.moves.length > 0 && <Moves moves={c.sharding.moves} paused={c.sharding.paused} />}
+        {c.sharding.keys && shards.length > 0 && <Placements all={c.sharding.keys} />}
         {c.sharding.spares.length > 0 && <Spares spares={c.sharding.spares} />}
         {shards.length > 0 && <h2 class="section">Shard {c.sharding.shard}, which this node is part of</h2>}
       </>}
@@ -61,6 +81,7 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
       <div class="columns even">
         {nodes.map((n) => <Member key={n.raftId} n={n} trail={trail} now={now} when={when} refused={refused} />)}
       </div>
+      {c.copies?.map((k) => <CopiesCard key={`${k.keyspace}/${k.id}`} k={k} when={when} />)}
     </>
   )
 }

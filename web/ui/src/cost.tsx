@@ -5,7 +5,7 @@ import { against, useAccess } from './access'
 import type { Answer } from './answers'
 import { get, remove, seriesMax, type ActiveQuery, type Stats } from './api'
 import { series } from './data'
-import { about, count } from './format'
+import { about, count, counted } from './format'
 
 // Progress looks for the query among those that run.
 export function Progress({ exprs }: { exprs: string[] }) {
@@ -21,7 +21,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
         if (!mine) return
         setId(String(mine.id))
         const [done, total] = [Number(mine.seriesDone ?? 0), Number(mine.seriesTotal ?? 0)]
-        setText(mine.phase === 'queued' ? 'waits for its turn' : `${count(Number(mine.samples ?? 0))} samples${total > 0 ? `, ${Math.floor((done / total) * 100)} % of ${count(total)} series` : ''}`)
+        setText(mine.phase === 'queued' ? 'waits for its turn' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${Math.floor((done / total) * 100)} % of ${count(total)} series` : ''}`)
       } catch {
         // The next turn tells.
       }
@@ -40,11 +40,12 @@ export function Cost({ answers, tookMs }: { answers: Answer[]; tookMs: number })
   const total = (amount: (stats: Stats) => number) => answers.reduce((sum, a) => sum + (a.data.stats ? amount(a.data.stats) : 0), 0)
   const found = answers.map((a) => series(a.data).length)
   const bytes = total((s) => s.execution?.bytesRead ?? 0)
+  const samples = total((s) => s.execution?.samples || s.samples.totalQueryableSamples)
   const parts = [
     `${count(found.reduce((a, b) => a + b))}${found.includes(seriesMax) ? ' or more' : ''} series`,
     `${about(tookMs / 1000, 'seconds')} in all`,
     `${about(total((s) => s.timings.execTotalTime), 'seconds')} on the server`,
-    `${about(total((s) => s.execution?.samples || s.samples.totalQueryableSamples), 'short')} samples`,
+    `${about(samples, 'short')} ${samples === 1 ? 'sample' : 'samples'}`,
   ]
   if (bytes > 0) parts.push(`${about(bytes, 'bytes')} read`)
   return <span class="cost">{parts.join(' · ')}</span>

@@ -26,7 +26,7 @@ export function Daily({ choices, choose }: Chooser) {
   const date = choices.date || data?.report.date || ''
   return (
     <section aria-label="By day" aria-busy={loading}>
-      <Card title="By day (UTC)" aside={<span class="note">{loading && <span class="spinner" role="status" aria-label="Counting" />} Bars: all series on disk, with downsampled copies</span>}>
+      <Card title="By day (UTC)" aside={<span class="note">{loading && <span class="spinner" role="status" aria-label="Counting" />} Bars: bytes on disk of all series, with downsampled copies</span>}>
         <Days days={days.data?.days ?? []} choices={{ ...choices, date }} choose={choose} />
         <Controls choices={{ ...choices, date }} choose={choose} again={again} />
         <Problem error={error ?? days.error} />
@@ -95,7 +95,7 @@ function Report({ report, choices, choose }: Chooser & { report: UsageReport }) 
   const pair = (row: UsageRow) => narrow(choices.match, row.name!, '=', row.value!)
   return (
     <>
-      <Facts rows={measures.map((m) => [headings[m], <Figure key={m} row={report.total} measure={m} compared={compared} />])} />
+      <Facts rows={measures.map((m) => [m === 'bytes' ? 'Estimated bytes, with memory' : headings[m], <Figure key={m} row={report.total} measure={m} compared={compared} />])} />
       <div class="columns rankings">
         <Ranking title="Metrics" rows={report.metrics} {...sorted} onPick={(r) => choose({ match: metric(r) })} link={(r) => link(r, `last_over_time(${metric(r)}[1d])`)} />
         <Ranking title="Labels" rows={report.labels} compared={compared} columns={['bytes', 'series', 'values']} by="values" onPick={(r) => choose({ label: r.name })}
@@ -105,7 +105,8 @@ function Report({ report, choices, choose }: Chooser & { report: UsageReport }) 
       </div>
       <p class="note">
         {compared && `The largest changes from ${report.compare} come first. `}Choose a name to look inside it.
-        Bytes are estimates of samples and index, without downsampled copies. They shrink when a day is sealed.
+        Bytes here are estimates of samples and index. Unlike the bars, they count what is still in memory, and no downsampled copies.
+        They shrink when a day is sealed.
       </p>
     </>
   )

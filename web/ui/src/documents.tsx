@@ -1,12 +1,15 @@
-// The documents page: collections, their indexes and how often each is used, and slow queries.
+// The documents page: all collections and slow queries, or one collection with its documents and indexes.
 
+import { useState } from 'preact/hooks'
 import { ofNode, useAccess } from './access'
 import { getKV } from './api'
+import { Reasons, useWriting } from './browse/ask'
+import { NewDocument } from './browse/document'
+import { SlowQueries, type SlowQuery } from './browse/explain'
+import { Find } from './browse/find'
 import { count, counted, formatNumber, visible } from './format'
-import { Card, Facts, Long, Problem, useData } from './parts'
+import { Card, Facts, Long, Problem, useData, Warnings } from './parts'
 import { formatRoute, type Route } from './route'
-import { useUTC } from './store'
-import { formatTime } from './time'
 import './operate.css'
 
 export interface Index {
@@ -19,11 +22,8 @@ interface Collection {
   schema?: { version: number; action: string }
   migration?: { version: number; running: boolean; progress: number; rewritten: number; failed: number; error?: string }
 }
-export interface Plan { kind: string; sorts: boolean; scans: { index: string; fields: { path: string; bounds: string[] }[] | null }[] | null }
-interface Explanation { plan: Plan; reason: string; rejected: Plan[] | null; keys_examined: number; documents_examined: number; returned: number; seconds: number }
-interface SlowQuery { time: string; collection: string; operation: string; filter: string; sort?: string; explanation: Explanation }
 interface Transfer { kind: string; collection: string; running: boolean; bytes: number; bytes_total?: number; documents: number; failed: number }
-interface Overview { collections: Collection[]; slow_queries: SlowQuery[]; transfers: Transfer[] }
+interface Overview { default_database: string; unreached: string[]; collections: Collection[]; slow_queries: SlowQuery[]; transfers: Transfer[] }
 
 const collectionsShown = 500
 const bytes = (n: number) => formatNumber(n, 'bytes')
@@ -36,29 +36,45 @@ export const traits = (i: Index) => [
   i.expireAfterSeconds !== undefined && `expires after ${formatNumber(i.expireAfterSeconds, 'seconds')}`,
 ].filter(Boolean).join(', ')
 
-// planText is a plan in one line.
-export function planText(p: Plan): string {
-  const scans = p.kind === 'collection scan' ? [] : (p.scans ?? []).map((s) => `${s.index} (${(s.fields ?? []).map((f) => `${f.path} ${f.bounds.join(' ')}`).join('; ')})`)
-  return p.kind + (scans.length > 0 ? ` of ${scans.join(' and ')}` : '') + (p.sorts ? ', then a sort' : '')
-}
-
 export function DocumentsPage({ route }: { route: Route }) {
   const access = useAccess()
-  const { data, error } = useData(access.data?.wholeNode ? 'documents' : undefined, (signal) => getKV<Overview>('docs', signal), 3000)
-  const absent = (access.data && ofNode(access.data, 'Documents are')) ||
-    (data?.collections.length === 0 && 'There is no collection yet. The first POST to /kv/docs/NAME creates one, and so does a MongoDB client at --mongo.listen.')
+  const { data, error, again } = useData(access.data?.wholeNode ? 'documents' : undefined, (signal) => getKV<Overview>('docs', signal), 3000)
+  const absent = access.data && ofNode(access.data, 'Documents are')
+  if (absent) return <Card title="Collections"><p class="empty">{absent}</p></Card>
+  const name = route.parameters.get('collection')
+  const chosen = data?.collections.find((c) => c.name === name || c.name === `${data.default_database}.${name}`)
+  const view = { ...Object.fromEntries(route.parameters), collection: chosen?.name ?? name ?? '' }
   return (
     <>
       <Problem error={error ?? access.error} />
-      {absent ? <Card title="Collections"><p class="empty">{absent}</p></Card> : data && <Stored overview={data} name={route.parameters.get('collection')} />}
+      {data && data.unreached.length > 0 && <Warnings all={[`The uses and slow queries of ${data.unreached.join(', ')} are missing: no response.`]} />}
+      {data && (name === null ? <Stored overview={data} /> : <>
+        <p class="way-up"><a href={formatRoute('documents', new URLSearchParams())}>All collections</a></p>
+        <Find key={view.collection} view={view} total={chosen?.documents} onChange={again} />
+        {chosen && <Indexes collection={chosen} />}
+        <SlowQueries list={data.slow_queries.filter((q) => q.collection === view.collection)} />
+      </>)}
     </>
   )
 }
 
-function Stored({ overview: { collections, slow_queries, transfers }, name }: { overview: Overview; name: string | null }) {
+function NoCollection() {
+  const [inserting, setInserting] = useState(false)
+  const refusal = useWriting()
+  return (
+    <Card title="Collections" aside={<button type="button" disabled={refusal !== ''} onClick={() => setInserting(true)}>New document</button>}>
+      <p class="empty">There is no collection yet. The first POST to /kv/docs/NAME creates one, and so does a MongoDB client at --mongo.listen.</p>
+      <Reasons all={[refusal]} />
+      {inserting && <NewDocument collection="" onClose={() => setInserting(false)} />}
+    </Card>
+  )
+}
+
+function Stored({ overview: { collections, slow_queries, transfers } }: { overview: Overview }) {
+  if (collections.length === 0) return <NoCollection />
   const sum = (field: 'documents' | 'bytes' | 'index_bytes') => collections.reduce((n, c) => n + c[field], 0)
   const largest = [...collections].sort((a, b) => b.bytes - a.bytes).slice(0, collectionsShown)
-  const chosen = collections.find((c) => c.name === name) ?? largest[0]
+    .sort((a, b) => a.name.localeCompare(b.name)) // by database
   return (
     <>
       {transfers.filter((t) => t.running).map((t, i) => (
@@ -73,7 +89,7 @@ function Stored({ overview: { collections, slow_queries, transfers }, name }: { 
           <tbody>
             {largest.map((c) => (
               <tr key={c.name}>
-                <td class="lead"><a href={formatRoute('documents', new URLSearchParams({ collection: c.name }))} aria-current={c === chosen}>{visible(c.name)}</a></td>
+                <td class="lead"><a href={formatRoute('documents', new URLSearchParams({ collection: c.name }))}>{visible(c.name)}</a></td>
                 <td class="number lead">{count(c.documents)}</td>
                 <td class="number" data-label="Size">{bytes(c.bytes)}</td>
                 <td class="number" data-label="Indexes">{c.indexes.length} · {bytes(c.index_bytes)}</td>
@@ -83,7 +99,6 @@ function Stored({ overview: { collections, slow_queries, transfers }, name }: { 
           </tbody>
         </table>
       </Card>
-      <Indexes collection={chosen} />
       <SlowQueries list={slow_queries} />
     </>
   )
@@ -115,36 +130,6 @@ function Indexes({ collection: c }: { collection: Collection }) {
           ))}
         </tbody>
       </table>
-    </Card>
-  )
-}
-
-function SlowQueries({ list }: { list: SlowQuery[] }) {
-  const [utc] = useUTC()
-  if (list.length === 0) return <Card title="Slow queries"><p class="empty">No query took longer than documents.slower-than.</p></Card>
-  return (
-    <Card title="Slow queries">
-      <div class="scroll" tabIndex={0} role="region" aria-label="Slow queries">
-        <table class="result stacked-rows">
-          <thead><tr><th>When</th><th class="number">Took</th><th>Query and plan</th>{['Keys read', 'Documents read', 'Returned'].map((title) => <th key={title} class="number">{title}</th>)}</tr></thead>
-          <tbody>
-            {list.map(({ explanation: e, ...q }, i) => (
-              <tr key={`${q.time} ${list.length - i}`}>
-                <td class="when lead">{formatTime(Math.floor(Date.parse(q.time) / 1000) * 1000, utc)}</td>
-                <td class="number lead">{formatNumber(e.seconds, 'seconds')}</td>
-                <td class="line">
-                  <Long text={`${q.collection} ${q.operation} ${q.filter}${q.sort ? ` sorted by ${q.sort}` : ''}`} />
-                  <p class="plan-reason"><b>{visible(planText(e.plan))}:</b> {visible(e.reason)}</p>
-                  {(e.rejected ?? []).map((p, n) => <p key={n} class="plan-reason">Rejected: {visible(planText(p))}</p>)}
-                </td>
-                <td class="number" data-label="Keys read">{count(e.keys_examined)}</td>
-                <td class="number" data-label="Documents read">{count(e.documents_examined)}</td>
-                <td class="number" data-label="Returned">{count(e.returned)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
     </Card>
   )
 }

@@ -5,10 +5,10 @@ import { Card, Problem } from './parts'
 import './operate.css'
 
 const purposes = [
-  ['partitionBytes', 'Partitions', 'Samples and their index.'],
+  ['partitionBytes', 'In partitions', 'Samples, their index and downsampled copies.'],
   ['logBytes', 'Log', 'Recent writes. Its files are allocated ahead and reused, so they take space on an idle node too.'],
   ['ballastBytes', 'Reserve', 'The file BALLAST. The node frees it when the disk is full, so that deletions still work.'],
-  ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, and removed rows that wait for a compaction.'],
+  ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, monthly copies of small days for faster queries, and removed rows that wait for a compaction.'],
   ['snapshotBytes', 'Snapshots', 'Files that only snapshots hold. Delete a snapshot’s folder to free them.'],
   ['damagedBytes', 'Damaged tables', 'Tables that were set aside in store/damaged.'],
   ['otherFileBytes', 'Other files', 'The store’s manifest, temporary files, and anything else in the folder.'],

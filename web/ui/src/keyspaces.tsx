@@ -2,12 +2,14 @@
 
 import { ofNode, useAccess } from './access'
 import { get } from './api'
+import { keysLink } from './browse/source'
 import { count, counted, formatNumber, quoted, visible } from './format'
 import { HotKeys, Policies } from './keys'
-import { Bars, Card, Facts, Long, Problem, useData } from './parts'
+import { Bars, Card, Facts, Long, Problem, useData, Warnings } from './parts'
 import { formatRoute, type Route } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
+import { Versions } from './versions'
 import './operate.css'
 
 interface Keyspace {
@@ -16,7 +18,7 @@ interface Keyspace {
   usedBytes: number; keys: number; expiring: number; hits: number; misses: number; expired: number; evicted: number
   types: { type: string; keys: number; bytes: number }[]
   largest: { key: string; type: string; bytes: number; elements: number }[]
-  hottest: { key: string; perSecond: number }[]
+  warning?: string // that the figures leave out other shards
 }
 interface SlowCommand { id: number; time: string; seconds: number; database: number; arguments: string[]; client: string; name: string }
 interface Status {
@@ -33,6 +35,11 @@ export const hitRate = (hits: number, misses: number) => (hits + misses === 0 ? 
 export const commandLine = (words: string[]) => words.map((word) => (/^[^\s"]+$/.test(word) ? word : quoted(word))).join(' ')
 
 export function KeyspacesPage({ route }: { route: Route }) {
+  const [keyspace, key] = [route.parameters.get('keyspace'), route.parameters.get('key') ?? '']
+  return keyspace ? <Versions key={`${keyspace}/${key}`} keyspace={keyspace} name={key} /> : <AllKeyspaces route={route} />
+}
+
+function AllKeyspaces({ route }: { route: Route }) {
   const access = useAccess()
   const { data, error } = useData(access.data?.wholeNode ? 'keyspaces' : undefined, (signal) => get<Status>('status/keyspaces', {}, signal), 3000)
   const absent = (access.data && ofNode(access.data, 'Keyspaces are')) || (data && whyAbsent(data))
@@ -58,10 +65,11 @@ function Served({ status, name }: { status: Status; name: string }) {
     <>
       {status.damagedRows > 0 && <div class="problem" role="alert"><b>Damaged data</b><span>The server skipped {counted(status.damagedRows, 'damaged row')}. Its log has the details.</span></div>}
       {status.loading && <p class="warning" role="status">Stored keys are still loading. The figures count those in memory.</p>}
+      <Warnings all={all.filter((k) => k.warning).map((k) => `${k.name}: ${k.warning}.`)} />
       <Facts rows={[
         ['Memory', `${bytes(sum('usedBytes'))} of ${bytes(status.maxMemoryBytes)}`], ['Keys', count(sum('keys'))], ['Hit rate', hitRate(sum('hits'), sum('misses'))],
         ['Clients', count(status.clients) + (status.blockedClients > 0 ? `, ${count(status.blockedClients)} blocked` : '')], ['Commands', count(status.commands)],
-        ['Log to checkpoint', bytes(status.logBytes)], status.replicated ? ['Served by', status.node] : ['Address', status.address || 'HTTP only'],
+        ['Log since the last checkpoint', bytes(status.logBytes)], status.replicated ? ['Served by', status.node] : ['Address', status.address || 'HTTP only'],
       ]} />
       <Overview all={all} chosen={chosen} />
       {chosen && <Details keyspace={chosen} />}
@@ -102,11 +110,8 @@ function Details({ keyspace: k }: { keyspace: Keyspace }) {
       <Card title={`Memory by type in ${k.name}`}>
         <Bars unit="bytes" rows={types.map((t) => ({ name: t.type, value: t.bytes, text: `${counted(t.keys, 'key')} · ${bytes(t.bytes)}` }))} />
       </Card>
-      <Card title={`Largest keys in ${k.name}`}>
+      <Card title={`Largest keys in ${k.name}`} aside={k.name !== 'redis:cluster' && <a href={keysLink({ space: k.name })}>Browse its keys</a>}>
         <Bars unit="bytes" rows={k.largest.map((l) => ({ name: l.key || '""', value: l.bytes, text: `${l.type}${l.type === 'string' ? '' : ` of ${count(l.elements)}`} · ${bytes(l.bytes)}` }))} />
-      </Card>
-      <Card title={`Hottest keys in ${k.name}`} aside={<span class="note">estimated</span>}>
-        <Bars unit="commands per second" rows={k.hottest.map((h) => ({ name: h.key || '""', value: h.perSecond, text: formatNumber(h.perSecond, 'persecond', 3) }))} />
       </Card>
     </div>
   )

@@ -1,44 +1,51 @@
 // The application: the frame with its navigation, and the page of the address.
 
 import { render } from 'preact'
-import { useEffect } from 'preact/hooks'
-import { AlertsPage } from './alerting/alerts'
-import { RulesPage } from './alerting/rules'
-import { CardinalityPage } from './cardinality'
-import { ClusterPage } from './cluster'
-import { DocumentsPage } from './documents'
-import { ExplorePage } from './explore'
-import { KeyspacesPage } from './keyspaces'
-import { followPrometheusLink } from './prometheus'
-import { QueriesPage } from './queries'
-import { QueryPage } from './query'
-import { formatRoute, pages, useRoute, type Page } from './route'
-import { StatusPage } from './status'
-import { StoragePage } from './storage'
-import { TargetsPage } from './targets'
-import { useTheme, useUTC, type Theme } from './store'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import 'uplot/dist/uPlot.min.css'
 import './style.css'
+import './menu.css'
+import { linkTo, Menu } from './menu'
+import { front, pages, useRoute, type PageView } from './pages'
+import { followPrometheusLink } from './prometheus'
+import type { Route } from './route'
+import { useTheme, useUTC, type Theme } from './store'
 
-const titles: Record<Page, string> = {
-  query: 'Query', explore: 'Explore', alerts: 'Alerts', rules: 'Rules', cardinality: 'Cardinality', storage: 'Storage', keyspaces: 'Keyspaces', documents: 'Documents', queries: 'Queries', targets: 'Targets', cluster: 'Cluster', status: 'Status',
+// Content draws the page of a route when its code has come.
+function Content({ route }: { route: Route }) {
+  const loading = useMemo(() => pages[route.page].load(), [])
+  const [{ View, failed }, setLoaded] = useState<{ View?: PageView; failed?: boolean }>(loading instanceof Promise ? {} : { View: loading })
+  useEffect(() => {
+    if (loading instanceof Promise) loading.then((View) => setLoaded({ View }), () => setLoaded({ failed: true }))
+  }, [])
+  if (View) return <View route={route} />
+  if (!failed) return <p class="empty">Loading…</p>
+  return (
+    <div class="problem" role="alert">
+      <b>This page did not load</b>
+      <span>The server is away, or was upgraded. <button type="button" onClick={() => location.reload()}>Reload</button></span>
+    </div>
+  )
 }
 
 function App() {
   const route = useRoute()
+  const { title } = pages[route.page]
   const [theme, setTheme] = useTheme()
   const [utc, setUTC] = useUTC()
+  const [open, setOpen] = useState(false) // the menu of a phone
   useEffect(() => {
     document.documentElement.dataset.theme = theme
   }, [theme])
   useEffect(() => {
-    document.title = `${titles[route.page]} · Varve`
-  }, [route.page])
+    document.title = `${title} · Varve`
+    setOpen(false)
+  }, [title])
   return (
     <>
       <a class="skip" href="#content" onClick={(e) => { e.preventDefault(); document.getElementById('content')?.focus() }}>To the content</a>
-      <header class="top">
-        <a class="brand" href={formatRoute('query', new URLSearchParams())}>
+      <header class={open ? 'top open' : 'top'} onKeyDown={(e) => e.key === 'Escape' && setOpen(false)}>
+        <a class="brand" href={linkTo(front)}>
           <svg viewBox="0 0 32 32" width="26" height="26" aria-hidden="true">
             <g fill="none" stroke-width="5" stroke-linecap="round">
               <path stroke="#0e7490" d="M3 8c7-5 9 3 15 1s7-4 11-2" />
@@ -48,10 +55,9 @@ function App() {
           </svg>
           Varve
         </a>
-        <nav aria-label="Pages">
-          {pages.map((p) => <a key={p} href={formatRoute(p, new URLSearchParams())} aria-current={p === route.page ? 'page' : undefined}>{titles[p]}</a>)}
-        </nav>
-        <span class="spread" />
+        <button type="button" class="opener" aria-label={`Menu, at ${title}`} aria-expanded={open} aria-controls="menu"
+          onClick={() => setOpen(!open)}>{title}</button>
+        <Menu current={route.page} onPick={() => setOpen(false)} />
         <select aria-label="Time zone" value={utc ? 'utc' : 'local'} onChange={(e) => setUTC(e.currentTarget.value === 'utc')}>
           <option value="local">local time</option><option value="utc">UTC</option>
         </select>
@@ -60,19 +66,8 @@ function App() {
         </select>
       </header>
       <main id="content" tabIndex={-1}>
-        <h1 class="unseen">{titles[route.page]}</h1>
-        {route.page === 'query' && <QueryPage route={route} />}
-        {route.page === 'explore' && <ExplorePage route={route} />}
-        {route.page === 'alerts' && <AlertsPage route={route} />}
-        {route.page === 'rules' && <RulesPage route={route} />}
-        {route.page === 'cardinality' && <CardinalityPage />}
-        {route.page === 'storage' && <StoragePage />}
-        {route.page === 'keyspaces' && <KeyspacesPage route={route} />}
-        {route.page === 'documents' && <DocumentsPage route={route} />}
-        {route.page === 'queries' && <QueriesPage />}
-        {route.page === 'targets' && <TargetsPage route={route} />}
-        {route.page === 'cluster' && <ClusterPage />}
-        {route.page === 'status' && <StatusPage />}
+        <h1 class="unseen">{title}</h1>
+        <Content key={route.page} route={route} />
       </main>
     </>
   )

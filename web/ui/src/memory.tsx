@@ -1,6 +1,6 @@
 // What requests hold of the memory that they share, and what is kept beside them.
 
-import { get, type MemoryStatus } from './api'
+import { get, type MemoryBasis, type MemoryStatus } from './api'
 import { count, formatNumber } from './format'
 import { Card, Problem, useData } from './parts'
 
@@ -11,6 +11,26 @@ export function summary(m: MemoryStatus): string {
   return `${formatNumber(held, 'bytes')} of ${formatNumber(m.limitBytes, 'bytes')} are taken, ${waiting}`
 }
 
+const sources: Record<string, string> = {
+  machine: 'the machine has', 'control group': 'the container allows', assumed: 'Varve assumes', 'storage.memory': 'storage.memory allows',
+}
+
+// reason says how the limit at which Go collects garbage harder comes about. The first use of a memory
+// keyspace lowers it, if the start has set nothing aside for keys.
+export function reason(b: MemoryBasis, limit: number): string {
+  if (b.gomemlimit) return 'The variable GOMEMLIMIT sets the memory limit of Go.'
+  const share = 0.85
+  const keys = b.keyBytes || b.bytes - limit / share
+  const all = `the ${formatNumber(b.bytes, 'bytes')} that ${sources[b.source] ?? b.source}`
+  const aside = `Of ${all}, ${formatNumber(keys, 'bytes')} are for keys in memory (redis.max-memory). `
+  return `${keys > 1 << 20 ? aside : ''}The memory limit of Go is ${share * 100} % of ${keys > 1 << 20 ? 'the rest' : all}.`
+}
+
+export function MemoryReason({ limit }: { limit: number }) {
+  const basis = useData('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal)).data?.basis
+  return basis ? <p class="note">{reason(basis, limit)}</p> : null
+}
+
 export function Memory() {
   const { data, error } = useData('memory', (signal) => get<MemoryStatus>('status/memory', {}, signal), 2000)
   const share = (bytes: number) => `${Math.min(100, (bytes / Math.max(1, data!.limitBytes)) * 100)}%`
@@ -19,7 +39,7 @@ export function Memory() {
       <Problem error={error} />
       {data && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Memory">
-          <table class="result">
+          <table class="result memory">
             <thead><tr><th>Held by</th><th class="number">Now</th><th class="timeline">Share</th><th class="number">Most</th><th class="number">Refused</th></tr></thead>
             <tbody>
               {data.uses.map((u) => (
@@ -40,7 +60,7 @@ export function Memory() {
               ))}
             </tbody>
           </table>
-          <p class="note">Requests share what the bars show: the most that each kind has held, and how many were refused, since the node started. What is kept without any request has bounds of its own.</p>
+          <p class="note">Requests share one budget. Most and Refused count since the node started. What is kept without any request has bounds of its own.</p>
         </div>
       )}
     </Card>

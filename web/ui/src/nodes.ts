@@ -1,6 +1,6 @@
 // What the state of a cluster means to those who look after it, in plain words.
 
-import type { ClusterNode, ClusterStatus, Shard } from './api'
+import type { ClusterNode, ClusterStatus, Copies, Placed, Shard } from './api'
 import { count, formatNumber, visible } from './format'
 import type { Remark } from './health'
 
@@ -82,11 +82,12 @@ export function shardsOf(c: ClusterStatus): Shard[] {
 }
 
 // outage says which requests fail because of a shard. It is empty if none do.
-function outage(s: Shard): string {
+function outage(s: Shard, placed: Placed[]): string {
   if (s.state === 'forming') return ''
   const writes = s.slots > 0 ? ['writes of its series'] : []
   if (s.majority) return s.full && s.slots > 0 ? `Shard ${s.number} has full disks: writes of its series are refused.` : ''
-  const keys = s.number === 1 ? ['requests for keys and documents'] : []
+  const hasKeys = s.number === 1 || placed.some((p) => p.parts.some((part) => part.shard === s.number))
+  const keys = hasKeys ? [`requests for ${placed.length > 0 ? 'its ' : ''}keys and documents`] : []
   return `Shard ${s.number} has no majority: ${sentence([...writes, ...keys, 'queries that need its samples'])} fail.`
 }
 
@@ -101,9 +102,33 @@ function shardFaults(c: ClusterStatus, when: (time: string) => string): { faults
     faults.push(`shard ${number} is on a detour`)
     reasons.push(`The other shards have taken the new samples of shard ${number} since ${when(detour.since)}.`)
   }
+  if (c.sharding?.replacements.some((r) => r.state === 'blocked')) faults.push('the replacement of a node is blocked')
+  if (c.transactions) faults.push('transactions over shards wait')
   const warnings = c.sharding?.warnings ?? []
   if (warnings.length > 0) faults.push(warnings.length > 1 ? 'there are warnings' : 'there is a warning')
   return { faults, reasons: [...reasons, ...warnings.map(visible)] }
+}
+
+// judgeCopies tells of the keyspaces that are lost or have no policy, if there are any.
+export function judgeCopies(all: Copies[] = [], when: (time: string) => string): Verdict | undefined {
+  const [lost, unnamed] = ['lost', 'no policy'].map((state) => all.filter((k) => k.state === state))
+  const names = (some: Copies[]) => list([...new Set(some.map((k) => k.keyspace))])
+  const reasons = [
+    ...lost.map((k) => `${visible(k.keyspace)} lost its last copy, and began again empty at ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
+      + 'Import its keys, and then declare it with varve kv declare --force.'),
+    ...unnamed.map((k) => `Requests do not see the keys of ${visible(k.keyspace)} on ${list(k.nodes.map((n) => n.node))}. `
+      + `Declare it again, or drop them with DELETE /kv/repair/${visible(k.keyspace)}.`),
+  ]
+  if (lost.length > 0) return { state: 'bad', text: `The keys of ${names(lost)} are lost.`, reasons }
+  if (unnamed.length > 0) return { state: 'warn', text: `The copies of ${names(unnamed)} have no policy.`, reasons }
+}
+
+// withCopies adds the verdict of judgeCopies to that of judge, and puts the worse one first.
+export function withCopies(nodes: Verdict, copies?: Verdict): Verdict {
+  if (!copies) return nodes
+  if (nodes.state === 'good') return copies
+  const [first, second] = copies.state === 'bad' && nodes.state !== 'bad' ? [copies, nodes] : [nodes, copies]
+  return { ...first, reasons: [...first.reasons, second.text, ...second.reasons] }
 }
 
 // judge says how the cluster is. when writes a time.
@@ -140,7 +165,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
 
   if (c.notReady) return verdict('bad', 'Requests do not work on this node.')
-  const [worst, ...outages] = shards.map(outage).filter(Boolean)
+  const [worst, ...outages] = shards.map((s) => outage(s, c.sharding?.keys ?? [])).filter(Boolean)
   if (worst) {
     reasons.unshift(...outages)
     return verdict('bad', worst)
@@ -151,6 +176,8 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
     faults.push('the upgrade is not finished')
     reasons.push(`The nodes run different versions: ${list(versions)}.`)
   }
+  const degraded = (c.copies ?? []).filter((k) => k.state === 'degraded').map((k) => k.keyspace)
+  if (degraded.length > 0) faults.push(`the copies of ${list(degraded)} are degraded`)
   if (up <= needed && voters.length > 1) reasons.push(`No other voting node ${shards.length > 0 ? 'of this shard ' : ''}may fail now.`)
   if (voters.length === 1 && faults.length === 0) {
     faults.push(`nothing can be written without ${visible(voters[0].name)}`)

@@ -3,20 +3,21 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { analysis, ask, letter, lineUnit, type Answer, type Question, type Range } from './answers'
 import { seriesMax } from './api'
+import { changedLink } from './changed/link'
 import { Cost, Progress } from './cost'
 import { toCSV } from './csv'
 import { series } from './data'
 import { Editor } from './editor'
-import { count, unitNames } from './format'
+import { count, unitNames, visible } from './format'
 import { History } from './history'
 import { download, Problem } from './parts'
-import { SplitButtons } from './refine'
+import { RecordedNames, SplitButtons } from './refine'
 import { Explained, Results, useAnswers, useChart, type Actions } from './results'
 import { expressionsMax, type Panel } from './route'
 import { useStored } from './store'
 
 // truncated is the server's warning of an answer that the page's limit has shortened.
-const truncated = 'results truncated due to limit'
+export const truncated = 'results truncated due to limit'
 
 interface Props extends Omit<Actions, 'onFilter'> {
   index: number
@@ -34,7 +35,7 @@ interface Props extends Omit<Actions, 'onFilter'> {
 const expressions = (panel: Panel) => [panel.expr, ...panel.more]
 const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
 
-function useQuestions({ panel, range, at, tick }: Props): Question[] {
+export function useQuestions({ panel, range, at, tick }: Pick<Props, 'panel' | 'range' | 'at' | 'tick'>): Question[] {
   const instant = panel.view === 'table'
   const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
   // A refresh repeats what was run, not the text that is being typed.
@@ -62,17 +63,21 @@ export function PanelView(p: Props) {
   const results = useMemo(() => (
     <>
       <Results panel={panel} answers={answers} onZoom={(from, to) => latest.current.onZoom(from, to)} onPan={(share) => latest.current.onPan(share)}
+        onExplain={(index, from, to) => { location.hash = changedLink(answers.find((a) => a.index === index)!.expr, from, to) }}
+        onCorrect={rewrite}
         onFilter={async (index, label, value) => rewrite(index, (await analysis()).filterBy(answers.find((a) => a.index === index)!.expr, label, value))} />
       {(panel.view === 'table' || (panel.view === 'graph' && panel.drawing !== 'heatmap')) && answers.filter(canSplit).map((a) => (
         <SplitButtons key={a.index} answer={a} tag={tag(a.index)} onSplit={async (label) => rewrite(a.index, (await analysis()).splitBy(a.expr, label))} />
       ))}
+      {answers.filter((a) => !a.earlier).map((a) => <RecordedNames key={a.index} expr={a.expr} onExpand={(expr) => rewrite(a.index, expr)} />)}
     </>
   ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, texts.length])
 
   return (
     <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
+      {panel.title && <header><h2>{visible(panel.title)}</h2></header>}
       {texts.map((text, i) => (
-        <Expression key={i} text={text} tag={letter(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
+        <Expression key={i} text={text} tag={tag(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
           onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
           onClose={texts.length > 1 ? () => onRewrite(withExpressions(panel, texts.toSpliced(i, 1))) : p.onClose} />
       ))}
@@ -111,7 +116,7 @@ function Expression({ text, tag, label, error, onChange, onRun, onCancel, onClos
   return (
     <>
       <div class="ask">
-        <i class="letter" aria-hidden="true">{tag}</i>
+        {tag && <i class="letter" aria-hidden="true">{tag}</i>}
         <Editor value={text} error={error?.message ?? ''} label={label} onChange={onChange} onRun={() => onRun()} />
         <button type="button" ref={opener} aria-expanded={looking} onClick={() => setLooking(!looking)}>History</button>
         <button type="button" title={favourite ? 'Forget this favourite' : 'Keep as a favourite'} aria-label="Favourite" aria-pressed={favourite} disabled={expr === ''}

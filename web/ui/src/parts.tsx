@@ -38,6 +38,8 @@ export function useData<T>(key: string | undefined, load: (signal: AbortSignal) 
 const kinds: Record<string, string> = {
   bad_data: 'The server does not understand this', execution: 'This cannot be evaluated', canceled: 'The query was ended', timeout: 'This took too long',
   unavailable: 'The server is unavailable', not_found: 'There is nothing like that', internal: 'The server has failed', network: 'No response',
+  conflict: 'Nothing was changed',
+  precondition_failed: 'Somebody else was first', forbidden: 'This is not allowed', too_large: 'This is too large',
 }
 
 export function Problem({ error }: { error?: Error }) {
@@ -119,9 +121,9 @@ export function Facts({ rows }: { rows: [string, ComponentChildren][] }) {
   )
 }
 
-export function download(name: string, type: string, text: string) {
+export function download(name: string, type: string, content: BlobPart) {
   const link = document.createElement('a')
-  link.href = URL.createObjectURL(new Blob([text], { type }))
+  link.href = URL.createObjectURL(new Blob([content], { type }))
   link.download = name
   link.click()
   setTimeout(() => URL.revokeObjectURL(link.href), 1000)

@@ -1,22 +1,24 @@
-// A graph of an expression over the last hour, without anything to set.
+// A graph of an expression over a range up to now, without anything to set.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { ask, graphLines } from './answers'
 import { grid } from './data'
 import { Problem, useData } from './parts'
 import { isDark, useTheme, useUTC } from './store'
+import { autoStep, parseDuration } from './time'
 
-const [hour, step] = [3600e3, 15]
 const seriesShown = 50
 
-export function Preview({ expr, onZoom }: { expr: string; onZoom(from: number, to: number): void }) {
+export function Preview({ expr, range, onZoom }: { expr: string; range: string; onZoom(from: number, to: number): void }) {
+  const length = parseDuration(range)!
+  const step = autoStep(length, 240)
   const [theme] = useTheme()
   const [utc] = useUTC()
   const [chart, setChart] = useState<typeof import('./chart') | null>(null)
   useEffect(() => void import('./chart').then(setChart, () => undefined), [])
   const { data, error } = useData('preview ' + expr, async (signal) => {
     const to = Math.floor(Date.now() / 1000 / step) * step * 1000
-    return { data: await ask({ expr, index: 0, range: { from: to - hour, to, step } }, signal, seriesShown) }
+    return { data: await ask({ expr, index: 0, range: { from: to - length, to, step } }, signal, seriesShown) }
   })
   const drawn = useMemo(() => {
     if (!data) return null
@@ -25,7 +27,7 @@ export function Preview({ expr, onZoom }: { expr: string; onZoom(from: number, t
   }, [data])
   if (error) return <Problem error={error} />
   if (!drawn || !chart) return <p class="empty coming">Loading…</p>
-  if (drawn.lines.length === 0) return <p class="empty">It had no values in the last hour.</p>
+  if (drawn.lines.length === 0) return <p class="empty">It had no values in the last {range}.</p>
   return (
     <>
       <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit} utc={utc} dark={isDark(theme)} onZoom={onZoom} />

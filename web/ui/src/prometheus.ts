@@ -16,12 +16,24 @@ export function translateLink(url: URL): string | null {
     case 'graph': case 'query':
       return formatRoute('query', translateGraph(p))
     case 'alerts': case 'rules':
+      if (url.hash.startsWith('#/')) return formatRoute('alerts', translateAlertmanager(url.hash))
       return formatRoute(page, given({ search: p.get('search') || anchor, state: only('state') }))
-    case 'targets':
-      return formatRoute(page, given({ search: p.get('search') || p.get('pool') || p.get('scrapePool') || anchor.replace(/^(pool|job)-/, ''), health: only('health') ?? only('state') }))
+    case 'config': case 'flags': case 'status':
+      return formatRoute('status', given({}))
+    case 'tsdb-status':
+      return formatRoute('cardinality', given({}))
+    case 'targets': case 'service-discovery':
+      return formatRoute('targets', given({ search: p.get('search') || p.get('pool') || p.get('scrapePool') || anchor.replace(/^(pool|job)-/, ''), health: only('health') ?? only('state') }))
     default:
       return null
   }
+}
+
+// /alertmanager/ leads to /alerts, with the fragment of a link to Alertmanager's pages.
+function translateAlertmanager(hash: string): URLSearchParams {
+  const p = new URLSearchParams(hash.slice(hash.indexOf('?') + 1))
+  if (hash.startsWith('#/silences/new')) return new URLSearchParams({ silence: p.get('filter') ?? '' })
+  return new URLSearchParams(p.get('receiver') ? { search: `receiver=${p.get('receiver')}` } : {})
 }
 
 // Each panel of Prometheus has a range of its own. Here all share that of the first graph.

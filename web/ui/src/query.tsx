@@ -1,14 +1,16 @@
 // The query page: any number of expressions over one range of time.
 
+import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Range } from './answers'
-import { ApiError, get } from './api'
+import { ApiError } from './api'
 import { PanelView } from './panel'
 import { Problem } from './parts'
-import { decodeQuery, encodeQuery, first, firstRange, newPanel, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from './route'
+import { decodeQuery, encodeQuery, newPanel, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from './route'
 import { ShareButton } from './share'
 import { useChange, useStored, useUTC } from './store'
 import { autoStep, fixedTime, formatDuration, parseDuration, parseTime, shownTime, typedEnd, typedStart } from './time'
+import { SaveForm } from './views/save'
 
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
 const refreshes = ['', '5s', '10s', '30s', '1m', '5m']
@@ -32,39 +34,22 @@ export function resolve(s: QueryState, now: number, utc: boolean, points: number
   return { from: aligned, to: aligned + Math.floor((to - aligned) / 1000 / step) * step * 1000, step }
 }
 
-export function QueryPage({ route }: { route: Route }) {
-  const [last, setLast] = useStored('last', '')
-  const current = () => (route.parameters.size > 0 || last !== '' ? decodeQuery(route.parameters.size > 0 ? route.parameters : new URLSearchParams(last)) : first())
-  const [state, setState] = useState(current)
+export type Times = ReturnType<typeof useTimes>
+
+// useTimes keeps the moment that all panels of a page share, and draws the controls of their range.
+export function useTimes(state: QueryState, change: (next: QueryState, route?: typeof replaceRoute) => void) {
   const [utc] = useUTC()
+  const [unfolded, setUnfolded] = useState(false) // a phone shows one row of the toolbar
   const [tick, setTick] = useState(0)
   const [now, setNow] = useState(() => Date.now())
-  // Panels have numbers, since the place of one changes when another is removed.
-  const numbers = useRef({ next: 0, inUse: [] as number[] }).current
-  while (numbers.inUse.length < state.panels.length) numbers.inUse.push(numbers.next++)
 
   const points = Math.max(100, Math.min(600, Math.floor((innerWidth - 120) / 2.5)))
   const range = useMemo(() => resolve(state, now, utc, points), [state.from, state.to, state.step, now, utc, points])
 
-  // Who comes for the first time sees this server's own metrics, over as long as it has some.
-  useEffect(() => {
-    if (route.parameters.size > 0 || last !== '') return
-    const control = new AbortController()
-    get<{ startTime: string; serverTime: string }>('status/runtimeinfo', {}, control.signal)
-      .then(({ data }) => setState((s) => (s.from === first().from ? { ...s, from: firstRange((Date.parse(data.serverTime) - Date.parse(data.startTime)) / 1000) } : s)), () => undefined)
-    return () => control.abort()
-  }, [])
-
-  const change = (next: QueryState, route = replaceRoute) => {
-    setState(next)
-    setLast(encodeQuery(next).toString())
-    route('query', encodeQuery(next))
-  }
   const run = () => {
     setNow(Date.now())
     setTick((n) => n + 1)
   }
-  useChange(route, () => { setState(current()); run() })
   // A refresh would give up the queries under way: one that takes longer never had an answer.
   const underWay = useRef(0)
   useEffect(() => {
@@ -92,12 +77,11 @@ export function QueryPage({ route }: { route: Route }) {
     absolute(middle - half, Math.min(middle + half, Date.now()))
   }
   const quick = state.to === 'now' && state.from.startsWith('now-') ? state.from.slice(4) : ''
-  const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
   const second = Math.floor(now / 1000) * 1000
 
-  return (
+  const toolbar = (more?: ComponentChildren) => (
     <>
-      <div class="toolbar" role="group" aria-label="Range of time">
+      <div class={unfolded ? 'toolbar times' : 'toolbar times folded'} role="group" aria-label="Range of time">
         <button type="button" title="Earlier" aria-label="Earlier" onClick={() => shift(-0.5)}>‹</button>
         <select aria-label="Range up to now" value={ranges.includes(quick) ? quick : ''} onChange={(e) => e.currentTarget.value && setRange('now-' + e.currentTarget.value, 'now')}>
           <option value="" disabled>custom</option>
@@ -106,6 +90,7 @@ export function QueryPage({ route }: { route: Route }) {
         <button type="button" title="Later" aria-label="Later" onClick={() => shift(0.5)}>›</button>
         <button type="button" title="Zoom in" aria-label="Zoom in" onClick={() => zoom(0.5)}>+</button>
         <button type="button" title="Zoom out" aria-label="Zoom out" onClick={() => zoom(2)}>−</button>
+        <button type="button" class="unfold" aria-expanded={unfolded} onClick={() => setUnfolded(!unfolded)}>More</button>
         <TimeField label="From" value={shownTime(state.from, utc)} onSet={(v) => setRange(typedStart(v, state, Date.now(), utc), state.to)} />
         <TimeField label="To" value={shownTime(state.to, utc)} onSet={(v) => setRange(state.from, typedEnd(v, state, Date.now(), utc))} />
         <TimeField label="Step" value={state.step} hint={typeof range === 'string' ? '' : formatDuration(range.step * 1000)} onSet={(v) => { change({ ...state, step: v }); run() }} />
@@ -117,12 +102,47 @@ export function QueryPage({ route }: { route: Route }) {
         </label>
         <button type="button" class="primary" onClick={run}>Run all</button>
         <ShareButton state={state} now={second} utc={utc} />
+        {more}
       </div>
       {typeof range === 'string' && <Problem error={new ApiError(range, 'bad_data', 0)} />}
+    </>
+  )
+  const zoomTo = (from: number, to: number) => absolute(from * 1000, to * 1000)
+  const at = parseTime(state.to, second, utc) ?? second
+  return { range: typeof range === 'string' ? null : range, at, tick, underWay, run, shift, zoomTo, toolbar }
+}
+
+export function QueryPage({ route }: { route: Route }) {
+  const [last, setLast] = useStored('last', '')
+  const current = () => decodeQuery(route.parameters.size > 0 ? route.parameters : new URLSearchParams(last))
+  const [state, setState] = useState(current)
+  const [saving, setSaving] = useState(false)
+  const saver = useRef<HTMLButtonElement>(null)
+  // Panels have numbers, since the place of one changes when another is removed.
+  const numbers = useRef({ next: 0, inUse: [] as number[] }).current
+  while (numbers.inUse.length < state.panels.length) numbers.inUse.push(numbers.next++)
+
+  const change = (next: QueryState, route = replaceRoute) => {
+    setState(next)
+    setLast(encodeQuery(next).toString())
+    route('query', encodeQuery(next))
+  }
+  const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
+  const { range, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
+  useChange(route, () => { setState(current()); run() })
+  const closeForm = () => {
+    setSaving(false)
+    saver.current?.focus()
+  }
+
+  return (
+    <>
+      {toolbar(<button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>)}
+      {saving && <SaveForm state={state} onChange={change} onClose={closeForm} />}
       {state.panels.map((panel, i) => (
-        <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={typeof range === 'string' ? null : range} at={parseTime(state.to, second, utc) ?? second} tick={tick} underWay={underWay}
+        <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} at={at} tick={tick} underWay={underWay}
           onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run}
-          onZoom={(from, to) => absolute(from * 1000, to * 1000)} onPan={shift}
+          onZoom={zoomTo} onPan={shift}
           onClose={state.panels.length > 1 ? () => { numbers.inUse.splice(i, 1); change({ ...state, panels: state.panels.filter((_, k) => k !== i) }) } : undefined} />
       ))}
       <p><button type="button" onClick={() => change({ ...state, panels: [...state.panels, newPanel()] })}>Add an expression</button></p>

@@ -1,11 +1,12 @@
-// Buttons that rewrite an expression: split by a label, filter by a value.
+// Buttons that rewrite an expression: split by a label, filter by a value, expand a recorded name.
 
 import { useMemo } from 'preact/hooks'
 import { analysis, type Answer } from './answers'
 import { post } from './api'
 import { series, telling } from './data'
-import { labelPair, visible } from './format'
+import { beginning, labelPair, visible } from './format'
 import { useData } from './parts'
+import { formatRoute } from './route'
 
 export function FilterButton({ label, value, onFilter }: { label: string; value: string; onFilter(): void }) {
   const name = `Filter by ${labelPair(label, value)}`
@@ -43,5 +44,31 @@ export function SplitButtons({ answer, tag, onSplit }: { answer: Answer; tag: st
       {verb}
       {offered.map((label) => <button type="button" key={label} aria-label={`${verb} ${visible(label)}`} onClick={() => onSplit(label)}>{visible(label)}</button>)}
     </div>
+  )
+}
+
+async function expansions(expr: string) {
+  const { expand, findRecordings } = await analysis()
+  const rules = await findRecordings(expr)
+  const failure = (name: string) => rules.find((r) => r.name === name && r.lastError)?.lastError
+  return { expr, all: [...new Set(rules.map((r) => r.name))].map((name) => ({ name, failure: failure(name), ...expand(expr, name, rules) })) }
+}
+
+// RecordedNames offers the rule behind each recorded metric of an expression.
+export function RecordedNames({ expr, onExpand }: { expr: string; onExpand(expr: string): void }) {
+  const { data } = useData(expr, async () => ({ data: await expansions(expr) }))
+  if (data?.expr !== expr) return null
+  return (
+    <>
+      {data.all.map((e) => (
+        <div key={e.name} class="toolbar slim split">
+          <span><code>{visible(e.name)}</code> is recorded by <a href={formatRoute('rules', new URLSearchParams({ rule: e.name }))}>a rule</a>.</span>
+          {'expr' in e
+            ? <button type="button" aria-label={`Replace by its expression: ${visible(e.name)}`} onClick={() => onExpand(e.expr)}>Replace by its expression</button>
+            : <span>Its expression cannot replace it: {visible(e.obstacle)}.</span>}
+          {e.failure && <p class="warning">The rule fails: {visible(beginning(e.failure, 400))}</p>}
+        </div>
+      ))}
+    </>
   )
 }

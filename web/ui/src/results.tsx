@@ -20,7 +20,8 @@ const nothing: Outcome = { answers: [], failures: [], tookMs: 0 }
 
 // useAnswers asks whenever the questions change. A question that fails leaves the others'
 // answers; if all fail, the last answers stay. underWay counts the panels that wait.
-export function useAnswers(questions: Question[], underWay: { current: number }): Outcome & { cancel?: () => void } {
+// Only what somebody has typed goes into the history.
+export function useAnswers(questions: Question[], underWay: { current: number }, typed = true): Outcome & { cancel?: () => void } {
   const [outcome, setOutcome] = useState(nothing)
   const [busy, setBusy] = useState<AbortController | null>(null)
   useEffect(() => {
@@ -37,7 +38,7 @@ export function useAnswers(questions: Question[], underWay: { current: number })
       const failures = all.filter((a) => 'error' in a).filter((f, i, failed) => failed.findIndex((other) => other.index === f.index) === i)
       const tookMs = performance.now() - start
       setOutcome((old) => (answers.length > 0 ? { answers, failures, tookMs } : { ...old, failures }))
-      for (const a of answers) remember(a.expr)
+      if (typed) for (const a of answers) remember(a.expr)
     })
     return () => control.abort()
   }, [questions])
@@ -53,7 +54,12 @@ export interface Actions {
   onFilter(index: number, label: string, value: string): void
 }
 
-interface Props extends Actions { panel: Panel; answers: Answer[] }
+interface Props extends Actions {
+  panel: Panel
+  answers: Answer[]
+  onExplain(index: number, from: number, to: number): void
+  onCorrect(index: number, text: string): void
+}
 
 export function Results(p: Props) {
   const [utc] = useUTC()
@@ -61,18 +67,27 @@ export function Results(p: Props) {
   const { view, unit, more } = p.panel
   // The answers of the view before stay until those of this one come.
   if (p.answers.length === 0 || (p.answers[0].at !== undefined) !== (view === 'table')) return null
-  if (view === 'graph') return <Graph {...p} utc={utc} traceURL={traceURL} />
+  if (view === 'graph') return <><Graph {...p} utc={utc} traceURL={traceURL} />{p.answers.map((a) => <IfEmpty key={a.index + a.expr + a.earlier} {...p} answer={a} />)}</>
   return (
     <>
       {p.answers.filter((a) => !a.earlier).map((a) => (
         <div key={a.index}>
           {more.length > 0 && <h2 class="answered">{letter(a.index)}</h2>}
           {view === 'table' && <Table data={a.data} unit={(unit as Unit) || a.units.values} utc={utc} traceURL={traceURL} onFilter={(label, value) => p.onFilter(a.index, label, value)} />}
+          {view === 'table' && <IfEmpty key={a.expr} {...p} answer={a} />}
           {view === 'json' && <Raw answer={a} />}
         </div>
       ))}
     </>
   )
+}
+
+// IfEmpty says why an answer has no series. Its code comes with the first such answer.
+function IfEmpty({ answer, panel, onCorrect, onZoom }: Props & { answer: Answer }) {
+  const empty = !answer.earlier && answer.data.result.length === 0
+  const { data: why } = useData(empty ? 'why' : undefined, async () => ({ data: await import('./why') }))
+  const tag = panel.more.length > 0 ? letter(answer.index) : ''
+  return empty && why ? <why.Why answer={answer} tag={tag} onQuery={(text) => onCorrect(answer.index, text)} onRange={onZoom} /> : null
 }
 
 function Graph({ panel, answers, utc, traceURL, ...actions }: Props & { utc: boolean; traceURL: string }) {
@@ -84,7 +99,7 @@ function Graph({ panel, answers, utc, traceURL, ...actions }: Props & { utc: boo
   const lines = useMemo(() => graphLines(answers, times, chosen), [answers, chosen])
   const heat = useMemo(() => (panel.drawing === 'heatmap' ? heatmap(series(first.data), times, first.range.step) : null), [first, panel.drawing])
   const exemplars = useExemplars(answers, panel.exemplars, chosen)
-  if (lines.length === 0) return <p class="empty">No series in this range.{first.expr.includes('[') && ' Rates need two samples within their window.'}</p>
+  if (lines.length === 0) return <p class="empty">No series in this range.</p>
   return (
     <>
       <Problem error={error} />

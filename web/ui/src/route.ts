@@ -1,31 +1,12 @@
 // The state of a page is in the address, so that a link shows the same again.
 
-import { useEffect, useState } from 'preact/hooks'
-
-export type Page = 'query' | 'explore' | 'alerts' | 'rules' | 'cardinality' | 'storage' | 'keyspaces' | 'documents' | 'queries' | 'targets' | 'cluster' | 'status'
-export const pages: Page[] = ['query', 'explore', 'alerts', 'rules', 'cardinality', 'storage', 'keyspaces', 'documents', 'queries', 'targets', 'cluster', 'status']
+import type { Page } from './pages'
 
 export interface Route { page: Page; parameters: URLSearchParams }
-
-export function parseRoute(hash: string): Route {
-  const [path, ...query] = hash.replace(/^#\/?/, '').split('?')
-  const page = pages.find((p) => p === path) ?? 'query'
-  return { page, parameters: new URLSearchParams(query.join('?')) }
-}
 
 export function formatRoute(page: Page, parameters: URLSearchParams): string {
   const query = parameters.toString()
   return `#/${page}${query ? '?' + query : ''}`
-}
-
-export function useRoute(): Route {
-  const [route, setRoute] = useState(() => parseRoute(location.hash))
-  useEffect(() => {
-    const changed = () => setRoute(parseRoute(location.hash))
-    addEventListener('hashchange', changed)
-    return () => removeEventListener('hashchange', changed)
-  }, [])
-  return route
 }
 
 // replaceRoute changes the address without a new entry in the history.
@@ -41,26 +22,21 @@ export function pushRoute(page: Page, parameters: URLSearchParams) {
 export type View = 'graph' | 'table' | 'plan' | 'json'
 export type Drawing = 'lines' | 'stacked' | 'heatmap'
 export interface Panel {
+  title?: string
   expr: string
   more: string[] // further expressions in the same graph
   view: View; drawing: Drawing; unit: string; exemplars: boolean
   week: boolean // also draws the week before
 }
-export interface QueryState { panels: Panel[]; from: string; to: string; step: string; refresh: string }
+export interface QueryState {
+  panels: Panel[]; from: string; to: string; step: string; refresh: string
+  saved?: { name: string; version: number } // the view that is being edited, as it was opened
+}
 
 export const panelsMax = 50
 export const expressionsMax = 10 // in one graph
 
 export const newPanel = (expr = ''): Panel => ({ expr, more: [], view: 'graph', drawing: 'lines', unit: '', exemplars: false, week: false })
-
-// first is what someone sees who has asked nothing yet: the server itself.
-export const first = (): QueryState => ({
-  panels: [newPanel('go_memstats_heap_inuse_bytes{job="varve"}'), newPanel('sum by (route) (rate(varve_server_requests_total[1m])) > 0')],
-  from: 'now-1m', to: 'now', step: '', refresh: '5s',
-})
-
-// firstRange is the longest range that a server of this age, in seconds, fills half.
-export const firstRange = (age: number) => 'now-' + (age > 1800 ? '1h' : age > 450 ? '15m' : age > 150 ? '5m' : '1m')
 
 const views: View[] = ['graph', 'table', 'plan', 'json']
 const drawings: Drawing[] = ['lines', 'stacked', 'heatmap']
@@ -70,6 +46,7 @@ export function decodeQuery(p: URLSearchParams): QueryState {
   const panels: Panel[] = []
   for (let i = 0; p.has(`e${i}`) && i < panelsMax; i++) {
     panels.push({
+      title: p.get(`t${i}`) ?? undefined,
       expr: p.get(`e${i}`) ?? '',
       more: p.getAll(`e${i}`).slice(1, expressionsMax),
       view: views.find((v) => v === p.get(`v${i}`)) ?? 'graph',
@@ -82,6 +59,7 @@ export function decodeQuery(p: URLSearchParams): QueryState {
   return {
     panels: panels.length > 0 ? panels : [newPanel()],
     from: p.get('from') ?? 'now-1h', to: p.get('to') ?? 'now', step: p.get('step') ?? '', refresh: p.get('refresh') ?? '',
+    saved: p.has('view') ? { name: p.get('view')!, version: Number(p.get('version')) } : undefined,
   }
 }
 
@@ -90,6 +68,7 @@ export function encodeQuery(s: QueryState): URLSearchParams {
   const p = new URLSearchParams()
   s.panels.forEach((panel, i) => {
     for (const expr of [panel.expr, ...panel.more]) p.append(`e${i}`, expr)
+    if (panel.title) p.set(`t${i}`, panel.title)
     if (panel.view !== 'graph') p.set(`v${i}`, panel.view)
     if (panel.drawing !== 'lines') p.set(`d${i}`, panel.drawing)
     if (panel.unit !== '') p.set(`u${i}`, panel.unit)
@@ -100,5 +79,7 @@ export function encodeQuery(s: QueryState): URLSearchParams {
   if (s.to !== 'now') p.set('to', s.to)
   if (s.step !== '') p.set('step', s.step)
   if (s.refresh !== '') p.set('refresh', s.refresh)
+  if (s.saved) p.set('view', s.saved.name)
+  if (s.saved) p.set('version', String(s.saved.version))
   return p
 }

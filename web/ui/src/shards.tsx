@@ -1,11 +1,12 @@
-// The parts of the cluster page about shards, moves of history and spares.
+// The parts of the cluster page about shards, moves of history, replacements and spares.
 
-import type { Move, Shard, Spare } from './api'
+import type { Move, Replacement, Shard, Spare } from './api'
 import { about, count, counted, visible } from './format'
 import { list } from './nodes'
 import { Card } from './parts'
+import type { When } from './time'
 
-const slots = 16384
+export const slots = 16384
 
 export function Shards({ shards }: { shards: Shard[] }) {
   return (
@@ -62,6 +63,23 @@ export function Moves({ moves, paused }: { moves: Move[]; paused: boolean }) {
   )
 }
 
+export function Replacements({ all, when }: { all: Replacement[]; when: When }) {
+  return (
+    <Card title="Replacements of nodes">
+      {all.map((r) => (
+        <div key={r.node} class="running replacement">
+          <div><b>{visible(r.node)}</b> of shard {r.shard} <em class={`state ${r.state === 'blocked' ? 'failed' : 'unknown'}`}>{r.state}</em></div>
+          <span>{visible(r.summary)}</span>
+          <span class="cost">
+            {r.drain ? 'drained, since' : 'since'} {when(r.since)}{r.bytes > 0 && `, ${about(r.bytesDone, 'bytes')} of ${about(r.bytes, 'bytes')}`}
+          </span>
+          {r.bytes > 0 && <progress max={r.bytes} value={r.bytesDone} aria-label={`Copied in place of ${visible(r.node)}`} />}
+        </div>
+      ))}
+    </Card>
+  )
+}
+
 export function Spares({ spares }: { spares: Spare[] }) {
   return (
     <Card title="Spares">
@@ -79,7 +97,7 @@ export function Spares({ spares }: { spares: Spare[] }) {
           ))}
         </tbody>
       </table>
-      <p class="note">A spare serves no client. <code>varve cluster grow</code> forms a new shard of three spares.</p>
+      <p class="note">A spare serves no client. It replaces a node that is drained or stays down, and <code>varve cluster grow</code> forms a new shard of three spares.</p>
     </Card>
   )
 }

@@ -1,56 +1,47 @@
-// The status page: which program runs and with which limits and settings.
+// The status page: which program runs, with which limits and settings, and how samples come and go.
 
 import { ofNode, useAccess } from './access'
 import { get } from './api'
 import { Damaged, Repairs } from './damage'
 import { formatNumber } from './format'
-import { Memory } from './memory'
+import { Forwarding } from './forward'
+import { Memory, MemoryReason } from './memory'
 import { OmittedConfiguration } from './omitted'
-import { Card, Facts, Problem, useData } from './parts'
+import { Pairs } from './pairs'
+import { Facts, Problem, useData } from './parts'
+import type { Route } from './route'
+import { Settings, useSettings } from './settings'
 import { useUTC } from './store'
-import { formatTime } from './time'
+import { Takeover } from './takeover'
+import { toSecond } from './time'
 
 type Facts = Record<string, string | number | boolean>
 
-export function StatusPage() {
+export function StatusPage({ route }: { route: Route }) {
   const [utc] = useUTC()
   const { data: access } = useAccess()
   const build = useData('build', (signal) => get<Facts>('status/buildinfo', {}, signal))
   const run = useData('runtime', (signal) => get<Facts>('status/runtimeinfo', {}, signal), 10000)
-  const config = useData('config', (signal) => get<{ yaml: string }>('status/config', {}, signal))
-  const flags = useData('flags', (signal) => get<Record<string, string>>('status/flags', {}, signal))
-  const settings = Object.entries(flags.data ?? {}).sort()
+  const settings = useSettings()
+  const paired = Boolean(settings.data?.settings.find((s) => s.name === 'ha.replica-label')?.value)
   const r = run.data
-  const when = (v: unknown) => (v ? formatTime(Math.floor(Date.parse(String(v)) / 1000) * 1000, utc) : '–')
+  const time = toSecond(utc)
+  const when = (v: unknown) => (v ? time(String(v)) : '–')
   return (
     <>
       <Problem error={run.error ?? build.error} />
       {r && <Facts rows={[
         ['Version', String(build.data?.varveVersion ?? '')], ['Started', when(r.startTime)], ['Go', String(build.data?.goVersion ?? '')],
-        ['CPUs', String(r.GOMAXPROCS)], ['Memory limit', formatNumber(Number(r.GOMEMLIMIT), 'bytes')], ['Goroutines', String(r.goroutineCount)],
+        ['CPUs', String(r.GOMAXPROCS)], ['Memory limit of Go', formatNumber(Number(r.GOMEMLIMIT), 'bytes')], ['Goroutines', String(r.goroutineCount)],
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
+      {r && access?.wholeNode && <MemoryReason limit={Number(r.GOMEMLIMIT)} />}
       <OmittedConfiguration />
+      {access?.wholeNode && <><Takeover /><Forwarding configured={/^remote_write:/m.test(settings.data?.sections ?? '')} when={time} /></>}
+      {access && <Pairs configured={paired} when={time} />}
       {access?.wholeNode && <><Damaged since={when(r?.startTime)} utc={utc} /><Repairs utc={utc} /><Memory /></>}
       {access && !access.wholeNode && <p class="note">{ofNode(access, 'Memory and damage are')}</p>}
-      <div class="columns">
-        <Card title="Configuration"><Problem error={config.error} /><pre class="json" tabIndex={0}>{config.data?.yaml}</pre></Card>
-        <Settings title="Limits" rows={settings.filter(([name]) => isLimit(name))} />
-        <Settings title="Other settings" rows={settings.filter(([name]) => !isLimit(name))} />
-      </div>
+      <Settings route={route} loaded={settings} />
     </>
-  )
-}
-
-// isLimit tells the settings that bound something from the others.
-export const isLimit = (name: string) => /(^|[.-])(max|min)(-|$)|timeout|^retention\.|reserve|bound|queue-wait|storage\.memory/.test(name)
-
-function Settings({ title, rows }: { title: string; rows: [string, string][] }) {
-  return (
-    <Card title={title}>
-      <div class="scroll" tabIndex={0} role="region" aria-label={title}>
-        <table class="result"><tbody>{rows.map(([k, v]) => <tr key={k}><td><code>{k}</code></td><td class="setting">{v}</td></tr>)}</tbody></table>
-      </div>
-    </Card>
   )
 }

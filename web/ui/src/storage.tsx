@@ -79,8 +79,8 @@ function Stored({ maySeal }: { maySeal: boolean }) {
     <>
       <Problem error={error} />
       <Facts rows={[
-        ['On disk', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(bytes, 'bytes')], ['Samples on disk', formatNumber(samples, 'short')],
-        ['Bytes a sample', samples > 0 ? (ofSamples('bytes') / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
+        ['Data folder', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(disk.data?.partitionBytes ?? bytes, 'bytes')], ['Raw samples on disk', formatNumber(samples, 'short')],
+        ['Bytes per raw sample', samples > 0 ? (ofSamples('bytes') / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
         ['Samples in memory', formatNumber(own.data?.get('varve_tsdb_head_samples'), 'short')],
       ]} />
       <div class="columns even">
@@ -102,7 +102,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
         {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the log.</p>}
         {all.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Partitions">
           <table class="result stacked-rows">
-            <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes a sample</th><th class="timeline">Size</th></tr></thead>
+            <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes per sample</th><th class="timeline">Size</th></tr></thead>
             <tbody>
               {all.map((p) => (
                 <tr key={p.key}>
@@ -114,7 +114,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
                   <td class="number" data-label="Series">{count(p.series)}</td>
                   <td class="number" data-label="Samples">{count(p.samples)}</td>
                   <td class="number lead">{formatNumber(p.bytes, 'bytes')}</td>
-                  <td class="number" data-label="Bytes a sample">{p.samples > 0 ? (p.bytes / p.samples).toFixed(2) : ''}</td>
+                  <td class="number" data-label="Bytes per sample">{p.samples > 0 ? (p.bytes / p.samples).toFixed(2) : ''}</td>
                   <td class="timeline"><div class="bar" style={{ width: `${(p.bytes / most) * 100}%` }} /></td>
                 </tr>
               ))}

@@ -71,7 +71,19 @@ export function forget(expr?: string) {
 }
 
 export type Theme = 'system' | 'light' | 'dark'
-export const useTheme = () => useStored<Theme>('theme', 'system')
+
+// useTheme also draws its component again when the system turns light or dark.
+export function useTheme(): [Theme, (theme: Theme) => void] {
+  const [, setDark] = useState(() => isDark('system'))
+  useEffect(() => {
+    const system = matchMedia('(prefers-color-scheme: dark)')
+    const changed = () => setDark(system.matches)
+    system.addEventListener('change', changed)
+    return () => system.removeEventListener('change', changed)
+  }, [])
+  return useStored<Theme>('theme', 'system')
+}
+
 export const useUTC = () => useStored<boolean>('utc', false)
 
 // dark reports whether the page is dark now.

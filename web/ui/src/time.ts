@@ -103,6 +103,11 @@ export function shownTime(text: string, utc: boolean): string {
 
 const two = (n: number) => String(n).padStart(2, '0')
 
+// When writes a time of the API, in RFC 3339 or Unix milliseconds.
+export type When = (time: string | number) => string
+
+export const toSecond = (utc: boolean): When => (time) => formatTime(Math.floor(new Date(time).getTime() / 1000) * 1000, utc)
+
 // formatTime writes a time to the second, or to the millisecond where it has some.
 export function formatTime(ms: number, utc: boolean): string {
   const d = new Date(ms)

@@ -7,37 +7,55 @@
 // BINARY the program for parts with servers of their own; these are left out without them. browser.sh
 // starts all other servers.
 import { alerts } from './browser/alerts.mjs'
+import { browseAsReader, browseDocuments, browseKeys } from './browser/browse.mjs'
+import { changed } from './browser/changed.mjs'
 import { charts } from './browser/charts.mjs'
-import { cluster, shards } from './browser/cluster.mjs'
+import { cluster, placements, shards } from './browser/cluster.mjs'
 import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
 import { documents } from './browser/documents.mjs'
 import { doors } from './browser/doors.mjs'
+import { explore } from './browser/explore.mjs'
+import { fleet } from './browser/fleet.mjs'
+import { home } from './browser/home.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
 import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
 import { queryPage } from './browser/query.mjs'
+import { copies, regions } from './browser/regions.mjs'
 import { rest } from './browser/rest.mjs'
 import { session } from './browser/session.mjs'
+import { silencing } from './browser/silences.mjs'
 import { sites } from './browser/sites.mjs'
 import { slowMachine } from './browser/slow.mjs'
 import { speed } from './browser/speed.mjs'
 import { state } from './browser/state.mjs'
 import { texts } from './browser/texts.mjs'
+import { topics } from './browser/topics.mjs'
+import { why } from './browser/why.mjs'
 
 const s = await session(process.argv[2] ?? 'http://127.0.0.1:7480/', process.argv[3])
 await write(s.base)
-const parts = { speed, charts, keyboard, queryPage, state, rest, incident, omitted, keyspaces, documents, sites, texts, doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), cluster: (s) => process.env.BINARY && cluster(s, process.env.BINARY), shards: (s) => process.env.BINARY && shards(s, process.env.BINARY), allPages, compare, slowMachine, alerts }
+const withBinary = (part) => (s) => process.env.BINARY && part(s, process.env.BINARY)
+const parts = {
+  // These come first, since the samples of the shared server end some minutes after its start.
+  speed, charts, keyboard, queryPage, state, rest, explore, incident, sites, texts,
+  doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
+  changed, home, omitted, why, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
+  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts,
+}
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue
   const [start, before] = [Date.now(), s.problems.length]
   await Promise.resolve(part(s)).catch((e) => s.problems.push(`${name}: ${e.stack}`))
+  for (const context of s.browser.contexts()) await context.close() // A page of a failed part would go on polling.
   console.log(`${name}: ${((Date.now() - start) / 1000).toFixed(0)} s, ${s.problems.length - before} problems`)
+  for (const p of s.problems.slice(before)) console.error(p)
 }
 await s.browser.close()
-for (const p of s.problems) console.error(p)
 console.log(s.problems.length === 0 ? 'all is well' : `${s.problems.length} problems`)
 process.exit(s.problems.length === 0 ? 0 : 1)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { planText, traits } from '../src/documents'
+import { planText } from '../src/browse/explain'
+import { traits } from '../src/documents'
 import { policyText } from '../src/keys'
 
 test('a plan is one line', () => {

@@ -6,14 +6,15 @@ import { errorAt } from '../src/codemirror'
 import { colour } from '../src/colours'
 import { damaged, missing } from '../src/damage'
 import { classicHeatmap, grid, lines, matches, nativeHeatmap, shared, stack, telling } from '../src/data'
-import { family, graphFor } from '../src/explore'
+import { family } from '../src/explore'
+import { graphFor } from '../src/metric'
 import { beginning, cell, csv, formatNumber, placesFor, seriesName, unitNames, visible, type Unit } from '../src/format'
 import { jobs, remarks } from '../src/health'
 import { summary } from '../src/memory'
 import { resolve } from '../src/query'
 import { subject, total } from '../src/retention'
-import { decodeQuery, encodeQuery, firstRange, formatRoute, newPanel, parseRoute } from '../src/route'
-import { isLimit } from '../src/status'
+import { parseRoute } from '../src/pages'
+import { decodeQuery, encodeQuery, formatRoute, newPanel } from '../src/route'
 import { lanes, partitions } from '../src/storage'
 import { chosen } from '../src/targets'
 import { autoStep, fixedTime, formatDuration, formatTime, parseDuration, parseTime, shownTime } from '../src/time'
@@ -49,9 +50,6 @@ describe('time', () => {
     expect(shownTime('2026-03-01 12:00:00Z', true)).toBe('2026-03-01 12:00:00')
     expect(shownTime('2026-03-01 12:00:00Z', false)).toBe(formatTime(now, false))
     for (const text of ['now', 'now-1h', '-5m', 'nonsense', '']) expect(shownTime(fixedTime(text, true), true)).toBe(text)
-  })
-  it('begins with a range that has data', () => {
-    expect([5, 200, 900, 90000].map(firstRange)).toEqual(['now-1m', 'now-5m', 'now-15m', 'now-1h'])
   })
   it('chooses steps', () => {
     expect(autoStep(3600e3, 500)).toBe(10)
@@ -127,7 +125,7 @@ describe('addresses', () => {
     expect(parseRoute('#/query?e0=up{job=~"a?b?"}&from=now-1d').parameters.get('from')).toBe('now-1d')
   })
   it('fall back on what there is', () => {
-    expect(parseRoute('#/nonsense?x=1').page).toBe('query')
+    expect(parseRoute('#/nonsense?x=1').page).toBe('home')
     expect(decodeQuery(new URLSearchParams('e0=a&v0=nonsense')).panels[0].view).toBe('graph')
     expect(decodeQuery(new URLSearchParams()).panels).toHaveLength(1)
   })
@@ -312,9 +310,5 @@ describe('the node', () => {
     expect(errorAt('2:3: parse error: x', 'ab\ncdef')).toBe(5)
     expect(errorAt('1:18: parse error: x', 'a{b="ä€😀"} c d')).toBe(12) // the server counts bytes
     expect(errorAt('query timed out', 'up')).toBeNull()
-  })
-  it('tells limits from other settings', () => {
-    expect(['query.max-samples', 'retention.time', 'http.read-timeout', 'storage.disk-reserve', 'http.min-body-rate'].every(isLimit)).toBe(true)
-    expect(['storage.path', 'log.level', 'web.enable-pprof'].some(isLimit)).toBe(false)
   })
 })

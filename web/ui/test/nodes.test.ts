@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterNode, ClusterStatus, Shard, Sharding } from '../src/api'
-import { follow, judge, lags, lagText, present, secondsLeft, trouble } from '../src/nodes'
+import type { ClusterNode, ClusterStatus, Copies, Placed, Shard, Sharding } from '../src/api'
+import { follow, judge, judgeCopies, lags, lagText, present, secondsLeft, trouble, withCopies } from '../src/nodes'
+import { partsText } from '../src/placed'
 import { moveText } from '../src/shards'
 
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({
@@ -22,6 +23,21 @@ describe('a cluster', () => {
     const problems = [{ node: 'b', kind: 'damage', text: 'a table is damaged' }]
     expect(said(cluster([a, b, c], { problems }))).toEqual({ state: 'warn', text: 'Writes and queries work, but b has a problem.', reasons: ['b: a table is damaged'] })
     expect(said(cluster([a, b, c], { notReady: 'it is behind' })).state).toBe('bad')
+  })
+  it('tells of copies that are lost or have no policy', () => {
+    const copies = (state: Copies['state']): Copies[] => [{
+      keyspace: 'k', copies: 1, w: 1, r: 1, state, repairing: false,
+      nodes: [{ node: 'b', state: 'ok', keys: 0, repairs: 0, peers: [], lost: '10:00' }],
+    }]
+    const told = (state: Copies['state'], third = c) =>
+      withCopies(said(cluster([a, b, third], { copies: copies(state) })), judgeCopies(copies(state), String))
+    expect(told('ok').state).toBe('good')
+    expect(told('degraded').text).toContain('the copies of k are degraded')
+    expect(told('no policy')).toMatchObject({ state: 'warn', text: 'The copies of k have no policy.' })
+    expect(told('lost').reasons).toEqual([expect.stringContaining('began again empty at 10:00')])
+    const both = told('lost', node('c', down))
+    expect(both).toMatchObject({ state: 'bad', text: 'The keys of k are lost.' })
+    expect(both.reasons).toContain('Writes and queries work, but c is down.')
   })
   it('goes on without one node', () => {
     const v = said(cluster([a, b, node('c', down)]))
@@ -85,7 +101,7 @@ describe('a cluster of shards', () => {
     number, state: 'active', summary: 'ok', nodes: nodes(number === 1 ? 'abc' : 'def'), majority: true, full: false, slots: 8192, series: 0, bytes: 0, ...more,
   })
   const beside = (second: Partial<Shard>, more: Partial<Sharding> = {}) =>
-    said(cluster([a, b, c], { sharding: { shard: 1, paused: false, shards: [shard(1), shard(2, second)], spares: [], moves: [], warnings: [], ...more } }))
+    said(cluster([a, b, c], { sharding: { shard: 1, paused: false, shards: [shard(1), shard(2, second)], spares: [], moves: [], warnings: [], replacements: [], ...more } }))
   const detour = { since: '11:00', slots: 8192 }
 
   it('is well', () => {
@@ -108,6 +124,20 @@ describe('a cluster of shards', () => {
     })
     expect(beside({ full: true }).text).toContain('full disks')
     expect(beside({}, { shard: 2, shards: [shard(1, { majority: false }), shard(2)] }).text).toContain('keys and documents')
+  })
+  it('knows which shards have keys', () => {
+    const on = (shard: number): Placed[] => [{ kind: 'keyspace', name: 'k', wanted: shard, parts: [{ shard, slots: 16384 }], slotsLeft: 0, summary: 'ok' }]
+    expect(beside({ majority: false }, { keys: on(2) }).text).toContain('requests for its keys and documents')
+    expect(beside({ majority: false }, { keys: on(3) }).text).not.toContain('keys')
+    expect(partsText(on(2)[0].parts)).toBe('shard 2')
+    expect(partsText([{ shard: 1, slots: 4096 }, { shard: 3, slots: 12288 }])).toBe('shards 1 (25 %) and 3 (75 %)')
+  })
+  it('is not well while a replacement is blocked or a transaction waits', () => {
+    const drain = { shard: 2, node: 'd', drain: true, since: '', bytes: 0, bytesDone: 0, summary: '' }
+    expect(beside({}, { replacements: [{ ...drain, state: 'running' }] }).state).toBe('good')
+    expect(beside({}, { replacements: [{ ...drain, state: 'blocked' }] }).text).toContain('the replacement of a node is blocked')
+    const transactions = [{ id: '1', shard: 1, anchor: 2, seconds: 3, keys: 1, keyspaces: null }]
+    expect(said(cluster([a, b, c], { transactions })).text).toBe('Writes and queries work, but transactions over shards wait.')
   })
   it('tells a spare from a node that waits', () => {
     expect(said(cluster([], { spare: true, waiting: 'grow' })).text).toContain('is a spare')

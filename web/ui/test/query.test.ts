@@ -3,7 +3,8 @@ import type { QueryData } from '../src/api'
 import { toCSV } from '../src/csv'
 import { summarize } from '../src/data'
 import { translateLink } from '../src/prometheus'
-import { decodeQuery, parseRoute } from '../src/route'
+import { parseRoute } from '../src/pages'
+import { decodeQuery } from '../src/route'
 import { sortRows, visibleRange } from '../src/rows'
 import { fixedTime, parseTime, typedEnd, typedStart } from '../src/time'
 import { traceLink } from '../src/traces'
@@ -34,7 +35,8 @@ describe('links', () => {
     expect(graph('g0.expr=a&g0.tab=table&g1.expr=b&g1.tab=graph&g1.range_input=2h&g1.end_input=2026-01-31+12:00:00')).toMatchObject({ from: '2026-01-31 10:00:00Z', to: '2026-01-31 12:00:00Z' })
     expect(graph('g0.expr=a&g0.tab=1&g0.moment_input=2026-01-31+12:00:07&g0.range_input=bad')).toMatchObject({ panels: [{ view: 'table' }], to: '2026-01-31 12:00:07Z' })
   })
-  it.each([['graph', '#/query'], ['rules#a%20b', '#/rules?search=a+b'], ['targets#pool-node', '#/targets?search=node'], ['targets?pool=a&health=down', '#/targets?search=a&health=down'], ['#/alerts', null]])(
+  it.each([['graph', '#/query'], ['rules#a%20b', '#/rules?search=a+b'], ['targets#pool-node', '#/targets?search=node'], ['targets?pool=a&health=down', '#/targets?search=a&health=down'], ['#/alerts', null],
+    ['service-discovery?search=a', '#/targets?search=a'], ['config', '#/status'], ['flags', '#/status'], ['tsdb-status', '#/cardinality']])(
     '%s leads to %s', (path, wanted) => expect(translate(path)).toBe(wanted))
   it('to traces escape the id', () => {
     expect(traceLink('http://localhost/?id={trace_id}', 'a&$&')).toBe('http://localhost/?id=a%26%24%26')

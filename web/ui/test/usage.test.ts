@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseRoute } from '../src/route'
+import { parseRoute } from '../src/pages'
 import { parseTime } from '../src/time'
 import { difference, formatDifference, narrow, shiftDate, tableLink } from '../src/usage'
 

@@ -67,9 +67,34 @@ cluster: {{ .Values.cluster.existingSecret | default (printf "%s-cluster" $name)
 {{- if or .Values.alertmanager.config .Values.alertmanager.existingSecret }}
 alertmanager: {{ .Values.alertmanager.existingSecret | default (printf "%s-alertmanager" $name) | quote }}
 {{- end }}
+{{- if (.Values.region | default dict).name }}
+region: {{ required "region.name needs region.existingSecret, with the secret of all regions" .Values.region.existingSecret | quote }}
+{{- end }}
 {{- with .Values.web.existingSecret }}
 web: {{ quote . }}
 {{- end }}
+{{- end -}}
+
+{{/* What a running node takes over from its file. A test compares this with the reference of settings. */}}
+{{- define "varve.reloaded" -}}
+global alerting rule_files scrape_config_files scrape_configs write_relabel_configs remote_write limits retention.policies
+forward.tenants config.strict forward.max-queue-bytes log.level redis.durability redis.eviction redis.policies region.peers
+region.tenants retention.time retention.size retention.min-time retention.grace rules.max-per-tenant scrape.out-of-order-window
+storage.month-copies web.trace-url
+{{- end -}}
+
+{{/* The part of config that a node reads only when it starts. */}}
+{{- define "varve.startConfig" -}}
+{{- $config := deepCopy (.Values.config | default dict) }}
+{{- range $name := regexSplit "\\s+" (include "varve.reloaded" .) -1 }}
+{{- $_ := unset $config $name }}
+{{- $path := splitn "." 2 $name }}
+{{- $section := get $config $path._0 }}
+{{- if and $path._1 (kindIs "map" $section) }}
+{{- if not (unset $section $path._1) }}{{ $_ = unset $config $path._0 }}{{ end }}
+{{- end }}
+{{- end }}
+{{- toJson $config }}
 {{- end -}}
 
 {{/* The protocols that are served besides HTTP, with their ports in the pod. */}}
@@ -97,6 +122,10 @@ env:
   {{- end }}
   {{- if not $set.grow }}
   - {name: VARVE_CLUSTER_GROW, value: auto}
+  {{- end }}
+  {{- /* A pod comes back by its name. Once replaced it would be a spare, which is never ready and blocks updates. */}}
+  {{- if not (hasKey $set "replace-after") }}
+  - {name: VARVE_CLUSTER_REPLACE_AFTER, value: 0s}
   {{- end }}
   {{- end }}
   {{- with .Values.extraEnv }}

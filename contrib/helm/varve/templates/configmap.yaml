@@ -1,6 +1,17 @@
 {{- $config := deepCopy (.Values.config | default dict) }}
-{{- range $file, $_ := .Values.rules }}
-{{- $_ = set $config "rule_files" (append ($config.rule_files | default list) (printf "rules-%s" $file)) }}
+{{- $files := dict }}
+{{- range $file, $rules := .Values.rules }}
+{{- $_ := set $files (printf "rules-%s" $file) (kindIs "string" $rules | ternary $rules (toYaml $rules)) }}
+{{- end }}
+{{- if (.Values.alerts | default dict).enabled }}
+{{- $_ := set $files "varve-alerts.yml" (.Files.Get "files/alerts.yml") }}
+{{- end }}
+{{- $patterns := keys $files | sortAlpha }}
+{{- range .Values.ruleConfigMaps }}
+{{- $patterns = append $patterns (printf "../rules/%s/*" .) }}
+{{- end }}
+{{- with $patterns }}
+{{- $_ := set $config "rule_files" (concat ($config.rule_files | default list) .) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -10,6 +21,6 @@ metadata:
 data:
   varve.yml: |
     {{- toYaml $config | nindent 4 }}
-  {{- range $file, $rules := .Values.rules }}
-  {{- dict (printf "rules-%s" $file) (kindIs "string" $rules | ternary $rules (toYaml $rules)) | toYaml | nindent 2 }}
+  {{- with $files }}
+  {{- toYaml . | nindent 2 }}
   {{- end }}

@@ -56,7 +56,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        checksum/config: {{ list .Values.config .Values.rules .Values.alertmanager.config | toJson | sha256sum | quote }}
+        checksum/config: {{ include "varve.startConfig" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -127,6 +127,7 @@ spec:
             - --storage.path=/data
             - --http.listen=:7480
             - --config.file=/etc/varve/config/varve.yml
+            - --config.auto-reload
             {{- if $secrets.cluster }}
             - --cluster.join={{ include "varve.nodes" . }}
             - --cluster.secret-file=/etc/varve/cluster/secret
@@ -135,15 +136,29 @@ spec:
             - --cluster.shard={{ $shard }}
             - --cluster.address=$(POD_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.cluster.domain }}:7481
             {{- end }}
+            {{- if $secrets.region }}
+            - --region.name={{ .Values.region.name }}
+            - --region.listen=:7482
+            - --region.secret-file=/etc/varve/region/secret
+            {{- with .Values.region.peers }}
+            - {{ printf "--region.peers=%s" (join "," .) | quote }}
+            {{- end }}
+            {{- end }}
             {{- if $secrets.web }}
             - --web.config.file=/etc/varve/web/web.yml
             {{- end }}
             {{- if $secrets.alertmanager }}
             - --alertmanager.config.file=/etc/varve/alertmanager/alertmanager.yml
             {{- end }}
+            {{- if $.Values.otlpGrpc }}
+            - --otlp.grpc-listen=:4317
+            {{- end }}
             {{- range $protocol, $port := $protocols }}
             - --{{ $protocol }}.listen=:{{ $port }}
             - --{{ $protocol }}.protected-mode={{ (index $.Values $protocol).protectedMode }}
+            {{- end }}
+            {{- if and $.Values.redis.enabled $.Values.redis.cluster }}
+            - --redis.cluster-listen=:6380
             {{- end }}
             {{- if $backup.to }}
             {{- range $flag, $value := pick $backup "to" "schedule" "keep" }}
@@ -159,12 +174,21 @@ spec:
           {{- include "varve.environment" . | trim | nindent 10 }}
           ports:
             - {name: http, containerPort: 7480}
+            {{- if $.Values.otlpGrpc }}
+            - {name: otlp-grpc, containerPort: 4317}
+            {{- end }}
             {{- if $secrets.cluster }}
             - {name: cluster, containerPort: 7481}
             - {name: cluster-udp, containerPort: 7481, protocol: UDP}
             {{- end }}
+            {{- if $secrets.region }}
+            - {name: region, containerPort: 7482}
+            {{- end }}
             {{- range $protocol, $port := $protocols }}
             - {name: {{ $protocol }}, containerPort: {{ $port }}}
+            {{- end }}
+            {{- if and $.Values.redis.enabled $.Values.redis.cluster }}
+            - {name: redis-cluster, containerPort: 6380}
             {{- end }}
           {{- if .Values.probes.enabled }}
           livenessProbe:
@@ -183,6 +207,9 @@ spec:
           volumeMounts:
             {{- include "varve.mounts" . | nindent 12 }}
             - {name: config, mountPath: /etc/varve/config, readOnly: true}
+            {{- range $i, $map := .Values.ruleConfigMaps }}
+            - {name: rules-{{ $i }}, mountPath: /etc/varve/rules/{{ $map }}, readOnly: true}
+            {{- end }}
             {{- range $folder, $_ := $secrets }}
             - {name: {{ $folder }}, mountPath: /etc/varve/{{ $folder }}, readOnly: true}
             {{- end }}
@@ -191,6 +218,11 @@ spec:
         - name: config
           configMap:
             name: {{ $name }}
+        {{- range $i, $map := .Values.ruleConfigMaps }}
+        - name: rules-{{ $i }}
+          configMap:
+            name: {{ quote $map }}
+        {{- end }}
         {{- range $folder, $secret := $secrets }}
         - name: {{ $folder }}
           secret:

@@ -1,14 +1,18 @@
-// Silences: the embedded Alertmanager's API v2, and links to the pages of outside ones.
+// The embedded Alertmanager's API v2, and links to the pages of outside ones.
 
-import { ApiError, get, type Labels, type Reply } from '../api'
-import { labelName, quoted, seriesName } from '../format'
+import { ApiError, get, type Labels } from '../api'
+import { seriesName } from '../format'
+import type { Matcher } from './matchers'
 
-export interface SilenceMatcher { name: string; value: string; isRegex: boolean; isEqual?: boolean }
-export interface Silence { id: string; matchers: SilenceMatcher[]; startsAt: string; endsAt: string; createdBy: string; comment: string; status: { state: string } }
-interface Suppressed { labels: Labels; status: { silencedBy: string[]; inhibitedBy: string[] } }
+export interface Silence { id: string; matchers: Matcher[]; startsAt: string; endsAt: string; createdBy: string; comment: string; status: { state: string } }
+// Held is a firing alert in the embedded Alertmanager, from whomever.
+export interface Held {
+  labels: Labels; annotations: Labels; startsAt: string; generatorURL?: string
+  receivers: { name: string }[]; status: { silencedBy: string[]; inhibitedBy: string[] }
+}
 
-// Alertmanagers says where alerts go. Only the embedded one reports what it suppresses.
-export interface Alertmanagers { embedded: boolean; outside: string[]; silences: Silence[]; suppressed: Suppressed[] }
+// Alertmanagers says where alerts go. Only the embedded one reports what it holds.
+export interface Alertmanagers { embedded: boolean; outside: string[]; silences: Silence[]; held: Held[] }
 
 async function call(path: string, options: RequestInit): Promise<Response> {
   const response = await fetch('./alertmanager/api/v2/' + path, options)
@@ -26,34 +30,28 @@ function reason(text: string): string {
   }
 }
 
-export async function loadAlertmanagers(signal: AbortSignal): Promise<Reply<Alertmanagers>> {
+export async function loadAlertmanagers(signal: AbortSignal): Promise<Alertmanagers> {
   const { data } = await get<{ activeAlertmanagers: { url: string }[]; embedded?: boolean }>('alertmanagers', {}, signal)
   const list = async <T>(path: string): Promise<T[]> => (data.embedded ? (await call(path, { signal })).json() : [])
-  const [silences, suppressed] = await Promise.all([list<Silence>('silences'), list<Suppressed>('alerts?active=false')])
+  const [silences, held] = await Promise.all([list<Silence>('silences'), list<Held>('alerts')])
   const outside = data.activeAlertmanagers.map((a) => a.url).filter((url) => /^https?:\/\//.test(url))
-  return { data: { embedded: data.embedded ?? false, outside, suppressed, silences: silences.filter((s) => s.status.state !== 'expired') } }
+  return { embedded: data.embedded ?? false, outside, held, silences: silences.filter((s) => s.status.state !== 'expired') }
 }
 
 // Alertmanager moves a start in the past to its own now. So a silence begins at once, even
 // if the browser's clock is ahead.
 const clockSkewMs = 3600e3
 
-export async function createSilence(labels: Labels, ms: number, createdBy: string, comment: string) {
-  const matchers = Object.entries(labels).map(([name, value]) => ({ name, value, isRegex: false, isEqual: true }))
-  const body = JSON.stringify({ matchers, createdBy, comment, startsAt: new Date(Date.now() - clockSkewMs), endsAt: new Date(Date.now() + ms) })
-  await call('silences', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body })
-}
+const postSilence = (silence: object) =>
+  call('silences', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(silence) })
+
+export const createSilence = async (matchers: Matcher[], start: number, ms: number, by: Pick<Silence, 'createdBy' | 'comment'>) =>
+  postSilence({ ...by, matchers, startsAt: new Date(start > Date.now() ? start : start - clockSkewMs), endsAt: new Date(start + ms) })
+
+// With its id, its matchers and its start, a silence stays the same one.
+export const extendSilence = async (s: Silence, ms: number) => postSilence({ ...s, endsAt: new Date(Date.parse(s.endsAt) + ms) })
 
 export const expireSilence = (id: string) => call('silence/' + encodeURIComponent(id), { method: 'DELETE' })
 
 // silenceLink opens the form of an outside Alertmanager, given the address that takes its alerts.
 export const silenceLink = (url: string, labels: Labels) => `${url.replace(/\/api\/v\d\/alerts$/, '')}/#/silences/new?filter=${encodeURIComponent(seriesName(labels))}`
-
-export const matcherText = (m: SilenceMatcher) => labelName(m.name) + (m.isEqual === false ? (m.isRegex ? '!~' : '!=') : m.isRegex ? '=~' : '=') + quoted(m.value)
-
-// suppression finds an alert among Alertmanager's, which have the external labels as well.
-export function suppression(labels: Labels, managers?: Alertmanagers): 'silenced' | 'inhibited' | '' {
-  const pairs = Object.entries(labels)
-  const status = managers?.suppressed.find((a) => pairs.every(([k, v]) => a.labels[k] === v))?.status
-  return status?.silencedBy.length ? 'silenced' : status?.inhibitedBy.length ? 'inhibited' : ''
-}

@@ -3,47 +3,68 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../access'
 import { analysis } from '../answers'
-import { get, type Labels } from '../api'
+import type { Labels } from '../api'
+import { alertChangedLink } from '../changed/link'
 import { parseValue } from '../data'
 import { cell, count, visible, type Unit } from '../format'
 import { Facts, Long, Problem, useData, Warnings } from '../parts'
 import { formatRoute, type Route } from '../route'
+import { useChange } from '../store'
 import { formatDuration } from '../time'
-import { loadAlertmanagers, silenceLink, suppression, type Alertmanagers } from './alertmanager'
-import { AlertGraph } from './graph'
-import { fails, listAlerts, roughly, type Alert, type Listed, type Rule, type RuleList } from './model'
-import { LabelList, Moment, NoRules, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+import { silenceLink, type Alertmanagers } from './alertmanager'
+import { AlertGraph, hoursToShow } from './graph'
+import { allAlerts, countAlerts, loadAlerting } from './load'
+import { fails, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from './model'
+import { LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
 import { SilenceForm, Silences, type Silencing } from './silences'
 
 interface Context extends Silencing { managers?: Alertmanagers; mayWrite: boolean }
 
 export function AlertsPage({ route }: { route: Route }) {
-  const { state, search, fields } = useFilter(route, ['firing', 'pending', 'inactive'])
-  const { data, warnings, error } = useData('alerts', (signal) => get<RuleList>('rules', { type: 'alert' }, signal), refreshMs)
-  const { data: managers, error: managersError, again } = useData('alertmanagers', loadAlertmanagers, refreshMs)
+  const { data, warnings, error, again } = useData('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
-  const rules = data?.groups.flatMap((g) => g.rules) ?? []
-  const alerts = rules.flatMap((r) => r.alerts ?? [])
+  const managers = data?.managers
+  const mayWrite = access?.scopes.includes('write') ?? false
+  // The matchers of a new silence may come in the address, as in the link of a notification.
+  const [draft, setDraft] = useState(route.parameters.get('silence'))
+  useChange(route, () => setDraft(route.parameters.get('silence')))
+  const opener = useRef<HTMLButtonElement>(null)
+  const newSilence = managers?.embedded
+    ? <button type="button" ref={opener} disabled={!mayWrite} aria-expanded={draft !== null} onClick={() => setDraft(draft === null ? '' : null)}>New silence</button>
+    : managers?.outside[0] && <a class="button" href={silenceLink(managers.outside[0], {})} target="_blank" rel="noopener noreferrer">New silence</a>
+  const { state, search, fields } = useFilter(route, ['firing', 'pending', 'silenced', 'inhibited', 'inactive'], newSilence)
+  const rules = data?.groups.flatMap((g) => g.rules).filter((r) => !r.received) ?? []
+  const alerts = useMemo(() => allAlerts(data?.groups ?? []), [data])
   const listed = useMemo(() => listAlerts(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 40, 'rules')
-  const context: Context = { alerts, managers, mayWrite: access?.scopes.includes('write') ?? false, onChanged: again }
+  const context: Context = { alerts, managers, mayWrite, onChanged: again }
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
-  const inState = (s: string) => count(alerts.filter((a) => a.state === s).length)
+  const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
+  const facts = {
+    Firing: firing, ...(silenced > 0 && { 'Of these silenced': silenced }), ...(inhibited > 0 && { 'Of these inhibited': inhibited }),
+    Pending: pending, Rules: rules.length, Failing: rules.filter(fails).length,
+  }
+  const some = rules.length + alerts.length > 0
   // Silences come after the rules that need attention.
   const cards = shown.map((l, i) => <RuleCard key={l.key} listed={l} leading={i === 0} context={context} />)
-  if (managers?.silences.length) cards.splice(shown.findLastIndex((l) => l.alerts.length > 0) + 1, 0, <Silences key="silences" silences={managers.silences} mayWrite={context.mayWrite} onChanged={again} />)
+  if (managers?.silences.length) cards.splice(shown.findLastIndex((l) => l.alerts.length > 0) + 1, 0, <Silences key="silences" silences={managers.silences} {...context} />)
   return (
     <>
-      <Problem error={error ?? managersError} />
+      <Problem error={error ?? data.managersError} />
+      {data.managersError && <p class="warning">Silences, and alerts that others sent, are missing.</p>}
       <Warnings all={warnings} />
       <SourceErrors errors={data.sourceErrors} />
-      <Facts rows={[['Firing', inState('firing')], ['Pending', inState('pending')], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />
-      {rules.length === 0 ? <NoRules kind="alerting rules" /> : fields}
+      <Facts rows={Object.entries(facts).map(([name, n]) => [name, count(n)])} />
+      {(some || managers?.embedded) && fields}
+      {draft !== null && managers?.embedded && mayWrite && (
+        <div class="card"><SilenceForm key={draft} from={draft} alerts={alerts} onChanged={again} onClose={() => { setDraft(null); opener.current?.focus() }} /></div>
+      )}
+      {!some && <NoRules kind="alerting rules" />}
       {rules.length > 0 && access?.wholeNode && managers && !managers.embedded && managers.outside.length === 0 && (
         <p class="warning">Nobody is notified: this server knows no Alertmanager. Set --alertmanager.config.file, or name one under alerting in the configuration.</p>
       )}
-      {alerts.length > 0 && managers?.embedded && access && !context.mayWrite && <p class="note">Silencing takes the scope write, which {access.user} does not have.</p>}
-      {rules.length > 0 && listed.length === 0 && <p class="empty">No alert matches.</p>}
+      {managers?.embedded && access && !mayWrite && <p class="note">Silencing takes the scope write, which {access.user} does not have.</p>}
+      {some && listed.length === 0 && <p class="empty">No alert matches.</p>}
       {cards}
       {more}
     </>
@@ -53,9 +74,13 @@ export function AlertsPage({ route }: { route: Route }) {
 // RuleCard opens the graph of the page's leading alert; each further graph costs a click and a query.
 function RuleCard({ listed: { group, rule, alerts }, leading, context }: { listed: Listed; leading: boolean; context: Context }) {
   const active = alerts.length > 0
-  const [graphed, setGraphed] = useState(leading && active)
+  const [graphed, setGraphed] = useState(leading && active && !rule.received)
   const [shown, more] = useFirst(alerts, 5, 'alerts')
-  const { data: units } = useData(active ? rule.query : undefined, async () => ({ data: await (await analysis()).findUnits(rule.query) }))
+  const { data: analysed } = useData(active && !rule.received ? rule.query : undefined, async () => {
+    const { alertQuery, findUnits } = await analysis()
+    return { data: { alertQuery, units: await findUnits(rule.query) } }
+  })
+  const link = (a: Alert) => analysed && queryLink(analysed.alertQuery(rule.query, seriesLabels(a.labels, rule)), `now-${hoursToShow([a], Date.now())}h`)
   return (
     <section class={`card rule ${rule.state}`} aria-label={visible(rule.name)}>
       <header>
@@ -67,55 +92,66 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
           })}
           {fails(rule) ? <em class="state failed">failing</em> : !active && <em class="state">{rule.health === 'ok' ? 'inactive' : 'not yet evaluated'}</em>}
           {group.late && <em class="state pending">late</em>}
-          <a class="note" href={formatRoute('rules', new URLSearchParams({ search: group.name }))}>{visible(group.name)}</a>
+          {rule.received
+            ? <span class="note">received by the Alertmanager; no rule here has it</span>
+            : <a class="note" href={formatRoute('rules', new URLSearchParams({ search: group.name }))}>{visible(group.name)}</a>}
           {Boolean(rule.duration) && <span class="note">for {formatDuration(rule.duration! * 1000)}</span>}
         </div>
-        <button type="button" aria-expanded={graphed} onClick={() => setGraphed(!graphed)}>Graph</button>
+        {!rule.received && <button type="button" aria-expanded={graphed} onClick={() => setGraphed(!graphed)}>Graph</button>}
       </header>
-      {(active || graphed || fails(rule)) && <Long text={rule.query} />}
+      {(active || graphed || fails(rule)) && !rule.received && <Long text={rule.query} />}
       <RuleErrors rule={rule} />
-      {shown.map((a) => <AlertRow key={JSON.stringify(a.labels)} alert={a} rule={rule} unit={units?.values ?? 'short'} context={context} />)}
+      {shown.map((a) => <AlertRow key={JSON.stringify(a.labels)} alert={a} rule={rule} unit={analysed?.units.values ?? 'short'} query={link(a)} context={context} />)}
       {more}
       {graphed && <AlertGraph rule={rule} alerts={alerts} />}
     </section>
   )
 }
 
-function AlertRow({ alert, rule, unit, context }: { alert: Alert; rule: Rule; unit: Unit; context: Context }) {
+function AlertRow({ alert, rule, unit, query, context }: { alert: Alert; rule: Rule; unit: Unit; query?: string; context: Context }) {
   const [silencing, setSilencing] = useState(false)
   const opener = useRef<HTMLButtonElement>(null)
   const { managers } = context
   const { alertname: _, ...labels } = alert.labels
   const age = Date.now() - Date.parse(alert.activeAt)
-  const suppressed = suppression(alert.labels, managers)
+  const sent = sentLabels(alert)
+  const dropped = Object.keys(sent).length === 0
   return (
     <div class="alert">
       <div>
         <LabelList labels={labels} />
         <p>
-          <b title={alert.value}>{cell(parseValue(alert.value), unit)}</b> {suppressed && <em class="state">{suppressed}</em>}
+          {!rule.received && <b title={alert.value}>{cell(parseValue(alert.value), unit)}</b>} {alert.muted && <em class="state">{alert.muted}</em>}
           <span class="note">
-            active since <Moment at={alert.activeAt} /> ({roughly(age)})
+            {/* Alertmanager takes the end of an alert for its start if the sender gave none. */}
+            {rule.received && age < -60e3 ? 'active' : <>active since <Moment at={alert.activeAt} /> ({roughly(age)})</>}
             {alert.state === 'pending' && `, fires in ${roughly((rule.duration ?? 0) * 1000 - age)}`}
             {alert.keepFiringSince && <>, kept firing since <Moment at={alert.keepFiringSince} /></>}
+            {alert.receivers && ` · routed to ${visible(alert.receivers.join(', '))}`}
+            {dropped && ' · alert_relabel_configs drops it, so nobody is notified'}
           </span>
         </p>
         <Annotations annotations={alert.annotations} />
       </div>
       <div class="actions">
-        {managers?.embedded && context.mayWrite && <button type="button" ref={opener} aria-expanded={silencing} onClick={() => setSilencing(!silencing)}>Silence</button>}
-        {managers?.outside[0] && <a class="button" href={silenceLink(managers.outside[0], alert.labels)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}
+        {rule.query !== '' && <a class="button" href={alertChangedLink(rule.query, alert.activeAt, Date.now(), labels.job)}>What changed?</a>}
+        {query && <a class="button" href={query}>Open in Query</a>}
+        {isLink(alert.source ?? '') && <a class="button" href={alert.source} title={visible(alert.source!)} target="_blank" rel="noopener noreferrer">Source</a>}
+        {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} aria-expanded={silencing} onClick={() => setSilencing(!silencing)}>Silence</button>}
+        {managers?.outside[0] && !dropped && !rule.received && <a class="button" href={silenceLink(managers.outside[0], sent)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}
       </div>
-      {silencing && <SilenceForm labels={alert.labels} alerts={context.alerts} onChanged={context.onChanged} onClose={() => { setSilencing(false); opener.current?.focus() }} />}
+      {silencing && <SilenceForm from={sent} alerts={context.alerts} onChanged={context.onChanged} onClose={() => { setSilencing(false); opener.current?.focus() }} />}
     </div>
   )
 }
+
+const isLink = (text: string) => /^https?:\/\/\S+$/.test(text.trim())
 
 function Annotations({ annotations }: { annotations: Labels }) {
   return (
     <>
       {Object.entries(annotations).sort(([a], [b]) => Number(b === 'summary') - Number(a === 'summary')).map(([name, text]) => (
-        <p key={name}><span class="note">{visible(name)}</span> {/^https?:\/\/\S+$/.test(text.trim()) ? <a href={text} target="_blank" rel="noopener noreferrer">{visible(text)}</a> : visible(text)}</p>
+        <p key={name}><span class="note">{visible(name)}</span> {isLink(text) ? <a href={text} target="_blank" rel="noopener noreferrer">{visible(text)}</a> : visible(text)}</p>
       ))}
     </>
   )

@@ -38,14 +38,16 @@ async function askAlerting(question: Question, rule: Rule, wanted: Labels[], sig
 }
 
 async function load(rule: Rule, wanted: Labels[], hours: number, signal: AbortSignal) {
-  const { measured, threshold, limit } = (await analysis()).condition(rule.query)
+  const { alertQuery, condition } = await analysis()
+  const { measured, threshold, limit } = condition(rule.query)
   const exprs = limit ? [measured, limit] : [measured]
+  const linked = alertQuery(rule.query, wanted.length === 1 ? wanted[0] : shared(wanted))
   const to = Math.floor(Date.now() / 1000) * 1000
   const range = { from: to - hours * hourMs, to, step: autoStep(hours * hourMs, points) }
   const answers = await Promise.all(exprs.map((expr, index) => askAlerting({ expr, index, range }, rule, wanted, signal)))
   const times = grid(range.from, range.to, range.step)
   const unit = answers[0].units.values // both sides of a comparison belong on one axis
-  return { data: { exprs, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
+  return { data: { exprs, linked, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
 }
 
 export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
@@ -57,15 +59,15 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
   const { data, error } = useData(JSON.stringify([rule.query, hours, wanted]), (signal) => load(rule, wanted, hours, signal), graphRefreshMs)
   if (error ?? chartError) return <Problem error={error ?? chartError} />
   if (!data || !chart) return <p class="empty coming">Loading…</p>
-  const { exprs, threshold, unit } = data
-  const zoom = (from: number, to: number) => { location.hash = queryLink(exprs, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
+  const { exprs, linked, threshold, unit } = data
+  const zoom = (from: number, to: number) => { location.hash = queryLink(linked, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
   return (
     <>
       <p class="note same">
         {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, unit)}</span>}
         {exprs.length > 1 && <span>A is the value, B its threshold.</span>}
         {data.truncated && <span>Only the first {count(seriesMax)} series were read; search for an alert to see its series.</span>}
-        <a href={queryLink(exprs, `now-${hours}h`)}>Open in Query</a>
+        <a href={queryLink(linked, `now-${hours}h`)}>Open in Query</a>
       </p>
       {data.lines.length === 0
         ? <p class="empty">No values in the last {hours} h.</p>

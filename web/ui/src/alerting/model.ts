@@ -4,7 +4,15 @@ import type { Labels } from '../api'
 import { hasWords } from '../data'
 import { formatDuration } from '../time'
 
-export interface Alert { labels: Labels; annotations: Labels; state: string; activeAt: string; keepFiringSince?: string; value: string }
+export interface Alert {
+  labels: Labels; annotations: Labels; state: string; activeAt: string; keepFiringSince?: string; value: string
+  sentLabels?: Labels // with external labels and relabelled; empty if that drops the alert
+  muted?: 'silenced' | 'inhibited'; receivers?: string[] // in the embedded Alertmanager
+  source?: string // the link that the sender of a received alert gave
+}
+
+// sentLabels are those that silences see.
+export const sentLabels = (alert: Alert) => alert.sentLabels ?? alert.labels
 
 // Durations of rules and groups are in seconds.
 export interface Rule {
@@ -12,6 +20,7 @@ export interface Rule {
   health: string; lastError?: string; evaluationTime: number; lastEvaluation: string
   samplesRead?: number; series?: number; failedInputs?: string[]; warnings?: string[]
   state?: string; duration?: number; keepFiringFor?: number; annotations?: Labels; alerts?: Alert[]
+  received?: boolean // no rule here: it stands for the alerts of a name that others sent
 }
 export interface Group {
   name: string; file: string; rules: Rule[]; interval: number; evaluationTime: number; lastEvaluation: string
@@ -30,18 +39,20 @@ const ruleText = (g: Group, r: Rule) => `${g.name} ${g.file} ${r.name} ${r.query
 
 // A failing rule may hide an alert, so it comes right after those that fire.
 const urgency = (r: Rule) => (r.state === 'firing' ? 0 : fails(r) ? 1 : r.state === 'pending' ? 2 : 3)
-const severity = (r: Rule) => ['warning', 'error', 'page', 'critical'].indexOf(r.labels?.severity ?? '')
+const rank = (labels: Labels = {}) => ['warning', 'error', 'page', 'critical'].indexOf(labels.severity)
+const severity = ({ rule, alerts }: Listed) => alerts.reduce((most, a) => Math.max(most, rank(a.labels)), rank(rule.labels))
+const alertText = (a: Alert) => `${labelText(a.labels)} ${labelText(a.annotations)} ${a.receivers?.map((r) => `receiver=${r}`).join(' ') ?? ''}`
 
 // listAlerts puts firing rules first, the most severe on top; within a rule, the newest alert.
 export function listAlerts(groups: Group[], state: string, search: string): Listed[] {
   return groups.flatMap((group) => group.rules.flatMap((rule, i) => {
     const text = ruleText(group, rule)
     const all = rule.alerts ?? []
-    const alerts = all.filter((a) => (state === '' || a.state === state) && (search === '' || hasWords(`${text} ${labelText(a.labels)} ${labelText(a.annotations)}`, search)))
+    const alerts = all.filter((a) => (state === '' || a.state === state || a.muted === state) && (search === '' || hasWords(`${text} ${alertText(a)}`, search)))
       .sort((a, b) => Number(b.state === 'firing') - Number(a.state === 'firing') || Date.parse(b.activeAt) - Date.parse(a.activeAt) || (JSON.stringify(a.labels) < JSON.stringify(b.labels) ? -1 : 1))
     const idle = all.length === 0 && (state === '' || state === 'inactive') && hasWords(text, search)
     return alerts.length > 0 || idle ? [{ key: JSON.stringify([group.file, group.name, rule.name, i]), group, rule, alerts }] : []
-  })).sort((a, b) => urgency(a.rule) - urgency(b.rule) || severity(b.rule) - severity(a.rule))
+  })).sort((a, b) => urgency(a.rule) - urgency(b.rule) || severity(b) - severity(a))
 }
 
 // listGroups puts failing groups first, then late ones.

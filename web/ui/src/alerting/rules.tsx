@@ -11,7 +11,9 @@ import { Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors
 
 export function RulesPage({ route }: { route: Route }) {
   const { state, search, fields } = useFilter(route, ['failing', 'late', 'alerting', 'recording'])
-  const { data, warnings, error } = useData('rules', (signal) => get<RuleList>('rules', { exclude_alerts: 'true' }, signal), refreshMs)
+  const only = route.parameters.get('rule') ?? ''
+  const load = (signal: AbortSignal) => get<RuleList>('rules', { exclude_alerts: 'true', 'rule_name[]': only }, signal)
+  const { data, warnings, error } = useData(`rules ${only}`, load, refreshMs)
   const listed = useMemo(() => listGroups(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 15, 'groups')
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
@@ -21,8 +23,10 @@ export function RulesPage({ route }: { route: Route }) {
       <Problem error={error} />
       <Warnings all={warnings} />
       <SourceErrors errors={data.sourceErrors} />
-      <Facts rows={[['Groups', count(data.groups.length)], ['Late', count(data.groups.filter((g) => g.late).length)], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />
-      {rules.length === 0 ? <NoRules kind="rules" /> : fields}
+      {only === '' && <Facts rows={[['Groups', count(data.groups.length)], ['Late', count(data.groups.filter((g) => g.late).length)], ['Rules', count(rules.length)], ['Failing', count(rules.filter(fails).length)]]} />}
+      {only !== ''
+        ? <p>{counted(rules.length, 'rule')} named <code>{visible(only)}</code>. <a href={formatRoute('rules', new URLSearchParams())}>All rules</a></p>
+        : rules.length === 0 ? <NoRules kind="rules" /> : fields}
       {rules.length > 0 && listed.length === 0 && <p class="empty">No rule matches.</p>}
       {shown.map((g) => <GroupCard key={JSON.stringify([g.file, g.name])} group={g} />)}
       {more}

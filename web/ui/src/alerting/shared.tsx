@@ -16,7 +16,7 @@ export const queryLink = ([expr, ...more]: string[], from = 'now-1h', to = 'now'
   formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), more }], from, to, step: '', refresh: '' }))
 
 // useFilter keeps a state and a search in the address, and returns the fields that set them.
-export function useFilter(route: Route, states: string[]) {
+export function useFilter(route: Route, states: string[], beside?: ComponentChildren) {
   const read = () => ({ state: states.find((s) => s === route.parameters.get('state')) ?? '', search: route.parameters.get('search') ?? '' })
   const [filter, setFilter] = useState(read)
   useChange(route, () => setFilter(read()))
@@ -31,6 +31,7 @@ export function useFilter(route: Route, states: string[]) {
         {states.map((s) => <option key={s}>{s}</option>)}
       </select>
       <input type="search" aria-label={`Search ${route.page}`} placeholder="name, label, group, expression" value={filter.search} onInput={(e) => change({ ...filter, search: e.currentTarget.value })} />
+      {beside}
     </div>
   )
   return { ...filter, fields }

@@ -1,18 +1,19 @@
 // Rewrites of an expression: split by a label, filter by a value, separate a threshold.
 
+import type { Labels } from '../api'
 import { labelName, quoted } from '../format'
 import { children, choosers, comparisons, constant, parse, source, type Aggregation, type Expr, type Grouping, type Selector, type Span } from './syntax'
 
-interface Edit extends Span { text: string }
+export interface Edit extends Span { text: string }
 
 const insertion = (at: number, text: string): Edit => ({ from: at, to: at, text })
 
-const applyEdits = (text: string, edits: Edit[]) => edits.toSorted((a, b) => b.from - a.from).reduce((t, edit) => t.slice(0, edit.from) + edit.text + t.slice(edit.to), text)
+export const applyEdits = (text: string, edits: Edit[]) => edits.toSorted((a, b) => b.from - a.from).reduce((t, edit) => t.slice(0, edit.from) + edit.text + t.slice(edit.to), text)
 
 // A comment in the last line would hide the closing parenthesis.
-const parenthesized = (text: string) => `(${text}${/#.*$/.test(text) ? '\n' : ''})`
+export const parenthesized = (text: string) => `(${text}${/#.*$/.test(text) ? '\n' : ''})`
 
-const keeps = (grouping: Grouping, label: string) => grouping.labels.includes(label) !== grouping.excludes
+export const keeps = (grouping: Grouping, label: string) => grouping.labels.includes(label) !== grouping.excludes
 const merges = (e: Expr): e is Aggregation => e.kind === 'aggregation' && !choosers.includes(e.name)
 
 // labelSources returns the operands whose labels reach the result or decide about it.
@@ -61,13 +62,20 @@ export function splitBy(text: string, label: string): string {
 export function filterBy(text: string, label: string, value: string): string {
   const tree = parse(text)
   const origins = tree ? labelOrigins(tree, label) : null
-  if (!origins?.length) return `${parenthesized(text)} and on (${labelName(label)}) label_replace(vector(1), ${quoted(label)}, ${quoted(value.split('$').join('$$'))}, "", "")`
+  if (!origins?.length) return `${parenthesized(text)} and on (${labelName(label)}) ${withLabel('vector(1)', label, value)}`
   const matcher = `${labelName(label)}=${quoted(value)}`
   return applyEdits(text, origins.flatMap((s) => {
     if (s.matchers.some((m) => m.label === label && m.op === '=' && m.value === value)) return []
-    return s.braces ? insertion(s.braces.from + 1, s.braces.empty ? matcher : `${matcher}, `) : insertion(s.to, `{${matcher}}`)
+    return addMatcher(s, matcher)
   }))
 }
+
+export const addMatcher = (s: Selector, matcher: string) =>
+  s.braces ? insertion(s.braces.from + 1, s.braces.empty ? matcher : `${matcher}, `) : insertion(s.to, `{${matcher}}`)
+
+// withLabel gives all series of an expression a label.
+export const withLabel = (text: string, label: string, value: string) =>
+  `label_replace(${text}, ${quoted(label)}, ${quoted(value.split('$').join('$$'))}, "", "")`
 
 // labelOrigins returns the selectors that a label of the result comes from, or null if the
 // label is computed or dropped on the way.
@@ -104,4 +112,18 @@ export function condition(text: string): Condition {
   if (Number.isFinite(right)) return { measured: source(e.left, text), threshold: { op: e.op, value: right! } }
   if (Number.isFinite(left)) return { measured: source(e.right, text), threshold: { op: e.op.replace(/[<>]/, (c) => (c === '<' ? '>' : '<')), value: left! } }
   return { measured: source(e.left, text), limit: source(e.right, text) }
+}
+
+// alertQuery returns what an alerting rule measures for the series with some labels, and then its
+// threshold. It filters the whole rule first, since a label may come from either side.
+export function alertQuery(text: string, labels: Labels): string[] {
+  const tree = parse(text)
+  const selected = ([label]: [string, string]) => Boolean(tree && labelOrigins(tree, label)?.length)
+  const filter = (expr: string, pairs: [string, string][]) => pairs.reduceRight((e, [label, value]) => filterBy(e, label, value), expr)
+  const pairs = Object.entries(labels)
+  const { measured, threshold, limit } = condition(filter(text, pairs.filter(selected)))
+  // A join may copy a computed label from a part that is not measured.
+  const copied = (tree ? labelledNodes(tree) : []).flatMap((n) => (n.kind === 'binary' ? n.copied : []))
+  const value = filter(measured, pairs.filter((pair) => !selected(pair) && !copied.includes(pair[0])))
+  return threshold ? [value, String(threshold.value)] : limit ? [value, limit] : [value]
 }

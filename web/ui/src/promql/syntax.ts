@@ -15,6 +15,7 @@ export interface Aggregation extends Span { kind: 'aggregation'; name: string; a
 export interface Binary extends Span {
   kind: 'binary'; op: string; left: Expr; right: Expr; bool: boolean
   matching?: Grouping
+  many: boolean // with group_left or group_right
   groupRight: boolean
   copied: string[] // the labels of group_left or group_right
 }
@@ -62,6 +63,7 @@ function convert(node: SyntaxNode, text: string): Expr {
       const clause = node.getChild('MatchingModifierClause')
       return {
         ...span, kind: 'binary', op: source(op, text).toLowerCase(), left: operands[0], right: operands[1], bool: node.getChild('BoolModifier') !== null,
+        many: named(clause, 'GroupLeft', 'GroupRight').length > 0,
         matching: convertGrouping(clause, text), groupRight: Boolean(clause?.getChild('GroupRight')), copied: listedLabels(clause?.getChildren('GroupingLabels')[1], text),
       }
     }

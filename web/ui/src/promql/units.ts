@@ -91,7 +91,7 @@ function metricQuantity(metric: string, described: Described): Quantity {
 // changed the metric's unit in any way.
 function recordedQuantity(name: string): Quantity {
   const [, metric, operations = ''] = name.split(':')
-  if (/^ratio(_|$)/.test(operations)) return quantity('ratio')
+  if (/^ratio(_|\d+[smhdw]$|$)/.test(operations)) return quantity('ratio')
   const q = metricQuantity(metric, () => undefined)
   if (/^(sum|avg|min|max)$/.test(operations)) return q
   const counted = q.base === 'bytes' || q.base === 'count'

@@ -136,7 +136,7 @@ export async function alerts(s) {
     const page = await own.open()
     await own.go(page, 'alerts')
     const link = () => fullDisk(page, 'a').getByRole('link', { name: 'Silence in Alertmanager' }).getAttribute('href').then(decodeURIComponent)
-    await eventually(link, `http://${address}/#/silences/new?filter={alertname="DiskFull", host="a", severity="critical"}`, 'the link to an outside Alertmanager')
+    await eventually(link, `http://${address}/#/silences/new?filter={alertname="DiskFull", host="a", severity="critical", site="north"}`, 'the link to an outside Alertmanager')
   }
   await withServer(s, setup(`alerting: {alertmanagers: [{static_configs: [{targets: ['${address}']}]}]}\n`), [fill, silenceOutside]).finally(() => outside.close())
 }

@@ -1,13 +1,15 @@
-// The cluster page: three nodes of which one ends, as another of them shows it, and six that become two shards.
+// The cluster page: three nodes of which one ends, as another of them shows it, six that become two shards,
+// and keys on two shards of one node.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { amend } from './fleet.mjs'
 import { eventually, importMetrics, inspect } from './server.mjs'
 
 // free returns ports that nobody uses.
-async function free(many) {
+export async function free(many) {
   const servers = Array.from({ length: many }, () => createServer().listen(0, '127.0.0.1'))
   await Promise.all(servers.map((server) => new Promise((listens) => server.once('listening', listens))))
   const ports = servers.map((server) => server.address().port)
@@ -15,16 +17,16 @@ async function free(many) {
   return ports
 }
 
-// start runs a cluster of the first three names. The others are spares.
-async function start(binary, folder, names = ['a', 'b', 'c'], flags = () => []) {
+// start runs a cluster of the first names. The others are spares.
+export async function start(binary, folder, names = ['a', 'b', 'c'], flags = () => [], members = 3) {
   writeFileSync(join(folder, 'secret'), 'known to the nodes of this test')
   const ports = await free(2 * names.length)
   const inner = ports.slice(names.length).map((port) => `127.0.0.1:${port}`)
   return names.map((name, i) => {
     const process = spawn(binary, [
       'serve', `--storage.path=${join(folder, name)}`, `--http.listen=127.0.0.1:${ports[i]}`, `--cluster.name=${name}`,
-      `--cluster.join=${inner.slice(0, 3)}`, `--cluster.listen=${inner[i]}`, `--cluster.secret-file=${join(folder, 'secret')}`,
-      ...(i < 3 ? [] : ['--cluster.spare']), ...flags(i),
+      `--cluster.join=${inner.slice(0, members)}`, `--cluster.listen=${inner[i]}`, `--cluster.secret-file=${join(folder, 'secret')}`,
+      ...(i < members ? [] : ['--cluster.spare']), ...flags(i),
     ], { stdio: 'ignore' })
     return { at: `http://127.0.0.1:${ports[i]}/`, process, ended: new Promise((ends) => process.once('exit', ends)) }
   })
@@ -111,6 +113,59 @@ export async function shards(outer, binary) {
     await page.context().close()
   } finally {
     await Promise.all(nodes.map(end))
+    rmSync(folder, { recursive: true })
+  }
+}
+
+// placements needs the same disk as shards.
+export async function placements(outer, binary) {
+  const folder = mkdtempSync(join(tmpdir(), 'varve-placements-'))
+  const redis = await free(2)
+  const nodes = await start(binary, folder, ['a', 'b'], (i) => ['--web.enable-admin-api', `--redis.cluster-listen=127.0.0.1:${redis[i]}`], 1)
+  const base = nodes[0].at
+  const s = { ...outer, base, open: (options) => outer.open({ at: base, ...options }), go: (page, path) => page.goto(base + path) }
+  const ask = (method, path, body) => eventually(() => fetch(base + path, { method, body }).then((r) => r.ok || r.text(), String), true, path)
+  const long = { timeout: 90000 }
+  try {
+    await ask('POST', 'api/v1/admin/cluster/grow?replicas=1')
+    await ask('PUT', 'kv/spaces/carts', '{"shard":2}')
+    await ask('PUT', 'kv/spaces/accounts', '{"shard":"all"}')
+    await ask('POST', 'api/v1/admin/cluster/place?database=shop&shard=2')
+    await ask('PUT', 'kv/v1/config/host', 'db1')
+    const page = await s.open()
+    const row = (name) => page.getByRole('row', { name }).waitFor(long)
+    await s.go(page, '#/cluster')
+    await row('carts keyspace shard 2 shard 2 ok')
+    await row('accounts keyspace all shards shards 1 (50 %) and 2 (50 %) ok')
+    await row('shop document database shard 2 shard 2 ok')
+    await row('redis:cluster Redis Cluster database all shards shards 1 (50 %) and 2 (50 %) ok')
+    await ask('POST', 'api/v1/admin/cluster/pause')
+    await ask('PUT', 'kv/spaces/config', '{"shard":2}')
+    await row(/^config keyspace shard 2 shard 1 has yet to move, paused.* 16,384 slots left/)
+
+    await inspect(s, 'placements', '#/cluster', '.wrapped td, .replacement > *', async (page) => {
+      await amend(page, 'cluster', (c) => {
+        const replacement = { shard: 2, drain: false, since: new Date().toISOString(), bytes: 0, bytesDone: 0 }
+        c.transactions = [{ id: '0123456789abcdef0123456789abcdef', shard: 1, anchor: 2, seconds: 42, keys: 2, keyspaces: ['accounts', 'carts'] }]
+        c.sharding.replacements = [
+          { ...replacement, node: 'x', state: 'running', drain: true, bytes: 4 << 20, bytesDone: 1 << 20, summary: 'z replaces x: 25 % copied' },
+          { ...replacement, node: 'y', state: 'blocked', summary: 'y is down, and its replacement waits: there is no spare' },
+        ]
+      })
+      for (const text of ['accounts and carts', '1 MiB of 4 MiB', 'waits: there is no spare']) await page.getByText(text).waitFor()
+    })
+    await s.go(page, '#/keyspaces')
+    await row(/^carts disk .*shard 2 .*shard 2$/)
+    await row(/^config disk .*shard 1, moving .*shard 2$/)
+    await page.getByText('this covers only the 8192 of 16384 slots').waitFor()
+    await inspect(s, 'placed-keyspaces', '#/keyspaces', '[aria-label=Policies] td')
+
+    await s.go(page, '#/cluster')
+    nodes[1].process.kill('SIGKILL')
+    await page.getByRole('status').getByText(/Shard 2 has no majority: .*requests for its keys and documents/).waitFor()
+  } finally {
+    for (const context of s.browser.contexts()) await context.close()
+    await Promise.all(nodes.map((n) => { n.process.kill('SIGKILL'); return n.ended }))
     rmSync(folder, { recursive: true })
   }
 }

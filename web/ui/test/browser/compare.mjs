@@ -1,6 +1,6 @@
 // The query page during an incident, on 15 days of data: units, comparisons, links, files.
 import { execFileSync } from 'node:child_process'
-import { eventually, importMetrics, inspect, withServer } from './server.mjs'
+import { eventually, importMetrics, inspect, phone, withServer } from './server.mjs'
 import { e } from './session.mjs'
 
 const day = 86400
@@ -185,8 +185,13 @@ async function planBeforeAnswer(s) {
   await page.locator('.operator').first().waitFor()
 }
 
+async function share(page) {
+  if (page.viewportSize().width === phone.size.width) await page.getByRole('button', { name: 'More', exact: true }).click()
+  await page.getByRole('button', { name: 'Share' }).click()
+}
+
 async function looks(s) {
-  await inspect(s, 'compare', `#/query?e0=${e(byService)}&e0=${e(latency)}&w0=1&from=now-7d`, '.legend td, .cost', (page) => page.getByRole('button', { name: 'Share' }).click())
+  await inspect(s, 'compare', `#/query?e0=${e(byService)}&e0=${e(latency)}&w0=1&from=now-7d`, '.legend td, .cost', share)
   await inspect(s, 'traces', traced, '.values a', (page) => page.getByText('1 exemplar').click())
   await inspect(s, 'costs', '#/queries', '[aria-label=Ledger] td.number')
 }

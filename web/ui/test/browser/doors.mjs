@@ -2,7 +2,12 @@
 // that adds a token.
 import { write } from './data.mjs'
 
-const views = ['#/query?e0=shop_queue_length&from=now-1h', '#/explore', '#/alerts', '#/rules', '#/cardinality', '#/storage', '#/queries', '#/targets', '#/cluster', '#/status']
+const now = Math.floor(Date.now() / 1000)
+const views = [
+  '#/query?e0=shop_queue_length&from=now-1h', `#/changed?expr=shop_queue_length&start=${now - 600}&end=${now}`,
+  ...['home', 'views', 'explore', 'targets', 'refused', 'cardinality', 'alerts', 'rules'].map((name) => `#/${name}`),
+  ...['keys', 'keyspaces', 'documents', 'topics', 'status', 'storage', 'queries', 'cluster', 'regions'].map((name) => `#/${name}`),
+]
 
 // look opens every page. None may ask what is refused, which the browser's console tells.
 async function look(s, at, options, how) {
@@ -47,7 +52,7 @@ export async function doors(s, { prefixed, guarded, user, password, token, reade
 
   await limited(s, guarded, reader, 'as a reader', { '#/storage': 'the scope admin, which reader does not have' })
   const node = 'of the whole node, and not shown to the tenant blue'
-  await limited(s, guarded, team, 'as a team', { '#/storage': node, '#/status': node, '#/cluster': node, '#/cardinality': node })
+  await limited(s, guarded, team, 'as a team', { '#/storage': node, '#/status': node, '#/cluster': node, '#/regions': node, '#/cardinality': node })
 
   const stranger = await fetch(guarded)
   s.check(stranger.status === 401 && /^Basic/.test(stranger.headers.get('www-authenticate')), `a stranger is answered ${stranger.status}`)

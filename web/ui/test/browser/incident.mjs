@@ -47,12 +47,12 @@ async function culprit(s, page) {
   await result(page, 's1000')
 
   await s.go(page, '#/cardinality?limit=50')
-  await page.locator('.card', { hasText: 'Bytes on disk, by metric' }).getByText('depot_celsius').click()
+  await page.locator('.card', { hasText: 'Encoded samples by metric' }).getByText('depot_celsius').click()
   await firstRow(page, 'Labels', 'room').waitFor()
   await page.locator('.card', { hasText: 'Labels with the most new values' }).getByText('run_id').click()
   await result(page, /r\d+/)
   await page.goBack() // imported series are new in memory, but their samples are old
-  await page.locator('.card', { hasText: 'Born in the last hour, by metric' }).getByText('checkout_attempts_total').click()
+  await page.locator('.card', { hasText: 'New in the last hour, by metric' }).getByText('checkout_attempts_total').click()
   await result(page, 's1000')
 }
 

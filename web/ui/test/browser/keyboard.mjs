@@ -30,7 +30,7 @@ async function queries(s) {
   await page.locator('.cm-content').waitFor()
   const way = await walk(s, page, /^Expression 1$/)
   s.check(way[0].startsWith('To the content'), `the first stop is ${way[0]}`)
-  for (const stop of ['Query', 'Status', 'Time zone', 'Colours', 'Earlier', 'Range up to now', 'Zoom out', 'Run all']) s.check(way.includes(stop), `Tab passes ${stop} by: ${way.join(', ')}`)
+  for (const stop of ['Query', 'System', 'Time zone', 'Colours', 'Earlier', 'Range up to now', 'Zoom out', 'Run all']) s.check(way.includes(stop), `Tab passes ${stop} by: ${way.join(', ')}`)
   s.check(/^From/.test(way.find((n) => n.startsWith('From')) ?? ''), 'Tab passes From by')
 
   // The list of completion is closed by Escape and taken from by arrows and Enter.

@@ -7,7 +7,7 @@ import { inspect, views } from './pages.mjs'
 
 const times = (n, make) => Array.from({ length: n }, (_, i) => make(i))
 
-async function send(port, commands) {
+export async function send(port, commands) {
   const socket = connect(port, '127.0.0.1')
   for (const words of [...commands, ['QUIT']]) socket.write(`*${words.length}\r\n` + words.map((w) => `$${Buffer.byteLength(w)}\r\n${w}\r\n`).join(''))
   const refusal = /^-.*/m.exec(await text(socket))
@@ -35,18 +35,18 @@ export async function keyspaces(s) {
     for (const [view, options] of Object.entries(views)) {
       const page = await s.open({ ...options, at, bypassCSP: true })
       const first = (card, wanted) => page.locator('.card', { hasText: card }).locator('tbody tr').first().filter({ hasText: wanted }).waitFor()
-      await send(port, reads)
       for (let i = 0; i < 1500; i++) await (await fetch(`${at}kv/v1/config/db/host`)).text()
+      await send(port, reads) // last, since a key stays hot for only ten seconds
       await s.go(page, '#/keyspaces', at)
       await first('Memory by type in redis:0', /list1 key/)
       await first('Largest keys in redis:0', /queue:mail.*list of 5,000/)
-      await first('Hottest keys in redis:0', 'feature:flags')
       const table = page.getByRole('table', { name: 'Keyspaces' })
       for (const figure of ['75 %', /^53$/, /^50$/, 'of 64 MiB']) await onScreen(s, table.getByText(figure), `${figure} (${view})`)
       await onScreen(s, page.getByRole('region', { name: 'Slow commands' }).getByText('EVAL "for i = 1, 3e6 do end" 0'), `the slow command (${view})`)
       const hot = page.locator('.card', { has: page.getByRole('heading', { name: 'Hot keys', exact: true }) })
       for (const key of ['redis:0/feature:flags', 'config/db/host']) await onScreen(s, hot.getByText(key), `the hot key ${key} (${view})`)
       await onScreen(s, page.getByRole('table', { name: 'Policies' }).getByText('watch_bytes 64 MiB'), `the policy (${view})`)
+      await onScreen(s, page.getByRole('table', { name: 'Policies' }).getByText('10 B'), `the size on disk (${view})`)
       await inspect(s, page, 'keyspaces', view)
       await table.getByRole('link', { name: 'redis:2' }).click()
       await first('Largest keys in redis:2', 'leaderboard')

@@ -26,7 +26,7 @@ async function explore(s) {
 // From what has many series or bytes, down to what it is made of.
 async function cardinality(s) {
   const page = await s.open()
-  for (const [card, where] of [['Metrics with the most series', '#/explore'], ['Labels with the most values', '#/query'], ['Label pairs with the most series', '#/query'], ['Born in the last hour, by metric', '#/query']]) {
+  for (const [card, where] of [['Metrics with the most series', '#/explore'], ['Labels with the most values', '#/query'], ['Label pairs with the most series', '#/query'], ['New in the last hour, by metric', '#/query']]) {
     await s.go(page, '#/cardinality')
     await page.locator('.card', { has: page.getByRole('heading', { name: card }) }).locator('.bars button').first().click()
     await page.waitForFunction((w) => location.hash.startsWith(w), where)
@@ -38,16 +38,16 @@ async function cardinality(s) {
 async function targets(s) {
   const page = await s.open()
   await s.go(page, '#/targets')
-  await page.locator('tbody tr').first().waitFor()
+  await page.locator('.state').first().waitFor()
   s.check((await page.locator('.state.down').count()) === 1, 'the target that is not there is not down')
   await page.getByLabel('Health').selectOption('up')
   s.check((await page.locator('.state.down').count()) === 0 && (await page.locator('.state.up').count()) === 1, 'the choice of a health changes nothing')
 
   const activeTargets = Array.from({ length: 5000 }, (_, i) => ({ labels: { pod: `p${i}` }, scrapePool: 'pods', scrapeUrl: `pod-${i}`, health: i === 4321 ? 'down' : 'up', lastError: '', lastScrape: '', lastScrapeDuration: 0 }))
-  await page.route(/api\/v1\/targets/, (route) => route.fulfill({ json: { status: 'success', data: { activeTargets } } }))
+  await page.route(/api\/v1\/targets\?/, (route) => route.fulfill({ json: { status: 'success', data: { activeTargets } } }))
   await s.go(page, '#/targets')
   await page.getByRole('button', { name: 'Show more' }).click()
-  const rows = await page.locator('tbody tr').allInnerTexts()
+  const rows = await page.getByRole('region', { name: 'Targets', exact: true }).locator('tbody tr').allInnerTexts()
   s.check(rows.length === 200 && rows[0].includes('pod-4321'), `${rows.length} of 5,000 targets are drawn, first ${rows[0]}`)
   await page.getByLabel('Search targets').fill('p4999')
   await page.getByText('pod-4999').waitFor()

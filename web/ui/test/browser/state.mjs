@@ -57,7 +57,7 @@ async function deletion(s) {
 // A metric does not have the labels of the one before it.
 async function metric(s) {
   const page = await s.open()
-  await s.go(page, '#/explore?metric=shop_requests_total')
+  await s.go(page, '#/explore?metric=shop_requests_total&range=7d')
   await page.locator('details summary', { hasText: 'service' }).waitFor()
   await later(page, /api\/v1\/series/, 1000)
   await page.locator('.found button', { hasText: 'demo_old' }).click()

@@ -21,6 +21,13 @@ async function marks(s, page) {
   }
 }
 
+// The same holds where the pages list labels by themselves.
+async function lists(s, page) {
+  await s.go(page, '#/explore?metric=demo_texts')
+  await page.getByText('\\u202ezzz').first().waitFor()
+  s.check(!(await page.locator('main').innerText()).includes('\u202e'), 'explore: a label turns the text behind it')
+}
+
 // A pair whose label name has a = in it leads to its series.
 async function pairs(s, page) {
   await s.go(page, '#/cardinality')
@@ -59,6 +66,6 @@ async function damage(s, page) {
 export async function texts(s) {
   await send(s.base)
   const page = await s.open()
-  for (const part of [marks, pairs, long, damage]) await part(s, page)
+  for (const part of [marks, lists, pairs, long, damage]) await part(s, page)
   await page.context().close()
 }

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"testing"
+)
+
+// quietServer has the data of a server without trouble, by the last word of each route.
+var quietServer = map[string]string{
+	"buildinfo":   `{"varveVersion":"1.2"}`,
+	"runtimeinfo": `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true}`,
+	"rules":       `{"groups":[{"rules":[{"type":"alerting","health":"ok"}]}]}`,
+	"alerts":      "404",
+	"targets":     `{"activeTargets":[{"health":"up"}]}`,
+	"overview":    `{"writes":{"samplesPerSecond":1234.5},"disk":{"usedBytes":1024,"freeBytes":2048,"outlook":"lasts","text":"It lasts."}}`,
+	"backup":      `{"to":"/b","last":{"bytes":10},"ageSeconds":7300}`,
+	"cluster":     `{"alone":true}`,
+	"omitted":     `{}`, "damage": `{}`, "regions": `{}`, "forward": `{}`,
+}
+
+// statusUser asks a server whose answers differ from quietServer by pairs of route and data or status.
+func statusUser(t *testing.T, changes ...string) user {
+	changed := map[string]string{}
+	for i := 0; i < len(changes); i += 2 {
+		changed[changes[i]] = changes[i+1]
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		route, status := path.Base(r.URL.Path), 0
+		data := cmp.Or(changed[route], quietServer[route])
+		if _, err := fmt.Sscan(data, &status); err == nil {
+			http.Error(w, `{"error":"refused"}`, status)
+		} else if route == "alerts" {
+			fmt.Fprint(w, data)
+		} else {
+			fmt.Fprintf(w, `{"status":"success","data":%s}`, data)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return user{t: t, env: []string{"VARVE_URL=" + server.URL}}.atTerminal()
+}
+
+func TestStatus(t *testing.T) {
+	statusUser(t).want(exitOK, "status", "up for 3 d", "alerts ok", "1 of 1 target up", "1,235 samples per second",
+		"disk ok 1 KiB used, 2 KiB free. It lasts.", "2 h old", "cluster off")
+	const firing = `{"groups":[{"rules":[{"alerts":[{"state":"firing","labels":{"alertname":"Down","job":"a"}},{"state":"pending"}]}]}]}`
+	for _, c := range []struct {
+		changes []string
+		code    int
+		want    string
+	}{
+		{[]string{"rules", firing}, exitDegraded, "alerts PROBLEM 1 alert firing. 1 pending. - Down: a"},
+		{[]string{"rules", firing, "alerts", `[{"labels":{"alertname":"Down","job":"a","site":"x"},"status":{"state":"suppressed"}},
+			{"labels":{"alertname":"Other","severity":"warning"}}]`}, exitOK, "warning 1 alert firing. 1 more silenced or inhibited."},
+		{[]string{"alerts", `[{"status":{"state":"suppressed"}}]`}, exitOK, "alerts warning 1 alert firing, all silenced"},
+		{[]string{"rules", `{"groups":[{"rules":[{"type":"alerting","health":"unknown"}]}]}`}, exitOK, "alerts unknown"},
+		{[]string{"rules", `{"groups":[{"rules":[{"name":"R","health":"err","lastError":"why"}]}]}`}, exitOK, "alerts warning"},
+		{[]string{"targets", `{"activeTargets":[{"health":"down","scrapePool":"a","lastError":"\u001b"}]}`}, exitDegraded, "1 of 1 target down"},
+		{[]string{"targets", `{"activeTargets":[{"health":"unknown"}]}`}, exitOK, "targets unknown"},
+		{[]string{"targets", quietServer["targets"] + `,"warnings":["shard 2 is missing"]`}, exitOK, "targets unknown"},
+		{[]string{"overview", `{"writes":{"unknown":"Too new."},"disk":{"outlook":"fills","days":2}}`}, exitDegraded,
+			"writes unknown Too new. disk PROBLEM"},
+		{[]string{"overview", `{"writes":{"failedRequests":3}}`}, exitOK, "3 requests got an error in the last 5 minutes. disk unknown"},
+		{[]string{"damage", `{"pending":[{"what":"a day"}]}`}, exitDegraded, "- a day"},
+		{[]string{"backup", `{"to":"/b","error":"denied"}`}, exitDegraded, "backup PROBLEM No good backup"},
+		{[]string{"cluster", `{"notReady":"no leader"}`}, exitDegraded, "cluster PROBLEM"},
+		{[]string{"cluster", `{"complete":true,"copies":[{"keyspace":"a","state":"lost","nodes":[{"lost":"2026-01-02T00:00:00Z"}]}]}`},
+			exitDegraded, "The keys of 1 keyspace are lost. - a has lost its last copy"},
+		{[]string{"cluster", `{"alone":true,"copies":[{"keyspace":"a","state":"no policy"}]}`}, exitOK, "have no policy. - no policy names"},
+		{[]string{"cluster", `{"complete":true,"copies":[{"state":"degraded"},{"state":"ok"}]}`}, exitOK, "of 1 keyspace are degraded"},
+		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"down"}]}`}, exitDegraded, "regions PROBLEM This is eu; 0 of 1 peer up"},
+		{[]string{"forward", `{"destinations":[{"state":"failing"}]}`}, exitDegraded, "forward PROBLEM"},
+		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
+		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
+	} {
+		statusUser(t, c.changes...).want(c.code, "status", c.want)
+	}
+}
+
+func TestKeyCommandsPassOnWarnings(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Varve-Warning", "n2 is filling")
+		w.Header().Set("X-Varve-Stale", "7s")
+		if path.Base(r.URL.Path) == "absent" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	}))
+	defer server.Close()
+	u := user{t: t, env: []string{"VARVE_URL=" + server.URL}}
+	for line, code := range map[string]int{"get a k": exitOK, "get a absent": exitFailed, "put a k v": exitOK, "delete a k": exitOK} {
+		u.want(code, "kv "+line, "warning: n2 is filling", "may be 7s old")
+	}
+}
+
+func TestARefusedRouteCostsItsLine(t *testing.T) {
+	for route := range quietServer {
+		out := statusUser(t, route, "403").want(exitFailed, "status --json", "the status is incomplete")
+		if unknown := strings.Count(out, `"unknown"`); unknown != 1 && (route != "overview" || unknown != 2) {
+			t.Errorf("without %s: %s", route, out)
+		}
+	}
+}

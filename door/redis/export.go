@@ -1,0 +1,200 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/model/unit"
+)
+
+const (
+	// scanKeys is how many keys a move looks at in one hold of the lock.
+	scanKeys = 2000
+	// changedBytesMax bounds the names of the keys that an Export has to send again.
+	changedBytesMax = 64 << 20
+	// pendingKeyBytes of a large key count as one key.
+	pendingKeyBytes = 16 << 10
+)
+
+// Export reads the keys of some slots while clients change them. It implements unit.Source.
+type Export struct {
+	server *Server
+	slots  placement.Set
+
+	// The Server's lock guards these.
+	cursor       uint64
+	scanned      bool
+	changed      map[string]struct{} // nil once there were too many
+	changedBytes int
+}
+
+// Export begins to note the changes in slots, until Close.
+func (s *Server) Export(ctx context.Context, slots placement.Set) (*Export, error) {
+	if err := s.awaitLoaded(ctx); err != nil {
+		return nil, err
+	}
+	e := &Export{server: s, slots: slots, changed: map[string]struct{}{}}
+	s.lock()
+	defer s.unlock()
+	s.cluster.exports = append(s.cluster.exports, e)
+	return e, nil
+}
+
+func (s *Server) awaitLoaded(ctx context.Context) error {
+	select {
+	case <-s.set.Loaded():
+		return s.set.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Send implements unit.Source. A frame leaves only when this shard's log has what it shows.
+func (e *Export) Send(ctx context.Context, send func(frame []byte) error) error {
+	var keys []string
+	var frame []byte
+	for first, more := true, true; more; first = false {
+		err := e.server.doSafely(ctx, func() (err error) {
+			if first {
+				keys = e.takeChanged()
+			}
+			keys, frame, err = e.fillLocked(keys, frame)
+			more = len(keys) > 0 || !e.scanned
+			return err
+		})
+		if err == nil && (len(frame) >= unit.FrameBytes || !more && len(frame) > 0) {
+			err = send(frame)
+			frame = frame[:0]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *Export) takeChanged() []string {
+	keys := slices.Collect(maps.Keys(e.changed))
+	clear(e.changed)
+	e.changedBytes = 0
+	return keys
+}
+
+// fillLocked moves some of keys into frame. Without keys it scans for further ones.
+func (e *Export) fillLocked(keys []string, frame []byte) (_ []string, _ []byte, err error) {
+	s := e.server
+	db := s.set.DB(s.cluster.database)
+	if e.changed == nil {
+		return nil, nil, fmt.Errorf("keys change faster than they move: more than %d MiB of their names wait", changedBytesMax>>20)
+	}
+	if len(keys) == 0 && !e.scanned {
+		keys, e.cursor, err = s.scanLocked(&e.slots, e.cursor)
+		e.scanned = e.cursor == 0
+	}
+	for count := 0; err == nil && len(keys) > 0 && count < scanKeys && len(frame) < unit.FrameBytes; count++ {
+		frame, err = db.Export(frame, []byte(keys[0]), s.set.Stamp())
+		keys = keys[1:]
+	}
+	return keys, frame, err
+}
+
+func (s *Server) scanLocked(slots *placement.Set, cursor uint64) (keys []string, next uint64, err error) {
+	next, err = s.set.DB(s.cluster.database).ScanKeys(cursor, scanKeys, func(key []byte) {
+		if slots.Has(placement.KeySlot(key)) {
+			keys = append(keys, string(key))
+		}
+	})
+	return keys, next, err
+}
+
+// Pending implements unit.Source.
+func (e *Export) Pending() int {
+	s := e.server
+	s.lock()
+	defer s.unlock()
+	count := len(e.changed)
+	if count > scanKeys || s.scripts.busy || s.isClosed() {
+		return count
+	}
+	for key := range e.changed {
+		size, _ := s.set.DB(s.cluster.database).Usage([]byte(key), s.set.Stamp())
+		count += int(size / pendingKeyBytes)
+	}
+	return count
+}
+
+// Freeze implements unit.Source. It needs no lock of its own: the next Send waits for the commands that
+// run under the earlier row. It only keeps slots from freezing behind a slow script.
+func (e *Export) Freeze(ctx context.Context, mark func() error) error {
+	if err := e.server.doSafely(ctx, func() error { return nil }); err != nil {
+		return err
+	}
+	return mark()
+}
+
+// Close implements unit.Source.
+func (e *Export) Close() {
+	s := e.server
+	s.lock()
+	defer s.unlock()
+	s.cluster.exports = slices.DeleteFunc(s.cluster.exports, func(other *Export) bool { return other == e })
+}
+
+// noteChange has a key sent again. A command calls it for its keys, because the hook Changed leaves out
+// what WATCH does not see, such as XACK. The hook calls it for keys that expire or are evicted.
+func (all *clusterState) noteChange(key []byte) {
+	for _, e := range all.exports {
+		if _, noted := e.changed[string(key)]; noted || e.changed == nil || !e.slots.Has(placement.KeySlot(key)) {
+			continue
+		}
+		e.changed[string(key)] = struct{}{}
+		if e.changedBytes += len(key) + argumentOverhead; e.changedBytes > changedBytesMax {
+			e.changed = nil
+		}
+	}
+}
+
+// Import stores a frame of another shard's Export of slots.
+func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) error {
+	return s.doSafely(ctx, func() error {
+		if err := s.checkNotServed(slots); err != nil {
+			return err
+		}
+		if err := s.set.Writable(s.cluster.database); err != nil {
+			return err
+		}
+		return s.set.DB(s.cluster.database).Import(frame, s.set.Stamp())
+	})
+}
+
+func (s *Server) checkNotServed(slots placement.Set) error {
+	row := s.cluster.Row()
+	if served := slots.Intersect(row.Owned.Without(row.Frozen)); !served.Empty() {
+		return fmt.Errorf("this shard serves the slots %s, so no move may change their keys", served)
+	}
+	return nil
+}
+
+// Clear removes the keys of slots that this shard does not serve.
+func (s *Server) Clear(ctx context.Context, slots placement.Set) error {
+	err := s.awaitLoaded(ctx)
+	for cursor, more := uint64(0), true; more && err == nil; more = cursor != 0 {
+		err = s.doSafely(ctx, func() (err error) {
+			if cursor == 0 { // blocked clients are redirected before their keys go
+				s.followRowLocked()
+			}
+			var keys []string
+			if err = s.checkNotServed(slots); err == nil {
+				keys, cursor, err = s.scanLocked(&slots, cursor)
+			}
+			for i := 0; i < len(keys) && err == nil; i++ {
+				err = s.set.DB(s.cluster.database).Forget([]byte(keys[i]))
+			}
+			return err
+		})
+	}
+	return err
+}

@@ -1,0 +1,214 @@
+package forward
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	commonconfig "github.com/prometheus/common/config"
+	"github.com/prometheus/prometheus/storage/remote/azuread"
+	"github.com/prometheus/prometheus/storage/remote/googleiam"
+	"github.com/prometheus/sigv4"
+
+	"github.com/varve-db/varve/series"
+)
+
+const (
+	// A response is searched up to responseBytesMax, and quoted up to quotedBytesMax.
+	responseBytesMax = 8 << 10
+	quotedBytesMax   = 200
+	// retryAfterMax bounds what Retry-After may ask for.
+	retryAfterMax = 10 * time.Minute
+	// encodersMax bounds the cores that one destination keeps busy.
+	encodersMax = 4
+)
+
+// verdict is what a response means for its request.
+type verdict int
+
+const (
+	taken      verdict = iota
+	again              // Nothing of it was stored, and it is sent again.
+	unsure             // It may have been stored, and is sent again.
+	disordered         // It has a sample that is out of order, duplicate or too old.
+	tooLarge
+	refused
+)
+
+// outcome is a response, or the lack of one.
+type outcome struct {
+	verdict verdict
+	err     error
+	wait    time.Duration // by Retry-After
+	// written is what a receiver of remote write 2.0 says that it has stored.
+	written [kinds]uint64
+}
+
+// disorder matches how Prometheus, Mimir, Cortex, Thanos and Varve refuse a sample for its time.
+var disorder = regexp.MustCompile(`(?i)out.of.(order|bounds)|duplicate.sample|duplicate.timestamp|too.old|too.far`)
+
+// notTLS matches how Go, nginx and Apache refuse plain HTTP at a port of TLS, with the status 400.
+var notTLS = regexp.MustCompile(`HTTP request (to an|was sent to) HTTPS|plain HTTP to an SSL`)
+
+var writtenHeaders = [kinds]string{
+	"X-Prometheus-Remote-Write-Samples-Written", "X-Prometheus-Remote-Write-Histograms-Written",
+	"X-Prometheus-Remote-Write-Exemplars-Written",
+}
+
+// client posts requests to one destination. Its methods may be called together.
+type client struct {
+	Destination
+	options  *Options
+	http     *http.Client
+	base     http.RoundTripper // below the logins of clouds
+	encoders chan *encoder
+}
+
+func newClient(d Destination, o *Options) (*client, error) {
+	c := &client{Destination: d, options: o}
+	c.encoders = make(chan *encoder, min(runtime.GOMAXPROCS(0), encodersMax))
+	for range cap(c.encoders) {
+		c.encoders <- new(encoder)
+	}
+	if d.peer() != "" {
+		return c, nil
+	}
+	h, err := commonconfig.NewClientFromConfig(d.config.HTTPClientConfig, "remote_write", o.HTTP...)
+	if err != nil {
+		return nil, err
+	}
+	c.http = h
+	c.base = h.Transport
+	switch {
+	case d.config.SigV4Config != nil:
+		h.Transport, err = sigv4.NewSigV4RoundTripper(d.config.SigV4Config, c.base)
+	case d.config.AzureADConfig != nil:
+		h.Transport, err = azuread.NewAzureADRoundTripper(d.config.AzureADConfig, c.base)
+	case d.config.GoogleIAMConfig != nil:
+		h.Transport, err = googleiam.NewRoundTripper(d.config.GoogleIAMConfig, c.base)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *client) close() {
+	if c != nil && c.base != nil {
+		(&http.Client{Transport: c.base}).CloseIdleConnections()
+	}
+}
+
+// post sends a compressed request once.
+func (c *client) post(ctx context.Context, tenant series.TenantID, body []byte, attempt int) outcome {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.config.RemoteTimeout))
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url().String(), bytes.NewReader(body))
+	if err != nil {
+		return outcome{verdict: again, err: err}
+	}
+	c.setHeaders(request.Header, tenant, attempt)
+	response, err := c.http.Do(request)
+	var failure *url.Error
+	if errors.As(err, &failure) {
+		failure.URL = withoutSecrets(c.url()).String()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%s did not respond within remote_timeout (%s)", withoutSecrets(c.url()), c.config.RemoteTimeout)
+	}
+	if err != nil {
+		return outcome{verdict: unsure, err: err}
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(response.Body, responseBytesMax)) // The status has decided.
+	return c.judge(response, text)
+}
+
+func (c *client) setHeaders(h http.Header, tenant series.TenantID, attempt int) {
+	for name, value := range c.config.Headers {
+		h.Set(name, value)
+	}
+	if tenant != series.DefaultTenant {
+		h.Set("X-Scope-OrgID", c.options.TenantName(tenant))
+	}
+	h.Set("Content-Encoding", "snappy")
+	h.Set("Content-Type", "application/x-protobuf")
+	h.Set("X-Prometheus-Remote-Write-Version", "0.1.0")
+	if c.second() {
+		h.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
+		h.Set("X-Prometheus-Remote-Write-Version", "2.0.0")
+	}
+	h.Set("User-Agent", c.options.UserAgent)
+	h.Set(HeaderForwardedBy, c.options.ID())
+	if attempt > 0 {
+		h.Set("Retry-Attempt", strconv.Itoa(attempt))
+	}
+}
+
+// judge retries what a wrong address, a wrong protocol or an expired login causes: no sample is at fault.
+func (c *client) judge(response *http.Response, text []byte) (o outcome) {
+	confirmed := false
+	for k, name := range writtenHeaders {
+		if value := response.Header.Get(name); value != "" && c.second() {
+			o.written[k], _ = strconv.ParseUint(value, 10, 64)
+			confirmed = true
+		}
+	}
+	code := response.StatusCode
+	switch {
+	case response.Request != nil && response.Request.Method != http.MethodPost:
+		to := withoutSecrets(response.Request.URL)
+		return outcome{verdict: again, err: fmt.Errorf("the url redirects to %s, which drops the samples", to)}
+	case code/100 == 2 && !confirmed && strings.HasPrefix(http.DetectContentType(text), "text/html"):
+		return outcome{verdict: again, err: fmt.Errorf("the url responds %s with an HTML page, so it is no receiver", response.Status)}
+	case code/100 == 2 && c.second() && !confirmed:
+		return outcome{verdict: again, err: errors.New("the receiver did not confirm remote write 2.0: remove protobuf_message")}
+	case code/100 == 2:
+		return o
+	}
+	quoted := strings.Join(strings.Fields(strings.ToValidUTF8(string(text[:min(len(text), quotedBytesMax)]), "")), " ")
+	o.err = errors.New(strings.TrimSuffix(fmt.Sprintf("the receiver responded %s: %s", response.Status, quoted), ": "))
+	o.wait = retryAfter(response.Header.Get("Retry-After"), c.options.Now())
+	switch code {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired:
+		o.verdict = again
+		o.err = fmt.Errorf("the login was refused: %w", o.err)
+	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnsupportedMediaType, http.StatusRequestTimeout:
+		o.verdict = again
+	case http.StatusTooManyRequests:
+		if o.verdict = refused; c.config.QueueConfig.RetryOnRateLimit {
+			o.verdict = again
+		}
+	case http.StatusRequestEntityTooLarge:
+		o.verdict = tooLarge
+	default:
+		if o.verdict = refused; code/100 != 4 {
+			o.verdict = unsure
+		} else if notTLS.Match(text) {
+			o.verdict = again
+			o.err = fmt.Errorf("the url has to begin with https://: %w", o.err)
+		} else if code == http.StatusConflict || disorder.Match(text) {
+			o.verdict = disordered
+		}
+	}
+	return o
+}
+
+func retryAfter(header string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
+		return min(time.Duration(seconds)*time.Second, retryAfterMax)
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(at.Sub(now), retryAfterMax)
+	}
+	return 0
+}

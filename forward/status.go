@@ -1,0 +1,235 @@
+package forward
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/tsdb/wal"
+)
+
+const (
+	// failingAfter is how long a destination fails until that is a problem.
+	failingAfter = 5 * time.Second
+	// A refusal stays a problem for refusalShown, and a gap for gapShown.
+	refusalShown = 10 * time.Minute
+	gapShown     = 24 * time.Hour
+	// logEvery is the least time between two lines of the log about failures or refusals of a destination.
+	logEvery = time.Minute
+)
+
+// The states of a destination.
+const (
+	StateOK      = "ok"
+	StateFailing = "failing" // Its samples stay queued.
+	StateRemoved = "removed" // It has left the configuration, and its queue stays for an hour.
+)
+
+// Status is how one destination stands at the leader. Times are Unix milliseconds.
+type Status struct {
+	Name     string `json:"name"`
+	URL      string `json:"url,omitempty"`
+	Protocol string `json:"protocol,omitempty"`
+	// Region is the peer that the destination is, if it is one.
+	Region string `json:"region,omitempty"`
+	// Shard is left to the caller.
+	Shard int    `json:"shard,omitempty"`
+	State string `json:"state"`
+	// Since is the time of the oldest sample that it gets.
+	Since int64 `json:"since"`
+	// Delay is how long the oldest unsent sample has waited.
+	Delay       float64 `json:"delaySeconds"`
+	QueuedBytes uint64  `json:"queuedBytes"`
+	BytesMax    uint64  `json:"queueBytesMax"`
+	// These count samples and histograms since the node's start. Dropped ones were not to be sent.
+	Sent    uint64 `json:"sent"`
+	Refused uint64 `json:"refused"`
+	Dropped uint64 `json:"dropped"`
+	// LastError is why it was last held up, and LastRefusal why the receiver last refused samples for good.
+	LastError   *Event `json:"lastError,omitempty"`
+	LastRefusal *Event `json:"lastRefusal,omitempty"`
+	Gaps        []Gap  `json:"gaps"`
+	// Problems say in words what needs attention.
+	Problems []string `json:"problems"`
+
+	pending       int
+	newest, known int64 // the highest timestamp sent, and when the log last grew
+}
+
+// Event is something that went wrong.
+type Event struct {
+	Time int64  `json:"time"`
+	Text string `json:"text"`
+}
+
+// destination is what a node knows of a destination across its senders.
+type destination struct {
+	since  int64 // when this node first had it in its settings
+	counts counts
+
+	mu               sync.Mutex
+	active           bool // It has a sender.
+	row              row
+	oldest           int64 // when the oldest unsent sample was logged; 0: none is read
+	pending          int
+	newest           int64
+	through          int64 // see Progress
+	failing          int64 // since when; 0: it is not
+	failure, refusal *Event
+	logged           [2]int64 // when the log last got a failure and a refusal
+	queued           uint64   // bytes at the last look
+	grown            int64    // when they were last seen to grow
+}
+
+func newDestination(now int64) *destination {
+	d := &destination{since: now, row: row{Since: now, Time: now}}
+	d.counts.seconds = newSeconds()
+	return d
+}
+
+func (d *destination) begin() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.active = true
+	d.through = 0
+	d.failing = 0
+}
+
+func (d *destination) end() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.active = false
+}
+
+func (d *destination) advance(r *row, oldest int64, pending int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.row = *r
+	d.oldest = oldest
+	d.pending = pending
+}
+
+func (d *destination) noteSent(newest int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.newest = max(d.newest, newest)
+}
+
+func (d *destination) succeed() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failing = 0
+}
+
+// fail and refuse report whether the log should get the error.
+func (d *destination) fail(err error, now int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failure = &Event{now, err.Error()}
+	d.failing = cmp.Or(d.failing, now)
+	return due(&d.logged[0], now)
+}
+
+func (d *destination) refuse(err error, now int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.refusal = &Event{now, err.Error()}
+	return due(&d.logged[1], now)
+}
+
+func due(logged *int64, now int64) bool {
+	if now-*logged < logEvery.Milliseconds() {
+		return false
+	}
+	*logged = now
+	return true
+}
+
+// Status describes the destinations by name. A node that does not lead has none.
+func (f *Forwarder) Status() []Status {
+	all := f.sending()
+	settings, _, _ := f.current()
+	rows, _ := readRows(f.rows) // The sender of a damaged one reports it.
+	for name, r := range rows {
+		if !settings.has(name) && f.options.Group.View().Here {
+			all = append(all, f.removed(name, r, settings))
+		}
+	}
+	slices.SortFunc(all, func(a, b Status) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// sending describes the destinations that have a sender.
+func (f *Forwarder) sending() (all []Status) {
+	settings, destinations, _ := f.current()
+	for _, d := range settings.Destinations {
+		s := Status{Name: d.Name, URL: withoutSecrets(d.url()).String(), Protocol: "1.0", BytesMax: settings.QueueBytesMax}
+		s.Region = d.peer()
+		if d.second() {
+			s.Protocol = "2.0"
+		}
+		if destinations[d.Name].describe(&s, f.log, f.now()) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// describe completes a status, and reports whether the destination has a sender.
+func (d *destination) describe(s *Status, log Log, now int64) bool {
+	d.mu.Lock()
+	cursor := d.row.Cursor
+	d.mu.Unlock()
+	if cursor != (wal.Place{}) {
+		s.QueuedBytes = log.Bytes(cursor)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s.State = StateOK
+	oldest := d.oldest
+	if d.failing != 0 {
+		s.State = StateFailing
+		oldest = cmp.Or(oldest, d.row.Time)
+	}
+	if oldest != 0 {
+		s.Delay = float64(max(now-oldest, 0)) / 1000
+	}
+	if s.QueuedBytes > d.queued && oldest != 0 {
+		d.grown = now
+	}
+	d.queued = s.QueuedBytes
+	s.Since = d.row.Since
+	s.Gaps = append([]Gap{}, d.row.Gaps...)
+	s.LastError = d.failure
+	s.LastRefusal = d.refusal
+	s.pending = d.pending
+	s.newest = cmp.Or(d.newest, d.row.Time)
+	s.known = max(d.grown, s.newest)
+	s.Sent, s.Refused, s.Dropped = d.counts.totals()
+	s.Problems = s.problems(d.failing, now)
+	return d.active
+}
+
+func (s *Status) problems(failing, now int64) []string {
+	all := []string{}
+	add := func(format string, args ...any) {
+		all = append(all, "forwarding to "+s.Name+" "+fmt.Sprintf(format, args...))
+	}
+	if failing != 0 && now-failing >= failingAfter.Milliseconds() {
+		add("fails since %s: %s", timeText(failing), s.LastError.Text)
+	}
+	if n := len(s.Gaps); n > 0 && now-s.Gaps[n-1].Found < gapShown.Milliseconds() && s.Region == "" { // A region closes its gaps.
+		add("lacks samples written from %s to %s: %s", timeText(s.Gaps[n-1].From), timeText(s.Gaps[n-1].To), s.Gaps[n-1].Cause)
+	}
+	if s.QueuedBytes > s.BytesMax/5*4 {
+		add("has filled %d %% of forward.max-queue-bytes", s.QueuedBytes*100/max(s.BytesMax, 1))
+	}
+	if r := s.LastRefusal; r != nil && now-r.Time < refusalShown.Milliseconds() {
+		add("had samples refused at %s: %s", timeText(r.Time), r.Text)
+	}
+	return all
+}
+
+func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }

@@ -1,0 +1,202 @@
+package forward
+
+import (
+	"encoding/binary"
+	"strings"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
+	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/wal"
+)
+
+const (
+	// chunkBytes is the size of the pieces in which a table keeps encoded labels.
+	chunkBytes = 1 << 20
+	word       = 4
+)
+
+// known is a series of the epoch, after external labels and relabelling.
+type known struct {
+	// The labels lie in table.chunks. For remote write 1.0 they are the fields of a TimeSeries. For 2.0
+	// they are u32 each, little-endian: the index of its description, and the symbols of the labels.
+	chunk, at, size uint32
+	hash            uint32
+	tenant          series.TenantID
+	// record is the last one with an item of the series, and last that item's index.
+	record, last        uint32
+	registered, dropped bool
+}
+
+// table has the series of one epoch by the log's references. Its memory ends with the epoch.
+type table struct {
+	external map[string]string
+	rules    []*relabel.Config
+	second   bool // It encodes for remote write 2.0.
+	metadata func(series.TenantID, string, int) []series.Metadata
+
+	pages   []*[index.PageRefs]known
+	chunks  [][]byte
+	records uint32 // that were registered; it never falls
+
+	symbols      []string
+	numbers      map[string]uint32
+	described    map[metric]uint32 // indexes descriptions
+	descriptions []description
+
+	scratch labels.ScratchBuilder
+	builder *labels.Builder
+	final   series.Labels
+	encoded []byte
+}
+
+type metric struct {
+	tenant series.TenantID
+	name   uint32 // a symbol
+}
+
+// description has the type of a metric's family, and the symbols of its help and its unit.
+type description struct{ kind, help, unit uint32 }
+
+func (t *table) open(s *Settings, d Destination, o *Options) {
+	if d.peer() == "" {
+		t.external = s.ExternalLabels
+	}
+	t.rules = d.config.WriteRelabelConfigs
+	t.second = d.second()
+	t.metadata = o.Metadata
+	t.builder = labels.NewBuilder(labels.EmptyLabels())
+}
+
+func (t *table) reset() {
+	t.pages = nil
+	t.chunks = nil
+	t.symbols = []string{""}
+	t.numbers = map[string]uint32{"": 0}
+	t.described = map[metric]uint32{}
+	t.descriptions = nil
+}
+
+// find returns nil if the epoch has not registered the reference.
+func (t *table) find(ref index.Ref) *known {
+	if page := int(ref / index.PageRefs); page < len(t.pages) && t.pages[page] != nil {
+		if s := &t.pages[page][ref%index.PageRefs]; s.registered {
+			return s
+		}
+	}
+	return nil
+}
+
+func (t *table) labels(s *known) []byte { return t.chunks[s.chunk][s.at : s.at+s.size] }
+
+// register begins a record, and encodes the series that it brings.
+func (t *table) register(record *wal.Record) {
+	t.records++
+	for _, g := range record.Registrations {
+		if t.find(g.Ref) != nil { // Concurrent writes may both bring it.
+			continue
+		}
+		page := int(g.Ref / index.PageRefs)
+		if page >= len(t.pages) {
+			t.pages = append(t.pages, make([]*[index.PageRefs]known, page+1-len(t.pages))...)
+		}
+		if t.pages[page] == nil {
+			t.pages[page] = new([index.PageRefs]known)
+		}
+		s := &t.pages[page][g.Ref%index.PageRefs]
+		*s = known{tenant: record.Tenant, registered: true}
+		ls := t.relabel(g.Labels)
+		if s.dropped = g.Aside || len(ls) == 0; !s.dropped {
+			s.hash = uint32(xxh3.Hash(ls))
+			t.encode(s, ls)
+		}
+	}
+}
+
+// relabel adds the external labels that a series lacks, and applies the rules. A dropped series has no labels.
+func (t *table) relabel(ls series.Labels) series.Labels {
+	if len(t.external) == 0 && len(t.rules) == 0 {
+		return ls
+	}
+	decoded, err := ls.Decode(&t.scratch)
+	if err != nil {
+		return nil // The record's decoder has checked them.
+	}
+	t.builder.Reset(decoded)
+	for name, value := range t.external {
+		if !decoded.Has(name) {
+			t.builder.Set(name, value)
+		}
+	}
+	if !relabel.ProcessBuilder(t.builder, t.rules...) {
+		return nil
+	}
+	t.final = series.AppendLabels(t.final[:0], t.builder.Labels())
+	return t.final
+}
+
+func (t *table) encode(s *known, ls series.Labels) {
+	out := t.encoded[:0]
+	if !t.second {
+		out = appendLabels(out, ls)
+	} else {
+		m := metric{s.tenant, t.symbol(ls.Get(series.MetricName))}
+		if _, ok := t.described[m]; !ok {
+			t.described[m] = uint32(len(t.descriptions))
+			t.descriptions = append(t.descriptions, t.describe(m))
+		}
+		out = binary.LittleEndian.AppendUint32(out, t.described[m])
+		for name, value, rest, ok := ls.CutPair(); ok; name, value, rest, ok = rest.CutPair() {
+			out = binary.LittleEndian.AppendUint32(out, t.symbol(name))
+			out = binary.LittleEndian.AppendUint32(out, t.symbol(value))
+		}
+	}
+	t.encoded = out
+	if n := len(t.chunks); n == 0 || len(t.chunks[n-1])+len(out) > chunkBytes {
+		t.chunks = append(t.chunks, make([]byte, 0, min(n, 1)*chunkBytes)) // The first one grows as needed.
+	}
+	last := len(t.chunks) - 1
+	s.chunk = uint32(last)
+	s.at = uint32(len(t.chunks[last]))
+	s.size = uint32(len(out))
+	t.chunks[last] = append(t.chunks[last], out...)
+}
+
+func (t *table) symbol(text []byte) uint32 {
+	n, ok := t.numbers[string(text)]
+	if !ok {
+		n = uint32(len(t.symbols))
+		t.symbols = append(t.symbols, string(text))
+		t.numbers[t.symbols[n]] = n
+	}
+	return n
+}
+
+// redescribe looks again for the metadata of the metrics that had none.
+func (t *table) redescribe() {
+	for m, i := range t.described {
+		if t.descriptions[i] == (description{}) {
+			t.descriptions[i] = t.describe(m)
+		}
+	}
+}
+
+func (t *table) describe(m metric) (d description) {
+	for _, suffix := range []string{"", "_total", "_bucket", "_sum", "_count", "_info"} {
+		family, has := strings.CutSuffix(t.symbols[m.name], suffix)
+		if !has || family == "" {
+			continue
+		}
+		if found := t.metadata(m.tenant, family, 1); len(found) > 0 && (suffix == "" || found[0].Type != model.MetricTypeGauge) {
+			kind := uint32(writev2.FromMetadataType(found[0].Type))
+			d = description{kind, t.symbol([]byte(found[0].Help)), t.symbol([]byte(found[0].Unit))}
+			break
+		}
+	}
+	return d
+}

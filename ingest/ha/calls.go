@@ -1,0 +1,205 @@
+package ha
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+)
+
+// The methods that a Tracker serves. All may come late or twice.
+const (
+	methodWrite  = "ha-write"  // an envelope in JSON, a line feed, and the body in snappy
+	methodRow    = "ha-row"    // a change
+	methodStatus = "ha-status" // the name of a tenant
+)
+
+// A request follows maps that keep changing for otherMapWait, and pauses between its tries.
+const otherMapWait, otherMapPause = 4 * time.Second, 20 * time.Millisecond
+
+// Shards is a member's way to the others.
+type Shards struct {
+	// Directory is the node's knowledge of the map; see directory.Directory.
+	Directory interface {
+		Shard() placement.Number
+		Newest() *placement.Map
+	}
+	// Leader calls the leader of a shard; see call.Client.
+	Leader func(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
+}
+
+// tenure is a time in which no other node was a pair's home.
+type tenure struct{ term, version uint64 }
+
+// home returns the shard of a pair's home, and whether this node is that home.
+func (t *Tracker) home(k key) (shard placement.Number, now tenure, here bool) {
+	now.term = t.options.Group.View().OwnTerm()
+	d := t.options.Shards.Directory
+	if d == nil {
+		return placement.First, now, now.term != 0
+	}
+	m := d.Newest()
+	now.version = m.Version
+	shard = m.Owners()[placement.NewHasher(k.Tenant).Text([]byte(k.Pair))]
+	return shard, now, now.term != 0 && shard == d.Shard()
+}
+
+// leads reports whether this node leads a shard.
+func (t *Tracker) leads(shard placement.Number) bool {
+	d := t.options.Shards.Directory
+	return t.options.Group.View().Here && (d == nil || d.Shard() == shard)
+}
+
+// call calls the leader of a shard. A cluster that has never grown has no map by which to find it.
+func (t *Tracker) call(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error) {
+	if d := t.options.Shards.Directory; d == nil || d.Newest().Revision == 0 {
+		return nil, kv.ErrNotLeader
+	}
+	return t.options.Shards.Leader(ctx, shard, r)
+}
+
+// Serve lets other nodes call this one.
+func (t *Tracker) Serve(handle func(name string, m call.Method)) {
+	handle(methodWrite, call.Method{AtLeader: true, Versioned: true, Serve: t.serveWrite})
+	handle(methodRow, call.Method{AtLeader: true, Serve: t.serveRow})
+	handle(methodStatus, call.Method{AtLeader: true, Serve: func(_ context.Context, c *call.Call) error {
+		pairs, err := t.known(string(c.Body))
+		if err != nil {
+			return err
+		}
+		return c.ReplyJSON(pairs)
+	}})
+}
+
+// askRow has the first shard carry out a change.
+func (t *Tracker) askRow(ctx context.Context, c change) (stored row, err error) {
+	if t.leads(placement.First) {
+		stored, err = t.changeRow(ctx, c)
+	} else {
+		body, _ := json.Marshal(c) // No field can fail.
+		stored, err = call.JSON[row](t.call(ctx, placement.First, call.Request{Method: methodRow, Body: body}))
+	}
+	if err != nil && !errors.Is(err, errTooManyPairs) {
+		err = tryAgain("the election of the HA pair %s is not confirmed (%s), send the samples again", c.Pair, err.Error())
+	}
+	return stored, err
+}
+
+func (t *Tracker) serveRow(ctx context.Context, c *call.Call) error {
+	wanted, err := call.JSON[change](c.Body, nil)
+	if err != nil {
+		return err
+	}
+	stored, err := t.changeRow(ctx, wanted)
+	if errors.Is(err, kv.ErrNotLeader) {
+		return call.ErrNotLeader
+	}
+	if err != nil {
+		return err
+	}
+	return c.ReplyJSON(stored)
+}
+
+// envelope precedes a request on its way to the home.
+type envelope struct {
+	head
+	Tenant, Labels string
+}
+
+// reply is the home's response.
+type reply struct {
+	Stored, Standby ingest.Amounts
+	Refused         []series.Refusal
+	Error           string
+	Class           string // of the error: a key of classes, or empty
+}
+
+// classes are the errors by which the door chooses a status.
+var classes = map[string]error{
+	"unreadable": ingest.ErrUnreadable, "throttled": ingest.ErrThrottled, "denied": ingest.ErrDenied,
+	"overloaded": ingest.ErrOverloaded, "unconfirmed": ingest.ErrUnconfirmed, "full": kv.ErrFull,
+}
+
+// sendHome has the pair's home serve a request.
+func (t *Tracker) sendHome(ctx context.Context, r *request) (ingest.Receipt, error) {
+	for until := time.Now().Add(otherMapWait); ; {
+		shard, now, here := t.home(r.key())
+		if here {
+			return t.serve(ctx, r, now)
+		}
+		w := t.workers.Get().(*worker)
+		text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels}) // No field can fail.
+		w.sent = append(append(append(w.sent[:0], text...), '\n'), w.compressed(r)...)
+		got, err := call.JSON[reply](t.call(ctx, shard, call.Request{Method: methodWrite, Version: now.version, Body: w.sent}))
+		t.putWorker(w)
+		if err == nil {
+			return got.receipt()
+		}
+		if !errors.Is(err, call.ErrOtherMap) || time.Now().After(until) || !sleep.For(ctx, otherMapPause) {
+			return ingest.Receipt{}, tryAgain("shard %d has not confirmed the samples of the HA pair %s (%s), send the samples again",
+				shard, r.Pair, err.Error())
+		}
+	}
+}
+
+func (t *Tracker) serveWrite(ctx context.Context, c *call.Call) error {
+	text, body, _ := bytes.Cut(c.Body, []byte{'\n'})
+	e, err := call.JSON[envelope](text, nil)
+	if err != nil {
+		return err
+	}
+	if e.Labels != t.labels {
+		return errors.New("its leader has another ha.replica-label or other ha.pair-labels: give all nodes the same")
+	}
+	_, now, here := t.home(key{e.Tenant, e.Pair})
+	if now.term == 0 {
+		return call.ErrNotLeader
+	}
+	if !here {
+		return call.ErrOtherMap
+	}
+	owner, err := t.options.Tenants.Adopt(e.Tenant) // The caller knows it, so the first shard has admitted it.
+	if err != nil {
+		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	defer t.charge(len(c.Body))()
+	return c.ReplyJSON(newReply(t.serve(ctx, &request{head: e.head, tenant: owner, snappy: body}, now)))
+}
+
+func newReply(r ingest.Receipt, err error) reply {
+	stored := ingest.Amounts{Samples: r.Samples, Histograms: r.Histograms, Exemplars: r.Exemplars}
+	out := reply{Stored: stored, Standby: r.Standby, Refused: r.Refused.All()}
+	if err != nil {
+		out.Error = err.Error()
+		for name, class := range classes {
+			if errors.Is(err, class) {
+				out.Class = name
+			}
+		}
+	}
+	return out
+}
+
+func (r reply) receipt() (out ingest.Receipt, err error) {
+	out.Outcome = series.Outcome{Samples: r.Stored.Samples, Histograms: r.Stored.Histograms, Exemplars: r.Stored.Exemplars}
+	out.Standby = r.Standby
+	for _, one := range r.Refused {
+		out.Refused.Add(one.Reason, one.Samples, one.Histograms, one.Exemplars, func() (string, string) { return one.Series, one.Detail })
+	}
+	if r.Error != "" {
+		err = errors.New(r.Error)
+	}
+	if class := classes[r.Class]; class != nil {
+		err = failure{class, err}
+	}
+	return out, err
+}

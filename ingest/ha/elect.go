@@ -1,0 +1,259 @@
+package ha
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+const (
+	// forgetAfter is how long a home keeps a pair of which no replica writes, unless Failover asks for more.
+	forgetAfter = 15 * time.Minute
+	// aheadMax bounds how far a stray timestamp moves the end of a replica's samples beyond the clock.
+	aheadMax = time.Hour
+	// sweepEvery is the interval at which a home frees memory and renews rows.
+	sweepEvery = time.Second
+)
+
+// pair is what a home knows of a pair. Tracker.mu guards all fields. Those from tenure to wanted change
+// only under the turn too, so its holder may read them without the mutex.
+type pair struct {
+	key
+	turn  chan struct{} // for reading or changing the row, and for storing a buffer
+	users int           // requests that refer to the pair
+	used  time.Time
+
+	tenure tenure // in which row was read; zero: it has to be read
+	row    row
+	wanted *row // an election whose result is not known
+	seam   *seam
+
+	renewed  time.Time
+	replicas map[string]*replica
+
+	// These are of the elected replica.
+	newest  int64     // timestamp that it may have stored
+	heard   time.Time // when its last request ended, or its time to write began
+	stored  time.Time // when its last request succeeded here; zero: none has
+	active  int       // requests under way
+	refusal error     // of its last request
+}
+
+// serve takes a request at the pair's home.
+//
+//  1. Read the row, if this node has not read it in this term and under this map.
+//  2. Elect the sender if no replica is elected, or the elected one is silent. The row gets the end of
+//     that one's samples before the new one stores any, so the next home draws the same seam.
+//  3. Buffer the request of a standby.
+//  4. Store what the elected replica has in its buffer, in order. Its other requests wait for the turn.
+//  5. Store its request, beside others.
+func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt ingest.Receipt, err error) {
+	p := t.enter(r.key())
+	defer t.leave(p)
+	if err := takeTurn(ctx, p.turn, "the switch of the HA pair "+r.Pair); err != nil {
+		return receipt, err
+	}
+	if err = t.elect(ctx, p, r.Replica, now); err != nil || p.row.Replica != r.Replica {
+		defer func() { <-p.turn }()
+		if errors.Is(err, errTooManyPairs) {
+			return r.refuse(ReasonTooManyPairs, fmt.Sprintf("the tenant has %d HA pairs, which is the limit", PairsMax)), nil
+		}
+		if err == nil {
+			err = t.hold(p, r)
+		}
+		if err == nil {
+			receipt.Standby = ingest.Amounts{Samples: r.Samples, Histograms: r.Histograms, Exemplars: r.Exemplars}
+		}
+		return receipt, err
+	}
+	t.begin(p, r)
+	seam := p.seam
+	defer func() { t.end(p, seam, r.Newest, err) }()
+	err = t.replay(ctx, p, r)
+	<-p.turn
+	if err == nil {
+		receipt.Outcome, err = t.store(ctx, r, seam, false)
+	}
+	return receipt, err
+}
+
+func (t *Tracker) enter(k key) *pair {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.pairs[k]
+	if p == nil {
+		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, newest: math.MinInt64}
+		t.pairs[k] = p
+	}
+	p.users++
+	p.used = t.options.Now()
+	return p
+}
+
+// leave forgets a pair that has no row, so that the bound of the rows holds for the memory too.
+func (t *Tracker) leave(p *pair) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p.users--; p.users == 0 && p.row.Replica == "" {
+		t.forgetLocked(p)
+	}
+}
+
+// elect takes steps 1 and 2 under the pair's turn.
+func (t *Tracker) elect(ctx context.Context, p *pair, sender string, now tenure) error {
+	if p.tenure != now {
+		stored, err := t.askRow(ctx, change{key: p.key})
+		if err != nil {
+			return err
+		}
+		t.adopt(p, stored, now)
+	}
+	t.mu.Lock()
+	at := t.options.Now()
+	silent := p.active == 0 && at.Sub(p.heard) >= t.options.Failover
+	if p.wanted == nil && p.row.Replica != sender && (p.row.Replica == "" || silent) {
+		p.wanted = &row{Replica: sender, Previous: p.row.Replica, Since: at.UnixMilli(), Last: p.newest}
+		if p.row.Replica != "" {
+			p.wanted.Switches = p.row.Switches + 1
+		}
+	}
+	t.mu.Unlock()
+	if p.wanted == nil {
+		return nil
+	}
+	// A write that fails may still take effect. So nothing of the pair is stored until one is answered.
+	stored, err := t.askRow(ctx, change{p.key, p.row, p.wanted})
+	if err == nil {
+		t.adopt(p, stored, now)
+	}
+	return err
+}
+
+// adopt takes over the stored row.
+func (t *Tracker) adopt(p *pair, stored row, now tenure) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := t.options.Now()
+	own := p.wanted != nil && stored.same(*p.wanted)
+	changed := !stored.same(p.row)
+	if own && stored.Previous != "" {
+		t.metrics.switches.Inc()
+		t.options.Log.Info("HA pair switched", "tenant", p.Tenant, "pair", p.Pair, "elected", stored.Replica, "previous", stored.Previous)
+	}
+	if changed || p.tenure.term != now.term { // The elected replica gets the whole time to reach this node.
+		p.heard = at
+		p.stored = time.Time{}
+		p.refusal = nil
+		p.wanted = nil
+	}
+	if stored.Replica != "" && !own { // Another home may have stored its samples until now, by a clock that is ahead.
+		p.newest = max(p.newest, stored.Last, at.Add(t.options.Failover).UnixMilli())
+	}
+	if p.wanted != nil {
+		p.wanted.Last = p.newest
+	}
+	if changed {
+		p.seam.free(t)
+		p.seam = newSeam(stored)
+	}
+	p.tenure = now
+	p.row = stored
+	p.renewed = time.UnixMilli(stored.Renewed)
+}
+
+// begin notes a request of the elected replica. Its samples count even if it fails: some may be stored.
+func (t *Tracker) begin(p *pair, r *request) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.options.Now()
+	p.active++
+	t.replicaLocked(p, r.Replica).heard = now
+	p.reach(r.Newest, now)
+}
+
+func (p *pair) reach(timestamp int64, now time.Time) {
+	p.newest = max(p.newest, min(timestamp, now.Add(aheadMax).UnixMilli()))
+}
+
+// end notes how a request of the elected replica has ended. A refused one is not silence.
+func (t *Tracker) end(p *pair, used *seam, newest int64, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if used != p.seam {
+		used.free(t)
+	}
+	p.active--
+	p.heard = t.options.Now()
+	p.refusal = nil
+	if temporary(err) {
+		p.refusal = err
+		return
+	}
+	p.stored = p.heard
+	t.expireLocked(p, newest)
+}
+
+// Run frees what this node holds for pairs that are gone or have another home, and renews the rows of
+// the others, until ctx ends.
+func (t *Tracker) Run(ctx context.Context) error {
+	for sleep.For(ctx, sweepEvery) {
+		for _, c := range t.sweep() {
+			// After a failure the next of many renewals comes before the row expires.
+			if stored, err := t.askRow(ctx, c); err == nil && !stored.same(c.From) {
+				t.doubt(ctx, c.key)
+			}
+		}
+	}
+	return nil
+}
+
+// sweep returns the renewals that are due. A former home keeps its buffers for twice Failover: while
+// leaders change, it may be the home again.
+func (t *Tracker) sweep() (due []change) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.options.Now()
+	for _, p := range t.pairs {
+		_, _, here := t.home(p.key)
+		idle := now.Sub(p.used)
+		if p.users == 0 && idle > 2*t.options.Failover && (!here || idle > forgetAfter) {
+			t.forgetLocked(p)
+			continue
+		}
+		if p.users == 0 && !here { // Nobody holds the turn.
+			p.tenure = tenure{}
+			continue
+		}
+		p.seam.freeIfIdle(t, now)
+		if current := p.row; current.Replica != "" && now.Sub(p.renewed) >= renewEvery {
+			p.renewed = now
+			due = append(due, change{p.key, current, &current})
+		}
+	}
+	return due
+}
+
+// doubt has the next request read a row that has changed behind its home, as a restore does it.
+func (t *Tracker) doubt(ctx context.Context, k key) {
+	p := t.enter(k)
+	defer t.leave(p)
+	if takeTurn(ctx, p.turn, "the pair") == nil {
+		t.mu.Lock()
+		p.tenure = tenure{}
+		t.mu.Unlock()
+		<-p.turn
+	}
+}
+
+func (t *Tracker) forgetLocked(p *pair) {
+	for name := range p.replicas {
+		t.forgetReplicaLocked(p, name)
+	}
+	p.seam.free(t)
+	delete(t.pairs, p.key)
+}

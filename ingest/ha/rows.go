@@ -1,0 +1,139 @@
+package ha
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+const (
+	// A home renews the row of a pair that writes every renewEvery. A new pair of the same tenant removes
+	// the rows that were not renewed for expireAfter.
+	renewEvery, expireAfter = time.Hour, 24 * time.Hour
+)
+
+var errTooManyPairs error = &call.Error{Code: "too-many-pairs", Text: "the tenant has too many HA pairs"}
+
+// row is the election of a pair, in JSON under H | tenant string | pair string. Times are milliseconds
+// since 1970. The zero row is that of a pair without one.
+type row struct {
+	Replica  string `json:"replica"`
+	Previous string `json:"previous,omitempty"`
+	Since    int64  `json:"since"`
+	Switches int64  `json:"switches"`
+	Last     int64  `json:"last"` // No earlier replica has a later sample.
+	Renewed  int64  `json:"renewed"`
+}
+
+// same reports whether two rows are of one election.
+func (r row) same(other row) bool {
+	r.Renewed = other.Renewed
+	return r == other
+}
+
+// change asks for the row of a pair, and first for To in its place if it is From.
+type change struct {
+	key
+	From row
+	To   *row
+}
+
+func tenantPrefix(name string) []byte { return keyspace.AppendString([]byte{keyspace.Elections}, name) }
+
+func decodeRow(k, value []byte) (pair key, r row, err error) {
+	name, rest, err := keyspace.CutString(k[1:])
+	if err != nil {
+		return pair, r, err
+	}
+	labels, rest, err := keyspace.CutString(rest)
+	if err != nil {
+		return pair, r, err
+	}
+	if err := json.Unmarshal(value, &r); err != nil || r.Replica == "" || len(rest) > 0 {
+		return pair, row{}, fmt.Errorf("%w: the election of the HA pair %s cannot be read", kv.ErrCorrupt, labels)
+	}
+	return key{string(name), string(labels)}, r, nil
+}
+
+// CheckRow returns why a row of the family cannot be read, or nil.
+func CheckRow(k, value []byte) error {
+	_, _, err := decodeRow(k, value)
+	return err
+}
+
+// changeRow carries out a change at the first shard's leader, and returns the row that is stored then.
+// A row that makes no sense counts as none, so the pair elects anew.
+func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err error) {
+	if err := takeTurn(ctx, t.rowsTurn, "the elections of HA pairs"); err != nil {
+		return stored, err
+	}
+	defer func() { <-t.rowsTurn }()
+	term := t.options.Group.View().OwnTerm()
+	if err := t.options.Group.Barrier(ctx); err != nil {
+		return stored, err
+	}
+	k := keyspace.AppendString(tenantPrefix(c.Tenant), c.Pair)
+	if value, err := t.options.Rows.Get(k); err == nil {
+		_, stored, _ = decodeRow(k, value)
+	} else if !errors.Is(err, kv.ErrNotFound) {
+		return stored, err
+	}
+	if c.To == nil || !stored.same(c.From) {
+		return stored, nil
+	}
+	if err := t.options.Upgraded(); err != nil {
+		return stored, err
+	}
+	var b kv.Batch
+	if stored.Replica == "" {
+		if err := t.makeRoom(c.Tenant, &b); err != nil {
+			return stored, err
+		}
+	}
+	stored = *c.To
+	stored.Renewed = t.options.Now().UnixMilli()
+	value, _ := json.Marshal(stored) // No field can fail.
+	b.Set(k, value)
+	if term == 0 || t.options.Group.View().OwnTerm() != term {
+		return stored, kv.ErrNotLeader
+	}
+	return stored, t.options.Rows.Apply(&b, kv.Sync)
+}
+
+// makeRoom has b remove the expired rows of a tenant, and fails if too many remain for a new one.
+func (t *Tracker) makeRoom(tenant string, b *kv.Batch) error {
+	live := 0
+	err := t.eachRow(tenant, func(k []byte, _ key, r row) {
+		if t.expired(r) {
+			b.Delete(k)
+		} else {
+			live++
+		}
+	})
+	if err == nil && live >= PairsMax {
+		return errTooManyPairs
+	}
+	return err
+}
+
+func (t *Tracker) expired(r row) bool {
+	return r.Replica == "" || t.options.Now().Sub(time.UnixMilli(r.Renewed)) > expireAfter
+}
+
+func (t *Tracker) eachRow(tenant string, visit func(k []byte, pair key, r row)) error {
+	prefix := tenantPrefix(tenant)
+	var damage error
+	damaged := func(_ []byte, err error) { damage = err }
+	err := kv.Walk(t.options.Rows, prefix, keyspace.PrefixEnd(prefix), damaged, func(k, value []byte) bool {
+		pair, r, _ := decodeRow(k, value)
+		visit(k, pair, r)
+		return true
+	})
+	return errors.Join(err, damage)
+}

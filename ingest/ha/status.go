@@ -1,0 +1,151 @@
+package ha
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// Pair is the status of a pair.
+type Pair struct {
+	Labels   string    `json:"pair"`
+	Elected  string    `json:"elected"`
+	Since    time.Time `json:"since"` // the last switch, or the first election
+	Previous string    `json:"previous,omitempty"`
+	Switches int64     `json:"switches"`
+	// Replicas are those that have written to the present home in the last minutes.
+	Replicas []Replica `json:"replicas"`
+	Refusal  string    `json:"refusal,omitempty"` // why the elected replica's last request failed
+}
+
+// Replica is the status of one sender of a pair.
+type Replica struct {
+	Name          string    `json:"name"`
+	LastWrite     time.Time `json:"lastWrite"`
+	BufferedBytes int64     `json:"bufferedBytes"`
+}
+
+// statusWait bounds how long the status waits for a shard.
+const statusWait = 5 * time.Second
+
+// Pairs returns the pairs of a tenant, and a warning for each shard that has not responded. Until a
+// cluster has grown, only its leader knows them.
+func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	shards := []placement.Number{placement.First}
+	if d := t.options.Shards.Directory; d != nil {
+		shards = slices.Compact(append(shards, d.Newest().Working()...))
+	}
+	lists, errs := make([][]Pair, len(shards)), make([]error, len(shards))
+	var asking sync.WaitGroup
+	for i, shard := range shards {
+		asking.Go(func() {
+			if t.leads(shard) {
+				lists[i], errs[i] = t.known(tenant)
+			} else {
+				lists[i], errs[i] = call.JSON[[]Pair](t.call(ctx, shard, call.Request{Method: methodStatus, Body: []byte(tenant)}))
+			}
+		})
+	}
+	asking.Wait()
+	byLabels := map[string]Pair{}
+	for i, list := range lists { // The rows come first, and homes know more.
+		for _, p := range list {
+			byLabels[p.Labels] = p
+		}
+		if errs[i] != nil {
+			warnings = append(warnings, fmt.Sprintf("the HA pairs of shard %d are missing: %v", shards[i], errs[i]))
+		}
+	}
+	all = slices.AppendSeq([]Pair{}, maps.Values(byLabels))
+	slices.SortFunc(all, func(a, b Pair) int { return cmp.Compare(a.Labels, b.Labels) })
+	return all, warnings
+}
+
+// known returns the pairs of a tenant whose rows this node has, and then those whose home it is.
+func (t *Tracker) known(tenant string) (all []Pair, err error) {
+	err = t.eachRow(tenant, func(_ []byte, k key, r row) {
+		if !t.expired(r) {
+			all = append(all, newPair(k, r))
+		}
+	})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for k, p := range t.pairs {
+		if k.Tenant != tenant || p.row.Replica == "" {
+			continue
+		}
+		if _, _, here := t.home(k); !here {
+			continue
+		}
+		one := newPair(k, p.row)
+		for _, name := range slices.Sorted(maps.Keys(p.replicas)) {
+			one.Replicas = append(one.Replicas, Replica{name, p.replicas[name].heard.UTC(), p.replicas[name].bytes})
+		}
+		if p.refusal != nil {
+			one.Refusal = p.refusal.Error()
+		}
+		all = append(all, one)
+	}
+	return all, err
+}
+
+func newPair(k key, r row) Pair {
+	since := time.UnixMilli(r.Since).UTC()
+	return Pair{Labels: k.Pair, Elected: r.Replica, Since: since, Previous: r.Previous, Switches: r.Switches, Replicas: []Replica{}}
+}
+
+// Unpaired is a replica label that is stored, so that each replica has series of its own.
+type Unpaired struct {
+	Label  string   `json:"label"`
+	Values []string `json:"values"` // some of them
+	Advice string   `json:"advice"`
+}
+
+const (
+	// unpairedWithin is how recent a sample has to be for Unpaired.
+	unpairedWithin = 5 * time.Minute
+	valuesShown    = 4
+)
+
+// Unpaired finds the usual replica labels, and the one of the options, among recent series. It asks the
+// index, so writes pay nothing for it.
+func (t *Tracker) Unpaired(ctx context.Context, samples storage.Queryable) ([]Unpaired, error) {
+	now := t.options.Now()
+	q, err := samples.Querier(now.Add(-unpairedWithin).UnixMilli(), now.Add(unpairedWithin).UnixMilli())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = q.Close() }() // it was only read
+	names := []string{"prometheus_replica", "__replica__"}
+	if own := t.options.ReplicaLabel; own != "" && !slices.Contains(names, own) {
+		names = append(names, own)
+	}
+	found := []Unpaired{}
+	for _, name := range names {
+		values, _, err := q.LabelValues(ctx, name, &storage.LabelHints{Limit: valuesShown})
+		if err != nil {
+			return nil, err
+		}
+		if len(values) == 0 {
+			continue
+		}
+		advice := fmt.Sprintf("set ha.replica-label to %s", name)
+		if name == t.options.ReplicaLabel {
+			advice = "send them by remote write, with one of the labels in ha.pair-labels"
+		}
+		advice = fmt.Sprintf("series with the label %s are stored once for each replica, so sums over an HA pair double: %s", name, advice)
+		found = append(found, Unpaired{name, values[:min(len(values), valuesShown)], advice})
+	}
+	return found, nil
+}

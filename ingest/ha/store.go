@@ -1,0 +1,158 @@
+package ha
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/series"
+)
+
+// Storage is the way of samples behind the door: the tenant's limits, relabelling, shards and the database.
+type Storage struct {
+	Appender ingest.Appender
+	// Recognize is that of ingest.Options, for a tenant.
+	Recognize func(series.TenantID) series.Known
+	// Forward may route a body to the shards without decoding it. It may be nil.
+	Forward func(ctx context.Context, id series.TenantID, version int, body []byte) (stored series.Outcome, took bool, err error)
+	// Stored returns the labels that relabelling gives a series, and whether it keeps the series.
+	Stored func(series.Labels) (series.Labels, bool)
+	// Read calls f with all acknowledged samples of a tenant, perhaps several times.
+	Read       func(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error
+	LabelRules series.LabelRules
+	// Label is added to the series of pairs that lack it, unless it has no name. Another region may elect the other replica.
+	Label labels.Label
+}
+
+// spelledBytesMax is how much more than others a request of version 2 may become, as in ingest.
+const spelledBytesMax = 64 << 20
+
+// worker is the memory for one request.
+type worker struct {
+	sent, plain, packed []byte
+	decoder             remotewrite.Decoder
+	batch               series.Batch
+}
+
+func (w *worker) memoryBytes() int {
+	return cap(w.sent) + cap(w.plain) + cap(w.packed) + w.decoder.MemoryBytes() + w.batch.MemoryBytes()
+}
+
+func (t *Tracker) putWorker(w *worker) {
+	if w.batch.Reset(); w.memoryBytes() <= keptBytesMax {
+		t.workers.Put(w)
+	}
+}
+
+// compressed returns the body of r in snappy.
+func (w *worker) compressed(r *request) []byte {
+	if r.snappy != nil {
+		return r.snappy
+	}
+	w.plain = r.extract(w.plain[:0])
+	w.packed = slices.Grow(w.packed[:0], s2.MaxEncodedLen(len(w.plain)))
+	return s2.EncodeSnappy(w.packed[:cap(w.packed)], w.plain)
+}
+
+// unpack returns the body of r without compression and without the replica label.
+func (t *Tracker) unpack(w *worker, r *request) (plain []byte, err error) {
+	if r.extract != nil {
+		w.plain = r.extract(w.plain[:0])
+		return w.plain, nil
+	}
+	// The node that got the request has held it to its limits.
+	if w.sent, err = s2.Decode(w.sent[:cap(w.sent)], r.snappy); err != nil {
+		return nil, err
+	}
+	d := t.dividers.Get().(*remotewrite.Divider)
+	defer t.putDivider(d)
+	if groups, err := d.Divide(r.Version, w.sent, 1); err != nil || len(groups) == 0 {
+		return nil, fmt.Errorf("%w: its series are not those of one replica", remotewrite.ErrMalformed)
+	}
+	w.plain = d.Extract(w.plain[:0], 0)
+	return w.plain, nil
+}
+
+// store stores r as a request without a replica label would be stored, but for the samples before a seam,
+// which may be nil. Those count as stored. A request that is acknowledged already is never too fast.
+func (t *Tracker) store(ctx context.Context, r *request, s *seam, acknowledged bool) (outcome series.Outcome, err error) {
+	w := t.workers.Get().(*worker)
+	defer t.putWorker(w)
+	plain, err := t.unpack(w, r)
+	if err != nil {
+		return outcome, failure{ingest.ErrUnreadable, err}
+	}
+	to, id := &t.options.Storage, r.tenant.ID
+	defer t.charge(len(plain))()
+	overlaps := s.overlaps(r.Oldest) && t.options.Now().Before(s.until)
+	labelled := to.Label.Name != "" && r.Replica != ""
+	if acknowledged {
+		ctx = ingest.WithBegun(ctx)
+	} else if !overlaps && !labelled && to.Forward != nil {
+		if outcome, took, err := to.Forward(ctx, id, r.Version, plain); took {
+			return outcome, err
+		}
+	}
+	if !overlaps && !labelled { // A batch that knows series holds up a flush, so it must not wait for a read.
+		w.batch.Recognize(to.Recognize(id))
+	}
+	if r.Version == 2 {
+		w.decoder.ExtraBytes = spelledBytesMax
+		err = w.decoder.V2(&w.batch, plain, to.LabelRules)
+	} else {
+		err = w.decoder.V1(&w.batch, plain, to.LabelRules)
+	}
+	if err != nil {
+		return outcome, failure{ingest.ErrUnreadable, err}
+	}
+	if labelled {
+		w.addLabel(to.Label)
+	}
+	defer t.charge(w.batch.MemoryBytes())()
+	outcome.Refused = w.batch.Refused
+	if overlaps {
+		if err := t.trim(ctx, s, id, &w.batch, &outcome); err != nil {
+			return series.Outcome{}, err
+		}
+	}
+	if len(w.batch.Rows) == 0 && len(w.batch.Metadata) == 0 {
+		return outcome, nil
+	}
+	stored, err := to.Appender.Append(ctx, id, &w.batch)
+	if err != nil {
+		return stored, err
+	}
+	outcome.Merge(stored)
+	return outcome, nil
+}
+
+// addLabel gives a label to each row of the batch that lacks it.
+func (w *worker) addLabel(l labels.Label) {
+	pair := series.AppendLabels(nil, labels.New(l))
+	for i := range w.batch.Rows {
+		ls := w.batch.Labels(i)
+		rest := ls
+		name, _, after, ok := rest.CutPair()
+		for ok && string(name) < l.Name {
+			rest = after
+			name, _, after, ok = rest.CutPair()
+		}
+		if string(name) != l.Name {
+			w.packed = append(append(append(w.packed[:0], ls[:len(ls)-len(rest)]...), pair...), rest...)
+			w.batch.Relabel(i, w.packed)
+		}
+	}
+}
+
+// charge counts the memory of a request without waiting. The gates of the nodes that got the requests
+// bound it, and a home that waited at its own could block a node that waits for this one.
+func (t *Tracker) charge(n int) (release func()) {
+	t.options.Memory.Add(int64(n))
+	return func() { t.options.Memory.Give(int64(n)) }
+}

@@ -1,0 +1,91 @@
+package remotewrite
+
+import "bytes"
+
+// mark is a label of a Divider's names, as it stands in the request.
+type mark struct {
+	sent    []byte
+	replica bool
+}
+
+// repeats takes the series whose length stands at body[at:] if it has short labels, the marks of the
+// series before, and one sample. It returns the end of the series, or 0.
+func (d *Divider) repeats(start, at int) int {
+	from, end := span(d.body, at)
+	if end < 0 || !d.marked {
+		return 0
+	}
+	f := field{start: uint32(start), from: uint32(from), end: uint32(end), group: uint32(d.group)}
+	var s sample
+	var ok bool
+	if d.version == 1 {
+		s, ok = d.repeatsV1(&f, d.body[:end], from)
+	} else {
+		s, ok = d.repeatsV2(&f, d.body[:end], from)
+	}
+	if !ok {
+		return 0
+	}
+	g := &d.groups[d.group]
+	g.Samples++
+	g.cover(s.timestamp, s.timestamp)
+	d.fields = append(d.fields, f)
+	return end
+}
+
+func (d *Divider) repeatsV1(f *field, b []byte, i int) (s sample, ok bool) {
+	marks := d.marks
+	for i+6 <= len(b) && b[i] == tagLabelV1 {
+		head := (*[4]byte)(b[i:])
+		middle, end := i+4+int(head[3]), i+2+int(head[1])
+		if head[1] >= 0x80 || head[2] != 1<<3|wireBytes || end > len(b) || middle+2 > end ||
+			b[middle] != 2<<3|wireBytes || middle+2+int(b[middle+1]) != end {
+			return s, false
+		}
+		switch {
+		case !d.lengths[head[3]]: // Most names have another length than ours.
+		case len(marks) > 0 && bytes.Equal(b[i:end], marks[0].sent):
+			f.pass(marks[0], i)
+			marks = marks[1:]
+		case d.role(b[i+4:middle]) != 0:
+			return s, false
+		}
+		i = end
+	}
+	s, ok = loneSample(b, i)
+	return s, ok && len(marks) == 0
+}
+
+func (d *Divider) repeatsV2(f *field, b []byte, from int) (s sample, ok bool) {
+	refsEnd := shortFieldEnd(b, from, tagRefsV2)
+	sampleEnd := shortFieldEnd(b, refsEnd, tagSampleV2)
+	if refsEnd == 0 || sampleEnd == 0 || sampleEnd < len(b) && shortFieldEnd(b, sampleEnd, tagMetadataV2) != len(b) {
+		return s, false
+	}
+	marks, refs, roles := d.marks, b[:refsEnd], d.roles
+	for i := from + 2; i < len(refs); {
+		name, middle := shortRef(refs, i)
+		value, end := shortRef(refs, middle)
+		if max(name, value) >= uint(len(roles)) {
+			return s, false
+		}
+		if roles[name] != 0 {
+			if len(marks) == 0 || !bytes.Equal(refs[i:end], marks[0].sent) {
+				return s, false
+			}
+			f.pass(marks[0], i)
+			marks = marks[1:]
+		}
+		i = end
+	}
+	s, ok = sampleOf(b[:sampleEnd], refsEnd+2, true)
+	return s, ok && len(marks) == 0
+}
+
+// pass notes that the series of f has a mark at an offset.
+func (f *field) pass(m mark, at int) {
+	if m.replica {
+		f.cut = uint32(at)
+		f.rest = uint32(at + len(m.sent))
+	}
+}

@@ -1,0 +1,79 @@
+// Package metricsql tells how to write in PromQL what only VictoriaMetrics's MetricsQL has.
+//
+// Above: query. Below: nothing. Explain may be called by many goroutines.
+package metricsql
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// form is a construct of MetricsQL, which the parser's error shows, or else the query's text.
+type form struct {
+	inError, inQuery *regexp.Regexp
+	// In these texts, $1 and $2 stand for the groups of the expression that matched.
+	metricsQL, promQL string
+}
+
+func function(name string) *regexp.Regexp {
+	return regexp.MustCompile(`unknown function with name "` + name + `"`)
+}
+
+func word(name string) *regexp.Regexp {
+	return regexp.MustCompile(`(?i)unexpected identifier "` + name + `"`)
+}
+
+func withoutRange(name string) *regexp.Regexp {
+	return regexp.MustCompile(`expected type range vector in call to function "` + name + `", got instant vector`)
+}
+
+var forms = []form{
+	{inQuery: regexp.MustCompile(`(?i)^(?:\s|#.*\n)*with\s*\(`), metricsQL: `WITH (f = a + b) f / c`, promQL: `(a + b) / c`},
+	{inError: word(`default`), metricsQL: `q default 0`, promQL: `q or vector(0)`},
+	{inError: word(`keep_metric_names`), metricsQL: `abs(m) keep_metric_names`, promQL: `label_replace(abs(m), "__name__", "m", "", "")`},
+	{inError: function(`label_set`), metricsQL: `label_set(q, "a", "b")`, promQL: `label_replace(q, "a", "b", "", "")`},
+	{
+		inError:   function(`(topk|bottomk)_(min|max|avg|last)`),
+		metricsQL: `${1}_$2(3, q)`, promQL: `q and $1(3, ${2}_over_time(q[1h:] @ end()))`,
+	},
+	{
+		inError:   function(`(topk|bottomk)_median`),
+		metricsQL: `${1}_median(3, q)`, promQL: `q and $1(3, quantile_over_time(0.5, q[1h:] @ end()))`,
+	},
+	{
+		inError:   function(`rollup_(rate|deriv)`),
+		metricsQL: `rollup_$1(m[5m], "max")`, promQL: `max_over_time($1(m[1m])[5m:])`,
+	},
+	{
+		inError:   function(`rollup_(increase|delta)`),
+		metricsQL: `rollup_$1(m[5m], "max")`, promQL: `max_over_time(idelta(m[1m])[5m:])`,
+	},
+	{inError: function(`rollup(?:_\w+)?`), metricsQL: `rollup(m[5m], "max")`, promQL: `max_over_time(m[5m])`},
+	{
+		inError:   withoutRange(`quantile_over_time`),
+		metricsQL: `quantile_over_time(0.9, m)`, promQL: `quantile_over_time(0.9, m[5m])`,
+	},
+	{
+		inError:   withoutRange(`(i?rate|increase|i?delta|deriv|changes|resets|\w+_over_time)`),
+		metricsQL: `$1(m)`, promQL: `$1(m[5m])`,
+	},
+}
+
+// Explain adds the PromQL form to the error of a query that fails to parse because it is MetricsQL.
+// It returns other errors as they are.
+func Explain(query string, err error) error {
+	message := err.Error()
+	for _, f := range forms {
+		pattern, text := f.inError, message
+		if pattern == nil {
+			pattern = f.inQuery
+			text = query
+		}
+		if groups := pattern.FindStringSubmatchIndex(text); groups != nil {
+			from := pattern.ExpandString(nil, f.metricsQL, text, groups)
+			to := pattern.ExpandString(nil, f.promQL, text, groups)
+			return fmt.Errorf("%w; MetricsQL's `%s` is written `%s` in PromQL", err, from, to)
+		}
+	}
+	return err
+}

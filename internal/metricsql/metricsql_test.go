@@ -1,0 +1,74 @@
+package metricsql
+
+import (
+	"errors"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+var promQL = parser.NewParser(parser.Options{})
+
+// advice returns the two forms that the error of a query gives.
+func advice(t *testing.T, query string) (from, to string) {
+	t.Helper()
+	_, err := promQL.ParseExpr(query)
+	if err == nil {
+		t.Fatalf("%s is PromQL", query)
+	}
+	explained := Explain(query, err)
+	if !errors.As(explained, new(parser.ParseErrors)) || !strings.HasPrefix(explained.Error(), err.Error()) {
+		t.Errorf("%s: %v has lost the parser's error", query, explained)
+	}
+	forms := regexp.MustCompile("MetricsQL's `(.+)` is written `(.+)` in PromQL$").FindStringSubmatch(explained.Error())
+	if forms == nil {
+		return "", ""
+	}
+	if _, err := promQL.ParseExpr(forms[2]); err != nil {
+		t.Errorf("%s: the advice %s is no PromQL: %v", query, forms[2], err)
+	}
+	return forms[1], forms[2]
+}
+
+func TestErrorsGiveThePromQL(t *testing.T) {
+	for query, want := range map[string]string{
+		`sum(rate(x[5m])) by (job) default 0`:                   `q or vector(0)`,
+		`(a DEFAULT 1) + b`:                                     `q or vector(0)`,
+		"# all\n with (f(x) = x + 1, g = {a=\"b\"}) f(up{g})":   `(a + b) / c`,
+		`sum(rate({job="a"}[1m]) keep_metric_names)`:            `label_replace(abs(m)`,
+		`bottomk_last(5, x) by (job)`:                           `q and bottomk(3, last_over_time(`,
+		`topk_median(5, x, "other")`:                            `q and topk(3, quantile_over_time(0.5`,
+		`max(rollup_deriv(x[1h]))`:                              `max_over_time(deriv(`,
+		`rollup_increase(x[1h])`:                                `max_over_time(idelta(`,
+		`rollup_candlestick(x[1h])`:                             `max_over_time(m[5m])`,
+		`label_set(time(), "a", "b")`:                           `label_replace(q,`,
+		`sum(increase(x{a="b"}))`:                               `increase(m[5m])`,
+		`quantile_over_time(0.5, x)`:                            `quantile_over_time(0.9, m[5m])`,
+		`sum(up{namespace="default", a="keep_metric_names"}) b`: ``,
+		`rollups(x)`:   ``,
+		`without (a)(`: ``,
+	} {
+		if _, got := advice(t, query); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%s: the advice is %q, want %q", query, got, want)
+		}
+	}
+}
+
+func TestTheManualSaysWhatErrorsSay(t *testing.T) {
+	page, err := os.ReadFile("../../docs/metrics/IMPORT-EXPORT.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)^\\| `(.+)` \\| `(.+)` \\|").FindAllStringSubmatch(string(page), -1)
+	if len(rows) < 7 {
+		t.Errorf("the manual lists %d forms", len(rows))
+	}
+	for _, row := range rows {
+		if from, to := advice(t, row[1]); from != row[1] || to != row[2] {
+			t.Errorf("the manual has %s, and the error gives %s for %s", row[0], to, from)
+		}
+	}
+}

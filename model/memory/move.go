@@ -1,0 +1,93 @@
+package memory
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/varve-db/varve/model/memory/effect"
+)
+
+// Keys travel to another DB in batches, each a run of
+//
+//	field(key) | field(expiry i64, payload of DUMP); the second field is empty for a key that is absent
+
+// ScanKeys visits about count keys, as SCAN does, and returns the next cursor. It loads all keys, so
+// the DB must not overflow. Visit must not call the DB, and the key is valid during the call only.
+func (db *DB) ScanKeys(cursor uint64, count int, visit func(key []byte)) (next uint64, err error) {
+	if err := db.loadAll(); err != nil {
+		return cursor, err
+	}
+	refs, next := db.keys.Scan(nil, cursor, count)
+	for _, ref := range refs {
+		visit(db.arena.Name(ref))
+	}
+	return next, nil
+}
+
+// FindKey visits all keys as ScanKeys does, until found returns true.
+func (db *DB) FindKey(found func(key []byte) bool) (bool, error) {
+	if err := db.loadAll(); err != nil {
+		return false, err
+	}
+	for ref := range db.keys.All {
+		if found(db.arena.Name(ref)) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// Export appends a key, or its absence, to a batch. It does not count as a use of the key.
+func (db *DB) Export(batch, key []byte, stamp Stamp) ([]byte, error) {
+	db.setStamp(stamp)
+	if err := db.load(key); err != nil {
+		return batch, err
+	}
+	var value []byte
+	if e := db.peek(key); e.exists() {
+		value = db.appendDump(binary.LittleEndian.AppendUint64(nil, uint64(e.expires())), &e)
+	}
+	return effect.AppendField(effect.AppendField(batch, key), value), nil
+}
+
+// Import gives the keys of a batch their values. After an error it may have set some.
+func (db *DB) Import(batch []byte, stamp Stamp) error {
+	if err := db.Admit(nil, true, stamp); err != nil {
+		return err
+	}
+	for r := (request{db: db}); len(batch) > 0; {
+		key, rest, _ := effect.CutField(batch)
+		value, rest, ok := effect.CutField(rest)
+		if !ok || len(key) > keyBytesMax || len(value) > 0 && len(value) < expiryBytes {
+			return fmt.Errorf("%w: a batch of keys is cut", effect.ErrCorrupt)
+		}
+		if err := db.Forget(key); err != nil {
+			return err
+		}
+		if batch = rest; len(value) == 0 {
+			continue
+		}
+		e, expires := db.find(key), int64(binary.LittleEndian.Uint64(value))
+		switch text, c := r.decodeDump(value[expiryBytes:]); {
+		case r.failed():
+			if c != nil {
+				c.release()
+			}
+			return fmt.Errorf("%w: key %.64q: %s", effect.ErrCorrupt, key, r.refusal)
+		case c != nil:
+			db.attach(&e, c, expires)
+		default:
+			db.setString(&e, text, expires)
+		}
+	}
+	return nil
+}
+
+// Forget removes a key that another DB has taken over. It is no change that clients are told of.
+func (db *DB) Forget(key []byte) error {
+	err := db.load(key)
+	if e := db.find(key); err == nil && e.exists() {
+		db.remove(&e)
+	}
+	return err
+}

@@ -1,0 +1,132 @@
+package pubsub
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/space"
+)
+
+const (
+	lagsInterval = 5 * time.Second
+	// lagsMax bounds the groups that have metrics.
+	lagsMax = 1000
+	// lagsPerHold is how many topics and groups are read in one hold of the lock.
+	lagsPerHold = 256
+)
+
+// Lags is a prometheus.Collector of how far groups are behind. Run measures them, so a scrape
+// never waits for the lock. Only the node that serves the topics reports them.
+type Lags struct {
+	engine func() (Engine, bool)
+	last   atomic.Pointer[measurement]
+
+	lag, pending, oldest, dead, omitted *prometheus.Desc
+}
+
+// measurement is the result of one walk over all topics.
+type measurement struct {
+	set     *space.Set
+	groups  []memory.GroupLag
+	omitted int
+}
+
+// NewLags returns Lags of the Engine that this node has at the time. engine must not wait.
+func NewLags(engine func() (Engine, bool)) *Lags {
+	ofGroup := func(name, help string) *prometheus.Desc {
+		return prometheus.NewDesc(name, help, []string{"topic", "group"}, nil)
+	}
+	return &Lags{
+		engine:  engine,
+		lag:     ofGroup("varve_topics_lag_messages", "Messages that a group has yet to get, on the leader."),
+		pending: ofGroup("varve_topics_pending_messages", "Messages that a group got and has not acknowledged, on the leader."),
+		oldest:  ofGroup("varve_topics_oldest_age_seconds", "Age of the oldest message that a group has not acknowledged, on the leader."),
+		dead:    ofGroup("varve_topics_dead_letters_total", "Messages that a group gave up after max_deliveries, on the leader."),
+		omitted: prometheus.NewDesc("varve_topics_omitted_groups",
+			"Groups without metrics: those beyond the 1,000 that are furthest behind, and those whose names HTTP refuses.", nil, nil),
+	}
+}
+
+// Run measures until ctx ends.
+func (l *Lags) Run(ctx context.Context) error {
+	for sleep.For(ctx, lagsInterval) {
+		if e, ok := l.engine(); !ok {
+			l.last.Store(nil)
+		} else if m, err := measure(ctx, e); err == nil { // Beside a slow script the last figures stay.
+			l.last.Store(m)
+		}
+	}
+	return nil
+}
+
+func measure(ctx context.Context, e Engine) (*measurement, error) {
+	m := &measurement{set: e.Set}
+	for cursor := memory.FirstLags; cursor > 0; runtime.Gosched() {
+		_, err := e.Do(func() {
+			m.groups, cursor = e.Set.DB(e.Database).AppendLags(m.groups, cursor, lagsPerHold, e.Set.Now())
+		})
+		if err != nil || ctx.Err() != nil {
+			return nil, cmp.Or(err, ctx.Err())
+		}
+		if cursor == 0 || len(m.groups) > 2*lagsMax {
+			m.trim()
+		}
+	}
+	m.groups = slices.Clone(m.groups) // One topic may have brought any number.
+	return m, nil
+}
+
+// trim keeps the groups that matter most, each once. Ages count in whole minutes, so that groups
+// that keep up do not take turns and make new series at each scrape.
+func (m *measurement) trim() {
+	slices.SortFunc(m.groups, func(a, b memory.GroupLag) int {
+		const minute = 60_000
+		if order := cmp.Or(cmp.Compare(b.OldestAge/minute, a.OldestAge/minute), cmp.Compare(b.DeadLetters, a.DeadLetters)); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Group, b.Group))
+	})
+	kept := make(map[groupName]bool, min(len(m.groups), lagsMax))
+	m.groups = slices.DeleteFunc(m.groups, func(g memory.GroupLag) bool {
+		switch name := (groupName{g.Topic, g.Group}); {
+		case kept[name]:
+		case len(kept) == lagsMax || !ValidName(g.Topic) || !ValidName(g.Group):
+			m.omitted++
+		default:
+			kept[name] = true
+			return false
+		}
+		return true
+	})
+}
+
+// Describe implements prometheus.Collector.
+func (l *Lags) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{l.lag, l.pending, l.oldest, l.dead, l.omitted} {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (l *Lags) Collect(to chan<- prometheus.Metric) {
+	m := l.last.Load()
+	if e, ok := l.engine(); !ok || m == nil || m.set != e.Set {
+		return
+	}
+	to <- prometheus.MustNewConstMetric(l.omitted, prometheus.GaugeValue, float64(m.omitted))
+	for _, g := range m.groups {
+		to <- prometheus.MustNewConstMetric(l.lag, prometheus.GaugeValue, float64(g.Lag), g.Topic, g.Group)
+		to <- prometheus.MustNewConstMetric(l.pending, prometheus.GaugeValue, float64(g.Pending), g.Topic, g.Group)
+		to <- prometheus.MustNewConstMetric(l.oldest, prometheus.GaugeValue, float64(g.OldestAge)/1000, g.Topic, g.Group)
+		to <- prometheus.MustNewConstMetric(l.dead, prometheus.CounterValue, float64(g.DeadLetters), g.Topic, g.Group)
+	}
+}

@@ -1,0 +1,82 @@
+package unit
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/varve-db/varve/kv"
+)
+
+// AppendOp appends a write to a frame of rows:
+//
+//	u8       its kv.OpKind
+//	uvarint  size of the key, and the key
+//	uvarint  size of the value or of the range's end, and that
+func AppendOp(frame []byte, op kv.Op) []byte {
+	frame = append(binary.AppendUvarint(append(frame, byte(op.Kind)), uint64(len(op.Key))), op.Key...)
+	return append(binary.AppendUvarint(frame, uint64(len(op.Value))), op.Value...)
+}
+
+// DecodeOps returns the writes of a frame, which refer to it. No key is empty.
+func DecodeOps(frame []byte) (ops []kv.Op, err error) {
+	for rest := frame; len(rest) > 0; {
+		op := kv.Op{Kind: kv.OpKind(rest[0])}
+		key, after, sound := cutBytes(rest[1:])
+		if sound {
+			op.Key = key
+			op.Value, after, sound = cutBytes(after)
+		}
+		if !sound || op.Kind > kv.OpDeleteRange || len(op.Key) == 0 {
+			return nil, fmt.Errorf("a frame of a move is malformed at byte %d", len(frame)-len(rest))
+		}
+		ops = append(ops, op)
+		rest = after
+	}
+	return ops, nil
+}
+
+func cutBytes(b []byte) (part, rest []byte, sound bool) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return nil, nil, false
+	}
+	end := n + int(size)
+	return b[n:end:end], b[end:], true
+}
+
+// AddOp adds a write to a batch.
+func AddOp(b *kv.Batch, op kv.Op) {
+	switch op.Kind {
+	case kv.OpSet:
+		b.Set(op.Key, op.Value)
+	case kv.OpDelete:
+		b.Delete(op.Key)
+	case kv.OpDeleteRange:
+		b.DeleteRange(op.Key, op.Value)
+	}
+}
+
+// frames cuts writes into frames.
+type frames struct {
+	send  func(frame []byte) error
+	frame []byte
+	sent  int
+	last  []byte // the last row of a span that was added
+}
+
+func (f *frames) add(op kv.Op) error {
+	if f.frame = AppendOp(f.frame, op); len(f.frame) < FrameBytes {
+		return nil
+	}
+	return f.flush()
+}
+
+func (f *frames) flush() error {
+	if len(f.frame) == 0 {
+		return nil
+	}
+	err := f.send(f.frame)
+	f.frame = f.frame[:0]
+	f.sent++
+	return err
+}

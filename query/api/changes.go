@@ -1,0 +1,124 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/changes"
+)
+
+var changesRule = strict.Parameters("query start end baseline job match[] limit timeout partial")
+
+// The findings in each list of a response, and the length of the range.
+const (
+	findingsDefault = 12
+	findingsMax     = 100
+	changesRangeMax = 90 * 24 * time.Hour
+)
+
+// queryChanges ranks what differs in a range from the time before.
+func (a *API) queryChanges(ctx context.Context, c *call) (answer, error) {
+	r, err := a.changesRequest(c.params)
+	if err != nil {
+		return answer{}, err
+	}
+	whole := query.Request{Query: "# What changed?\n" + r.Query, Start: r.Start, End: r.End}
+	if whole.Timeout, err = c.params.timeout(); err != nil {
+		return answer{}, err
+	}
+	c.introduce(&whole)
+	var report *changes.Report
+	var warnings annotations.Annotations
+	err = a.deps.Engine.RunGroup(ctx, c.from.Queryable, whole, func(ctx context.Context, g *query.Group) (err error) {
+		r.TypeOf = metricTypes(c.from)
+		report, warnings, err = changes.Find(ctx, g, r)
+		return err
+	})
+	if err != nil {
+		return answer{}, invalidQuery(err)
+	}
+	return marshalledAnswer(report, a.withWarning(c, r.End, warnings))
+}
+
+// metricTypes reads all metadata at once, because with shards each read is a call.
+func metricTypes(from Source) func(string) model.MetricType {
+	types := map[string]model.MetricType{}
+	if from.Metadata != nil {
+		for name, list := range from.Metadata("", -1, 1) {
+			for _, m := range list {
+				types[name] = m.Type
+			}
+		}
+	}
+	return func(name string) model.MetricType { return types[name] }
+}
+
+func (a *API) changesRequest(p *params) (r changes.Request, err error) {
+	if err := p.wellFormed(); err != nil {
+		return r, err
+	}
+	r.Query = p.get("query")
+	if r.Start, r.End, err = a.markedRange(p); err != nil {
+		return r, err
+	}
+	if text := p.get("baseline"); text != "" {
+		if r.Baseline, err = parseDuration(text); err != nil {
+			return r, invalidParam("baseline", err)
+		}
+		if length := r.End.Sub(r.Start); r.Baseline < length/2 || r.Baseline > changes.BaselineRangesMax*length {
+			return r, invalidParam("baseline", fmt.Errorf("it must be from half to %d times the range", changes.BaselineRangesMax))
+		}
+	}
+	if r.Limit, err = p.limit(); err != nil {
+		return r, err
+	}
+	if r.Limit > findingsMax {
+		return r, invalidParam("limit", fmt.Errorf("it must be at most %d", findingsMax))
+	}
+	r.Limit = cmp.Or(r.Limit, findingsDefault)
+	sets, err := a.selectors(p.all("match[]"))
+	switch {
+	case err != nil:
+		return r, invalidParam("match[]", err)
+	case len(sets) > 1:
+		return r, invalidParam("match[]", errors.New("a search takes one selector"))
+	case len(sets) == 1:
+		r.Scope = sets[0]
+	}
+	if job := p.get("job"); job != "" {
+		r.Scope = append(r.Scope, labels.MustNewMatcher(labels.MatchEqual, "job", job))
+	}
+	return r, nil
+}
+
+// markedRange reads start and end. It ends now at the latest, or all series would seem to vanish.
+func (a *API) markedRange(p *params) (start, end time.Time, err error) {
+	if start, err = parseSeconds(p.get("start")); err != nil {
+		return start, end, invalidParam("start", err)
+	}
+	now := a.deps.Now()
+	if end, err = p.timeOr("end", now); err != nil {
+		return start, end, err
+	}
+	if end.After(now) {
+		end = now
+	}
+	switch length := end.Sub(start); {
+	case length < time.Second:
+		err = invalidParam("start", errors.New("it must be at least a second before end, and in the past"))
+	case length > changesRangeMax:
+		err = invalidParam("start", fmt.Errorf("the range must not be longer than %s", model.Duration(changesRangeMax)))
+	case start.Unix() < 0:
+		err = invalidParam("start", errors.New("it must not be before 1970"))
+	}
+	return start, end, err
+}

@@ -1,0 +1,259 @@
+package changes
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// group is some rows of a table, ascending, and how their sum changed.
+type group struct {
+	rows []int32
+	change
+}
+
+// spot is a group that changed while the rows around it did not.
+type spot struct {
+	group
+	by      []*column // whose values in the first row select the group; the finest comes first
+	peers   []group   // other values of by[0] that changed in the same way
+	routine bool      // series came or went, as they do all the time
+}
+
+// locate returns up to n spots that share no rows.
+func (t *table) locate(n int) (spots []spot) {
+	open := t.all()
+	for len(spots) < n && len(open) > 0 {
+		g := t.descend(t.group(open))
+		if !g.significant() {
+			g = t.strongestRow(open)
+		}
+		if !g.significant() {
+			break
+		}
+		s := t.widen(g, open)
+		if s.presence() && len(spots) > 0 {
+			// Its labels must not select the rows of an earlier spot, which would fill the gap.
+			s.by = t.describe(s.group, t.all())
+		}
+		s.routine = s.presence() && (slices.ContainsFunc(s.by, t.churning) || len(s.by) > 1 && t.churns)
+		spots = append(spots, s)
+		taken := s.marks(len(t.rows))
+		open = slices.DeleteFunc(slices.Clone(open), func(r int32) bool { return taken[r] || s.routine && t.transient[r] })
+	}
+	return spots
+}
+
+// marks tells for each of n rows whether it belongs to the spot or its peers.
+func (s spot) marks(n int) []bool {
+	marked := make([]bool, n)
+	for _, g := range append([]group{s.group}, s.peers...) {
+		for _, r := range g.rows {
+			marked[r] = true
+		}
+	}
+	return marked
+}
+
+func (t *table) group(rows []int32) group {
+	if len(rows) != 1 {
+		return group{rows, t.measure(t.sum(rows))}
+	}
+	single := &t.singles[rows[0]]
+	if single.kind == "" {
+		*single = t.measure(t.sum(rows))
+	}
+	return group{rows, *single}
+}
+
+// split groups rows by their values of a column. It returns nil if they have only one.
+func (t *table) split(rows []int32, c *column) (parts []group) {
+	if c.constant(rows) {
+		return nil
+	}
+	sorted := slices.Clone(rows)
+	slices.SortFunc(sorted, func(a, b int32) int { return cmp.Or(cmp.Compare(c.of[a], c.of[b]), cmp.Compare(a, b)) })
+	for len(sorted) > 0 {
+		n := 1
+		for n < len(sorted) && c.of[sorted[n]] == c.of[sorted[0]] {
+			n++
+		}
+		parts = append(parts, t.group(sorted[:n:n]))
+		sorted = sorted[n:]
+	}
+	return parts
+}
+
+func (c *column) constant(rows []int32) bool {
+	return !slices.ContainsFunc(rows, func(r int32) bool { return c.of[r] != c.of[rows[0]] })
+}
+
+// descend narrows a group as long as a part of it stands apart. It takes the largest such part, so it passes the
+// zone and the node on its way to a pod, and stops at the node if all its pods changed.
+func (t *table) descend(g group) group {
+	for {
+		var next group
+		for i := range t.columns {
+			parts := t.split(g.rows, &t.columns[i])
+			if parts == nil {
+				continue
+			}
+			best := slices.MaxFunc(parts, byStrength)
+			if best.significant() && len(best.rows) > len(next.rows) && standsApart(best, parts, g.change) {
+				next = best
+			}
+		}
+		if next.rows == nil {
+			return g
+		}
+		g = next
+	}
+}
+
+func byStrength(a, b group) int {
+	rank := func(g group) float64 {
+		if !g.significant() {
+			return 0
+		}
+		return g.strength()
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(math.Abs(a.delta), math.Abs(b.delta)))
+}
+
+// strongestRow finds a change of one series that is lost in every sum. There are many rows, so it asks for more certainty.
+func (t *table) strongestRow(rows []int32) (best group) {
+	for i := range rows {
+		g := t.group(rows[i : i+1 : i+1])
+		if g.z >= 1.5*zMin && !(g.presence() && t.churns) && byStrength(g, best) > 0 {
+			best = g
+		}
+	}
+	return best
+}
+
+// standsApart lets the siblings of g vote: it does if at least as many stayed behind as moved along.
+// A sibling abstains if its noise would hide such a change.
+func standsApart(g group, siblings []group, parent change) bool {
+	along, behind := 0, 0
+	for _, s := range siblings {
+		noise := s.noise
+		if g.abrupt {
+			noise = s.jumpNoise
+		}
+		switch {
+		case s.rows[0] == g.rows[0]:
+		case s.follows(g.change):
+			along++
+		case g.presence() || noise > 0 && math.Abs(s.scaled(g.change)) >= 2*noise:
+			behind++
+		}
+	}
+	return behind >= along && (behind > 0 || !parent.significant())
+}
+
+// scaled returns the delta that c would have if it changed by the same factor as leader.
+func (c change) scaled(leader change) float64 {
+	if leader.expected == 0 {
+		return math.Copysign(max(math.Abs(leader.delta), math.Abs(c.expected)), leader.delta)
+	}
+	return leader.delta * math.Abs(c.expected/leader.expected)
+}
+
+// follows reports whether c has a third of leader's change, as a factor or as an amount.
+func (c change) follows(leader change) bool {
+	if c.kind != leader.kind || c.presence() {
+		return c.kind == leader.kind
+	}
+	size := 3 * math.Abs(c.delta)
+	asAmount := size >= math.Abs(leader.delta) && (c.significant() || 2*c.relative() >= leader.relative())
+	return c.z >= 1 && (asAmount || size >= math.Abs(c.scaled(leader)))
+}
+
+// widen describes a group by the fewest labels, and drops those that the change does not depend on.
+func (t *table) widen(g group, open []int32) spot {
+	s := spot{group: g, by: t.describe(g, open)}
+	for i, c := range slices.Backward(s.by) {
+		parent := t.group(selectRows(open, slices.Delete(slices.Clone(s.by), i, i+1), g.rows[0]))
+		siblings := t.split(parent.rows, c)
+		if siblings != nil && parent.significant() && !standsApart(g, siblings, parent.change) {
+			return t.widen(parent, open)
+		}
+		if i == 0 {
+			s.peers = slices.DeleteFunc(siblings, func(p group) bool {
+				return p.rows[0] == g.rows[0] || p.z < zMin*2/3 || !p.follows(g.change)
+			})
+		}
+	}
+	if len(s.peers) > 0 {
+		// The group and its peers may have a name together, as the pods of a node do.
+		taken := s.marks(len(t.rows))
+		all := t.group(slices.DeleteFunc(slices.Clone(open), func(r int32) bool { return !taken[r] }))
+		if by := t.describe(all, open); all.significant() && len(by) > 0 && len(selectRows(open, by, all.rows[0])) == len(all.rows) {
+			return t.widen(all, open)
+		}
+	}
+	return s
+}
+
+// describe returns the columns that tell a group from the other open rows.
+func (t *table) describe(g group, open []int32) (by []*column) {
+	shared := t.shared(g)
+	first := g.rows[0]
+	slices.SortStableFunc(shared, func(a, b *column) int { return cmp.Compare(a.sizes[a.of[first]], b.sizes[b.of[first]]) })
+	if g.presence() {
+		// A new version is news even where new pods are not.
+		news := func(c *column) bool { return c.sizes[c.of[first]] == len(g.rows) && !t.churning(c) }
+		if i := slices.IndexFunc(shared, news); i >= 0 {
+			return shared[i : i+1]
+		}
+	}
+	for _, c := range shared {
+		if narrowed := selectRows(open, []*column{c}, first); len(narrowed) < len(open) {
+			by = append(by, c)
+			open = narrowed
+		}
+	}
+	return by
+}
+
+// shared returns the columns in which all rows of a group have the same value.
+func (t *table) shared(g group) (columns []*column) {
+	for i := range t.columns {
+		if t.columns[i].constant(g.rows) {
+			columns = append(columns, &t.columns[i])
+		}
+	}
+	return columns
+}
+
+// selectRows returns the rows that agree with one of them in some columns.
+func selectRows(rows []int32, by []*column, like int32) (selected []int32) {
+	for _, r := range rows {
+		if !slices.ContainsFunc(by, func(c *column) bool { return c.of[r] != c.of[like] }) {
+			selected = append(selected, r)
+		}
+	}
+	return selected
+}
+
+// churning reports whether values of a column come and go in the baseline.
+func (t *table) churning(c *column) bool {
+	if !t.churns {
+		return false
+	}
+	var turns turnover
+	for _, part := range t.split(t.all(), c) {
+		turns.add(t.sum(part.rows).seen, t.periods)
+	}
+	return turns.routine()
+}
+
+// share returns how much of the whole table's change is gone without a spot, from 0 to 1.
+func (t *table) share(s spot, whole change) float64 {
+	taken := s.marks(len(t.rows))
+	rest := t.group(slices.DeleteFunc(t.all(), func(r int32) bool { return taken[r] }))
+	if whole.presence() || rest.presence() {
+		return float64(countTrue(taken)) / float64(len(taken))
+	}
+	return min(max(1-rest.delta/whole.delta, 0), 1)
+}

@@ -1,0 +1,142 @@
+package changes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// The forms of metrics.
+const (
+	formRate     = "rate"
+	formMean     = "mean"
+	formQuantile = "p90"
+	formValue    = "value"
+	formRestarts = "restarts"
+	formAge      = "age"
+)
+
+// scan reads a metric in the forms that suit it, and passes each table to use. names are all of the job, ascending.
+func (s *search) scan(ctx context.Context, name string, names []string, use func(*view, *table)) error {
+	v, guessed := s.viewOf(name, names)
+	if v == nil {
+		return nil
+	}
+	t, native, err := s.read(ctx, v)
+	if err != nil {
+		return err
+	}
+	var better []*view
+	switch rate := "rate(%s" + s.grid.window() + ")"; {
+	case native:
+		count := "histogram_count(" + rate + ")"
+		better = []*view{s.mean(name, [2]string{name, name}, [2]string{"histogram_sum(" + rate + ")", count}), s.sum(name, formRate, count)}
+		better[1].counts = true
+	case guessed && t.growsOnly():
+		better = []*view{s.sum(name, formRate, rate)}
+	default:
+		use(v, t)
+	}
+	for _, v := range better {
+		if t, _, err = s.read(ctx, v); err != nil {
+			return err
+		}
+		use(v, t)
+	}
+	return nil
+}
+
+// viewOf chooses by the metadata and the name. It returns nil for a metric that another one covers, and guessed for
+// one that is taken for a gauge because nothing says otherwise.
+func (s *search) viewOf(name string, names []string) (v *view, guessed bool) {
+	stem, suffix := name, ""
+	if i := strings.LastIndexByte(name, '_'); i > 0 {
+		stem, suffix = name[:i], name[i:]
+	}
+	has := func(suffix string) bool {
+		_, ok := slices.BinarySearch(names, stem+suffix)
+		return ok
+	}
+	window := s.grid.window()
+	rate := "rate(%s" + window + ")"
+	typed := s.request.TypeOf(name)
+	observed := has("_sum") && has("_count")
+	switch {
+	case suffix == "_created" && (observed || has("_total")), suffix == "_bucket" && observed:
+		return nil, false
+	case suffix == "_sum" && observed:
+		return s.mean(stem, [2]string{name, stem + "_count"}, [2]string{rate, rate}), false
+	case suffix == "_bucket" && typed != model.MetricTypeGauge:
+		return s.average(name, formQuantile, "histogram_quantile(0.9, "+rate+")"), false
+	case strings.HasSuffix(name, "start_time_seconds"), strings.HasSuffix(name, "boot_time_seconds"):
+		// Neighbouring windows must share a sample.
+		return s.sum(name, formRestarts, "changes(%s"+brackets(s.grid.step+2*s.grid.interval)+")"), false
+	case strings.HasSuffix(name, "_timestamp_seconds"):
+		return s.average(name, formAge, "time() - max_over_time(%s"+window+")"), false
+	case typed == model.MetricTypeCounter, suffix == "_count" && observed, suffix == "_total" && typed != model.MetricTypeGauge:
+		return s.sum(name, formRate, rate), false
+	case typed == model.MetricTypeHistogram:
+		return s.average(name, formValue, "last_over_time(%s"+window+")"), false // It only has to show that it is native.
+	}
+	return s.average(name, formValue, "avg_over_time(%s"+window+")"), typed != model.MetricTypeGauge
+}
+
+// apply puts the selector of a metric into a pattern.
+func (s *search) apply(pattern, name string, ms []*labels.Matcher) string {
+	selector := &parser.VectorSelector{LabelMatchers: slices.Concat([]*labels.Matcher{equal("__name__", name)}, s.scope, ms)}
+	if model.LegacyValidation.IsValidMetricName(name) {
+		// A metric may be called like a keyword.
+		if e, err := s.group.Parse(name); err == nil && e.Type() == parser.ValueTypeVector {
+			selector.Name = name
+		}
+	}
+	return fmt.Sprintf(pattern, selector)
+}
+
+func (s *search) sum(name, form, pattern string) *view {
+	return &view{
+		metric: name, form: form, sources: []source{{query: s.apply(pattern, name, nil)}}, counts: form == formRate && wholeNumbers(name),
+		show: func(ms []*labels.Matcher) string { return "sum(" + s.apply(pattern, name, ms) + ")" },
+	}
+}
+
+func (s *search) average(name, form, pattern string) *view {
+	return &view{
+		metric: name, form: form, sources: []source{{query: s.apply(pattern, name, nil), role: averaged}}, ratio: true,
+		show: func(ms []*labels.Matcher) string { return "avg(" + s.apply(pattern, name, ms) + ")" },
+	}
+}
+
+// mean divides the sum of a histogram's or a summary's observations by their count.
+func (s *search) mean(family string, names, patterns [2]string) *view {
+	sum, count := s.sum(names[0], formMean, patterns[0]), s.sum(names[1], formMean, patterns[1])
+	return &view{
+		metric: family, form: formMean, sources: []source{sum.sources[0], {query: count.sources[0].query, role: denominator}}, ratio: true,
+		show: func(ms []*labels.Matcher) string { return sum.show(ms) + " / " + count.show(ms) },
+	}
+}
+
+// wholeNumbers reports whether a counter of this name counts things, and not time or another amount.
+func wholeNumbers(name string) bool {
+	return !strings.HasSuffix(name, "_sum") && !strings.HasSuffix(name, "seconds_total") && !strings.HasSuffix(name, "_seconds")
+}
+
+// growsOnly reports whether the rows behave like counters in the baseline, but for a few resets.
+func (t *table) growsOnly() bool {
+	ups, downs := 0, 0
+	for _, r := range t.rows {
+		for i := 1; i < t.fitEnd; i++ {
+			if r.num[i] > r.num[i-1] {
+				ups++
+			} else if r.num[i] < r.num[i-1] {
+				downs++
+			}
+		}
+	}
+	return ups >= fitMin && 50*downs <= ups
+}

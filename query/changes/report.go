@@ -1,0 +1,114 @@
+package changes
+
+import (
+	"math"
+	"strconv"
+)
+
+// Kind says how something changed.
+type Kind string
+
+// The kinds of changes.
+const (
+	Steady   Kind = "steady"
+	Rose     Kind = "rose"
+	Fell     Kind = "fell"
+	Appeared Kind = "appeared"
+	Vanished Kind = "vanished"
+)
+
+// Report is the result of a search. Times are seconds since 1970.
+type Report struct {
+	// Each finding has a point at BaselineStart, and one at every Step until End. Those after Start are in the range.
+	BaselineStart int64 `json:"baselineStart"`
+	Start         int64 `json:"start"`
+	End           int64 `json:"end"`
+	Step          int64 `json:"step"`
+	// Expression is the expression as a whole; nil if it has no values.
+	Expression *Finding `json:"expression"`
+	// Labels explain the expression's change, and Metrics are other metrics that changed. The best come first.
+	Labels  []*Finding `json:"labels"`
+	Metrics []*Finding `json:"metrics"`
+	// Selector chose the metrics. Searched of them were read, which gave Series rows.
+	Selector string `json:"selector"`
+	Searched int    `json:"searched"`
+	Series   int    `json:"series"`
+	// Notes say in words what the search could not do, and what it left out.
+	Notes []string `json:"notes"`
+}
+
+// Finding is a group of series that changed.
+type Finding struct {
+	// Metric is empty for a part of the expression. Form says what is measured, such as "rate" or "mean".
+	Metric string `json:"metric,omitempty"`
+	Form   string `json:"form"`
+	Kind   Kind   `json:"kind"`
+	// Labels select the series, which also share the labels Implied.
+	Labels  map[string]string `json:"labels"`
+	Implied map[string]string `json:"implied,omitempty"`
+	// Peers are other values of one of Labels that changed in the same way.
+	Peers *Names `json:"peers,omitempty"`
+	// Alike are other metrics that changed in the same series by the same factor.
+	Alike *Names `json:"alike,omitempty"`
+	// Share is how much of the expression's change is gone without these series and their peers.
+	Share float64 `json:"share,omitempty"`
+	// Daily means that the same happened a day earlier. Such findings come last.
+	Daily bool    `json:"daily,omitempty"`
+	Score float64 `json:"score"`
+	// Query gives Points. Before and During are their means in the baseline and in the range.
+	Query  string  `json:"query"`
+	Before Value   `json:"before"`
+	During Value   `json:"during"`
+	Points []Value `json:"points"`
+
+	change change
+}
+
+// Names lists the first namesMax of Count names. Label is set if they are values of a label.
+type Names struct {
+	Label string   `json:"label,omitempty"`
+	Count int      `json:"count"`
+	First []string `json:"first"`
+}
+
+const namesMax = 10
+
+func (n *Names) add(name string) {
+	n.Count++
+	if len(n.First) < namesMax {
+		n.First = append(n.First, name)
+	}
+}
+
+// Value is a number, or NaN where there is none.
+type Value float64
+
+// MarshalJSON writes null for what is not finite.
+func (v Value) MarshalJSON() ([]byte, error) {
+	if !finite(float64(v)) {
+		return []byte("null"), nil
+	}
+	return strconv.AppendFloat(nil, float64(v), 'g', -1, 64), nil
+}
+
+func finite(v float64) bool { return v-v == 0 }
+
+// mean ignores gaps. It is NaN if there is nothing else.
+func mean(values []float64) float64 {
+	var sum, n float64
+	for _, v := range values {
+		if finite(v) {
+			sum += v
+			n++
+		}
+	}
+	return sum / n
+}
+
+func gaps(n int) []float64 {
+	values := make([]float64, n)
+	for i := range values {
+		values[i] = math.NaN()
+	}
+	return values
+}

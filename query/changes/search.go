@@ -1,0 +1,277 @@
+package changes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/query"
+)
+
+const (
+	// metricsMax and jobsMax bound what one search reads.
+	metricsMax = 10_000
+	jobsMax    = 5
+	// warningsMax bounds the warnings that are kept of the queries.
+	warningsMax = 20
+	// scanPart is how much of what is left a step may use, so that the search ends with a report.
+	scanPart = 0.75
+)
+
+// Request is the question.
+type Request struct {
+	Query      string
+	Start, End time.Time
+	// Baseline is how long before Start the comparison begins; zero means four times the range.
+	Baseline time.Duration
+	// Scope selects the other metrics; nil means those of the expression's jobs.
+	Scope []*labels.Matcher
+	// Limit is the most findings in each list.
+	Limit int
+	// TypeOf returns the type of a metric, or nothing if it is not known.
+	TypeOf func(name string) model.MetricType
+}
+
+type search struct {
+	group    *query.Group
+	request  Request
+	expr     parser.Expr
+	grid     grid
+	scope    []*labels.Matcher
+	report   *Report
+	warnings annotations.Annotations
+	// history tells whether any table has had a baseline. Without one, all series would seem to be new.
+	history bool
+}
+
+// Find searches with the queries of a group. If time runs short or a metric exceeds a limit, the report says what it lacks.
+func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotations.Annotations, error) {
+	expr, err := group.Parse(r.Query)
+	if err != nil {
+		return nil, nil, err
+	}
+	if expr.Type() != parser.ValueTypeVector || len(selectors(expr)) == 0 {
+		return nil, nil, &query.InvalidError{Err: errors.New("the expression must select series and return an instant vector")}
+	}
+	s := &search{group: group, request: r, expr: expr, report: &Report{Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}}
+	if err := s.chooseGrid(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err := s.explain(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err := s.chooseScope(ctx); err != nil {
+		return nil, nil, err
+	}
+	candidates, err := s.scanAll(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !s.history {
+		s.report.Labels = []*Finding{}
+		s.note("There are too few samples before the range to compare it with. Mark a later or a shorter range.")
+		return s.report, s.warnings, nil
+	}
+	if err := s.rank(ctx, candidates); err != nil {
+		return nil, nil, err
+	}
+	if !slices.ContainsFunc(slices.Concat(s.report.Labels, s.report.Metrics), func(f *Finding) bool { return !f.Daily }) {
+		s.note("Nothing that was searched stands out from its noise, its trend and the day before.")
+	}
+	return s.report, s.warnings, nil
+}
+
+func (s *search) note(format string, args ...any) {
+	s.report.Notes = append(s.report.Notes, fmt.Sprintf(format, args...))
+}
+
+// run evaluates a query at the times of a grid.
+func (s *search) run(ctx context.Context, text string, g grid, use func(promql.Matrix) error) error {
+	r := query.Request{Query: text, Start: time.Unix(g.time(0), 0), End: time.Unix(g.end, 0), Step: time.Duration(g.step) * time.Second}
+	warnings, err := s.group.Range(ctx, r, use)
+	s.warn(warnings)
+	return err
+}
+
+// warn keeps warnings, but for remarks on the form that the search chose. Those of the storage have room of their own.
+func (s *search) warn(warnings annotations.Annotations) {
+	for _, w := range warnings {
+		room := warningsMax
+		if errors.Is(w, annotations.PromQLInfo) || errors.Is(w, annotations.PromQLWarning) {
+			room /= 2
+		}
+		remark := errors.Is(w, annotations.PossibleNonCounterInfo) || errors.Is(w, annotations.PossibleNonCounterLabelInfo)
+		if len(s.warnings) < room && !remark {
+			s.warnings.Add(errors.Join(w)) // Its position is in a query that the client has not seen.
+		}
+	}
+}
+
+// chooseGrid estimates the interval between samples from the densest series of the expression's first selector.
+func (s *search) chooseGrid(ctx context.Context) error {
+	selector := &parser.VectorSelector{LabelMatchers: selectors(s.expr)[0].LabelMatchers}
+	probe := newGrid(s.request, 1)
+	interval := int64(60)
+	for _, window := range []int64{max(probe.step, 60), max(probe.step, 1800)} {
+		most := 0.0
+		err := s.run(ctx, "max(count_over_time("+selector.String()+brackets(window)+"))", probe, func(m promql.Matrix) error {
+			for _, series := range m {
+				for _, p := range series.Floats {
+					most = max(most, p.F)
+				}
+			}
+			return nil
+		})
+		if err != nil && !skippable(err) {
+			return err
+		}
+		if most >= 3 {
+			interval = int64(math.Ceil(float64(window) / most))
+			break
+		}
+	}
+	s.grid = newGrid(s.request, interval)
+	s.report.BaselineStart = s.grid.time(0)
+	s.report.Start = s.grid.time(s.grid.before - 1)
+	s.report.End = s.grid.end
+	s.report.Step = s.grid.step
+	return nil
+}
+
+// skippable reports whether an error concerns only one query.
+func skippable(err error) bool {
+	_, limit := errors.AsType[*query.LimitError](err)
+	return limit || strings.Contains(err.Error(), "same labelset")
+}
+
+// chooseScope takes the jobs of the expression's series, within the cluster, namespace and instance that it names.
+func (s *search) chooseScope(ctx context.Context) error {
+	s.scope = s.request.Scope
+	if s.scope != nil {
+		return nil
+	}
+	all := selectors(s.expr)
+	var jobs []string
+	for _, selector := range all {
+		values, warnings, err := s.group.LabelValues(ctx, "job", s.grid.span(), jobsMax+1, selector.LabelMatchers)
+		if err != nil {
+			return err
+		}
+		s.warn(warnings)
+		jobs = append(jobs, values...)
+	}
+	slices.Sort(jobs)
+	jobs = slices.Compact(jobs)
+	if len(s.report.Labels) > 0 && len(jobs) > 1 {
+		best := s.report.Labels[0]
+		if job := best.Labels["job"] + best.Implied["job"]; job != "" {
+			jobs = []string{job}
+		}
+	}
+	if len(jobs) > jobsMax {
+		jobs = jobs[:jobsMax]
+		s.note("The expression has more than %d jobs, and only the first were searched. Name a job to search another.", jobsMax)
+	}
+	for _, m := range all[0].LabelMatchers {
+		everywhere := !slices.ContainsFunc(all, func(o *parser.VectorSelector) bool { return !hasMatcher(o.LabelMatchers, m) })
+		if everywhere && (m.Name == "cluster" || m.Name == "namespace" || m.Name == "instance" || m.Name == "job" && len(jobs) == 0) {
+			s.scope = append(s.scope, m)
+		}
+	}
+	if len(jobs) == 1 {
+		s.scope = append(s.scope, equal("job", jobs[0]))
+	} else if len(jobs) > 1 {
+		for i, job := range jobs {
+			jobs[i] = regexp.QuoteMeta(job)
+		}
+		m, err := labels.NewMatcher(labels.MatchRegexp, "job", strings.Join(jobs, "|"))
+		s.scope = append(s.scope, m)
+		return err
+	}
+	return nil
+}
+
+// scanAll returns the changes of each metric in the scope. It leaves a quarter of the time and of the bytes for ranking them.
+func (s *search) scanAll(ctx context.Context) (candidates []candidate, _ error) {
+	s.report.Selector = (&parser.VectorSelector{LabelMatchers: s.scope}).String()
+	names, warnings, err := s.group.LabelValues(ctx, "__name__", s.grid.span(), metricsMax+1, s.scope)
+	if err != nil {
+		return nil, err
+	}
+	s.warn(warnings)
+	s.scope = slices.DeleteFunc(slices.Clone(s.scope), func(m *labels.Matcher) bool { return m.Name == "__name__" })
+	if len(names) > metricsMax {
+		names = names[:metricsMax]
+		s.note("Only the first %d metrics were searched. Narrow the search with a selector.", metricsMax)
+	}
+	early, cancel := withPartOfTime(ctx)
+	defer cancel()
+	var late, spent, large, sparse Names
+	var limit error
+	for _, name := range names {
+		if early.Err() != nil {
+			late.add(name)
+			continue
+		}
+		if s.group.Spent() > scanPart {
+			spent.add(name)
+			continue
+		}
+		empty := false
+		err := s.scan(early, name, names, func(v *view, t *table) {
+			empty = len(t.rows) == 0
+			s.report.Series += len(t.rows)
+			candidates = append(candidates, s.candidates(v, t)...)
+		})
+		switch {
+		case err == nil && empty:
+			sparse.add(name)
+		case err == nil:
+			s.report.Searched++
+		case early.Err() != nil:
+			late.add(name)
+		case skippable(err):
+			large.add(name)
+			limit = err
+		default:
+			return nil, err
+		}
+	}
+	s.group.Release()
+	s.noteSkipped(late, "the time ran out")
+	s.noteSkipped(spent, "the search has read nearly as many bytes as a query may")
+	s.noteSkipped(large, fmt.Sprint(limit))
+	s.noteSkipped(sparse, "there are too few samples")
+	return candidates, ctx.Err()
+}
+
+// withPartOfTime returns a context that ends after scanPart of the time that ctx has left.
+func withPartOfTime(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Duration(scanPart*float64(time.Until(deadline))))
+}
+
+func (s *search) noteSkipped(names Names, reason string) {
+	if names.Count == 0 {
+		return
+	}
+	list := strings.Join(names.First, ", ")
+	if more := names.Count - len(names.First); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	s.note("Not searched, because %s: %s.", reason, list)
+}

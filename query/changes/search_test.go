@@ -1,0 +1,164 @@
+package changes
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/ledger"
+)
+
+func TestExpressionsAreTakenApart(t *testing.T) {
+	engine := query.New(query.Options{})
+	for text, want := range map[string]string{
+		`up == 0`:                              `avg(up{p="1"})`,
+		`0.5 < rate(a[1m]) and b`:              `sum(rate(a{p="1"}[1m]))`,
+		`count by (z) (up == 0)`:               `count(up{p="1"} == 0)`,
+		`topk(3, sum by (z) (sum by (p) (a)))`: `sum(a{p="1"})`,
+		`100 * (1 - sum(a) / sum(b))`:          `100 * (1 - (sum(a{p="1"}) / sum(b{p="1"})))`,
+		`(sum(a) or vector(0)) / sum(b)`:       `sum(a{p="1"}) / sum(b{p="1"})`,
+		`histogram_avg(sum(h))`:                `sum(histogram_sum(h{p="1"})) / sum(histogram_count(h{p="1"}))`,
+		`histogram_quantile(0.5, h_bucket)`:    `histogram_quantile(0.5, sum by (le) (h_bucket{p="1"}))`,
+		`sum(a * on (x) group_left (p) b)`:     `sum((a * on (x) group_left (p) b) and on ("p") label_replace(vector(1), "p", "1", "", ""))`,
+	} {
+		e, err := engine.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := takeApart(e, engine.Parse).views[0].show([]*labels.Matcher{equal("p", "1")})
+		if _, err := engine.Parse(got); err != nil || got != want {
+			t.Errorf("%s: %s (%v), want %s", text, got, err, want)
+		}
+	}
+}
+
+// steps writes metrics of 20 pods, of which two double in the last 12 minutes. It returns a search for those.
+func steps(s *store, minutes int, names ...string) Request {
+	var times []int64
+	for i := range minutes {
+		times = append(times, testNow.Unix()-int64(60*(minutes-1-i)))
+	}
+	for k, name := range names {
+		for pod := range 20 {
+			s.add(labels.FromStrings("__name__", name, "job", "j", "pod", fmt.Sprint(pod), "instance", fmt.Sprint("i", pod)), times, func(i int) float64 {
+				v := 100 + math.Sin(float64(i*i+pod+k))
+				if (pod == 3 || pod == 4) && i >= minutes-12 {
+					return v * 2
+				}
+				return v
+			})
+		}
+	}
+	s.commit()
+	return Request{Query: "sum(" + names[0] + ")", Start: testNow.Add(-12 * time.Minute), End: testNow}
+}
+
+func (s *store) ledger() []ledger.Entry {
+	entries, _, _ := s.engine.Ledger().Entries(0, ledger.Orders()["count"], 10)
+	return entries
+}
+
+func TestOneCauseIsListedOnce(t *testing.T) {
+	s := newStore(t)
+	report, err := s.find(steps(s, 70, "a", "b", "sum", "odd %s.name"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(report.Labels) != 1 || len(report.Metrics) != 1 || report.Searched != 4 {
+		t.Fatal(describe(report))
+	}
+	f := report.Labels[0]
+	if len(f.Labels) != 1 || f.Implied["instance"] != "i"+f.Labels["pod"] || f.Peers.Count != 1 || f.Share < 0.95 {
+		t.Errorf("label values: %+v", f)
+	}
+	if alike := report.Metrics[0].Alike; alike == nil || alike.Count != 2 {
+		t.Errorf("alike: %+v", alike)
+	}
+	if entries := s.ledger(); len(entries) != 1 || entries[0].Total.Series < 80 {
+		t.Errorf("ledger: %+v", entries)
+	}
+}
+
+func TestTheEndOfASpikeIsNoChange(t *testing.T) {
+	values := make([]float64, baselineSteps+rangeSteps)
+	for i := range values {
+		values[i] = 10 + math.Sin(float64(i*i))
+		if i >= baselineSteps-5 && i < baselineSteps-2 {
+			values[i] = 130
+		}
+	}
+	if c := (grid{before: baselineSteps}).measure(values); c.significant() {
+		t.Errorf("%+v", c)
+	}
+}
+
+func TestASlowSearchReportsWhatItHas(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		r := steps(s, 70, "a", "b", "c", "d", "e")
+		r.TypeOf = func(string) model.MetricType {
+			time.Sleep(33 * time.Second) // of two minutes
+			return model.MetricTypeGauge
+		}
+		report, err := s.find(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(report.Metrics) != 1 || !strings.Contains(fmt.Sprint(report.Notes), "the time ran out: c, d, e.") {
+			t.Error(describe(report))
+		}
+	})
+}
+
+func TestReportsSayWhatTheyLack(t *testing.T) {
+	s := newStore(t)
+	r := steps(s, 70, "a", "b", "c", "d", "e", "f", "g", "h")
+	expect := func(r Request, note string) *Report {
+		t.Helper()
+		report, err := s.find(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(report.Notes, func(n string) bool { return strings.Contains(n, note) }) {
+			t.Errorf("no note %q in:%s", note, describe(report))
+		}
+		return report
+	}
+	expect(Request{Query: "nothing", Start: r.Start, End: r.End}, "has no values")
+	expect(Request{Query: "sum(a) - sum(b)", Start: r.Start, End: r.End}, "only by the labels of its result")
+	expect(Request{Query: "a", Start: r.Start.Add(-12 * time.Minute), End: r.Start}, "Nothing that was searched stands out")
+	if young := expect(Request{Query: "a", Start: testNow.Add(-68 * time.Minute), End: r.Start}, "too few samples before"); len(young.Metrics) > 0 {
+		t.Errorf("the start of the history is a change:%s", describe(young))
+	}
+	s.engine = query.New(query.Options{SeriesMax: 10})
+	expect(Request{Query: `a{pod="3"}`, Start: r.Start, End: r.End}, "more than 10 series per selector")
+
+	// One slot is enough, the bytes of all queries count together, and the memory comes back.
+	budget := memory.New(64<<20, memory.Options{})
+	s.engine = query.New(query.Options{})
+	expect(Request{Query: "nothing", Start: r.Start, End: r.End}, "has no values")
+	all := s.ledger()[0].Total.Bytes
+	s.engine = query.New(query.Options{ConcurrentMax: 1, QueueMax: -1, BytesMax: all, Memory: budget})
+	if report := expect(r, "nearly as many bytes"); len(report.Labels) != 1 || report.Searched == 0 {
+		t.Errorf("a search that was cut:%s", describe(report))
+	}
+	if held := budget.Held(); held[0].Bytes != 0 || held[0].Peak == 0 {
+		t.Errorf("memory: %+v", held)
+	}
+	for _, text := range []string{"a[5m]", "1", "vector(1)", "a +"} {
+		_, err := s.find(Request{Query: text, Start: r.Start, End: r.End})
+		if _, ok := errors.AsType[*query.InvalidError](err); !ok {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

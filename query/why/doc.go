@@ -1,0 +1,10 @@
+// Package why says which part of a query leaves its result empty, and how to correct it.
+//
+// It descends from the root to the innermost parts that are empty, and asks the engine and the index
+// about each. These probes share the slot, deadline and budget of one query, and their number is bounded.
+//
+// Above: query/api. Below: query, which evaluates; the storage is any Queryable.
+// Concurrency: each call of Empty is independent.
+// Invariants: a finding rests only on probes that succeeded. A correction was run, and returned series.
+// Read why.go first, then parts.go, selector.go and join.go.
+package why

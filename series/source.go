@@ -1,0 +1,13 @@
+package series
+
+// Source says where the samples of a batch come from, and so where they may be forwarded.
+type Source uint8
+
+const (
+	// FromClient marks what was sent, imported or scraped. Destinations and regions get it.
+	FromClient Source = iota
+	// FromPeer marks what another region has sent. Nobody gets it, so it cannot go round.
+	FromPeer
+	// FromLocal marks what each region makes for itself, such as the results of rules. Regions do not get it.
+	FromLocal
+)

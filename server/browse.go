@@ -1,0 +1,34 @@
+package server
+
+import (
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/model/revision"
+	"github.com/varve-db/varve/server/port"
+)
+
+// admitBrowsing applies a keyspace's rates. A look at a key does not make it hot.
+func (v *values) admitBrowsing(ctx *fasthttp.RequestCtx) bool {
+	name, _ := ctx.UserValue("name").(string)
+	return v.withinRate(ctx, name)
+}
+
+// etcdBrowser returns the routes that show etcd's keys to the clients that etcd's port would take.
+// Without that port both arguments are nil.
+func (v *values) etcdBrowser(store *revision.Store, p *port.Port) []door.Route {
+	admit := func(ctx *fasthttp.RequestCtx) bool {
+		switch {
+		case p == nil:
+			failAPICode(ctx, fasthttp.StatusNotFound, "not_found", "this node does not serve etcd's keys: start it with --etcd.listen")
+		case !forwarded(ctx) && p.Protects(ctx.RemoteAddr()):
+			failAPICode(ctx, fasthttp.StatusForbidden, "forbidden", p.ProtectedMessage())
+		default:
+			return true
+		}
+		return false
+	}
+	serve := func(ctx *fasthttp.RequestCtx) { v.keys.HandleEtcd(ctx, store) }
+	return keys.EtcdRoutes(serve, admit)
+}

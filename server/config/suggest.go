@@ -1,0 +1,57 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Suggest names the candidate that is nearest to a name that nobody knows, as in
+// " (did you mean storage.path?)"; "" if none is near. A third of the name may be
+// mistyped, up to three letters. Otherwise it takes the first candidate that begins with
+// the name, or has it after a dot, as http.listen has listen.
+func Suggest(name string, candidates []string) string {
+	bare := strings.TrimLeft(name, "-")
+	best, bestDistance := -1, min(3, (len(bare)+1)/3)+1
+	for i, c := range candidates {
+		if d := distance(name, c); d < bestDistance {
+			best, bestDistance = i, d
+		}
+	}
+	for _, fits := range []func(string) bool{
+		func(c string) bool { return strings.HasPrefix(c, name) },
+		func(c string) bool { return strings.HasSuffix(c, "."+bare) },
+		func(c string) bool { return strings.Contains(c, "."+bare) },
+	} {
+		if best < 0 && len(bare) >= 3 {
+			best = slices.IndexFunc(candidates, fits)
+		}
+	}
+	if best < 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %s?)", candidates[best])
+}
+
+// distance is the number of insertions, deletions, replacements and swaps of neighbours between a and b.
+func distance(a, b string) int {
+	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		before, last, row = last, row, before
+		row[0] = i + 1
+		for j := range len(b) {
+			cost := last[j]
+			if a[i] != b[j] {
+				cost++
+			}
+			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				cost = min(cost, before[j-1]+1)
+			}
+			row[j+1] = min(cost, row[j]+1, last[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

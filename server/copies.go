@@ -1,0 +1,128 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/server/copies"
+)
+
+// Copies is how the copies of one keyspace stand, for varve kv repair.
+type Copies = copies.Keyspace
+
+// singleSite is the name under which a single node holds copies.
+const singleSite = "single"
+
+// copiesPart serves the keyspaces with copies. They need no log, so it starts early.
+func (v *values) copiesPart(context.Context) (part, error) {
+	b := v.base
+	n := b.node
+	o := copies.Options{
+		Name: singleSite, ID: strconv.FormatUint(uint64(b.origin), 10), Use: b.useRegions, Policies: v.policies,
+		ScrubRate: signed(b.config.Storage.ScrubRate), Believed: v.clock.now, Now: n.options.Now, Random: n.options.Random, Log: n.log,
+		Memory: b.memory.Use("keyspaces"), Transactions: v.transactions,
+	}
+	c := b.common
+	if c != nil {
+		o.Name = c.Name()
+		o.ID = strconv.FormatUint(c.ID(), 10)
+		o.Cluster = v.copiesCluster()
+	}
+	s := copies.New(b.store, o)
+	if c != nil {
+		s.Handle(c.Shards().Server)
+		c.KeepStoreWhile(s.HasRows)
+	}
+	v.sites.copies = s
+	n.health.copies.Store(s)
+	n.registry.MustRegister(s)
+	return part{
+		name: "copies", earlyJobs: []job{{"copies", s.Maintain}}, close: infallible(s.Close),
+		routes: []door.Route{
+			nodeStatus.On("GET", "/kv/repair/{name}", v.repairHandler(s.Keyspace)),
+			nodeAdmin.On("POST", "/kv/repair/{name}", v.repairHandler(s.Repair)),
+			nodeAdmin.On("DELETE", "/kv/repair/{name}", discardHandler(s)).At(door.AtLeader),
+		},
+	}, nil
+}
+
+func (v *values) copiesCluster() *copies.Cluster {
+	c := v.base.common
+	return &copies.Cluster{
+		Shard: c.Shards().Shard(), Group: v.own, Client: c.Shards().Client, Heard: c.Heard, Map: c.Shards().Newest,
+		Settled: func() bool {
+			replaced, _ := c.Replaced()
+			return replaced == ""
+		},
+		Store: func(ctx context.Context, name string, p policy.Policy) error {
+			return v.keys.Records().CopyPolicy(ctx, record.NewKeyspace([]byte(name)), &p)
+		},
+		Spread: func(ctx context.Context, name string) {
+			_ = v.placer.Settle(ctx, record.NewKeyspace([]byte(name))) // The shards also fetch the policies at intervals.
+		},
+	}
+}
+
+// keepCopies gives a store that was just copied from another member this node's own copies of keyspaces.
+func (c *clustered) keepCopies(store kv.Store) error {
+	if replaced, untaken := c.Replaced(); untaken && replaced != "" {
+		return copies.Carry(replaced, store, c.node.log)
+	}
+	return nil
+}
+
+// pinned implements control.Options.Pinned.
+func (b *base) pinned(shard placement.Number) error { return b.node.health.copies.Load().Pinned(shard) }
+
+func (v *values) repairHandler(report func(ctx context.Context, name string) (Copies, error)) fasthttp.RequestHandler {
+	return func(request *fasthttp.RequestCtx) {
+		name, _ := request.UserValue("name").(string)
+		ctx, cancel := context.WithTimeout(context.Background(), promoteMax)
+		defer cancel()
+		var k Copies
+		p, _, err := v.policies.Get(name)
+		if len(p.Regions) > 0 {
+			k, err = v.sites.repair(ctx, name, request.IsPost())
+		} else if err == nil {
+			k, err = report(ctx, name)
+		}
+		if err != nil {
+			failRepair(request, err)
+			return
+		}
+		succeedAPI(request, k)
+	}
+}
+
+func discardHandler(s *copies.Service) fasthttp.RequestHandler {
+	return func(request *fasthttp.RequestCtx) {
+		name, _ := request.UserValue("name").(string)
+		ctx, cancel := context.WithTimeout(context.Background(), promoteMax)
+		defer cancel()
+		if err := s.Discard(ctx, name); err != nil {
+			failRepair(request, err)
+			return
+		}
+		request.SetStatusCode(fasthttp.StatusNoContent)
+	}
+}
+
+func failRepair(request *fasthttp.RequestCtx, err error) {
+	switch {
+	case errors.Is(err, copies.ErrNoCopies):
+		failAPICode(request, fasthttp.StatusNotFound, kindBadData, err.Error())
+	case errors.Is(err, record.ErrConflict), errors.Is(err, cells.ErrUnsupported):
+		failAPICode(request, fasthttp.StatusConflict, "conflict", err.Error())
+	default:
+		comeAgain(request, err.Error())
+	}
+}

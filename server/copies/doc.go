@@ -1,0 +1,14 @@
+// Package copies serves the keyspaces whose policy has copies. Their sites are nodes, each of which writes
+// family I of its own store, past the logs. Only the policy, with its list of nodes, goes through a log.
+//
+// Above: server. Below: cluster/follow, which has the quorums and brings the rows together; cluster/call.
+// Concurrency: a Service may be used together.
+//
+// Invariants:
+//   - A write counts on a node only if that node had the writer's list before and after it stored the rows.
+//   - A node with a new store has a new id, so it is filling, and counts in no read until it has caught up with all.
+//   - A node that is not listed drops its rows only once a listed one has its last change, or it finds a mark of their deletion.
+//
+// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go and lost.go.
+// carry.go runs before a Service exists.
+package copies

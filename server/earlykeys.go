@@ -1,0 +1,33 @@
+package server
+
+import (
+	"bytes"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/model/policy"
+)
+
+const keysPath = "/kv/v1/"
+
+// early lets a member serve some requests for keys before its logs have recovered, which takes long without a
+// majority: those for keyspaces with copies, and stale reads.
+func (v *values) early(routes []door.Route) []door.Route {
+	for i, r := range routes {
+		if v.base.common != nil && r.HereIf != nil {
+			routes[i].Early = func(ctx *fasthttp.RequestCtx) bool { return r.HereIf(ctx) || v.readsStale(ctx) }
+		}
+	}
+	return routes
+}
+
+// readsStale reports whether a request reads keys on disk, and accepts their age.
+func (v *values) readsStale(ctx *fasthttp.RequestCtx) bool {
+	name, _, _ := bytes.Cut(bytes.TrimPrefix(ctx.URI().PathOriginal(), []byte(keysPath)), []byte{'/'})
+	p, _, err := v.policies.Get(unescaped(name))
+	c := v.base.common
+	allowed, _ := c.staleAllowed(ctx)
+	return err == nil && p.Engine == policy.Disk && (ctx.IsGet() || ctx.IsHead()) && allowed > 0 && c.Age(join.GroupValues) <= allowed
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
+)
+
+// begin marks an empty store as begun by a release that forwards, and keeps an agent from any other store.
+// It runs before anything else reads or writes the store.
+func (b *base) begin() error {
+	it, err := b.store.Scan(nil, nil)
+	if err != nil {
+		return err
+	}
+	empty := !it.SeekGE(nil) && it.Err() == nil
+	if err := it.Close(); err != nil && !errors.Is(err, kv.ErrCorrupt) {
+		return err
+	}
+	if empty {
+		return member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent})
+	}
+	if !b.config.Scrape.Forward.Agent {
+		return nil
+	}
+	began, err := member.ReadBeginning(b.store)
+	if err == nil && (began == nil || !began.Agent) {
+		err = fmt.Errorf("%s was not begun with --agent, or was served without it, and an agent's retention would delete its history: "+
+			"give the agent an empty folder, or leave out --agent", b.config.Storage.Path)
+	}
+	return err
+}
+
+// noteBeginning tells the node's settings who began the open store. A store that is served as a
+// database stops being an agent's.
+func (b *base) noteBeginning() error {
+	began, err := member.ReadBeginning(b.store)
+	if err != nil { // Damage must not stop a start.
+		b.node.log.Error("the store counts as begun by an earlier release, and forwards only with the section forward", "error", err)
+	}
+	b.node.config.earlier.Store(began == nil)
+	if began != nil && began.Agent && !b.config.Scrape.Forward.Agent {
+		return member.WriteBeginning(b.store, new(member.Beginning))
+	}
+	return nil
+}
+
+// holdLog implements tsdb.Options.LogHold. The log stays whole until the forwarder is there.
+func (b *base) holdLog() uint64 {
+	if b.forwarder == nil {
+		return 0
+	}
+	return b.forwarder.Hold()
+}
+
+// forwardPart sends samples to the destinations of remote_write.
+func forwardPart(b *base) part {
+	n := b.node
+	o := forward.Options{
+		Group: b.common.group(join.GroupSamples), ID: b.storeID, Origin: uint64(b.origin), Metadata: b.db.Metadata,
+		TenantName: func(id series.TenantID) string {
+			if t := b.known.ByID(id); t != nil {
+				return t.Name
+			}
+			return fmt.Sprintf("lost-%d", id)
+		},
+		Tenants: func() (all []series.TenantID) {
+			for _, t := range b.known.List() {
+				all = append(all, t.ID)
+			}
+			return all
+		},
+		UserAgent: "Varve/" + n.options.Build.Version, HTTP: n.options.clientOptions(),
+		Now: n.options.Now, Log: n.log, Registerer: n.registry, EndEpoch: b.db.Flush,
+	}
+	if b.regions.samples != nil {
+		o.Regions = b.regions.samples
+	}
+	if c := b.common; c == nil {
+		b.forwarder = forward.New(b.db.OwnLog(), b.rows, o)
+	} else {
+		o.Cluster = forwardCluster{c}
+		o.Problem = func(text string) { c.SetProblem(member.ProblemForward, text) }
+		b.forwarder = forward.New(c.Replica().Tail(), b.rows, o)
+		c.Replica().HoldLog(b.holdLog)
+		c.serveForwarding(b.forwarder)
+	}
+	apply := func(c config.Config) error {
+		_, disk := n.options.Disk(c.Storage.Path)
+		b.forwarder.Apply(c.Forwarding(uint64(disk)))
+		return nil
+	}
+	_ = apply(b.config)
+	return part{
+		name: "forward", earlyJobs: []job{{"forward", b.forwarder.Run}}, reload: apply,
+		routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/forward", b.tellForwarding).At(door.AtLeader)},
+	}
+}
+
+// storeID returns what all nodes of a cluster and its shards have in common, or the id of a single node.
+func (b *base) storeID() string {
+	if b.common == nil {
+		id := b.db.Node().ID
+		return hex.EncodeToString(id[:])
+	}
+	if b.common.inFirstShard() {
+		return b.common.ClusterID()
+	}
+	return b.common.Shards().Newest().Shard(placement.First).ID
+}
+
+// refuseOwn keeps samples from going round: the routes refuse what this store has forwarded.
+func (b *base) refuseOwn(routes []door.Route) {
+	for i, r := range routes {
+		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
+			if by := ctx.Request.Header.Peek(forward.HeaderForwardedBy); len(by) > 0 && string(by) == b.storeID() {
+				ctx.SetConnectionClose() // The body is not read.
+				failText(ctx, fasthttp.StatusLoopDetected, "this store has forwarded these samples itself: its remote_write points at it")
+				return
+			}
+			r.Handle(ctx)
+		}
+	}
+}
+
+// forwardStatus lists each destination once for each shard.
+type forwardStatus struct {
+	Destinations []forward.Status `json:"destinations"`
+	Warnings     []string         `json:"warnings"`
+}
+
+func (b *base) tellForwarding(ctx *fasthttp.RequestCtx) {
+	s := forwardStatus{Destinations: append([]forward.Status{}, b.common.withShard(b.forwarder.Status())...), Warnings: []string{}}
+	s.Warnings = append(s.Warnings, b.node.Config().ForwardWarnings()...)
+	for _, other := range askOtherShards[[]forward.Status](b.common, settingsMax, methodForwardStatus, struct{}{}) {
+		s.Destinations = append(s.Destinations, other.reply...)
+		if other.err != nil {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("The destinations of shard %d are not known: %v", other.shard, other.err))
+		}
+	}
+	succeedAPI(ctx, s)
+}
+
+// withoutRoutes returns the parts of an agent that serve no client.
+func (all parts) withoutRoutes() parts {
+	for i := range all {
+		all[i].earlyRoutes = nil
+		all[i].routes = nil
+	}
+	return all
+}

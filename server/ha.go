@@ -1,0 +1,158 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/ha"
+	"github.com/varve-db/varve/ingest/relabel"
+	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/tenant"
+)
+
+const (
+	// standbyShare is the part of the memory that the requests of standbys may take.
+	standbyShare = 16
+	// unpairedLook is the interval at which a node looks for stored replica labels.
+	unpairedLook = time.Minute
+)
+
+// pairing connects the HA pairs of senders to a node.
+type pairing struct {
+	*ha.Tracker
+	base     *base
+	appender tenantAppender
+	toShards forwardFunc
+	unpaired prometheus.Gauge
+}
+
+func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing {
+	n, c := b.node, b.config.Ingest.HA
+	p := pairing{base: b, appender: tenantAppender{relabeler, b.known, n.options.Now}, toShards: b.forwarding(relabeler)}
+	p.unpaired = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "varve_ha_unpaired_tenants", Help: "Tenants whose recent series have a replica label, so that both replicas are stored.",
+	})
+	n.registry.MustRegister(p.unpaired)
+	o := ha.Options{
+		ReplicaLabel: c.ReplicaLabel, PairLabels: c.PairLabels.List(), Failover: c.Failover,
+		BufferBytesMax: int64(n.resources.Memory / standbyShare),
+		Storage: ha.Storage{
+			Appender: p.appender, Recognize: b.recognize, Forward: p.toShards, Stored: relabeler.Stored,
+			Read: b.reads.run, LabelRules: labelRules(b.config), Label: b.regionLabel(),
+		},
+		Tenants: b.known, Group: group, Rows: b.rows, Upgraded: func() error { return nil },
+		Now: n.options.Now, Log: n.log, Registerer: n.registry,
+	}
+	if p.on() {
+		o.Memory = b.memory.Use("HA pairs").Lasting()
+	}
+	if b.common != nil {
+		o.Upgraded = b.common.UseFleet
+		o.Shards = ha.Shards{Directory: b.common.Shards().Directory, Leader: b.common.Shards().Client.Leader}
+	}
+	p.Tracker = ha.New(o)
+	if b.common != nil {
+		p.Serve(b.common.Shards().Server.Handle)
+	}
+	return p
+}
+
+func (p pairing) on() bool { return p.base.config.Ingest.HA.ReplicaLabel != "" }
+
+// take is ingest.Options.Forward. Series of pairs go to their homes, and other requests may go to the shards.
+// An import is stored as it is.
+func (p pairing) take(ctx *fasthttp.RequestCtx, body ingest.Body) (r ingest.Receipt, took bool, err error) {
+	switch {
+	case !p.on():
+	case len(ctx.Request.Header.Peek(remotewrite.HeaderImport)) > 0:
+		if p.HasPairs(body) {
+			ctx.Response.Header.Set(remotewrite.HeaderReplicaLabel, p.base.config.Ingest.HA.ReplicaLabel)
+		}
+	default:
+		t, err := p.appender.tenant(ctx, p.base.node.access.writer(ctx))
+		if err != nil {
+			return r, true, err
+		}
+		if r, took, err := p.Write(ctx, t, body); took {
+			return r, true, err
+		}
+	}
+	if p.toShards != nil {
+		r.Outcome, took, err = p.toShards(ctx, tenantOf(ctx), body.Version, body.Plain)
+	}
+	return r, took, err
+}
+
+func (p pairing) part() part {
+	status := tenantStatus.On("GET", "/api/v1/status/ha", p.tell)
+	out := part{name: "HA pairs", jobs: []job{{"replica labels", p.watchLabels}}}
+	if p.on() {
+		status.AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !p.base.common.routesWrites() }
+		out.earlyJobs = []job{{"HA pairs", p.Run}}
+	}
+	out.routes = []door.Route{status}
+	return out
+}
+
+// haStatus is a tenant's view of its HA pairs.
+type haStatus struct {
+	ReplicaLabel    string        `json:"replicaLabel"`
+	PairLabels      []string      `json:"pairLabels"`
+	FailoverSeconds float64       `json:"failoverSeconds"`
+	Pairs           []ha.Pair     `json:"pairs"`
+	Unpaired        []ha.Unpaired `json:"unpaired"`
+	Warnings        []string      `json:"warnings,omitempty"`
+}
+
+func (p pairing) tell(ctx *fasthttp.RequestCtx) {
+	c := p.base.config.Ingest.HA
+	s := haStatus{c.ReplicaLabel, c.PairLabels.List(), c.Failover.Seconds(), []ha.Pair{}, []ha.Unpaired{}, nil}
+	if p.on() {
+		s.Pairs, s.Warnings = p.Pairs(ctx, forwardedCaller(ctx).Tenant)
+	}
+	if id := tenantOf(ctx); id != tenant.None {
+		err := p.base.reads.run(ctx, id, func(samples storage.Queryable) error {
+			found, err := p.Unpaired(ctx, samples)
+			if err == nil {
+				s.Unpaired = found
+			}
+			return err
+		})
+		if err != nil {
+			s.Warnings = append(s.Warnings, "the stored replica labels are not known: "+err.Error())
+		}
+	}
+	succeedAPI(ctx, s)
+}
+
+// watchLabels says in the log, in a metric and to the cluster when this node stores a replica label.
+func (p pairing) watchLabels(ctx context.Context) error {
+	b := p.base
+	for said := ""; sleep.For(ctx, unpairedLook); {
+		tenants, advice := 0, ""
+		for _, t := range b.known.List() {
+			if found, _ := p.Unpaired(ctx, b.db.Queryable(t.ID)); len(found) > 0 { // The status shows an error.
+				tenants++
+				advice = found[0].Advice
+			}
+		}
+		p.unpaired.Set(float64(tenants))
+		if advice != "" && said == "" {
+			b.node.log.Warn("replica label stored", "tenants", tenants, "advice", advice)
+		}
+		if b.common != nil && advice != said {
+			b.common.SetProblem(member.ProblemReplicaLabel, advice)
+		}
+		said = advice
+	}
+	return nil
+}

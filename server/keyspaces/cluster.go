@@ -1,0 +1,267 @@
+package keyspaces
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door/redis"
+	"github.com/varve-db/varve/model/unit"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/port"
+)
+
+const (
+	// clusterProtocol names the connections that a replica relays to its master. They begin, after the
+	// greeting of port.Relay, with u16 length | the replica's name.
+	clusterProtocol = "varve-resp-cluster"
+	// shardsAge is how long the masters and replicas are used before they are looked up again.
+	shardsAge = 50 * time.Millisecond
+	// wantPause follows an attempt to have the map split the database.
+	wantPause = time.Second
+)
+
+var clusterUnit = placement.Name{Kind: placement.Redis}
+
+// clusterPort is the listener for clients of Redis Cluster. The leader of a shard's keyspaces is its
+// master. The other nodes relay their clients to it, and it answers them as a replica would.
+type clusterPort struct {
+	service  *Service
+	units    *unit.Catalog
+	listener *port.Port
+	toMaster port.Relay
+	self     redis.Node
+	known    atomic.Pointer[knownShards]
+	inbox    inbox
+}
+
+type knownShards struct {
+	byMap  *placement.Map
+	at     time.Time
+	shards []redis.Shard
+}
+
+func (s *Service) openCluster(ctx context.Context, units *unit.Catalog) error {
+	o := &s.options
+	listener, err := s.openPort(ctx, "Redis Cluster", o.ClusterListen)
+	if err != nil {
+		return err
+	}
+	s.own = o.Member.Group(join.GroupValues)
+	c := &clusterPort{service: s, units: units, listener: listener}
+	c.toMaster = port.Relay{Section: "redis", Gate: o.Gate, Group: s.own, Protocol: clusterProtocol}
+	c.self = c.advertised()
+	if m := o.Member; m != nil {
+		m.AdvertiseRedis(net.JoinHostPort(c.self.Host, strconv.Itoa(c.self.Port)))
+		m.Shards().Server.Handle(methodPublish, call.Method{Serve: c.serveMessages})
+	}
+	s.cluster = c
+	return nil
+}
+
+// advertised returns this node as clients are to reach it.
+func (c *clusterPort) advertised() redis.Node {
+	o := &c.service.options
+	self := redis.Node{Name: "varve"}
+	bound := port.AddrPort(c.listener.Listener().Addr())
+	self.Host, self.Port = config.SplitAdvertised(o.Advertise)
+	self.Port = cmp.Or(self.Port, int(bound.Port()))
+	if self.Host == "" && !bound.Addr().IsUnspecified() {
+		self.Host = bound.Addr().String()
+	}
+	if o.Member != nil {
+		host, _ := config.SplitAdvertised(o.Member.Address())
+		self.Host = cmp.Or(self.Host, host)
+		self.Name = o.Member.Name()
+	}
+	return self
+}
+
+func (c *clusterPort) run(ctx context.Context, running *sync.WaitGroup) {
+	most := c.service.options.ClientsMax + spareConnections
+	running.Go(func() { port.Accept(ctx, c.listener.Listener(), most, c.serveClient) })
+	if m := c.service.options.Member; m != nil {
+		running.Go(func() { port.Accept(ctx, m.Door(clusterProtocol), most, c.serveReplica) })
+	}
+}
+
+// serveClient answers a client as a master, or relays it to this shard's.
+func (c *clusterPort) serveClient(ctx context.Context, conn net.Conn) {
+	conn, ok := admit(ctx, c.listener, conn)
+	if !ok {
+		return
+	}
+	err := lead.Do(ctx, c.service.own, leaderWait, func(v lead.View) (again bool, err error) {
+		if err := c.allowed(); err != nil {
+			return true, err
+		}
+		if t := c.service.open(v); t != nil {
+			t.Server.ServeClusterConn(ctx, conn, "")
+			return false, nil
+		}
+		if v.Address == "" {
+			return true, c.service.obstacle(c.service.own)
+		}
+		name := append(binary.BigEndian.AppendUint16(nil, uint16(len(c.self.Name))), c.self.Name...)
+		err = c.toMaster.Forward(ctx, prefixedConn{conn, io.MultiReader(bytes.NewReader(name), conn)}, v)
+		return err != nil, err
+	})
+	if errors.Is(err, lead.ErrNoDoor) {
+		err = errors.New("the master of this shard takes no clients: redis.cluster-listen has to be set on all nodes")
+	}
+	if err != nil && ctx.Err() == nil {
+		refuse(conn, "CLUSTERDOWN "+err.Error())
+	}
+}
+
+// allowed returns nil once all nodes know the database.
+func (c *clusterPort) allowed() error {
+	if m := c.service.options.Member; m != nil {
+		return m.UseFleet()
+	}
+	return nil
+}
+
+type prefixedConn struct {
+	net.Conn
+	from io.Reader
+}
+
+// Read implements net.Conn.
+func (c prefixedConn) Read(p []byte) (int, error) { return c.from.Read(p) }
+
+// serveReplica answers the client of another node of this shard.
+func (c *clusterPort) serveReplica(ctx context.Context, conn net.Conn) {
+	t := c.service.open(c.service.own.View())
+	client, ok := port.TakeRelayed(conn, c.service.options.Gate, t != nil)
+	var size uint16
+	if !ok || binary.Read(client, binary.BigEndian, &size) != nil {
+		return
+	}
+	name := make([]byte, size)
+	if _, err := io.ReadFull(client, name); err == nil {
+		t.Server.ServeClusterConn(ctx, client, string(name))
+	}
+}
+
+// door connects a term's Server to the shards. A nil clusterPort returns nil.
+func (c *clusterPort) door() *redis.Cluster {
+	if c == nil {
+		return nil
+	}
+	return &redis.Cluster{Row: func() *unit.Row { return c.units.Get(clusterUnit) }, Shards: c.shards}
+}
+
+// shards implements redis.Cluster.Shards.
+func (c *clusterPort) shards() []redis.Shard {
+	m := c.service.options.Member
+	if m == nil {
+		return []redis.Shard{{Number: placement.First, Own: true, Slots: placement.Everything, Nodes: []redis.Node{c.self}}}
+	}
+	newest := m.Shards().Newest()
+	if known := c.known.Load(); known != nil && known.byMap == newest && time.Since(known.at) < shardsAge {
+		return known.shards
+	}
+	addresses := map[string]string{}
+	for _, h := range m.Heard() {
+		addresses[h.Name] = h.Hints.Redis
+	}
+	var shards []redis.Shard
+	numbers := append(newest.Serving(), m.Shards().Shard())
+	slices.Sort(numbers)
+	for _, number := range slices.Compact(numbers) {
+		shard := redis.Shard{Number: number, Own: number == m.Shards().Shard(), Nodes: c.nodes(number, addresses)}
+		for _, part := range newest.PartsOf(clusterUnit) {
+			if part.Shard == number {
+				shard.Slots = part.Slots
+			}
+		}
+		shards = append(shards, shard)
+	}
+	c.known.Store(&knownShards{newest, time.Now(), shards})
+	return shards
+}
+
+// nodes returns those of a shard that have the listener, the master first. While the master is not
+// known a live node stands for it, which holds a client until there is one.
+func (c *clusterPort) nodes(shard placement.Number, addresses map[string]string) (nodes []redis.Node) {
+	m := c.service.options.Member
+	leader := m.KeyspacesOf(shard).View().Address
+	if shard == m.Shards().Shard() {
+		nodes = append(nodes, c.self)
+	}
+	rank := func(r call.Replica) int {
+		return slices.Index([]bool{r.Address == leader && !r.Silent, r.Leads && !r.Silent, !r.Silent, true}, true)
+	}
+	replicas := m.Shards().Client.Replicas(shard)
+	slices.SortFunc(replicas, func(a, b call.Replica) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Name, b.Name)) })
+	for _, r := range replicas {
+		if host, number := config.SplitAdvertised(addresses[r.Name]); number > 0 && !r.Self {
+			nodes = append(nodes, redis.Node{Name: r.Name, Host: host, Port: number, Down: r.Silent})
+		}
+	}
+	return nodes
+}
+
+// runTerm starts what a master does beside its clients, until ctx ends.
+func (c *clusterPort) runTerm(ctx context.Context, t *Term, running *sync.WaitGroup) {
+	if c == nil || c.service.options.Member == nil {
+		return
+	}
+	running.Go(func() { c.followSlots(ctx, t) })
+	running.Go(func() { c.broadcast(ctx, t, running) })
+	if !c.service.options.Member.Relays() {
+		running.Go(func() { c.wantAllShards(ctx) })
+	}
+}
+
+func (c *clusterPort) followSlots(ctx context.Context, t *Term) {
+	for ctx.Err() == nil {
+		_, rows, _ := c.units.Rows() // each request reports the error
+		placed := c.service.options.Member.Shards().Changed()
+		t.Server.SlotsChanged()
+		select {
+		case <-rows:
+		case <-placed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// wantAllShards has the map split the database once the cluster has grown.
+func (c *clusterPort) wantAllShards(ctx context.Context) {
+	shards := c.service.options.Member.Shards()
+	for told := false; ctx.Err() == nil; {
+		changed := shards.Changed()
+		var again <-chan time.Time
+		if m := shards.Logged(); len(m.Shards) > 1 && m.PlaceOf(clusterUnit) == nil {
+			again = time.After(wantPause)
+			err := c.allowed()
+			if err == nil {
+				_, err = shards.Change(ctx, func(next *placement.Map) error { return next.Want(clusterUnit, placement.All) })
+			}
+			if err != nil && !told && ctx.Err() == nil {
+				told = true
+				c.service.options.Log.Info("the Redis Cluster database stays on shard 1 for now", "reason", err)
+			}
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+}

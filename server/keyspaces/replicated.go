@@ -1,0 +1,139 @@
+package keyspaces
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door/redis"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/model/space"
+)
+
+// commandWait bounds a request of a Redis client to a replicated database.
+const commandWait = 10 * time.Second
+
+// Sites is Declared.Sites for the doors. It keeps each redis:n either replicated or in memory.
+//
+// A database leaves the Set before its policy is stored, under the lock that finds it empty. It
+// returns after its policy has gone. In between its clients have to try again.
+type Sites struct{ engine *Engine }
+
+// NewSites returns the Sites of s.
+func NewSites(s *Service) Sites { return Sites{NewEngine(s)} }
+
+// Run implements cells.Service. Commands and batches come to the leader without a barrier, which a read needs.
+func (d Sites) Run(ctx context.Context, r *cells.Request) (*cells.Answer, error) {
+	s := d.engine.service
+	if m := s.options.Member; m != nil && (r.Batch || len(r.Commands) > 0) && r.Policy.Copies == 0 && !r.Writes() {
+		if err := m.Barrier(ctx, join.GroupValues); err != nil {
+			return nil, cells.Refuse(cells.ErrUnavailable, "%v", err)
+		}
+	}
+	return s.options.Declared.Sites.Run(ctx, r)
+}
+
+// Declare implements cells.Service.
+func (d Sites) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
+	s := d.engine.service
+	n, database := policy.Database(name)
+	if !database {
+		return s.options.Declared.Sites.Declare(ctx, name, p, force, store)
+	}
+	var term *Term
+	declare := func() error {
+		err := s.options.Declared.Sites.Declare(ctx, name, p, force, store)
+		if errors.Is(err, kv.ErrUnconfirmed) || errors.Is(err, record.ErrUnknown) {
+			term.undecided[n] = true
+		}
+		return err
+	}
+	return d.engine.change(ctx, name, declare, func(t *Term) error {
+		term = t
+		if n >= t.Set.Databases() {
+			return fmt.Errorf("%w: there is no keyspace %s, since redis.databases is %d", record.ErrConflict, name, t.Set.Databases())
+		}
+		t.Set.RequireSync() // A crash must not bring back the keys that were just deleted.
+		if err := t.Server.Replicate(n, true); errors.Is(err, redis.ErrNotEmpty) {
+			return fmt.Errorf("%w: %s has keys in memory: export them, flush the database, declare it, and import them", record.ErrConflict, name)
+		}
+		return nil
+	})
+}
+
+// Drop implements cells.Service.
+func (d Sites) Drop(ctx context.Context, name string, force bool, forget func() error) error {
+	s := d.engine.service
+	err := s.options.Declared.Sites.Drop(ctx, name, force, forget)
+	if _, database := policy.Database(name); database {
+		if t := s.Current(); t != nil {
+			_ = s.followPolicy(t, name) // The next command or term tries again.
+		}
+	}
+	return err
+}
+
+// runCommands implements redis.Options.Replicated.
+func (s *Service) runCommands(ctx context.Context, t *Term, r *cells.Request) ([][]byte, error) {
+	var err error
+	if r.Policy, _, err = s.options.Policies.Get(r.Space); err != nil {
+		return nil, err
+	}
+	if r.Policy.Engine != policy.CRDT {
+		if s.declaring.TryLock() { // Whoever has it follows the policy afterwards.
+			_ = s.followPolicyLocked(t, r.Space)
+			s.declaring.Unlock()
+		}
+		return nil, cells.Refuse(cells.ErrUnavailable, "%s is being declared or deleted; if that has failed, declare it again", r.Space)
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandWait)
+	defer cancel()
+	request := *r // Runners add to a request, and the door may send it again.
+	reads := slices.ContainsFunc(r.Commands, func(args [][]byte) bool { return !cells.CommandWrites(args) })
+	alone := reads && r.R == 0 && r.Policy.R == 1 // With R the door asks for this region's rows as they are.
+	if alone {
+		request.Guards = []func(*cells.Part) error{refuseFilling}
+	}
+	answer, err := NewSites(s).Run(ctx, &request)
+	switch {
+	case err != nil:
+		return nil, err
+	case alone && answer.Warning != "" && !r.Writes(): // Another region has served it.
+		return nil, cells.Refuse(cells.ErrUnavailable, "%s", answer.Warning)
+	}
+	return answer.Replies, nil
+}
+
+// refuseFilling stands in for the warning of HTTP, which a reply of Redis cannot carry.
+func refuseFilling(p *cells.Part) error {
+	if !p.State.Filling {
+		return nil
+	}
+	return cells.Refuse(cells.ErrUnavailable, "this region is filling, so it may lack acknowledged writes to %s: "+
+		"wait until it has reached all its peers, or take a lost one out of the policy", p.ID.Space)
+}
+
+// followDatabaseLocked makes database n replicated or not, as its stored policy says. If that is
+// damaged, an empty database counts as replicated: writes to it could be hidden after the repair.
+func (s *Service) followDatabaseLocked(t *Term, n int) error {
+	if n >= t.Set.Databases() || s.options.Member.Relays() {
+		return nil
+	}
+	p, declared, damage := s.options.Policies.Get(space.Name(n))
+	_, err := t.Server.Do(func() {
+		switch {
+		case p.Engine == policy.CRDT, declared && damage != nil:
+			delete(t.undecided, n)
+			_ = t.Server.Replicate(n, damage != nil)
+		case !t.undecided[n]:
+			t.Server.EndReplication(n)
+		}
+	})
+	return err
+}

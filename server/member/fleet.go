@@ -1,0 +1,153 @@
+package member
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+// fleetKey, N | "fleet", holds a fleet in JSON. Each node writes its own.
+var fleetKey = keyspace.AppendString([]byte{keyspace.Node}, "fleet")
+
+// fleet is what a node knows of the levels beyond its own shard.
+type fleet struct {
+	// Used is the highest level that any node has said is in use.
+	Used uint32 `json:"used,omitempty"`
+	// Others has the last level of each node of the other shards, by name.
+	Others map[string]uint32 `json:"others,omitempty"`
+}
+
+// fleetRow is the content of the row.
+type fleetRow struct {
+	stored atomic.Pointer[fleet] // replaced, never changed
+	used   atomic.Uint32         // ahead of the row
+}
+
+// AllFleet returns nil if every node of every shard has fleetLevel, also those that are down, or if the
+// level is in use. Any node may call it once Open has returned. The error wraps ErrMixedVersions.
+func (m *Member) AllFleet() error { return m.fleetHas(fleetLevel) }
+
+func (m *Member) fleetHas(needed uint32) error {
+	if m.keys.levels.fleet.used.Load() >= needed {
+		return nil
+	}
+	if err := allHave(needed, m.logMembers(), m.lastLevels()); err != nil {
+		return err
+	}
+	newest := m.shards.Newest()
+	return m.lastFleet(newest).allHave(needed, otherNodes(newest, m.shards.Shard()))
+}
+
+// UseFleet is AllFleet for a part that is about to write what needs fleetLevel. Once it has returned nil
+// the level is in use for good: all nodes learn that, and no older node may join. It then costs two atomic loads.
+func (m *Member) UseFleet() error { return m.useLevel(fleetLevel) }
+
+// AllViews is AllFleet for viewLevel.
+func (m *Member) AllViews() error { return m.fleetHas(viewLevel) }
+
+// UseViews is UseFleet for viewLevel.
+func (m *Member) UseViews() error { return m.useLevel(viewLevel) }
+
+func (m *Member) useLevel(needed uint32) error {
+	err := m.fleetHas(needed)
+	if err == nil {
+		m.keys.levels.fleet.raise(needed)
+	}
+	return err
+}
+
+// raise never lowers the level in use.
+func (r *fleetRow) raise(to uint32) {
+	for used := r.used.Load(); used < to && !r.used.CompareAndSwap(used, to); {
+		used = r.used.Load()
+	}
+}
+
+func (f fleet) allHave(needed uint32, nodes []placement.Node) error {
+	for _, n := range nodes {
+		switch has, known := f.Others[n.Name]; {
+		case !known:
+			return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, n.Name)
+		case has < needed:
+			return fmt.Errorf("%w: %s runs an older version", ErrMixedVersions, n.Name)
+		}
+	}
+	return nil
+}
+
+// otherNodes returns the nodes of all shards but one.
+func otherNodes(m *placement.Map, own placement.Number) (nodes []placement.Node) {
+	for i := range m.Shards {
+		if s := &m.Shards[i]; s.Number != own && s.State != placement.Ended {
+			nodes = append(nodes, s.Nodes...)
+		}
+	}
+	return nodes
+}
+
+// lastFleet returns the row, brought up to date by the gossip.
+func (m *Member) lastFleet(newest *placement.Map) fleet {
+	row := &m.keys.levels.fleet
+	var stored fleet
+	if p := row.stored.Load(); p != nil {
+		stored = *p
+	}
+	last := stored.merge(otherNodes(newest, m.shards.Shard()), m.Heard())
+	last.Used = max(last.Used, row.used.Load())
+	if slices.ContainsFunc(newest.Shards, func(s placement.Shard) bool { return s.Succession != nil }) {
+		last.Used = max(last.Used, fleetLevel)
+	}
+	return last
+}
+
+func (f fleet) merge(nodes []placement.Node, heard []cluster.Member) fleet {
+	last := fleet{Used: f.Used, Others: map[string]uint32{}}
+	levels := map[string]uint32{}
+	maps.Copy(levels, f.Others)
+	for _, h := range heard {
+		levels[h.Name] = h.Level
+		last.Used = max(last.Used, h.Hints.Uses)
+	}
+	for _, n := range nodes {
+		if has, known := levels[n.Name]; known {
+			last.Others[n.Name] = has
+		}
+	}
+	return last
+}
+
+// readFleet reads the row. One that cannot be read is learned anew.
+func (m *Member) readFleet() {
+	var stored fleet
+	row, err := m.store.Get(fleetKey)
+	if err == nil {
+		err = json.Unmarshal(row, &stored)
+	}
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		m.options.Log.Warn("the last versions of the other shards' nodes cannot be read, and are learned anew", "error", err)
+	}
+	m.keys.levels.fleet.stored.Store(&stored)
+	m.keys.levels.fleet.used.Store(stored.Used)
+}
+
+// keepFleet brings the row up to date. After an error the next call tries again.
+func (m *Member) keepFleet() {
+	row := &m.keys.levels.fleet
+	stored := row.stored.Load()
+	last := m.lastFleet(m.shards.Newest())
+	row.raise(last.Used)
+	if last.Used >= regionLevel && stored.Used < regionLevel && m.allowRegions() != nil {
+		return
+	}
+	if (last.Used != stored.Used || !maps.Equal(last.Others, stored.Others)) && m.storeOwn(fleetKey, last) == nil {
+		row.stored.Store(&last)
+	}
+}

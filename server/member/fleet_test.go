@@ -1,0 +1,35 @@
+package member
+
+import (
+	"testing"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+func TestLevelOfANodeOfAnotherShardCountsWhileItIsDown(t *testing.T) {
+	nodes := []placement.Node{{Name: "far"}}
+	gossip := func(has uint32) []cluster.Member {
+		return []cluster.Member{{Node: cluster.Node{Name: "far", Level: has}}}
+	}
+	for name, c := range map[string]struct {
+		stored map[string]uint32
+		heard  []cluster.Member
+		want   bool
+	}{
+		"never heard":      {nil, nil, false},
+		"down and old":     {map[string]uint32{"far": shardLevel}, nil, false},
+		"down and new":     {map[string]uint32{"far": fleetLevel}, nil, true},
+		"upgraded":         {map[string]uint32{"far": shardLevel}, gossip(fleetLevel), true},
+		"taken back":       {map[string]uint32{"far": fleetLevel}, gossip(shardLevel), false},
+		"an old one, gone": {map[string]uint32{"gone": shardLevel}, gossip(fleetLevel), true},
+	} {
+		if err := (fleet{Others: c.stored}).merge(nodes, c.heard).allHave(fleetLevel, nodes); (err == nil) != c.want {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	user := cluster.Member{Figures: cluster.Figures{Hints: cluster.Hints{Uses: fleetLevel}}}
+	if got := (fleet{}).merge(nil, []cluster.Member{user}).merge(nil, nil); got.Used != fleetLevel {
+		t.Errorf("the level in use is %d after its user has gone", got.Used)
+	}
+}

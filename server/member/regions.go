@@ -1,0 +1,30 @@
+package member
+
+import "github.com/varve-db/varve/kv/pebblekv"
+
+// AllRegions is AllFleet for regionLevel.
+func (m *Member) AllRegions() error { return m.fleetHas(regionLevel) }
+
+// UseRegions is UseFleet for regionLevel.
+func (m *Member) UseRegions() error { return m.useLevel(regionLevel) }
+
+// allowRegions raises the store's format, since the leader's log records may have the flags of regions.
+func (m *Member) allowRegions() error {
+	if store, ok := m.store.(*pebblekv.Store); ok {
+		return store.AllowRegions()
+	}
+	return nil
+}
+
+// SetProcess has the heartbeats carry the number by which other regions know this process.
+func (m *Member) SetProcess(number uint64) { m.shards.process.Store(number) }
+
+// Processes returns those numbers of all shards' nodes.
+func (m *Member) Processes() (numbers []uint64) {
+	for _, h := range m.Heard() {
+		if h.Hints.Process != 0 {
+			numbers = append(numbers, h.Hints.Process)
+		}
+	}
+	return numbers
+}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/valyala/fasthttp"
+	"golang.org/x/net/netutil"
+
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/otlpgrpc"
+	"github.com/varve-db/varve/server/port"
+)
+
+// filesPerGRPCClient leaves most of the files that may be open to HTTP and the store.
+const filesPerGRPCClient = 8
+
+// otlpGRPCPart takes OTLP over gRPC, with the limits of the HTTP listener.
+func otlpGRPCPart(ctx context.Context, b *base) (part, error) {
+	n := b.node
+	c := b.config.HTTP
+	address := b.config.OTLP.GRPCListen
+	if address == "" {
+		return part{name: "OTLP over gRPC"}, nil
+	}
+	listener, err := n.options.Network.Listen(ctx, address)
+	if err != nil {
+		return part{}, fmt.Errorf("listen for OTLP over gRPC on %s: %w", address, err)
+	}
+	gate := n.access.gate
+	n.log.Info("accepting OTLP over gRPC", "otlp_grpc_address", listener.Addr().String(),
+		"tls", gate.TLS() != nil, "guarded", gate.Guarded())
+	if !gate.Guarded() && !port.AddrPort(listener.Addr()).Addr().IsLoopback() {
+		n.log.Warn("OTLP senders of other machines need no credentials: whoever reaches the port can write samples")
+	}
+	most := c.ConnectionsMax
+	if n.resources.Files > 0 {
+		most = min(most, max(n.resources.Files/filesPerGRPCClient, 1))
+	}
+	incoming := netutil.LimitListener(bound(listener, most, c.AddressConnectionsMax, nil, n.metrics.crowded.Inc), most)
+	server := otlpgrpc.New(otlpgrpc.Options{
+		Handle: n.front.handle, Path: ingest.OTLPPath,
+		Headers: []string{fasthttp.HeaderAuthorization, fasthttp.HeaderUserAgent, tenantHeader},
+		TLS:     gate.TLS(), HeaderBytesMax: int(c.HeaderBytesMax), HeaderTimeout: c.ReadHeaderTimeout, WriteTimeout: c.WriteTimeout,
+		IdleTimeout: c.IdleTimeout, BodyTimeout: func(bytes int) time.Duration { return bodyTimeout(c, bytes) }, Log: n.log,
+	})
+	draining := make(chan struct{})
+	return part{
+		name:      "OTLP over gRPC",
+		earlyJobs: []job{{"OTLP over gRPC", func(ctx context.Context) error { return server.Run(ctx, incoming, draining) }}},
+		drain:     sync.OnceFunc(func() { close(draining) }),
+		close:     infallible(func() { _ = listener.Close() }), // The job has closed it, if it ran.
+	}, nil
+}

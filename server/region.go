@@ -1,0 +1,132 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/server/region/catchup"
+	"github.com/varve-db/varve/server/region/samples"
+)
+
+const methodRegionStatus = "region-status"
+
+// regions is what the parts for regions and quorums share.
+type regions struct {
+	link    *region.Link     // nil without region.name
+	catchUp *catchup.Service // nil without a link
+	board   region.Board
+	raised  atomic.Bool // the store's format
+
+	samples *samples.Service // nil without region.name, and until its part is built
+}
+
+// useRegions returns nil if the rows, record flags and entries of regions and quorums may be written. From
+// then on no older version opens the store or joins the cluster, and the call costs two atomic loads.
+// While a node of any shard is older, the error wraps member.ErrMixedVersions.
+func (b *base) useRegions() error {
+	if b.common != nil {
+		if err := b.common.UseRegions(); err != nil {
+			return err
+		}
+	}
+	if b.regions.raised.Load() {
+		return nil
+	}
+	err := b.store.AllowRegions()
+	if err == nil {
+		b.regions.raised.Store(true)
+	}
+	return err
+}
+
+// newLink builds the link, so that the parts can add their routes and sections. It takes no port yet.
+func (b *base) newLink() {
+	n := b.node
+	settings := b.config.Cluster.Region
+	if settings.Name == "" {
+		return
+	}
+	o := region.Options{
+		Name: settings.Name, ID: b.storeID, Process: rand.Uint64() | 1, Ready: b.useRegions, Store: b.store, Now: n.options.Now, Log: n.log,
+	}
+	if c := b.common; c != nil {
+		shards := c.Shards()
+		o.Cluster = &region.Cluster{
+			Shard: shards.Shard(), Samples: c.Group(join.GroupSamples), Keys: c.KeyspacesOf(shards.Shard()),
+			Client: shards.Client, Server: shards.Server, Processes: c.Processes,
+		}
+		c.SetProcess(o.Process)
+	}
+	link := region.New(o)
+	link.SetPeers(settings.Addresses())
+	n.registry.MustRegister(link)
+	b.regions.board.Report(link.ReportLags)
+	b.regions.link = link
+}
+
+// regionPart serves the status of regions, and runs the link if there is one.
+func regionPart(ctx context.Context, b *base) (part, error) {
+	p := part{name: "regions", routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/regions", b.tellRegions)}}
+	if b.common != nil {
+		serveAtLeader(b.common, methodRegionStatus, func(ctx context.Context, _ struct{}) (region.Status, error) {
+			return b.regions.board.Share(ctx), nil
+		})
+	}
+	link := b.regions.link
+	if link == nil {
+		return p, nil
+	}
+	p.earlyJobs = []job{{"region link", link.Run}}
+	p.jobs = []job{{"requests of other regions", link.Serve}}
+	p.reload = func(c config.Config) error {
+		link.SetPeers(c.Cluster.Region.Addresses())
+		return nil
+	}
+	p.close = link.Close
+	s := b.config.Cluster.Region
+	credentials := wire.Credentials{SecretFile: s.SecretFile, CertFile: s.CertFile, KeyFile: s.KeyFile, CAFile: s.CAFile}
+	return p, link.Listen(ctx, wire.Options{Address: s.Listen, Credentials: credentials, Network: b.node.options.Network})
+}
+
+// tellRegions shows the peers as this node sees them, so it also answers without a leader.
+func (b *base) tellRegions(request *fasthttp.RequestCtx) {
+	ctx, cancel := context.WithTimeout(context.Background(), settingsMax)
+	defer cancel()
+	s := b.regions.link.Status()
+	if b.common == nil {
+		s.Add(b.regions.board.Share(ctx))
+	} else if b.common.AllRegions() == nil { // Else no shard has anything to tell.
+		for _, share := range b.common.regionShares(ctx) {
+			s.Add(share)
+		}
+	}
+	succeedAPI(request, s)
+}
+
+func (c *clustered) regionShares(ctx context.Context) []region.Status {
+	shards := c.Shards().Newest().Serving()
+	shares := make([]region.Status, len(shards))
+	var all sync.WaitGroup
+	ask := func(i int, shard placement.Number) {
+		var err error
+		if shares[i], err = askLeader[region.Status](ctx, c, shard, methodRegionStatus, struct{}{}); err != nil {
+			shares[i].Warnings = []string{fmt.Sprintf("The lags and keyspaces of shard %d are not known: %v", shard, err)}
+		}
+	}
+	for i, shard := range shards {
+		all.Go(func() { ask(i, shard) })
+	}
+	all.Wait()
+	return shares
+}

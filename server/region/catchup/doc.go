@@ -1,0 +1,22 @@
+// Package catchup makes the samples of regions equal where their queues cannot: it copies what a queue has
+// lost, and has all regions carry out each deletion.
+//
+// Gaps (gaps.go). Times are those of the sender's log.
+//
+//  1. Each shard stores how far a peer's queue has delivered. The least of these marks is "have", and the
+//     peer stores the greatest one that it was told: the echo.
+//  2. A have below the start of the unbroken delivery is a gap. One below the echo is a restore.
+//  3. A copy job is stored before have rises. It covers the sample times of all that the peer has written
+//     since have, and is worked off slice by slice (copy.go, read.go).
+//
+// Deletions (deletions.go).
+//
+//  1. A deletion is stored with its end cut to the present, and with the regions that share the tenant.
+//  2. Regions pull those that they lack, and carry out each once.
+//  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
+//
+// Above: server. Below: server/region, cluster/route for the form of rows, tsdb, query and kv.
+// Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
+// The order of its locks is deleting, writing, mu.
+// Read service.go first, then gaps.go, copy.go and deletions.go.
+package catchup

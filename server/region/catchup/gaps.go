@@ -1,0 +1,275 @@
+package catchup
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+const (
+	routeHave  = "have"
+	routeSpans = "spans"
+	// markEvery is how often the marks rise.
+	markEvery = 10 * time.Second
+	// skewMax is how far the clocks of a region's nodes may differ, in milliseconds.
+	skewMax = 60_000
+	// beginning is a log time before all others. 0 means none.
+	beginning = 1
+)
+
+// The causes of jobs.
+const (
+	causeGap     = "its queue has lost or skipped samples"
+	causeRestore = "this region was restored"
+	causeAsked   = "varve region copy"
+)
+
+// mark says how far a shard has the samples of a peer.
+type mark struct {
+	Store string `json:"store"`
+	// Have counts for the tenants that Tenants lacks, such as one that the peer has got during a cut.
+	Have    int64            `json:"have"`
+	Tenants map[string]int64 `json:"tenants,omitempty"`
+	// Owed is since when open jobs copy, by tenant. A shard that returns to this mark lacks that too.
+	Owed map[string]int64 `json:"owed,omitempty"`
+	// Shards are the other ones that have a mark.
+	Shards []placement.Number `json:"shards,omitempty"`
+}
+
+func (m *mark) have(tenant string) int64 {
+	if have, ok := m.Tenants[tenant]; ok {
+		return have
+	}
+	return m.Have
+}
+
+// reader is what a region knows of a peer that gets its samples.
+type reader struct {
+	// Echo is the greatest have that the peer has told, and Told when it did so last.
+	Echo int64     `json:"echo"`
+	Told time.Time `json:"told"`
+	// History has the times of each tenant's samples from before the first contact.
+	History map[string]span `json:"history"`
+	// Ended counts the shards that have ended. The journal of the last one was lost at Blind.
+	Ended int   `json:"ended,omitempty"`
+	Blind int64 `json:"blind,omitempty"`
+}
+
+// echo is the reply to a have.
+type echo struct {
+	Echo    int64    `json:"echo"`
+	Tenants []string `json:"tenants"`
+}
+
+// watch looks for gaps, and raises the marks. A process that does not run at the region's address gets no
+// echo, so a copy beside its source never counts what the source was sent.
+func (t *term) watch(peer string) (rest time.Duration, err error) {
+	if _, err := t.meet(t.ctx, peer, t.o.Sharing.Tenants(peer), 0); err != nil { // What a job brings is no history.
+		return 0, err
+	}
+	_, others, _ := t.shards()
+	replies, err := t.askShards(t.ctx, others, Question{Op: opMark, Peer: peer})
+	if err != nil {
+		return 0, err
+	}
+	least, restored := leastMark(others, replies)
+	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, least.Have)
+	if err != nil {
+		return 0, err
+	}
+	if least.Have == 0 && told.Echo > 0 {
+		least.Have = beginning
+	}
+	restored = restored || least.Have < told.Echo
+	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others}
+	maps.Copy(next.Tenants, least.Tenants)
+	for _, tenant := range told.Tenants {
+		p, ok := t.o.Delivered(peer, tenant)
+		have := least.have(tenant)
+		if ok && have == 0 { // The queue may have overflowed before the first contact.
+			have = p.Began
+		}
+		switch {
+		case restored:
+			err = t.owe(peer, tenant, causeRestore, earlier(have, least.Owed[tenant]))
+		case ok && have > 0 && (have < p.Since || have < least.Have): // The second has missed a round, and maybe a restore.
+			err = t.owe(peer, tenant, causeGap, have)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if ok {
+			next.Tenants[tenant] = max(have, p.Through, p.Since, least.Have, told.Echo)
+			next.Have = earlier(next.Tenants[tenant], next.Have)
+		} else if have > 0 {
+			next.Tenants[tenant] = have
+		}
+	}
+	if next.Have == 0 { // The peer has yet to say how far it has delivered.
+		return 0, nil
+	}
+	return t.raise(peer, next, least.Have)
+}
+
+// raise stores a mark in all shards, and tells the peer.
+func (t *term) raise(peer string, next mark, before int64) (rest time.Duration, err error) {
+	for _, j := range t.openJobs(peer) {
+		if !j.History {
+			next.Owed[j.Tenant] = j.Owed
+		}
+	}
+	if _, err := t.askShards(t.ctx, next.Shards, Question{Op: opMark, Peer: peer, Mark: &next}); err != nil {
+		return 0, err
+	}
+	if _, err = callPeer[echo](t.ctx, t.o.Link, peer, routeHave, next.Have); next.Have == before {
+		return pause, err // Only a mark that has risen tells this store from an earlier copy of it.
+	}
+	return markEvery - pause/2, err
+}
+
+// leastMark returns what all shards have. The first reply is that of the first shard.
+func leastMark(others []placement.Number, replies []Reply) (least mark, restored bool) {
+	first := replies[0].Mark
+	if first == nil {
+		return least, false
+	}
+	least = mark{Have: math.MaxInt64, Tenants: map[string]int64{}, Owed: map[string]int64{}}
+	var marks []*mark
+	for i, r := range replies {
+		restored = restored || r.Restored
+		if r.Mark != nil {
+			marks = append(marks, r.Mark)
+		} else if slices.Contains(first.Shards, others[i-1]) {
+			marks = append(marks, &mark{Have: beginning})
+		}
+	}
+	for _, m := range marks {
+		least.Have = min(least.Have, m.Have)
+		maps.Copy(least.Tenants, m.Tenants)
+		for tenant, owed := range m.Owed {
+			least.Owed[tenant] = earlier(owed, least.Owed[tenant])
+		}
+	}
+	for tenant := range least.Tenants {
+		for _, m := range marks {
+			least.Tenants[tenant] = min(least.Tenants[tenant], m.have(tenant))
+		}
+	}
+	return least, restored
+}
+
+// earlier returns the lower of two log times, of which the second may be none.
+func earlier(a, b int64) int64 {
+	if b == 0 {
+		return a
+	}
+	return min(a, b)
+}
+
+// owe stores a job for all that a peer has written since a time, or adds that to the open one.
+func (t *term) owe(peer, tenant, cause string, after int64) error {
+	t.o.Log.Warn("samples of another region are missing, and are copied",
+		"peer", peer, "tenant", tenant, "written_since", timeText(after), "cause", cause)
+	return t.change(jobKey{Peer: peer, Tenant: tenant}, func(j *job) error {
+		if !j.open() {
+			*j = job{jobKey: j.jobKey, Began: t.o.Now(), Note: j.Note, LeftOut: j.LeftOut}
+		}
+		j.Cause = cause
+		j.After = earlier(after, j.After)
+		j.Owed = earlier(after, j.Owed)
+		j.Version = t.o.Random()
+		return nil
+	})
+}
+
+func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, error) {
+	tenants := t.o.Sharing.Tenants(peer)
+	r, err := t.meet(ctx, peer, tenants, have)
+	return echo{Echo: r.Echo, Tenants: tenants}, err
+}
+
+// meet returns the row of a peer, after it has noted a have, new tenants and ended shards.
+func (t *term) meet(ctx context.Context, peer string, tenants []string, have int64) (r reader, err error) {
+	defer hold(t.writing)()
+	key := rowKey(kindReader, peer)
+	stored, err := readRow[reader](t.o.Rows, key)
+	if err != nil {
+		return r, err
+	}
+	_, others, ended := t.shards()
+	r = reader{History: map[string]span{}, Ended: ended}
+	if stored != nil {
+		r = *stored
+	}
+	fresh := slices.DeleteFunc(slices.Clone(tenants), func(tenant string) bool { _, met := r.History[tenant]; return met })
+	if len(fresh) == 0 && (stored == nil || have <= r.Echo && ended == r.Ended) {
+		return r, nil
+	}
+	var replies []Reply
+	if len(fresh) > 0 {
+		if replies, err = t.askShards(ctx, others, Question{Op: opStored, Tenants: fresh}); err != nil {
+			return r, err
+		}
+	}
+	for i, tenant := range fresh {
+		r.History[tenant] = never
+		if stored != nil && !t.o.Samples.Registered(tenant).Before(r.Told.Add(-skewMax*time.Millisecond)) {
+			continue // It was shared from its start.
+		}
+		for _, reply := range replies {
+			r.History[tenant] = hull(r.History[tenant], reply.Spans[i])
+		}
+	}
+	if ended != r.Ended {
+		r.Ended = ended
+		r.Blind = t.o.Now().UnixMilli()
+	}
+	r.Echo = max(r.Echo, have)
+	r.Told = t.o.Now()
+	return r, writeRow(t.o.Rows, key, r)
+}
+
+// spansRequest asks for the sample times of all that a tenant has written since a log time.
+type spansRequest struct {
+	Tenant string `json:"tenant"`
+	After  int64  `json:"after"`
+}
+
+type spansReply struct {
+	Spans   []span `json:"spans"`
+	History span   `json:"history"`
+}
+
+func (t *term) serveSpans(ctx context.Context, peer string, q spansRequest) (reply spansReply, err error) {
+	if err := t.o.Sharing.Reads(peer, q.Tenant); err != nil {
+		return reply, err
+	}
+	r, err := readRow[reader](t.o.Rows, rowKey(kindReader, peer))
+	if err != nil {
+		return reply, err
+	}
+	if r == nil {
+		r = new(reader)
+	}
+	history, met := r.History[q.Tenant]
+	if !met && slices.Contains(t.o.Sharing.Tenants(peer), q.Tenant) {
+		return reply, errNotMet
+	}
+	reply.History = never
+	if met {
+		reply.History = history
+	}
+	after := q.After - skewMax
+	if _, _, ended := t.shards(); ended != r.Ended || after <= r.Blind {
+		after = 0
+	}
+	replies, err := t.askAll(ctx, Question{Op: opWritten, Tenants: []string{q.Tenant}, After: after})
+	for _, one := range replies {
+		reply.Spans = union(append(reply.Spans, one.Spans...))
+	}
+	return reply, err
+}

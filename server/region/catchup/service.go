@@ -1,0 +1,282 @@
+package catchup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/tsdb"
+)
+
+const (
+	// callMax bounds a call that carries no samples, and pause follows a failure.
+	callMax = 15 * time.Second
+	pause   = time.Second
+)
+
+var errNotLeading = fmt.Errorf("%w: this node does not lead, or has just begun to", region.ErrUnavailable)
+
+// Sharing says which tenants go between the regions.
+type Sharing interface {
+	// Shares returns nil if both ends share a tenant, and forward.ErrNotShared if they surely do not.
+	Shares(peer, tenant string) error
+	// Reads returns nil if a peer may also have what third regions have sent.
+	Reads(peer, tenant string) error
+	// Tenants lists the tenants of this region that it shares with a peer.
+	Tenants(peer string) []string
+}
+
+// Samples are those of the whole region.
+type Samples interface {
+	// Read calls f, maybe several times, with all that was acknowledged for a tenant.
+	Read(ctx context.Context, tenant string, f func(context.Context, storage.Queryable, *query.Budget) error) error
+	// Append stores samples that no destination sends on.
+	Append(ctx context.Context, tenant string, b *series.Batch) (series.Outcome, error)
+	// Delete deletes on all shards, and Deleting reports whether one still has a deletion to carry out.
+	Delete(ctx context.Context, tenant string, d tsdb.Deletion) (api.Deleted, error)
+	Deleting(ctx context.Context, tenant string) (bool, error)
+	// Registered returns when a tenant was first written to.
+	Registered(tenant string) time.Time
+}
+
+// Shard is what this node's shard has. Only its leader is asked.
+type Shard interface {
+	WrittenSince(tenant string, at int64) ([]tsdb.Span, error)
+	StoredSpan(tenant string) (tsdb.Span, error)
+	// Recorded lists the metrics that the shard's rules record.
+	Recorded(tenant string) ([]string, error)
+	// StoreID changes with a restore.
+	StoreID() string
+}
+
+// Cluster reaches the other shards.
+type Cluster interface {
+	// Shards returns this node's shard, the other serving ones, and how many have ended.
+	Shards() (own placement.Number, others []placement.Number, ended int)
+	// Ask has a shard's leader call Service.Answer.
+	Ask(ctx context.Context, shard placement.Number, q Question) (Reply, error)
+}
+
+// Options connect a Service to its node. All but Cluster and Registerer have to be set.
+type Options struct {
+	Link    *region.Link
+	Sharing Sharing
+	// Delivered returns up to when a peer's queue is acknowledged, and since when it has lost nothing.
+	Delivered func(peer, tenant string) (forward.Progress, bool)
+	Samples   Samples
+	Shard     Shard
+	Cluster   Cluster
+	// Rows is written through the log of Group, which is that of the samples, once Ready returns nil.
+	Rows       kv.Store
+	Ready      func() error
+	Group      lead.Group
+	Now        func() time.Time
+	Random     func() uint64
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Service is a node's part in closing gaps and spreading deletions.
+type Service struct {
+	o       Options
+	term    atomic.Pointer[term]      // nil unless this node leads the first shard
+	missing atomic.Pointer[[]openGap] // as the first shard's leader has told last
+	copied  *prometheus.CounterVec
+}
+
+// term is what the first shard's leader knows. It ends with the lead.
+type term struct {
+	*Service
+	ctx context.Context
+	// writing is held from reading a row until its successor is stored, and deleting while a deletion runs.
+	writing, deleting chan struct{}
+
+	mu        sync.Mutex
+	jobs      map[jobKey]job
+	deletions map[string][]deletion // by tenant
+	admitted  map[string]int        // batches under way, by tenant
+	problems  map[string]string     // the last failure of each loop
+	changed   chan struct{}         // closed when jobs or deletions change, or a deletion's last batch ends
+}
+
+// New returns a service, and adds its routes and its section of the hello to the link.
+func New(o Options) *Service {
+	s := &Service{o: o, copied: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "varve_region_copied_samples_total", Help: "Samples that copy jobs have fetched from another region.",
+	}, []string{"peer"})}
+	handle(s, routeHave, false, (*term).serveHave)
+	handle(s, routeSpans, true, (*term).serveSpans)
+	handle(s, routeDeletions, true, (*term).serveDeletions)
+	o.Link.Handle(routeRead, region.Route{Open: true, Serve: s.serveRead})
+	o.Link.Say(sectionDeletions, region.Section{Say: s.sayDigests, Stored: true})
+	if o.Registerer != nil {
+		o.Registerer.MustRegister(collector{s})
+	}
+	return s
+}
+
+// handle adds a route whose request and reply are JSON.
+func handle[Q, R any](s *Service, route string, open bool, serve func(t *term, ctx context.Context, peer string, q Q) (R, error)) {
+	s.o.Link.Handle(route, region.Route{Open: open, Serve: func(ctx context.Context, c *region.Call) error {
+		var q Q
+		if err := json.Unmarshal(c.Body, &q); err != nil {
+			return err
+		}
+		t, err := s.leading(ctx)
+		if err != nil {
+			return err
+		}
+		reply, err := serve(t, ctx, c.Peer, q)
+		if err != nil {
+			return err
+		}
+		return c.ReplyJSON(reply)
+	}})
+}
+
+// callPeer is the other end of handle.
+func callPeer[R any](ctx context.Context, link *region.Link, peer, route string, q any) (reply R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = link.Call(ctx, peer, region.Request{Route: route, Body: body})
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &reply)
+	}
+	return reply, err
+}
+
+// leading returns the term once a majority has confirmed it.
+func (s *Service) leading(ctx context.Context) (*term, error) {
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	for s.term.Load() == nil && s.o.Group.View().Here && sleep.For(ctx, pause/50) { // Run reads the rows.
+	}
+	t := s.term.Load()
+	if t == nil || s.o.Group.Barrier(ctx) != nil || t.ctx.Err() != nil || !s.o.Group.View().Here {
+		return nil, errNotLeading
+	}
+	return t, nil
+}
+
+// Run works until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	if s.o.Cluster != nil {
+		all.Go(func() { s.followGaps(ctx) })
+	}
+	if own, _, _ := s.shards(); own != placement.First {
+		return nil
+	}
+	lead.While(ctx, s.o.Group, func(period context.Context) {
+		for period.Err() == nil {
+			if err := s.lead(period); err != nil && period.Err() == nil {
+				s.o.Log.Error("no samples pass between the regions until their state can be read", "error", err)
+				sleep.For(period, callMax)
+			}
+		}
+	})
+	return nil
+}
+
+func (s *Service) lead(ctx context.Context) error {
+	t := &term{
+		Service: s, ctx: ctx, writing: make(chan struct{}, 1), deleting: make(chan struct{}, 1), changed: make(chan struct{}),
+		jobs: map[jobKey]job{}, deletions: map[string][]deletion{}, admitted: map[string]int{}, problems: map[string]string{},
+	}
+	if err := s.o.Group.Barrier(ctx); err != nil {
+		sleep.For(ctx, pause/10)
+		return nil
+	}
+	if err := t.load(); err != nil {
+		return err
+	}
+	s.term.Store(t)
+	defer s.term.Store(nil)
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(t.finishDeletions)
+	for started := map[string]bool{}; ctx.Err() == nil; {
+		changed := s.o.Link.Changed()
+		for _, peer := range s.o.Link.Peers() {
+			if !started[peer] {
+				started[peer] = true
+				all.Go(func() { t.repeat(peer, "looking for gaps", t.watch) })
+				all.Go(func() { t.repeat(peer, "fetching deletions", t.pull) })
+				all.Go(func() { t.work(peer) })
+			}
+		}
+		wait(ctx, changed)
+	}
+	return nil
+}
+
+// repeat calls step while a peer answers. It waits as long as step says, and then for the next hello.
+func (t *term) repeat(peer, what string, step func(peer string) (time.Duration, error)) {
+	for t.ctx.Err() == nil {
+		var rest time.Duration
+		var err error
+		if t.o.Link.Reaches(peer) {
+			rest, err = step(peer)
+		}
+		t.report(what+" of "+peer, err)
+		if err != nil {
+			rest = pause / 2
+		}
+		sleep.For(t.ctx, rest)
+		wait(t.ctx, t.o.Link.Changed())
+	}
+}
+
+// report keeps the last failure of a loop for the status. Nil clears it.
+func (t *term) report(what string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.problems, what)
+	if err != nil {
+		t.problems[what] = err.Error()
+	}
+}
+
+func wait(ctx context.Context, c <-chan struct{}) {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+}
+
+// hold takes a lock whose holder may wait for other nodes.
+func hold(lock chan struct{}) (release func()) {
+	lock <- struct{}{}
+	return func() { <-lock }
+}
+
+func (t *term) announceLocked() {
+	close(t.changed)
+	t.changed = make(chan struct{})
+}
+
+func (t *term) changes() <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.changed
+}

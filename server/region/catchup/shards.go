@@ -1,0 +1,156 @@
+package catchup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// Question is what one node of a region asks a shard's leader. Op says which other fields count.
+type Question struct {
+	Op      string   `json:"op"`
+	Peer    string   `json:"peer,omitempty"`
+	Tenants []string `json:"tenants,omitempty"`
+	After   int64    `json:"after,omitempty"`
+	Mark    *mark    `json:"mark,omitempty"`
+}
+
+// The questions. The last two go to the first shard.
+const (
+	opMark     = "mark"     // the mark of Peer, which Mark replaces if it is set
+	opWritten  = "written"  // the spans that Tenants have written since After
+	opStored   = "stored"   // one span of each of Tenants
+	opRecorded = "recorded" // the metrics that the rules of Tenants record
+	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
+	opGaps     = "gaps"     // the open gaps
+)
+
+// Reply is the reply to a Question.
+type Reply struct {
+	Mark     *mark     `json:"mark,omitempty"`
+	Restored bool      `json:"restored,omitempty"` // Another store has written Mark.
+	Spans    []span    `json:"spans,omitempty"`
+	Names    []string  `json:"names,omitempty"`
+	Gaps     []openGap `json:"gaps,omitempty"`
+}
+
+// Answer answers a question. This node has to lead its shard.
+func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
+	if q.Op == opDigest || q.Op == opGaps {
+		t, err := s.leading(ctx)
+		if err != nil {
+			return r, err
+		}
+		return t.answer(q)
+	}
+	if err := s.o.Group.Barrier(ctx); err != nil {
+		return r, err
+	}
+	if q.Op == opMark {
+		return s.answerMark(q)
+	}
+	for _, tenant := range q.Tenants {
+		if err := s.answerTenant(q, tenant, &r); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+func (t *term) answer(q Question) (r Reply, err error) {
+	if q.Op == opGaps {
+		return Reply{Gaps: t.openGaps()}, nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, tenant := range q.Tenants {
+		d := t.digestLocked(q.Peer, tenant)
+		if d.UnderWay {
+			return r, errUnderWay
+		}
+		r.Names = append(r.Names, d.Sum)
+	}
+	return r, nil
+}
+
+func (s *Service) answerMark(q Question) (r Reply, err error) {
+	key := rowKey(kindMark, q.Peer)
+	if q.Mark != nil {
+		m := *q.Mark
+		m.Store = s.o.Shard.StoreID()
+		return r, writeRow(s.o.Rows, key, m)
+	}
+	if r.Mark, err = readRow[mark](s.o.Rows, key); r.Mark != nil {
+		r.Restored = r.Mark.Store != s.o.Shard.StoreID()
+	}
+	return r, err
+}
+
+func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
+	switch q.Op {
+	case opWritten:
+		all, err := s.o.Shard.WrittenSince(tenant, q.After)
+		for _, written := range all {
+			r.Spans = append(r.Spans, span{written.Min, written.Max})
+		}
+		r.Spans = union(r.Spans)
+		return err
+	case opStored:
+		stored, err := s.o.Shard.StoredSpan(tenant)
+		r.Spans = append(r.Spans, span{stored.Min, stored.Max})
+		return err
+	case opRecorded:
+		names, err := s.o.Shard.Recorded(tenant)
+		r.Names = append(r.Names, names...)
+		return err
+	}
+	return fmt.Errorf("this version does not know the question %q", q.Op)
+}
+
+func (s *Service) shards() (own placement.Number, others []placement.Number, ended int) {
+	if s.o.Cluster == nil {
+		return placement.First, nil, 0
+	}
+	return s.o.Cluster.Shards()
+}
+
+// askFirst asks the first shard's leader, from any node.
+func (s *Service) askFirst(ctx context.Context, q Question) (Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	if s.o.Cluster == nil || s.term.Load() != nil {
+		return s.Answer(ctx, q)
+	}
+	return s.o.Cluster.Ask(ctx, placement.First, q)
+}
+
+// askShards asks some other shards at once, and then the first one, whose reply comes first.
+func (t *term) askShards(ctx context.Context, others []placement.Number, q Question) ([]Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	replies := make([]Reply, len(others)+1)
+	failures := make([]error, len(others))
+	var all sync.WaitGroup
+	for i, shard := range others {
+		all.Go(func() {
+			var err error
+			if replies[i+1], err = t.o.Cluster.Ask(ctx, shard, q); err != nil {
+				failures[i] = fmt.Errorf("shard %d of %s: %s", shard, t.o.Link.Name(), err.Error())
+			}
+		})
+	}
+	all.Wait()
+	err := errors.Join(failures...)
+	if err == nil {
+		replies[0], err = t.Answer(ctx, q)
+	}
+	return replies, err
+}
+
+func (t *term) askAll(ctx context.Context, q Question) ([]Reply, error) {
+	_, others, _ := t.shards()
+	return t.askShards(ctx, others, q)
+}

@@ -1,0 +1,237 @@
+package catchup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/server/region"
+)
+
+const (
+	// followEvery is how often the other nodes ask for the open gaps.
+	followEvery = 3 * time.Second
+	// noticeFor is how long the status warns of what a job has not copied.
+	noticeFor = 24 * time.Hour
+)
+
+// The states of a Copy.
+const (
+	StateCopying   = "copying"
+	StateDone      = "done"
+	StateCancelled = "cancelled"
+)
+
+// Copy is a job as the status shows it.
+type Copy struct {
+	Peer    string `json:"peer"`
+	Tenant  string `json:"tenant"`
+	History bool   `json:"history"` // It was asked for, and closes no gap.
+	Cause   string `json:"cause"`
+	State   string `json:"state"`
+	// Progress is the share of the sample times that is copied, from 0 to 1.
+	Progress  float64   `json:"progress"`
+	Samples   int64     `json:"samples"`
+	Refused   int64     `json:"refused"`
+	Began     time.Time `json:"began"`
+	Ended     time.Time `json:"ended,omitzero"`
+	Notes     []string  `json:"notes,omitempty"` // what was not copied
+	LastError string    `json:"lastError,omitempty"`
+}
+
+func (j *job) status() Copy {
+	c := Copy{
+		Peer: j.Peer, Tenant: j.Tenant, History: j.History, Cause: j.Cause, State: StateDone, Progress: 1,
+		Samples: j.Samples, Refused: j.Refused, Began: j.Began, Ended: j.Ended,
+	}
+	switch {
+	case j.Cancelled:
+		c.State = StateCancelled
+		c.Progress = 0
+	case j.open():
+		c.State = StateCopying
+		c.Progress = float64(j.Done) / float64(j.Done+length(j.Spans)+1)
+		c.LastError = j.failure
+	}
+	if j.Note != "" {
+		c.Notes = append(c.Notes, j.Note)
+	}
+	if s := j.LeftOut; s != nil {
+		c.Notes = append(c.Notes, fmt.Sprintf("%s had samples of %s before the first contact, so these times are left out: "+
+			"varve region copy --from=%s --start=%s --end=%s fetches them", j.Peer, s, j.Peer, timeText(s.Min), timeText(s.Max)))
+	}
+	return c
+}
+
+// Copies lists the jobs of a tenant. This node has to lead the first shard.
+func (s *Service) Copies(ctx context.Context, tenant string) ([]Copy, error) {
+	t, err := s.leading(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(t.copies(), func(c Copy) bool { return c.Tenant != tenant }), nil
+}
+
+// copies lists the jobs with the configured peers.
+func (t *term) copies() []Copy {
+	all := []Copy{}
+	peers := t.o.Link.Peers()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, j := range t.jobs {
+		if slices.Contains(peers, j.Peer) {
+			all = append(all, j.status())
+		}
+	}
+	slices.SortFunc(all, func(a, b Copy) int {
+		return cmp.Or(cmp.Compare(a.Peer, b.Peer), cmp.Compare(a.Tenant, b.Tenant), a.Began.Compare(b.Began))
+	})
+	return all
+}
+
+// PendingDeletion says that a region has yet to carry out a deletion of a tenant.
+type PendingDeletion struct {
+	Region string `json:"region"`
+	Tenant string `json:"tenant"`
+}
+
+// pending lists the deletions that are under way here, and the peers whose last hello differs.
+func (t *term) pending() (all []PendingDeletion) {
+	for _, d := range t.underWay() {
+		all = append(all, PendingDeletion{t.o.Link.Name(), d.Tenant})
+	}
+	for _, peer := range t.o.Link.Peers() {
+		theirs := t.heard(peer)
+		for tenant, own := range t.digests(peer) {
+			if theirs[tenant] != (digest{Sum: own.Sum}) {
+				all = append(all, PendingDeletion{peer, tenant})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b PendingDeletion) int {
+		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Tenant, b.Tenant))
+	})
+	return slices.Compact(all)
+}
+
+// Report is a section of the status: the lists "copies" and "deletions", and warnings.
+func (s *Service) Report(_ context.Context, to *region.Status) {
+	t := s.term.Load()
+	if t == nil {
+		return
+	}
+	warn := func(format string, args ...any) { to.Warnings = append(to.Warnings, fmt.Sprintf(format, args...)) }
+	for _, c := range t.copies() {
+		to.Details["copies"] = append(to.Details["copies"], c)
+		if c.State == StateCopying && !c.History {
+			warn("Samples of tenant %s from %s are missing, as %s. %.0f %% are copied.", c.Tenant, c.Peer, c.Cause, 100*c.Progress)
+		}
+		if c.LastError != "" {
+			warn("The copy of tenant %s from %s is held up: %s", c.Tenant, c.Peer, c.LastError)
+		}
+		for _, note := range c.Notes {
+			if c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor {
+				warn("The copy of tenant %s from %s is not complete: %s", c.Tenant, c.Peer, note)
+			}
+		}
+	}
+	for _, p := range t.pending() {
+		to.Details["deletions"] = append(to.Details["deletions"], p)
+		warn("Region %s has yet to confirm a deletion of tenant %s. No samples pass until then.", p.Region, p.Tenant)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, what := range slices.Sorted(maps.Keys(t.problems)) {
+		warn("A failure in %s: %s", what, t.problems[what])
+	}
+}
+
+// openGap says that a tenant may lack a peer's samples from a time on.
+type openGap struct {
+	Peer   string `json:"peer"`
+	Tenant string `json:"tenant"`
+	From   int64  `json:"from"`
+}
+
+func (t *term) openGaps() (all []openGap) {
+	for _, peer := range t.o.Link.Peers() {
+		for _, j := range t.openJobs(peer) {
+			gap := openGap{peer, j.Tenant, hull(j.Spans...).Min}
+			if j.After != 0 {
+				gap.From = -timeMax
+			}
+			if !j.History {
+				all = append(all, gap)
+			}
+		}
+	}
+	return all
+}
+
+// followGaps keeps a node that does not lead the first shard able to warn.
+func (s *Service) followGaps(ctx context.Context) {
+	for sleep.For(ctx, followEvery) {
+		if r, err := s.askFirst(ctx, Question{Op: opGaps}); err == nil {
+			s.missing.Store(&r.Gaps)
+		}
+	}
+}
+
+// Warning returns the warning for a query that ends at a time and reads some tenants, or nil.
+func (s *Service) Warning(end int64, reads func(tenant string) bool) error {
+	var gaps []openGap
+	if t := s.term.Load(); t != nil {
+		gaps = t.openGaps()
+	} else if told := s.missing.Load(); told != nil {
+		gaps = *told
+	}
+	for _, g := range gaps {
+		if g.From <= end && reads(g.Tenant) {
+			return fmt.Errorf("samples from region %s may be missing: a gap is being copied", g.Peer)
+		}
+	}
+	return nil
+}
+
+var (
+	gapsDesc = prometheus.NewDesc("varve_region_open_gaps",
+		"Tenants that lack samples of another region, which are being copied. The leader of shard 1 reports it.", []string{"peer"}, nil)
+	pendingDesc = prometheus.NewDesc("varve_region_pending_deletions",
+		"Tenants of which a region has yet to confirm a deletion. The leader of shard 1 reports it.", []string{"peer"}, nil)
+)
+
+type collector struct{ *Service }
+
+// Describe implements prometheus.Collector.
+func (c collector) Describe(to chan<- *prometheus.Desc) {
+	to <- gapsDesc
+	to <- pendingDesc
+	c.copied.Describe(to)
+}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(to chan<- prometheus.Metric) {
+	c.copied.Collect(to)
+	t := c.term.Load()
+	if t == nil {
+		return
+	}
+	gaps := map[string]float64{}
+	pending := map[string]float64{}
+	for _, g := range t.openGaps() {
+		gaps[g.Peer]++
+	}
+	for _, p := range t.pending() {
+		pending[p.Region]++
+	}
+	for _, peer := range c.o.Link.Peers() {
+		to <- prometheus.MustNewConstMetric(gapsDesc, prometheus.GaugeValue, gaps[peer], peer)
+		to <- prometheus.MustNewConstMetric(pendingDesc, prometheus.GaugeValue, pending[peer], peer)
+	}
+}

@@ -1,0 +1,254 @@
+package homes
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/cluster/follow"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/server/region"
+)
+
+// The routes of the link. Each names a keyspace, at whose shard it is served.
+const (
+	routeReports  = "keyspaces"
+	routeKeys     = "keys"
+	routeHandOver = "promote"
+	routeSync     = "sync/"
+
+	argSpace  = "keyspace"
+	argPrefix = "prefix"
+	argDigest = "digest"
+)
+
+const (
+	// reportEvery is how often a leader asks each peer, and callWait how long it waits for one.
+	reportEvery, callWait = time.Second, 5 * time.Second
+)
+
+// question asks for the reports of the keyspaces that lie on the shard which it reaches.
+type question struct {
+	Digests map[string]uint64 `json:"digests"`
+	// Changed says that the caller has news, so the peer asks it back at once.
+	Changed bool `json:"changed,omitempty"`
+	Clocks  bool `json:"clocks,omitempty"`
+}
+
+func (s *Service) wakeOf(peer string) chan bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.wakes[peer] == nil {
+		s.wakes[peer] = make(chan bool, 2)
+	}
+	return s.wakes[peer]
+}
+
+func (s *Service) wake(peer string, changed bool) {
+	select {
+	case s.wakeOf(peer) <- changed:
+	default:
+	}
+}
+
+// wakeAll has this region and its peers exchange their reports now.
+func (s *Service) wakeAll() {
+	for _, peer := range s.o.Link.Peers() {
+		s.wake(peer, true)
+	}
+}
+
+func (s *Service) keepAsking(ctx context.Context, peer string) {
+	ticker := time.NewTicker(reportEvery)
+	defer ticker.Stop()
+	for wake := s.wakeOf(peer); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			s.askAll(ctx, peer, false)
+		case changed := <-wake:
+			s.askAll(ctx, peer, changed)
+		}
+	}
+}
+
+// askAll asks a peer about all keyspaces that name it, once for each of its shards. The order is random, so
+// that a shard which is down does not always use up the time.
+func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
+	all, _ := s.owned() // refresh reports the error
+	q := question{Digests: map[string]uint64{}, Changed: changed}
+	var names []string
+	for name, st := range all {
+		if slices.Contains(st.peers(), peer) {
+			q.Digests[name] = digest(st.Sites)
+			names = append(names, name)
+		}
+	}
+	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	round, cancel := context.WithTimeout(ctx, callWait)
+	defer cancel()
+	news := false
+	for _, first := range names {
+		if _, open := q.Digests[first]; !open {
+			continue
+		}
+		reports, err := callJSON[map[string]report](round, s, peer, region.Request{Route: routeReports, Args: about(first)}, q)
+		if err != nil {
+			s.look(first, func(sp *space) { sp.asked[peer] = err })
+		}
+		for name, r := range reports {
+			if prefixes, open := q.Digests[name]; open {
+				news = s.hear(ctx, name, peer, prefixes, r) || news
+			}
+			delete(q.Digests, name)
+		}
+		delete(q.Digests, first)
+	}
+	if news {
+		_ = s.refresh(ctx) // Lead repeats it, and logs the error.
+	}
+}
+
+func about(name string) map[string]string { return map[string]string{argSpace: name} }
+
+func callJSON[R any](ctx context.Context, s *Service, peer string, r region.Request, question any) (reply R, err error) {
+	if r.Body, err = json.Marshal(question); err != nil {
+		return reply, err
+	}
+	body, err := s.o.Link.Call(ctx, peer, r)
+	if err == nil {
+		err = json.Unmarshal(body, &reply)
+	}
+	return reply, err
+}
+
+// hear stores a peer's report, which was given for prefixes with a digest. It reports whether that is news.
+func (s *Service) hear(ctx context.Context, name, peer string, prefixes uint64, r report) (news bool) {
+	st, err := s.declared(name)
+	if st == nil {
+		return false
+	}
+	if before, heard := st.Reports[peer]; !heard || !reflect.DeepEqual(before, st.merged(peer, r)) {
+		news = true
+		err = s.amend(ctx, name, func(_ *cells.Tx, st *state) error {
+			if digest(st.Sites) != prefixes {
+				return fmt.Errorf("the rules of %s have just changed", name)
+			}
+			st.Reports[peer] = st.merged(peer, r)
+			return nil
+		})
+	}
+	s.look(name, func(sp *space) { sp.asked[peer] = err })
+	return news
+}
+
+func (s *Service) serveReports(ctx context.Context, c *region.Call) error {
+	var q question
+	if err := json.Unmarshal(c.Body, &q); err != nil {
+		return err
+	}
+	if err := s.o.Group.Barrier(ctx); err != nil {
+		return fmt.Errorf("%w: %w", region.ErrUnavailable, err)
+	}
+	if q.Changed {
+		s.wake(c.Peer, false)
+	}
+	reports := map[string]report{}
+	for name := range q.Digests {
+		first := name == c.Args[argSpace]
+		if !first && !s.o.Units.Get(unitOf(name)).Whole() {
+			continue
+		}
+		err := s.o.Store.View(ctx, name, func(tx *cells.Tx) (err error) {
+			reports[name], err = s.reportOf(tx, name, c.Peer, &q)
+			return err
+		})
+		if err != nil && first {
+			return err
+		}
+		if err != nil {
+			delete(reports, name)
+		}
+	}
+	return c.ReplyJSON(reports)
+}
+
+// reportOf gives no clock of a part that is being left. Else two regions could each leave it to the other.
+func (s *Service) reportOf(tx *cells.Tx, name, peer string, q *question) (report, error) {
+	st, err := s.read(tx.Reader, name)
+	if p, _, damage := s.o.Policies.Get(name); damage == nil && len(p.Regions) == 0 {
+		st = nil
+		s.noteLacked(lacked{name, peer})
+	}
+	r := st.reportTo(peer, q.Digests[name])
+	if err != nil || !q.Clocks {
+		return r, err
+	}
+	var stopped []string
+	s.look(name, func(sp *space) { stopped = sp.stopped })
+	for prefix, one := range r.Parts {
+		if p, err := tx.Part(prefix); err == nil && st.holds(prefix) && !slices.Contains(stopped, prefix) {
+			one.Clock = new(p.State.Clock())
+			r.Parts[prefix] = one
+		}
+	}
+	return r, nil
+}
+
+// Network returns the way of cluster/follow to the other regions.
+func (s *Service) Network() Network { return Network{s} }
+
+// Network implements follow.Network.
+type Network struct{ s *Service }
+
+// Call implements follow.Network. A quorum read also calls from a node that does not lead, where cluster/follow
+// knows of no barred peer. The questions for a life and for a page have no keys.
+func (n Network) Call(ctx context.Context, peer string, id cells.PartID, route string, body []byte) ([]byte, error) {
+	st, err := n.s.declared(id.Space)
+	if st == nil {
+		return nil, cmp.Or(err, errNoState(id.Space))
+	}
+	if route != follow.RouteLife && route != follow.RoutePage {
+		if err := n.s.allows(st, id, peer, true); err != nil {
+			return nil, cells.Refuse(cells.ErrUnavailable, "%v", err)
+		}
+	}
+	args := map[string]string{argSpace: id.Space, argPrefix: id.Prefix, argDigest: st.digestText()}
+	return n.s.o.Link.Call(ctx, peer, region.Request{Route: routeSync + route, Args: args, Body: body})
+}
+
+// Barrier implements follow.Network.
+func (n Network) Barrier(ctx context.Context) error { return n.s.o.Group.Barrier(ctx) }
+
+func (st *state) digestText() string { return strconv.FormatUint(digest(st.Sites), 16) }
+
+// serveSync lets cluster/follow answer a peer whose prefixes are the same from before the answer until after it.
+func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
+	id := cells.PartID{Space: c.Args[argSpace], Prefix: c.Args[argPrefix]}
+	check := func() error {
+		if err := s.o.Units.Get(unitOf(id.Space)).Slots(nil); err != nil {
+			return err
+		}
+		st, err := s.declared(id.Space)
+		if st != nil && st.digestText() != c.Args[argDigest] {
+			return fmt.Errorf("%w: the rules of %s have other prefixes in %s", region.ErrForbidden, id.Space, s.name)
+		}
+		return err
+	}
+	if err := check(); err != nil {
+		return err
+	}
+	reply, err := s.site.Serve(ctx, c.Peer, id, strings.TrimPrefix(c.Route, routeSync), c.Body)
+	if err = cmp.Or(err, check()); err != nil {
+		return err // It may have stored rows. Another try does no harm.
+	}
+	return c.Reply(reply)
+}

@@ -1,0 +1,219 @@
+package homes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/cluster/follow"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/server/region"
+)
+
+const (
+	// conflictsMax is how many conflicts the status shows, and conflictKeyBytesMax how much of each key.
+	conflictsMax, conflictKeyBytesMax = 100, 256
+
+	stateDiffers = "rules differ"
+)
+
+// Conflict is a key in which a join has hidden a concurrent value.
+type Conflict struct {
+	Time     time.Time `json:"time"`
+	Keyspace string    `json:"keyspace"`
+	Key      string    `json:"key"`
+	// Truncated says that Key is only the key's beginning.
+	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Conflicts counts the conflicts since this node has started, and keeps the last ones.
+type Conflicts struct {
+	now func() time.Time
+
+	mu     sync.Mutex
+	counts map[cells.PartID]int64
+	recent []Conflict
+}
+
+// NewConflicts returns an empty list.
+func NewConflicts(now func() time.Time) *Conflicts {
+	return &Conflicts{now: now, counts: map[cells.PartID]int64{}}
+}
+
+// Note is for cells.Options.Conflict.
+func (c *Conflicts) Note(id cells.PartID, key []byte) {
+	shown := key[:min(len(key), conflictKeyBytesMax)]
+	one := Conflict{c.now(), id.Space, strings.ToValidUTF8(string(shown), "\ufffd"), len(shown) < len(key)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts[id]++
+	c.recent = append(c.recent[max(len(c.recent)-conflictsMax+1, 0):], one)
+}
+
+// Report is a section of the status, for the keyspaces of this shard.
+func (s *Service) Report(ctx context.Context, status *region.Status) {
+	all, err := s.owned()
+	if err != nil {
+		status.Warnings = append(status.Warnings, err.Error())
+	}
+	followed := map[cells.PartID]follow.PartStatus{}
+	if s.site != nil {
+		for _, p := range s.site.Status(ctx) {
+			followed[p.Part] = p
+		}
+	}
+	for name, st := range all {
+		for prefix := range st.Parts {
+			row := region.KeyspaceStatus{Keyspace: name, Rule: prefix, Sites: st.rule(prefix).Regions, Home: st.home(prefix)}
+			p := followed[cells.PartID{Space: name, Prefix: prefix}]
+			row.Conflicts = s.o.Conflicts.count(cells.PartID{Space: name, Prefix: prefix})
+			row.State, row.LastError = s.describe(name, prefix, st, &p)
+			for _, peer := range p.Peers {
+				if peer.State != follow.Lacks {
+					row.Unsent = max(row.Unsent, int64(peer.Unsent))
+				}
+			}
+			if st.holds(prefix) && p.Part.Space != "" && p.Err == nil {
+				row.Keys = &p.Keys
+				row.Checksum = fmt.Sprintf("%016x", p.Checksum)
+			}
+			status.Keyspaces = append(status.Keyspaces, row)
+		}
+	}
+	s.reportLacked(status)
+	c := s.o.Conflicts
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, one := range slices.Backward(c.recent) {
+		if st := all[one.Keyspace]; st != nil && st.holds(st.Sites.RuleFor([]byte(one.Key)).Prefix) {
+			status.Details["conflicts"] = append(status.Details["conflicts"], one)
+		}
+	}
+}
+
+// describe returns the state of a part that needs attention most, and its cause.
+func (s *Service) describe(name, prefix string, st *state, p *follow.PartStatus) (state, cause string) {
+	if s.site == nil {
+		return "read-only", "this node has no region.name"
+	}
+	if declared, _, _ := s.o.Policies.Get(name); !reflect.DeepEqual(declared.Sites, st.Sites) {
+		return "declare it again", "the keys follow other rules than the policy, after a restore or a declaration that has not finished"
+	}
+	if why := st.difference(prefix); why != "" {
+		return stateDiffers, why
+	}
+	for _, peer := range st.holders(prefix) {
+		var failed error
+		if s.look(name, func(sp *space) { failed = sp.asked[peer] }); failed != nil {
+			return "unreachable", failed.Error()
+		}
+	}
+	for _, peer := range st.holders(prefix) {
+		if st.Reports[peer].Verdict == undeclared {
+			return "not declared in " + peer, ""
+		}
+	}
+	switch {
+	case !st.holds(prefix):
+		return "not held here", ""
+	case p.Err != nil:
+		return "starting", p.Err.Error()
+	case p.Part.Space == "":
+		return "starting", ""
+	}
+	done := 1.0
+	for _, peer := range p.Peers {
+		if err := st.allows(peer.Peer, prefix, true); err != nil {
+			return "not admitted: " + peer.Peer, st.objection(peer.Peer, prefix)
+		}
+		if peer.Err != nil {
+			state = string(peer.State)
+			cause = peer.Err.Error()
+		}
+		if peer.Phase == follow.Joining {
+			done = min(done, peer.Progress)
+		} else if peer.State != follow.OK {
+			done = 0
+		}
+	}
+	if syncs := slices.ContainsFunc(p.Peers, func(p follow.PeerStatus) bool { return p.State == follow.Syncing }); p.Filling || syncs {
+		return cmp.Or(state, fmt.Sprintf("filling, %d %%", min(int(100*done), 99))), cause
+	}
+	return cmp.Or(state, "ok"), cause
+}
+
+// measure notes the greatest lag of all parts behind each peer.
+func (s *Service) measure(ctx context.Context) {
+	lags := map[string]time.Duration{}
+	for _, p := range s.site.Status(ctx) {
+		for _, peer := range p.Peers {
+			if peer.State != follow.Lacks {
+				lags[peer.Peer] = max(lags[peer.Peer], peer.Lag)
+			}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lags = lags
+}
+
+func (s *Service) lag(peer string) (time.Duration, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lag, known := s.lags[peer]
+	return lag, known
+}
+
+var (
+	conflictsDesc = prometheus.NewDesc("varve_crdt_conflicts_total",
+		"Joins that have hidden a concurrent value of a key with regions.", []string{"keyspace"}, nil)
+	differsDesc = prometheus.NewDesc("varve_crdt_rules_differ",
+		"1 while another region declares a keyspace with other regions, homes or prefixes. Leaders report it.", []string{"keyspace"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (*Service) Describe(to chan<- *prometheus.Desc) {
+	to <- conflictsDesc
+	to <- differsDesc
+}
+
+// Collect implements prometheus.Collector.
+func (s *Service) Collect(to chan<- prometheus.Metric) {
+	all, _ := s.owned() // The status shows the error.
+	for name, st := range all {
+		if !s.look(name, func(*space) {}) {
+			continue
+		}
+		var conflicts, differs float64
+		for prefix := range st.Parts {
+			conflicts += float64(s.o.Conflicts.count(cells.PartID{Space: name, Prefix: prefix}))
+			if st.difference(prefix) != "" {
+				differs = 1
+			}
+		}
+		to <- prometheus.MustNewConstMetric(conflictsDesc, prometheus.CounterValue, conflicts, name)
+		to <- prometheus.MustNewConstMetric(differsDesc, prometheus.GaugeValue, differs, name)
+	}
+}
+
+func (c *Conflicts) count(id cells.PartID) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.counts[id]
+}
+
+// forget drops what is known of a deleted keyspace.
+func (c *Conflicts) forget(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.counts, func(id cells.PartID, _ int64) bool { return id.Space == name })
+	c.recent = slices.DeleteFunc(c.recent, func(one Conflict) bool { return one.Keyspace == name })
+}

@@ -1,0 +1,292 @@
+package samples
+
+import (
+	"context"
+	"encoding/binary"
+	"maps"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/forward"
+)
+
+const (
+	section = "samples"
+	// helloPause is how old the last hello may be without adding to the lag.
+	helloPause = 2 * time.Second
+	// pagingFor is how long a hello keeps this region from sending the peer's alerts. A peer that is as far
+	// behind promises nothing.
+	pagingFor = time.Minute
+	// marginMillis covers writes that have their log time, and not yet their place in the log.
+	marginMillis = 1000
+)
+
+// hello is this package's section. Its times are Unix milliseconds by the speaker's clock.
+type hello struct {
+	Offer offer `json:"offer"`
+	Time  int64 `json:"time"`
+	// Progress is that of all shards' queues for the hearer. It is nil while one is not known.
+	Progress *forward.Progress `json:"progress,omitempty"`
+	// Again has standing.Again by class, where there was a break.
+	Again map[string]int64 `json:"again,omitempty"`
+	// Rules are the working alerting rules of the shared tenants; see ruleKey.
+	Rules []uint64 `json:"rules,omitempty"`
+	// Unable ends the promises of earlier hellos. Else they last for pagingFor, since a region that starts or
+	// elects a leader has no working rules until their first round.
+	Unable bool `json:"unable,omitempty"`
+}
+
+// heard is a peer's last hello. It is never changed.
+type heard struct {
+	hello
+	at time.Time
+	// behind is how far the peer's queues were behind at the last hello that told.
+	behind   time.Duration
+	behindAt time.Time
+	// promised has the last hello that listed each rule.
+	promised map[uint64]time.Time
+}
+
+// paging is what Options.Paging has returned at some time.
+type paging struct {
+	rules   map[string][]uint64
+	failing bool
+	at      time.Time
+}
+
+// Report is what a node tells the first shard's leader. That of a follower is empty.
+type Report struct {
+	Shard  placement.Number            `json:"shard,omitempty"`
+	Queues map[string]forward.Progress `json:"queues,omitempty"`
+	Rules  map[string][]uint64         `json:"rules,omitempty"`
+}
+
+type reported struct {
+	Report
+	at time.Time
+}
+
+func (s *Service) report() (r Report) {
+	if !s.o.Group.View().Here {
+		return r
+	}
+	r = Report{Shard: placement.First, Queues: map[string]forward.Progress{}}
+	if s.o.Cluster != nil {
+		r.Shard = s.o.Cluster.Shard
+	}
+	if p := s.paging.Load(); s.o.Now().Sub(p.at) < sharingFor {
+		r.Rules = p.rules
+	}
+	for _, peer := range s.o.Link.Peers() {
+		if p, ok := s.o.Progress(peer); ok {
+			r.Queues[peer] = p
+		}
+	}
+	return r
+}
+
+// Exchange takes a report at the first shard's leader, and returns the sharing.
+func (s *Service) Exchange(_ context.Context, r Report) (*Sharing, error) {
+	if r.Shard != 0 {
+		s.mu.Lock()
+		s.reports[r.Shard] = reported{r, s.o.Now()}
+		s.mu.Unlock()
+	}
+	v, err := s.decided()
+	if err != nil {
+		return nil, err
+	}
+	return v.Sharing, nil
+}
+
+// decided returns the view of the first shard's leader.
+func (s *Service) decided() (*view, error) {
+	v, err := s.sharing()
+	if err == nil && (v.term == 0 || v.term != s.o.Group.View().OwnTerm()) {
+		err = errUnknown
+	}
+	return v, err
+}
+
+// allReports returns the last report of each shard, which is empty if there is none.
+func (s *Service) allReports() []reported {
+	all := []reported{{s.report(), s.o.Now()}}
+	if s.o.Cluster == nil {
+		return all
+	}
+	serving := s.o.Cluster.Serving()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, shard := range serving {
+		if shard != placement.First {
+			all = append(all, s.reports[shard])
+		}
+	}
+	return all
+}
+
+func (s *Service) say(_ context.Context, peer string) (any, error) {
+	v, err := s.decided()
+	if err != nil {
+		return nil, err
+	}
+	reports := s.allReports()
+	now := s.o.Now()
+	h := v.helloTo(peer, reports, now.UnixMilli())
+	h.Unable = s.paging.Load().failing || s.lag(peer) >= pagingFor // With a lag its rules may lack what the peer sees.
+	if h.Unable {
+		return h, nil
+	}
+	for _, r := range reports {
+		for tenant, rules := range r.Rules {
+			if now.Sub(r.at) < sharingFor && s.Shares(peer, tenant) == nil {
+				for _, rule := range rules {
+					h.Rules = append(h.Rules, s.ruleKey(tenant, rule))
+				}
+			}
+		}
+	}
+	return h, nil
+}
+
+// helloTo returns a hello without rules.
+func (s *Sharing) helloTo(peer string, reports []reported, now int64) hello {
+	h := hello{Offer: s.offerTo(peer), Time: now, Progress: joinQueues(reports, peer), Again: map[string]int64{}}
+	if h.Progress != nil {
+		h.Progress.Since = max(h.Progress.Since, s.Since[peer])
+	}
+	againOf := func(class string) int64 {
+		is := s.Classes[class][peer]
+		if is.Again != 0 && is.Admitted && !is.Flows { // The peer may think that the break has ended.
+			return now
+		}
+		return is.Again
+	}
+	rest := againOf(everyone)
+	for class := range s.Classes {
+		if again := againOf(class); class == everyone || again != 0 && again != rest {
+			h.Again[class] = again
+		}
+	}
+	return h
+}
+
+// latestSince returns Sharing.Since after the reports of the other shards.
+func (s *Service) latestSince(before map[string]int64, peers []string) map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]int64{}
+	for _, peer := range peers {
+		all[peer] = before[peer]
+		for _, r := range s.reports {
+			all[peer] = max(all[peer], r.Queues[peer].Since)
+		}
+	}
+	return all
+}
+
+// joinQueues returns the time in which all shards have delivered. An old report is still true.
+func joinQueues(reports []reported, peer string) (all *forward.Progress) {
+	for _, r := range reports {
+		p, ok := r.Queues[peer]
+		if !ok {
+			return nil
+		}
+		if all != nil {
+			p = forward.Progress{Since: max(all.Since, p.Since), Through: min(all.Through, p.Through), Began: max(all.Began, p.Began)}
+		}
+		all = &p
+	}
+	return all
+}
+
+// ruleKey covers the label, since regions with different labels could each leave an alert to the other.
+func (s *Service) ruleKey(tenant string, rule uint64) uint64 {
+	return xxh3.Hash(binary.BigEndian.AppendUint64([]byte(tenant+"\xff"+s.o.Label), rule))
+}
+
+// listen decodes the hellos that are new.
+func (s *Service) listen() {
+	all := map[string]*heard{}
+	for _, peer := range s.o.Link.Peers() {
+		last := s.heardOf(peer)
+		h := &heard{behindAt: s.started}
+		if last != nil {
+			h.behind = last.behind
+			h.behindAt = last.behindAt
+		}
+		said, ok := s.o.Link.Hear(peer, section, &h.hello)
+		if all[peer] = last; !ok {
+			continue
+		}
+		h.at = said.At
+		if h.Progress != nil {
+			h.behind = time.Duration(h.Time-h.Progress.Through) * time.Millisecond
+			h.behindAt = h.at
+		}
+		h.notePromises(last)
+		all[peer] = h
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.Copy(s.heard, all)
+}
+
+// notePromises adds the rules of a hello to what still holds of those before it. Last may be nil.
+func (h *heard) notePromises(last *heard) {
+	h.promised = make(map[uint64]time.Time, len(h.Rules))
+	if last != nil && !h.Unable {
+		maps.Copy(h.promised, last.promised)
+		maps.DeleteFunc(h.promised, func(_ uint64, at time.Time) bool { return h.at.Sub(at) >= pagingFor })
+	}
+	for _, rule := range h.Rules {
+		h.promised[rule] = h.at
+	}
+}
+
+func (s *Service) heardOf(peer string) *heard {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.heard[peer]
+}
+
+// lag returns the age of the oldest sample that a peer may have and this region lacks. It compares no clocks
+// of different regions.
+func (s *Service) lag(peer string) time.Duration {
+	h := s.heardOf(peer)
+	if h == nil {
+		return s.o.Now().Sub(s.started)
+	}
+	if age := s.o.Now().Sub(h.behindAt); age > helloPause {
+		return h.behind + age
+	}
+	return h.behind
+}
+
+// Delivered returns the log time of a peer in which it has sent all samples of a tenant here, by its last
+// hello. It returns false if the tenant is not shared, or there is no such time.
+func (s *Service) Delivered(peer, tenant string) (p forward.Progress, ok bool) {
+	h := s.heardOf(peer)
+	if h == nil || h.Progress == nil || s.Shares(peer, tenant) != nil || !lookUp(h.Offer.Lines, classOf(tenant)).Admitted {
+		return p, false
+	}
+	p = *h.Progress
+	p.Through -= marginMillis
+	if again := lookUp(h.Again, classOf(tenant)); again > 0 { // Other shards may skip the tenant while their sharing holds.
+		p.Since = max(p.Since, again+sharingFor.Milliseconds())
+	}
+	return p, p.Through >= p.Since
+}
+
+// SentElsewhere reports whether an alert is left to the peer that its label names. In doubt it is not.
+func (s *Service) SentElsewhere(tenant string, rule uint64, alert labels.Labels) bool {
+	h := s.heardOf(alert.Get(s.o.Label))
+	if h == nil {
+		return false
+	}
+	at, promised := h.promised[s.ruleKey(tenant, rule)]
+	return promised && s.o.Now().Sub(at) < pagingFor
+}

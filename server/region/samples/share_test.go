@@ -1,0 +1,262 @@
+package samples
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/forward"
+)
+
+// federation is some regions that hear each other when a test says so.
+type federation struct {
+	t       *testing.T
+	lines   map[string]map[string][]string
+	sharing map[string]*Sharing
+	peers   map[string][]string // nil: all others
+	now     int64
+}
+
+var everyRegion = []string{"ap", "eu", "us"}
+
+func newFederation(t *testing.T) *federation {
+	f := &federation{t: t, lines: map[string]map[string][]string{}, sharing: map[string]*Sharing{}}
+	for _, name := range everyRegion {
+		f.lines[name] = map[string][]string{}
+		f.sharing[name] = new(Sharing)
+	}
+	return f
+}
+
+func (f *federation) set(region, tenant, regions string) {
+	f.lines[region][tenant] = strings.Fields(regions)
+}
+
+// hear has a region decide after the hellos of some others. Its sharing passes through the stored form.
+func (f *federation) hear(region string, from ...string) {
+	peers := slices.DeleteFunc(slices.Clone(everyRegion), func(name string) bool { return name == region })
+	if f.peers != nil {
+		peers = f.peers[region]
+	}
+	offers := map[string]offer{}
+	for _, peer := range from {
+		if peer != region && f.sharing[peer].Classes != nil {
+			offers[peer] = f.sharing[peer].offerTo(region)
+		}
+	}
+	f.now++
+	row, err := json.Marshal(f.sharing[region].next(region, Policy{peers, maps.Clone(f.lines[region])}, offers, f.now))
+	if err == nil {
+		f.sharing[region], err = decodeRow(row)
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *federation) settle(regions ...string) {
+	for range 4 {
+		for _, name := range regions {
+			f.hear(name, regions...)
+		}
+	}
+}
+
+func (f *federation) standing(from, to, tenant string) standing {
+	return lookUp(f.sharing[from].Classes, classOf(tenant))[to]
+}
+
+// expect compares who sends a tenant to whom. A peer that gets no history has a question mark.
+func (f *federation) expect(tenant, want string) {
+	f.t.Helper()
+	var got []string
+	for _, from := range everyRegion {
+		for _, to := range everyRegion {
+			if !f.standing(from, to, tenant).Flows {
+				continue
+			}
+			if got = append(got, from+">"+to); f.sharing[from].veto(to, classOf(tenant)) != "" {
+				got[len(got)-1] += "?"
+			}
+		}
+	}
+	if strings.Join(got, " ") != want {
+		f.t.Errorf("%s flows %q, want %q", tenant, got, want)
+	}
+}
+
+func TestAReaderNeedsAllHolders(t *testing.T) {
+	f := newFederation(t)
+	f.set("eu", "a", "eu us")
+	f.set("us", "a", "eu us ap")
+	f.set("ap", "a", "*")
+	f.settle("us", "ap")
+	f.expect("a", "")
+	if why := f.sharing["us"].undecided("ap"); !strings.Contains(why, "eu") {
+		t.Errorf("us waits for %q", why)
+	}
+	f.settle(everyRegion...)
+	f.expect("a", "eu>us us>eu")
+	f.set("ap", "a", "us ap") // A newcomer does not part two regions.
+	f.settle(everyRegion...)
+	f.expect("a", "eu>us us>eu")
+	f.set("eu", "a", "eu") // Its samples are still at us.
+	f.settle(everyRegion...)
+	f.expect("a", "")
+	f.set("eu", "a", "*")
+	f.set("ap", "a", "*")
+	f.settle(everyRegion...)
+	f.expect("a", "ap>eu ap>us eu>ap eu>us us>ap us>eu")
+	if back, first := f.standing("eu", "us", "a").Again, f.standing("eu", "ap", "a").Again; back <= 0 || first > 0 {
+		t.Errorf("samples flow again since %d, and for the first time since %d", back, first)
+	}
+}
+
+func TestALaterHolderKeepsItsHistoryFromAReader(t *testing.T) {
+	f := newFederation(t)
+	f.set("us", "a", "*")
+	f.set("ap", "a", "*")
+	f.settle("us", "ap")
+	f.expect("a", "ap>us us>ap")
+	f.set("eu", "a", "eu us")
+	f.settle(everyRegion...)
+	f.expect("a", "ap>us eu>us us>ap? us>eu")
+}
+
+// The regions are a chain, and each peers only with its neighbours.
+func TestHistoryCarriesTheWordOfItsOrigin(t *testing.T) {
+	f := newFederation(t)
+	f.peers = map[string][]string{"eu": {"us"}, "us": {"eu", "ap"}, "ap": {"us", "sa"}, "sa": {"ap"}}
+	f.lines["sa"] = map[string][]string{}
+	f.sharing["sa"] = new(Sharing)
+	for region := range f.peers {
+		f.set(region, "a", "*")
+	}
+	reads := func(from, to string, want bool) {
+		t.Helper()
+		if why := f.sharing[from].veto(to, classOf("a")); !f.standing(from, to, "a").Flows || why == "" != want {
+			t.Errorf("%s reads at %s: %+v, %q", to, from, f.standing(from, to, "a"), why)
+		}
+	}
+	f.settle("us", "ap", "sa")
+	f.set("eu", "a", "eu us ap")
+	f.settle("eu", "us")
+	reads("us", "ap", false) // It would pass them on before it has heard of eu.
+	f.settle("eu", "us", "ap", "sa")
+	reads("us", "ap", true)
+	reads("ap", "us", true)
+	reads("ap", "sa", false)
+	f.set("eu", "a", "eu us ap sa")
+	f.settle("eu", "us", "ap", "sa")
+	reads("ap", "sa", true)
+	reads("sa", "ap", true)
+}
+
+func TestALineOverridesTheStarWithoutABreakOrAName(t *testing.T) {
+	f := newFederation(t)
+	f.set("eu", "*", "eu us")
+	f.set("us", "*", "*")
+	f.set("eu", "secret", "eu")
+	f.settle("eu", "us")
+	f.set("eu", "open", "*")
+	f.settle("eu", "us")
+	f.expect("secret", "")
+	f.expect("open", "eu>us us>eu")
+	f.expect("other", "eu>us us>eu")
+	told, err := json.Marshal(f.sharing["eu"].offerTo("us"))
+	if again := f.standing("eu", "us", "open").Again; err != nil || again > 0 || strings.Contains(string(told), "secret") {
+		t.Errorf("a break at %d, or a name in %s: %v", again, told, err)
+	}
+}
+
+// Policies change and hellos arrive at random. Each region sends its own samples and copies all that it has.
+func TestNoSampleReachesARegionThatItsWriterNeverAllowed(t *testing.T) {
+	choices := []string{"", "*", "eu us", "us ap", "eu ap", "eu us ap"}
+	relayed := 0
+	for seed := range uint64(150) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		f := newFederation(t)
+		allowed, has := map[[2]string]bool{}, map[[2]string]bool{} // by writer and region
+		for range 60 {
+			region, other := everyRegion[random.IntN(3)], everyRegion[random.IntN(3)]
+			if random.IntN(8) == 0 || len(f.lines[region]) == 0 {
+				f.set(region, []string{"a", "*"}[random.IntN(2)], choices[random.IntN(len(choices))])
+			}
+			f.hear(region, other)
+			for _, to := range everyRegion {
+				way := [2]string{region, to}
+				allowed[way] = allowed[way] || allows(lookUp(f.lines[region], "a"), to)
+				if !f.standing(region, to, "a").Flows || !f.standing(to, region, "a").Flows {
+					continue
+				}
+				has[way] = true
+				for _, writer := range everyRegion {
+					if writer != to && has[[2]string{writer, region}] && f.sharing[region].veto(to, classOf("a")) == "" {
+						has[[2]string{writer, to}] = true
+						relayed++
+					}
+				}
+			}
+			for way := range has {
+				if !allowed[way] {
+					t.Fatalf("seed %d: samples of %s have reached %s", seed, way[0], way[1])
+				}
+			}
+		}
+	}
+	if relayed == 0 {
+		t.Error("no region has copied the samples of a third")
+	}
+}
+
+func TestTheSlowestShardCounts(t *testing.T) {
+	of := func(since, through int64) reported {
+		return reported{Report: Report{Queues: map[string]forward.Progress{"us": {Since: since, Through: through}}}}
+	}
+	if got := joinQueues([]reported{of(1, 8), of(3, 9)}, "us"); *got != (forward.Progress{Since: 3, Through: 8}) {
+		t.Errorf("two shards have delivered %+v", got)
+	}
+	if got := joinQueues([]reported{of(1, 8), {}}, "us"); got != nil {
+		t.Errorf("a silent shard has delivered %+v", got)
+	}
+}
+
+func TestAGapOutlastsItsShard(t *testing.T) {
+	of := func(since int64) reported {
+		return reported{Report: Report{Queues: map[string]forward.Progress{"us": {Since: since, Through: 9}}}}
+	}
+	leader := &Service{reports: map[placement.Number]reported{2: of(5)}}
+	stored := leader.latestSince(nil, []string{"us"})
+	later := Sharing{Since: new(Service).latestSince(stored, []string{"us"})}
+	if got := later.helloTo("us", []reported{of(1)}, 10).Progress; got.Since != 5 {
+		t.Errorf("without the shard, the next leader tells %+v", got)
+	}
+}
+
+// One region hears of the other's admission first, and must not count the samples that the other still skips.
+func TestABreakLastsUntilTheSenderSends(t *testing.T) {
+	f := newFederation(t)
+	f.set("us", "a", "*")
+	for _, regions := range []string{"*", "eu"} {
+		f.set("eu", "a", regions)
+		f.settle("eu", "us")
+	}
+	f.set("eu", "a", "*")
+	f.hear("eu", "us")
+	f.hear("us", "eu")
+	f.expect("a", "us>eu")
+	if again := lookUp(f.sharing["eu"].helloTo("us", nil, f.now).Again, classOf("a")); again != f.now {
+		t.Errorf("at %d, eu tells that it sends since %d", f.now, again)
+	}
+}
+
+func TestARequestThatIsTooLargeForTheLinkIsHalved(t *testing.T) {
+	if _, err := new(Service).Write(t.Context(), "us", "a", "", make([]byte, bodyBytesMax+1)); !errors.Is(err, forward.ErrTooLarge) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,132 @@
+package samples
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/tenant"
+)
+
+// The body of a request is remote write 2.0 in snappy, and the reply a forward.Refusal in JSON.
+const (
+	routeWrite = "write"
+	argTenant  = "tenant"
+	argDigest  = "deletions"
+)
+
+const (
+	// reasonBytesMax bounds the text of a refusal.
+	reasonBytesMax = 1000
+	// bodyBytesMax bounds a request, so that it fits into a frame of the link and crosses before its timeout.
+	bodyBytesMax = 16 << 20
+)
+
+var errTooLarge error = &region.Error{Code: "samples-too-large", Text: forward.ErrTooLarge.Error()}
+
+// Storage is the way to the database, past relabelling, HA pairs and the tenants' rates.
+type Storage struct {
+	*tenant.Registry
+	Writes    *ingest.Handler
+	Recognize func(series.TenantID) series.Known
+	Appender  ingest.Appender
+}
+
+// Deletions implements forward.Regions.
+func (s *Service) Deletions(ctx context.Context, peer, tenant string, epoch uint64) (string, []forward.Deletion, error) {
+	if s.o.Deletions == nil {
+		return "", nil, nil
+	}
+	return s.o.Deletions(ctx, peer, tenant, epoch)
+}
+
+// Write implements forward.Regions.
+func (s *Service) Write(ctx context.Context, peer, tenant, digest string, body []byte) (r forward.Refusal, err error) {
+	if len(body) > bodyBytesMax {
+		return r, forward.ErrTooLarge
+	}
+	args := map[string]string{argTenant: tenant, argDigest: digest}
+	reply, err := s.o.Link.Call(ctx, peer, region.Request{Route: routeWrite, Args: args, Body: body})
+	if errors.Is(err, errTooLarge) {
+		return r, forward.ErrTooLarge
+	}
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(reply, &r); err != nil {
+		return r, fmt.Errorf("read the response of %s: %w", peer, err)
+	}
+	s.noteRefusal(way{s.o.Link.Name(), peer}, tenant, r)
+	return r, nil
+}
+
+func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
+	name := c.Args[argTenant]
+	if err := s.Shares(c.Peer, name); errors.Is(err, forward.ErrNotShared) {
+		return fmt.Errorf("%w: %w", region.ErrForbidden, err)
+	} else if err != nil {
+		return fmt.Errorf("%w: %w", region.ErrUnavailable, err)
+	}
+	if s.o.Admit != nil {
+		done, err := s.o.Admit(c.Peer, name, c.Args[argDigest])
+		if err != nil {
+			return fmt.Errorf("%w: %w", region.ErrUnavailable, err)
+		}
+		defer done()
+	}
+	recognize := func() series.Known {
+		if t, ok := s.o.Storage.Find(name); ok {
+			return s.o.Storage.Recognize(t.ID)
+		}
+		return nil
+	}
+	store := func(b *series.Batch) (series.Outcome, error) { return s.Append(ctx, name, b) }
+	outcome, err := s.o.Storage.Writes.Receive(ctx, c.Body, recognize, store)
+	r := refusalOf(outcome.Refused)
+	switch {
+	case errors.Is(err, ingest.ErrTooLarge):
+		return errTooLarge
+	case err != nil:
+		return fmt.Errorf("%w: %s", region.ErrUnavailable, err.Error())
+	}
+	s.metrics.received.WithLabelValues(c.Peer).Add(float64(outcome.Samples + outcome.Histograms))
+	s.metrics.refused.WithLabelValues(c.Peer).Add(float64(r.Samples + r.Histograms))
+	s.noteRefusal(way{c.Peer, s.o.Link.Name()}, name, r)
+	return c.ReplyJSON(r)
+}
+
+// Append stores samples that come from a peer. A tenant beyond tenants.max has them refused, since an error
+// would hold up the peer's other tenants.
+func (s *Service) Append(ctx context.Context, name string, b *series.Batch) (outcome series.Outcome, err error) {
+	t, err := s.o.Storage.Register(name)
+	if errors.Is(err, tenant.ErrTooMany) {
+		outcome.Refused.Add(reasonTenants, len(b.Timestamps), len(b.Histograms), len(b.Exemplars), func() (string, string) {
+			return "{}", err.Error()
+		})
+		return outcome, nil
+	}
+	if err != nil {
+		return outcome, err
+	}
+	b.Source = series.FromPeer
+	return s.o.Storage.Appender.Append(ctx, t.ID, b)
+}
+
+const reasonTenants series.Reason = "too_many_tenants"
+
+func refusalOf(refused series.Refusals) (r forward.Refusal) {
+	for _, one := range refused.All() {
+		r.Samples += uint64(one.Samples)
+		r.Histograms += uint64(one.Histograms)
+		r.Exemplars += uint64(one.Exemplars)
+	}
+	if !refused.Empty() {
+		r.Reason = fmt.Sprintf("%.*s", reasonBytesMax, refused.String())
+	}
+	return r
+}

@@ -1,0 +1,283 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/region/catchup"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
+)
+
+const (
+	methodCatchUp = "region-catch-up" // catchup.Service.Answer
+	// copyReadMax bounds the read of one slice by another region.
+	copyReadMax = 30 * time.Minute
+)
+
+// regionStore implements catchup.Samples, catchup.Shard and catchup.Cluster.
+type regionStore struct {
+	b        *base
+	ruler    *ruling
+	engine   *query.Engine                   // bounds the reads of other regions
+	deleters func(tenant string) api.Deleter // nil on a single node
+}
+
+// catchUpPart closes gaps and spreads deletions. It follows the part that exchanges samples.
+func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string) api.Deleter) part {
+	route := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
+	p := part{name: "gaps of regions", routes: []door.Route{
+		route.Accepting("from start end label").On("POST", "/api/v1/admin/regions/copy", b.copyHistory),
+		route.Accepting("from").On("DELETE", "/api/v1/admin/regions/copy", b.copyHistory),
+		route.On("GET", "/api/v1/admin/regions/copy", b.copyHistory),
+	}}
+	if b.regions.link == nil {
+		return p
+	}
+	n := b.node
+	limits := queryLimits(n, b.config, b.memory)
+	limits.Timeout = copyReadMax
+	limits.SeriesMax = -1
+	limits.BytesMax = -1
+	limits.LedgerMax = -1
+	limits.MemoryUse = b.memory.Use("region reads")
+	store := regionStore{b, ruler, query.New(limits), deleters}
+	o := catchup.Options{
+		Link: b.regions.link, Sharing: b.regions.samples, Samples: store, Shard: store, Rows: b.rows, Ready: b.useRegions, Group: group,
+		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
+	}
+	if b.common != nil {
+		o.Cluster = store
+	}
+	s := catchup.New(o)
+	if b.common != nil {
+		serveAtLeader(b.common, methodCatchUp, s.Answer)
+	}
+	b.regions.catchUp = s
+	b.regions.board.Report(s.Report)
+	p.jobs = []job{{"gaps and deletions of regions", s.Run}}
+	return p
+}
+
+// queuedDeletions is samples.Options.Deletions. It reads this shard's deletions after the digest, so it has
+// all that the digest stands for.
+func (b *base) queuedDeletions(ctx context.Context, peer, name string, epoch uint64) (digest string, later []forward.Deletion, err error) {
+	if digest, err = b.regions.catchUp.Digest(ctx, peer, name); err != nil {
+		return "", nil, err
+	}
+	if b.common != nil && b.common.Replica().Deletions().Busy {
+		return "", nil, errors.New("this node has yet to carry out a deletion, and samples wait for it")
+	}
+	erased, err := b.db.Erased(epoch)
+	for _, e := range erased {
+		if e.Tenant == b.tenantNumber(name) {
+			later = append(later, forward.Deletion{Selectors: e.Selectors, Min: e.Min, Max: e.Max})
+		}
+	}
+	return digest, later, err
+}
+
+// withRegions completes the query API: deletions reach other regions, and queries warn of open gaps.
+func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api.Deps {
+	if deleters != nil {
+		deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter { return deleters(forwardedCaller(ctx).Tenant) }
+	}
+	if b.regions.link == nil {
+		return deps
+	}
+	deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter {
+		name := forwardedCaller(ctx).Tenant
+		return regionDeleter{regionStore{b: b, deleters: deleters}.deleter(name), b.regions.catchUp, name}
+	}
+	deps.Warning = func(ctx *fasthttp.RequestCtx, end int64) error {
+		name := forwardedCaller(ctx).Tenant
+		return b.regions.catchUp.Warning(end, func(lacking string) bool {
+			return readsSeveral(ctx) && name == tenant.All || slices.Contains(strings.Split(name, tenant.Separator), lacking)
+		})
+	}
+	return deps
+}
+
+// regionDeleter deletes in all regions that share a tenant.
+type regionDeleter struct {
+	api.Deleter
+	all    *catchup.Service
+	tenant string
+}
+
+// Delete implements api.Deleter.
+func (d regionDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
+	return d.all.Delete(ctx, d.tenant, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+}
+
+func (s regionStore) deleter(name string) api.Deleter {
+	if s.deleters != nil {
+		return s.deleters(name)
+	}
+	return deleter{s.b.db, s.b.delete, s.b.tenantNumber(name)}
+}
+
+// Delete implements catchup.Samples.
+func (s regionStore) Delete(ctx context.Context, name string, d tsdb.Deletion) (api.Deleted, error) {
+	if s.b.common == nil && s.b.tenantNumber(name) == tenant.None {
+		return api.Deleted{}, nil
+	}
+	return s.deleter(name).Delete(ctx, d.Selectors, d.Min, d.Max)
+}
+
+// Deleting implements catchup.Samples.
+func (s regionStore) Deleting(_ context.Context, name string) (bool, error) {
+	list, err := s.deleter(name).Deletions()
+	reports, _ := list.([]tsdb.DeletionReport)
+	return slices.ContainsFunc(reports, func(r tsdb.DeletionReport) bool { return r.State == tsdb.DeletionRunning }), err
+}
+
+// Read implements catchup.Samples.
+func (s regionStore) Read(ctx context.Context, name string, f func(context.Context, storage.Queryable, *query.Budget) error) error {
+	id := s.b.tenantNumber(name)
+	if id == tenant.None {
+		return nil
+	}
+	ctx, budget, leave, err := s.engine.AdmitStream(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	return s.b.reads.run(ctx, id, func(from storage.Queryable) error { return f(ctx, from, budget.Streaming()) })
+}
+
+// Append implements catchup.Samples.
+func (s regionStore) Append(ctx context.Context, name string, batch *series.Batch) (series.Outcome, error) {
+	return s.b.regions.samples.Append(ctx, name, batch)
+}
+
+// Registered implements catchup.Samples.
+func (s regionStore) Registered(name string) (at time.Time) {
+	if t, ok := s.b.known.Find(name); ok {
+		return t.Registered
+	}
+	return at
+}
+
+// WrittenSince implements catchup.Shard.
+func (s regionStore) WrittenSince(name string, at int64) ([]tsdb.Span, error) {
+	if id := s.b.tenantNumber(name); id != tenant.None {
+		return s.b.db.WrittenSince(id, at)
+	}
+	return nil, nil
+}
+
+// StoredSpan implements catchup.Shard.
+func (s regionStore) StoredSpan(name string) (tsdb.Span, error) {
+	return s.b.db.StoredSpan(s.b.tenantNumber(name))
+}
+
+// Recorded implements catchup.Shard.
+func (s regionStore) Recorded(name string) (metrics []string, err error) {
+	report, err := s.ruler.Report(s.b.tenantNumber(name))
+	if !s.ruler.first {
+		report, err = s.ruler.ReportNamed(name)
+	}
+	for _, group := range report.Groups {
+		for _, rule := range group.Rules {
+			if rule.Alerting == nil {
+				metrics = append(metrics, rule.Name)
+			}
+		}
+	}
+	return metrics, err
+}
+
+// StoreID implements catchup.Shard.
+func (s regionStore) StoreID() string { return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin)) }
+
+// Shards implements catchup.Cluster.
+func (s regionStore) Shards() (own placement.Number, others []placement.Number, ended int) {
+	own = s.b.common.Shards().Shard()
+	m := s.b.common.Shards().Newest()
+	for _, shard := range m.Shards {
+		if shard.State == placement.Ended {
+			ended++
+		}
+	}
+	return own, slices.DeleteFunc(m.Serving(), func(n placement.Number) bool { return n == own }), ended
+}
+
+// Ask implements catchup.Cluster.
+func (s regionStore) Ask(ctx context.Context, shard placement.Number, q catchup.Question) (catchup.Reply, error) {
+	return askLeader[catchup.Reply](ctx, s.b.common, shard, methodCatchUp, q)
+}
+
+// copyHistory begins or cancels a copy from another region, and lists the copies of the caller's tenant.
+func (b *base) copyHistory(ctx *fasthttp.RequestCtx) {
+	s := b.regions.catchUp
+	if s == nil {
+		failAPI(ctx, kindBadData, "this node belongs to no region: set region.name")
+		return
+	}
+	name := forwardedCaller(ctx).Tenant
+	peer := string(ctx.QueryArgs().Peek("from"))
+	var err error
+	switch {
+	case ctx.IsDelete():
+		err = s.Cancel(context.Background(), peer, name)
+	case ctx.IsPost():
+		var h catchup.History
+		if h, err = parseHistory(ctx.QueryArgs()); err == nil {
+			err = s.Copy(context.Background(), peer, name, h)
+		}
+	}
+	var copies []catchup.Copy
+	if err == nil {
+		copies, err = s.Copies(context.Background(), name)
+	}
+	switch {
+	case errors.Is(err, catchup.ErrRefused):
+		failAPI(ctx, kindBadData, err.Error())
+	case err != nil:
+		failAPI(ctx, kindUnavailable, err.Error())
+	default:
+		succeedAPI(ctx, map[string]any{"copies": copies})
+	}
+}
+
+func parseHistory(args *fasthttp.Args) (h catchup.History, err error) {
+	for name, into := range map[string]*int64{"start": &h.Start, "end": &h.End} {
+		text := string(args.Peek(name))
+		if text == "" && name == "end" {
+			continue
+		}
+		at, err := time.Parse(time.RFC3339Nano, text)
+		if seconds, fault := strconv.ParseInt(text, 10, 40); fault == nil {
+			at = time.Unix(seconds, 0)
+		} else if err != nil {
+			return h, fmt.Errorf("%w: %s is %q, and has to be Unix seconds or RFC 3339", catchup.ErrRefused, name, text)
+		}
+		*into = at.UnixMilli()
+	}
+	if args.Has("end") && h.End <= max(h.Start, 0) {
+		return h, fmt.Errorf("%w: end has to lie after start, and after 1970", catchup.ErrRefused)
+	}
+	h.Name, h.Value, _ = strings.Cut(string(args.Peek("label")), "=")
+	if args.Has("label") && (h.Name == "" || h.Value == "" || h.Name == series.MetricName || !utf8.Valid(args.Peek("label"))) {
+		return h, fmt.Errorf("%w: label has to be like region=us", catchup.ErrRefused)
+	}
+	return h, nil
+}

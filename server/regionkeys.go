@@ -1,0 +1,93 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/follow"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/server/region/homes"
+)
+
+// promoteMax bounds a promotion, with the search for its shard's leader.
+const promoteMax = 30 * time.Second
+
+// regionKeysPart serves the keyspaces with regions. Without a link it only reads those that a backup has brought.
+func (v *values) regionKeysPart(context.Context) (part, error) {
+	b, n := v.base, v.base.node
+	link := b.regions.link
+	conflicts := homes.NewConflicts(n.options.Now)
+	store := cells.New(v.transactions, cells.Options{
+		Family: keyspace.Regional, Now: n.options.Now, Units: v.units, Conflict: conflicts.Note, Memory: b.memory.Use("keyspaces"),
+	})
+	o := homes.Options{
+		Link: link, Store: store, Policies: v.policies, Units: v.units, Group: v.own, Ready: b.useRegions, Conflicts: conflicts,
+		Memory: b.memory.Use("keyspaces"), Log: n.log,
+	}
+	if b.common != nil {
+		shards := b.common.Shards()
+		o.Shards = &homes.Shards{Map: shards.Newest, Client: shards.Client, Server: shards.Server}
+	}
+	service := homes.New(o)
+	v.sites.regions = service
+	v.sites.remarks = service.Remarks
+	v.sites.repair = service.Repair
+	b.regions.board.Report(service.Report)
+	promote := func(ctx *fasthttp.RequestCtx) { v.promote(ctx, service) }
+	route := nodeAdmin.On("POST", "/api/v1/admin/regions/promote", promote).Accepting("keyspace prefix force").OnShard1()
+	p := part{name: "keys of regions", routes: []door.Route{route.At(door.AtLeader)}}
+	if link == nil {
+		return p, nil
+	}
+	site := follow.New(store, service.Network(), follow.Options{
+		Name: link.Name(), Now: n.options.Now, Believed: v.clock.now, Logger: n.log, ScrubRate: int64(b.config.Storage.ScrubRate),
+	})
+	quorum := follow.NewQuorum(site, store)
+	service.Connect(site, quorum)
+	p.close = infallible(quorum.Close)
+	n.registry.MustRegister(site, service)
+	p.jobs = []job{{p.name, service.Lead}}
+	return p, nil
+}
+
+// promote makes this region the home of a keyspace, or of one of its rules.
+func (v *values) promote(request *fasthttp.RequestCtx, service *homes.Service) {
+	args := request.QueryArgs()
+	name, prefix := string(args.Peek("keyspace")), string(args.Peek("prefix"))
+	force, err := strconv.ParseBool(string(args.Peek("force")))
+	if err != nil && args.Has("force") {
+		failAPI(request, kindBadData, "force is neither true nor false")
+		return
+	}
+	if p, _, damage := v.policies.Get(name); damage == nil && len(p.Regions) == 0 {
+		failAPICode(request, fasthttp.StatusNotFound, "not_found", "no keyspace with regions has the name "+strconv.Quote(name))
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), promoteMax)
+	defer cancel()
+	switch err := service.Promote(ctx, name, prefix, force); {
+	case err == nil:
+		succeedAPI(request, map[string]string{"keyspace": name, "rule": prefix, "home": v.base.regions.link.Name()})
+	case errors.Is(err, record.ErrConflict):
+		failAPICode(request, fasthttp.StatusConflict, "conflict", err.Error())
+	case errors.Is(err, cells.ErrUnsupported):
+		failAPI(request, kindBadData, err.Error())
+	default:
+		failAPI(request, kindUnavailable, err.Error())
+	}
+}
+
+// mayKeep reports whether this region may keep the name of a key, as in its list of hot keys.
+func (v *values) mayKeep(name string, key []byte) bool {
+	p, _, damage := v.policies.Get(name)
+	link := v.base.regions.link
+	return link == nil || damage == nil && (len(p.Regions) == 0 || slices.Contains(p.RuleFor(key).Regions, link.Name()))
+}

@@ -1,0 +1,93 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/commit"
+	"github.com/varve-db/varve/model/unit"
+)
+
+// WaitingTransaction is a transaction over shards that stays prepared, in /api/v1/status/cluster.
+type WaitingTransaction = commit.Waiting
+
+// commitOptions connect transactions to the other shards and their clocks.
+func (v *values) commitOptions() commit.Options {
+	b := v.base
+	o := commit.Options{
+		OffsetMax: b.config.Cluster.ClockOffsetMax, Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
+	}
+	if b.common == nil {
+		return o
+	}
+	shards := b.common.Shards()
+	o.Shard = shards.Shard()
+	o.Map = shards.Newest
+	o.Offset = func() (time.Duration, bool) { return cluster.AheadOfMedian(b.common.Heard()) }
+	o.Call = func(ctx context.Context, shard placement.Number, method string, body []byte) ([]byte, error) {
+		reply, err := shards.Client.Leader(ctx, shard, call.Request{Method: method, Body: body})
+		if errors.Is(err, call.ErrOtherMap) {
+			err = unit.ErrElsewhere
+		}
+		return reply, err
+	}
+	return o
+}
+
+// commitsPart serves the calls of transactions over shards, and has the leader finish them.
+func (v *values) commitsPart(context.Context) (part, error) {
+	commits := v.keys.Commits()
+	p := part{name: "commits"}
+	if v.base.common == nil {
+		return p, nil
+	}
+	v.base.node.health.commits.Store(commits)
+	// AtLeader would be the leader of the samples.
+	method := call.Method{Serve: func(ctx context.Context, c *call.Call) error {
+		switch reply, err := commits.Serve(ctx, c.Method, c.Body); {
+		case errors.Is(err, kv.ErrNotLeader):
+			return fmt.Errorf("%w: %w", call.ErrNotLeader, err)
+		case errors.Is(err, unit.ErrElsewhere): // The anchor gets this node's map with it.
+			return call.ErrOtherMap
+		case err != nil:
+			return err
+		default:
+			return c.Reply(reply)
+		}
+	}}
+	for _, name := range commit.Methods() {
+		v.base.common.Shards().Server.Handle(name, method)
+	}
+	p.jobs = []job{{"commits", func(ctx context.Context) error {
+		lead.Every(ctx, v.own, commit.TendEvery, nil, commits.Tend)
+		return nil
+	}}}
+	return p, nil
+}
+
+// undecidedBy returns a warning for each transaction that is aborted if its anchor is given up.
+func undecidedBy(anchor placement.Number, all []commit.Waiting) (warnings []string) {
+	for _, w := range all {
+		if w.Anchor == anchor {
+			warnings = append(warnings, fmt.Sprintf("the undecided transaction %s is aborted on shard %d, in %s: "+
+				"other shards may have applied their parts", w.ID, w.Shard, strings.Join(w.Keyspaces, ", ")))
+		}
+	}
+	return warnings
+}
+
+// holdTransactions keeps transactions whole in the checkpoints that are taken under a map before release.
+func (b *backups) holdTransactions(ctx context.Context, m *placement.Map) (release func() error, err error) {
+	if len(m.Placed) == 0 { // All keys lie on the first shard, and the others may be of an older version.
+		return func() error { return nil }, nil
+	}
+	return b.commits.Hold(ctx, m.Serving())
+}

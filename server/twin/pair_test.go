@@ -1,0 +1,109 @@
+package twin
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/golang/snappy"
+	"github.com/prometheus/prometheus/prompb"
+)
+
+const pairTenant = "paired"
+
+// pair is two senders that write a counter of the beats through all steps. Varve has to store what one
+// server would have: a sample in each beat, from the replica that the test expects to be elected.
+type pair struct {
+	elected  int // 0 or 1
+	silent   bool
+	beat     time.Time // of the last samples
+	requests int
+	want     []point
+}
+
+// sendPair has the replicas write, once in a beat.
+func (w *twins) sendPair() {
+	p, now := &w.pair, time.Now().Truncate(beat)
+	if now.Equal(p.beat) || sinceBeat() > quietUntil-3*time.Second {
+		return
+	}
+	p.beat = now
+	if !p.silent && w.sendAs(p.elected) != http.StatusNoContent {
+		w.t.Fatalf("replica %d of the pair is not elected", p.elected)
+	}
+	switched := w.sendAs(1-p.elected) == http.StatusNoContent
+	if p.silent {
+		p.want = append(p.want, p.sample(1-p.elected))
+	} else {
+		p.want = append(p.want, p.sample(p.elected))
+	}
+	if switched {
+		p.elected = 1 - p.elected
+		p.silent = false
+	}
+}
+
+// sample gives the second replica a later time and an older value, so a mix of both has resets.
+func (p *pair) sample(replica int) point {
+	return point{ms: p.beat.UnixMilli() + int64(replica)*2000, value: float64(p.beat.Unix() - int64(replica))}
+}
+
+func (w *twins) sendAs(replica int) (status int) {
+	s := w.pair.sample(replica)
+	body, err := (&prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{
+		Labels: []prompb.Label{
+			{Name: "__name__", Value: "beats_total"}, {Name: "prometheus", Value: "pair"}, {Name: "prometheus_replica", Value: fmt.Sprint(replica)},
+		},
+		Samples: []prompb.Sample{{Timestamp: s.ms, Value: s.value}},
+	}}}).Marshal()
+	w.must(err)
+	for attempt := 0; ; attempt++ {
+		running := w.varve.running()
+		w.pair.requests++
+		status, answer := w.varve.request(running[w.pair.requests%len(running)], "POST", "/api/v1/write", snappy.Encode(nil, body),
+			"X-Scope-OrgID", pairTenant)
+		if status/100 == 2 {
+			return status
+		}
+		if attempt == 10 {
+			w.t.Fatalf("a write of the pair: %d %s", status, answer)
+		}
+		sleep(100 * time.Millisecond)
+	}
+}
+
+func (w *twins) failSender() string {
+	w.pair.silent = true
+	for beats := 0; w.pair.silent; beats++ {
+		if beats == 5 {
+			w.t.Fatal("the standby of the pair is not elected")
+		}
+		w.pass(1)
+	}
+	return fmt.Sprint("replica ", w.pair.elected, " takes over")
+}
+
+func (w *twins) comparePair() {
+	var answer struct {
+		Data struct {
+			Result []struct {
+				Metric map[string]string
+				Values [][2]json.Number
+			}
+		}
+	}
+	path := "/api/v1/query?" + url.Values{"query": {"beats_total[900d]"}, "time": {fmt.Sprint(time.Now().Add(beat).Unix())}}.Encode()
+	w.must(json.Unmarshal(w.varve.call(w.varve.running()[0], "GET", path, nil, "X-Scope-OrgID", pairTenant), &answer))
+	var got, want []string
+	for _, s := range answer.Data.Result {
+		for _, v := range s.Values {
+			got = append(got, fmt.Sprint(v[0], " ", v[1], " ", s.Metric))
+		}
+	}
+	for _, p := range w.pair.want {
+		want = append(want, fmt.Sprintf("%d %.0f map[__name__:beats_total prometheus:pair]", p.ms/1000, p.value))
+	}
+	w.compareLines("samples of the pair", got, want)
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/offline"
+	"github.com/varve-db/varve/web/views"
+)
+
+func TestViews(t *testing.T) {
+	const path, body = "/api/v1/views/caf%C3%A9%20100%25", `{"from":"now-6h","panels":[{"title":"Up","queries":["up"]}]}`
+	folder := t.TempDir()
+	wantFormat := func(want string) {
+		t.Helper()
+		if got, err := os.ReadFile(filepath.Join(folder, config.StoreFolder, "FORMAT")); !strings.Contains(string(got), `"format":`+want) {
+			t.Errorf("FORMAT is %q, want %s: %v", got, want, err)
+		}
+	}
+	n := startFull(t, folder, nil)
+	n.get("/api/v1/views").want(t, "none", 200, `"views":[]`)
+	n.do("PUT", path, `{"panels":[]}`).want(t, "no panels", 400, "0 panels")
+	n.do("PUT", path, body, "If-Match", `"7"`).want(t, "a version of nothing", 412, "does not exist")
+	n.do("DELETE", path, "").want(t, "delete nothing", 404, "no such view")
+	n.do("PUT", path, body+strings.Repeat(" ", views.BytesMax)).want(t, "too large", 413, "128")
+	n.do("PUT", path, strings.Replace(body, "up", strings.Repeat("<", views.BytesMax/2), 1)).want(t, "too large when stored", 400, "128")
+	wantFormat("1")
+
+	first := n.do("PUT", path, body)
+	first.want(t, "create", 200, `"name":"café 100%"`)
+	wantFormat("5")
+	n.do("PUT", path, body).want(t, "overwrite without a condition", 412, "If-Match")
+	var read json.RawMessage
+	n.get(path).data(t, &read)
+	second := n.do("PUT", path, string(read), "If-Match", first.header.Get("ETag"))
+	second.want(t, "overwrite with what was read", 200, "now-6h")
+	n.do("PUT", path, body, "If-Match", first.header.Get("ETag")).want(t, "a lost update", 412, "another version")
+	n.do("DELETE", path, "", "If-Match", first.header.Get("ETag")).want(t, "a stale deletion", 412, "another version")
+	n.do("GET", path, "", "X-Scope-OrgID", "team").want(t, "another tenant", 404, "no such view")
+	n.do("PUT", path, body, "X-Scope-OrgID", "team").want(t, "a new tenant", 200, "")
+	n.do("PUT", path, `{"name":"shop",`+body[1:], "If-Match", second.header.Get("ETag")).want(t, "rename", 200, `"name":"shop"`)
+	n.stop()
+
+	var report strings.Builder
+	if err := (offline.Inspection{Path: folder, Out: &report, Progress: &report}).Run(t.Context()); err != nil {
+		t.Errorf("check: %v\n%s", err, &report)
+	}
+	n = startFull(t, folder, nil)
+	n.get("/api/v1/views").want(t, "after a restart", 200, `"views":[{"name":"shop","panels":1,`)
+	n.do("DELETE", "/api/v1/views/shop", "").want(t, "delete", 200, "")
+	n.get("/api/v1/views").want(t, "after the deletion", 200, `"views":[]`)
+	n.do("GET", path, "", "X-Scope-OrgID", "team").want(t, "the other tenant's", 200, "now-6h")
+}
+
+func TestEditsOfViewsNameAnOlderNode(t *testing.T) {
+	var ctx fasthttp.RequestCtx
+	if !admitViews(func() error { return nil })(&ctx) {
+		t.Error("an upgraded cluster refuses an edit")
+	}
+	admitted := admitViews(func() error { return errors.New("n1 runs an older version") })(&ctx)
+	if admitted || ctx.Response.StatusCode() != 503 || !strings.Contains(string(ctx.Response.Body()), "n1 runs an older version") {
+		t.Errorf("admitted: %t, with %s", admitted, &ctx.Response)
+	}
+}

@@ -1,0 +1,304 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/series"
+)
+
+// Destination is the node that a Takeover copies into. It is an alias, so that the node can name it
+// without importing this package.
+type Destination = interface {
+	// Append stores a batch, which it may change.
+	Append(ctx context.Context, b *series.Batch) (series.Outcome, error)
+	// Sync makes all appended samples durable.
+	Sync(ctx context.Context) error
+	// Room returns an error while the disk is too full for more history.
+	Room() error
+	// Oldest returns the time in milliseconds before which samples have expired.
+	Oldest() int64
+}
+
+// The files of a Takeover in the node's folder.
+const (
+	takeoverState   = "takeover.json"
+	takeoverSandbox = "takeover.tmp"
+)
+
+// crashesMax is how often the process may end within one part. The head may need more memory than there
+// is, and a node that never stays up is worse than one that lacks some history.
+const crashesMax = 3
+
+// Takeover copies the data folder of a Prometheus into the node that has replaced it, the newest data
+// first. It changes nothing in that folder. Each start copies the parts that no earlier one has finished,
+// so it also finds what Prometheus wrote if it ran in between.
+type Takeover struct {
+	folder string
+	pause  time.Duration // after a failure, and while there is no room
+
+	// Plan sets these.
+	own string
+	to  Destination
+	log *slog.Logger
+
+	mu     sync.Mutex
+	status TakeoverStatus
+}
+
+// TakeoverStatus says how far a Takeover is.
+type TakeoverStatus struct {
+	// State is none without data of Prometheus, and else copying, waiting (see Error) or done.
+	State   string         `json:"state"`
+	Folder  string         `json:"folder"`
+	Parts   int            `json:"parts"`   // that have not expired
+	Pending int            `json:"pending"` // of these
+	Percent int            `json:"percent"` // of their bytes
+	Part    string         `json:"part,omitempty"`
+	Samples int            `json:"samples"` // stored since this start
+	Error   string         `json:"error,omitempty"`
+	Lost    []TakeoverLoss `json:"lost"`
+}
+
+// TakeoverLoss is a Loss as the status shows it.
+type TakeoverLoss struct {
+	Reason  string `json:"reason"`
+	N       int    `json:"count"`
+	Example string `json:"example"`
+	When    string `json:"when,omitempty"`
+}
+
+// NewTakeover returns the takeover of a data folder, which need not exist.
+func NewTakeover(folder string) *Takeover {
+	return &Takeover{folder: folder, pause: 30 * time.Second, status: TakeoverStatus{State: "none", Folder: folder, Lost: []TakeoverLoss{}}}
+}
+
+// Plan finds out what is left to copy. Own is the node's folder. A failure shows in the status.
+func (t *Takeover) Plan(ctx context.Context, own string, to Destination, log *slog.Logger) {
+	t.own = own
+	t.to = to
+	t.log = log
+	if err := t.attempt(ctx, false); err != nil {
+		t.wait(err)
+	}
+}
+
+// Run copies what Plan has found, and tries again after a failure. It returns when it is done or ctx has ended.
+func (t *Takeover) Run(ctx context.Context) {
+	if t.Incomplete() == nil {
+		return
+	}
+	t.log.Info("takeover of Prometheus's data begins", "folder", t.folder, "parts", t.snapshot().Pending)
+	for {
+		err := t.attempt(ctx, true)
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil {
+			break
+		}
+		t.wait(err)
+		if sleep(ctx, t.pause) != nil {
+			return
+		}
+	}
+	s := t.snapshot()
+	for _, l := range s.Lost {
+		t.log.Error("part of Prometheus's data was not taken over", "reason", l.Reason, "count", l.N, "example", l.Example)
+	}
+	t.log.Info("takeover of Prometheus's data is done", "folder", t.folder, "samples", s.Samples)
+}
+
+// Status returns a TakeoverStatus.
+func (t *Takeover) Status() any { return t.snapshot() }
+
+// Counts returns the parts that are left, the kinds of losses, and whether a failure holds the takeover up.
+func (t *Takeover) Counts() (pending, losses int, waiting bool) {
+	s := t.snapshot()
+	return s.Pending, len(s.Lost), s.Error != ""
+}
+
+// Incomplete returns the warning of queries while history is still arriving, and else nil.
+func (t *Takeover) Incomplete() error {
+	s := t.snapshot()
+	if s.Pending == 0 && s.Error == "" {
+		return nil
+	}
+	return fmt.Errorf("history is still arriving from Prometheus's data folder (%d %% copied, the newest first): see /api/v1/status/takeover",
+		s.Percent)
+}
+
+func (t *Takeover) snapshot() TakeoverStatus {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.status
+}
+
+func (t *Takeover) update(change func(*TakeoverStatus)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.status)
+}
+
+// wait shows a failure, and logs a new one.
+func (t *Takeover) wait(err error) {
+	if t.snapshot().Error != err.Error() {
+		t.log.Error("takeover of Prometheus's data waits", "err", err)
+	}
+	t.update(func(s *TakeoverStatus) {
+		s.State = "waiting"
+		s.Error = err.Error()
+	})
+}
+
+// attempt opens the folder and shows what is left. With copying it goes on to copy that.
+func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
+	sandbox := filepath.Join(t.own, takeoverSandbox) // The root file system of a pod is read-only.
+	if err := errors.Join(os.RemoveAll(sandbox), os.Mkdir(sandbox, 0o700)); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(sandbox)) }()
+	// Prometheus ignores what Thanos has written into a block.
+	from, err := openPrometheus(t.folder, sandbox, Filter{}, func(string) (origin, error) { return origin{}, nil })
+	if _, missing := os.Stat(t.folder); errors.Is(err, errNoFolder) || errors.Is(missing, fs.ErrNotExist) {
+		t.update(func(s *TakeoverStatus) { *s = NewTakeover(t.folder).status })
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, from.Close()) }()
+	parts, err := from.Parts(ctx)
+	if err != nil {
+		return err
+	}
+	oldest := t.to.Oldest()
+	parts = slices.DeleteFunc(parts, func(p Part) bool { return p.index == partDamaged || p.to < oldest })
+	slices.SortStableFunc(parts, func(x, y Part) int { return cmp.Compare(y.to, x.to) })
+	s := t.loadState()
+	for {
+		next, found := t.show(parts, s, from.damaged)
+		if !found || !copying {
+			return nil
+		}
+		if err := t.copyPart(ctx, from, next, s); err != nil {
+			return fmt.Errorf("copy %s: %w", next.Name, err)
+		}
+	}
+}
+
+// loadState starts anew if the state is unreadable, as after a power failure: copying twice does no harm.
+func (t *Takeover) loadState() *state {
+	s := &state{path: filepath.Join(t.own, takeoverState), Source: "prometheus", Target: "varve"}
+	if kept, err := loadState(s.path, s.Source, s.Target); err == nil {
+		s = kept
+	} else {
+		t.log.Warn("takeover of Prometheus's data starts anew", "err", err)
+	}
+	if s.Begun == nil {
+		s.Begun = map[string]int{}
+	}
+	return s
+}
+
+// show brings the status up to date, and returns the next part to copy.
+func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, found bool) {
+	lost := []TakeoverLoss{}
+	for _, l := range slices.Concat(damaged, s.Lost) {
+		lost = append(lost, TakeoverLoss(l))
+	}
+	var pending []Part
+	var total, left int64
+	for _, p := range parts {
+		total += p.Size
+		switch {
+		case s.isDone(p.id()):
+		case s.Begun[p.id()] >= crashesMax:
+			lost = append(lost, TakeoverLoss{Reason: "given up " + p.Name, N: 1, Example: fmt.Sprintf(
+				"the process ended %d times while it copied this part: give it more memory, remove %s and restart", crashesMax, s.path)})
+		default:
+			pending = append(pending, p)
+			left += p.Size
+		}
+	}
+	t.update(func(status *TakeoverStatus) {
+		*status = TakeoverStatus{State: "done", Folder: t.folder, Parts: len(parts), Percent: 100, Samples: status.Samples, Lost: lost}
+		if len(pending) > 0 {
+			next = pending[0]
+			status.State = "copying"
+			status.Pending = len(pending)
+			status.Percent = int(100 * (total - left) / max(total, 1))
+			status.Part = next.Name
+		}
+	})
+	return next, len(pending) > 0
+}
+
+// copyPart copies a part, and marks it as done once its samples are durable.
+func (t *Takeover) copyPart(ctx context.Context, from Source, p Part, s *state) error {
+	s.Begun[p.id()]++
+	if err := s.save(); err != nil {
+		return err
+	}
+	// A source takes an error of its sink for damage unless the context has ended.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	sink := &takeoverSink{takeover: t, ctx: ctx, cancel: cancel, counts: &counts{r: Report{Lost: slices.Clone(s.Lost)}}}
+	err := from.Read(ctx, p, sink)
+	if err = cmp.Or(context.Cause(ctx), err); err == nil {
+		err = t.to.Sync(ctx)
+	}
+	delete(s.Begun, p.id())
+	if err != nil {
+		return errors.Join(err, s.save())
+	}
+	s.Lost = sink.counts.report().Lost
+	return s.finish(p.id())
+}
+
+// takeoverSink stores one part.
+type takeoverSink struct {
+	takeover *Takeover
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	counts   *counts
+}
+
+// Lost implements Sink.
+func (k *takeoverSink) Lost(l Loss) { k.counts.lose(l) }
+
+// Batch implements Sink. It waits for room, so that the history never takes the space of new samples.
+func (k *takeoverSink) Batch(b *series.Batch) error {
+	t := k.takeover
+	for err := t.to.Room(); err != nil; err = t.to.Room() {
+		t.wait(err)
+		if err := sleep(k.ctx, t.pause); err != nil {
+			return err
+		}
+	}
+	outcome, err := t.to.Append(k.ctx, b)
+	if err != nil {
+		k.cancel(err)
+		return err
+	}
+	for _, r := range outcome.Refused.All() {
+		if r.Reason != series.ReasonTooOld { // Prometheus keeps a block until all of it has expired.
+			k.Lost(Loss{Reason: string(r.Reason), N: r.Samples + r.Histograms + r.Exemplars, Example: r.Series + ": " + r.Detail})
+		}
+	}
+	t.update(func(s *TakeoverStatus) {
+		s.State = "copying"
+		s.Error = ""
+		s.Samples += outcome.Samples + outcome.Histograms
+	})
+	return nil
+}

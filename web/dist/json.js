@@ -1,0 +1,5 @@
+function e(e){let t=[];for(let n=0,r=1;n<e.length;n=r++){if(e[n]===`"`){for(;r<e.length&&e[r]!==`"`;)r+=e[r]===`\\`?2:1;r++}else if(!`{}[],: 
+\r	`.includes(e[n]))for(;r<e.length&&!`{}[],: 
+\r	`.includes(e[r]);)r++;` 
+\r	`.includes(e[n])||t.push(e.slice(n,r))}return t}var t=e=>e===`{`||e===`[`,n=e=>e===`}`||e===`]`;function r(e){try{return JSON.parse(e)instanceof Object}catch{return!1}}var i=20;function a(r){let a=e(r),[o,s]=[``,0],c=()=>`
+`+`  `.repeat(Math.min(s,i));for(let e=0;e<a.length;e++){let r=a[e];t(r)&&n(a[e+1])?o+=r+a[++e]:r===`{`&&a[e+1].startsWith(`"$`)&&a[e+4]===`}`&&!t(a[e+3])?(o+=`{${a[e+1]}: ${a[e+3]}}`,e+=4):t(r)?(s++,o+=r+c()):n(r)?(s--,o+=c()+r):o+=r===`,`?`,`+c():r===`:`?`: `:r}return o}function o(r){let i=[],[a,o,s]=[``,``,0];for(let c of e(r).slice(1))s===0&&c===`:`?[a,o]=[JSON.parse(o),``]:s===0&&(c===`,`||n(c))?(o!==``&&i.push({name:a,text:o}),o=``):(s+=Number(t(c))-Number(n(c)),o+=c);return i}var s=(e,t)=>o(e).find(e=>e.name===t)?.text;export{o as i,r as n,s as r,a as t};

@@ -1,0 +1,171 @@
+// The page "What changed?": label values and metrics that differ in a marked range from the time before.
+
+import { analysis } from '../answers'
+import { post } from '../api'
+import { about, count, counted, plainUnits, visible, type Unit } from '../format'
+import { breakable, Long, Problem, useData, Warnings } from '../parts'
+import { RecordedNames } from '../refine'
+import { encodeQuery, formatRoute, newPanel, type Route } from '../route'
+import { useUTC } from '../store'
+import { fixedMoment, formatDuration, formatTime } from '../time'
+import { details, measured, nowhere, pairs, sentence, type Finding, type Report } from './model'
+import './changed.css'
+
+interface Loaded extends Report { units: Map<string, Unit> }
+
+async function load(parameters: URLSearchParams, signal: AbortSignal) {
+  const [query, start, end, job, limit] = ['expr', 'start', 'end', 'job', 'limit'].map((name) => parameters.get(name) ?? undefined)
+  const [reply, { findUnits }] = await Promise.all([post<Report>('query_changes', { query, start, end, job, limit }, signal), analysis()])
+  const { expression, labels, metrics } = reply.data
+  const queries = [...(expression ? [expression] : []), ...labels, ...metrics].map((f) => f.query)
+  const units = await Promise.all(queries.map(async (q) => [q, (await findUnits(q).catch(() => plainUnits)).values] as const))
+  return { data: { ...reply.data, units: new Map(units) }, warnings: [...(reply.warnings ?? []), ...(reply.infos ?? [])] }
+}
+
+// graphLink opens a query with the baseline, the range, and as much again after it.
+function graphLink(expr: string, r: Pick<Report, 'baselineStart' | 'start' | 'end'>): string {
+  const to = Math.min(2 * r.end - r.start, Math.max(r.end, Math.floor(Date.now() / 1000)))
+  const range = { from: fixedMoment(r.baselineStart * 1000), to: fixedMoment(to * 1000) }
+  return formatRoute('query', encodeQuery({ panels: [newPanel(expr)], ...range, step: '', refresh: '' }))
+}
+
+export function ChangedPage({ route: { parameters } }: { route: Route }) {
+  // A new question must not show the findings of the last one.
+  return parameters.get('expr') ? <Search key={parameters.toString()} parameters={parameters} /> : <Introduction />
+}
+
+function Introduction() {
+  return (
+    <section class="card changed">
+      <h2>What changed?</h2>
+      <p>Varve compares a range of a graph with the time before it. It ranks the label values that explain the change, and the
+        job's other metrics that changed too.</p>
+      <ul>
+        <li>Draw a graph in <a href="#/query">Query</a>, press <b>What changed?</b> below it, and mark the range.</li>
+        <li>Or follow <b>What changed?</b> beside one of the <a href="#/alerts">alerts</a>.</li>
+      </ul>
+    </section>
+  )
+}
+
+const limitMax = 100
+
+function Search({ parameters }: { parameters: URLSearchParams }) {
+  const [utc] = useUTC()
+  const { data: report, warnings, error } = useData('report', (signal) => load(parameters, signal))
+  const expr = parameters.get('expr')!
+  const linkWith = (name: string, value: string) => {
+    const changed = new URLSearchParams(parameters)
+    if (value === '') changed.delete(name)
+    else changed.set(name, value)
+    return formatRoute('changed', changed)
+  }
+  const chooseJob = (e: SubmitEvent) => {
+    e.preventDefault()
+    location.hash = linkWith('job', String(new FormData(e.currentTarget as HTMLFormElement).get('job')).trim())
+  }
+  const fresh = (list: Finding[]) => list.filter((f) => !f.daily)
+  const daily = report ? [...report.labels, ...report.metrics].filter((f) => f.daily) : []
+  const whole = report?.expression && measured(expr, report.expression)
+  return (
+    <div class="changed">
+      <section class="card subject">
+        <div>
+          <h2>What changed?</h2>
+          <Long text={expr} />
+          {report?.expression && (
+            <p>{sentence(report.expression, unitOf(report.expression, report))}{report.expression.daily && ' It did the same a day earlier.'}</p>
+          )}
+          {whole && <p class="note">The figures are those of <code>{breakable(whole)}</code>.</p>}
+          {report && (
+            <p class="note">
+              {formatDuration((report.end - report.start) * 1000)} from {formatTime(report.start * 1000, utc)}, against
+              the {formatDuration((report.start - report.baselineStart + report.step) * 1000)} before.
+              {' '}<a href={graphLink(expr, report)}>Mark another range</a>
+            </p>
+          )}
+        </div>
+        {report?.expression && <Spark finding={report.expression} report={report} />}
+      </section>
+      <Problem error={error} />
+      <Warnings all={warnings} />
+      {!report && !error && <p class="empty" role="status"><span class="spinner" /> Searching the labels and the job's metrics…</p>}
+      {report && (
+        <>
+          {report.notes.map((text) => <p key={text} class={/^(Nothing|Weaker)/.test(text) ? 'note' : 'warning'}>{visible(text)}</p>)}
+          <Findings title="Where" list={fresh(report.labels)} report={report} none={nowhere(report.expression)} />
+          <RecordedNames expr={expr} onExpand={(text) => { location.hash = linkWith('expr', text) }} />
+          <Findings title="What else changed" list={fresh(report.metrics)} report={report} none="No other metric stands out." />
+          {daily.length > 0 && (
+            <details open={report.expression?.daily}>
+              <summary>{counted(daily.length, 'change')} that also happened a day earlier</summary>
+              <Findings title="As a day earlier" list={daily} report={report} none="" />
+            </details>
+          )}
+          <form class="toolbar" onSubmit={chooseJob}>
+            <span class="note">
+              Searched {counted(report.searched, 'metric')} with {count(report.series)} series
+              {report.selector && <> of <code>{visible(report.selector)}</code></>}.
+            </span>
+            {report.notes.some((text) => text.startsWith('Weaker')) && !parameters.has('limit') && (
+              <a class="button" href={linkWith('limit', String(limitMax))}>Show weaker changes</a>
+            )}
+            <label>Another job <input name="job" defaultValue={parameters.get('job') ?? ''} /></label>
+            <button type="submit">Search</button>
+          </form>
+        </>
+      )}
+    </div>
+  )
+}
+
+const unitOf = (f: Finding, report: Loaded): Unit => (f.form === 'age' ? 'seconds' : f.form === 'restarts' ? 'short' : report.units.get(f.query)!)
+
+function Findings({ title, list, report, none }: { title: string; list: Finding[]; report: Loaded; none: string }) {
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      {list.length === 0 ? <p class="note">{none}</p> : (
+        <ol class="findings">
+          {list.map((f) => (
+            <li key={f.query} class="card">
+              <h3>
+                <a href={graphLink(f.query, report)} title={visible(f.query)}>
+                  {f.metric && <b>{breakable(f.metric)} </b>}
+                  <span>{breakable(pairs(f.labels) || 'all series')}</span>
+                </a>
+              </h3>
+              <Spark finding={f} report={report} />
+              <p>{sentence(f, unitOf(f, report))}</p>
+              <p class="note">{visible(details(f).join(' '))}</p>
+            </li>
+          ))}
+        </ol>
+      )}
+    </section>
+  )
+}
+
+// Spark is a small graph with the range shaded. Its axis includes zero, so that a small change looks small.
+function Spark({ finding, report }: { finding: Finding; report: Loaded }) {
+  const [utc] = useUTC()
+  const { points } = finding
+  const values = points.filter((v) => v !== null)
+  const [low, high] = [Math.min(0, ...values), Math.max(0, ...values)]
+  const x = (i: number) => (100 * i) / (points.length - 1)
+  const y = (v: number) => 96 - (92 * (v - low)) / (high - low || 1)
+  const path = points.map((v, i) => (v === null ? '' : `${(points[i - 1] ?? null) === null ? 'M' : 'L'}${x(i)} ${y(v)}h0`)).join('')
+  const start = x((report.start - report.baselineStart) / report.step)
+  const days = report.end - report.baselineStart > 86400
+  const clock = (t: number) => formatTime(t * 1000, utc).slice(days ? 5 : 11, 16)
+  return (
+    <div class="spark" aria-hidden="true">
+      <span>{about(-low > high ? low : high, unitOf(finding, report))}</span>
+      <svg viewBox="0 0 100 100" preserveAspectRatio="none">
+        <rect x={start} width={100 - start} height="100" />
+        <path d={path} />
+      </svg>
+      <div><time>{clock(report.baselineStart)}</time><time>{clock(report.end)}</time></div>
+    </div>
+  )
+}

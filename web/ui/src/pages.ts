@@ -1,0 +1,66 @@
+// All pages: their names in the address, their place in the menu, and their code, which
+// comes when somebody opens them. The two pages that people come to first are part of the frame.
+
+import type { ComponentType } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { HomePage } from './home/home'
+import { QueryPage } from './query'
+import type { Route } from './route'
+
+export type PageView = ComponentType<{ route: Route }>
+
+export const groups = ['Overview', 'Metrics', 'Alerting', 'Data', 'System'] as const
+
+interface Entry {
+  title: string
+  group: (typeof groups)[number]
+  load(): PageView | Promise<PageView>
+}
+
+export const pages = {
+  home: { title: 'Home', group: 'Overview', load: () => HomePage },
+  views: { title: 'Views', group: 'Overview', load: async () => (await import('./views/page')).ViewsPage },
+
+  query: { title: 'Query', group: 'Metrics', load: () => QueryPage },
+  changed: { title: 'What changed?', group: 'Metrics', load: async () => (await import('./changed/page')).ChangedPage },
+  explore: { title: 'Explore', group: 'Metrics', load: async () => (await import('./explore')).ExplorePage },
+  targets: { title: 'Targets', group: 'Metrics', load: async () => (await import('./targets')).TargetsPage },
+  refused: { title: 'Refused samples', group: 'Metrics', load: async () => (await import('./refused')).RefusedPage },
+  cardinality: { title: 'Cardinality', group: 'Metrics', load: async () => (await import('./cardinality')).CardinalityPage },
+
+  alerts: { title: 'Alerts', group: 'Alerting', load: async () => (await import('./alerting/alerts')).AlertsPage },
+  rules: { title: 'Rules', group: 'Alerting', load: async () => (await import('./alerting/rules')).RulesPage },
+
+  keys: { title: 'Keys', group: 'Data', load: async () => (await import('./browse/keys')).KeysPage },
+  keyspaces: { title: 'Keyspaces', group: 'Data', load: async () => (await import('./keyspaces')).KeyspacesPage },
+  documents: { title: 'Documents', group: 'Data', load: async () => (await import('./documents')).DocumentsPage },
+  topics: { title: 'Topics', group: 'Data', load: async () => (await import('./topics/list')).TopicsPage },
+
+  status: { title: 'Status', group: 'System', load: async () => (await import('./status')).StatusPage },
+  storage: { title: 'Storage', group: 'System', load: async () => (await import('./storage')).StoragePage },
+  queries: { title: 'Query load', group: 'System', load: async () => (await import('./queries')).QueriesPage },
+  cluster: { title: 'Cluster', group: 'System', load: async () => (await import('./cluster')).ClusterPage },
+  regions: { title: 'Regions', group: 'System', load: async () => (await import('./regions')).RegionsPage },
+} satisfies Record<string, Entry>
+
+export type Page = keyof typeof pages
+
+// front is the page of an empty address.
+export const front: Page = 'home'
+
+export function parseRoute(hash: string): Route {
+  const [path, ...query] = hash.replace(/^#\/?/, '').split('?')
+  const parameters = new URLSearchParams(query.join('?'))
+  // A link with an expression needs no name of a page.
+  return { page: Object.hasOwn(pages, path) ? (path as Page) : parameters.has('e0') ? 'query' : front, parameters }
+}
+
+export function useRoute(): Route {
+  const [route, setRoute] = useState(() => parseRoute(location.hash))
+  useEffect(() => {
+    const changed = () => setRoute(parseRoute(location.hash))
+    addEventListener('hashchange', changed)
+    return () => removeEventListener('hashchange', changed)
+  }, [])
+  return route
+}

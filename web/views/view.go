@@ -1,0 +1,143 @@
+package views
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/series"
+)
+
+// Limits of views. Those of panels and queries are the Query page's.
+const (
+	BytesMax     = 128 << 10 // of one view in JSON
+	PerTenantMax = 200
+
+	panelsMax    = 50
+	queriesMax   = 10
+	nameRunesMax = 100
+)
+
+// View is a set of panels over one time range. The web UI reads the times and the queries, and
+// reports mistakes in them.
+type View struct {
+	Name    string  `json:"name,omitempty"`
+	From    string  `json:"from,omitempty"`
+	To      string  `json:"to,omitempty"`
+	Step    string  `json:"step,omitempty"`
+	Refresh string  `json:"refresh,omitempty"`
+	Panels  []Panel `json:"panels"`
+
+	// The store sets these. Version is the time of the change in milliseconds, or one above the version
+	// before. So a view that is deleted and made again does not repeat a version.
+	Version uint64    `json:"version"`
+	Changed time.Time `json:"changed"`
+	Author  string    `json:"author,omitempty"`
+}
+
+// Panel is one graph or table.
+type Panel struct {
+	Title     string   `json:"title,omitempty"`
+	Queries   []string `json:"queries"`
+	Show      string   `json:"show,omitempty"`
+	Drawing   string   `json:"drawing,omitempty"`
+	Unit      string   `json:"unit,omitempty"`
+	Exemplars bool     `json:"exemplars,omitempty"`
+	Week      bool     `json:"week,omitempty"` // also draws the week before
+}
+
+// Parse reads a view that a client has sent. Its errors wrap ErrInvalid.
+func Parse(text []byte) (v View, err error) {
+	if !utf8.Valid(text) {
+		return v, fmt.Errorf("%w: it is not UTF-8", ErrInvalid)
+	}
+	if err = strict.Decode(text, &v); err == nil {
+		err = v.checkPanels()
+	}
+	if err != nil {
+		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return v, nil
+}
+
+func (v *View) checkPanels() error {
+	if len(v.Panels) == 0 || len(v.Panels) > panelsMax {
+		return fmt.Errorf("it has %d panels, and needs 1 to %d", len(v.Panels), panelsMax)
+	}
+	for i, p := range v.Panels {
+		switch {
+		case len(p.Queries) == 0 || len(p.Queries) > queriesMax:
+			return fmt.Errorf("panel %d has %d queries, and needs 1 to %d", i+1, len(p.Queries), queriesMax)
+		case utf8.RuneCountInString(p.Title) > nameRunesMax:
+			return fmt.Errorf("the title of panel %d has more than %d characters", i+1, nameRunesMax)
+		case !slices.Contains([]string{"", "graph", "table", "plan", "json"}, p.Show):
+			return fmt.Errorf("show of panel %d is not graph, table, plan or json", i+1)
+		case !slices.Contains([]string{"", "lines", "stacked", "heatmap"}, p.Drawing):
+			return fmt.Errorf("drawing of panel %d is not lines, stacked or heatmap", i+1)
+		}
+	}
+	return nil
+}
+
+// checkName refuses the names that a path cannot carry, or that look like another one.
+func checkName(name string) error {
+	switch {
+	case name == "" || utf8.RuneCountInString(name) > nameRunesMax || !utf8.ValidString(name):
+		return fmt.Errorf("%w: its name needs 1 to %d characters", ErrInvalid, nameRunesMax)
+	case name == "." || name == ".." || strings.ContainsAny(name, `/\`):
+		return fmt.Errorf(`%w: its name may not be . or .., or have a / or \`, ErrInvalid)
+	case name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return fmt.Errorf("%w: its name may not begin or end with a space, or have control characters", ErrInvalid)
+	}
+	return nil
+}
+
+// A row is
+//
+//	v | tenant u32 | name bytes  ->  the byte 1, then the View in JSON without its name
+const (
+	prefixBytes = 5
+	format      = 1
+)
+
+func rowKey(tenant series.TenantID, name string) []byte {
+	return append(keyspace.AppendUint32([]byte{keyspace.Views}, uint32(tenant)), name...)
+}
+
+func encode(v View) ([]byte, error) {
+	v.Name = ""
+	body, err := json.Marshal(v)
+	return append([]byte{format}, body...), err
+}
+
+// decode returns the name also with an error, if the key has one.
+func decode(key, value []byte) (v View, err error) {
+	name := string(key[min(len(key), prefixBytes):])
+	if name == "" || len(value) == 0 || value[0] != format {
+		err = errors.New("the row has an unknown format")
+	} else {
+		err = json.Unmarshal(value[1:], &v)
+	}
+	if err == nil {
+		err = v.checkPanels()
+	}
+	if err != nil {
+		return View{Name: name}, fmt.Errorf("%w: view %q: %w", kv.ErrCorrupt, name, err)
+	}
+	v.Name = name
+	return v, nil
+}
+
+// CheckRow returns an error if a row of keyspace.Views is damaged.
+func CheckRow(key, value []byte) error {
+	_, err := decode(key, value)
+	return err
+}
