@@ -47,8 +47,8 @@ func (f figures) print(name string, target float64) {
 	fmt.Printf("| %-50s | %7.2f | %7.2f | %5.2f | %4.2f %s |\n", name, f[0], f[1], f.ratio(), target, verdict)
 }
 
-func printHeader(what string) {
-	fmt.Printf("\n| %-50s |   Redis |   Varve | Ratio | Target |\n|---|--:|--:|--:|---|\n", what)
+func printHeader(peer, what string) {
+	fmt.Printf("\n| %-50s | %7s |   Varve | Ratio | Target |\n|---|--:|--:|--:|---|\n", what, peer)
 }
 
 // load is what redis-benchmark sends in a round, from 50 clients, with 200,000 random keys.
@@ -80,7 +80,7 @@ var (
 // in Varve, rewrites of the append-only file in Redis.
 func BenchmarkProcessorTime(b *testing.B) {
 	binary := processtest.Binary(b)
-	printHeader("Server CPU a command, µs")
+	printHeader("Redis", "Server CPU a command, µs")
 	for _, l := range loads {
 		if strings.Contains(l.name, os.Getenv("VARVE_LOAD")) {
 			l.measure(b, binary).print(l.name, l.target)
@@ -88,29 +88,82 @@ func BenchmarkProcessorTime(b *testing.B) {
 	}
 }
 
-func (l load) measure(t testing.TB, binary string) (micros figures) {
+func (l load) measure(t testing.TB, binary string) figures {
 	p := startPair(t, binary, l.logged)
 	defer p.stop()
 	for _, s := range p {
 		s.fill(200_000, strings.Replace(setKey, "__rand_int__", "%012d", 1))
 	}
-	before := figures{p[0].processorSeconds(), p[1].processorSeconds()}
+	return p.micros(rounds*l.requests, func() { l.send(p, 200_000) })
+}
+
+func (l load) send(p pair, keys int) {
 	for range rounds {
 		for _, s := range p {
-			spawn(t, nil, strings.Fields(fmt.Sprintf("redis-benchmark -h 127.0.0.1 -p %s -q -c 50 -r 200000 -P %d -n %d %s",
-				s.port, l.pipeline, l.requests, l.command))...).succeed()
+			spawn(s.t, nil, strings.Fields(fmt.Sprintf("redis-benchmark -h 127.0.0.1 -p %s -q -c 50 -r %d -P %d -n %d %s",
+				s.port, keys, l.pipeline, l.requests, l.command))...).succeed()
 		}
 	}
+}
+
+// micros returns the CPU time that work costs each server, per command.
+func (p pair) micros(commands int, work func()) (micros figures) {
+	before := figures{p[0].processorSeconds(), p[1].processorSeconds()}
+	work()
 	for i, s := range p {
-		micros[i] = (s.processorSeconds() - before[i]) * 1e6 / float64(rounds*l.requests)
+		micros[i] = (s.processorSeconds() - before[i]) * 1e6 / float64(commands)
 	}
 	return micros
+}
+
+// BenchmarkDefaultsMemoryAndProcessorTime compares default settings with Valkey and its
+// append-only file. Each row ends when the log is folded, which may take a minute.
+func BenchmarkDefaultsMemoryAndProcessorTime(b *testing.B) {
+	p := pair{startProgram(b, newerServer(b, "VARVE_VALKEY"), "--appendonly", "yes"), startVarve(b, processtest.Binary(b))}
+	keys := processtest.Number(b, "VARVE_KEYS", 1_000_000)
+	printHeader("Valkey", fmt.Sprintf("Default settings, %d keys of 100 bytes", keys))
+	resident := figures{p[0].residentBytes(), p[1].residentBytes()}
+	p.micros(keys, func() {
+		for _, s := range p {
+			s.fill(keys, strings.Replace(setKey, "__rand_int__", "%012d", 1))
+		}
+		p.settle()
+	}).print("CPU µs: SET of new keys, pipeline 500", 0.8)
+	for i, s := range p {
+		resident[i] = (s.residentBytes() - resident[i]) / float64(keys)
+	}
+	resident.print("Resident bytes a key", 1)
+	for _, l := range []load{
+		{"GET, no pipeline", true, 1, 60_000, 1, pipelinedGet.command},
+		{"GET, pipeline 16", true, 16, 200_000, 0.8, pipelinedGet.command},
+		{"SET, no pipeline", true, 1, 100_000, 1, setKey},
+		{"SET, pipeline 16", true, 16, 300_000, 0.8, setKey},
+	} {
+		if strings.Contains(l.name, os.Getenv("VARVE_LOAD")) {
+			p.micros(rounds*l.requests, func() {
+				l.send(p, keys)
+				p.settle()
+			}).print("CPU µs: "+l.name, l.target)
+		}
+	}
+}
+
+// settle waits for Valkey's rewrite and for Varve's checkpoints, and a moment for compactions.
+func (p pair) settle() {
+	for i, done := range []string{"aof_rewrite_in_progress:0", "aof_current_size:0"} {
+		c := p[i].dial()
+		await(p[i].t, done, func() bool {
+			time.Sleep(500 * time.Millisecond)
+			return strings.Contains(c.Do("INFO", "persistence"), done)
+		})
+	}
+	time.Sleep(2 * time.Second)
 }
 
 // BenchmarkLatencyAtOneClient needs a machine that does nothing else.
 func BenchmarkLatencyAtOneClient(b *testing.B) {
 	binary := processtest.Binary(b)
-	printHeader("Latency at one client, µs (p99 below 100)")
+	printHeader("Redis", "Latency at one client, µs (p99 below 100)")
 	for _, suffix := range []string{"", ", logged"} {
 		p := startPair(b, binary, suffix != "")
 		for _, request := range [][]string{{"SET", "key", "12345678"}, {"GET", "key"}} {
@@ -145,7 +198,7 @@ func (p pair) latency(request ...string) (p50, p99 figures) {
 // BenchmarkMemory measures the growth of the resident set, without a log.
 func BenchmarkMemory(b *testing.B) {
 	binary, count := processtest.Binary(b), processtest.Number(b, "VARVE_KEYS", 1_000_000)
-	printHeader(fmt.Sprintf("Resident bytes each, at %d", count))
+	printHeader("Redis", fmt.Sprintf("Resident bytes each, at %d", count))
 	for _, row := range []struct {
 		name, request string
 		target        float64

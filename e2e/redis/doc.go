@@ -5,9 +5,11 @@
 // installs, and they install the npm and Go modules of programs/ themselves.
 //
 //	VARVE_BINARY      the server; without it one is built
+//	VARVE_VALKEY      the binary of Valkey 9.1; without it the comparisons with it are skipped
+//	VARVE_REDIS       the same for Redis 8.8
 //	VARVE_JOBS        jobs for each queue
 //	VARVE_REQUESTS    random requests that are compared with Redis
-//	VARVE_KEYS        keys in BenchmarkMemory
+//	VARVE_KEYS        keys in the benchmarks of memory
 //	VARVE_LOAD        a part of the names of the rows that BenchmarkProcessorTime runs
 //	VARVE_SHARD_LONG  300,000 keys lie under the clients of Redis Cluster, which may pause for 2 s
 //	VARVE_PLANTED=1   also builds servers with planted bugs, which must be noticed

@@ -98,9 +98,23 @@ func startVarve(t testing.TB, binary string, flags ...string) *server {
 	}, flags...))
 }
 
+// newerServer returns the binary that VARVE_VALKEY or VARVE_REDIS names, or skips the test.
+func newerServer(t testing.TB, variable string) string {
+	binary := os.Getenv(variable)
+	if binary == "" {
+		t.Skipf("set %s to the server's binary", variable)
+	}
+	return binary
+}
+
 func startRedis(t testing.TB, flags ...string) *server {
+	return startProgram(t, "redis-server", flags...)
+}
+
+// startProgram starts a Redis or a Valkey.
+func startProgram(t testing.TB, binary string, flags ...string) *server {
 	s := &server{port: freePort(t)}
-	return s.start(t, append([]string{"redis-server", "--bind", "127.0.0.1", "--port", s.port, "--dir", t.TempDir(), "--save", ""}, flags...))
+	return s.start(t, append([]string{binary, "--bind", "127.0.0.1", "--port", s.port, "--dir", t.TempDir(), "--save", ""}, flags...))
 }
 
 func (s *server) start(t testing.TB, command []string) *server {
