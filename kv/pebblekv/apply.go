@@ -59,7 +59,7 @@ func weigh(batch *kv.Batch) (size int64, format int, err error) {
 		}
 		size += int64(len(op.Key) + len(op.Value) + 16)
 		if len(op.Key) > 0 && op.Kind == kv.OpSet {
-			format = max(format, formatOfFamily(op.Key[0]))
+			format = max(format, formatOfKey(op.Key))
 		}
 	}
 	if size > batchBytesMax {

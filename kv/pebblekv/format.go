@@ -26,9 +26,19 @@ const (
 	// formatRegions has rows of replicated keys, or log records with the flags of regions.
 	formatRegions = 4
 	formatViews   = 5 // it has rows of keyspace.Views
+	// formatExtended has keyspace.ExtendedKey.
+	formatExtended = 6
 	// formatVersion is the newest that this version reads and writes.
-	formatVersion = formatViews
+	formatVersion = formatExtended
 )
+
+// formatOfKey returns the format that a row needs. The key is not empty.
+func formatOfKey(key []byte) int {
+	if string(key) == keyspace.ExtendedKey {
+		return formatExtended
+	}
+	return formatOfFamily(key[0])
+}
 
 // formatOfFamily returns the format that a row of a family needs.
 func formatOfFamily(family byte) int {
@@ -141,6 +151,12 @@ func (s *Store) format() int {
 
 // formatOfRows returns the lowest format that the rows allow. Rows that cannot be read count as the newest.
 func (s *Store) formatOfRows() int {
+	if _, row, err := s.db.Get([]byte(keyspace.ExtendedKey)); err == nil {
+		_ = row.Close() // Nothing was read from it.
+		return formatExtended
+	} else if !errors.Is(err, pebble.ErrNotFound) {
+		return formatVersion
+	}
 	for _, family := range []byte{keyspace.Views, keyspace.Copies, keyspace.Regional, keyspace.Units, keyspace.Commits, keyspace.Shards} {
 		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{family}, UpperBound: []byte{family + 1}})
 		if err != nil {

@@ -27,6 +27,8 @@ type Options struct {
 	Ordered bool
 	// Damaged learns of each stored row that cannot be loaded. The key may be nil.
 	Damaged func(key []byte, err error)
+	// Extend answers DB.Extend. Nil allows it.
+	Extend func() error
 }
 
 // Hooks report changes while a command or Tick runs. A key is valid during the
@@ -95,6 +97,15 @@ func (db *DB) Close() { db.clear() }
 
 // SetHooks replaces the hooks.
 func (db *DB) SetHooks(hooks Hooks) { db.hooks = hooks }
+
+// Extend precedes a change whose effects or rows need format 6. After nil, older versions cannot
+// open the store. The error names a node that runs one: the caller refuses, or uses older effects.
+func (db *DB) Extend() error {
+	if db.options.Extend == nil {
+		return nil
+	}
+	return db.options.Extend()
+}
 
 // Exists reports whether a key exists, after expiring it if it is due.
 func (db *DB) Exists(key []byte, stamp Stamp) bool {

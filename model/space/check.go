@@ -21,7 +21,7 @@ func CheckRow(key, value []byte) error {
 	case bytes.HasPrefix(key, []byte(string(keyspace.Catalog)+namePrefix)):
 		_, err := decodeCatalogEntry(value)
 		return err
-	case bytes.HasPrefix(key, []byte{keyspace.Catalog}):
+	case bytes.HasPrefix(key, []byte{keyspace.Catalog}), string(key) == keyspace.ExtendedKey:
 		return nil
 	case len(key) <= prefixBytes:
 		return fmt.Errorf("%w: the key is too short", kv.ErrCorrupt)

@@ -163,7 +163,9 @@ func (s *Set) newDatabase(at location, p Policy) (*database, error) {
 		d.source = rows.NewOrderedSource(s.store, at.prefix())
 	}
 	listed := at.id == namedID && at.name != clusterKeyspace
-	d.db = memory.New(memory.Options{HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged})
+	d.db = memory.New(memory.Options{
+		HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged, Extend: s.extend,
+	})
 	if p.Durability == None {
 		return d, nil
 	}

@@ -62,6 +62,9 @@ type Options struct {
 	SegmentBytes int64
 	// Replicas is nil on a single node.
 	Replicas Replicas
+	// MayExtend returns an error while a node cannot read format 6. It is called under the lock.
+	// Nil: all can.
+	MayExtend func() error
 	// TailFiles are two empty files, with which EverySec on a single node survives the death of
 	// the process: see journal.Tail and Recover. Without them that is like a power cut.
 	TailFiles [2]io.WriterAt
@@ -109,6 +112,8 @@ type Set struct {
 	full    atomic.Pointer[error] // why data may not grow
 	status  atomic.Pointer[[]Keyspace]
 	savedAt atomic.Int64 // Unix milliseconds
+
+	extension extension
 
 	stop    context.CancelCauseFunc
 	cause   func() error

@@ -16,9 +16,11 @@ func (s *Set) openLog(ctx context.Context, last journal.Segment) error {
 	}
 	store := storeTarget{s.store}
 	s.target = logTarget{set: s, next: store}
+	s.extension.target = store
 	switch {
 	case o.Replicas != nil:
 		s.target.next = replicatedTarget(func(b *kv.Batch) error { return o.Replicas.Commit(ctx, b) })
+		s.extension.target = s.target.next
 	case o.TailFiles[0] != nil:
 		var b kv.Batch
 		if last.End == 0 {
@@ -54,6 +56,9 @@ func (t logTarget) Write(b *kv.Batch) error {
 		}
 	}
 	s.backlog.throttle(s.log.Bytes(), s.options.SegmentBytes)
+	if err := s.extension.store(); err != nil {
+		return t.failed(err)
+	}
 	if err := t.next.Write(b); err != nil {
 		return t.failed(err)
 	}

@@ -178,6 +178,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 			return nil, err
 		}
 		options.Replicas = t.lead
+		options.MayExtend = o.Member.UseExtended
 		t.rows = o.Member.Rows().Lease()
 		store = t.rows
 	} else {

@@ -56,6 +56,9 @@ func (m *Member) AllViews() error { return m.fleetHas(viewLevel) }
 // UseViews is UseFleet for viewLevel.
 func (m *Member) UseViews() error { return m.useLevel(viewLevel) }
 
+// UseExtended is UseFleet for extendedLevel.
+func (m *Member) UseExtended() error { return m.useLevel(extendedLevel) }
+
 func (m *Member) useLevel(needed uint32) error {
 	err := m.fleetHas(needed)
 	if err == nil {

@@ -238,7 +238,9 @@ const (
 
 	regionLevel = 8 // regions, and keyspaces with copies
 	viewLevel   = 9 // saved views
-	level       = viewLevel
+
+	extendedLevel = 10 // the effects and rows of memory keyspaces that need format 6
+	level         = extendedLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.
