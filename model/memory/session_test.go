@@ -97,7 +97,9 @@ type disk struct {
 }
 
 func newDisk(t testing.TB) *disk {
-	return &disk{t, memkv.New(memkv.Options{}), rows.NewFold(testPrefix)}
+	d := &disk{t, memkv.New(memkv.Options{}), rows.NewFold(testPrefix)}
+	t.Cleanup(func() { d.fold.Reset() })
+	return d
 }
 
 func (d *disk) checkpoint(effects []byte) {

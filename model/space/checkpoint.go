@@ -39,16 +39,19 @@ func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segm
 func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
 	began := o.Now()
 	f := folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}}
+	defer f.release()
 	enough := func() bool { return f.bytes >= o.SegmentBytes || ctx.Err() != nil }
 	segment, err := journal.Read(store, enough, f.addRecord, o.damaged)
 	if ctx.Err() != nil || err == nil && segment.Bytes == 0 {
 		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
 	}
 	if err == nil {
-		err = f.commit(store, segment, o)
+		err = f.commit(ctx, store, segment, o)
 	}
 	if err != nil {
-		o.Counters.CheckpointFailures.Add(1)
+		if ctx.Err() == nil {
+			o.Counters.CheckpointFailures.Add(1)
+		}
 		return journal.Segment{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	o.Counters.Checkpoints.Add(1)
@@ -113,12 +116,19 @@ func (f *folder) addSection(at location, body []byte) error {
 	return err
 }
 
+func (f *folder) release() {
+	for _, fold := range f.folds {
+		fold.Reset()
+	}
+}
+
 var errUnfolded = errors.New("changes to a key cannot be stored, because its row is damaged or missing")
 
-func (f *folder) commit(store kv.Store, segment journal.Segment, o Options) error {
-	p := parts{store: store, segment: segment, bytesMax: partSegments * o.SegmentBytes}
+func (f *folder) commit(ctx context.Context, store kv.Store, segment journal.Segment, o Options) error {
+	p := parts{store: store, segment: segment, bytesMax: min(2*o.SegmentBytes, partBytesMax), stopped: ctx.Err}
 	order := func(a, b location) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.name, b.name)) }
 	for _, at := range slices.SortedFunc(maps.Keys(f.folds), order) {
+		f.folds[at].Serial = segment.Mark.Next
 		if err := f.folds[at].WriteInParts(store, &p.batch, p.drain); err != nil {
 			return err
 		}
@@ -126,7 +136,9 @@ func (f *folder) commit(store kv.Store, segment journal.Segment, o Options) erro
 			o.damaged([]byte(key), errUnfolded)
 			o.repairs.add(at, key)
 		}
-		delete(f.folds, at)
+	}
+	for _, fold := range f.folds {
+		fold.Finish(&p.batch)
 	}
 	for _, entry := range f.catalog {
 		p.batch.Set(entry.key(), entry.encode())

@@ -140,6 +140,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(appendSection(nil, location{namedID, "n"}, []byte("\x0b\x09\x00expiries\x00\x01\x01a\x07\x011")))
 	f.Fuzz(func(t *testing.T, record []byte) {
 		store, folds := memkv.New(memkv.Options{}), folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}}
+		defer folds.release()
 		_ = folds.addRecord(record) // the sections before the damage count
 		var b kv.Batch
 		for _, fold := range folds.folds {

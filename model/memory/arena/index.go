@@ -56,7 +56,7 @@ func (x *Index) Find(a *Arena, hash uint64, name []byte) Ref {
 	}
 	seg := x.large.segmentFor(tag)
 	for i := home(tag); seg.slots[i] != 0; i = following(i) {
-		if s := seg.slots[i]; s.tag() == tag && bytes.Equal(a.Name(s.ref()), name) {
+		if s := seg.slots[i]; s.tag() == tag && bytes.Equal(a.Name(s.ref()), name) && x.large.shows(s) {
 			return s.ref()
 		}
 	}
@@ -99,7 +99,7 @@ func (x *Index) Remove(a *Arena, hash uint64, ref Ref) {
 		return
 	}
 	x.large.remove(a, s)
-	if x.large.count <= SmallMax/4 {
+	if x.large.count <= SmallMax/4 && x.large.hidden == nil {
 		small := make([]slot, 0, x.large.count)
 		x.large.scan(0, 1<<tagBits, func(s slot) bool { small = append(small, s); return true })
 		x.Release(a)
@@ -155,7 +155,7 @@ func (x *Index) Random(random *rand.Rand) Ref {
 		if i > 0 && directory[i-1] == directory[i] {
 			continue // a segment counts once, however many entries lead to it
 		}
-		if s := directory[i].slots[random.IntN(segmentSlots)]; s != 0 {
+		if s := directory[i].slots[random.IntN(segmentSlots)]; s != 0 && x.large.shows(s) {
 			return s.ref()
 		}
 	}

@@ -18,6 +18,7 @@ type table struct {
 	count     int
 	segments  int
 	atDepth   [tagBits + 1]int32 // segments by their depth
+	hidden    func(Ref) bool     // see Index.Hide
 }
 
 // segment lies in the Arena. All its tags agree in their top depth bits.
@@ -112,7 +113,7 @@ func (t *table) scan(from, to uint32, yield func(slot) bool) {
 	for from < to {
 		seg := t.segmentFor(from)
 		for _, s := range &seg.slots {
-			if s.tag()-from < to-from && s != 0 && !yield(s) {
+			if s.tag()-from < to-from && s != 0 && t.shows(s) && !yield(s) {
 				return
 			}
 		}

@@ -142,6 +142,10 @@ func (t *Tree) Clear() { *t = Tree{root: node{items: emptied(t.root.items)}} }
 
 func (t *Tree) shrink() {
 	t.count--
+	t.lower()
+}
+
+func (t *Tree) lower() {
 	for len(t.root.children) == 1 {
 		t.root = t.root.children[0].node
 	}

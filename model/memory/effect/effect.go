@@ -1,6 +1,6 @@
 // Package effect encodes what commands changed. An effect sets one key or one
-// cell of a collection to an absolute value, so applying it needs no clock, no
-// randomness and no knowledge of the command.
+// cell of a collection to an absolute value, renames a key or removes a range. Applying it
+// needs no clock, no randomness and no knowledge of the command.
 //
 // Above: model/memory writes and applies effects; model/memory/rows turns them into rows.
 // Below: nothing. Concurrency: a Writer or Reader belongs to one goroutine.
@@ -22,8 +22,13 @@ import (
 // ErrCorrupt means that bytes are no valid effects, or do not fit the state.
 var ErrCorrupt = errors.New("effects are corrupt")
 
-// StringBytesMax is the greatest length of a string value.
-const StringBytesMax = 64 << 20
+const (
+	// StringBytesMax is the greatest length of a string value before format 6.
+	StringBytesMax = 64 << 20
+	// BitmapBytesMax is the greatest length from format 6 on. A string above StringBytesMax has
+	// cell rows, so RemoveCollection removes it, also before SetString replaces it.
+	BitmapBytesMax = 512 << 20
+)
 
 // Type is the type of a value. The numbers are stored.
 type Type uint8
@@ -62,6 +67,12 @@ const (
 	SetMeta                        // the metadata named Cell is Value
 	RemoveMeta                     // the metadata named Cell is absent
 	SetKeyCount                    // the keyspace has Number keys
+
+	// The following need format 6.
+
+	Rename       // Key, absent before, has the value and expiry time of the key in Cell, which is absent
+	RemoveCells  // the cells from Cell to Value, both included, are absent
+	RemoveScores // the same in the order of a sorted set; a bound is ScoreKey u64, big-endian, and a member
 )
 
 const (
@@ -87,6 +98,9 @@ var fields = [...]uint8{
 	SetMeta:          hasCell | hasValue,
 	RemoveMeta:       hasCell,
 	SetKeyCount:      hasNumber,
+	Rename:           hasKey | hasCell,
+	RemoveCells:      hasKey | hasCell | hasValue,
+	RemoveScores:     hasKey | hasCell | hasValue,
 }
 
 // HasKey reports whether effects of this kind name a key.
@@ -217,7 +231,11 @@ func (r *Reader) withinLimits() bool {
 	case CreateCollection:
 		return r.Number > int64(String) && r.Number < Types
 	case PatchString:
-		return r.Number <= int64(StringBytesMax-len(r.Value))
+		return r.Number <= int64(BitmapBytesMax-len(r.Value))
+	case Rename:
+		return !bytes.Equal(r.Key, r.Cell)
+	case RemoveScores:
+		return len(r.Cell) >= scoreBytes && len(r.Value) >= scoreBytes
 	}
 	return true
 }

@@ -25,7 +25,7 @@ func TestGoldenEffects(t *testing.T) {
 }
 
 func TestMalformedEffects(t *testing.T) {
-	for _, encoded := range []string{"\x00", "\x0e", "\x83", "\x03\x02k", "\x06\x01k", "\x04\x01k\x06", "\x02\x01k\xff\xff\xff\x7f\x00"} {
+	for _, encoded := range []string{"\x00", "\x0e", "\x83", "\x03\x02k", "\x06\x01k", "\x04\x01k\x06", "\x02\x01k\xff\xff\xff\xff\x7f\x00"} {
 		if r := NewReader([]byte(encoded)); r.Next() || !errors.Is(r.Err(), ErrCorrupt) {
 			t.Errorf("%q gave %v", encoded, r.Err())
 		}

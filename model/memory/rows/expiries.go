@@ -1,11 +1,8 @@
 package rows
 
 import (
+	"cmp"
 	"encoding/binary"
-	"errors"
-	"fmt"
-
-	"github.com/varve-db/varve/kv"
 )
 
 // IndexMeta names the metadata that turns the index of expiry times on. While it is set, each
@@ -36,48 +33,44 @@ func (s *Source) Expiries(from Expiry, damaged func(error), visit func(Expiry) b
 }
 
 // prepareIndex builds or removes the index of the stored heads if the Fold turns it on or off.
-// It reports whether the Fold's keys need rows in it.
-func (f *Fold) prepareIndex(w *rowWriter, drain func() error) (indexed bool, err error) {
-	_, err = w.stored.Get(append(extend(f.prefix, tagMeta), IndexMeta...))
-	if err != nil && !errors.Is(err, kv.ErrNotFound) && !errors.Is(err, kv.ErrCorrupt) {
-		return false, fmt.Errorf("read keyspace row: %w", err)
-	}
+func (w *rowWriter) prepareIndex() {
+	_, err := w.stored.Get(append(extend(w.prefix, tagMeta), IndexMeta...))
+	w.fail(err)
 	was := err == nil
-	value, changed := f.meta[IndexMeta]
-	indexed = was && !changed || value != nil
-	if was && (f.flushed || !indexed) {
-		w.batch.DeleteRange(extend(f.prefix, tagExpiry), extend(f.prefix, tagExpiry+1))
+	value, changed := w.meta[IndexMeta]
+	w.indexed = was && !changed || value != nil
+	if was && (w.flushed || !w.indexed) {
+		w.batch.DeleteRange(extend(w.prefix, tagExpiry), extend(w.prefix, tagExpiry+1))
 	}
-	if was || !indexed || f.flushed {
-		return indexed, nil
+	if was || !w.indexed || w.flushed {
+		return
 	}
-	var failure error
-	source := Source{stored: w.stored, layout: f.layout}
+	source := Source{stored: w.stored, layout: w.layout}
 	err = source.Walk(nil, func(error) {}, func(_, key []byte, head Head) bool { // who loads a damaged key reports it
 		if head.Expires != 0 {
-			w.batch.Set(w.expiryKey(Expiry{head.Expires, key}), nil)
-			failure = drain()
+			w.set(w.expiryKey(Expiry{head.Expires, key}), nil, nil)
 		}
-		return failure == nil
+		return w.failure == nil
 	})
-	return true, errors.Join(err, failure)
+	w.failure = cmp.Or(w.failure, err)
 }
 
 // reindex moves a key's row in the index. It precedes the write of the head, so that a Fold
 // that is repeated after an interruption still finds the old row.
-func (w *rowWriter) reindex(rowKey, key []byte, expires int64) {
-	if !w.indexed || w.failure != nil {
+func (w *rowWriter) reindex(key []byte, expires int64) {
+	if !w.indexed {
 		return
 	}
-	old, err := readHead(w.stored, rowKey)
-	if w.failure = transient(err, func(error) {}); old.Expires != 0 && old.Expires != expires {
-		w.batch.Delete(w.expiryKey(Expiry{old.Expires, key}))
+	old, err := readHead(w.stored, w.headKey)
+	if w.fail(err); old.Expires != 0 && old.Expires != expires {
+		w.delete(w.expiryKey(Expiry{old.Expires, key}))
 	}
 	if expires != 0 {
-		w.batch.Set(w.expiryKey(Expiry{expires, key}), nil)
+		w.set(w.expiryKey(Expiry{expires, key}), nil, nil)
 	}
 }
 
 func (w *rowWriter) expiryKey(e Expiry) []byte {
-	return w.appendExpiryKey(w.reserve(len(w.prefix)+tagAndHashBytes+len(e.Key)), e)
+	w.cellKey = w.appendExpiryKey(w.cellKey[:0], e)
+	return w.cellKey
 }

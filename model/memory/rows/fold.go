@@ -2,53 +2,64 @@ package rows
 
 import (
 	"bytes"
+	"encoding/binary"
+	"hash/maphash"
 
+	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
-// Estimated bytes that a Fold needs beside the names and values.
 const (
-	changeOverhead = 128
-	cellOverhead   = 96
+	// changeOverhead estimates the bytes of a change on the Go heap.
+	changeOverhead = 256
+	// smallStringBytesMax bounds a string that needs no change.
+	smallStringBytesMax = 4 << 10
+	// changeMark differs from the first byte of every head.
+	changeMark = 0
 )
 
-// Fold reduces a run of effects to the last state of each key and cell.
+// Fold reduces a run of effects to the last state of each key and cell. Reset frees its memory,
+// most of which lies outside the Go heap.
+//
+// Each key has a record. Most keys are small strings that were only set or removed: their record
+// holds the finished head, or nothing. That of another key holds changeMark and a u32 index of changes.
 type Fold struct {
+	// Serial names the cells of new collections. It has to differ from that of all earlier Folds
+	// of these rows, and to be the same when a Fold is repeated. Reset adds one.
+	Serial uint64
+
 	layout
-	changes  map[string]*change
-	strings  stringRows        // keys without a change
-	meta     map[string][]byte // nil values are removals
-	keyCount int64             // negative while unchanged
-	flushed  bool
-	size     int
-	sequence int // of the last cell added
-	skipped  []string
+	arena     *arena.Arena
+	keys      arena.Index
+	changes   []*change
+	meta      map[string][]byte // nil values are removals
+	keyCount  int64             // negative while unchanged
+	flushed   bool
+	heapBytes int
+	sequence  uint32 // of the last cell added
+	skipped   []string
 }
 
 // change is what happened to one key.
 type change struct {
 	expires int64
-	body    []byte // the string if replaced, else encoded PatchString effects
-	cells   map[string]*cell
+	body    []byte // the string, if replaced
+	patches []byte // a run of: uvarint offset, field(bytes)
+	cells   arena.Index
+	trims   []trim // of the stored cells
+	origin  []byte // the stored key whose value this one has taken; nil: its own
 	kind    effect.Type
 
-	replaced      bool // the stored value no longer matters
+	replaced      bool // no stored value matters
 	removed       bool // implies replaced
-	wasCollection bool // the stored value may have cell rows, which must go
+	wasCollection bool // the key's stored head may have cell rows, which it loses
 	newExpiry     bool
-}
-
-type cell struct {
-	name    string
-	value   []byte
-	added   int  // keeps the order of a small hash; 0 for a cell that stays in its place
-	stored  bool // the rows have it
-	removed bool
 }
 
 // NewFold returns an empty Fold for the rows below prefix.
 func NewFold(prefix []byte) *Fold {
-	f := &Fold{layout: layout{prefix: bytes.Clone(prefix)}}
+	// The seed keeps clients from choosing names that collide. No row depends on it.
+	f := &Fold{layout: layout{prefix: bytes.Clone(prefix)}, arena: arena.New(maphash.Bytes(maphash.MakeSeed(), nil))}
 	f.Reset()
 	return f
 }
@@ -62,110 +73,150 @@ func NewOrderedFold(prefix []byte) *Fold {
 
 // Reset forgets all effects.
 func (f *Fold) Reset() {
-	*f = Fold{layout: f.layout, changes: map[string]*change{}, meta: map[string][]byte{}, keyCount: -1}
+	f.arena.Reset()
+	*f = Fold{Serial: f.Serial + 1, layout: f.layout, arena: f.arena, meta: map[string][]byte{}, keyCount: -1}
 }
 
-// Size estimates the bytes that the Fold holds. It is 0 only if there is nothing to write.
-func (f *Fold) Size() int { return f.size }
+// Size estimates the bytes that the Fold holds.
+func (f *Fold) Size() int { return f.heapBytes + int(f.arena.Mapped()) }
 
 // Add takes the effects that follow those added before. It copies what it keeps.
 func (f *Fold) Add(effects []byte) error {
+	defer f.arena.Sweep()
 	r := effect.NewReader(effects)
 	for r.Next() {
-		switch r.Op {
-		case effect.Flush:
-			f.changes, f.strings, f.flushed = map[string]*change{}, stringRows{}, true
-			f.size += changeOverhead
-		case effect.SetKeyCount:
-			f.keyCount, f.size = r.Number, max(f.size, 1)
-		case effect.SetMeta, effect.RemoveMeta:
-			f.meta[string(r.Cell)] = bytes.Clone(r.Value)
-			f.size += cellOverhead + len(r.Cell) + len(r.Value)
-		default:
+		if r.Op.HasKey() {
 			f.addToKey(&r.Effect)
+		} else {
+			f.addToKeyspace(&r.Effect)
 		}
 	}
 	return r.Err()
 }
 
+func (f *Fold) addToKeyspace(e *effect.Effect) {
+	switch e.Op {
+	case effect.Flush:
+		f.arena.Reset()
+		f.keys = arena.Index{}
+		f.changes = nil
+		f.flushed = true
+	case effect.SetKeyCount:
+		f.keyCount = e.Number
+	default:
+		f.meta[string(e.Cell)] = bytes.Clone(e.Value)
+		f.heapBytes += changeOverhead + len(e.Cell) + len(e.Value)
+	}
+}
+
 func (f *Fold) addToKey(e *effect.Effect) {
-	c := f.changes[string(e.Key)]
-	if c == nil {
-		if f.addString(e) {
-			return
-		}
-		c = f.newChange(e.Key)
-		f.changes[string(e.Key)] = c
-		f.size += changeOverhead + len(e.Key)
+	at := f.find(&f.keys, e.Key)
+	if isSmallString(e) && !isChange(at.value) {
+		f.putString(at, e)
+		return
 	}
-	f.size -= cap(c.body)
-	if e.Op == effect.SetString && cap(c.body) > 2*len(e.Value)+smallStringBytesMax {
-		c.body = nil // too large to reuse
-	}
+	c := f.changeAt(at)
+	f.heapBytes -= c.heapBytes()
 	switch e.Op {
 	case effect.SetString:
 		f.replace(c, effect.String)
-		c.expires, c.body = e.Number, append(c.body, e.Value...)
+		c.expires = e.Number
+		c.body = bytes.Clone(e.Value)
 	case effect.CreateCollection:
 		f.replace(c, effect.Type(e.Number))
 	case effect.RemoveString, effect.RemoveCollection:
 		c.wasCollection = c.wasCollection || e.Op == effect.RemoveCollection && !c.replaced
 		f.replace(c, effect.String)
-		c.removed, c.body = true, nil
+		c.removed = true
 	case effect.SetExpiry:
-		c.expires, c.newExpiry = e.Number, true
+		c.expires = e.Number
+		c.newExpiry = true
 	case effect.PatchString:
-		if c.replaced {
-			c.body = patch(c.body, e)
-		} else {
-			var w effect.Writer
-			w.Append(e.Op, nil, e.Number, nil, e.Value)
-			c.body = append(c.body, w.Take()...)
-		}
+		c.patches = effect.AppendField(binary.AppendUvarint(c.patches, uint64(e.Number)), e.Value)
+	case effect.Rename:
+		f.rename(c, e.Cell)
+	case effect.RemoveCells, effect.RemoveScores:
+		f.addTrim(c, e)
 	default:
 		f.addToCell(c, e)
 	}
-	f.size += cap(c.body)
+	f.heapBytes += c.heapBytes()
+}
+
+func (c *change) heapBytes() int {
+	return cap(c.body) + cap(c.patches) + len(c.origin) + c.cells.Len()*cellOverhead
 }
 
 func (f *Fold) replace(c *change, kind effect.Type) {
-	if c.cells != nil {
-		for _, old := range c.cells {
-			f.size -= old.size()
-		}
+	for ref := range c.cells.All {
+		f.arena.Free(ref)
 	}
-	*c = change{kind: kind, replaced: true, body: c.body[:0], wasCollection: c.wasCollection}
+	c.cells.Release(f.arena)
+	*c = change{kind: kind, replaced: true, cells: c.cells, wasCollection: c.wasCollection}
 }
 
-func (f *Fold) addToCell(c *change, e *effect.Effect) {
-	target := c.cells[string(e.Cell)]
-	if target != nil {
-		f.size -= target.size()
-	} else {
-		if c.cells == nil {
-			c.cells = map[string]*cell{}
-		}
-		target = &cell{name: string(e.Cell), stored: e.Op != effect.AddCell}
-		c.cells[target.name] = target
-	}
-	target.value, target.removed = append(target.value[:0], e.Value...), e.Op == effect.RemoveCell
-	if target.removed && !target.stored {
-		delete(c.cells, target.name) // a job that came and went costs no row
+func isSmallString(e *effect.Effect) bool {
+	return e.Op == effect.RemoveString || e.Op == effect.SetString && len(e.Value) <= smallStringBytesMax
+}
+
+func isChange(record []byte) bool { return len(record) > 0 && record[0] == changeMark }
+
+// putString stores the head of a small string, or the removal of a key.
+func (f *Fold) putString(at spot, e *effect.Effect) {
+	if e.Op != effect.SetString {
+		f.put(at, 0)
 		return
 	}
-	if e.Op == effect.AddCell {
-		f.sequence++
-		target.added = f.sequence
-	}
-	f.size += target.size()
+	var room [headBytesMax]byte
+	front := appendHead(room[:0], Head{Type: effect.String, Expires: e.Number})
+	record := f.put(at, len(front)+len(e.Value))
+	copy(record[copy(record, front):], e.Value)
 }
 
-func (c *cell) size() int { return cellOverhead + len(c.name) + cap(c.value) }
-
-func patch(value []byte, e *effect.Effect) []byte {
-	if missing := int(e.Number) + len(e.Value) - len(value); missing > 0 {
-		value = append(value, make([]byte, missing)...)
+// changeAt returns the change of a key, which it creates if necessary.
+func (f *Fold) changeAt(at spot) *change {
+	if isChange(at.value) {
+		return f.changes[binary.LittleEndian.Uint32(at.value[1:])]
 	}
-	copy(value[e.Number:], e.Value)
+	c := &change{}
+	if at.ref != 0 {
+		head, _ := decodeHead(at.value) // A removal gives the zero Head.
+		*c = change{replaced: true, removed: len(at.value) == 0, expires: head.Expires, body: bytes.Clone(head.Body)}
+	}
+	record := f.put(at, 5)
+	record[0] = changeMark
+	binary.LittleEndian.PutUint32(record[1:], uint32(len(f.changes)))
+	f.changes = append(f.changes, c)
+	f.heapBytes += changeOverhead + c.heapBytes()
+	return c
+}
+
+// spot is the result of looking up a key or cell; ref is 0 if it is absent.
+type spot struct {
+	index       *arena.Index
+	name, value []byte
+	hash        uint64
+	ref         arena.Ref
+}
+
+func (f *Fold) find(index *arena.Index, name []byte) spot {
+	at := spot{index: index, name: name, hash: f.arena.Hash(name)}
+	if at.ref = index.Find(f.arena, at.hash, name); at.ref != 0 {
+		at.value = f.arena.Value(at.ref)
+	}
+	return at
+}
+
+// put creates or resizes a record, and returns its value, which the caller must fill.
+func (f *Fold) put(at spot, size int) []byte {
+	if at.ref == 0 {
+		ref, value := f.arena.Add(at.name, size)
+		at.index.Insert(f.arena, at.hash, ref)
+		return value
+	}
+	ref, value := f.arena.Resize(at.ref, size, 0)
+	if ref != at.ref {
+		at.index.Move(at.hash, at.ref, ref)
+	}
 	return value
 }

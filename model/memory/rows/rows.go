@@ -2,11 +2,12 @@
 // effects into row writes, and a Source reads keys back.
 //
 // Above: model/memory loads from a Source; model/space runs the Fold. Below: kv,
-// model/memory/effect. Concurrency: a Fold belongs to one goroutine at a time, and so do
+// model/memory/arena and model/memory/effect.
+// Concurrency: a Fold belongs to one goroutine at a time, and so do
 // Heads and the gaps of a Source; its other methods may run together. A Fold needs neither the keyspace's memory nor its lock.
 // Invariant: the rows are the exact state after the last effect folded, provided
 // that all of each Fold's batch is applied.
-// Read rows.go first, then fold.go and source.go.
+// Read rows.go first, then fold.go, write.go and source.go.
 package rows
 
 import (
@@ -23,17 +24,20 @@ import (
 
 // The rows below a keyspace's prefix. A field is a uvarint length and bytes.
 //
-//	'k' | XXH3(key) u64 | key                     version, type, flags, [expiry i64], body
+//	'k' | XXH3(key) u64 | key                     version, type, flags, [expiry i64], [owner], body
 //	'o' | key                                     the same, in an ordered keyspace
-//	'e' | SHA-256(key)[:16] | 0 | cell            value
-//	'e' | SHA-256(key)[:16] | 1 | SHA-256(cell)   field(cell), value
+//	'e' | owner | 0 | cell                        value
+//	'e' | owner | 1 | SHA-256(cell)               field(cell), value
 //	'm' | name                                    value
 //	'n'                                           number of keys u64
+//	'r'                                           nothing; see rename.go
+//	't' | key                                     a head or nothing; see rename.go
 //	'x' | expiry u64 | key                        nothing; see IndexMeta
 //
 // A head's body is a string, or field(cell) field(value) for each cell, or empty
 // when the cells have rows of their own. Heads lie in hash order, so a 64-bit
-// cursor can walk them, unless the keyspace is ordered.
+// cursor can walk them, unless the keyspace is ordered. The owner is SHA-256(key)[:16] unless
+// the head names one. The body of a string with cell rows is its length u32.
 const (
 	tagHead    = 'k'
 	tagCell    = 'e'
@@ -41,10 +45,16 @@ const (
 	tagCount   = 'n'
 	tagOrdered = 'o'
 	tagExpiry  = 'x'
+	tagMoved   = 'r'
+	tagStash   = 't'
 
 	headVersion = 1
 	flagExpires = 1
 	flagSpilled = 2
+	flagOwner   = 4
+
+	headBytesMax    = 15 + ownerBytes // without Head.Body
+	tagAndHashBytes = 9
 
 	ownerBytes = 16
 	cellPlain  = 0
@@ -53,6 +63,9 @@ const (
 	plainCellBytesMax = 512
 	packedCellsMax    = 128
 	packedBytesMax    = 8 << 10
+	// A hash of so many short fields and values stays packed, which keeps their order.
+	listedCellsMax = 512
+	listedBytesMax = 64
 )
 
 // Head is the row that every key has.
@@ -62,7 +75,12 @@ type Head struct {
 	Body    []byte // a string's value
 
 	spilled bool
+	owner   []byte // nil: it follows from the key
+	length  int    // of a spilled string
 }
+
+// Spilled reports whether the cells have rows of their own.
+func (h Head) Spilled() bool { return h.spilled }
 
 // Check reports whether a row is well formed. The suffix is its key without the prefix.
 func Check(suffix, value []byte) error {
@@ -82,6 +100,11 @@ func Check(suffix, value []byte) error {
 	case tag == tagCell && len(rest) > ownerBytes:
 		_, _, err := decodeCell(rest[ownerBytes:], value)
 		return err
+	case tag == tagStash && len(value) > 0:
+		_, err := decodeHead(value)
+		return err
+	case tag == tagStash, tag == tagMoved && len(rest)+len(value) == 0:
+		return nil
 	case tag == tagMeta, tag == tagCount && len(rest) == 0 && len(value) == 8, tag == tagExpiry && len(rest) >= 8 && len(value) == 0:
 		return nil
 	}
@@ -139,17 +162,24 @@ func appendHead(dst []byte, head Head) []byte {
 	if head.spilled {
 		flags = flagSpilled
 	}
+	if head.owner != nil {
+		flags |= flagOwner
+	}
 	if head.Expires == 0 {
 		dst = append(dst, headVersion, byte(head.Type), flags)
 	} else {
 		dst = append(dst, headVersion, byte(head.Type), flags|flagExpires)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(head.Expires))
 	}
+	dst = append(dst, head.owner...)
+	if head.spilled && head.Type == effect.String {
+		return binary.LittleEndian.AppendUint32(dst, uint32(head.length))
+	}
 	return append(dst, head.Body...)
 }
 
 func decodeHead(row []byte) (Head, error) {
-	if len(row) < 3 || row[0] != headVersion || row[1] >= effect.Types || row[2] > flagExpires|flagSpilled {
+	if len(row) < 3 || row[0] != headVersion || row[1] >= effect.Types || row[2] > flagExpires|flagSpilled|flagOwner {
 		return Head{}, corrupt("a key has an unknown version, type or flag")
 	}
 	head := Head{Type: effect.Type(row[1]), spilled: row[2]&flagSpilled != 0, Body: row[3:]}
@@ -161,7 +191,21 @@ func decodeHead(row []byte) (Head, error) {
 			return Head{}, corrupt("a key has an invalid expiry time")
 		}
 	}
-	if head.spilled && (head.Type == effect.String || len(head.Body) > 0) {
+	if row[2]&flagOwner != 0 {
+		if !head.spilled || len(head.Body) < ownerBytes {
+			return Head{}, corrupt("a key has an invalid owner of cell rows")
+		}
+		head.owner = head.Body[:ownerBytes]
+		head.Body = head.Body[ownerBytes:]
+	}
+	if head.spilled && head.Type == effect.String {
+		if len(head.Body) != 4 || binary.LittleEndian.Uint32(head.Body) > effect.BitmapBytesMax {
+			return Head{}, corrupt("a string has an invalid length")
+		}
+		head.length = int(binary.LittleEndian.Uint32(head.Body))
+		head.Body = nil
+	}
+	if head.spilled && len(head.Body) > 0 {
 		return Head{}, corrupt("a key has both a body and cell rows")
 	}
 	return head, nil
@@ -181,10 +225,17 @@ func unpack(body []byte, visit func(cell, value []byte)) error {
 }
 
 // cellSpan returns the bounds of a key's cell rows; lower is also their common prefix.
-func cellSpan(prefix, key []byte) (lower, upper []byte) {
-	sum := sha256.Sum256(key)
-	lower = append(extend(prefix, tagCell), sum[:ownerBytes]...)
+func (l layout) cellSpan(key []byte, head Head) (lower, upper []byte) {
+	lower = append(extend(l.prefix, tagCell), ownerOf(key, head)...)
 	return lower, extend(lower, cellHashed+1)
+}
+
+func ownerOf(key []byte, head Head) []byte {
+	if head.owner != nil {
+		return head.owner
+	}
+	sum := sha256.Sum256(key)
+	return sum[:ownerBytes]
 }
 
 func decodeCell(afterOwner, row []byte) (cell, value []byte, err error) {

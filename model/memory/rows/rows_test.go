@@ -90,7 +90,7 @@ func BenchmarkFold(b *testing.B) {
 		w.Append(effect.SetString, key, 0, nil, key[8:])
 		err := f.Add(w.Take())
 		if f.Size() > 16<<20 {
-			err = cmp.Or(err, f.Write(nil, &batch))
+			err = cmp.Or(err, f.Write(memkv.New(memkv.Options{}), &batch))
 			f.Reset()
 			batch.Reset()
 		}

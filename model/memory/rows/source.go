@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -56,7 +57,10 @@ func (s *Source) Meta(damaged func(error)) (map[string][]byte, error) {
 
 // Head returns the head of a key.
 func (s *Source) Head(key []byte, damaged func(error)) (head Head, found bool, err error) {
-	if head, err = readHead(s.stored, s.appendHeadKey(nil, key)); err != nil {
+	if head, err = readHead(s.stored, s.appendHeadKey(nil, key)); err == nil {
+		err = s.join(key, &head)
+	}
+	if err != nil {
 		return Head{}, false, transient(err, damaged)
 	}
 	return head, true, nil
@@ -73,18 +77,18 @@ func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage e
 		s.gaps = append(s.gaps, gap{bytes.Clone(last), kv.BehindDamage(err)})
 		visit(nil, Head{}, err)
 	}
+	var failure error
 	err = kv.Walk(s.stored, cursor, extend(s.prefix, s.headTag()+1), damaged, func(rowKey, row []byte) bool {
-		var head Head
-		key, err := s.decodePlace(rowKey[len(s.prefix)+1:])
-		if err == nil {
-			head, err = decodeHead(row)
+		key, head, err := s.decode(rowKey, row)
+		if failure = transient(err, func(error) {}); failure != nil {
+			return false
 		}
 		if !visit(key, head, err) {
 			next = bytes.Clone(rowKey)
 		}
 		return next == nil
 	})
-	if err != nil {
+	if err = cmp.Or(err, failure); err != nil {
 		return nil, fmt.Errorf("read keyspace rows: %w", err)
 	}
 	return next, nil
@@ -93,30 +97,40 @@ func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage e
 // Walk visits the sound heads from a place on, until visit returns false. The arguments are
 // valid during the call.
 func (s *Source) Walk(from []byte, damaged func(error), visit func(place, key []byte, head Head) bool) error {
-	return s.walk(append(extend(s.prefix, s.headTag()), from...), extend(s.prefix, s.headTag()+1), damaged, func(rowKey, row []byte) bool {
-		var head Head
-		place := rowKey[len(s.prefix)+1:]
-		key, err := s.decodePlace(place)
-		if err == nil {
-			head, err = decodeHead(row)
-		}
+	var failure error
+	err := s.walk(append(extend(s.prefix, s.headTag()), from...), extend(s.prefix, s.headTag()+1), damaged, func(rowKey, row []byte) bool {
+		key, head, err := s.decode(rowKey, row)
 		if err != nil {
-			damaged(err)
+			failure = transient(err, damaged)
+			return failure == nil
 		}
-		return err != nil || visit(place, key, head)
+		return visit(rowKey[len(s.prefix)+1:], key, head)
 	})
+	return cmp.Or(err, failure)
 }
 
-// Whole returns the head of a key with all its cells in the body. Damage is an error.
+func (s *Source) decode(rowKey, row []byte) (key []byte, head Head, err error) {
+	if key, err = s.decodePlace(rowKey[len(s.prefix)+1:]); err == nil {
+		head, err = decodeHead(row)
+	}
+	if err == nil {
+		err = s.join(key, &head)
+	}
+	return key, head, err
+}
+
+// Whole returns the head of a key. If a Step reads all its cells, they are in the body. Damage is an error.
 func (s *Source) Whole(key []byte) (head Head, found bool, err error) {
 	var damage error
 	damaged := func(err error) { damage = err }
 	if head, found, err = s.Head(key, damaged); head.spilled {
-		var body []byte
-		err = s.Cells(key, head, damaged, func(cell, value []byte) {
+		var body, next []byte
+		next, err = s.Step(key, head, nil, damaged, func(cell, value []byte) {
 			body = effect.AppendField(effect.AppendField(body, cell), value)
 		})
-		head.Body, head.spilled = body, false
+		if next == nil {
+			head = Head{Type: head.Type, Expires: head.Expires, Body: body}
+		}
 	}
 	return head, found, errors.Join(err, damage)
 }
@@ -136,11 +150,32 @@ func (s *Source) InGap(key []byte) bool {
 // Cells visits the cells of a collection: in the order of insertion if they are
 // packed in the head, else in the order of their rows.
 func (s *Source) Cells(key []byte, head Head, damaged func(error), visit func(cell, value []byte)) error {
-	if !head.spilled {
-		return transient(unpack(head.Body, visit), damaged)
+	for cursor := []byte(nil); ; {
+		var err error
+		if cursor, err = s.Step(key, head, cursor, damaged, visit); cursor == nil {
+			return err
+		}
 	}
-	lower, upper := cellSpan(s.prefix, key)
-	return s.walk(lower, upper, damaged, func(rowKey, row []byte) bool {
+}
+
+// Step is Cells for about a millisecond. It begins at a cursor, nil being the start, and returns
+// the next one, or nil at the end. With a cursor it ignores key and head.
+func (s *Source) Step(key []byte, head Head, cursor []byte, damaged func(error), visit func(cell, value []byte)) (next []byte, err error) {
+	const stepBytes, cellBytes = 512 << 10, 512
+	if cursor == nil {
+		if !head.spilled {
+			return nil, transient(unpack(head.Body, visit), damaged)
+		}
+		cursor, _ = s.cellSpan(key, head)
+	}
+	lower := cursor[:len(s.prefix)+1+ownerBytes]
+	left := stepBytes
+	err = s.walk(cursor, extend(lower, cellHashed+1), damaged, func(rowKey, row []byte) bool {
+		if left <= 0 {
+			next = bytes.Clone(rowKey)
+			return false
+		}
+		left -= cellBytes + len(row)
 		if cell, value, err := decodeCell(rowKey[len(lower):], row); err != nil {
 			damaged(err)
 		} else {
@@ -148,6 +183,7 @@ func (s *Source) Cells(key []byte, head Head, damaged func(error), visit func(ce
 		}
 		return true
 	})
+	return next, err
 }
 
 func (s *Source) walk(lower, upper []byte, damaged func(error), visit func(key, value []byte) bool) error {
