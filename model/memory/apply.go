@@ -24,7 +24,11 @@ func (db *DB) Apply(effects []byte) error {
 		case effect.SetKeyCount:
 			db.loggedCount = r.Number
 		default:
-			if err := db.load(r.Key); err != nil {
+			err := db.load(r.Key)
+			if err == nil && r.Op == effect.Rename {
+				err = db.load(r.Cell)
+			}
+			if err != nil {
 				return fmt.Errorf("load key %.64q: %w", r.Key, err)
 			}
 			if !db.applyToKey(&r.Effect) {
@@ -42,6 +46,12 @@ func (db *DB) applyToKey(change *effect.Effect) bool {
 		db.setString(&e, change.Value, change.Number)
 	case op == effect.CreateCollection:
 		db.attach(&e, db.newCollection(effect.Type(change.Number)), 0)
+	case op == effect.Rename:
+		from := db.find(change.Cell)
+		if !from.exists() || e.exists() {
+			return db.stats.damaged > 0
+		}
+		db.rename(&from, &e)
 	case !e.exists():
 		return db.stats.damaged > 0 // a key that could not be loaded stays absent
 	case op == effect.RemoveString, op == effect.RemoveCollection:
@@ -52,6 +62,9 @@ func (db *DB) applyToKey(change *effect.Effect) bool {
 		db.patchString(&e, int(change.Number), change.Value)
 	case op == effect.PatchString, c == nil:
 		return false
+	case op == effect.RemoveCells, op == effect.RemoveScores:
+		c.removeCovered(change)
+		c.account()
 	case op == effect.RemoveCell:
 		c.removeCell(change.Cell)
 		c.account()

@@ -27,7 +27,9 @@ func TestEffectsReproduceTheKeyspace(t *testing.T) {
 	replica.setStamp(Stamp{Now: 1 << 60, Seed: 9})
 	now, expired, evicted := int64(1000), int64(0), int64(0)
 	for round := range cmp.Or(commands, 40_000) / roundCommands {
-		leader := d.open(Options{HashSeed: random.Uint64(), MaxMemory: 40_000 * random.Int64N(6), Eviction: Eviction(random.IntN(8))})
+		leader := d.open(Options{
+			HashSeed: random.Uint64(), MaxMemory: 40_000 * random.Int64N(6), Eviction: Eviction(random.IntN(8)), LargeElements: round % 3,
+		})
 		leader.Other = leader.DB
 		leader.SetMeta(strconv.Itoa(round%2), [][]byte{nil, {}, []byte("code")}[round%3])
 		if generator.Refocus(); round%20 == 19 {

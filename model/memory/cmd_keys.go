@@ -10,18 +10,13 @@ import (
 
 const errSameObject = "ERR source and destination objects are the same"
 
-func del(r *request)    { r.deleteKeys(false) }
-func unlink(r *request) { r.deleteKeys(true) }
+func unlink(r *request) { del(r) }
 
-func (r *request) deleteKeys(lazily bool) {
+func del(r *request) {
 	n := 0
 	for _, key := range r.args[1:] {
 		if e := r.db.peek(key); e.exists() {
-			if lazily {
-				r.db.unlink(&e)
-			} else {
-				r.db.remove(&e)
-			}
+			r.db.remove(&e)
 			r.db.announce('g', "del", key)
 			n++
 		}
@@ -113,12 +108,7 @@ func (r *request) rename(replace bool) bool {
 	if !ok {
 		return false
 	}
-	if expires := from.expires(); from.kind() == effect.String {
-		r.db.setString(&to, from.payload(), expires)
-		r.db.remove(&from)
-	} else {
-		r.db.attach(&to, r.db.detach(&from), expires)
-	}
+	r.db.rename(&from, &to)
 	r.db.announce('g', "rename_from", from.key)
 	r.db.announce('g', "rename_to", to.key)
 	return true

@@ -131,8 +131,8 @@ func ltrim(r *request) {
 	start, stop, c := r.integer(2), r.integer(3), r.lookupCollection(r.args[1], effect.List)
 	if r.OK(); c.exists() {
 		from, to := span(start, stop, c.len())
-		c.deleteRange(to, c.len())
-		c.deleteRange(0, from)
+		c.cutRange(to, c.len())
+		c.cutRange(0, from)
 		c.announce("ltrim")
 	}
 }

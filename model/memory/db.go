@@ -2,11 +2,18 @@ package memory
 
 import (
 	"bytes"
+	"cmp"
 	"math/rand/v2"
 
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/rows"
+)
+
+const (
+	largeElementsDefault = 8192
+	// largeElementBytes turns Options.LargeElements into the size of a large value.
+	largeElementBytes = 64
 )
 
 // Stamp carries the time and the randomness of a command.
@@ -29,6 +36,8 @@ type Options struct {
 	Damaged func(key []byte, err error)
 	// Extend answers DB.Extend. Nil allows it.
 	Extend func() error
+	// LargeElements is the size from which renames and trims use format 6. The default is 8192.
+	LargeElements int
 }
 
 // Hooks report changes while a command or Tick runs. A key is valid during the
@@ -81,6 +90,7 @@ type tables struct {
 
 // New returns an empty DB. Close frees its memory, which lies outside the Go heap.
 func New(options Options) *DB {
+	options.LargeElements = cmp.Or(options.LargeElements, largeElementsDefault)
 	db := &DB{options: options, arena: arena.New(options.HashSeed), meta: map[string][]byte{}}
 	db.random = rand.New(&db.source)
 	if options.Ordered {
@@ -132,15 +142,14 @@ func (db *DB) Usage(key []byte, stamp Stamp) (size int64, ok bool) {
 func (db *DB) Tick(stamp Stamp) (more bool) {
 	const expiriesMax = 500
 	db.setStamp(stamp)
-	expired := 0
-	for expired < expiriesMax && db.expireOldest() {
-		expired++
+	expiring, least := true, db.used()-freedBytesPerTick
+	for n := 0; expiring && n < expiriesMax && db.used() > least; n++ {
+		expiring = db.expireOldest()
 	}
 	trimming := db.tendTopics()
 	shrinking := db.makeRoom() && db.evictor.excess > 0
-	tidying := db.freeUnlinked() || db.refill() || db.survey()
-	db.arena.Sweep()
-	return expired == expiriesMax || trimming || shrinking || tidying
+	tidying := db.freeDisposed() || db.continueLoad() || db.refill() || db.survey()
+	return db.arena.Sweep() || expiring || trimming || shrinking || tidying
 }
 
 // Flush removes all keys. Metadata stays.
@@ -204,6 +213,8 @@ func (db *DB) TakeEffects() []byte {
 	}
 	return db.effects.Take()
 }
+
+func (db *DB) largeBytes() int64 { return int64(db.options.LargeElements) * largeElementBytes }
 
 func (db *DB) keyCount() int64 { return int64(db.keys.Len()) + max(db.loader.remaining, 0) }
 

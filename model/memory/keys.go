@@ -51,6 +51,9 @@ func (e *entry) payload() []byte {
 	return e.raw[entryHeader:end:end]
 }
 
+// inPieces reports whether the key is a string that is stored like a collection.
+func (e *entry) inPieces() bool { return len(e.payload()) > effect.StringBytesMax }
+
 // find looks a key up, expired or not.
 func (db *DB) find(key []byte) entry {
 	e := entry{key: key, hash: db.arena.Hash(key)}
@@ -134,7 +137,7 @@ func (db *DB) size(e *entry) int64 {
 func (db *DB) setString(e *entry, value []byte, expires int64) {
 	if !e.exists() {
 		db.notify('n', "new", e.key)
-	} else if e.kind() != effect.String {
+	} else if e.kind() != effect.String || e.inPieces() {
 		db.remove(e)
 	}
 	copy(db.reshape(e, effect.String, expires, len(value), 0), value)
@@ -199,15 +202,47 @@ func (c *collection) logWhole(key []byte, expires int64) {
 	}
 }
 
+// rename gives the value of an existing key to an absent one. A small value is logged anew, which
+// needs no format 6.
+func (db *DB) rename(from, to *entry) {
+	if !db.effects.Muted && db.size(from) >= db.largeBytes() && db.Extend() == nil {
+		db.effects.Append(effect.Rename, to.key, 0, from.key, nil)
+		db.effects.Muted = true
+		defer func() { db.effects.Muted = false }()
+	}
+	switch expires := from.expires(); {
+	case from.kind() != effect.String:
+		db.attach(to, db.detach(from), expires)
+	case db.effects.Muted && db.arena.CanRename(from.ref):
+		db.notify('n', "new", to.key)
+		db.unlist(from)
+		db.arena.Rename(from.ref, to.key)
+		to.ref, to.raw = from.ref, from.raw
+		db.enlist(to, effect.String)
+		db.moveExpiry(0, 0, expires, to.ref)
+	default:
+		db.setString(to, from.payload(), expires)
+		db.remove(from)
+	}
+}
+
 // remove deletes an existing key.
 func (db *DB) remove(e *entry) {
 	if c := db.detach(e); c != nil {
-		c.release()
+		db.dispose(c)
 	}
 }
 
 // detach deletes an existing key, and returns its collection intact if it has one.
 func (db *DB) detach(e *entry) *collection {
+	c := db.unlist(e)
+	db.arena.Free(e.ref)
+	e.ref, e.raw = 0, nil
+	return c
+}
+
+// unlist is detach that keeps the key's record.
+func (db *DB) unlist(e *entry) *collection {
 	total := &db.stats.types[e.kind()]
 	total.keys--
 	total.bytes -= db.size(e)
@@ -219,6 +254,8 @@ func (db *DB) detach(e *entry) *collection {
 		if c.kind == effect.Stream {
 			db.wake(e.key)
 		}
+	} else if e.inPieces() {
+		op = effect.RemoveCollection
 	}
 	db.effects.Append(op, e.key, 0, nil, nil)
 	db.loader.exclude(e.key)
@@ -227,9 +264,17 @@ func (db *DB) detach(e *entry) *collection {
 	if db.order != nil {
 		db.removeFromOrder(e.ref)
 	}
-	db.arena.Free(e.ref)
-	e.ref, e.raw = 0, nil
 	return c
+}
+
+// enlist makes the record of e a key.
+func (db *DB) enlist(e *entry, kind effect.Type) {
+	db.keys.Insert(db.arena, e.hash, e.ref)
+	if db.order != nil {
+		db.insertIntoOrder(e.ref)
+	}
+	db.stats.types[kind].keys++
+	db.resized(kind, e.ref, 0, db.arena.Size(e.ref))
 }
 
 // reshape creates or resizes the record of a key, and returns its payload, of which
@@ -243,12 +288,7 @@ func (db *DB) reshape(e *entry, kind effect.Type, expires int64, size, keep int)
 	if oldRef == 0 {
 		e.ref, e.raw = db.arena.Add(e.key, length)
 		e.setAccess(db.firstAccess())
-		db.keys.Insert(db.arena, e.hash, e.ref)
-		if db.order != nil {
-			db.insertIntoOrder(e.ref)
-		}
-		db.stats.types[kind].keys++
-		db.resized(kind, e.ref, 0, db.arena.Size(e.ref))
+		db.enlist(e, kind)
 	} else if length != len(e.raw) {
 		oldSize, rank := db.arena.Size(oldRef), db.rank(oldRef)
 		if e.ref, e.raw = db.arena.Resize(oldRef, length, entryHeader+keep); e.ref != oldRef {

@@ -2,10 +2,8 @@ package memory
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/rows"
 )
@@ -25,7 +23,8 @@ type loader struct {
 	cursor    []byte
 	remaining int64               // stored keys not yet loaded
 	excluded  map[string]struct{} // removed or damaged since Attach
-	walked    bool                // only keys in the source's gaps are left
+	partial   map[string]partLoad
+	walked    bool // only keys in the source's gaps are left
 }
 
 // covers reports whether the source may have a key that is not loaded.
@@ -85,9 +84,10 @@ func (db *DB) Loaded() bool {
 // Warm loads up to n more keys, and fewer if they are large. It may be retried after an error.
 func (db *DB) Warm(n int) (done bool, err error) {
 	const bytesPerKey = 1 << 10
-	if db.Loaded() {
-		return true, nil
+	if db.Loaded() || db.loader.source.Folding() {
+		return db.Loaded(), nil
 	}
+	var more bool
 	var failure error
 	full := db.used() + int64(min(n, math.MaxInt32))*bytesPerKey
 	next, err := db.loader.source.Heads(db.loader.cursor, func(key []byte, head rows.Head, damage error) bool {
@@ -100,9 +100,9 @@ func (db *DB) Warm(n int) (done bool, err error) {
 		case damage != nil:
 			db.loseKey(key, damage)
 		default:
-			failure = db.loadValue(key, head)
+			more, failure = db.loadValue(key, head)
 		}
-		return failure == nil
+		return failure == nil && !more
 	})
 	if err = cmp.Or(err, failure); err != nil {
 		return false, err
@@ -116,26 +116,15 @@ func (db *DB) Warm(n int) (done bool, err error) {
 }
 
 func (db *DB) loadAll() error {
-	_, err := db.Warm(math.MaxInt)
-	return err
-}
-
-// load brings one key into memory if it is stored.
-func (db *DB) load(key []byte) error {
-	if !db.loader.covers(key) || !db.needs(key) {
-		return nil
-	}
-	if f := db.fetched(key); f != nil {
-		if !f.found {
-			return nil
+	for !db.Loaded() {
+		if err := db.loader.source.AwaitFold(); err != nil {
+			return err
 		}
-		return db.loadValue(key, f.head)
+		if _, err := db.Warm(math.MaxInt); err != nil {
+			return err
+		}
 	}
-	head, found, err := db.loader.source.Head(key, func(err error) { db.loseKey(key, err) })
-	if !found {
-		return err
-	}
-	return db.loadValue(key, head)
+	return nil
 }
 
 func (db *DB) needs(key []byte) bool {
@@ -143,38 +132,12 @@ func (db *DB) needs(key []byte) bool {
 	return !excluded && db.find(key).ref == 0 && (db.loader.overflow == nil || !db.isChanged(key))
 }
 
-func (db *DB) loadValue(key []byte, head rows.Head) error {
-	defer db.unmute(db.mute())
-	e := db.find(key)
-	if db.stats.loads++; head.Type == effect.String {
-		db.setString(&e, head.Body, head.Expires)
-		db.loader.remaining--
-		return nil
-	}
-	c := db.newCollection(head.Type)
-	damaged := func(err error) { db.reportDamage(key, err) }
-	err := db.loader.source.Cells(key, head, damaged, func(cell, value []byte) {
-		if !c.setCell(cell, value) {
-			damaged(fmt.Errorf("%w: a cell of a %s is malformed", kv.ErrCorrupt, head.Type))
-		}
-	})
-	switch {
-	case err != nil:
-		c.release()
-	case c.empty():
-		db.loseKey(key, fmt.Errorf("%w: a %s has no elements", kv.ErrCorrupt, head.Type))
-	default:
-		db.attach(&e, c, head.Expires)
-		db.loader.remaining--
-	}
-	return err
-}
-
 // loseKey logs no removal: another node or a backup may have the key intact.
 func (db *DB) loseKey(key []byte, err error) {
 	if db.loader.exclude(key); db.loader.overflow != nil && len(db.loader.excluded) < gapRemovalsMax {
 		db.loader.excluded[string(key)] = struct{}{}
 	}
+	db.abandonLoad(key)
 	db.loader.remaining--
 	db.reportDamage(key, err)
 }
@@ -193,6 +156,9 @@ func (db *DB) Rewrite(key []byte) {
 		db.effects.Append(effect.RemoveCollection, key, 0, nil, nil)
 		c.logWhole(key, e.expires())
 	} else if e.exists() {
+		if e.inPieces() {
+			db.effects.Append(effect.RemoveCollection, key, 0, nil, nil)
+		}
 		db.effects.Append(effect.SetString, key, e.expires(), nil, e.payload())
 	}
 }

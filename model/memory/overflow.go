@@ -179,21 +179,28 @@ func (db *DB) noteChanges() {
 	g.last, g.weight, o.notedBytes = unlogged, g.weight+int64(len(effects)), db.effects.Len()
 	var previous []byte
 	for r := effect.NewReader(effects); r.Next(); {
-		if !r.Op.HasKey() || previous != nil && string(previous) == string(r.Key) {
-			continue
+		if r.Op == effect.Rename {
+			db.noteChange(g, r.Cell, r.Op)
 		}
-		previous, o.place = r.Key, db.loader.source.AppendPlace(o.place[:0], r.Key)
-		known := g.places.Len()
-		if g.places.Insert(string(o.place)); g.places.Len() == known {
-			continue
+		if r.Op.HasKey() && (previous == nil || string(previous) != string(r.Key)) {
+			previous = r.Key
+			db.noteChange(g, r.Key, r.Op)
 		}
-		size := int64(len(o.place) + changedKeyBytes)
-		g.bytes, g.weight, db.stats.overheadBytes = g.bytes+size, g.weight+size, db.stats.overheadBytes+size
-		if e := db.find(r.Key); e.exists() && r.Op != effect.SetString {
-			g.weight += min(db.size(&e), db.options.MaxMemory/keyWeightShare)
-		}
-		delete(db.loader.excluded, string(r.Key))
 	}
+}
+
+func (db *DB) noteChange(g *generation, key []byte, op effect.Op) {
+	o, known := db.loader.overflow, g.places.Len()
+	o.place = db.loader.source.AppendPlace(o.place[:0], key)
+	if g.places.Insert(string(o.place)); g.places.Len() == known {
+		return
+	}
+	size := int64(len(o.place) + changedKeyBytes)
+	g.bytes, g.weight, db.stats.overheadBytes = g.bytes+size, g.weight+size, db.stats.overheadBytes+size
+	if e := db.find(key); e.exists() && op != effect.SetString {
+		g.weight += min(db.size(&e), db.options.MaxMemory/keyWeightShare)
+	}
+	delete(db.loader.excluded, string(key))
 }
 
 // isChanged reports whether the rows of a key may be stale.
@@ -274,7 +281,7 @@ func (db *DB) dropOne() bool {
 	db.stats.drops++
 	defer db.unmute(db.mute())
 	best.hash = db.arena.Hash(best.key)
-	db.unlink(&best)
+	db.remove(&best)
 	return true
 }
 

@@ -8,53 +8,118 @@ import (
 )
 
 const (
-	// unlinkedMax bounds the collections that wait to be freed. Further ones are freed at once.
-	unlinkedMax = 16
-	// freedPerTick is also the size up to which UNLINK frees a collection at once.
-	freedPerTick = 2048
+	// disposalsMax bounds what waits to be freed. Further elements are freed at once, as they
+	// are while the waiting ones exceed the memory limit by a disposalShare of it.
+	disposalsMax  = 64
+	disposalShare = 4
+	// A collection within both sizes is freed at once.
+	freedPerTick      = 2048
+	freedBytesPerTick = 1 << 20
 )
 
-// recycler holds collections whose keys are gone.
+// recycler holds elements that no key has any more.
 type recycler struct {
 	// spare has one released collection of each type, so a queue that runs empty
 	// after every job allocates nothing.
 	spare    [effect.Types]*collection
-	unlinked []*collection
-	cursor   uint64 // in the index of unlinked[0]; the records before it are freed
+	unlinked []disposal // oldest first
+	bytes    int64      // of unlinked
 	refs     []arena.Ref
 }
 
-// unlink is remove that leaves the elements of a large collection to Tick.
-func (db *DB) unlink(e *entry) {
-	if c := db.collection(e); c != nil && c.len() > freedPerTick && len(db.recycler.unlinked) < unlinkedMax {
-		db.recycler.unlinked = append(db.recycler.unlinked, db.detach(e))
+// disposal is a removed collection, or a range that was trimmed from one.
+type disposal struct {
+	from   *collection
+	whole  bool
+	scrap  arena.Scrap
+	cursor uint64 // in the index of a hash or set; the records before it are freed
+	bytes  int64  // for a range, an estimate that from.bytes has lost
+	freed  int64
+}
+
+func (r *recycler) add(d disposal) {
+	r.unlinked = append(r.unlinked, d)
+	r.bytes += d.bytes
+}
+
+func (r *recycler) has(c *collection) bool {
+	return slices.ContainsFunc(r.unlinked, func(d disposal) bool { return d.from == c })
+}
+
+func (db *DB) mayFreeLater() bool {
+	r, limit := &db.recycler, db.options.MaxMemory
+	return len(r.unlinked) < disposalsMax && (limit <= 0 || r.bytes == 0 || db.used()+r.bytes-limit <= limit/disposalShare)
+}
+
+// dispose frees a collection without an owner. It leaves the elements of a large one to Tick.
+func (db *DB) dispose(c *collection) {
+	if large := c.len() > freedPerTick || c.bytes > freedBytesPerTick; large && db.mayFreeLater() || db.recycler.has(c) {
+		db.recycler.add(disposal{from: c, whole: true, bytes: c.bytes})
 	} else {
-		db.remove(e)
+		c.release()
 	}
 }
 
-// freeUnlinked frees some elements and reports whether more are waiting.
-func (db *DB) freeUnlinked() bool {
+// freeDisposed frees some elements and reports whether more are waiting.
+func (db *DB) freeDisposed() bool {
 	r := &db.recycler
 	if len(r.unlinked) == 0 {
 		return false
 	}
-	c := r.unlinked[0]
-	if r.refs = r.refs[:0]; c.order == nil {
-		if r.refs, r.cursor = c.index.Scan(r.refs, r.cursor, freedPerTick); r.cursor == 0 {
-			c.index.Release(db.arena)
-		}
-	} else {
-		for range min(c.len(), freedPerTick) {
-			r.refs = append(r.refs, c.order.RemoveAt(c.len()-1).Ref)
-		}
-	}
+	d, a := &r.unlinked[0], db.arena
+	c := d.from
+	r.refs = d.take(r.refs[:0])
 	for _, ref := range r.refs {
-		db.arena.Free(ref)
+		if c.kind == effect.SortedSet && !d.whole {
+			c.index.Remove(a, a.Hash(a.Name(ref)), ref)
+		}
+		d.freed += a.Size(ref)
+		a.Free(ref)
 	}
-	if c.len() == 0 {
-		c.release()
-		r.unlinked = slices.Delete(r.unlinked, 0, 1)
+	if len(r.refs) == 0 && d.cursor == 0 {
+		r.endFirst()
 	}
 	return len(r.unlinked) > 0
+}
+
+// take appends the records that are freed next.
+func (d *disposal) take(refs []arena.Ref) []arena.Ref {
+	c := d.from
+	switch {
+	case c.order == nil:
+		if refs, d.cursor = c.index.Scan(refs, d.cursor, freedPerTick); d.cursor == 0 {
+			c.index.Release(c.db.arena)
+		}
+		return refs
+	case !d.whole || !d.scrap.Empty():
+	case c.len() > 0:
+		d.scrap = c.order.Cut(0, c.len())
+	case c.stream != nil:
+		for _, g := range c.stream.groups {
+			if g.pending.Len() > freedPerTick {
+				d.scrap = g.pending.Cut(0, g.pending.Len())
+				break
+			}
+		}
+	}
+	return d.scrap.Take(refs, freedPerTick)
+}
+
+func (r *recycler) endFirst() {
+	d := r.unlinked[0]
+	r.unlinked = slices.Delete(r.unlinked, 0, 1)
+	r.bytes -= d.bytes
+	c := d.from
+	if d.whole {
+		c.release()
+		return
+	}
+	c.bytes += d.bytes - d.freed
+	if !r.has(c) {
+		c.index.Hide(nil)
+	}
+	if version := c.version; c.exists() {
+		c.account()
+		c.version = version // Its content is the same.
+	}
 }

@@ -60,10 +60,4 @@ func decodeScore(value []byte) float64 {
 	return math.Float64frombits(binary.LittleEndian.Uint64(value))
 }
 
-// scoreKey maps scores to integers of the same order.
-func scoreKey(score float64) uint64 {
-	if score < 0 {
-		return ^math.Float64bits(score)
-	}
-	return math.Float64bits(score) | 1<<63
-}
+func scoreKey(score float64) uint64 { return effect.ScoreKey(score) }

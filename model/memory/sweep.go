@@ -30,14 +30,15 @@ type Sweep struct {
 }
 
 type expiredKey struct {
-	key  []byte
-	kind effect.Type
+	key    []byte
+	kind   effect.Type
+	length int // of a string
 }
 
 // BeginSweep returns nil unless a key on disk may be due. A DB has one Sweep at a time.
 func (db *DB) BeginSweep(stamp Stamp) *Sweep {
 	o := db.loader.overflow
-	if o == nil || o.complete || o.due.Time >= stamp.Now || o.has((*generation).changesRows) {
+	if o == nil || o.complete || o.due.Time >= stamp.Now || o.has((*generation).changesRows) || db.loader.source.Folding() {
 		return nil
 	}
 	s := &Sweep{overflow: o, source: db.loader.source, version: o.version, now: stamp.Now, from: o.due, next: o.due}
@@ -59,7 +60,7 @@ func (s *Sweep) Read() {
 		seen++
 		var head rows.Head
 		if head, _, failure = s.source.Head(e.Key, damaged); head.Expires != 0 && head.Expires < s.now {
-			s.expired = append(s.expired, expiredKey{e.Key, head.Type})
+			s.expired = append(s.expired, expiredKey{e.Key, head.Type, len(head.Body)})
 		}
 		return failure == nil
 	})
@@ -94,16 +95,18 @@ func (db *DB) EndSweep(s *Sweep, stamp Stamp) (more bool) {
 func (db *DB) expireStored(e expiredKey, stale bool) bool {
 	if stale {
 		head, _, err := db.loader.source.Head(e.key, func(error) {})
+		e.length = len(head.Body)
 		if e.kind = head.Type; head.Expires == 0 || head.Expires >= db.stamp.Now {
 			return err == nil
 		}
 	}
 	op := effect.RemoveCollection
-	if e.kind == effect.String {
+	if e.kind == effect.String && e.length <= effect.StringBytesMax {
 		op = effect.RemoveString
 	} else if e.kind == effect.Stream {
 		db.wake(e.key)
 	}
+	db.abandonLoad(e.key)
 	db.stats.expired++
 	db.announce('x', "expired", e.key)
 	db.effects.Append(op, e.key, 0, nil, nil)
@@ -135,7 +138,7 @@ func (db *DB) refill() (more bool) {
 		db.endOverflow()
 		return false
 	}
-	if o == nil || !o.fill.active || o.complete {
+	if o == nil || !o.fill.active || o.complete || db.loader.source.Folding() {
 		return false
 	}
 	limit, f, full := db.options.MaxMemory, &o.fill, db.used()+fillBytesMax
@@ -165,10 +168,13 @@ func (db *DB) fillFrom(f *filling, n int, full int64) (next []byte, err error) {
 		db.reportDamage(nil, err)
 	}
 	err = db.loader.source.Walk(f.from, damaged, func(place, key []byte, head rows.Head) bool {
-		if n--; n < 0 || db.used() > full {
+		n--
+		more := n < 0 || db.used() > full
+		if !more && db.needs(key) {
+			more, failure = db.loadValue(key, head)
+		}
+		if more {
 			next = bytes.Clone(place)
-		} else if db.needs(key) {
-			failure = db.loadValue(key, head)
 		}
 		return next == nil && failure == nil
 	})
@@ -183,6 +189,9 @@ func (db *DB) LoadEverything() error {
 	if err := db.loadAll(); err != nil || db.InMemory() {
 		return err
 	}
-	_, err := db.fillFrom(&filling{}, math.MaxInt, math.MaxInt64)
-	return err
+	for f := (&filling{}); ; {
+		if next, err := db.fillFrom(f, math.MaxInt, math.MaxInt64); err != nil || next == nil {
+			return err
+		}
+	}
 }

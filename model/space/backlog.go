@@ -7,9 +7,13 @@ import (
 	"github.com/varve-db/varve/model/space/journal"
 )
 
-// backlogSegmentsMax bounds the log, and with it the time of a start. Above it writers wait
-// for checkpoints. While those fail, commands that add data are refused instead.
-const backlogSegmentsMax = 2
+const (
+	// backlogSegmentsMax bounds the log, and with it the time of a start. Above it writers wait
+	// for checkpoints. While those fail, commands that add data are refused instead.
+	backlogSegmentsMax = 2
+	// A record up to a lightShare of a segment does not wait, until such records fill a segment of their own.
+	lightShare = 4096
+)
 
 // backlog connects the writer of the log with the job that checkpoints it.
 type backlog struct {
@@ -28,15 +32,31 @@ type backlog struct {
 
 func (b *backlog) init() { b.due, b.progress.L = make(chan struct{}, 1), &b.mu }
 
-// throttle asks for a checkpoint when one is due, and waits for it while the log is too long.
-func (b *backlog) throttle(written, segmentBytes int64) {
-	if written-b.folded.Load() < segmentBytes {
+// chargeLocked makes the Ticket of a record wait if the log is too long. Only the reply waits, not
+// the record: those behind it in the log would wait too.
+func (s *Set) chargeLocked(t *Ticket, size int64) {
+	h, segment := &s.hold, s.options.SegmentBytes
+	excess := s.logBytes() - backlogSegmentsMax*segment
+	t.crowds = excess+size >= 0
+	switch {
+	case excess < 0:
+		h.lightBytes = 0
+	case size <= segment/lightShare && h.lightBytes < segment:
+		h.lightBytes += size + journal.RowBytesMin
+	default:
+		t.folded = s.log.Bytes() - backlogSegmentsMax*segment + 1
+	}
+}
+
+// throttle waits until so many bytes are folded. It gives up while checkpoints fold nothing.
+func (b *backlog) throttle(folded int64) {
+	if b.folded.Load() >= folded {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.wake()
-	for round := b.rounds; round == b.rounds && !b.stalled && written-b.folded.Load() >= backlogSegmentsMax*segmentBytes; {
+	for round := b.rounds; b.folded.Load() < folded && b.err == nil && !b.ended && (round == b.rounds || !b.stalled); {
 		b.progress.Wait()
 	}
 }

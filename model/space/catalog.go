@@ -95,6 +95,12 @@ func (s *Set) warnOfHidden(ids []uint32) {
 		if n < len(o.Policies) && o.Policies[n].Durability != None {
 			continue
 		}
+		if at := (location{id: id}); s.inherited.previews[at] != nil {
+			if count, _ := s.newSource(at).KeyCount(func(error) {}); count > 0 {
+				hidden = append(hidden, n)
+			}
+			continue
+		}
 		prefix := rowPrefix(id)
 		// Damage among hidden keys must not keep the others from being served.
 		_ = kv.Walk(s.store, prefix, keyspace.PrefixEnd(prefix), func([]byte, error) {}, func(_, _ []byte) bool {

@@ -78,7 +78,9 @@ type folder struct {
 	bytes   int64 // that the folds hold
 }
 
-func (f *folder) addRecord(record []byte) (damage error) {
+func (f *folder) addRecord(record []byte) error { return eachSection(record, f.addSection) }
+
+func eachSection(record []byte, visit func(at location, body []byte) error) (damage error) {
 	for len(record) > 0 {
 		id, n := binary.Uvarint(record)
 		var name []byte
@@ -89,7 +91,7 @@ func (f *folder) addRecord(record []byte) (damage error) {
 		if n <= 0 || !ok || id >= endDatabaseID && id != namedID {
 			return fmt.Errorf("%w: a section of a record has a wrong id or length", kv.ErrCorrupt)
 		}
-		if err := f.addSection(location{uint32(id), string(name)}, body); err != nil {
+		if err := visit(location{uint32(id), string(name)}, body); err != nil {
 			damage = err
 		}
 		record = rest

@@ -23,13 +23,16 @@ import (
 // transactLocked takes the next number, and records it in several keys of two databases.
 func transactLocked(s *Set) int64 {
 	n := execLocked(s, 0, "INCR count")
-	execLocked(s, 1, "RPUSH history "+n)
-	execLocked(s, 1, "LTRIM history -200 -1")
+	number, _ := strconv.ParseInt(n, 10, 64)
+	execLocked(s, 1, "RENAME "+historyKey(number-1)+" "+historyKey(number))
+	execLocked(s, 1, "RPUSH "+historyKey(number)+" "+n)
+	execLocked(s, 1, "LTRIM "+historyKey(number)+" -200 -1")
 	execLocked(s, 0, "APPEND tally x")
 	execLocked(s, 1, "HINCRBY sums all "+n)
-	number, _ := strconv.ParseInt(n, 10, 64)
 	return number
 }
+
+func historyKey(n int64) string { return fmt.Sprint("history", n%3) }
 
 // auditLocked returns the number of transactions, or an error if the keys show no whole prefix.
 func auditLocked(s *Set) (int64, error) {
@@ -39,7 +42,7 @@ func auditLocked(s *Set) (int64, error) {
 	for i := max(n-199, 1); i <= n; i++ {
 		expected = append(expected, fmt.Sprint(i))
 	}
-	history, tally := execLocked(s, 1, "LRANGE history 0 -1"), execLocked(s, 0, "STRLEN tally")
+	history, tally := execLocked(s, 1, "LRANGE "+historyKey(n)+" 0 -1"), execLocked(s, 0, "STRLEN tally")
 	if history != strings.Join(expected, " ") || tally != fmt.Sprint(n) || sum != n*(n+1)/2 {
 		return n, fmt.Errorf("count %d, tally %s, sum %d, history %s", n, tally, sum, history)
 	}
@@ -59,6 +62,7 @@ func TestPowerCuts(t *testing.T) {
 	for _, durability := range []Durability{Always, EverySec} {
 		files, promised := fault.NewCrashableFS(), int64(0)
 		o := Options{Policies: []Policy{{Durability: durability}, {Durability: durability}}, SegmentBytes: 4 << 10, Counters: &Counters{}}
+		o.largeElements = 1
 		var tails [][]byte
 		for round := range size("VARVE_POWER_CUTS", 6) + 1 {
 			passed := t.Run(fmt.Sprint(durability, round), func(t *testing.T) {

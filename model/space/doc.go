@@ -8,7 +8,8 @@
 //  4. A checkpoint later folds the log into rows and trims it. It reads only the
 //     store, so it needs no lock, and its rows are never ahead of the log.
 //
-// Open checkpoints what the log still has, then loads keys on demand and in the background.
+// After Open, checkpoints fold what the log still has (start.go), and keys are loaded on demand
+// and in the background.
 // Databases have numbers; keyspaces that are declared while the Set runs have names (named.go).
 // Either kind may overflow: it drops keys that a checkpoint has stored (overflow.go).
 //

@@ -19,11 +19,15 @@ const (
 )
 
 // Ticket says how far the log has to be before a reply is sent. The zero Ticket is ready.
-type Ticket struct{ written, synced journal.Position }
+type Ticket struct {
+	written, synced journal.Position
+	folded          int64 // bytes of the log that checkpoints must have folded
+	crowds          bool  // The log is too long with this record.
+}
 
 // Join returns a Ticket that waits for both.
 func (t Ticket) Join(u Ticket) Ticket {
-	return Ticket{max(t.written, u.written), max(t.synced, u.synced)}
+	return Ticket{max(t.written, u.written), max(t.synced, u.synced), max(t.folded, u.folded), t.crowds || u.crowds}
 }
 
 // hold is the state of the lock's holder.
@@ -38,6 +42,7 @@ type hold struct {
 	named      bool             // a named keyspace may have effects
 	abandoned  bool
 	followed   journal.Position // the checkpoint that the databases know of
+	lightBytes int64            // of small records since the log became too long
 	overflows  bool             // some database does
 }
 
@@ -140,6 +145,9 @@ func (s *Set) recordLocked(at location, durability Durability, body []byte) {
 // Unlock appends all effects since Lock to the log. A crash keeps all of them or none.
 func (s *Set) Unlock() Ticket {
 	h, t := &s.hold, s.Ticket()
+	if len(h.record) > 0 {
+		s.chargeLocked(&t, int64(len(h.record)))
+	}
 	if t.written > h.appended {
 		h.appended = s.log.Append(h.record, h.stamp.Now)
 		if h.record = h.record[:0]; cap(h.record) > keptBytesMax {
@@ -161,14 +169,15 @@ func (s *Set) Abandon() {
 	s.hold.abandoned = true
 }
 
-// Prompt reports whether Wait needs no fsync, no other node and no checkpoint.
+// Prompt reports whether Wait needs no fsync, no other node and no checkpoint. While the log is too
+// long no write is prompt, so that clients stop sharing their holds and wait for their own records only.
 func (s *Set) Prompt(t Ticket) bool {
-	return s.Ready(t) || s.options.Replicas == nil && s.log.Synced() >= t.synced && !s.logTooLong()
+	return !t.crowds && (s.Ready(t) || s.options.Replicas == nil && s.log.Synced() >= t.synced)
 }
 
 // Ready reports whether Wait would return nil at once.
 func (s *Set) Ready(t Ticket) bool {
-	return s.log.Written() >= t.written && s.log.Synced() >= t.synced
+	return s.log.Written() >= t.written && s.log.Synced() >= t.synced && s.backlog.folded.Load() >= t.folded
 }
 
 // Wait returns once the replies of a Ticket may be sent. The caller must not have the lock.
@@ -177,7 +186,11 @@ func (s *Set) Wait(t Ticket) error {
 	if err := s.log.Sync(t.synced); err != nil {
 		return err
 	}
-	return s.log.Write(t.written)
+	if err := s.log.Write(t.written); err != nil {
+		return err
+	}
+	s.backlog.throttle(t.folded)
+	return nil
 }
 
 // Save makes all that was unlocked before durable.

@@ -32,6 +32,7 @@ func (s *Set) AfterExpiry(f func()) { s.afterExpiry = f }
 // runLoading brings the stored keys into memory that no command has asked for yet.
 func (s *Set) runLoading(ctx context.Context) {
 	defer close(s.loaded)
+	<-s.inherited.folded
 	for ctx.Err() == nil {
 		s.Lock()
 		done, err := s.loadLocked()
@@ -122,6 +123,7 @@ func (s *Set) runSyncs(ctx context.Context) {
 
 func (s *Set) runCheckpoints(ctx context.Context) {
 	defer s.backlog.end()
+	s.foldInherited(ctx)
 	aged := time.NewTicker(checkpointInterval)
 	defer aged.Stop()
 	positions := &s.backlog.positions

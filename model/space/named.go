@@ -56,7 +56,7 @@ func (s *Set) KeyCount(name string) (int64, error) {
 		return s.databases[i].db.Stats().Keys, nil
 	}
 	var damage error
-	count, err := rows.NewOrderedSource(s.store, location{namedID, name}.prefix()).KeyCount(func(err error) { damage = err })
+	count, err := s.newSource(location{namedID, name}).KeyCount(func(err error) { damage = err })
 	return count, errors.Join(err, damage)
 }
 
@@ -158,13 +158,11 @@ func (s *Set) forgetRemovedLocked(checkpointed journal.Position) {
 // newDatabase creates a database on top of its rows.
 func (s *Set) newDatabase(at location, p Policy) (*database, error) {
 	o := &s.options
-	d := &database{location: at, policy: p, source: rows.NewSource(s.store, at.prefix())}
-	if at.id == namedID {
-		d.source = rows.NewOrderedSource(s.store, at.prefix())
-	}
+	d := &database{location: at, policy: p, source: s.newSource(at)}
 	listed := at.id == namedID && at.name != clusterKeyspace
 	d.db = memory.New(memory.Options{
-		HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged, Extend: s.extend,
+		HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged,
+		Extend: s.extend, LargeElements: o.largeElements,
 	})
 	if p.Durability == None {
 		return d, nil

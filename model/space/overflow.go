@@ -1,6 +1,7 @@
 package space
 
 import (
+	"runtime"
 	"slices"
 	"sync/atomic"
 
@@ -69,7 +70,8 @@ func (s *Set) followCheckpointsLocked() {
 	}
 }
 
-// Overflows reports whether a database may have keys on disk only. It needs the lock.
+// Overflows reports whether a database may have keys on disk only, as all have after a start. It
+// needs the lock.
 func (s *Set) Overflows() bool { return s.hold.overflows }
 
 // Delay is what an operation should wait for before it runs in databases that overflow: reads of
@@ -113,7 +115,11 @@ func (d *Delay) Release() {
 // have taken the room, and the caller states its needs anew.
 func (s *Set) Await(d *Delay) (again bool) {
 	if !d.crowded {
-		d.fetch.Read()
+		for d.fetch.Read(); d.fetch.Pending(); runtime.Gosched() {
+			s.Lock()
+			d.fetch.Load()
+			s.Unlock()
+		}
 		return false
 	}
 	d.fetch.Release()

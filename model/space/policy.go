@@ -185,7 +185,7 @@ func (s *Set) divideMemoryLocked() {
 	s.hold.named, s.hold.overflows = true, false
 	for _, d := range s.limited() {
 		d.db.SetOverflow(d.source, d.policy.Overflow)
-		s.hold.overflows = s.hold.overflows || d.db.Overflows()
+		s.hold.overflows = s.hold.overflows || d.db.Overflows() || !d.db.Loaded()
 		d.usedBytes = d.db.Stats().UsedBytes
 	}
 	for _, d := range s.limited() {

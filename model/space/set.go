@@ -33,7 +33,7 @@ const (
 
 	segmentBytesMin, segmentBytesMax = 4 << 20, 64 << 20
 	segmentShare                     = 8 // of MaxMemory
-	// A checkpoint holds its segment about four times, outside MaxMemory.
+	// A checkpoint holds its segment about twice, outside MaxMemory.
 	segmentOtherShare = 24 // of OtherMemory
 )
 
@@ -76,6 +76,8 @@ type Options struct {
 
 	repairs repairQueue // of the Set that checkpoints
 	disk    kv.Disk     // takes doubted rows; nil in Digest
+
+	largeElements int // see memory.Options; tests lower it
 }
 
 func (o Options) withDefaults() Options {
@@ -114,6 +116,7 @@ type Set struct {
 	savedAt atomic.Int64 // Unix milliseconds
 
 	extension extension
+	inherited *inheritance
 
 	stop    context.CancelCauseFunc
 	cause   func() error
@@ -152,14 +155,15 @@ func open(store kv.Store, o Options) (*Set, error) {
 		return nil, fmt.Errorf("%d databases, the limit is %d", len(o.Policies), DatabasesMax)
 	}
 	o.disk = store.Disk()
-	last, err := checkpointAll(context.Background(), store, o)
-	if err != nil {
-		return nil, err
-	}
-	o.repairs = make(repairQueue, repairsMax)
 	s := &Set{options: o, store: store, loaded: make(chan struct{})}
+	err := s.inherit()
+	last := s.inherited.log
+	s.options.repairs = make(repairQueue, repairsMax)
 	s.backlog.init()
-	if err = s.attach(); err == nil {
+	if err == nil {
+		err = s.attach()
+	}
+	if err == nil {
 		err = s.SetPolicies(o.Policies)
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Named)) {
@@ -174,6 +178,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	}
 	if err != nil {
 		s.Stop()
+		s.inherited.endPreviews(err)
 		s.closeDatabases()
 		return nil, err
 	}
@@ -190,7 +195,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 // attach creates the databases on top of their rows.
 func (s *Set) attach() error {
 	o := &s.options
-	ids, err := readCatalog(s.store, o.damaged)
+	ids, err := readCatalog(s.inherited.catalog, o.damaged)
 	if err != nil {
 		return err
 	}

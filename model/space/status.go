@@ -36,7 +36,7 @@ type Keyspace struct {
 
 // Persistence returns the state of the log.
 func (s *Set) Persistence() Persistence {
-	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes()}
+	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes() + max(s.inherited.bytes.Load(), 0)}
 	select {
 	case <-s.loaded:
 	default:

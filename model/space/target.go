@@ -40,7 +40,7 @@ func (s *Set) openLog(ctx context.Context, last journal.Segment) error {
 	return nil
 }
 
-// logTarget keeps the log from outrunning its checkpoints, and stops the Set when it fails.
+// logTarget asks for checkpoints, and stops the Set when the log fails.
 type logTarget struct {
 	set     *Set
 	next    journal.Target
@@ -50,12 +50,9 @@ type logTarget struct {
 // Write implements journal.Target.
 func (t logTarget) Write(b *kv.Batch) error {
 	s := t.set
-	if s.logTooLong() { // earlier writes must not stay unsynced while this one waits
-		if err := t.Sync(); err != nil {
-			return err
-		}
+	if s.logBytes() >= s.options.SegmentBytes {
+		s.backlog.wake()
 	}
-	s.backlog.throttle(s.log.Bytes(), s.options.SegmentBytes)
 	if err := s.extension.store(); err != nil {
 		return t.failed(err)
 	}

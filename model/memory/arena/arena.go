@@ -41,7 +41,8 @@ type Arena struct {
 
 type page struct {
 	data   []byte
-	block  uint32 // bytes a block
+	name   *[]byte // replaces that of the page's only record; see Rename
+	block  uint32  // bytes a block
 	live   uint32
 	bump   uint32 // offset of the first block never used
 	free   uint32 // offset+1 of the first freed block, which holds the next
@@ -71,6 +72,9 @@ func (a *Arena) Record(ref Ref) (name, value []byte) {
 	start, nameLen, valueLen := shortHeader, int(b[0]), int(b[1])
 	if nameLen == longMark {
 		start, nameLen, valueLen = longHeader, int(binary.LittleEndian.Uint32(b[1:])), int(binary.LittleEndian.Uint32(b[5:]))
+		if renamed := a.pages[ref>>offsetBits].name; renamed != nil {
+			return *renamed, b[start+nameLen:][:valueLen:valueLen]
+		}
 	}
 	middle := start + nameLen
 	return b[start:middle:middle], b[middle : middle+valueLen : middle+valueLen]
@@ -88,6 +92,14 @@ func (a *Arena) Value(ref Ref) []byte {
 	return value
 }
 
+// CanRename reports whether a record is so large that it has a page of its own.
+func (a *Arena) CanRename(ref Ref) bool { return a.Size(ref) > pageBytes }
+
+// Rename changes the name of such a record without moving it.
+func (a *Arena) Rename(ref Ref, name []byte) {
+	a.pages[ref>>offsetBits].name = new(append([]byte{}, name...))
+}
+
 // Size returns the bytes that a record occupies.
 func (a *Arena) Size(ref Ref) int64 { return int64(a.pages[ref>>offsetBits].block) }
 
@@ -99,7 +111,8 @@ func (a *Arena) Resize(ref Ref, valueLen, keep int) (Ref, []byte) {
 		return ref, old
 	}
 	header := headerBytes(len(name), valueLen)
-	if _, block := sizeClass(header + len(name) + valueLen); int64(block) == a.Size(ref) && header == headerBytes(len(name), len(old)) {
+	sameFront := a.pages[ref>>offsetBits].name == nil && header == headerBytes(len(name), len(old))
+	if _, block := sizeClass(header + len(name) + valueLen); sameFront && int64(block) == a.Size(ref) {
 		putHeader(a.bytes(ref), len(name), valueLen)
 		return ref, a.Value(ref)
 	}
@@ -143,13 +156,16 @@ func (a *Arena) Free(ref Ref) {
 	}
 }
 
-// Sweep unmaps the pages that became empty. No slice of a freed record may be in use.
-func (a *Arena) Sweep() {
-	for len(a.retired) > 0 {
+// Sweep unmaps pages that became empty: of many only a part, and it then reports true. No slice of
+// a freed record may be in use.
+func (a *Arena) Sweep() (more bool) {
+	const pagesMin, share = 8, 32
+	for n := pagesMin + len(a.retired)/share; n > 0 && len(a.retired) > 0; n-- {
 		last := len(a.retired) - 1
 		offheap.Unmap(a.retired[last])
 		a.retired[last], a.retired = nil, a.retired[:last]
 	}
+	return len(a.retired) > 0
 }
 
 // Mapped returns the bytes of all blocks in use or free for reuse.
@@ -165,7 +181,8 @@ func (a *Arena) Reset() {
 			offheap.Unmap(p.data)
 		}
 	}
-	a.Sweep()
+	for a.Sweep() {
+	}
 	*a = *New(a.seed)
 }
 

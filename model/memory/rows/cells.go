@@ -89,15 +89,15 @@ func (c *change) trimmed(name, value []byte) bool {
 // writeCollection writes the cells that have rows, and brings head up to date.
 func (w *rowWriter) writeCollection(key []byte, c *change, head *Head) error {
 	if head.spilled {
-		lower, upper := w.cellSpan(key, *head)
+		lower, upper := w.fold.cellSpan(key, *head)
 		w.writeTrims(lower, upper, c)
 		w.writeCells(lower, c)
 		return nil
 	}
 	w.merged = w.merged[:0]
 	err := unpack(head.Body, func(name, value []byte) {
-		if at := w.find(&c.cells, name); at.ref != 0 {
-			if one := w.cellAt(at.ref); !one.removed && one.added == 0 {
+		if at := w.fold.find(&c.cells, name); at.ref != 0 {
+			if one := w.fold.cellAt(at.ref); !one.removed && one.added == 0 {
 				w.merged = append(w.merged, one)
 			}
 		} else if !c.trimmed(name, value) {
@@ -120,7 +120,7 @@ func (w *rowWriter) writeCollection(key []byte, c *change, head *Head) error {
 func (w *rowWriter) pack(c *change, head *Head) bool {
 	kept := len(w.merged)
 	for ref := range c.cells.All {
-		if one := w.cellAt(ref); !one.removed && one.added != 0 {
+		if one := w.fold.cellAt(ref); !one.removed && one.added != 0 {
 			w.merged = append(w.merged, one)
 		}
 		if len(w.merged) > listedCellsMax {
@@ -169,8 +169,8 @@ func (w *rowWriter) writeTrims(lower, upper []byte, c *change) {
 }
 
 func (w *rowWriter) writeCells(lower []byte, c *change) {
-	for _, item := range w.sortByName(&c.cells) {
-		w.writeCell(lower, w.cellAt(item.Ref))
+	for _, item := range w.fold.sortByName(&c.cells) {
+		w.writeCell(lower, w.fold.cellAt(item.Ref))
 	}
 }
 

@@ -22,6 +22,9 @@ func (l layout) appendExpiryKey(dst []byte, e Expiry) []byte {
 
 // Expiries visits the index in order, until visit returns false. A key is valid during the call.
 func (s *Source) Expiries(from Expiry, damaged func(error), visit func(Expiry) bool) error {
+	if err := s.AwaitFold(); err != nil {
+		return err
+	}
 	return s.walk(s.appendExpiryKey(nil, from), extend(s.prefix, tagExpiry+1), damaged, func(rowKey, row []byte) bool {
 		suffix := rowKey[len(s.prefix):]
 		if err := Check(suffix, row); err != nil {
@@ -34,18 +37,18 @@ func (s *Source) Expiries(from Expiry, damaged func(error), visit func(Expiry) b
 
 // prepareIndex builds or removes the index of the stored heads if the Fold turns it on or off.
 func (w *rowWriter) prepareIndex() {
-	_, err := w.stored.Get(append(extend(w.prefix, tagMeta), IndexMeta...))
+	_, err := w.stored.Get(append(extend(w.fold.prefix, tagMeta), IndexMeta...))
 	w.fail(err)
 	was := err == nil
-	value, changed := w.meta[IndexMeta]
+	value, changed := w.fold.meta[IndexMeta]
 	w.indexed = was && !changed || value != nil
-	if was && (w.flushed || !w.indexed) {
-		w.batch.DeleteRange(extend(w.prefix, tagExpiry), extend(w.prefix, tagExpiry+1))
+	if was && (w.fold.flushed || !w.indexed) {
+		w.batch.DeleteRange(extend(w.fold.prefix, tagExpiry), extend(w.fold.prefix, tagExpiry+1))
 	}
-	if was || !w.indexed || w.flushed {
+	if was || !w.indexed || w.fold.flushed {
 		return
 	}
-	source := Source{stored: w.stored, layout: w.layout}
+	source := Source{stored: w.stored, layout: w.fold.layout}
 	err = source.Walk(nil, func(error) {}, func(_, key []byte, head Head) bool { // who loads a damaged key reports it
 		if head.Expires != 0 {
 			w.set(w.expiryKey(Expiry{head.Expires, key}), nil, nil)
@@ -71,6 +74,6 @@ func (w *rowWriter) reindex(key []byte, expires int64) {
 }
 
 func (w *rowWriter) expiryKey(e Expiry) []byte {
-	w.cellKey = w.appendExpiryKey(w.cellKey[:0], e)
+	w.cellKey = w.fold.appendExpiryKey(w.cellKey[:0], e)
 	return w.cellKey
 }

@@ -65,7 +65,7 @@ func (w *rowWriter) writePieces(key []byte, c *change, head *Head) error {
 	if !stored {
 		w.spill(key, head)
 	}
-	lower, _ := w.cellSpan(key, *head)
+	lower, _ := w.fold.cellSpan(key, *head)
 	piece := make([]byte, pieceBytes)
 	for _, offset := range slices.Sorted(maps.Keys(pieces)) {
 		rowKey := binary.BigEndian.AppendUint64(extend(lower, cellPlain), uint64(offset))

@@ -38,25 +38,25 @@ func (l layout) stashKey(key []byte) []byte { return append(extend(l.prefix, tag
 
 func (w *rowWriter) stash() {
 	w.moving = map[string]bool{}
-	for _, c := range w.changes {
+	for _, c := range w.fold.changes {
 		if c.origin == nil {
 			continue
 		}
 		head, err := w.readOrigin(c.origin)
 		if err != nil {
 			w.fail(err)
-			w.set(w.stashKey(c.origin), nil, nil) // It stays lost, whatever takes its name.
+			w.set(w.fold.stashKey(c.origin), nil, nil) // It stays lost, whatever takes its name.
 			continue
 		}
-		if w.setHead(w.stashKey(c.origin), head); head.spilled {
+		if w.setHead(w.fold.stashKey(c.origin), head); head.spilled {
 			w.moving[string(head.owner)] = true
 		}
 	}
 	if len(w.moving) > 0 {
-		w.set(extend(w.prefix, tagMoved), nil, nil)
+		w.set(extend(w.fold.prefix, tagMoved), nil, nil)
 		w.moved = true
-	} else if !w.flushed && len(w.changes) > 0 {
-		_, err := w.stored.Get(extend(w.prefix, tagMoved))
+	} else if !w.fold.flushed && len(w.fold.changes) > 0 {
+		_, err := w.stored.Get(extend(w.fold.prefix, tagMoved))
 		w.fail(err)
 		w.moved = !errors.Is(err, kv.ErrNotFound)
 	}
@@ -64,9 +64,9 @@ func (w *rowWriter) stash() {
 
 // readOrigin returns the head that a key had before the Fold.
 func (w *rowWriter) readOrigin(key []byte) (Head, error) {
-	head, err := readHead(w.stored, w.stashKey(key))
+	head, err := readHead(w.stored, w.fold.stashKey(key))
 	if errors.Is(err, kv.ErrNotFound) { // Then no later write is applied either.
-		head, err = readHead(w.stored, w.appendHeadKey(nil, key))
+		head, err = readHead(w.stored, w.fold.appendHeadKey(nil, key))
 	}
 	if head.spilled {
 		head.owner = ownerOf(key, head)
@@ -90,7 +90,7 @@ func (w *rowWriter) dropCells(key []byte) {
 	w.fail(err)
 	// Range deletions slow the store's reads, so packed collections get none.
 	if (old.spilled || err != nil && !w.moved) && !w.moving[string(ownerOf(key, old))] {
-		w.batch.DeleteRange(w.cellSpan(key, old))
+		w.batch.DeleteRange(w.fold.cellSpan(key, old))
 	}
 }
 
@@ -100,10 +100,10 @@ func (w *rowWriter) spill(key []byte, head *Head) []byte {
 	head.spilled = true
 	if w.moved {
 		// SHA-224 has other initial values, so no name gives the same owner.
-		sum := sha256.Sum224(append(binary.BigEndian.AppendUint64(nil, w.Serial), key...))
+		sum := sha256.Sum224(append(binary.BigEndian.AppendUint64(nil, w.fold.Serial), key...))
 		head.owner = sum[:ownerBytes]
 	}
-	lower, upper := w.cellSpan(key, *head)
+	lower, upper := w.fold.cellSpan(key, *head)
 	w.batch.DeleteRange(lower, upper) // A damaged head may have left cells.
 	return lower
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/varve-db/varve/kv"
@@ -16,8 +17,9 @@ import (
 // callback and go on; they return only errors that a retry may cure.
 type Source struct {
 	layout
-	stored kv.Reader
-	gaps   []gap // that Heads has skipped
+	stored  kv.Reader
+	preview *Preview // may be nil
+	gaps    []gap    // that Heads has skipped
 }
 
 // gap is a span of rows that a damaged block keeps a walk from reading.
@@ -35,6 +37,10 @@ func NewOrderedSource(stored kv.Reader, prefix []byte) *Source {
 
 // KeyCount returns the number of stored keys.
 func (s *Source) KeyCount(damaged func(error)) (int64, error) {
+	count := int64(-1)
+	if err := s.preview.read(func(f *Fold) { count = f.keyCount }); err != nil || count >= 0 {
+		return max(count, 0), err
+	}
 	row, err := s.stored.Get(extend(s.prefix, tagCount))
 	if err == nil {
 		err = Check([]byte{tagCount}, row)
@@ -47,17 +53,23 @@ func (s *Source) KeyCount(damaged func(error)) (int64, error) {
 
 // Meta returns the metadata.
 func (s *Source) Meta(damaged func(error)) (map[string][]byte, error) {
+	var changed map[string][]byte
+	if err := s.preview.read(func(f *Fold) { changed = f.meta }); err != nil {
+		return nil, err
+	}
 	meta := map[string][]byte{}
 	err := s.walk(extend(s.prefix, tagMeta), extend(s.prefix, tagMeta+1), damaged, func(key, value []byte) bool {
 		meta[string(key[len(s.prefix)+1:])] = append([]byte{}, value...)
 		return true
 	})
+	maps.Copy(meta, changed)
+	maps.DeleteFunc(meta, func(_ string, value []byte) bool { return value == nil })
 	return meta, err
 }
 
 // Head returns the head of a key.
 func (s *Source) Head(key []byte, damaged func(error)) (head Head, found bool, err error) {
-	if head, err = readHead(s.stored, s.appendHeadKey(nil, key)); err == nil {
+	if head, err = s.latestHead(key); err == nil {
 		err = s.join(key, &head)
 	}
 	if err != nil {
@@ -70,6 +82,9 @@ func (s *Source) Head(key []byte, damaged func(error)) (head Head, found bool, e
 // one. It returns the cursor of that key, or nil at the end. For a damaged row visit
 // gets the error, and the key if it is known.
 func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage error) bool) (next []byte, err error) {
+	if err := s.AwaitFold(); err != nil {
+		return nil, err
+	}
 	if cursor == nil {
 		cursor = extend(s.prefix, s.headTag())
 	}
@@ -97,6 +112,9 @@ func (s *Source) Heads(cursor []byte, visit func(key []byte, head Head, damage e
 // Walk visits the sound heads from a place on, until visit returns false. The arguments are
 // valid during the call.
 func (s *Source) Walk(from []byte, damaged func(error), visit func(place, key []byte, head Head) bool) error {
+	if err := s.AwaitFold(); err != nil {
+		return err
+	}
 	var failure error
 	err := s.walk(append(extend(s.prefix, s.headTag()), from...), extend(s.prefix, s.headTag()+1), damaged, func(rowKey, row []byte) bool {
 		key, head, err := s.decode(rowKey, row)

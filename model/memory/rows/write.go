@@ -30,7 +30,7 @@ func (f *Fold) WriteInParts(stored kv.Reader, batch *kv.Batch, drain func() erro
 		batch.Delete(extend(f.prefix, tagMoved))
 	}
 	f.skipped = nil
-	w := rowWriter{Fold: f, stored: stored, batch: batch, drain: drain}
+	w := rowWriter{fold: f, stored: stored, batch: batch, drain: drain}
 	w.prepareIndex()
 	w.stash()
 	var order []arena.Item
@@ -66,7 +66,7 @@ func (f *Fold) Skipped() []string { return f.skipped }
 
 // rowWriter writes the rows of one key after another.
 type rowWriter struct {
-	*Fold
+	fold    *Fold
 	stored  kv.Reader
 	batch   *kv.Batch
 	drain   func() error
@@ -83,13 +83,13 @@ type rowWriter struct {
 }
 
 func (w *rowWriter) writeKey(key, record []byte) {
-	w.headKey = w.appendHeadKey(w.headKey[:0], key)
+	w.headKey = w.fold.appendHeadKey(w.headKey[:0], key)
 	switch {
 	case isChange(record):
-		c := w.changeAt(spot{value: record})
+		c := w.fold.changeAt(spot{value: record})
 		if err := w.writeChange(key, c); err != nil {
 			w.fail(err)
-			w.skipped = append(w.skipped, string(key))
+			w.fold.skipped = append(w.fold.skipped, string(key))
 			if c.origin != nil { // The stored head is that of an older value.
 				w.removeHead(key)
 			}

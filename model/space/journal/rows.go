@@ -36,6 +36,8 @@ const (
 	rowBytesMax = 1 << 20
 	// rowOverhead is added to the size of each row, for its key and the cost of reading it.
 	rowOverhead = 32
+	// RowBytesMin is what a row counts for beside its record.
+	RowBytesMin = rowOverhead + headBytes + checksumBytes
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -93,6 +95,11 @@ func Read(r kv.Reader, enough func() bool, visit func(record []byte) error, dama
 	}, visit, damaged)
 	s.pinned = pinned
 	return s, err
+}
+
+// ReadAll is Read for the whole log, pinned or not.
+func ReadAll(r kv.Reader, visit func(record []byte) error, damaged func(key []byte, err error)) (Segment, error) {
+	return readUntil(r, func(Mark) bool { return false }, visit, damaged)
 }
 
 // readMark returns the zero Mark for a row that is absent or damaged.
@@ -179,11 +186,15 @@ func (r *reader) take(key, value []byte) error {
 		r.record, r.open = r.record[:0], true
 	}
 	if r.open {
-		r.record = append(r.record, w.bytes...)
+		record := w.bytes
+		if w.flags != flagFirst|flagLast {
+			r.record = append(r.record, w.bytes...)
+			record = r.record
+		}
 		if w.flags&flagLast == 0 {
 			return err
 		}
-		err = errors.Join(err, r.visit(r.record))
+		err = errors.Join(err, r.visit(record))
 		r.Mark.Stamp, r.open = w.stamp, false
 	}
 	r.Mark.Next, r.Bytes = r.End, r.read

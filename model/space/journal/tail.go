@@ -135,7 +135,7 @@ func Recover(r kv.Reader, b *kv.Batch, contents ...[]byte) error {
 		return nil
 	}
 	// The next checkpoint reports damage.
-	log, err := readUntil(r, func(Mark) bool { return false }, func([]byte) error { return nil }, func([]byte, error) {})
+	log, err := ReadAll(r, func([]byte) error { return nil }, func([]byte, error) {})
 	if err != nil {
 		return fmt.Errorf("recover the tail: %w", err)
 	}
