@@ -3,3 +3,6 @@ package keyspace
 // ExtendedKey is an empty row of the family Structures. It precedes the first effect or row of a
 // memory keyspace that needs format 6, and is never removed.
 const ExtendedKey = string(Structures) + "\x00\x00\x00\x00\x00\x00f"
+
+// StructuresLogEnd lies behind the log of the memory keyspaces, and before all their rows.
+const StructuresLogEnd = string(Structures) + "\x00\x00\x00\x01"

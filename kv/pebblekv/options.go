@@ -164,5 +164,10 @@ func family(key []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 		// For rows of this size zstd takes 8 MiB a table. The log's rows are deleted within seconds.
 		policy.PreferFastCompression = key[0] == keyspace.Blobs || key[0] == keyspace.Replicated
 	}
+	// The same holds for the log of the memory keyspaces, which would have their rows written again.
+	if len(key) > 0 && key[0] == keyspace.Structures && string(key) < keyspace.StructuresLogEnd {
+		end = []byte(keyspace.StructuresLogEnd)
+		policy.PreferFastCompression = true
+	}
 	return policy, end, nil
 }

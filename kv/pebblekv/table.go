@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // tableDir holds tables until they are ingested, by a link into the folder. What
@@ -102,7 +103,8 @@ func (t *table) start(first []byte) {
 	if !keyValue(first) {
 		options.FilterPolicy = pebble.NoFilterPolicy
 	}
-	if largeValue(first) { // zstd would take several times the memory that an upload has
+	// zstd would take several times the memory that an upload has, and much of a checkpoint's time.
+	if largeValue(first) || len(first) > 0 && first[0] == keyspace.Structures {
 		options.Compression = t.store.engineOptions.Levels[0].Compression()
 	}
 	t.writer = sstable.NewWriter(t.file, options)

@@ -100,13 +100,13 @@ func (db *DB) loadCells(key []byte, head rows.Head, p *partLoad) (err error) {
 	return err
 }
 
-// continueLoad takes a step for a collection that nobody may be waiting for. It reports whether one is left.
+// continueLoad takes a step for a collection that nobody may be waiting for. It reports whether another is due.
 func (db *DB) continueLoad() bool {
 	for key := range db.loader.partial {
 		_, _ = db.loadStep([]byte(key)) // A command that needs the key reports the error.
 		break
 	}
-	return len(db.loader.partial) > 0
+	return len(db.loader.partial) > 0 && db.Loaded() // Else Warm comes to it.
 }
 
 func (db *DB) abandonLoad(key []byte) {

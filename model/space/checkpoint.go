@@ -127,11 +127,13 @@ func (f *folder) release() {
 var errUnfolded = errors.New("changes to a key cannot be stored, because its row is damaged or missing")
 
 func (f *folder) commit(ctx context.Context, store kv.Store, segment journal.Segment, o Options) error {
-	p := parts{store: store, segment: segment, bytesMax: min(2*o.SegmentBytes, partBytesMax), stopped: ctx.Err}
+	p := parts{store: store, segment: segment, bytesMax: min(2*o.SegmentBytes, partBytesMax), run: sortedRun{disk: store.Disk()}}
+	p.run.store, _ = store.(kv.Ingester)
+	defer p.run.abandon()
 	order := func(a, b location) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.name, b.name)) }
 	for _, at := range slices.SortedFunc(maps.Keys(f.folds), order) {
 		f.folds[at].Serial = segment.Mark.Next
-		if err := f.folds[at].WriteInParts(store, &p.batch, p.drain); err != nil {
+		if err := f.folds[at].WriteInParts(store, &p.batch, func() error { return p.drain(ctx) }); err != nil {
 			return err
 		}
 		for _, key := range f.folds[at].Skipped() {
@@ -145,7 +147,7 @@ func (f *folder) commit(ctx context.Context, store kv.Store, segment journal.Seg
 	for _, entry := range f.catalog {
 		p.batch.Set(entry.key(), entry.encode())
 	}
-	return p.finish()
+	return p.finish(ctx)
 }
 
 // deletedBytesGuess stands for the size of a deleted row, which a checkpoint does not read.

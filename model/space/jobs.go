@@ -24,6 +24,8 @@ const (
 	writtenPoll = time.Millisecond
 	// loadKeys is how many keys are loaded in one hold of the lock.
 	loadKeys = 256
+	// After burstBytes of log, a checkpointPause with less than quietBytes leads to Options.Rest.
+	burstBytes, quietBytes = 32 << 20, 64 << 10
 )
 
 // AfterExpiry has f called under the lock after each round of active expiry. It needs the lock.
@@ -34,17 +36,26 @@ func (s *Set) runLoading(ctx context.Context) {
 	defer close(s.loaded)
 	<-s.inherited.folded
 	for ctx.Err() == nil {
-		s.Lock()
-		done, err := s.loadLocked()
-		s.Unlock()
+		var done bool
+		var err error
+		s.loadStep(func() { done, err = s.loadLocked() })
 		if err != nil {
 			s.stop(fmt.Errorf("load keys: %w", err))
 		}
 		if done {
 			return
 		}
-		runtime.Gosched()
 	}
+}
+
+// loadStep runs step under the lock. Loaders take turns, so a client waits for one step at most.
+func (s *Set) loadStep(step func()) {
+	s.inherited.loading.Lock()
+	defer s.inherited.loading.Unlock()
+	s.Lock()
+	step()
+	s.Unlock()
+	runtime.Gosched()
 }
 
 func (s *Set) loadLocked() (done bool, err error) {
@@ -127,9 +138,15 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 	aged := time.NewTicker(checkpointInterval)
 	defer aged.Stop()
 	positions := &s.backlog.positions
+	rested, quiet := -s.inherited.log.Bytes, false
 	for more, failing := false, false; ctx.Err() == nil; {
+		if quiet && !more {
+			s.options.Rest(ctx)
+			rested = s.log.Bytes()
+			quiet = false
+		}
 		if !more && !failing && !s.checkpointDue() {
-			poll := checkpointPause
+			poll, written := checkpointPause, s.log.Bytes()
 			if positions.behind() && s.full.Load() == nil { // the log is about to write what is wanted
 				poll = writtenPoll
 			}
@@ -139,7 +156,10 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 			case <-s.backlog.due:
 				continue
 			case <-time.After(poll):
-				continue
+				quiet = poll == checkpointPause && written-rested >= burstBytes && s.log.Bytes()-written < quietBytes
+				if !quiet {
+					continue
+				}
 			case <-aged.C:
 			}
 		}

@@ -1,13 +1,16 @@
 package space
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/internal/seeds"
@@ -191,5 +194,22 @@ func TestOnlyLargeRecordsWaitForALongLog(t *testing.T) {
 		}
 		close(release)
 		must(t, s.Wait(second))
+	})
+}
+
+func TestAPauseAfterMuchLogFoldsItAndRests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var rests atomic.Int64
+		s := openSet(t, memkv.New(memkv.Options{}), Options{Rest: func(context.Context) { rests.Add(1) }})
+		command := "SET k " + strings.Repeat("v", burstBytes/32)
+		for round := range int64(2) {
+			for range 16 {
+				do(t, s, 0, command)
+			}
+			time.Sleep(5 * checkpointPause)
+			if left := s.Persistence().LogBytes; rests.Load() != round || left == 0 != (round == 1) {
+				t.Errorf("round %d: %d rests, %d bytes of log", round, rests.Load(), left)
+			}
+		}
 	})
 }

@@ -1,7 +1,6 @@
 package space
 
 import (
-	"runtime"
 	"slices"
 	"sync/atomic"
 
@@ -115,10 +114,8 @@ func (d *Delay) Release() {
 // have taken the room, and the caller states its needs anew.
 func (s *Set) Await(d *Delay) (again bool) {
 	if !d.crowded {
-		for d.fetch.Read(); d.fetch.Pending(); runtime.Gosched() {
-			s.Lock()
-			d.fetch.Load()
-			s.Unlock()
+		for d.fetch.Read(); d.fetch.Pending(); {
+			s.loadStep(d.fetch.Load)
 		}
 		return false
 	}

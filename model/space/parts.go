@@ -1,7 +1,7 @@
 package space
 
 import (
-	"cmp"
+	"context"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space/journal"
@@ -14,13 +14,14 @@ const (
 	writeOverhead = 16
 )
 
-// parts applies the rows of a checkpoint. Each batch before the last pins the segment, so that a
+// parts applies the rows of a checkpoint. The first of several batches pins the segment, so that a
 // checkpoint after a crash folds the same records again.
 type parts struct {
 	store    kv.Store
 	segment  journal.Segment
 	bytesMax int64
-	stopped  func() error
+	run      sortedRun
+	pinned   bool
 
 	batch   kv.Batch
 	weighed int // writes of batch that bytes includes
@@ -30,7 +31,7 @@ type parts struct {
 func weigh(op kv.Op) int64 { return int64(len(op.Key) + len(op.Value) + writeOverhead) }
 
 // drain applies the batch if it has become too large.
-func (p *parts) drain() error {
+func (p *parts) drain(ctx context.Context) error {
 	ops := p.batch.Ops()
 	for _, op := range ops[p.weighed:] {
 		p.bytes += weigh(op)
@@ -38,20 +39,29 @@ func (p *parts) drain() error {
 	if p.weighed = len(ops); p.bytes <= p.bytesMax {
 		return nil
 	}
-	if err := cmp.Or(p.stopped(), p.apply(p.segment.Pin)); err != nil {
-		return err
+	err := ctx.Err()
+	switch {
+	case err != nil:
+	case p.pinned && p.run.takes(ops):
+		err = p.run.add(ops)
+	default:
+		err = p.apply(ctx, p.segment.Pin)
+		p.pinned = true
 	}
 	p.batch.Reset()
 	p.weighed, p.bytes = 0, 0
-	return nil
+	return err
 }
 
 // finish applies the remaining rows and trims the log.
-func (p *parts) finish() error {
-	return p.apply(p.segment.Trim)
+func (p *parts) finish(ctx context.Context) error {
+	return p.apply(ctx, p.segment.Trim)
 }
 
-func (p *parts) apply(changeLog func(*kv.Batch)) error {
+func (p *parts) apply(ctx context.Context, changeLog func(*kv.Batch)) error {
+	if err := p.run.end(ctx); err != nil {
+		return err
+	}
 	b := &p.batch
 	rows := b.Ops()
 	changeLog(b)

@@ -68,6 +68,8 @@ type Options struct {
 	// TailFiles are two empty files, with which EverySec on a single node survives the death of
 	// the process: see journal.Tail and Recover. Without them that is like a power cut.
 	TailFiles [2]io.WriterAt
+	// Rest is called when much was written, the writers pause, and the log is folded. It may be nil.
+	Rest func(context.Context)
 	// Counters may be shared by successive Sets.
 	Counters *Counters
 	Now      func() time.Time
@@ -90,6 +92,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Counters == nil {
 		o.Counters = &Counters{}
+	}
+	if o.Rest == nil {
+		o.Rest = func(context.Context) {}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -3,6 +3,7 @@ package space
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/varve-db/varve/kv"
@@ -25,6 +26,7 @@ type inheritance struct {
 	catalog  *txn.Overlay // the store, with the log's entries of the catalog
 	bytes    atomic.Int64 // not yet folded; they do not hold writers back
 	folded   chan struct{}
+	loading  sync.Mutex // before Set.mu; see loadStep
 }
 
 // inherit reads the log. It folds a short one at once, and a damaged one too: nothing may be

@@ -169,6 +169,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 		return nil, errFollows
 	}
 	t, o, options := &Term{undecided: map[int]bool{}}, &s.options, s.spaceOptions()
+	options.Rest = s.rest
 	store := o.Store
 	if o.Member != nil {
 		if t.lead, err = o.Member.BeginTerm(ctx); err != nil {

@@ -37,3 +37,14 @@ func (x *Index) Prefetch(a *Arena, names [][]byte) (sum byte) {
 	}
 	return sum
 }
+
+// Prefetch is Index.Prefetch for the records of the first items.
+//
+//go:noinline
+func (a *Arena) Prefetch(items []Item) (sum byte) {
+	for _, item := range items[:min(len(items), PrefetchMax)] {
+		record := a.bytes(item.Ref)
+		sum += record[0] + record[min(cacheLineBytes, len(record)-1)]
+	}
+	return sum
+}

@@ -169,8 +169,8 @@ func (w *rowWriter) writeTrims(lower, upper []byte, c *change) {
 }
 
 func (w *rowWriter) writeCells(lower []byte, c *change) {
-	for _, item := range w.fold.sortByName(&c.cells) {
-		w.writeCell(lower, w.fold.cellAt(item.Ref))
+	for _, ref := range w.fold.inTurn(w.fold.sortByName(&c.cells)) {
+		w.writeCell(lower, w.fold.cellAt(ref))
 	}
 }
 

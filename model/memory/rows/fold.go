@@ -84,7 +84,10 @@ func (f *Fold) Size() int { return f.heapBytes + int(f.arena.Mapped()) }
 func (f *Fold) Add(effects []byte) error {
 	defer f.arena.Sweep()
 	r := effect.NewReader(effects)
-	for r.Next() {
+	for n := 0; r.Next(); n++ {
+		if n%arena.PrefetchMax == 0 {
+			f.prefetch(r)
+		}
 		if r.Op.HasKey() {
 			f.addToKey(&r.Effect)
 		} else {
@@ -92,6 +95,24 @@ func (f *Fold) Add(effects []byte) error {
 		}
 	}
 	return r.Err()
+}
+
+// prefetch lets the cache misses of the next effects overlap: for their cells if the first has one.
+func (f *Fold) prefetch(r effect.Reader) {
+	index, name := &f.keys, &r.Key
+	if r.Cell != nil {
+		if at := f.find(&f.keys, r.Key); isChange(at.value) {
+			index, name = &f.changeAt(at).cells, &r.Cell
+		}
+	}
+	if index.Len() <= arena.SmallMax {
+		return
+	}
+	names := append(make([][]byte, 0, arena.PrefetchMax), *name)
+	for len(names) < cap(names) && r.Next() {
+		names = append(names, *name)
+	}
+	index.Prefetch(f.arena, names)
 }
 
 func (f *Fold) addToKeyspace(e *effect.Effect) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"iter"
 	"math/bits"
 	"slices"
 
@@ -18,11 +19,10 @@ import (
 func (f *Fold) sortByHash() []arena.Item {
 	items := make([]arena.Item, 0, f.keys.Len())
 	for ref := range f.keys.All {
-		items = append(items, arena.Item{Key: uint64(ref), Ref: ref})
+		items = append(items, arena.Item{Ref: ref})
 	}
-	sortItems(items) // Reading in the order of addresses saves cache misses.
-	for i := range items {
-		items[i].Key = xxh3.Hash(f.arena.Name(items[i].Ref))
+	for i, ref := range f.inTurn(items) {
+		items[i].Key = xxh3.Hash(f.arena.Name(ref))
 	}
 	sortItems(items)
 	return items
@@ -45,9 +45,9 @@ func (f *Fold) sortFrom(items []arena.Item, offset int) {
 		slices.SortFunc(items, func(a, b arena.Item) int { return bytes.Compare(f.arena.Name(a.Ref), f.arena.Name(b.Ref)) })
 		return
 	}
-	for i := range items {
+	for i, ref := range f.inTurn(items) {
 		var word [8]byte
-		name := f.arena.Name(items[i].Ref)
+		name := f.arena.Name(ref)
 		copy(word[:], name[min(offset, len(name)):])
 		items[i].Key = binary.BigEndian.Uint64(word[:])
 	}
@@ -60,6 +60,20 @@ func (f *Fold) sortFrom(items []arena.Item, offset int) {
 			f.sortFrom(items[:equal], offset+8)
 		}
 		items = items[equal:]
+	}
+}
+
+// inTurn yields the records of items, and lets their cache misses overlap.
+func (f *Fold) inTurn(items []arena.Item) iter.Seq2[int, arena.Ref] {
+	return func(yield func(int, arena.Ref) bool) {
+		for i, item := range items {
+			if i%arena.PrefetchMax == 0 {
+				f.arena.Prefetch(items[i:])
+			}
+			if !yield(i, item.Ref) {
+				return
+			}
+		}
 	}
 }
 

@@ -176,10 +176,10 @@ func (s *Source) Cells(key []byte, head Head, damaged func(error), visit func(ce
 	}
 }
 
-// Step is Cells for about a millisecond. It begins at a cursor, nil being the start, and returns
+// Step is Cells for a fraction of a millisecond. It begins at a cursor, nil being the start, and returns
 // the next one, or nil at the end. With a cursor it ignores key and head.
 func (s *Source) Step(key []byte, head Head, cursor []byte, damaged func(error), visit func(cell, value []byte)) (next []byte, err error) {
-	const stepBytes, cellBytes = 512 << 10, 512
+	const stepBytes, cellBytes = 256 << 10, 512
 	if cursor == nil {
 		if !head.spilled {
 			return nil, transient(unpack(head.Body, visit), damaged)

@@ -39,8 +39,8 @@ func (f *Fold) WriteInParts(stored kv.Reader, batch *kv.Batch, drain func() erro
 	} else {
 		order = f.sortByHash()
 	}
-	for _, item := range order {
-		key, record := f.arena.Record(item.Ref)
+	for _, ref := range f.inTurn(order) {
+		key, record := f.arena.Record(ref)
 		if w.writeKey(key, record); w.failure != nil {
 			return fmt.Errorf("fold key %.64q: %w", key, w.failure)
 		}

@@ -55,13 +55,17 @@ type Segment struct {
 	End   uint64 // the number behind the last row, which may be part of an unfinished record
 	More  bool   // Read stopped before the last row
 
-	pinned bool
+	pinned bool // The row exists, perhaps damaged.
+	pinSet bool
 }
 
-// Pin adds to b a row that makes Read return this same segment until it is trimmed.
+// Pin adds to b a row that makes Read return this same segment until it is trimmed. Further calls add nothing.
 func (s *Segment) Pin(b *kv.Batch) {
+	if !s.pinSet {
+		b.Set([]byte(pinKey), s.Mark.encode())
+	}
 	s.pinned = true
-	b.Set([]byte(pinKey), s.Mark.encode())
+	s.pinSet = true
 }
 
 // Trim adds to b the removal of the segment's rows.

@@ -102,6 +102,9 @@ func (t *Tail) Sync() error {
 	t.queue, t.draining = t.draining, t.queue
 	t.files[0], t.files[1] = t.files[1], t.files[0]
 	t.mu.Unlock()
+	if len(t.draining) == 0 && cap(t.draining) >= dueBytes { // The writers pause.
+		t.draining = nil
+	}
 	return t.drain()
 }
 
