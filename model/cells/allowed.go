@@ -37,14 +37,15 @@ func buildTraits() map[string]traits {
 	const expiries = " persist expire pexpire expireat pexpireat "
 	all := map[string]traits{}
 	for t, names := range map[traits]string{
-		writes | blind | noFields:     "set setex psetex setnx mset del unlink" + expiries,
-		writes | noFields:             "getset getdel getex",
+		writes | blind | noFields:     "set setex psetex setnx mset msetex del unlink" + expiries,
+		writes | noFields:             "getset getdel getex delifeq delex",
 		writes | counts | noFields:    "incr decr incrby decrby",
 		writes | counts | namedFields: "hincrby",
 		writes | blind | namedFields:  "hset hmset hsetnx hdel sadd srem zadd zrem",
+		writes | namedFields:          "hgetdel",
 		writes:                        "zremrangebyscore",
-		noFields:                      "get mget strlen exists touch type ttl pttl expiretime pexpiretime",
-		namedFields:                   "hget hmget hexists hstrlen sismember smismember zscore zmscore",
+		noFields:                      "get mget digest strlen exists touch type ttl pttl expiretime pexpiretime",
+		namedFields:                   "hget hmget hexists hstrlen httl hpttl hexpiretime hpexpiretime sismember smismember zscore zmscore",
 		walks:                         "scan keys dbsize",
 	} {
 		for _, name := range strings.Fields(names) {
@@ -64,6 +65,9 @@ func NotAvailable(what, reason string) string {
 func CommandRefusal(cmd *memory.Command, args [][]byte) string {
 	if cmd.Name == "zadd" && hasWord(zaddOptions(args), "incr") {
 		return NotAvailable("ZADD INCR", sumReason)
+	}
+	if cmd.Name == "msetex" && (hasWord(msetexOptions(args), "nx") || hasWord(msetexOptions(args), "keepttl")) {
+		return NotAvailable("MSETEX with NX or KEEPTTL", "each key has its own home and expiry; use SET")
 	}
 	reason := refusalReason(cmd)
 	if reason == "" {
@@ -89,6 +93,8 @@ func refusalReason(cmd *memory.Command) string {
 		return "it may read keys that it does not name"
 	case "object|freq", "object|idletime":
 		return "the uses of a key are not recorded"
+	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hpersist", "hgetex", "hsetex":
+		return "only whole keys have an expiry time there; use EXPIRE, or a key for each field"
 	case "msetnx":
 		return "each region could grant it; use SET NX with a home"
 	}
@@ -108,7 +114,7 @@ func CommandWrites(args [][]byte) bool { return traitsOf(args)&writes != 0 }
 
 // CommandReveals reports whether the reply of a command may have a stored value.
 func CommandReveals(args [][]byte) bool {
-	return traitsOf(args)&blind == 0 || len(args) > 3 && isWord(args[0], "set") && hasWord(args[3:], "get")
+	return traitsOf(args)&blind == 0 || len(args) > 3 && isWord(args[0], "set") && (hasWord(args[3:], "get") || compares(args[3:]))
 }
 
 func lookup(args [][]byte) *memory.Command {
@@ -178,10 +184,35 @@ func (r *Request) checkWrite(cmd *memory.Command, args [][]byte) error {
 		}
 	}
 	switch {
-	case cmd.Name == "setnx", cmd.Name == "hsetnx":
+	case cmd.Name == "setnx", cmd.Name == "hsetnx", cmd.Name == "delifeq", cmd.Name == "delex" && len(args) > 2:
 		return r.CheckCondition(strings.ToUpper(cmd.Name), args[1])
+	case cmd.Name == "set" && compares(args[3:]):
+		return r.CheckCondition("SET with a comparison", args[1])
 	case cmd.Name == "set" && hasWord(args[3:], "nx"):
 		return r.CheckCondition("SET NX", args[1])
+	}
+	return nil
+}
+
+// compares reports whether the options of SET make it depend on the stored value.
+func compares(options [][]byte) bool { return slices.ContainsFunc(options, isComparison) }
+
+func isComparison(arg []byte) bool {
+	return isWord(arg, "ifeq") || isWord(arg, "ifne") || isWord(arg, "ifdeq") || isWord(arg, "ifdne")
+}
+
+// keepsExpiry reports whether the options of SET have KEEPTTL, other than as a value to compare with.
+func keepsExpiry(options [][]byte) bool {
+	if i := slices.IndexFunc(options, isComparison); i >= 0 {
+		return hasWord(options[:i], "keepttl") || hasWord(options[i+2:], "keepttl")
+	}
+	return hasWord(options, "keepttl")
+}
+
+// msetexOptions returns the arguments of MSETEX behind its pairs.
+func msetexOptions(args [][]byte) [][]byte {
+	if n, _ := memory.ParseInt(args[1]); n > 0 && n < int64(len(args)/2) {
+		return args[2+2*n:]
 	}
 	return nil
 }

@@ -210,7 +210,7 @@ func (c *commandRun) edit(name string, t traits, args [][]byte, effects []byte) 
 		count(first, name, args)
 	case t&noFields != 0:
 		created = created && name == "set"
-		err = c.editKeys(effects, name == "set" && hasWord(args[3:], "keepttl"))
+		err = c.editKeys(effects, name == "set" && keepsExpiry(args[3:]))
 	default:
 		err = c.editFields(first, name, args, effects)
 	}

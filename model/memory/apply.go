@@ -84,7 +84,7 @@ func (db *DB) Digest() (uint64, error) {
 	var sum uint64
 	add := func(seed uint64, name, value []byte) { sum += xxh3.HashSeed(value, xxh3.HashSeed(name, seed)) }
 	for name, value := range db.meta {
-		if name != rows.IndexMeta {
+		if name != rows.IndexMeta && name != deadlinesMeta {
 			add(0, []byte(name), value)
 		}
 	}

@@ -75,8 +75,8 @@ func TestEffectsReproduceTheKeyspace(t *testing.T) {
 
 // execChecked fails the test if a refused command changes anything.
 func (s *session) execChecked(args [][]byte) {
-	size, removed := s.EffectBytes(), s.stats.expired+s.stats.evicted
-	if s.exec(args) == Failed && s.EffectBytes() != size && removed == s.stats.expired+s.stats.evicted {
+	size, removed := s.EffectBytes(), s.stats.expired+s.stats.expiredFields+s.stats.evicted
+	if s.exec(args) == Failed && s.EffectBytes() != size && removed == s.stats.expired+s.stats.expiredFields+s.stats.evicted {
 		s.t.Fatalf("%q was refused but had effects", args)
 	}
 }

@@ -5,20 +5,19 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
-	"slices"
 
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
 // bitOffset reads the offset of width bits. With scalable, #n means n times width.
 func (r *request) bitOffset(i, width int, scalable bool) int {
-	const bitsMax = 8 * effect.StringBytesMax
+	const bitsMax = 8 * effect.BitmapBytesMax
 	digits, scaled := bytes.CutPrefix(r.args[i], []byte("#"))
 	offset, ok := ParseInt(digits)
 	if scaled && 0 < offset && offset < bitsMax {
 		offset *= int64(width)
 	}
-	if r.failIf(!ok || scaled && !scalable || offset < 0 || offset > int64(bitsMax-width), "ERR bit offset is not an integer or out of range") {
+	if r.failIf(!ok || scaled && !scalable || offset < 0 || offset > min(bitsMax, math.MaxInt)-int64(width), "ERR bit offset is not an integer or out of range") {
 		return 0
 	}
 	return int(offset)
@@ -50,6 +49,14 @@ func (db *DB) writeBits(e *entry, offset, width int, n uint64) bool {
 	return true
 }
 
+// mayWriteBits reports whether the command may go on to write the bits before end.
+func (r *request) mayWriteBits(end int) bool {
+	if end > 8*effect.StringBytesMax {
+		r.checkNewForm("a bitmap of more than 2^29 bits")
+	}
+	return !r.failed()
+}
+
 func getbit(r *request) {
 	offset, e := r.bitOffset(2, 1, false), r.readString(r.args[1])
 	r.Int(int64(readBits(e.payload(), offset, 1)))
@@ -60,7 +67,7 @@ func setbit(r *request) {
 	r.failIf(!r.is(3, "0") && !r.is(3, "1"), "ERR bit is not an integer or out of range")
 	e := r.lookupString(r.args[1])
 	r.Int(int64(readBits(e.payload(), offset, 1)))
-	if !r.failed() && r.db.writeBits(&e, offset, 1, uint64(r.args[3][0]-'0')) {
+	if r.mayWriteBits(offset+1) && r.db.writeBits(&e, offset, 1, uint64(r.args[3][0]-'0')) {
 		r.db.announce('$', "setbit", e.key)
 	}
 }
@@ -87,14 +94,27 @@ func bitChunk(value []byte, from, to int) (chunk uint64, width int) {
 	return uint64(value[from/8] << (from % 8) >> (8 - width)), width
 }
 
-func bitcount(r *request) {
-	e := r.readString(r.args[1])
-	value, start, stop, n := e.payload(), int64(0), int64(-1), 0
-	if e.exists() && len(r.args) > 2 && !r.failIf(len(r.args) == 3 || len(r.args) > 5, errSyntax) {
-		start, stop = r.integer(2), r.integer(3)
+// bitRange reads the optional start, end and unit from the argument first on.
+func (r *request) bitRange(first int) (start, stop int64, unit int) {
+	r.failIf(len(r.args) > first+3, errSyntax)
+	if len(r.args) > first {
+		start = r.integer(first)
 	}
-	if e.exists() && (start >= 0 || start <= stop) {
-		for from, to := bitSpan(value, start, stop, r.bitUnit(4)); from < to; {
+	if r.cmd.Name == "bitpos" {
+		r.bitUnit(first + 2) // it refuses a wrong unit before a wrong end
+	}
+	if stop = -1; len(r.args) > first+1 {
+		stop = r.integer(first + 1)
+	}
+	return start, stop, r.bitUnit(first + 2)
+}
+
+func bitcount(r *request) {
+	start, stop, unit := r.bitRange(2)
+	e := r.readString(r.args[1])
+	value, n := e.payload(), 0
+	if start >= 0 || start <= stop {
+		for from, to := bitSpan(value, start, stop, unit); from < to; {
 			chunk, width := bitChunk(value, from, to)
 			n, from = n+bits.OnesCount64(chunk), from+width
 		}
@@ -105,20 +125,13 @@ func bitcount(r *request) {
 func bitpos(r *request) {
 	bit := r.integer(2)
 	r.failIf(bit != 0 && bit != 1, "ERR The bit argument must be 1 or 0.")
+	start, stop, unit := r.bitRange(3)
 	e := r.readString(r.args[1])
 	if !e.exists() {
 		r.Int(-bit)
 		return
 	}
-	r.failIf(len(r.args) > 6, errSyntax)
-	value, start, stop := e.payload(), int64(0), int64(-1)
-	if len(r.args) > 3 {
-		start = r.integer(3)
-	}
-	unit, bounded := r.bitUnit(5), len(r.args) > 4
-	if bounded {
-		stop = r.integer(4)
-	}
+	value, bounded := e.payload(), len(r.args) > 4
 	from, to := bitSpan(value, start, stop, unit)
 	for at := from; at < to; {
 		chunk, width := bitChunk(value, at, to)
@@ -134,47 +147,6 @@ func bitpos(r *request) {
 		r.length(to) // zeros follow the end of the string
 	} else {
 		r.Int(-1)
-	}
-}
-
-func bitop(r *request) {
-	and, or, not := r.is(1, "and"), r.is(1, "or"), r.is(1, "not")
-	r.failIf(!and && !or && !not && !r.is(1, "xor"), errSyntax)
-	r.failIf(not && len(r.args) != 4, "ERR BITOP NOT must be called with a single source key.")
-	r.checkBitBytes(r.args[3:])
-	result := r.text[:0]
-	for i, key := range r.args[3:] {
-		e := r.readString(key)
-		value := e.payload()
-		result = append(result, make([]byte, max(len(value)-len(result), 0))...)
-		switch {
-		case not:
-			combineBits(result, value, func(_, b uint64) uint64 { return ^b })
-		case or || i == 0:
-			combineBits(result, value, func(a, b uint64) uint64 { return a | b })
-		case and:
-			combineBits(result, value, func(a, b uint64) uint64 { return a & b })
-			clear(result[len(value):])
-		default:
-			combineBits(result, value, func(a, b uint64) uint64 { return a ^ b })
-		}
-	}
-	r.text = result
-	r.length(len(result))
-	if e := r.lookup(r.args[2]); len(result) > 0 && !r.failed() {
-		r.db.setString(&e, result, 0)
-		r.db.announce('$', "set", e.key)
-	} else if e.exists() {
-		r.db.discard(e.ref, 'g', "del")
-	}
-}
-
-func combineBits(dst, src []byte, op func(a, b uint64) uint64) {
-	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
-		binary.LittleEndian.PutUint64(dst, op(binary.LittleEndian.Uint64(dst), binary.LittleEndian.Uint64(src)))
-	}
-	for i, b := range src {
-		dst[i] = byte(op(uint64(dst[i]), uint64(b)))
 	}
 }
 
@@ -249,13 +221,19 @@ func (f *bitField) update(old int64) (int64, bool) {
 
 func bitfield(r *request) {
 	fields := r.bitFields(make([]bitField, 0, 8))
-	writes := slices.ContainsFunc(fields, func(f bitField) bool { return f.write })
+	end := 0
+	for _, f := range fields {
+		if f.write {
+			end = max(end, f.offset+f.width)
+		}
+	}
+	writes := end > 0
 	r.failIf(writes && r.cmd.Flags&ReadOnly != 0, "ERR BITFIELD_RO only supports the GET subcommand")
 	e := r.lookup(r.args[1])
 	if !writes {
 		r.countRead(&e)
 	}
-	if r.expect(&e, effect.String); r.failed() {
+	if r.expect(&e, effect.String); !r.mayWriteBits(end) {
 		return
 	}
 	r.Array(len(fields))

@@ -48,7 +48,7 @@ func (e end) pick(atFront, atBack string) string {
 }
 
 func cardinality(kind effect.Type) func(*request) {
-	return func(r *request) { r.length(r.readCollection(r.args[1], kind).len()) }
+	return func(r *request) { r.length(r.readCollection(r.args[1], kind).liveLen()) }
 }
 
 func hasName(kind effect.Type) func(*request) {
@@ -74,7 +74,7 @@ func randomElements(kind effect.Type, valuesWord string) func(*request) {
 	return func(r *request) {
 		if len(r.args) == 2 {
 			if c := r.readCollection(r.args[1], kind); c.exists() {
-				r.element(c, c.index.Random(r.db.random), false)
+				r.element(c, c.randomLive(), false)
 			} else {
 				r.Null()
 			}
@@ -89,7 +89,7 @@ func randomElements(kind effect.Type, valuesWord string) func(*request) {
 		if count < 0 && c.exists() {
 			r.failIf(count < -repeatsMax, "ERR count is below the limit of -16777216")
 			for r.pairs(int(-count), withValues); count < 0 && !r.failed(); count++ {
-				r.element(c, c.index.Random(r.db.random), withValues)
+				r.element(c, c.randomLive(), withValues)
 			}
 			return
 		}
@@ -103,16 +103,16 @@ func randomElements(kind effect.Type, valuesWord string) func(*request) {
 
 // sample returns up to count distinct elements, chosen at random.
 func (r *request) sample(c *collection, count int64) []arena.Ref {
-	n := atMost(count, c.len())
-	if n == c.len() {
+	n := atMost(count, c.liveLen())
+	if n == c.liveLen() {
 		return r.elements(c)
 	}
-	if 3*n > c.len() {
+	if 3*n > c.liveLen() {
 		r.elements(c)
 	} else {
 		for r.refs = r.refs[:0]; len(r.refs) < n; r.refs = slices.Compact(r.refs) {
 			for range n + n/4 {
-				r.refs = append(r.refs, c.index.Random(r.db.random))
+				r.refs = append(r.refs, c.randomLive())
 			}
 			slices.Sort(r.refs)
 		}

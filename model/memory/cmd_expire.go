@@ -33,32 +33,75 @@ func (r *request) expiry(i int, unit timeUnit, low int64) int64 {
 
 func (r *request) positiveExpiry(i int, unit timeUnit) int64 { return r.expiry(i, unit, 1) }
 
+// lifetime is the options by which a write gives an expiry time.
+type lifetime struct {
+	untimed bool // KEEPTTL or PERSIST
+	unit    timeUnit
+	timeAt  int // index of the argument with the time, or 0
+}
+
+// lifetimeOption is option for EX, PX, EXAT, PXAT and untimedWord, which exclude each other.
+func (r *request) lifetimeOption(i *int, o *lifetime, untimedWord string) bool {
+	var given lifetime
+	switch {
+	case r.option(i, "ex", 1):
+		given = lifetime{unit: inSeconds, timeAt: *i}
+	case r.option(i, "px", 1):
+		given = lifetime{unit: inMillis, timeAt: *i}
+	case r.option(i, "exat", 1):
+		given = lifetime{unit: atSecond, timeAt: *i}
+	case r.option(i, "pxat", 1):
+		given = lifetime{unit: atMilli, timeAt: *i}
+	case r.is(*i, untimedWord):
+		given.untimed = true
+	default:
+		return false
+	}
+	r.failIf(*o != lifetime{} && o.unit != given.unit, errSyntax)
+	*o = given
+	return true
+}
+
+// expiryCondition is the options of EXPIRE and HEXPIRE.
+type expiryCondition struct{ ifNone, ifAny, ifLater, ifSooner bool }
+
+func (r *request) conditionOption(i int, c *expiryCondition) {
+	switch {
+	case r.is(i, "nx"):
+		c.ifNone = true
+	case r.is(i, "xx"):
+		c.ifAny = true
+	case r.is(i, "gt"):
+		c.ifLater = true
+	case r.is(i, "lt"):
+		c.ifSooner = true
+	default:
+		r.fail("ERR Unsupported option " + string(r.args[i]))
+	}
+}
+
+func (r *request) checkCondition(c expiryCondition) {
+	r.failIf(c.ifNone && (c.ifAny || c.ifLater || c.ifSooner), "ERR NX and XX, GT or LT options at the same time are not compatible")
+	r.failIf(c.ifLater && c.ifSooner, "ERR GT and LT options at the same time are not compatible")
+}
+
+// holds reports whether a time may replace an old one, which is 0 for never.
+func (c expiryCondition) holds(old, at int64) bool {
+	if old == 0 {
+		return !c.ifAny && !c.ifLater
+	}
+	return !c.ifNone && (!c.ifLater || at > old) && (!c.ifSooner || at < old)
+}
+
 func expire(unit timeUnit) func(*request) {
 	return func(r *request) {
-		var ifNone, ifAny, ifLater, ifSooner bool
+		var condition expiryCondition
 		for i := 3; i < len(r.args); i++ {
-			switch {
-			case r.is(i, "nx"):
-				ifNone = true
-			case r.is(i, "xx"):
-				ifAny = true
-			case r.is(i, "gt"):
-				ifLater = true
-			case r.is(i, "lt"):
-				ifSooner = true
-			default:
-				r.fail("ERR Unsupported option " + string(r.args[i]))
-			}
+			r.conditionOption(i, &condition)
 		}
-		r.failIf(ifNone && (ifAny || ifLater || ifSooner), "ERR NX and XX, GT or LT options at the same time are not compatible")
-		r.failIf(ifLater && ifSooner, "ERR GT and LT options at the same time are not compatible")
+		r.checkCondition(condition)
 		at := r.expiry(2, unit, math.MinInt64/unit.millis)
-		e := r.lookup(r.args[1])
-		skip := ifAny || ifLater
-		if old := e.expires(); old != 0 {
-			skip = ifNone || ifLater && at <= old || ifSooner && at >= old
-		}
-		if r.flag(e.exists() && !skip) {
+		if e := r.lookup(r.args[1]); r.flag(e.exists() && condition.holds(e.expires(), at)) {
 			r.expireAt(&e, at)
 		}
 	}

@@ -11,17 +11,35 @@ func hmset(r *request) {
 
 func (r *request) setFields() (added int) {
 	r.checkPairs(2)
+	r.checkFieldNames(r.args[2:])
 	c := r.lookupCollection(r.args[1], effect.Hash)
 	if r.failed() {
 		return 0
 	}
 	c = r.ensure(c, r.args[1], effect.Hash)
 	for i := 2; i < len(r.args); i += 2 {
-		if c.put(r.args[i], r.args[i+1]) {
+		if c.putField(r.args[i], r.args[i+1], false) {
 			added++
 		}
 	}
 	c.announce("hset")
+	return added
+}
+
+// checkFieldNames refuses fields, each before its value, that would be taken for deadlines.
+func (r *request) checkFieldNames(pairs [][]byte) {
+	for i := 0; i < len(pairs); i += 2 {
+		_, marked := cutDeadlineMark(pairs[i])
+		r.failIf(marked, "ERR the field begins with the 12 bytes that are reserved for stored expiry times")
+	}
+}
+
+// putField is put for a command. Only a field that exists can keep its deadline.
+func (c *collection) putField(field, value []byte, keepsDeadline bool) (added bool) {
+	added = c.put(field, value)
+	if c.deadlines != nil && (added || !keepsDeadline) {
+		c.clearDeadline(field)
+	}
 	return added
 }
 
@@ -48,9 +66,9 @@ func hincrbyfloat(r *request) {
 }
 
 func (r *request) setField(c *collection, value []byte, event string) {
-	if !r.failed() {
+	if r.checkFieldNames(r.args[2:]); !r.failed() {
 		c = r.ensure(c, r.args[1], effect.Hash)
-		c.put(r.args[2], value)
+		c.putField(r.args[2], value, true)
 		c.announce(event)
 	}
 }
@@ -66,8 +84,8 @@ func hmget(r *request) {
 
 func hgetall(r *request) {
 	c := r.readCollection(r.args[1], effect.Hash)
-	r.Map(c.len())
-	for ref := range c.records {
+	r.Map(c.liveLen())
+	for ref := range c.liveRecords {
 		field, value := r.db.arena.Record(ref)
 		r.Bulk(field)
 		r.Bulk(value)
@@ -76,14 +94,14 @@ func hgetall(r *request) {
 
 func hkeys(r *request) {
 	c := r.readCollection(r.args[1], effect.Hash)
-	r.Array(c.len())
+	r.Array(c.liveLen())
 	r.names(r.elements(c))
 }
 
 func hvals(r *request) {
 	c := r.readCollection(r.args[1], effect.Hash)
-	r.Array(c.len())
-	for ref := range c.records {
+	r.Array(c.liveLen())
+	for ref := range c.liveRecords {
 		r.Bulk(r.db.arena.Value(ref))
 	}
 }

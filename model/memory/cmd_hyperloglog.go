@@ -28,17 +28,26 @@ func (r *request) copySketch(e *entry) bool {
 	return !r.failed()
 }
 
-// saveSketch stores r.text. If the length is unchanged, only the differing blocks are logged.
+// saveSketch stores r.text. Unless it has shrunk, only the differing stretches are logged.
 func (r *request) saveSketch(e *entry) {
-	if len(r.text) == len(e.payload()) {
-		r.patchDifferences(e, 0, len(r.text))
-	} else {
+	old := len(e.payload())
+	switch {
+	case old == 0 || len(r.text) < old:
 		r.db.setString(e, r.text, e.expires())
+	case len(r.text) == old:
+		r.patchDifferences(e, 0, old)
+	default: // a new run has shifted those behind it
+		same := hll.HeaderBytes
+		r.patchDifferences(e, 0, same)
+		for value := e.payload(); same < old && value[same] == r.text[same]; {
+			same++
+		}
+		r.db.patchString(e, same, r.text[same:])
 	}
 }
 
 func (r *request) patchDifferences(e *entry, from, to int) {
-	const blockBytes = 16
+	const blockBytes = 8
 	switch {
 	case bytes.Equal(e.payload()[from:to], r.text[from:to]):
 	case to-from <= blockBytes:

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"math"
 
-	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
@@ -170,9 +169,7 @@ func (r *request) copyTo(target *DB, from *entry, key []byte, replace bool) bool
 		return false
 	}
 	if c := r.db.collection(from); c != nil {
-		clone := target.newCollection(c.kind)
-		c.cells(func(cell, value []byte) { clone.setCell(cell, value) })
-		target.attach(&to, clone, from.expires())
+		target.attach(&to, c.clone(target), from.expires())
 	} else {
 		target.setString(&to, from.payload(), from.expires())
 	}
@@ -217,7 +214,9 @@ func (db *DB) encoding(e *entry) string {
 	case c == nil:
 	case c.kind == effect.Set && c.integersOnly():
 		return "intset"
-	case c.kind == effect.Hash && c.fitsListpack(512), c.kind == effect.SortedSet && c.fitsListpack(arena.SmallMax):
+	case c.deadlines != nil && c.fitsListpack(c.listedMax()):
+		return "listpackex"
+	case c.kind == effect.List && c.bytes <= 8<<10, c.index.Len() > 0 && c.fitsListpack(c.listedMax()):
 		return "listpack"
 	}
 	return [effect.Types]string{"raw", "quicklist", "hashtable", "skiplist", "hashtable", "stream"}[e.kind()]

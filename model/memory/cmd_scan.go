@@ -16,9 +16,13 @@ import (
 // intsetMax is the size up to which Redis lists a set of integers in ascending order.
 const intsetMax = 512
 
+// listedFieldsMax is the size up to which Redis keeps a hash in the order of insertion.
+const listedFieldsMax = 512
+
 type scanOptions struct {
 	patternAt, typeAt int // indexes of the arguments, or 0
 	count             int
+	namesOnly         bool
 }
 
 func (r *request) scanOptions(first int, typed bool) scanOptions {
@@ -32,6 +36,12 @@ func (r *request) scanOptions(first int, typed bool) scanOptions {
 			o.patternAt = i
 		case typed && r.option(&i, "type", 1):
 			o.typeAt = i
+		case r.is(i, "novalues"):
+			o.namesOnly = true
+			r.failIf(r.cmd.Name != "hscan", "ERR NOVALUES option can only be used in HSCAN")
+		case r.is(i, "noscores"):
+			o.namesOnly = true
+			r.failIf(r.cmd.Name != "zscan", "ERR NOSCORES option can only be used in ZSCAN")
 		default:
 			r.fail(errSyntax)
 		}
@@ -93,17 +103,20 @@ func scanElements(kind effect.Type) func(*request) {
 		if c.exists() {
 			o = r.scanOptions(3, false)
 		}
-		if c.len() <= arena.SmallMax {
+		if c.len() <= c.listedMax() || kind == effect.Set && c.integersOnly() {
 			r.refs, cursor = r.elements(c), 0
 		} else if !r.failed() {
 			r.refs, cursor = c.index.Scan(r.refs[:0], cursor, o.count)
 		} else {
 			return
 		}
-		r.refs = slices.DeleteFunc(r.refs, func(ref arena.Ref) bool { return !r.matches(o, r.db.arena.Name(ref)) })
+		r.refs = slices.DeleteFunc(r.refs, func(ref arena.Ref) bool {
+			name := r.db.arena.Name(ref)
+			return c.pastDeadline(name) || !r.matches(o, name)
+		})
 		r.Array(2)
 		r.BulkInt(int64(cursor))
-		if kind == effect.Set {
+		if kind == effect.Set || o.namesOnly {
 			r.Array(len(r.refs))
 			r.names(r.refs)
 			return
@@ -124,7 +137,7 @@ func scanElements(kind effect.Type) func(*request) {
 // elements returns all records in the order of replies, in r.refs.
 func (r *request) elements(c *collection) []arena.Ref {
 	r.refs = r.refs[:0]
-	for ref := range c.records {
+	for ref := range c.liveRecords {
 		r.refs = append(r.refs, ref)
 	}
 	if c.kind == effect.Set && c.integersOnly() {

@@ -54,7 +54,7 @@ func sortKey(r *request) {
 	if e.exists() && (e.kind() == effect.Set || e.kind() == effect.SortedSet) {
 		kind = e.kind()
 	}
-	if o.unsorted && kind == effect.Set && o.storeAt != 0 {
+	if o.unsorted && kind == effect.Set && (o.storeAt != 0 || r.call.InScript) {
 		o.unsorted, o.alpha, o.by = false, true, nil // what is stored must not depend on hashes
 	}
 	items := r.sortItems(r.collection(&e, kind), &o)
@@ -147,7 +147,7 @@ func (r *request) substitute(o *sortOptions, pattern, element []byte) []byte {
 	case !e.exists():
 	case len(field) == 0 && e.kind() == effect.String:
 		return e.payload()
-	case len(field) > 0 && e.kind() == effect.Hash:
+	case len(field) > 0 && e.kind() == effect.Hash && !r.db.collection(&e).pastDeadline(field):
 		return r.db.collection(&e).get(field)
 	}
 	return nil

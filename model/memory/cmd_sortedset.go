@@ -114,17 +114,30 @@ func (r *request) scores() {
 
 func zrank(side end) func(*request) {
 	return func(r *request) {
+		if len(r.args) > 4 {
+			r.fail(r.cmd.wrongArity())
+		}
+		withScore := len(r.args) == 4
+		r.failIf(withScore && !r.is(3, "withscore"), errSyntax)
 		c := r.readCollection(r.args[1], effect.SortedSet)
 		value := c.get(r.args[2])
-		if value == nil {
+		switch {
+		case value == nil && withScore:
+			r.NullArray()
+			return
+		case value == nil:
 			r.Null()
 			return
+		case withScore:
+			r.Array(2)
 		}
 		rank := c.order.Rank(r.db.arena, scoreKey(decodeScore(value)), r.args[2])
 		if side == back {
 			rank = c.len() - 1 - rank
 		}
-		r.length(rank)
+		if r.length(rank); withScore {
+			r.Double(decodeScore(value))
+		}
 	}
 }
 
@@ -211,7 +224,7 @@ func zremrange(kind rangeKind) func(*request) {
 		low, high, c := r.bound(kind, 2), r.bound(kind, 3), r.lookupCollection(r.args[1], effect.SortedSet)
 		from, to := c.ranks(kind, low, high)
 		if r.length(to - from); from < to {
-			c.deleteRange(from, to)
+			c.cutRange(from, to)
 			c.announce(r.cmd.Name)
 		}
 	}

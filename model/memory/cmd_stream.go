@@ -12,8 +12,9 @@ import (
 const (
 	errStreamID = "ERR Invalid stream ID specified as stream command argument"
 
-	// trimBlock is the number of entries in a full node of a stream in Redis.
-	trimBlock = 100
+	// A node of a stream in Redis ends at so many entries or bytes.
+	trimBlock      = 100
+	trimBlockBytes = 4 << 10
 )
 
 // parseID reads ms-seq, or ms alone with missingSeq.
@@ -143,14 +144,29 @@ func (c *collection) trim(o *trimOptions) (n int) {
 	}
 	if o.approximate {
 		if n = atMost(unlimitedIfZero(o.limit), n); n < c.len() {
-			n -= n % trimBlock
+			n = c.wholeBlocks(n)
 		}
 	}
 	if n > 0 {
-		c.deleteRange(0, n)
+		c.cutRange(0, n)
 		c.announce("xtrim")
 	}
 	return n
+}
+
+// wholeBlocks returns how many of the first n entries lie in blocks that have no other. The stream has more than n.
+func (c *collection) wholeBlocks(n int) (whole int) {
+	const measuredMax = 100 * trimBlock // so that the time does not grow with n
+	whole = max(n-measuredMax, 0) / trimBlock * trimBlock
+	var size int64
+	for rank, item := range c.order.Range(whole, n+1, false) {
+		entryBytes := c.db.arena.Size(item.Ref) - idBytes
+		if size += entryBytes; size >= trimBlockBytes || rank-whole == trimBlock {
+			whole = rank
+			size = entryBytes
+		}
+	}
+	return whole
 }
 
 func xtrim(r *request) {
@@ -221,30 +237,12 @@ func xrange(side end) func(*request) {
 	}
 }
 
-// checkIDs reports whether all arguments from first on are IDs.
-func (r *request) checkIDs(first int) bool {
-	for i := first; i < len(r.args); i++ {
+// checkIDs reports whether the arguments [from, to) are IDs.
+func (r *request) checkIDs(from, to int) bool {
+	for i := from; i < to; i++ {
 		r.exactID(i)
 	}
 	return !r.failed()
-}
-
-func xdel(r *request) {
-	c := r.lookupCollection(r.args[1], effect.Stream).noteTopic()
-	if !c.exists() || !r.checkIDs(2) {
-		r.Int(0)
-		return
-	}
-	before, maxDeleted := c.len(), c.stream.maxDeleted
-	for i := 2; i < len(r.args); i++ {
-		if id := r.exactID(i); c.deleteEntry(id) && maxDeleted.less(id) {
-			maxDeleted = id
-		}
-	}
-	if r.length(before - c.len()); c.len() < before {
-		c.setCounters(c.stream.last, maxDeleted, c.stream.added)
-		c.announce("xdel")
-	}
 }
 
 func xsetid(r *request) {
@@ -264,6 +262,7 @@ func xsetid(r *request) {
 	}
 	c := r.lookupCollection(r.args[1], effect.Stream).noteTopic()
 	r.failIf(!c.exists(), errNoKey)
+	r.failIf(last.less(c.stream.maxDeleted), tooSmall+"current max_deleted_entry_id")
 	r.failIf(c.rankAfter(c.order, last) < c.len(), tooSmall+"the target stream top item")
 	if r.failIf(added >= 0 && added < int64(c.len()), "ERR The entries_added specified in XSETID is smaller than the target stream length") {
 		return

@@ -129,6 +129,13 @@ func (r *request) consumer(c *collection, g *group, name []byte) *consumer {
 	return reader
 }
 
+// activeConsumer is consumer for one that gets an entry.
+func (r *request) activeConsumer(c *collection, g *group, name []byte) *consumer {
+	reader := r.consumer(c, g, name)
+	reader.active = r.now()
+	return reader
+}
+
 // streamGroup returns what the first two arguments name, or refuses and returns a nil group.
 func (r *request) streamGroup() (*collection, *group) {
 	c := r.readCollection(r.args[1], effect.Stream).noteTopic()
@@ -147,7 +154,7 @@ func (r *request) idle(since int64) int64 { return max(r.now()-since, 0) }
 
 func xack(r *request) {
 	c, n := r.readCollection(r.args[1], effect.Stream).noteTopic(), 0
-	if g := c.stream.groups[string(r.args[2])]; g != nil && r.checkIDs(3) {
+	if g := c.stream.groups[string(r.args[2])]; g != nil && r.checkIDs(3, len(r.args)) {
 		for i := 3; i < len(r.args); i++ {
 			n += countTrue(c.acknowledge(g, r.exactID(i)))
 		}
@@ -274,6 +281,7 @@ func xclaim(r *request) {
 	if g.last.less(o.last) {
 		c.moveGroup(g, o.last, g.read)
 	}
+	r.consumer(c, g, r.args[3])
 	n := 0
 	for i := 5; i < optionsAt; i++ {
 		claimed, _ := r.claim(c, g, r.exactID(i), &o)
@@ -316,7 +324,7 @@ func (r *request) claim(c *collection, g *group, id streamID, o *claimOptions) (
 	if o.deliveries >= 0 {
 		d.count = o.deliveries
 	}
-	c.deliver(g, r.consumer(c, g, r.args[3]), id, o.time, d.count)
+	c.deliver(g, r.activeConsumer(c, g, r.args[3]), id, o.time, d.count)
 	return true, false
 }
 
@@ -337,6 +345,7 @@ func xautoclaim(r *request) {
 	if g == nil {
 		return
 	}
+	r.consumer(c, g, r.args[3])
 	var gone []streamID
 	rank, _ := c.findID(&g.pending, start)
 	n := 0

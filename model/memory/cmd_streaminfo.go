@@ -25,10 +25,15 @@ func xinfoConsumers(r *request) {
 	}
 	r.Array(len(g.consumers))
 	for _, reader := range byName(g.consumers) {
-		r.Map(3)
+		r.Map(4)
 		r.field("name").Bulk(reader.name)
 		r.field("pending").length(reader.pending.Len())
 		r.field("idle").Int(r.idle(reader.seen))
+		if r.field("inactive"); reader.active == neverActive {
+			r.Int(neverActive)
+		} else {
+			r.Int(r.idle(reader.active))
+		}
 	}
 }
 
@@ -101,9 +106,10 @@ func (r *request) fullGroups(c *collection, count int64) {
 		r.fullPending(c, &g.pending, count, true)
 		r.field("consumers").Array(len(g.consumers))
 		for _, reader := range byName(g.consumers) {
-			r.Map(4)
+			r.Map(5)
 			r.field("name").Bulk(reader.name)
 			r.field("seen-time").Int(reader.seen)
+			r.field("active-time").Int(reader.active)
 			r.fullPending(c, &reader.pending, count, false)
 		}
 	}

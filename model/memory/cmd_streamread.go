@@ -34,7 +34,9 @@ func (r *request) readOptions() readOptions {
 			o.count = unlimitedIfZero(max(r.integer(i), 0))
 		case r.option(&i, "streams", 1):
 			o.keysAt, o.keys = i, (len(r.args)-i)/2
-			r.failIf((len(r.args)-i)%2 != 0, "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
+			unbalanced := (len(r.args)-i)%2 != 0
+			r.failIf(unbalanced && grouped, "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.")
+			r.failIf(unbalanced, "ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.")
 		case r.option(&i, "group", 2):
 			o.groupAt = i - 1
 			r.failIf(!grouped, "ERR The GROUP"+onlyGroups)
@@ -52,23 +54,24 @@ func (r *request) readOptions() readOptions {
 }
 
 func (r *request) streamCursor(o *readOptions, keyAt int) (s streamCursor) {
-	if r.call.Retry {
+	if r.call.Retry && o.groupAt == 0 {
 		_, s.collection = r.firstReady(r.args[keyAt:keyAt+1], effect.Stream)
 	} else {
 		s.collection = r.readCollection(r.args[keyAt], effect.Stream)
 	}
 	if s.noteTopic(); o.groupAt != 0 {
 		if s.group = s.stream.groups[string(r.args[o.groupAt])]; s.group == nil {
-			r.failIf(r.call.Retry && !s.exists(), "UNBLOCKED the stream key no longer exists")
-			r.failIf(r.call.Retry, "NOGROUP the consumer group this client was blocked on no longer exists")
 			r.fail(noKeyOrGroup(r.args[keyAt], r.args[o.groupAt]) + " in XREADGROUP with GROUP option")
 		}
 	}
 	switch at := keyAt + o.keys; {
-	case r.is(at, "$"):
+	case s.group != nil && (r.is(at, "$") || r.is(at, "+")):
+		r.fail(fmt.Sprintf("ERR The %[1]s ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by "+
+			"specifying a proper ID, or use the > ID to get new messages. The %[1]s ID would just return an empty result set.", r.args[at]))
+	case r.is(at, "+") && s.len() > 0:
+		s.after = s.idAt(s.order.At(s.len() - 1).Ref).previous()
+	case r.is(at, "$"), r.is(at, "+"):
 		s.after = s.stream.last
-		r.failIf(s.group != nil, "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this "+
-			"consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
 	case r.is(at, ">"):
 		s.after = lastStreamID
 		r.failIf(s.group == nil, "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
@@ -106,7 +109,7 @@ func xread(r *request) {
 	default:
 		r.block(o.keysAt, o.keys, o.timeout)
 		for i, s := range cursors {
-			if at := o.keysAt + o.keys + i; r.blocked && !r.call.Retry && r.is(at, "$") {
+			if at := o.keysAt + o.keys + i; r.blocked && !r.call.Retry && (r.is(at, "$") || r.is(at, "+")) {
 				r.call.Wait.Args[at] = s.after.appendText(nil)
 			}
 		}
@@ -116,6 +119,10 @@ func xread(r *request) {
 // readStream replies for one stream if it has something to say.
 func (r *request) readStream(o *readOptions, key []byte, s streamCursor) bool {
 	history := s.group != nil && s.after != lastStreamID
+	var reader *consumer
+	if s.group != nil {
+		reader = r.consumer(s.collection, s.group, r.args[o.groupAt+1])
+	}
 	if s.group != nil && !history {
 		if s.stream.topic != nil && !o.noAck {
 			return r.readTopic(o, key, s)
@@ -136,13 +143,13 @@ func (r *request) readStream(o *readOptions, key []byte, s streamCursor) bool {
 		return true
 	}
 	defer s.account()
-	reader := r.consumer(s.collection, s.group, r.args[o.groupAt+1])
 	if history {
 		r.readHistory(s, reader, o.count)
 		return true
 	}
 	for _, item := range s.order.Range(from, to, false) {
 		if !o.noAck {
+			reader.active = r.now()
 			s.deliver(s.group, reader, s.idAt(item.Ref), r.now(), 1)
 		}
 	}

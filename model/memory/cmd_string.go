@@ -44,42 +44,28 @@ func getex(r *request) {
 	}
 }
 
-// setOptions are the options of SET and GETEX.
+// setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
+	lifetime
 	ifAbsent, ifPresent, get bool
-	untimed                  bool // KEEPTTL or PERSIST
-	unit                     timeUnit
-	timeAt                   int // index of the argument with the time, or 0
+	comparison               comparison
 }
 
 func (r *request) setOptions(first int, untimedWord string) (o setOptions) {
-	timed := func(i int, unit timeUnit) {
-		r.failIf(o.timeAt != 0 && o.unit != unit, errSyntax)
-		o.unit, o.timeAt = unit, i
-	}
 	for i := first; i < len(r.args); i++ {
 		switch {
-		case r.option(&i, "ex", 1):
-			timed(i, inSeconds)
-		case r.option(&i, "px", 1):
-			timed(i, inMillis)
-		case r.option(&i, "exat", 1):
-			timed(i, atSecond)
-		case r.option(&i, "pxat", 1):
-			timed(i, atMilli)
+		case r.lifetimeOption(&i, &o.lifetime, untimedWord):
 		case r.is(i, "nx"):
 			o.ifAbsent = true
 		case r.is(i, "xx"):
 			o.ifPresent = true
 		case r.is(i, "get"):
 			o.get = true
-		case r.is(i, untimedWord):
-			o.untimed = true
 		default:
-			r.fail(errSyntax)
+			r.failIf(r.cmd.Name != "set" || !r.comparisonOption(&i, &o.comparison), errSyntax)
 		}
 	}
-	r.failIf(o.ifAbsent && o.ifPresent || o.untimed && o.timeAt != 0, errSyntax)
+	r.failIf(countTrue(o.ifAbsent, o.ifPresent, o.comparison.at != 0) > 1, errSyntax)
 	return o
 }
 
@@ -88,7 +74,7 @@ func set(r *request) { r.setWith(r.args[2], r.setOptions(3, "keepttl")) }
 func getset(r *request) { r.setWith(r.args[2], setOptions{get: true}) }
 
 func setex(unit timeUnit) func(*request) {
-	return func(r *request) { r.setWith(r.args[3], setOptions{unit: unit, timeAt: 2}) }
+	return func(r *request) { r.setWith(r.args[3], setOptions{lifetime: lifetime{unit: unit, timeAt: 2}}) }
 }
 
 func (r *request) setWith(value []byte, o setOptions) {
@@ -97,7 +83,7 @@ func (r *request) setWith(value []byte, o setOptions) {
 		expires = r.positiveExpiry(o.timeAt, o.unit)
 	}
 	e := r.lookup(r.args[1])
-	skip := o.ifAbsent && e.exists() || o.ifPresent && !e.exists()
+	skip := o.ifAbsent && e.exists() || o.ifPresent && !e.exists() || o.comparison.at != 0 && !r.compare(&e, o.comparison)
 	switch {
 	case o.get:
 		r.countRead(&e)
@@ -109,13 +95,16 @@ func (r *request) setWith(value []byte, o setOptions) {
 	default:
 		r.OK()
 	}
-	if skip || r.failed() {
-		return
+	if !skip && !r.failed() {
+		r.storeString(&e, value, o.lifetime, expires)
 	}
+}
+
+func (r *request) storeString(e *entry, value []byte, o lifetime, expires int64) {
 	if o.untimed {
 		expires = e.expires()
 	}
-	r.db.setString(&e, value, expires)
+	r.db.setString(e, value, expires)
 	r.db.announce('$', "set", e.key)
 	if o.timeAt != 0 {
 		r.db.notify('g', "expire", e.key)
@@ -126,6 +115,28 @@ func mset(r *request) {
 	if r.checkPairs(1) {
 		r.setPairs()
 		r.OK()
+	}
+}
+
+func msetex(r *request) {
+	const errCount = "ERR invalid numkeys value or out of range"
+	end := 2 + 2*atMost(r.atLeast(1, 1, errCount), len(r.args))
+	o := r.setOptions(end, "keepttl")
+	r.failIf(end > len(r.args) || o.get, errSyntax)
+	var expires int64
+	if o.timeAt != 0 {
+		expires = r.positiveExpiry(o.timeAt, o.unit)
+	}
+	skip := r.failed()
+	for i := 2; i < end && !skip && (o.ifAbsent || o.ifPresent); i += 2 {
+		skip = (r.lookup(r.args[i]).ref == 0) == o.ifPresent
+	}
+	if !r.flag(!skip) {
+		return
+	}
+	for i := 2; i < end; i += 2 {
+		e := r.lookup(r.args[i])
+		r.storeString(&e, r.args[i+1], o.lifetime, expires)
 	}
 }
 

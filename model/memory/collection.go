@@ -30,10 +30,11 @@ type collection struct {
 	index     arena.Index
 	order     *arena.Tree
 	stream    *stream
-	owner     arena.Ref // the key's record
-	bytes     int64     // of the records, and of a stream's groups
-	accounted int64     // what the statistics hold for this collection
-	version   uint32    // differs after each change, and each time that it is loaded
+	deadlines *deadlines // nil unless a field of a hash expires
+	owner     arena.Ref  // the key's record
+	bytes     int64      // of the records, and of a stream's groups
+	accounted int64      // what the statistics hold for this collection
+	version   uint32     // differs after each change, and each time that it is loaded
 	kind      effect.Type
 }
 
@@ -79,8 +80,11 @@ func (c *collection) put(name, value []byte) bool {
 	hash := a.Hash(name)
 	ref := c.index.Find(a, hash, name)
 	if ref == 0 {
-		c.index.Insert(a, hash, c.addRecord(name, value))
+		c.index.InsertListed(a, hash, c.addRecord(name, value), c.listedMax())
 		c.log(effect.AddCell, name, value)
+		if d := c.deadlines; d != nil && d.orphans > 0 && c.deadline(name) != 0 {
+			d.orphans--
+		}
 	} else if c.kind == effect.Hash {
 		if moved := c.updateRecord(ref, value); moved != ref {
 			c.index.Move(hash, ref, moved)
@@ -88,6 +92,14 @@ func (c *collection) put(name, value []byte) bool {
 		c.log(effect.UpdateCell, name, value)
 	}
 	return ref == 0
+}
+
+// listedMax returns the size up to which the elements keep the order of insertion.
+func (c *collection) listedMax() int {
+	if c.kind == effect.Hash {
+		return listedFieldsMax
+	}
+	return arena.SmallMax
 }
 
 // delete removes a field or member and reports whether it was there.
@@ -100,6 +112,8 @@ func (c *collection) delete(name []byte) bool {
 	}
 	if c.kind == effect.SortedSet {
 		c.order.Remove(a, arena.Item{Key: scoreKey(c.scoreAt(ref)), Ref: ref})
+	} else if c.deadlines != nil {
+		c.clearDeadline(name)
 	}
 	c.index.Remove(a, hash, ref)
 	c.log(effect.RemoveCell, name, nil)
@@ -151,13 +165,27 @@ func (c *collection) cells(visit func(cell, value []byte)) {
 	}
 	if c.kind == effect.Stream {
 		c.streamCells(visit)
+	} else if c.deadlines != nil {
+		c.deadlineCells(visit)
 	}
+}
+
+// clone returns a copy without an owner in a DB. It includes what no cell has: when consumers were seen.
+func (c *collection) clone(target *DB) *collection {
+	clone := target.newCollection(c.kind)
+	c.cells(func(cell, value []byte) { clone.setCell(cell, value) })
+	if c.kind == effect.Stream {
+		clone.stream.copyConsumerTimes(c.stream)
+	}
+	return clone
 }
 
 // setCell adds or updates a cell, in any order. It returns false for a malformed one.
 func (c *collection) setCell(cell, value []byte) bool {
 	switch {
-	case c.kind == effect.Hash, c.kind == effect.Set && len(value) == 0:
+	case c.kind == effect.Hash:
+		return c.setHashCell(cell, value)
+	case c.kind == effect.Set && len(value) == 0:
 		c.put(cell, value)
 	case c.kind == effect.SortedSet && len(value) == 8 && !math.IsNaN(decodeScore(value)):
 		c.setScore(c.findMember(cell), decodeScore(value))
@@ -176,7 +204,9 @@ func (c *collection) setCell(cell, value []byte) bool {
 
 // removeCell removes a cell if it is there.
 func (c *collection) removeCell(cell []byte) {
-	switch {
+	switch field, marked := cutDeadlineMark(cell); {
+	case c.kind == effect.Hash && marked:
+		c.clearDeadline(field)
 	case c.kind == effect.Stream:
 		c.removeStreamCell(cell)
 	case c.kind != effect.List:
@@ -195,6 +225,7 @@ func (c *collection) release() {
 		a.Free(ref)
 	}
 	c.index.Release(a)
+	c.freeDeadlines(math.MaxInt)
 	if c.stream != nil {
 		for _, g := range c.stream.groups {
 			for _, item := range g.pending.Range(0, g.pending.Len(), false) {
@@ -224,6 +255,8 @@ func (c *collection) account() {
 	size := collectionBytes + c.bytes + c.index.Bytes()
 	if c.order != nil {
 		size += treeBytes + c.order.Bytes()
+	} else if c.deadlines != nil {
+		size += c.schedule()
 	}
 	c.db.resized(c.kind, c.owner, c.accounted, size)
 	c.accounted = size

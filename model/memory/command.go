@@ -51,7 +51,7 @@ type Command struct {
 
 	Categories  []string // for ACLs
 	Subcommands []*Command
-	Deviation   string // how the command differs from Redis 7.0
+	Deviation   string // how the command differs from Redis
 
 	movable func(dst, args [][]byte) [][]byte
 	run     func(*request)
@@ -206,6 +206,16 @@ func countedKeys(at int) func(dst, args [][]byte) [][]byte {
 		}
 		return dst
 	}
+}
+
+// countedPairs finds the keys of MSETEX.
+func countedPairs(dst, args [][]byte) [][]byte {
+	if n, _ := ParseInt(args[1]); n < int64(len(args)/2) {
+		for i := range n {
+			dst = append(dst, args[2+2*i])
+		}
+	}
+	return dst
 }
 
 // storeKey finds the key of the last STORE or STOREDIST among the options from first on.

@@ -78,14 +78,17 @@ func TestStreamsFollowTheClock(t *testing.T) {
 }
 
 func TestBlockedCommandsResume(t *testing.T) {
+	const noGroup = "-NOGROUP No such key 'x' or consumer group 'g' in XREADGROUP with GROUP option"
 	for _, c := range []struct{ command, waits, then, want string }{
 		{"blpop a b 0.0001", "[a b] 1", "set a v\nrpush b 1", "*2 b 1"},
 		{"blmove a b left left 2", "[a] 2000", "rpush a 1", "1"},
 		{"brpoplpush a x 0", "[a] 0", "zadd a 1 m", ""},
 		{"bzmpop 1 1 a max", "[a] 1000", "zadd t 1 m\nrename t a", "*2 a *1 *2 m 1"},
 		{"xread block 5 streams x $", "[x] 5", "xadd x 2 f v", "*1 *2 x *1 *2 2-0 *2 f v"},
-		{"xreadgroup group g c block 0 streams x >", "[x] 0", "del x", "-UNBLOCKED the stream key no longer exists"},
-		{"xreadgroup group g c block 0 streams x >", "[x] 0", "xgroup destroy x g", "-NOGROUP the consumer group this client was blocked on no longer exists"},
+		{"xreadgroup group g c block 0 streams x >", "[x] 0", "del x", noGroup},
+		{"xreadgroup group g c block 0 streams x >", "[x] 0", "xgroup destroy x g", noGroup},
+		{"xreadgroup group g c block 0 streams x >", "[x] 0", "set x v", "-" + errWrongType},
+		{"xread block 0 streams y +", "[y] 0", "xadd y 2 f v", "*1 *2 y *1 *2 2-0 *2 f v"},
 	} {
 		s, woken := newSession(t, Options{}), false
 		s.script("xadd x 1 f v\nxgroup create x g $")
@@ -108,7 +111,7 @@ func TestLimits(t *testing.T) {
 		set ` + key + ` v` + key + `
 		mset a 1 k` + key + ` 2 -> -` + errKeySize + `
 		setrange a 67108864 x -> -` + errStringSize + `
-		setbit a 536870912 1 -> -ERR bit offset ...
+		setbit a 4294967296 1 -> -ERR bit offset ...
 		exists a -> :0
 		setrange a 9000 x
 		lcs a a -> -ERR strings are too long ...
@@ -215,6 +218,7 @@ func TestHotCommandsDoNotAllocate(t *testing.T) {
 	s.script(everyType + "\npfadd p a\nsadd t n o")
 	for sequence := range strings.SplitSeq("get s|mget s a|set k v;del k|set k v ex 9;expire k 8;ttl k|incr n|setbit b 7 1;setbit b 7 0|"+
 		"hset h a 1;hincrby h a 1;hget h a;hgetall h;hdel h a|lpush l x;lrange l 0 -1;rpop l|lmove l l left right|rpush l y;lrem l 1 y|"+
+		"hsetex h ex 9 fields 1 f v;hexpire h 8 fields 1 f;httl h fields 1 f;hgetex h ex 7 fields 1 f|msetex 1 k v;set k w ifeq v;delifeq k w|"+
 		"sadd t x;sismember t x;smembers t;srem t x|rpush l x;brpop l 1|pfadd p a|scan 0|rpush q job;lpop q|hset j f v;del j|"+
 		"zadd z 0.5 a;zincrby z 0.25 a;zrank z a;zrange z 0 -1 withscores;zrangebyscore z -inf (9 limit 0 1;zpopmin z|"+
 		"xadd x maxlen 5 * f v;xreadgroup group g c noack streams x >;xreadgroup group g c streams x 0;xack x g 9-9", "|") {

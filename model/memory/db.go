@@ -75,8 +75,14 @@ type DB struct {
 	recycler recycler
 	evictor  evictor
 	stats    statistics
-	topics   topicSet
+	timers   timers
 	request  request
+}
+
+// timers are the collections on which Tick has work.
+type timers struct {
+	topics topicSet
+	hashes timedHashes
 }
 
 // tables find the keys that are in memory.
@@ -146,6 +152,7 @@ func (db *DB) Tick(stamp Stamp) (more bool) {
 	for n := 0; expiring && n < expiriesMax && db.used() > least; n++ {
 		expiring = db.expireOldest()
 	}
+	expiring = db.expireDueFields() || expiring
 	trimming := db.tendTopics()
 	shrinking := db.makeRoom() && db.evictor.excess > 0
 	tidying := db.freeDisposed() || db.continueLoad() || db.refill() || db.survey()
@@ -235,7 +242,7 @@ func (db *DB) clear() {
 	}
 	db.loader, db.evictor, db.recycler = db.loader.flushed(), evictor{}, recycler{}
 	db.stats.overheadBytes = 0
-	db.topics = topicSet{}
+	db.timers = timers{}
 	db.stats.types, db.stats.largest = [effect.Types]usage{}, nil
 }
 

@@ -1,14 +1,16 @@
 package memory
 
-// Deviations lists the differences from Redis 7.0 that belong to no single command.
+// Deviations lists the differences from Redis that belong to no single command.
 func Deviations() []string {
 	return []string{
-		"A key has at most 64 KiB and a string at most 64 MiB, so a bitmap has at most 2^29 bits.",
-		"Where Redis promises no order, Varve's order differs: keys, sets, and hashes that have had more than 128 fields. " +
+		"A key has at most 64 KiB and a string at most 64 MiB. Only the commands for bitmaps write longer ones, of up to 2^32 bits.",
+		"Where Redis promises no order, Varve's order differs: keys, sets, and hashes that have had more than 512 fields. " +
 			"Smaller hashes keep the order of insertion, after a restart only up to 8 KiB. Sets of up to 512 integers are sorted.",
 		"A reply that can repeat a value (MGET, HMGET, SORT, XREAD, XCLAIM, random members) has at most 256 MiB.",
 		"The name of a consumer or of its group has at most 1 KiB.",
-		"A score of -0 is stored as 0.",
+		"A score of -0 is stored as 0. A score always has the fewest digits that identify it; Redis rarely prints more.",
+		"KEYS, SCAN and DBSIZE count a hash whose fields have all expired until it is read or cleaned up. On disk that can take minutes.",
+		"No field of a hash begins with the 12 bytes ff d3 1b 8e f6 07 a9 c0 5c e4 92 01, which mark stored expiry times.",
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
 		"A distance of the geo commands may differ in its last digit.",
 		"A restart resets the idle time and the frequency of every key.",
@@ -22,7 +24,7 @@ const (
 	deviationDump   = "The payload has Varve's own format. Payloads of Redis and Varve are not interchangeable."
 	deviationRename = "Renaming a collection logs all its elements, so the time grows with its size."
 	deviationRandom = "A negative count is at least -16777216."
-	deviationTrim   = "Trimming with ~ removes a multiple of 100 entries, or all; Redis removes whole nodes of its tree."
+	deviationTrim   = "Trimming with ~ removes whole blocks of 100 entries or about 4 KiB. Their borders may differ from those of Redis."
 )
 
 var commandDeviations = map[string]string{
@@ -39,8 +41,7 @@ var commandDeviations = map[string]string{
 	"sort":        "ALPHA compares bytes, whatever the locale.",
 	"srandmember": deviationRandom,
 	"xadd":        deviationTrim,
-	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle time counts from its last delivery.",
+	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle and inactive times count from its last delivery, or its creation.",
 	"xtrim":       deviationTrim,
-	"zscan":       "Scores from 1e17 on always have an exponent; Redis omits it in some small sets.",
 	"zrandmember": deviationRandom,
 }

@@ -120,7 +120,7 @@ func (c *collection) shown(name []byte) (value []byte, found bool) {
 		return nil, ok && ref != 0
 	}
 	switch ref := c.findMember(name).ref; {
-	case ref == 0:
+	case ref == 0, c.pastDeadline(name):
 		return nil, false
 	case c.kind == effect.SortedSet:
 		return reply.AppendDouble(nil, c.scoreAt(ref)), true
@@ -132,7 +132,7 @@ func (c *collection) shown(name []byte) (value []byte, found bool) {
 func (db *DB) writeElement(key []byte, change Edit) error {
 	switch change.Type {
 	case "hash":
-		return db.run(key, "hset", change.Name, change.Value)
+		return db.run(key, "hsetex", []byte("keepttl"), []byte("fields"), []byte("1"), change.Name, change.Value)
 	case "set":
 		return db.run(key, "sadd", change.Name)
 	case "zset":

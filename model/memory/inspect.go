@@ -44,6 +44,8 @@ type Element struct {
 	Name   []byte   `json:"name64"`
 	Value  []byte   `json:"value64,omitempty"`
 	Fields [][]byte `json:"fields64,omitempty"`
+	// Expires is when a field of a hash expires, in Unix milliseconds, or 0.
+	Expires int64 `json:"expires,omitempty"`
 	// Cut says that something is missing at its end.
 	Cut bool `json:"cut,omitempty"`
 }
@@ -71,7 +73,7 @@ func (db *DB) Inspect(key []byte, from string, bytesMax int) (i Inspection, foun
 		i.Bytes = beginning(e.payload(), bytesMax)
 		return i, true, nil
 	}
-	i.Size = c.len()
+	i.Size = c.liveLen()
 	if c.kind == effect.Stream {
 		return i, true, c.pageOfEntries(&i, from)
 	}
@@ -103,7 +105,11 @@ func (c *collection) page(i *Inspection, from uint64) (next uint64) {
 		var refs []arena.Ref
 		refs, next = c.index.Scan(nil, from, PageElements)
 		for _, ref := range refs {
-			i.Elements = append(i.Elements, NewElement(a.Record(ref)))
+			if name, value := a.Record(ref); !c.pastDeadline(name) {
+				e := NewElement(name, value)
+				e.Expires = c.deadline(name)
+				i.Elements = append(i.Elements, e)
+			}
 		}
 		slices.SortFunc(i.Elements, func(x, y Element) int { return bytes.Compare(x.Name, y.Name) })
 		return next

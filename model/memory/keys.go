@@ -75,6 +75,8 @@ func (db *DB) peek(key []byte) entry {
 	if db.expired(&e) {
 		db.expire(e.ref)
 		e.ref, e.raw = 0, nil
+	} else if len(db.timers.hashes) > 0 {
+		db.expireFieldsOf(&e)
 	}
 	return e
 }
@@ -294,8 +296,8 @@ func (db *DB) reshape(e *entry, kind effect.Type, expires int64, size, keep int)
 		if e.ref, e.raw = db.arena.Resize(oldRef, length, entryHeader+keep); e.ref != oldRef {
 			db.keys.Move(e.hash, oldRef, e.ref)
 			db.moveInOrder(rank, e.ref)
-			db.resized(kind, e.ref, oldSize, db.arena.Size(e.ref))
 		}
+		db.resized(kind, e.ref, oldSize, db.arena.Size(e.ref))
 	}
 	e.raw[0] = flags
 	if expires != 0 {

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -68,12 +69,13 @@ func (db *DB) Import(batch []byte, stamp Stamp) error {
 			continue
 		}
 		e, expires := db.find(key), int64(binary.LittleEndian.Uint64(value))
-		switch text, c := r.decodeDump(value[expiryBytes:]); {
-		case r.failed():
+		text, c := r.decodeDump(value[expiryBytes:])
+		switch err := db.extendFor(text, c); {
+		case err != nil, r.failed():
 			if c != nil {
 				c.release()
 			}
-			return fmt.Errorf("%w: key %.64q: %s", effect.ErrCorrupt, key, r.refusal)
+			return cmp.Or(err, fmt.Errorf("%w: key %.64q: %s", effect.ErrCorrupt, key, r.refusal))
 		case c != nil:
 			db.attach(&e, c, expires)
 		default:

@@ -51,6 +51,7 @@ type overflow struct {
 	ending bool
 	// due is at or before the index row of each expiring key that is on disk only.
 	due     rows.Expiry
+	fields  fieldWalk
 	fill    filling
 	fetches fetchTable
 	place   []byte // scratch
@@ -276,6 +277,7 @@ func (db *DB) dropOne() bool {
 	if at := best.expires(); at != 0 && at <= o.due.Time {
 		o.due = rows.Expiry{Time: at}
 	}
+	o.fields.dropped(db.collection(&best))
 	o.complete, o.fill.missed = false, true
 	db.loader.remaining++
 	db.stats.drops++

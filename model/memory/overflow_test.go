@@ -212,7 +212,22 @@ func (o *overflowing) compareCommands(model *session, generator *memorytest.Gene
 	}
 }
 
+// expireFields looks up the hashes with overdue fields. Until then, lists of keys have those without a live field.
+func (o *overflowing) expireFields(model *session) {
+	model.setStamp(model.Stamp)
+	for _, c := range slices.Clone(model.timers.hashes) {
+		for c.exists() && c.hasOverdue() {
+			key := slices.Clone(model.arena.Name(c.owner))
+			o.Exists(key, o.Stamp)
+			model.Exists(key, model.Stamp)
+		}
+	}
+}
+
 func (o *overflowing) compareCommand(model *session, args [][]byte) {
+	if string(args[0]) == "keys" {
+		o.expireFields(model)
+	}
 	if o.exec(args); strings.HasPrefix(string(o.Reply.Buf), "-OOM") && strings.Contains(o.replied(), "a collection has to fit") {
 		return
 	}
@@ -222,6 +237,7 @@ func (o *overflowing) compareCommand(model *session, args [][]byte) {
 }
 
 func (o *overflowing) compareKeys(model *session, round int) {
+	o.expireFields(model)
 	got, want := o.listAll(""), model.listAll("")
 	if slices.Sort(want); o.order == nil {
 		slices.Sort(got)

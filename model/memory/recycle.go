@@ -68,6 +68,9 @@ func (db *DB) freeDisposed() bool {
 	}
 	d, a := &r.unlinked[0], db.arena
 	c := d.from
+	if c.freeDeadlines(freedPerTick) {
+		return true
+	}
 	r.refs = d.take(r.refs[:0])
 	for _, ref := range r.refs {
 		if c.kind == effect.SortedSet && !d.whole {

@@ -17,6 +17,8 @@ const (
 	repeatedBytesMax = 256 << 20
 	// scratchMax bounds the scratch slices that outlive a command, in elements.
 	scratchMax = 64 << 10
+
+	bulkFramingBytes = len("$536870912\r\n\r\n")
 )
 
 // Call is a command to run. A connection reuses one.
@@ -26,6 +28,10 @@ type Call struct {
 	Reply *reply.Writer
 	// CanBlock is false in transactions and scripts.
 	CanBlock bool
+	// NoTouch keeps every command but TOUCH from counting as a use of its keys.
+	NoTouch bool
+	// InScript makes SORT order a set that it would leave unsorted.
+	InScript bool
 	// Retry says that the command was blocked before.
 	Retry bool
 	// AllowOOM runs the command without eviction, up to 256 MiB above the memory limit.
@@ -149,6 +155,9 @@ func (r *request) lookup(key []byte) entry {
 	if r.failed() {
 		return entry{}
 	}
+	if r.call != nil && r.call.NoTouch && r.cmd.Name != "touch" {
+		return r.db.peek(key)
+	}
 	return r.db.lookup(key)
 }
 
@@ -210,7 +219,11 @@ func (r *request) collection(e *entry, kind effect.Type) *collection {
 	if r.expect(e, kind); !e.exists() {
 		return r.db.absent
 	}
-	return r.db.collection(e)
+	c := r.db.collection(e)
+	if c.hasOverdue() {
+		r.expireNamedFields(c)
+	}
+	return c
 }
 
 // ensure returns c, or a new collection at key if c is absent. The command must fill it.
@@ -301,7 +314,7 @@ func (r *request) values(names [][]byte, read, peek func(name []byte) []byte) {
 			summed = true
 			size := 0
 			for _, name := range names[i:] {
-				size += len(peek(name)) + len("$67108864\r\n\r\n")
+				size += len(peek(name)) + bulkFramingBytes
 			}
 			if r.failIf(r.replyBytes()+size > repeatedBytesMax+effect.StringBytesMax, errReplySize) || !r.Reserve(size) {
 				return

@@ -24,6 +24,8 @@ type Stats struct {
 	UsedBytes, MappedBytes, MaxMemory int64
 
 	Hits, Misses, Expired, Evicted, Changes, Damaged int64
+	// ExpiringHashes have a field with an expiry time. ExpiredFields counts the fields that reached it.
+	ExpiringHashes, ExpiredFields int64
 
 	Eviction Eviction
 	Types    [effect.Types]TypeStats
@@ -45,7 +47,7 @@ type KeyStats struct {
 type usage struct{ keys, bytes int64 }
 
 type statistics struct {
-	hits, misses, expired, evicted, changes, damaged, loads, drops int64
+	hits, misses, expired, expiredFields, evicted, changes, damaged, loads, drops int64
 
 	overheadBytes int64 // of the order of keys, and of the names of changed keys
 	// collectionVersion is the last one that a collection got.
@@ -71,6 +73,7 @@ func (db *DB) Stats() Stats {
 		UsedBytes: db.used(), MappedBytes: db.arena.Mapped(),
 		MaxMemory: db.options.MaxMemory, Eviction: db.options.Eviction,
 		Hits: s.hits, Misses: s.misses, Expired: s.expired, Evicted: s.evicted, Changes: s.changes, Damaged: s.damaged,
+		ExpiringHashes: int64(len(db.timers.hashes)), ExpiredFields: s.expiredFields,
 	}
 	for kind, total := range s.types {
 		stats.Types[kind] = TypeStats{effect.Type(kind).String(), total.keys, total.bytes}
@@ -81,6 +84,7 @@ func (db *DB) Stats() Stats {
 // ResetStats zeroes the counts of hits, misses, expired and evicted keys.
 func (db *DB) ResetStats() {
 	db.stats.hits, db.stats.misses, db.stats.expired, db.stats.evicted = 0, 0, 0, 0
+	db.stats.expiredFields = 0
 }
 
 // Largest returns the keys that take most memory, largest first. A key is noticed

@@ -39,6 +39,7 @@ const (
 	pendingBytes  = 48
 
 	unknownCount = -1
+	neverActive  = -1
 )
 
 type streamID struct{ ms, seq uint64 }
@@ -110,6 +111,7 @@ type consumer struct {
 	name []byte
 	// Only a delivery logs seen, so polling for pending entries writes nothing.
 	seen, loggedSeen int64
+	active           int64      // when it last got a new or claimed entry, or neverActive
 	pending          arena.Tree // shares its records with the group's
 	freed            signal     // an entry has left pending
 }
@@ -235,11 +237,21 @@ func (c *collection) ensureConsumer(g *group, name []byte, now int64) (reader *c
 	if reader = g.consumers[string(name)]; reader != nil {
 		return reader, false
 	}
-	reader = &consumer{name: slices.Clone(name), seen: now, loggedSeen: now}
+	reader = &consumer{name: slices.Clone(name), seen: now, loggedSeen: now, active: neverActive}
 	g.consumers[string(name)] = reader
 	c.bytes += consumerBytes + 2*int64(len(name))
 	c.logInGroup(effect.AddCell, g, cellConsumer, name, appendInt64(nil, now))
 	return reader, true
+}
+
+func (s *stream) copyConsumerTimes(original *stream) {
+	for groupName, g := range original.groups {
+		for name, from := range g.consumers {
+			to := s.groups[groupName].consumers[name]
+			to.seen = from.seen
+			to.active = from.active
+		}
+	}
 }
 
 func (c *collection) deleteConsumer(g *group, reader *consumer) {
@@ -338,6 +350,7 @@ func (c *collection) setStreamCell(cell, value []byte) bool {
 	case tag == cellConsumer && inGroup && len(value) == 8:
 		reader, _ := c.ensureConsumer(c.ensureGroup(groupName), rest, 0)
 		reader.seen, reader.loggedSeen = decodeInt64(value), decodeInt64(value)
+		reader.active = reader.seen
 	case tag == cellPending && len(rest) == idBytes && len(value) >= deliveryBytes:
 		g, d := c.ensureGroup(groupName), decodeDelivery(value)
 		reader, _ := c.ensureConsumer(g, d.consumer, d.time)

@@ -98,15 +98,15 @@ type topicSet struct {
 // TakeTopicUse reports whether a command has used a topic since the last call. Its reply
 // then has to wait until the log is synced.
 func (db *DB) TakeTopicUse() bool {
-	used := db.topics.used
-	db.topics.used = false
+	used := db.timers.topics.used
+	db.timers.topics.used = false
 	return used
 }
 
 // noteTopic marks the use of c if it is a topic, and returns c.
 func (c *collection) noteTopic() *collection {
 	if c.stream.topic != nil {
-		c.db.topics.used = true
+		c.db.timers.topics.used = true
 	}
 	return c
 }
@@ -115,7 +115,7 @@ func (c *collection) configure(settings TopicSettings) {
 	op := effect.UpdateCell
 	if c.stream.topic == nil {
 		op, c.stream.topic = effect.AddCell, &topic{collection: c}
-		c.db.topics.list = append(c.db.topics.list, c.stream.topic)
+		c.db.timers.topics.list = append(c.db.timers.topics.list, c.stream.topic)
 	}
 	c.stream.topic.TopicSettings = settings
 	c.log(op, []byte{cellTopic}, settings.encode(nil))
@@ -183,7 +183,7 @@ func (c *collection) dropOldest(n int) (more bool) {
 // tendTopics applies retention and timeouts to some topics. It reports whether more is due.
 // A topic with work left gets a step in each call, so its pace does not depend on the others.
 func (db *DB) tendTopics() (more bool) {
-	set := &db.topics
+	set := &db.timers.topics
 	limit := db.effects.Len() + tickBytesMax
 	for n := min(len(set.behind), tendMax); n > 0 && db.effects.Len() < limit; n-- {
 		t := set.behind[0]
@@ -404,7 +404,7 @@ func (r *request) handOut(c *collection, g *group, want demand) (out []handout) 
 			return false
 		}
 		out = append(out, handout{entry, deliveries})
-		c.deliver(g, r.consumer(c, g, want.consumer), c.idAt(entry), r.now(), deliveries)
+		c.deliver(g, r.activeConsumer(c, g, want.consumer), c.idAt(entry), r.now(), deliveries)
 		return true
 	}
 	for !c.settleOverdue(g) && c.overdue(g) {

@@ -20,9 +20,9 @@ const FirstLags = math.MaxInt
 // returns each topic that exists all the while, perhaps twice. It changes nothing.
 func (db *DB) AppendLags(dst []GroupLag, cursor, count int, now int64) (lags []GroupLag, next int) {
 	// The walk goes backwards, because Tick fills a gap in the list with the last topic.
-	for next = min(cursor, len(db.topics.list)); next > 0 && count > 0; count-- {
+	for next = min(cursor, len(db.timers.topics.list)); next > 0 && count > 0; count-- {
 		next--
-		t := db.topics.list[next]
+		t := db.timers.topics.list[next]
 		if t.gone() || len(t.collection.stream.groups) == 0 {
 			continue
 		}

@@ -99,7 +99,7 @@ func TestATopicRenamedToItsDeadLetterKeyKeepsItsMessages(t *testing.T) {
 	s.script("xgroup create t g 0\nxadd t 1-0 f a\nxreadgroup group g one streams t >\nrename t dead\npexpire dead 50")
 	s.Stamp.Now += 100
 	s.setStamp(s.Stamp)
-	if s.tendTopics(); s.topics.list[0].collection.len() != 1 { // the key is due, and must not be freed meanwhile
+	if s.tendTopics(); s.timers.topics.list[0].collection.len() != 1 { // the key is due, and must not be freed meanwhile
 		t.Error("the topic has changed")
 	}
 	s.checkReplica()
@@ -202,8 +202,8 @@ func TestSettingsFollowTheKey(t *testing.T) {
 	}
 	s.pass(3)
 	s.script("xlen a -> :1\nxlen restored -> :0\nxlen copied -> :0\nxlen renamed -> :0\ndel copied\nunlink renamed")
-	if s.pass(1); len(s.topics.list) != 1 {
-		t.Errorf("%d topics are tended", len(s.topics.list))
+	if s.pass(1); len(s.timers.topics.list) != 1 {
+		t.Errorf("%d topics are tended", len(s.timers.topics.list))
 	}
 	s.script("flushdb")
 	s.pass(1)

@@ -27,6 +27,7 @@ type Sweep struct {
 	next     rows.Expiry
 	expired  []expiredKey
 	damage   []error
+	fields   *fieldSweep // may be nil
 }
 
 type expiredKey struct {
@@ -38,10 +39,14 @@ type expiredKey struct {
 // BeginSweep returns nil unless a key on disk may be due. A DB has one Sweep at a time.
 func (db *DB) BeginSweep(stamp Stamp) *Sweep {
 	o := db.loader.overflow
-	if o == nil || o.complete || o.due.Time >= stamp.Now || o.has((*generation).changesRows) || db.loader.source.Folding() {
+	if o == nil || o.complete || o.has((*generation).changesRows) || db.loader.source.Folding() {
 		return nil
 	}
-	s := &Sweep{overflow: o, source: db.loader.source, version: o.version, now: stamp.Now, from: o.due, next: o.due}
+	fields := db.beginFieldSweep(stamp.Now)
+	if fields == nil && o.due.Time >= stamp.Now {
+		return nil
+	}
+	s := &Sweep{overflow: o, source: db.loader.source, version: o.version, now: stamp.Now, from: o.due, next: o.due, fields: fields}
 	o.due = rows.Expiry{Time: math.MaxInt64}
 	return s
 }
@@ -49,6 +54,9 @@ func (db *DB) BeginSweep(stamp Stamp) *Sweep {
 // Read finds the next expired keys. The head decides, so that a wrong index costs no key. After
 // an error the step is repeated later.
 func (s *Sweep) Read() {
+	if s.fields != nil {
+		s.fields.read(s.source, s.now)
+	}
 	damaged := func(err error) { s.damage = append(s.damage, err) }
 	next, seen := rows.Expiry{Time: math.MaxInt64}, 0
 	var failure error
@@ -84,6 +92,9 @@ func (db *DB) EndSweep(s *Sweep, stamp Stamp) (more bool) {
 			s.next = s.from
 			break
 		}
+	}
+	if s.fields != nil {
+		db.endFieldSweep(s.fields)
 	}
 	if s.next.Time < o.due.Time {
 		o.due = s.next

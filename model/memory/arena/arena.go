@@ -104,7 +104,7 @@ func (a *Arena) Rename(ref Ref, name []byte) {
 func (a *Arena) Size(ref Ref) int64 { return int64(a.pages[ref>>offsetBits].block) }
 
 // Resize gives the value a new length and keeps its first keep bytes. The record
-// moves if its size class changes.
+// may move if its size class changes.
 func (a *Arena) Resize(ref Ref, valueLen, keep int) (Ref, []byte) {
 	name, old := a.Record(ref)
 	if len(old) == valueLen {
@@ -112,14 +112,33 @@ func (a *Arena) Resize(ref Ref, valueLen, keep int) (Ref, []byte) {
 	}
 	header := headerBytes(len(name), valueLen)
 	sameFront := a.pages[ref>>offsetBits].name == nil && header == headerBytes(len(name), len(old))
-	if _, block := sizeClass(header + len(name) + valueLen); sameFront && int64(block) == a.Size(ref) {
+	class, block := sizeClass(header + len(name) + valueLen)
+	if sameFront && (int64(block) == a.Size(ref) || a.growBlock(ref, class, block)) {
 		putHeader(a.bytes(ref), len(name), valueLen)
 		return ref, a.Value(ref)
+	}
+	if keep > pageBytes && valueLen > len(old) {
+		a.addPage(class, block, 2*block-1) // room for growBlock, but not for a second block
 	}
 	moved, value := a.Add(name, valueLen)
 	copy(value, old[:keep])
 	a.Free(ref)
 	return moved, value
+}
+
+// growBlock enlarges a record that has a page of its own, if the page has room.
+func (a *Arena) growBlock(ref Ref, class, block int) bool {
+	p := &a.pages[ref>>offsetBits]
+	growth := int64(block) - int64(p.block)
+	if p.block <= pageBytes || growth < 0 || block > len(p.data) {
+		return false
+	}
+	a.mapped += growth
+	a.used += growth
+	p.class = uint8(class)
+	p.block = uint32(block)
+	p.bump = p.block
+	return true
 }
 
 // Compact moves a record out of a sparse page, so that the page can become empty.
@@ -189,7 +208,7 @@ func (a *Arena) Reset() {
 func (a *Arena) allocate(size int) Ref {
 	class, block := sizeClass(size)
 	if len(a.open[class]) == 0 {
-		a.addPage(class, block)
+		a.addPage(class, block, max(block, pageBytes))
 	}
 	id := a.open[class][len(a.open[class])-1]
 	p := &a.pages[id]
@@ -209,14 +228,14 @@ func (a *Arena) allocate(size int) Ref {
 	return Ref(id)<<offsetBits | Ref(offset/8)
 }
 
-func (a *Arena) addPage(class, block int) {
+func (a *Arena) addPage(class, block, size int) {
 	id := uint32(len(a.pages))
 	if last := len(a.vacant) - 1; last >= 0 {
 		id, a.vacant = a.vacant[last], a.vacant[:last]
 	} else {
 		a.pages = append(a.pages, page{})
 	}
-	a.pages[id] = page{data: offheap.Map(max(block, pageBytes)), block: uint32(block), class: uint8(class)}
+	a.pages[id] = page{data: offheap.Map(size), block: uint32(block), class: uint8(class)}
 	a.openPage(id)
 }
 

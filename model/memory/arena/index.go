@@ -64,9 +64,12 @@ func (x *Index) Find(a *Arena, hash uint64, name []byte) Ref {
 }
 
 // Insert adds a record whose name is not in the Index.
-func (x *Index) Insert(a *Arena, hash uint64, ref Ref) {
+func (x *Index) Insert(a *Arena, hash uint64, ref Ref) { x.InsertListed(a, hash, ref, SmallMax) }
+
+// InsertListed is Insert that keeps the order of insertion up to listedMax records.
+func (x *Index) InsertListed(a *Arena, hash uint64, ref Ref, listedMax int) {
 	if x.large == nil {
-		if len(x.small) < SmallMax {
+		if len(x.small) < listedMax {
 			x.small = append(x.small, makeSlot(hash, ref))
 			return
 		}

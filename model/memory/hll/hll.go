@@ -15,8 +15,9 @@ const (
 	registers = 1 << indexBits
 	rankBits  = 64 - indexBits
 
-	headerBytes = 16
-	denseBytes  = headerBytes + registers*6/8
+	// HeaderBytes precede the registers.
+	HeaderBytes = 16
+	denseBytes  = HeaderBytes + registers*6/8
 
 	encodingOffset = 4
 	countOffset    = 8
@@ -41,7 +42,7 @@ var (
 
 // New returns an empty value.
 func New() []byte {
-	v := make([]byte, headerBytes, 2*headerBytes)
+	v := make([]byte, HeaderBytes, 2*HeaderBytes)
 	copy(v, "HYLL")
 	v[encodingOffset] = sparse
 	return appendRun(v, 0, registers)
@@ -49,7 +50,7 @@ func New() []byte {
 
 // Check returns ErrNotHLL unless v has a valid header.
 func Check(v []byte) error {
-	if len(v) < headerBytes || string(v[:4]) != "HYLL" || v[encodingOffset] > sparse ||
+	if len(v) < HeaderBytes || string(v[:4]) != "HYLL" || v[encodingOffset] > sparse ||
 		v[encodingOffset] == dense && len(v) != denseBytes {
 		return ErrNotHLL
 	}
@@ -57,7 +58,7 @@ func Check(v []byte) error {
 }
 
 // Invalidate marks the cached count of a valid value as stale. PFADD does so for a new key.
-func Invalidate(v []byte) { v[headerBytes-1] |= staleBit }
+func Invalidate(v []byte) { v[HeaderBytes-1] |= staleBit }
 
 // Add counts element. Like append, it changes v in place and may return other memory.
 func Add(v, element []byte) (updated []byte, changed bool, err error) {
@@ -77,7 +78,7 @@ func Count(v []byte) (n uint64, cached bool, err error) {
 	if err := Check(v); err != nil {
 		return 0, false, err
 	}
-	if v[headerBytes-1]&staleBit == 0 {
+	if v[HeaderBytes-1]&staleBit == 0 {
 		return binary.LittleEndian.Uint64(v[countOffset:]), false, nil
 	}
 	var ranks histogram
@@ -148,7 +149,7 @@ func raise(v []byte, index int, rank byte) ([]byte, bool, error) {
 
 // Four dense registers share three bytes.
 func denseGroup(v []byte, index int) (group []byte, word uint32, shift int) {
-	group = v[headerBytes+index/4*3:]
+	group = v[HeaderBytes+index/4*3:]
 	return group, uint32(group[0]) | uint32(group[1])<<8 | uint32(group[2])<<16, index % 4 * 6
 }
 

@@ -57,7 +57,7 @@ func eachRun(v []byte, visit func(first, length int, rank byte)) error {
 		return nil
 	}
 	first := 0
-	for rest := v[headerBytes:]; len(rest) > 0; {
+	for rest := v[HeaderBytes:]; len(rest) > 0; {
 		rank, length, size := cutRun(rest)
 		if size == 0 || first+length > registers {
 			return ErrCorrupt
@@ -73,7 +73,7 @@ func eachRun(v []byte, visit func(first, length int, rank byte)) error {
 
 func toDense(v []byte) ([]byte, error) {
 	out := make([]byte, denseBytes)
-	copy(out, v[:headerBytes])
+	copy(out, v[:HeaderBytes])
 	out[encodingOffset] = dense
 	err := eachRun(v, func(first, length int, rank byte) {
 		for i := first; rank > 0 && i < first+length; i++ {
@@ -88,7 +88,7 @@ func toDense(v []byte) ([]byte, error) {
 
 // raiseSparse splits the run that holds a register into up to three.
 func raiseSparse(v []byte, index int, rank byte) ([]byte, bool, error) {
-	previous, offset, first := headerBytes, headerBytes, 0
+	previous, offset, first := HeaderBytes, HeaderBytes, 0
 	old, length, size := cutRun(v[offset:])
 	for size > 0 && first+length <= index {
 		previous, offset, first = offset, offset+size, first+length

@@ -19,13 +19,16 @@ var placeholders = map[string]string{
 	"edge":    "%id|(%id|-|+",
 	"group":   "g0|g0|g1",
 	"reader":  "c0|c1|c2",
+	"digest":  "65cd25028f98f158|65CD25028F98F158|0000000000000000", // the first two are of "1"
+	"later":   "%days|%days|%days|%days|%days|0",
+	"refs":    "KEEPREF|DELREF|ACKED|acked",
 	"side":    "LEFT|right",
 }
 
 // grammar has a template a line, in groups. In a term, | separates alternatives and
 // a comma the words of one. {x} is optional, x... repeats, @x is a key that usually
 // has type x, and %x is a placeholder. A line after ! is never spoiled. A line after
-// ? is not repeatable.
+// ? is not repeatable. A key that begins with redis: gets commands that Valkey lacks.
 const grammar = `
 del|unlink|exists|touch @...
 type|persist|ttl|pttl|expiretime|pexpiretime @
@@ -49,6 +52,13 @@ set @string %value {NX|XX} {GET} {EX,%far|PX,%far|EXAT,%far|pxat,%far|KEEPTTL}
 set @counter %amount {KEEPTTL|NX} {XX|PX,%far}
 setnx|getset|append @string %value
 ! setex|psetex @string %far|%far|0|x %value
+set @counter %few IFEQ %few {GET} {PX,%far|KEEPTTL|XX}
+delifeq @counter %few
+msetex 1,@string,%value|2,@string,%value,@counter,%few {NX|XX} {EX,%far|PXAT,%far|KEEPTTL}
+! set redis:s %few {IFEQ,%few|IFNE,%few|IFDEQ,%digest|ifdne,%digest} {GET} {KEEPTTL|PX,%far}
+! delex redis:s IFEQ,%few|IFNE,%few|IFDEQ,%digest|IFDNE,%digest|IFDEQ,x|x,x|x
+delex @string {IFNE,%few}
+digest @string|@counter
 get|strlen|getdel @string|@counter
 getex @string {EX,%far|PXAT,%far|EXAT,1|PERSIST} {PERSIST|NX}
 mget @...
@@ -65,8 +75,9 @@ setbit @string %bit 0|1
 getbit @string %bit
 set|append @string %value
 get @string
-bitcount @string {%index,%index|%index,%index,BIT|%index,%index,byte}
+bitcount @string {%index|%index,%index|%index,%index,BIT|%index,%index,byte}
 bitpos @string 0|1 {%index|%index,%index|%index,%index,BIT}
+setrange @string 4%n|40%n|409%n|819%n %value
 bitop AND|OR|XOR|not @string @string...
 bitfield @string {OVERFLOW,SAT|OVERFLOW,FAIL} GET,%width,%bit|SET,%width,%bit,%amount|INCRBY,%width,%bit,%amount|OVERFLOW,wrap...
 bitfield_ro @string GET,%width,%bit... {SET,u8,0,1}
@@ -79,7 +90,15 @@ hgetall|hkeys|hvals|hlen @hash
 hincrby @hash %member %amount
 hincrbyfloat @hash %member %score
 hrandfield @hash {%index|%index,WITHVALUES}
-! hscan @hash 0|0|x COUNT 100000 {MATCH,%pattern|TYPE,x}
+! hscan @hash 0|0|x COUNT 100000 {MATCH,%pattern|TYPE,x} {NOVALUES}
+hexpire|hpexpire|hexpireat @hash %later {NX|XX|GT|LT} FIELDS 1,%member|3,%member,%member,%member
+hpexpireat @hash %far|%days {NX|XX|GT|LT} FIELDS 2 %member %member
+httl|hpttl|hexpiretime|hpexpiretime @hash FIELDS 1,%member|3,%member,%member,%member
+hpersist|hgetdel @hash FIELDS 1,%member|2,%member,%member
+hgetex @hash {EX,%later|PX,%later|EXAT,%later|PXAT,1|PERSIST} FIELDS 1,%member|2,%member,%member
+hsetex @hash {FNX|FXX|FXX|NX|XX} EX,%later|PX,%later|EXAT,%later|KEEPTTL|fnx FIELDS 1,%member,%value|2,%member,%value,%member,%n
+? hsetex @hash PX %n FIELDS 2 %member %value %member %n
+? hpexpire @hash 1%n FIELDS 2 %member %member
 
 lpush|rpush @list %member...
 lpush|rpush @list %n...
@@ -116,6 +135,7 @@ zadd @zset {NX|XX} {GT|LT} {CH} %score,%member...
 zadd @zset {NX|XX} {GT|LT|xx} INCR %score %member
 zincrby @zset %score %member
 zscore|zrank|zrevrank @zset %member
+zrank|zrevrank @zset %member WITHSCORE
 zmscore|zrem @zset %member...
 zcard @zset
 zcount|zcount|zremrangebyscore @zset %bound %bound
@@ -130,7 +150,7 @@ zrandmember @zset {%index|%index,WITHSCORES}
 zunion|zinter|zdiff 1,@zset|2,@zset,@zset|3,@zset,@set,@zset {AGGREGATE,MIN|AGGREGATE,max} {WITHSCORES}
 zunionstore|zinterstore|zdiffstore @zset 2 @zset @zset|@set {WEIGHTS,%score,%score} {AGGREGATE,SUM|AGGREGATE,MIN|AGGREGATE,MAX}
 zintercard 2 @zset @zset|@set {LIMIT,%few}
-! zscan @zset 0 COUNT 100000 {MATCH,%pattern}
+! zscan @zset 0 COUNT 100000 {MATCH,%pattern} {NOSCORES}
 
 ! zadd names 0,%member...
 ! zlexcount|zlexcount|zremrangebylex names %lex %lex|%lex|x
@@ -167,12 +187,12 @@ xrange|xrevrange @stream %edge %edge {COUNT,%few}
 xdel @stream %id...
 xtrim @stream MAXLEN,1%n|MINID,%id {LIMIT,1}
 xsetid @stream %id {ENTRIESADDED,%n} {MAXDELETEDID,%id}
-xread {COUNT,%few} {BLOCK,%n} STREAMS @stream,%id|@stream,$|@stream,@stream,%id,0|@stream,>
+xread {COUNT,%few} {BLOCK,%n} STREAMS @stream,%id|@stream,$|@stream,+|@stream,@stream,%id,0|@stream,>
 xgroup CREATE @stream %group 0|$|%id {MKSTREAM} {ENTRIESREAD,%n}
 xgroup SETID @stream %group $|%edge {ENTRIESREAD,%n}
 xgroup CREATECONSUMER,@stream,%group,%reader|DELCONSUMER,@stream,%group,%reader|DESTROY,@stream,g1
 xreadgroup GROUP %group %reader {COUNT,%few} {BLOCK,0|NOACK} STREAMS @stream,>|@stream,@stream,>,>
-xreadgroup GROUP %group %reader {COUNT,%few} STREAMS @stream >|0|%id|$
+xreadgroup GROUP %group %reader {COUNT,%few} STREAMS @stream >|0|%id|$|+
 xack @stream %group %id...
 xpending @stream %group {%edge,+,%n|-,%edge,%n,%reader|IDLE,0,-,+,9|IDLE,%far,-,+,9}
 ! xclaim @stream %group %reader 0|0|0|%far|x %id... {IDLE,5000000|TIME,1000|IDLE,x} {RETRYCOUNT,%index} {FORCE} {JUSTID} {LASTID,%id|x}
@@ -181,4 +201,12 @@ xinfo STREAM @stream {FULL|FULL,COUNT,%few}
 xinfo GROUPS,@stream|CONSUMERS,@stream,%group
 ? xadd @stream {MAXLEN,~,%n} * f %value
 ? xclaim|xautoclaim @stream %group %reader %n %id {COUNT,%few|IDLE,%wide}
+xdelex,@stream|xackdel,@stream,%group|xlen,@stream {%refs} IDS 1 %id
+
+! xadd redis:x %next f v
+! xadd redis:x %next f v
+! xgroup CREATE,redis:x,%group,0|SETID,redis:x,%group,%id
+! xreadgroup GROUP %group %reader COUNT %few STREAMS redis:x >
+! xdelex,redis:x|xackdel,redis:x,%group|xackdel,redis:x,%group {%refs} IDS 1,%id|2,%id,%id {%refs}
+! xpending,redis:x,%group|xinfo,STREAM,redis:x
 `

@@ -130,6 +130,8 @@ func (g *Generator) computed(name string) string {
 		return strings.Repeat(g.pick("ab|xyz|\xff|\r\n"), 1+g.random.IntN(int(size)))
 	case "far": // far in the future in any unit
 		return g.number(1e13, 1e15)
+	case "days": // as milliseconds; as seconds it is far in the future, but not too far for a field
+		return g.number(1e10, 6e10)
 	case "lon":
 		return g.pick("13|13|14|-179|179|0") + "." + g.number(1e6, 1e7)
 	case "lat":

@@ -24,6 +24,9 @@ func Unordered(args [][]byte, reply []byte) string {
 		headers = 3
 	case "hscan", "zscan":
 		headers, width = 3, 2
+		if last := strings.ToLower(string(args[len(args)-1])); last == "novalues" || last == "noscores" {
+			width = 1
+		}
 	case "hrandfield", "srandmember", "zrandmember", "dump":
 		if reply[0] != '-' {
 			return items[0][:strings.IndexByte(items[0], '"')]

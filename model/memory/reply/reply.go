@@ -5,6 +5,7 @@
 package reply
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 )
@@ -178,10 +179,10 @@ func (w *Writer) BigNumber(digits string) {
 	}
 }
 
-// AppendDouble appends f as C's "%.17g" prints it.
+// AppendDouble appends f with the fewest digits that read back as f, laid out as in Redis.
 func AppendDouble(dst []byte, f float64) []byte {
 	switch {
-	case f != 0 && math.Abs(f) < 1e17 && f == math.Trunc(f):
+	case f != 0 && math.Abs(f) <= 1<<62 && f == math.Trunc(f):
 		return strconv.AppendInt(dst, int64(f), 10)
 	case math.IsInf(f, 1):
 		return append(dst, "inf"...)
@@ -190,7 +191,16 @@ func AppendDouble(dst []byte, f float64) []byte {
 	case math.IsNaN(f):
 		return append(dst, "nan"...)
 	}
-	return strconv.AppendFloat(dst, f, 'g', 17, 64)
+	var buf [32]byte
+	text := strconv.AppendFloat(buf[:0], f, 'e', -1, 64)
+	e := bytes.LastIndexByte(text, 'e')
+	exponent, _ := strconv.Atoi(string(text[e+1:]))
+	_, fraction, _ := bytes.Cut(text[:e], []byte("."))
+	// The place of the last digit decides: 0 is that of the ones, -1 that of the tenths.
+	if last := exponent - len(fraction); -7 < last && last < 8 || -4 < exponent && exponent < 4 {
+		return strconv.AppendFloat(dst, f, 'f', -1, 64)
+	}
+	return append(append(dst, text[:e+2]...), bytes.TrimLeft(text[e+2:], "0")...)
 }
 
 func (w *Writer) header(kind byte, n int64) {
