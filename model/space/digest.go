@@ -4,13 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/rows"
 )
@@ -23,17 +21,9 @@ const unfoldedBytesMax = 4 * segmentBytesMax
 // collection is packed or not by its history. So Digest folds the log in memory, and adds up a
 // hash of each key and each cell. It calls pace with the bytes of each, and ends at its error.
 func Digest(ctx context.Context, snapshot kv.Reader, pace func(bytes int) error) (uint64, error) {
-	folded := txn.NewOverlay(snapshot)
-	o := Options{SegmentBytes: segmentBytesMin}.withDefaults()
-	for more := true; more; {
-		segment, err := checkpoint(ctx, folded, o)
-		if err != nil {
-			return 0, err
-		}
-		if folded.Size() > unfoldedBytesMax {
-			return 0, fmt.Errorf("more than %d MiB wait for a checkpoint", unfoldedBytesMax>>20)
-		}
-		more = segment.More
+	folded, err := foldInMemory(ctx, snapshot)
+	if err != nil {
+		return 0, err
 	}
 	d := digester{pace: pace}
 	ids, err := readCatalog(folded, func(_ []byte, err error) { d.damaged(err) })
