@@ -189,6 +189,13 @@ func TestARefusedCommandUndoesItsStep(t *testing.T) {
 		"lpush l 1":                         "LPUSH is not available in a replicated database",
 		"zadd z ch incr 1 a":                "ZADD INCR is not available in a replicated database",
 		"set l 1 ex 5 nx":                   "SET NX is no lock here, as each region could grant it: declare a home, or conditions=local",
+		"set l 1 ifeq 0":                    "SET with a comparison is no lock here",
+		"delifeq l 1":                       "DELIFEQ is no lock here",
+		"delex l ifne 1":                    "DELEX is no lock here",
+		"msetex 1 l 1 nx":                   "MSETEX with NX or KEEPTTL is not available",
+		"hexpire h 1 fields 1 f":            "only whole keys have an expiry time",
+		"hsetex h ex 1 fields 1 f v":        "only whole keys have an expiry time",
+		"xdelex x ids 1 1":                  "XDELEX is not available",
 		"setnx l 1":                         "SETNX is no lock here",
 		"hsetnx l f 1":                      "HSETNX is no lock here",
 		"dbsize":                            "DBSIZE in one step with a write",
@@ -324,4 +331,11 @@ func BenchmarkCommandOnAHashOf10000Fields(b *testing.B) {
 			}))
 		}
 	})
+}
+
+func TestAComparedValueIsNoOption(t *testing.T) {
+	newCommandSite(t, 1).expect("set k keepttl ex 9; set k v ifeq keepttl; ttl k", "+OK +OK :-1")
+	if !CommandReveals(memorytest.Args("set", "k", "v", "IFDNE", "0")) {
+		t.Error("a comparison needs no right to read")
+	}
 }

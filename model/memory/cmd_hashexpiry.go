@@ -23,8 +23,8 @@ func (r *request) fieldList(first, stride int, option func(i int) (last int)) (f
 	for i := first; i < len(r.args) && !r.failed(); i++ {
 		switch {
 		case fields == nil && r.option(&i, "fields", 1):
-			n := stride * atMost(r.atLeast(i, 1, errFieldCount), len(r.args))
-			if !r.failIf(i+n >= len(r.args), errFieldCount) {
+			n := stride * atMost(max(r.integer(i), 0), len(r.args))
+			if !r.failIf(n == 0 || i+n >= len(r.args), errFieldCount) {
 				fields = r.args[i+1:][:n]
 				i += n
 			}
@@ -62,14 +62,14 @@ func (r *request) expireField(c *collection, field []byte, at int64) (event stri
 
 func hexpire(unit timeUnit) func(*request) {
 	return func(r *request) {
+		c, event := r.lookupCollection(r.args[1], effect.Hash), ""
+		at := r.expiry(2, unit, 0)
 		var condition expiryCondition
 		fields := r.fieldList(3, 1, func(i int) int {
 			r.conditionOption(i, &condition)
 			return i
 		})
 		r.checkCondition(condition)
-		at := r.expiry(2, unit, 0)
-		c, event := r.lookupCollection(r.args[1], effect.Hash), ""
 		if c.exists() && !r.mayExpireAt(at) {
 			return
 		}
@@ -98,7 +98,7 @@ func hexpire(unit timeUnit) func(*request) {
 // httl rounds up, as Redis does for fields but not for keys.
 func httl(unit timeUnit) func(*request) {
 	return func(r *request) {
-		fields, c := r.fieldList(2, 1, nil), r.readCollection(r.args[1], effect.Hash)
+		c, fields := r.readCollection(r.args[1], effect.Hash), r.fieldList(2, 1, nil)
 		r.Array(len(fields))
 		for _, field := range fields {
 			switch at := c.deadline(field); {
@@ -115,7 +115,7 @@ func httl(unit timeUnit) func(*request) {
 }
 
 func hpersist(r *request) {
-	fields, c := r.fieldList(2, 1, nil), r.lookupCollection(r.args[1], effect.Hash)
+	c, fields := r.lookupCollection(r.args[1], effect.Hash), r.fieldList(2, 1, nil)
 	r.Array(len(fields))
 	changed := false
 	for _, field := range fields {
@@ -135,10 +135,12 @@ func hpersist(r *request) {
 }
 
 func hgetdel(r *request) {
-	r.getFields(r.fieldList(2, 1, nil), 0, func(c *collection, field []byte) string { return r.expireField(c, field, 0) })
+	c := r.readCollection(r.args[1], effect.Hash)
+	r.getFields(c, r.fieldList(2, 1, nil), 0, func(field []byte) string { return r.expireField(c, field, 0) })
 }
 
 func hgetex(r *request) {
+	c := r.readCollection(r.args[1], effect.Hash)
 	var o lifetime
 	fields := r.fieldList(2, 1, func(i int) int {
 		r.failIf(!r.lifetimeOption(&i, &o, "persist"), errSyntax)
@@ -148,7 +150,7 @@ func hgetex(r *request) {
 	if o.timeAt != 0 {
 		at = r.expiry(o.timeAt, o.unit, 0)
 	}
-	r.getFields(fields, at, func(c *collection, field []byte) string {
+	r.getFields(c, fields, at, func(field []byte) string {
 		switch {
 		case o.timeAt != 0:
 			return r.expireField(c, field, at)
@@ -161,8 +163,8 @@ func hgetex(r *request) {
 
 // getFields replies with each field, and then lets change work on it, which returns an event or "".
 // At is the deadline that change gives, or 0.
-func (r *request) getFields(fields [][]byte, at int64, change func(c *collection, field []byte) string) {
-	c, size := r.readCollection(r.args[1], effect.Hash), 0
+func (r *request) getFields(c *collection, fields [][]byte, at int64, change func(field []byte) string) {
+	size := 0
 	for _, field := range fields {
 		size += len(c.get(field)) + bulkFramingBytes
 	}
@@ -177,7 +179,7 @@ func (r *request) getFields(fields [][]byte, at int64, change func(c *collection
 	for _, field := range fields {
 		value := c.get(field)
 		if r.value(value); value != nil {
-			event = cmp.Or(change(c, field), event)
+			event = cmp.Or(change(field), event)
 		}
 	}
 	if event != "" {

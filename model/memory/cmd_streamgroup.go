@@ -71,7 +71,7 @@ func xgroupCreate(r *request) {
 		c = r.ensure(c, r.args[2], effect.Stream)
 		r.db.changed(r.args[2])
 	}
-	c.moveGroup(c.ensureGroup(r.args[3]), last, read)
+	c.moveGroup(c.ensureGroup(r.args[3]), last, min(read, c.stream.added))
 	c.notify("xgroup-create")
 	r.OK()
 }
@@ -84,7 +84,7 @@ func xgroupSetid(r *request) {
 		last = r.looseID(4, 0)
 	}
 	if !r.failed() {
-		c.moveGroup(g, last, read)
+		c.moveGroup(g, last, min(read, c.stream.added))
 		c.notify("xgroup-setid")
 		r.OK()
 	}

@@ -57,7 +57,9 @@ func (r *request) groupProgress(c *collection, g *group) {
 	} else {
 		r.Int(read)
 	}
-	if read == unknownCount || c.stream.added == 0 || c.deletedSince(g.last) {
+	if first := c.firstID(); c.len() == 0 || g.last.less(first) && c.stream.maxDeleted.less(first) {
+		read = c.stream.added - int64(c.len()) // Trimmed entries are no lag.
+	} else if read == unknownCount || c.stream.added == 0 || c.deletedSince(g.last) {
 		read = c.entriesUpTo(g.last)
 	}
 	if r.field("lag"); read == unknownCount {

@@ -162,9 +162,10 @@ func (c *collection) advance(g *group, from, to int) {
 	if from == to {
 		return
 	}
-	last, read := g.last, g.read
+	last, read, first := g.last, g.read, c.firstID()
 	for _, item := range c.order.Range(from, to, false) {
-		if last = c.idAt(item.Ref); read != unknownCount && !c.deletedSince(last) {
+		gapless := !last.less(first) && !c.deletedSince(last)
+		if last = c.idAt(item.Ref); read != unknownCount && gapless {
 			read++
 		} else if c.stream.added != 0 {
 			read = c.entriesUpTo(last)
@@ -196,7 +197,7 @@ func (r *request) readHistory(s streamCursor, reader *consumer, count int64) {
 // deletedSince reports whether XDEL may have left a gap at id or later.
 func (c *collection) deletedSince(id streamID) bool {
 	deleted := c.stream.maxDeleted
-	return c.len() > 0 && !deleted.zero() && !deleted.less(c.firstID()) && !deleted.less(id)
+	return c.len() > 0 && !deleted.zero() && !deleted.less(id)
 }
 
 // entriesUpTo returns how many entries were ever added up to id. It is known only
@@ -205,7 +206,7 @@ func (c *collection) entriesUpTo(id streamID) int64 {
 	switch s, first := c.stream, c.firstID(); {
 	case s.added == 0, id == s.last, c.len() == 0 && id.less(s.last):
 		return s.added
-	case s.last.less(id), first.less(id), c.deletedSince(first):
+	case !id.zero() && id.less(s.maxDeleted), s.last.less(id), first.less(id), c.deletedSince(first):
 		return unknownCount
 	default:
 		return s.added - int64(c.len()) + int64(countTrue(id == first))

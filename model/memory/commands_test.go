@@ -105,6 +105,31 @@ func TestBlockedCommandsResume(t *testing.T) {
 	}
 }
 
+func TestCallsThatSortOrDoNotTouch(t *testing.T) {
+	s := newSession(t, Options{})
+	s.script("sadd s pear fig apple")
+	s.Stamp.Now += 5000
+	s.InScript = true
+	s.NoTouch = true
+	s.script("sort s by nosort -> *3 apple fig pear\nobject idletime s -> :5\ntouch s\nobject idletime s -> :0")
+}
+
+func TestACopyHasTheTimesOfConsumers(t *testing.T) {
+	s := newSession(t, Options{})
+	s.script("xadd s 1 f v\nxadd s 2 f v\nxgroup create s g 0\nxreadgroup group g c count 1 streams s >\nxgroup createconsumer s g d")
+	s.Stamp.Now += 70
+	s.script(`xreadgroup group g c noack streams s >
+		copy s t
+		xinfo consumers t g -> *2 *8 name c pending :1 idle :0 inactive :70 *8 name d pending :0 idle :70 inactive :-1`)
+}
+
+func TestADeletedIDCannotComeAgain(t *testing.T) {
+	newSession(t, Options{}).script(`xadd s 5-0 a b
+		xadd s 6-0 a b
+		xdel s 6-0
+		xsetid s 5-1 -> -ERR The ID specified in XSETID is smaller than current max_deleted_entry_id`)
+}
+
 func TestLimits(t *testing.T) {
 	key := strings.Repeat("k", keyBytesMax)
 	newSession(t, Options{}).script(`

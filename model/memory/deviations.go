@@ -22,23 +22,22 @@ func Deviations() []string {
 const (
 	deviationCursor = "A cursor is valid until the server restarts or the leader changes."
 	deviationDump   = "The payload has Varve's own format. Payloads of Redis and Varve are not interchangeable."
-	deviationRename = "Renaming a collection logs all its elements, so the time grows with its size."
 	deviationRandom = "A negative count is at least -16777216."
-	deviationTrim   = "Trimming with ~ removes whole blocks of 100 entries or about 4 KiB. Their borders may differ from those of Redis."
+	deviationTrim   = "Trimming with ~ removes whole blocks of 100 entries or about 4 KiB. Their borders may differ from those of Redis. " +
+		"KEEPREF, DELREF and ACKED of Redis 8 are missing."
 )
 
 var commandDeviations = map[string]string{
+	"bitop":       "DIFF, DIFF1, ANDOR and ONE of Redis 8 are missing.",
 	"dump":        deviationDump,
 	"flushdb":     "ASYNC is accepted, and memory is freed before the reply.",
 	"hrandfield":  deviationRandom,
 	"lcs":         "The product of the two lengths is at most 32 million.",
 	"object":      "ENCODING names what Redis would choose for the value if it were stored anew. REFCOUNT is always 1.",
 	"pfadd":       "A corrupt HyperLogLog stays unchanged; Redis may add some elements before it fails.",
-	"rename":      deviationRename,
-	"renamenx":    deviationRename,
 	"restore":     deviationDump,
 	"scan":        deviationCursor,
-	"sort":        "ALPHA compares bytes, whatever the locale.",
+	"sort":        "ALPHA compares bytes, whatever the locale. An empty weight counts as 0, and spaces may precede a number, as in Redis 7.0.",
 	"srandmember": deviationRandom,
 	"xadd":        deviationTrim,
 	"xinfo":       "radix-tree-keys and radix-tree-nodes are estimates. After a restart a consumer's idle and inactive times count from its last delivery, or its creation.",

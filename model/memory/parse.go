@@ -192,20 +192,23 @@ func (r *request) float(i int, refusal string) float64 {
 	return f
 }
 
+const errTimeoutRange = "ERR timeout is out of range"
+
 // timeout reads seconds and returns milliseconds.
 func (r *request) timeout(i int) int64 {
 	seconds, _, ok := scanFloat(r.args[i])
 	r.failIf(!ok, "ERR timeout is not a float or out of range")
 	millis := math.Ceil(seconds * 1000)
-	if millis >= math.MaxInt64 || millis < 0 {
-		millis = -1 // Redis calls both negative
+	if r.failIf(millis >= math.MaxInt64, errTimeoutRange) {
+		return 0
 	}
-	return r.checkTimeout(int64(millis))
+	return r.checkTimeout(int64(max(millis, -1)))
 }
 
 func (r *request) checkTimeout(millis int64) int64 {
 	const century = 100 * 365 * 24 * 3600 * 1000 // fits a time.Duration
 	r.failIf(millis < 0, "ERR timeout is negative")
+	r.failIf(millis > math.MaxInt64-r.now(), errTimeoutRange)
 	return min(millis, century)
 }
 

@@ -77,7 +77,8 @@ set|append @string %value
 get @string
 bitcount @string {%index|%index,%index|%index,%index,BIT|%index,%index,byte}
 bitpos @string 0|1 {%index|%index,%index|%index,%index,BIT}
-setrange @string 4%n|40%n|409%n|819%n %value
+! setrange bits0|bits1|bits2 %n|4090|4096|8190|9000 %value
+! bitop AND|OR|XOR|not bits0|bits1|bits2 bits0|bits1|bits2 {bits0|bits1} {bits2|@string}
 bitop AND|OR|XOR|not @string @string...
 bitfield @string {OVERFLOW,SAT|OVERFLOW,FAIL} GET,%width,%bit|SET,%width,%bit,%amount|INCRBY,%width,%bit,%amount|OVERFLOW,wrap...
 bitfield_ro @string GET,%width,%bit... {SET,u8,0,1}
@@ -96,7 +97,8 @@ hpexpireat @hash %far|%days {NX|XX|GT|LT} FIELDS 2 %member %member
 httl|hpttl|hexpiretime|hpexpiretime @hash FIELDS 1,%member|3,%member,%member,%member
 hpersist|hgetdel @hash FIELDS 1,%member|2,%member,%member
 hgetex @hash {EX,%later|PX,%later|EXAT,%later|PXAT,1|PERSIST} FIELDS 1,%member|2,%member,%member
-hsetex @hash {FNX|FXX|FXX|NX|XX} EX,%later|PX,%later|EXAT,%later|KEEPTTL|fnx FIELDS 1,%member,%value|2,%member,%value,%member,%n
+hsetex @hash {FNX|FXX} EX,%later|PX,%later|EXAT,%later|KEEPTTL|fnx FIELDS 1,%member,%value|2,%member,%value,%member,%n
+! hsetex @hash NX|XX {FNX|FXX} {PX,%days} FIELDS 1 %member %n
 ? hsetex @hash PX %n FIELDS 2 %member %value %member %n
 ? hpexpire @hash 1%n FIELDS 2 %member %member
 
