@@ -3,7 +3,6 @@
 package answers
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"fmt"
@@ -17,190 +16,180 @@ import (
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/memorytest"
-	"github.com/varve-db/varve/model/memory/reply"
 )
 
 const (
 	roundCommands  = 1000
 	differencesMax = 25
-	// endChannel separates the notifications of one command from those of the next.
-	endChannel = "end"
 )
+
+var oracleVariables = []string{"VARVE_REDIS", "VARVE_VALKEY"}
 
 func TestSameAnswers(t *testing.T) {
 	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
-	for _, protocol := range []string{"2", "3"} {
+	for _, protocol := range protocols {
 		t.Run("RESP"+protocol, func(t *testing.T) {
 			c := newComparison(t, protocol)
 			generator := memorytest.NewGenerator(seeds.Of(t), true)
 			for done := 0; done < cmp.Or(commands, 25_000) && len(c.differing) < differencesMax; done += roundCommands {
-				began := time.Now()
-				generator.Refocus()
-				for range roundCommands {
-					c.run(generator.Next())
-				}
-				c.readEverything()
-				c.compare(began)
+				c.round(generator, roundCommands)
 			}
-			t.Logf("replies: %v; %d were refusals", c.agreed, c.refusals)
+			t.Logf("replies: %v", c.agreed)
 		})
 	}
 }
 
 func TestSameCommandTable(t *testing.T) {
-	redis := dial(t, startRedis(t))
+	var servers []*client
+	for _, variable := range oracleVariables {
+		servers = append(servers, dial(t, startServer(t, variable)))
+	}
 	for _, parent := range memory.Commands() {
 		for _, cmd := range append([]*memory.Command{parent}, parent.Subcommands...) {
-			info := redis.do("command", "info", cmd.Name).items[0].items
+			var want []string
+			for _, server := range servers {
+				if info := server.do("command", "info", cmd.Name).items[0].items; info != nil {
+					want = append(want, fmt.Sprintln(info[1].text, info[2].texts(), info[3].text, info[4].text, info[5].text, info[6].texts(), len(info[9].items)))
+				}
+			}
 			got := fmt.Sprintln(cmd.Arity, cmd.Flags.Names(), cmd.FirstKey, cmd.LastKey, cmd.KeyStep, cmd.Categories, len(cmd.Subcommands))
-			want := fmt.Sprintln(info[1].text, info[2].texts(), info[3].text, info[4].text, info[5].text, info[6].texts(), len(info[9].items))
-			if got != want {
-				t.Errorf("%s:\n got %swant %s", cmd.Name, got, want)
+			if !slices.Contains(want, got) {
+				t.Errorf("%s:\n got %swant %q", cmd.Name, got, want)
 			}
 		}
 	}
 }
 
-// comparison runs a round of commands here first, then in Redis as one pipeline.
+// comparison runs each command here and in both oracles. The reply has to be that of one of them, and so do
+// the notifications. Where the oracles part on a write, its keys are read once more and deleted everywhere.
 type comparison struct {
-	t               *testing.T
-	redis, listener *client
-	databases       [2]*memory.DB
-	out             reply.Writer
-	parser          *bufio.Reader
-	events          []string
-	steps           []step
-	agreed          map[string]int
-	differing       map[string]bool
-	refusals        int
-}
-
-type step struct {
-	args    [][]byte
-	reply   value
-	events  []string
-	wrapped bool // in MULTI, where it cannot block
+	*subject
+	oracles   []*oracle // Redis first
+	steps     []step    // of this round
+	skew      int64     // the longest time that a command of this round took, in milliseconds
+	diverged  bool      // The rest of the round says nothing.
+	agreed    map[string]int
+	differing map[string]bool
 }
 
 func newComparison(t *testing.T, protocol string) *comparison {
-	socket := startRedis(t)
-	c := &comparison{t: t, redis: dial(t, socket), listener: dial(t, socket), parser: bufio.NewReader(nil)}
-	c.agreed, c.differing, c.out.RESP3 = map[string]int{}, map[string]bool{}, protocol == "3"
-	c.redis.do("hello", protocol)
-	c.listener.do("psubscribe", "*")
-	for n := range c.databases {
-		c.databases[n] = memory.New(memory.Options{NoEffects: true})
-		c.databases[n].SetHooks(memory.Hooks{Notify: func(class byte, event string, key []byte) {
-			if class != 'm' {
-				c.events = append(c.events, fmt.Sprintf("__keyevent@%d__:%s %s", n, event, key))
-			}
-		}})
-		t.Cleanup(c.databases[n].Close)
+	c := &comparison{subject: newSubject(t, protocol), agreed: map[string]int{}, differing: map[string]bool{}}
+	for _, variable := range oracleVariables {
+		c.oracles = append(c.oracles, startOracle(t, variable, protocol))
 	}
 	return c
 }
 
+func (c *comparison) round(generator *memorytest.Generator, commands int) {
+	c.steps, c.skew, c.diverged = nil, 0, false
+	generator.Refocus()
+	for i := 0; i < commands && !c.diverged; i++ {
+		if args := generator.Next(); !c.keepsOlderReading(args) {
+			c.run(args)
+		}
+	}
+	for _, key := range c.do("keys", "*").texts() {
+		c.read(key)
+	}
+	c.flush()
+	for _, o := range c.oracles {
+		o.commands.do("flushall")
+	}
+}
+
+// keepsOlderReading reports whether a command has a number that Varve reads as Redis 7.0 did, and the oracles do not.
+func (c *comparison) keepsOlderReading(args [][]byte) bool {
+	has := func(word string) bool {
+		return slices.ContainsFunc(args, func(arg []byte) bool { return string(arg) == word })
+	}
+	if len(args) < 2 || !bytes.HasPrefix(args[0], []byte("sort")) || has("BY") || has("ALPHA") {
+		return (has("lrem") || has("lset") || has("lindex")) && has("-9223372036854775808")
+	}
+	elements := c.answer(memorytest.Args("sort_ro", string(args[1]), "by", "nosort"), time.Now().UnixMilli()).reply.texts()
+	return slices.Contains(elements, "") || slices.Contains(elements, " 1")
+}
+
+func (c *comparison) do(words ...string) value { return c.run(memorytest.Args(words...)) }
+
+func (c *comparison) read(key string) {
+	kind := c.do("type", key).text
+	c.do(map[string][]string{
+		"none": {"get", key}, "string": {"get", key}, "hash": {"hgetall", key}, "set": {"smembers", key}, "list": {"lrange", key, "0", "-1"},
+		"zset": {"zrange", key, "0", "-1", "withscores"}, "stream": {"xinfo", "stream", key, "full", "count", "0"},
+	}[kind]...)
+	if c.do("pexpiretime", key); kind == "hash" {
+		fields := c.do("hkeys", key).texts()
+		c.do(append([]string{"hpexpiretime", key, "fields", strconv.Itoa(len(fields))}, fields...)...)
+	}
+}
+
 func (c *comparison) run(args [][]byte) value {
-	cmd, call := memory.Lookup(args[0]), memory.Call{Args: args, Reply: &c.out, Stamp: memory.Stamp{Now: time.Now().UnixMilli()}}
-	if n, ok := cmd.OtherDatabase(args); ok && n < len(c.databases) {
-		call.Other = c.databases[n]
+	cmd, _ := memory.Lookup(args[0]).Resolve(args)
+	now, keys := time.Now().UnixMilli(), cmd.Keys(nil, args)
+	got := c.answer(args, now)
+	if c.diverged {
+		return got.reply
 	}
-	c.out.Reset()
-	c.events = nil
-	if c.databases[0].Exec(cmd, &call) == memory.Failed {
-		c.refusals++
+	if cmd.Name == "spop" && len(got.events) == 1 {
+		args, got = asRemoval(args, got)
 	}
-	c.parser.Reset(bytes.NewReader(c.out.Buf))
-	got, err := readValue(c.parser)
-	if err != nil || len(got.raw) != len(c.out.Buf) {
-		c.t.Fatalf("%q: %q is not one reply: %v", args, c.out.Buf, err)
+	asked := c.oracles
+	if len(keys) > 0 && bytes.HasPrefix(keys[0], []byte("redis:")) {
+		asked = asked[:1]
 	}
-	_, refusal := cmd.Resolve(args)
-	s := step{args, got, c.events, cmd.Flags&memory.Blocking != 0 && refusal == ""}
-	if cmd.Name == "spop" && len(c.events) == 1 {
-		s = s.asRemoval()
-	}
-	if s.sorts() {
-		// Redis's SORT fails on an errno that an earlier command left. Parsing a cursor clears it.
-		c.redis.queue(memorytest.Args("hscan", "absent", "0"))
-	}
-	if s.wrapped {
-		c.redis.queue(memorytest.Args("multi"))
-	}
-	if c.redis.queue(s.args); s.wrapped {
-		c.redis.queue(memorytest.Args("exec"))
-	}
-	c.redis.queue(memorytest.Args("publish", endChannel, ""))
-	c.steps = append(c.steps, s)
-	if cmd.Name == "pfadd" && strings.HasPrefix(got.raw, "-INVALIDOBJ") {
-		c.run(memorytest.Args("del", string(args[1]))) // a listed deviation: Redis has added some elements
-	}
-	return got
-}
-
-func (s step) sorts() bool { return bytes.HasPrefix(s.args[0], []byte("sort")) }
-
-// asRemoval makes Redis remove the members that an SPOP chose, and expects it to have them all.
-func (s step) asRemoval() step {
-	members, count := []string{s.reply.text}, "1"
-	if len(s.args) > 2 {
-		members, count = s.reply.texts(), string(s.args[2])
-	}
-	return step{
-		args:   memorytest.Args(append([]string{"srem", string(s.args[1])}, members...)...),
-		reply:  value{raw: ":" + count + "\r\n"},
-		events: []string{strings.Replace(s.events[0], "spop", "srem", 1)},
-	}
-}
-
-func (c *comparison) readEverything() {
-	for _, key := range c.run(memorytest.Args("keys", "*")).texts() {
-		c.run(memorytest.Args(map[string][]string{
-			"string": {"get", key}, "hash": {"hgetall", key}, "set": {"smembers", key}, "list": {"lrange", key, "0", "-1"},
-			"zset": {"zrange", key, "0", "-1", "withscores"}, "stream": {"xinfo", "stream", key, "full", "count", "0"},
-		}[c.run(memorytest.Args("type", key)).text]...))
-		c.run(memorytest.Args("pexpiretime", key))
-	}
-}
-
-// compare reports the round's first difference, and empties both sides.
-func (c *comparison) compare(began time.Time) {
-	diverged := false
-	for _, s := range c.steps {
-		want, events := c.outcome(s)
-		name := string(s.args[0])
-		reason := agreement(name, s.reply, want, time.Since(began).Milliseconds()+2)
-		if diverged {
-			continue
-		}
-		if diverged = reason == "" || !slices.Equal(s.events, events); !diverged {
-			c.agreed[reason]++
-		} else if !c.differing[name] {
-			c.differing[name] = true
-			c.t.Errorf("%.300s\n got %.600q %q\nwant %.600q %q", fmt.Sprintf("%q", s.args), s.reply.raw, s.events, want.raw, events)
+	wants := ask(asked, args)
+	c.skew = max(c.skew, time.Now().UnixMilli()-now+2)
+	parted := c.judge(step{args: args, now: now, skew: c.skew}, got, wants)
+	corrupt := cmd.Name == "pfadd" && strings.HasPrefix(got.reply.raw, "-INVALIDOBJ") // Redis has added some elements.
+	if parted && cmd.Flags&memory.Write != 0 && cmd.Name != "unlink" || corrupt {
+		for _, key := range keys {
+			if !corrupt {
+				c.read(string(key))
+			}
+			c.do("unlink", string(key))
 		}
 	}
-	c.steps = nil
-	c.redis.do("flushall")
-	for _, db := range c.databases {
-		db.Flush()
-	}
+	return got.reply
 }
 
-func (c *comparison) outcome(s step) (want value, events []string) {
-	if s.sorts() {
-		c.redis.receive()
-	}
-	if want = c.redis.receive(); s.wrapped {
-		c.redis.receive()
-		want = c.redis.receive().items[0]
-	}
-	c.redis.receive()
-	for {
-		message := c.listener.receive().texts()
-		if message[2] == endChannel {
-			return want, events
+// judge records the step with the answer that agrees. It reports whether some oracle has done something else.
+func (c *comparison) judge(s step, got answer, wants []answer) (parted bool) {
+	reason, notified, refused := "", false, false
+	known := map[string]bool{}
+	for _, want := range wants {
+		if !strings.HasPrefix(want.reply.raw, "-ERR unknown command") {
+			known[want.reply.raw] = true
+			refused = refused || want.refused()
 		}
-		events = append(events, message[2]+" "+message[3])
+		notified = notified || slices.Equal(got.events, want.events)
+		if why := agreement(s.args, got.reply, want.reply, s.skew); why == "" {
+			parted = parted || !got.refused() || !want.refused()
+		} else if reason != "identical" {
+			reason = why
+			s.want = answer{want.reply, got.events}
+		}
 	}
+	switch name := string(s.args[0]); {
+	case notified && reason != "":
+		c.agreed[reason]++
+		c.steps = append(c.steps, s)
+	case notified && got.refused() && refused && len(known) > 1:
+		c.agreed["refusal without a common wording"]++
+	default:
+		if !c.differing[name] {
+			c.t.Errorf("%.300s\n got %s\nwant %s", fmt.Sprintf("%q", s.args), got, wants)
+		}
+		c.diverged, c.differing[name] = true, true
+	}
+	return parted
+}
+
+// asRemoval makes the oracles remove the members that an SPOP chose, and expects them to have them all.
+func asRemoval(args [][]byte, got answer) ([][]byte, answer) {
+	members, count := []string{got.reply.text}, "1"
+	if len(args) > 2 {
+		members, count = got.reply.texts(), string(args[2])
+	}
+	return memorytest.Args(append([]string{"srem", string(args[1])}, members...)...),
+		answer{value{raw: ":" + count + "\r\n"}, []string{strings.Replace(got.events[0], "spop", "srem", 1)}}
 }

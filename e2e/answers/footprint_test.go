@@ -79,7 +79,7 @@ func footprint(b *testing.B, command string, n int) (resident, accounted float64
 }
 
 func redisFootprint(b *testing.B, command string, n int) float64 {
-	redis, pid := dial(b, startRedis(b)), 0
+	redis, pid := dial(b, startServer(b, "VARVE_REDIS")), 0
 	_, info, _ := strings.Cut(redis.do("info", "server").text, "process_id:")
 	if _, err := fmt.Sscan(info, &pid); err != nil {
 		b.Fatal(err)

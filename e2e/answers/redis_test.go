@@ -18,14 +18,14 @@ import (
 	"github.com/varve-db/varve/model/memory/reply"
 )
 
-// startRedis returns the socket of a new redis-server.
-func startRedis(t testing.TB) string {
+// startServer returns the socket of a new Redis or Valkey, whose program an environment variable names.
+func startServer(t testing.TB, variable string) string {
 	t.Helper()
-	if version, err := exec.Command("redis-server", "--version").Output(); err != nil || !strings.Contains(string(version), "v=7.0.") {
-		t.Skipf("needs redis-server 7.0: %s %v", version, err)
+	if os.Getenv(variable) == "" {
+		t.Skipf("needs the path of a server in %s", variable)
 	}
 	dir := t.TempDir()
-	server := exec.Command("redis-server", "--port", "0", "--unixsocket", "s", "--save", "", "--databases", "2",
+	server := exec.Command(os.Getenv(variable), "--port", "0", "--unixsocket", "s", "--save", "", "--databases", "2",
 		"--proto-max-bulk-len", "64mb", "--client-output-buffer-limit", "pubsub 0 0 0", "--notify-keyspace-events", "EAn")
 	server.Dir, server.Env = dir, append(os.Environ(), "LC_ALL=C")
 	if err := server.Start(); err != nil {
@@ -63,14 +63,18 @@ func (c *client) queue(args [][]byte) {
 	}
 }
 
-// receive sends what is queued and reads one reply.
-func (c *client) receive() value {
+// flush sends what is queued.
+func (c *client) flush() {
 	if len(c.out.Buf) > 0 {
 		if _, err := c.conn.Write(c.out.Buf); err != nil {
 			c.t.Fatal(err)
 		}
 		c.out.Reset()
 	}
+}
+
+func (c *client) receive() value {
+	c.flush()
 	v, err := readValue(c.in)
 	if err != nil {
 		c.t.Fatal(err)
@@ -87,6 +91,16 @@ func (c *client) do(words ...string) value {
 type value struct {
 	raw, text string
 	items     []value
+}
+
+// parseValue reads exactly one reply.
+func parseValue(t testing.TB, raw string) value {
+	t.Helper()
+	v, err := readValue(bufio.NewReaderSize(strings.NewReader(raw), len(raw)))
+	if err != nil || v.raw != raw {
+		t.Fatalf("%q is not one reply: %v", raw, err)
+	}
+	return v
 }
 
 func readValue(in *bufio.Reader) (value, error) {
