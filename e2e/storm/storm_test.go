@@ -19,10 +19,10 @@ func TestStorm(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
 	s.untimed = os.Getenv("VARVE_STORM_LIGHT") != ""
-	open := doors
+	open := append(slices.Clone(doors), redisHashDoor) // Older programs lack its commands.
 	if length > 0 {
 		s.addRegion()
-		open = slices.Concat(doors, regionDoors)
+		open = append(open, regionDoors...)
 	}
 	chosen := s.chooseFaults(length > 0)
 	s.foundFromSingleNode(program, open)
