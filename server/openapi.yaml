@@ -1091,7 +1091,7 @@ paths:
         - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
         - {name: size, in: query, schema: {type: boolean}, description: 'Tells the size of a keyspace on disk, over all shards.'}
       responses:
-        '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. refusals says which edits cannot work.'}
+        '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. A field that expires has expires, in Unix milliseconds. refusals says which edits cannot work.'}
         '404': {description: There is no such key.}
     post:
       tags: [keyspaces]
