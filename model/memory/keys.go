@@ -154,7 +154,11 @@ func (db *DB) patchString(e *entry, offset int, data []byte) {
 	value := e.payload()
 	if old := len(value); offset+len(data) > old {
 		value = db.reshape(e, effect.String, e.expires(), offset+len(data), old)
-		clear(value[old:])
+		stale := value[old:]
+		if db.arena.GrowsByZeros(e.ref) { // Untouched pages take neither time nor memory.
+			stale = stale[:min(len(stale), expiryBytes)]
+		}
+		clear(stale)
 	}
 	copy(value[offset:], data)
 	db.effects.Append(effect.PatchString, e.key, int64(offset), nil, data)

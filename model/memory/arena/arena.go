@@ -114,6 +114,9 @@ func (a *Arena) Resize(ref Ref, valueLen, keep int) (Ref, []byte) {
 	sameFront := a.pages[ref>>offsetBits].name == nil && header == headerBytes(len(name), len(old))
 	class, block := sizeClass(header + len(name) + valueLen)
 	if sameFront && (int64(block) == a.Size(ref) || a.growBlock(ref, class, block)) {
+		if valueLen < len(old) && a.GrowsByZeros(ref) {
+			clear(old[valueLen:])
+		}
 		putHeader(a.bytes(ref), len(name), valueLen)
 		return ref, a.Value(ref)
 	}
@@ -125,6 +128,9 @@ func (a *Arena) Resize(ref Ref, valueLen, keep int) (Ref, []byte) {
 	a.Free(ref)
 	return moved, value
 }
+
+// GrowsByZeros reports whether the bytes that Resize has added to a record are zeros.
+func (a *Arena) GrowsByZeros(ref Ref) bool { return a.Size(ref) > pageBytes }
 
 // growBlock enlarges a record that has a page of its own, if the page has room.
 func (a *Arena) growBlock(ref Ref, class, block int) bool {
