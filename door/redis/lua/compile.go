@@ -3,6 +3,7 @@ package lua
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -35,7 +36,9 @@ type (
 )
 
 type chunk struct {
-	name   string
+	name string
+	// alias stands for "goto" in the parsed source: the parser reserves the word, and Lua 5.1 does not.
+	alias  string
 	bytes  int
 	census uint32
 }
@@ -100,12 +103,14 @@ func CompileWithin(name, source string, hold func(bytes int) error) (compiled Va
 }
 
 func compile(name, source string) (compiled Value, err error) {
-	statements, err := parse.Parse(strings.NewReader(source), name)
+	alias := fmt.Sprintf("goto%08x", crc32.ChecksumIEEE([]byte(source)))
+	c := &compiler{proto: &prototype{chunk: &chunk{name: name, alias: alias, bytes: len(source) * sourceFactor}, variadic: true}}
+	statements, err := parse.Parse(strings.NewReader(strings.ReplaceAll(source, "goto", alias)), name)
 	if syntax, ok := errors.AsType[*parse.Error](err); ok {
 		if syntax.Pos.Line == parse.EOF {
 			syntax.Pos.Line, syntax.Token = strings.Count(source, "\n")+1, "<eof>"
 		}
-		return Value{}, fmt.Errorf("%s:%d: %s near '%.80s'", name, syntax.Pos.Line, syntax.Message, syntax.Token)
+		return Value{}, fmt.Errorf("%s:%d: %s near '%.80s'", name, syntax.Pos.Line, syntax.Message, c.text(syntax.Token))
 	} else if err != nil {
 		return Value{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -114,9 +119,13 @@ func compile(name, source string) (compiled Value, err error) {
 			err = fmt.Errorf("%s:%v", name, raised)
 		}
 	}()
-	c := &compiler{proto: &prototype{chunk: &chunk{name: name, bytes: len(source) * sourceFactor}, variadic: true}}
 	c.proto.body = c.block(statements)
 	return (&function{proto: c.proto}).value(), nil
+}
+
+// text returns a name or a string as the source had it.
+func (c *compiler) text(parsed string) string {
+	return strings.ReplaceAll(parsed, c.proto.chunk.alias, "goto")
 }
 
 func (c *compiler) fail(format string, arguments ...any) {

@@ -15,7 +15,7 @@ func (c *compiler) expression(node ast.Expr) expression {
 	case *ast.FalseExpr:
 		return constant(Bool(false))
 	case *ast.StringExpr:
-		return constant(String(n.Value))
+		return constant(String(c.text(n.Value)))
 	case *ast.NumberExpr:
 		f, ok := parseNumber(n.Value)
 		if !ok {
@@ -71,10 +71,10 @@ func (c *compiler) expression(node ast.Expr) expression {
 func (c *compiler) describe(node ast.Expr) string {
 	switch n := node.(type) {
 	case *ast.IdentExpr:
-		return string(c.resolve(n.Value).scope) + " '" + n.Value + "'"
+		return string(c.resolve(n.Value).scope) + " '" + c.text(n.Value) + "'"
 	case *ast.AttrGetExpr:
 		if key, ok := n.Key.(*ast.StringExpr); ok {
-			return "field '" + key.Value + "'"
+			return "field '" + c.text(key.Value) + "'"
 		}
 		return "field '?'"
 	}
@@ -88,7 +88,7 @@ func (c *compiler) variable(name string) expression {
 	case scopeUpvalue:
 		return func(s *State) Value { return *s.function.upvalues[found.index] }
 	}
-	cache := &fieldCache{key: String(name)}
+	cache := &fieldCache{key: String(c.text(name))}
 	return func(s *State) Value { return s.cachedIndex(s.Globals.Value(), cache, "") }
 }
 
@@ -98,16 +98,21 @@ func (s *State) operands(left, right expression) (Value, Value) {
 	if a.kind <= KindNumber {
 		return a, right(s)
 	}
-	s.Push(a)
-	b := right(s)
+	return a, s.keeping(a, right)
+}
+
+// keeping evaluates an expression while the census can find kept.
+func (s *State) keeping(kept Value, evaluate expression) Value {
+	s.Push(kept)
+	v := evaluate(s)
 	s.top--
-	return a, b
+	return v
 }
 
 func (c *compiler) indexing(n *ast.AttrGetExpr) expression {
 	object, name := c.expression(n.Object), c.describe(n.Object)
 	if key, ok := n.Key.(*ast.StringExpr); ok {
-		cache := &fieldCache{key: String(key.Value)}
+		cache := &fieldCache{key: String(c.text(key.Value))}
 		return func(s *State) Value { return s.cachedIndex(object(s), cache, name) }
 	}
 	key := c.expression(n.Key)
@@ -145,18 +150,6 @@ func (c *compiler) comparison(n *ast.RelationalOpExpr) expression {
 			a, b = b, a
 		}
 		return Bool(compare(s, a, b) != negated)
-	}
-}
-
-func (c *compiler) arithmetic(n *ast.ArithmeticOpExpr) expression {
-	left, right, op := c.expression(n.Lhs), c.expression(n.Rhs), arithmetics[n.Operator]
-	leftName, rightName := c.describe(n.Lhs), c.describe(n.Rhs)
-	return func(s *State) Value {
-		a, b := s.operands(left, right)
-		if a.kind == KindNumber && b.kind == KindNumber {
-			return Number(op.compute(a.Float(), b.Float()))
-		}
-		return s.calculate(op, a, b, leftName, rightName)
 	}
 }
 
@@ -235,7 +228,7 @@ func (c *compiler) calleeAndArguments(n *ast.FuncCallExpr) pusher {
 	var method *fieldCache
 	head, name, line := n.Func, c.describe(n.Func), n.Line()
 	if head == nil {
-		head, name, method = n.Receiver, "method '"+n.Method+"'", &fieldCache{key: String(n.Method)}
+		head, name, method = n.Receiver, "method '"+c.text(n.Method)+"'", &fieldCache{key: String(c.text(n.Method))}
 	}
 	first, firstName, arguments := c.expression(head), c.describe(head), c.list(n.Args)
 	return func(s *State) {

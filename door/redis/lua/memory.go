@@ -33,10 +33,15 @@ func (s *State) Charge(bytes int) {
 	}
 }
 
-// Fit ends the script if a buffer of that size exceeds the limit by itself.
+// Fit ends the script if a buffer of that size is too large by itself. Buffers are not charged
+// while they grow, so they get only a quarter of a high limit.
 func (s *State) Fit(bytes int) {
-	if bytes > s.options.MemoryMax {
-		s.abort(fmt.Errorf("%w of %d MiB", ErrMemory, s.options.MemoryMax>>20))
+	s.within(bytes, max(min(s.options.MemoryMax, memoryDefault), s.options.MemoryMax/4))
+}
+
+func (s *State) within(bytes, limit int) {
+	if bytes > limit {
+		s.abort(fmt.Errorf("%w of %d MiB", ErrMemory, limit>>20))
 	}
 }
 
@@ -57,7 +62,7 @@ func (s *State) Substring(text string) Value {
 func (s *State) checkMemory(wanted int) {
 	used, limit := s.usedBytes()+wanted, s.options.MemoryMax
 	s.credit = 0
-	s.Fit(used)
+	s.within(used, limit)
 	credit := min(max(used, creditMin), max(limit-used, limit/8))
 	if err := s.resize(used + credit); err != nil {
 		s.abort(err)

@@ -109,7 +109,7 @@ var arithmetics = map[string]arithmetic{
 	"-": {"__sub", func(a, b float64) float64 { return a - b }},
 	"*": {"__mul", func(a, b float64) float64 { return a * b }},
 	"/": {"__div", func(a, b float64) float64 { return a / b }},
-	"%": {"__mod", func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
+	"%": {"__mod", modulo},
 	"^": {"__pow", math.Pow},
 }
 

@@ -12,9 +12,10 @@ const (
 	// nativeDepth is what a call of a Go function counts.
 	nativeDepth = 20
 	// ResultsMax bounds the results of unpack and its like, as in Lua 5.1.
-	ResultsMax   = 8000
-	stepsPerPoll = 10_000
-	stackInitial = 256
+	ResultsMax    = 8000
+	stepsPerPoll  = 10_000
+	stackInitial  = 256
+	memoryDefault = 64 << 20
 )
 
 // Options are the limits of a State.
@@ -96,7 +97,7 @@ func (e *Error) Unwrap() error { return e.Cause }
 // New returns a State with the standard libraries, which scripts cannot change.
 func New(options Options) *State {
 	if options.MemoryMax == 0 {
-		options.MemoryMax = 64 << 20
+		options.MemoryMax = memoryDefault
 	}
 	s := &State{Globals: &Table{}, options: options, credit: min(creditMin, options.MemoryMax/2), coroutines: map[*coroutine]struct{}{}}
 	s.openBase()

@@ -131,6 +131,13 @@ func (c *compiler) assignment(targets, sources []ast.Expr) statement {
 	first := len(operands)
 	if first == 0 && len(targets) == 1 && len(sources) == 1 {
 		value := c.expression(sources[0])
+		if found := c.resolve(targets[0].(*ast.IdentExpr).Value); found.scope == scopeLocal {
+			return func(s *State) flow {
+				v := value(s)
+				*s.local(found.index) = v
+				return flowNext
+			}
+		}
 		return func(s *State) flow { stores[0](s, 0, value(s)); return flowNext }
 	}
 	values := c.list(append(operands, sources...))
@@ -153,6 +160,7 @@ func (c *compiler) variableStore(name string) store {
 	case scopeUpvalue:
 		return func(s *State, _ int, v Value) { *s.function.upvalues[found.index] = v }
 	}
+	name = c.text(name)
 	return func(s *State, _ int, v Value) { s.setIndex(s.Globals.Value(), String(name), v, "") }
 }
 

@@ -3,6 +3,7 @@ package lua
 import (
 	"iter"
 	"math"
+	"math/bits"
 	"slices"
 )
 
@@ -117,7 +118,7 @@ func (t *Table) next(key Value) (field, bool) {
 	return field{}, true
 }
 
-// set returns the number of bytes by which the table grew.
+// set returns the bytes to charge, which are at least those by which the table grew.
 func (t *Table) set(key, value Value) int {
 	switch i := arrayIndex(key); {
 	case i >= 0 && i < len(t.array):
@@ -130,6 +131,10 @@ func (t *Table) set(key, value Value) int {
 			t.array = append(t.array, value)
 		}
 		return valueBytes
+	case i > len(t.array) && len(t.fields) == 0 && !value.IsNil() && t.spans(i+1):
+		holes := i - len(t.array)
+		t.array = append(append(t.array, make([]Value, holes)...), value)
+		return len(t.array) * valueBytes // spans has read them all, and the charge makes the script poll
 	}
 	if i := t.find(key); i >= 0 {
 		t.fields[i].value = value
@@ -146,6 +151,22 @@ func (t *Table) set(key, value Value) int {
 		t.index.insert(key, len(t.fields)-1)
 	}
 	return fieldBytes
+}
+
+// spans reports whether a new key behind a hole becomes the table's length, as in Lua 5.1. There an
+// array has a power of two of slots, more than half of them filled, and # bisects it.
+func (t *Table) spans(key int) bool {
+	slots := 1 << bits.Len(uint(key-1))
+	if lastProbe := key & (key - 1); lastProbe > len(t.array) || lastProbe > 0 && t.array[lastProbe-1].IsNil() {
+		return false
+	}
+	filled := 1
+	for _, v := range t.array {
+		if !v.IsNil() {
+			filled++
+		}
+	}
+	return filled > slots/2
 }
 
 func (t *Table) trim() {
