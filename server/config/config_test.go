@@ -97,7 +97,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"query.max-source-resolution": "1h", "web.external-url": "https://varve.example",
 		"rules.alert.warm-up": "7s", "cluster.clock-offset-max": "70ms",
 
-		"redis.cluster-listen": "127.0.0.1:12", "redis.cluster-advertise": "node:12",
+		"redis.cluster-listen": "127.0.0.1:12", "redis.cluster-advertise": "node:12", "redis.socket-access": "all",
 		"redis.listen": "127.0.0.1:2", "redis.durability": "always", "redis.eviction": "allkeys-lru", "redis.policies": "1:durability=always",
 
 		"cluster.grow": "auto", "backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",

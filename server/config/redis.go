@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 // Redis configures the keyspaces that Redis clients use. Without Listen only HTTP reaches them.
 type Redis struct {
 	Listen        string
+	SocketAccess  string
 	ClusterListen string
 	Advertise     string // redis.cluster-advertise
 	ProtectedMode bool
@@ -30,8 +32,10 @@ type Redis struct {
 
 func (r *Redis) settings() []Setting {
 	return []Setting{
-		{Name: "redis.listen", Default: "", Help: "Address for Redis clients, such as 127.0.0.1:6379. Users and TLS come from the web configuration. Empty: off.",
+		{Name: "redis.listen", Default: "", Help: "Address for Redis clients, such as 127.0.0.1:6379, or the path of a Unix socket. Users and TLS come from the web configuration. Empty: off.",
 			value: textValue{&r.Listen}},
+		{Name: "redis.socket-access", Default: "group", value: choiceValue{&r.SocketAccess, []string{"owner", "group", "all"}},
+			Help: "Who may connect to the Unix socket: its permissions are 600, 660 or 666."},
 		{Name: "redis.cluster-listen", Default: "", value: textValue{&r.ClusterListen},
 			Help: "Address for Redis Cluster clients, which get one further database that is split over the shards. Empty: off."},
 		{Name: "redis.cluster-advertise", Default: "", value: textValue{&r.Advertise},
@@ -61,6 +65,14 @@ func (r *Redis) settings() []Setting {
 // On reports whether the node serves Redis clients, of either listener.
 func (r Redis) On() bool { return r.Listen != "" || r.ClusterListen != "" }
 
+// SocketMode returns the permissions of the Unix socket at address, or 0 if that is no path.
+func (r Redis) SocketMode(address string) fs.FileMode {
+	if !strings.Contains(address, "/") || strings.Contains(address, "://") {
+		return 0
+	}
+	return 0o600 | map[string]fs.FileMode{"group": 0o060, "all": 0o066}[r.SocketAccess]
+}
+
 func (r *Redis) validate(*Config) error {
 	if r.Databases < 1 || r.Databases > space.DatabasesMax {
 		return fmt.Errorf("redis.databases is %d: use 1 to %d", r.Databases, space.DatabasesMax)
@@ -70,8 +82,9 @@ func (r *Redis) validate(*Config) error {
 	host, number := SplitAdvertised(r.Advertise)
 	_, policiesErr := r.Policies()
 	return errors.Join(
-		check(r.Listen == "" || err == nil && port != "", "redis.listen is %q: write it as host:port, or :port for all addresses", r.Listen),
-		check(r.ClusterListen == "" || clusterErr == nil && clusterPort != "",
+		check(r.Listen == "" || err == nil && port != "" || r.SocketMode(r.Listen) != 0,
+			"redis.listen is %q: write it as host:port, or :port for all addresses, or as a path with a slash", r.Listen),
+		check(r.ClusterListen == "" || clusterErr == nil && clusterPort != "" && r.SocketMode(r.ClusterListen) == 0,
 			"redis.cluster-listen is %q: write it as host:port, or :port for all addresses", r.ClusterListen),
 		check(r.Advertise == "" || host != "" && number > 0, "redis.cluster-advertise is %q: write it as host:port", r.Advertise),
 		check(r.MaxMemory.Auto || r.MaxMemory.Bytes >= 1<<20, "redis.max-memory is %s: use 1MiB or more, or auto", FormatSize(r.MaxMemory.Bytes)),

@@ -28,7 +28,7 @@ var sharedNames = []string{
 var localNames = []string{
 	FileSetting, "storage.path", "storage.memory", "storage.disk-reserve", "http.listen",
 	"web.config.file", "web.external-url", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
-	"alertmanager.config.file", "etcd.advertise-url", "redis.cluster-advertise", "log.level", "log.format",
+	"alertmanager.config.file", "etcd.advertise-url", "redis.cluster-advertise", "redis.socket-access", "log.level", "log.format",
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",
 	autoReloadSetting, autoReloadIntervalSetting, "forward.max-queue-bytes", "cluster.spare", "cluster.zone", "cluster.shard",
 	"cluster.secret-file", "cluster.cert-file", "cluster.key-file", "cluster.ca-file",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -34,13 +35,16 @@ type Options struct {
 	Protocol      string       // for messages, such as "Redis"
 	Section       string       // of its settings, such as "redis"
 	Listen        string
+	SocketMode    fs.FileMode // if it is not 0, Listen is the path of a Unix socket with these permissions
 	ProtectedMode bool
 	ClientsMax    int // as configured
 	// Files is how many files the process may open, or 0 if that is not known. The port serves at
 	// most one client for each FilesPerClient of them, which leaves the rest to HTTP and the store.
 	Files, FilesPerClient int
-	Gate                  *auth.Gate
-	Log                   *slog.Logger
+	// ClientsAssured may exceed that share, because nothing else needs their files. It may be 0.
+	ClientsAssured int
+	Gate           *auth.Gate
+	Log            *slog.Logger
 }
 
 // Port is a listener for the clients of one protocol.
@@ -51,20 +55,17 @@ type Port struct {
 
 // Open takes the port. It warns if other machines reach the port and need no credentials.
 func Open(ctx context.Context, o Options) (*Port, error) {
-	if o.Network == nil {
-		o.Network = wire.TCP{}
-	}
-	listener, err := o.Network.Listen(ctx, o.Listen)
+	listener, err := o.listen(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s clients on %s: %w", o.Protocol, o.Listen, err)
 	}
-	if most := o.Files / max(o.FilesPerClient, 1); most > 0 && most < o.ClientsMax {
+	if most := max(o.Files/max(o.FilesPerClient, 1), o.ClientsAssured); most > 0 && most < o.ClientsMax {
 		o.Log.Warn("few files may be open, so fewer "+o.Protocol+" clients are served",
 			"files", o.Files, "clients", most, o.Section+".max-clients", o.ClientsMax)
 		o.ClientsMax = most
 	}
 	p := &Port{options: o, listener: listener}
-	o.Log.Info("accepting "+o.Protocol+" clients", o.Section+"_address", p.Address(), "tls", o.Gate.TLS() != nil, "guarded", o.Gate.Guarded())
+	o.Log.Info("accepting "+o.Protocol+" clients", o.Section+"_address", p.Address(), "tls", p.tls() != nil, "guarded", o.Gate.Guarded())
 	switch {
 	case AddrPort(listener.Addr()).Addr().IsLoopback() || o.Gate.Guarded():
 	case o.ProtectedMode:
@@ -73,6 +74,24 @@ func Open(ctx context.Context, o Options) (*Port, error) {
 		o.Log.Warn(o.Protocol + " clients of other machines need no credentials: whoever reaches the port can read and write all keys")
 	}
 	return p, nil
+}
+
+func (o *Options) listen(ctx context.Context) (net.Listener, error) {
+	switch {
+	case o.SocketMode != 0:
+		return listenUnix(ctx, o.Listen, o.SocketMode)
+	case o.Network == nil:
+		return wire.TCP{}.Listen(ctx, o.Listen)
+	}
+	return o.Network.Listen(ctx, o.Listen)
+}
+
+// tls returns nil for a Unix socket, over which clients do not speak it.
+func (p *Port) tls() *tls.Config {
+	if p.options.SocketMode != 0 {
+		return nil
+	}
+	return p.options.Gate.TLS()
 }
 
 // Listener returns the port's connections, before TLS.
@@ -84,9 +103,9 @@ func (p *Port) ClientsMax() int { return p.options.ClientsMax }
 // Address returns the address that the port listens on.
 func (p *Port) Address() string { return p.listener.Addr().String() }
 
-// Secure does the TLS handshake. It returns conn itself if the web configuration has no TLS.
+// Secure does the TLS handshake. It returns conn itself if the port has no TLS.
 func (p *Port) Secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
-	settings := p.options.Gate.TLS()
+	settings := p.tls()
 	if settings == nil {
 		return conn, nil
 	}
@@ -186,8 +205,12 @@ func Rights(who *auth.Identity) (rights door.Rights) {
 	return rights
 }
 
-// AddrPort returns a TCP address without IPv4 mapping, and the zero value for other addresses.
+// AddrPort returns a TCP address without IPv4 mapping. A Unix socket counts as 127.0.0.1:0, and
+// other addresses give the zero value.
 func AddrPort(a net.Addr) netip.AddrPort {
+	if _, local := a.(*net.UnixAddr); local {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)
+	}
 	tcp, _ := a.(*net.TCPAddr)
 	return netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), tcp.AddrPort().Port())
 }
