@@ -94,6 +94,8 @@ func (c *session) send(values ...any) {
 			w.Int(int64(v))
 		case int64:
 			w.Int(v)
+		case float64:
+			w.Double(v)
 		case array:
 			w.Array(len(v))
 			c.send(v...)

@@ -81,10 +81,10 @@ func (c *session) permits(cmd *command, args [][]byte) bool {
 	} else if c.login.granted&needsRead != 0 {
 		return true
 	}
-	// Two blind writes have an option that returns the stored value.
+	// Two blind writes have options that return the stored value, or compare it.
 	switch cmd.Name {
 	case "set":
-		return !slices.ContainsFunc(args[3:], func(arg []byte) bool { return is(arg, "get") })
+		return !slices.ContainsFunc(args[3:], func(arg []byte) bool { return is(arg, "get") || len(arg) > 2 && is(arg[:2], "if") })
 	case "zadd":
 		return !slices.ContainsFunc(args[2:len(args)-1], func(arg []byte) bool { return is(arg, "incr") })
 	}
@@ -106,6 +106,7 @@ func (c *session) authenticate(user, password string) string {
 	}
 	if !ok {
 		c.server.counters.authFailures++
+		c.logDenial("auth", "AUTH", user)
 		return "WRONGPASS invalid username-password pair or user is disabled."
 	}
 	return ""

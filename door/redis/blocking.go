@@ -12,9 +12,11 @@ import (
 // again, before any other command, in the order in which the clients blocked.
 type blockedCommand struct {
 	memory.Wait
-	command *command
-	bytes   int // of Args
-	timer   *time.Timer
+	command  *command
+	bytes    int // of Args
+	timer    *time.Timer
+	timedOut any  // the reply after the timeout; nil is a null array
+	silent   bool // CLIENT REPLY drops the reply
 }
 
 func (c *session) block(cmd *command) {
@@ -58,7 +60,13 @@ func duration(milliseconds int64) time.Duration {
 }
 
 func (c *session) timeOut() {
-	c.out.NullArray()
+	switch b := c.blocked; {
+	case b.silent:
+	case b.timedOut == nil:
+		c.out.NullArray()
+	default:
+		c.send(b.timedOut)
+	}
 	c.unblock()
 	c.link.wake()
 }
@@ -106,7 +114,11 @@ func (s *Server) serveBlocked() {
 func (c *session) retry() {
 	s, previous := c.server, c.server.current
 	s.current, c.call.AllowOOM = c, true
+	start := len(c.out.Buf)
 	if c.execute(c.blocked.command, c.blocked.Args) != memory.Blocked {
+		if c.blocked.silent {
+			c.out.Truncate(start)
+		}
 		c.unblock()
 	}
 	s.current = previous
@@ -129,7 +141,7 @@ func (c *session) clientUnblock(args [][]byte) {
 	case !ok:
 	case target == nil || target.blocked == nil:
 		c.reply.Int(0)
-	case withError:
+	case withError && !target.blocked.silent:
 		target.messages().Error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 		target.unblock()
 		c.reply.Int(1)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -28,6 +29,21 @@ type sharedMemory struct {
 	account *budget.Account
 	// growing has a place for the one connection that may wait for input memory while it holds some.
 	growing chan struct{}
+}
+
+// argumentsMax bounds the arguments of a request. Their list is not charged, so it has to be a
+// small part of the memory.
+func (m *sharedMemory) argumentsMax() int {
+	return int(min(max(m.use.Limit()/(4*argumentOverhead), 1<<20), resp.ArgumentsMax))
+}
+
+// scriptBytesMax bounds the memory of one script. The replies that it reads need the other half.
+func (m *sharedMemory) scriptBytesMax() int {
+	const least, most = 64 << 20, 2000 << 20
+	if m.use == nil {
+		return least
+	}
+	return int(min(max(m.use.Limit()/2, least), most))
 }
 
 // charge is the bytes that are charged for one buffer.

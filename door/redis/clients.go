@@ -22,6 +22,7 @@ type clients struct {
 	receivers []*session // were given output in this hold of the lock
 	blocked   int
 	reloads   int // of users
+	denials   denialLog
 
 	pause       *time.Timer // nil unless CLIENT PAUSE is in force
 	pausedUntil time.Duration
@@ -56,6 +57,8 @@ func (c *session) reset([][]byte) {
 	c.release()
 	c.database, _ = c.databases()
 	c.about.name, c.out.RESP3, c.out.off = "", false, false
+	c.about.noTouch = false
+	c.about.noEvict = false
 	if c.cluster != nil {
 		c.cluster.readOnly = false
 	}
@@ -98,8 +101,9 @@ func (c *session) describe() string {
 		queued = c.transaction.count
 	}
 	flags := flagNames([]flag{
-		{"O", slices.Contains(c.server.clients.monitors, c)}, {"P", c.subscribed()}, {"x", c.transaction.open}, {"b", c.blocked != nil},
+		{"O", slices.Contains(c.server.clients.monitors, c)}, {"P", c.subscribed()}, {"x", c.transaction.open}, {"b", c.waiting()},
 		{"t", c.tracking.on}, {"R", c.tracking.redirectBroken}, {"B", c.tracking.broadcast}, {"d", c.transaction.conflict},
+		{"U", a.unixSocket}, {"e", a.noEvict}, {"T", a.noTouch},
 	})
 	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d "+
 		"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=%d obl=0 oll=0 omem=%d tot-mem=%d cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
@@ -114,7 +118,7 @@ func (c *session) clientList(args [][]byte) {
 	sessions, problem := c.server.clients.sorted(), ""
 	switch {
 	case len(args) == 4 && is(args[2], "type"):
-		sessions, problem = filterClients(sessions, "type", args[3])
+		sessions, problem = c.server.filterClients(sessions, "type", args[3])
 	case len(args) > 3 && is(args[2], "id"):
 		sessions = nil
 		listed := map[*session]bool{}
@@ -152,7 +156,7 @@ func (c *session) clientList(args [][]byte) {
 	c.reply.Verbatim("txt", text.String())
 }
 
-func filterClients(sessions []*session, filter string, value []byte) (kept []*session, problem string) {
+func (s *Server) filterClients(sessions []*session, filter string, value []byte) (kept []*session, problem string) {
 	var keep func(*session) bool
 	switch filter {
 	case "id":
@@ -173,6 +177,17 @@ func filterClients(sessions []*session, filter string, value []byte) (kept []*se
 		keep = func(c *session) bool { return c.about.localAddress == string(value) }
 	case "user":
 		keep = func(c *session) bool { return c.user() == string(value) }
+		if !s.options.KnowsUser(string(value)) && !slices.ContainsFunc(sessions, keep) {
+			return nil, fmt.Sprintf("ERR No such user '%.128s'", value)
+		}
+	case "maxage":
+		seconds, ok := memory.ParseInt(value)
+		if !ok {
+			return nil, "ERR maxage is not an integer or out of range"
+		} else if seconds < 1 {
+			return nil, "ERR maxage should be greater than 0"
+		}
+		keep = func(c *session) bool { return int64((s.uptime()-c.about.connected)/time.Second) >= seconds }
 	default:
 		return nil, syntaxError
 	}
@@ -183,7 +198,7 @@ func (c *session) clientKill(args [][]byte) {
 	victims, problem, byAddress := c.server.clients.sorted(), "", len(args) == 3
 	skipMe := !byAddress
 	if byAddress {
-		if victims, _ = filterClients(victims, "addr", args[2]); len(victims) == 0 {
+		if victims, _ = c.server.filterClients(victims, "addr", args[2]); len(victims) == 0 {
 			problem = "ERR No such client"
 		}
 	} else if len(args)%2 != 0 {
@@ -193,7 +208,7 @@ func (c *session) clientKill(args [][]byte) {
 		if is(args[i-1], "skipme") && (is(args[i], "yes") || is(args[i], "no")) {
 			skipMe = is(args[i], "yes")
 		} else {
-			victims, problem = filterClients(victims, lower(args[i-1]), args[i])
+			victims, problem = c.server.filterClients(victims, lower(args[i-1]), args[i])
 		}
 	}
 	if problem != "" {
@@ -228,8 +243,12 @@ func (c *session) clientReply(args [][]byte) {
 	}
 }
 
-func (c *session) clientNoEvict(args [][]byte) {
-	if is(args[2], "on") || is(args[2], "off") {
+func (c *session) clientNoEvict(args [][]byte) { c.setSwitch(&c.about.noEvict, args[2]) }
+func (c *session) clientNoTouch(args [][]byte) { c.setSwitch(&c.about.noTouch, args[2]) }
+
+func (c *session) setSwitch(on *bool, arg []byte) {
+	if is(arg, "on") || is(arg, "off") {
+		*on = is(arg, "on")
 		c.reply.OK()
 	} else {
 		c.reply.Error(syntaxError)
@@ -271,6 +290,7 @@ func (all *clients) unpause() {
 	all.pause.Stop()
 	all.pause, all.pausedUntil, all.pausedAll = nil, 0, false
 	for _, c := range all.byID {
+		c.about.paused = false
 		c.link.wake()
 	}
 }
@@ -279,6 +299,11 @@ func (c *session) pausedFor(cmd *command) bool {
 	all := &c.server.clients
 	return all.pause != nil && len(c.out.ahead.replies) == 0 &&
 		(all.pausedAll || cmd.mayWrite() || cmd.Name == "exec" && c.transaction.writes)
+}
+
+// passesPause reports whether a request that pausedFor holds back may run, because only writes wait.
+func (c *session) passesPause(cmd *command, args [][]byte) bool {
+	return !c.server.clients.pausedAll && c.server.scripts.onlyReads(cmd, args)
 }
 
 func (cmd *command) mayWrite() bool {

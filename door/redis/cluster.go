@@ -94,6 +94,7 @@ func clusterCommands() []row {
 		{"cluster|nodes", 2, 0, (*session).clusterNodes},
 		{"cluster|info", 2, 0, (*session).clusterInfo},
 		{"cluster|myid", 2, 0, (*session).clusterMyID},
+		{"cluster|myshardid", 2, 0, (*session).clusterMyShardID},
 		{"cluster|keyslot", 3, inScripts, func(c *session, args [][]byte) { c.send(int(placement.KeySlot(args[2]))) }},
 		{"cluster|countkeysinslot", 3, needsRead, (*session).clusterKeysInSlot},
 		{"cluster|getkeysinslot", 4, needsRead, (*session).clusterKeysInSlot},
@@ -128,6 +129,12 @@ func (c *session) myself() (master, self Node) {
 		return nodes[0], nodes[i]
 	}
 	return nodes[0], Node{Name: c.cluster.replica}
+}
+
+func (c *session) clusterMyShardID([][]byte) {
+	shards := c.server.cluster.Shards()
+	own := shards[slices.IndexFunc(shards, func(s Shard) bool { return s.Own })]
+	c.send(fmt.Sprintf("%040x", int(own.Number)))
 }
 
 func (c *session) clusterMyID([][]byte) {

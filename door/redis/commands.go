@@ -20,7 +20,8 @@ func connectionCommands() []row {
 		{"ping", -1, inScripts | whileSubscribed, (*session).ping},
 		{"echo", 2, inScripts, (*session).echo},
 		{"select", 2, inScripts, (*session).selectDatabase},
-		{"wait", 3, 0, (*session).wait},
+		{"wait", 3, inScripts, (*session).wait},
+		{"waitaof", 4, inScripts | waits, (*session).waitForLog},
 		{"client|id", 2, 0, (*session).clientID},
 		{"client|getname", 2, 0, (*session).clientGetName},
 		{"client|setname", 3, 0, (*session).clientSetName},
@@ -33,6 +34,7 @@ func connectionCommands() []row {
 		{"client|unpause", 2, needsAdmin, (*session).clientUnpause},
 		{"client|reply", 3, notInMulti, (*session).clientReply},
 		{"client|no-evict", 3, 0, (*session).clientNoEvict},
+		{"client|no-touch", 3, 0, (*session).clientNoTouch},
 		{"client|tracking", -3, needsRead, (*session).clientTracking},
 		{"client|caching", 3, 0, (*session).clientCaching},
 		{"client|getredir", 2, 0, (*session).clientGetRedirect},
@@ -62,16 +64,22 @@ func serverCommands() []row {
 		{"slowlog|get", -2, needsRead | inScripts, (*session).slowLogGet},
 		{"slowlog|len", 2, needsRead | inScripts, (*session).slowLogLength},
 		{"slowlog|reset", 2, needsAdmin | inScripts, (*session).slowLogReset},
+		{"latency|histogram", -2, needsRead, (*session).latencyHistogram},
+		{"latency|latest", 2, needsRead, always(array{})},
+		{"latency|history", 3, needsRead, always(array{})},
+		{"latency|reset", -2, needsAdmin, always(0)},
+		{"module|list", 2, 0, always(array{})},
 		{"command", -1, inScripts, (*session).commandInfo},
 		{"command|info", -2, inScripts, (*session).commandInfo},
 		{"command|docs", -2, inScripts, (*session).commandDocs},
 		{"command|count", 2, inScripts, (*session).commandCount},
 		{"command|list", -2, inScripts, (*session).commandList},
-		{"command|getkeys", -4, inScripts, (*session).commandGetKeys},
+		{"command|getkeys", -3, inScripts, (*session).commandGetKeys},
 		{"acl|whoami", 2, 0, (*session).aclWhoAmI},
 		{"acl|users", 2, 0, (*session).aclUsers},
 		{"acl|list", 2, 0, (*session).aclList},
 		{"acl|getuser", 3, 0, (*session).aclGetUser},
+		{"acl|log", -2, needsAdmin, (*session).aclLog},
 		{"acl|cat", -2, 0, (*session).aclCategories},
 		{"acl|genpass", -2, 0, (*session).aclGeneratePassword},
 	}
@@ -89,12 +97,12 @@ func transactionCommands() []row {
 
 func channelCommands() []row {
 	return []row{
-		{"subscribe", -2, needsRead | whileSubscribed, plainChannel.subscribe},
-		{"psubscribe", -2, needsRead | whileSubscribed, patternChannel.subscribe},
-		{"ssubscribe", -2, needsRead | whileSubscribed, shardChannel.subscribe},
-		{"unsubscribe", -1, whileSubscribed, plainChannel.unsubscribe},
-		{"punsubscribe", -1, whileSubscribed, patternChannel.unsubscribe},
-		{"sunsubscribe", -1, whileSubscribed, shardChannel.unsubscribe},
+		{"subscribe", -2, needsRead | whileSubscribed | confirms, plainChannel.subscribe},
+		{"psubscribe", -2, needsRead | whileSubscribed | confirms, patternChannel.subscribe},
+		{"ssubscribe", -2, needsRead | whileSubscribed | confirms, shardChannel.subscribe},
+		{"unsubscribe", -1, whileSubscribed | confirms, plainChannel.unsubscribe},
+		{"punsubscribe", -1, whileSubscribed | confirms, patternChannel.unsubscribe},
+		{"sunsubscribe", -1, whileSubscribed | confirms, shardChannel.unsubscribe},
 		{"publish", 3, needsWrite | inScripts, plainChannel.publish},
 		{"spublish", 3, needsWrite | inScripts, shardChannel.publish},
 		{"pubsub|channels", -2, needsRead | inScripts, plainChannel.list},
@@ -131,4 +139,4 @@ func scriptCommands() []row {
 // blindWrites return no stored value, so the scope write is enough for them.
 var blindWrites = strings.Fields(`append del expire expireat flushdb geoadd hdel hmset hset hsetnx lpush lpushx lrem lset ltrim
 	mset msetnx persist pexpire pexpireat pfadd psetex restore rpush rpushx sadd set setex setnx setrange srem unlink
-	xadd xdel xtrim zadd zrem`)
+	xadd xdel xtrim zadd zrem hexpire hexpireat hpersist hpexpire hpexpireat hsetex msetex xdelex`)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,11 +20,20 @@ import (
 // eventsParameter is also the name under which its value is stored.
 const eventsParameter = "notify-keyspace-events"
 
+// withoutEffect matches parameters that tune parts of Redis which Varve lacks. Setup scripts send
+// them, so CONFIG SET logs them and goes on. CONFIG GET never shows such a value.
+var withoutEffect = regexp.MustCompile(`^(save|stop-writes-on-bgsave-error|rdb(compression|checksum)|aof-use-rdb-preamble|` +
+	`auto-aof-rewrite-(percentage|min-size)|no-appendfsync-on-rewrite|(dynamic-)?hz|active(defrag|rehashing)|` +
+	`lazyfree-lazy-(eviction|expire|server-del|user-del|user-flush)|maxmemory-samples|tcp-keepalive|repl-backlog-(size|ttl)|` +
+	`(hash|set|zset|list)-max-(listpack|ziplist|intset)-(entries|value|size)|list-compress-depth)$`)
+
 // settings are what CONFIG SET changes for the whole server.
 type settings struct {
 	slowMicroseconds   int64
 	slowEntriesMax     int64
 	scriptMilliseconds int64
+	idleSeconds        int64 // 0: clients may idle for ever
+	backlogBytes       int64 // of a subscriber; 0: only the request memory bounds it
 	events             string
 }
 
@@ -31,6 +41,7 @@ func (s *Server) loadSettings() {
 	s.settings = settings{
 		slowMicroseconds:   cmp.Or(s.options.SlowerThan, 10*time.Millisecond).Microseconds(),
 		slowEntriesMax:     128,
+		backlogBytes:       backlogBytesMax,
 		scriptMilliseconds: cmp.Or(s.options.ScriptTime, 5*time.Second).Milliseconds(),
 		events:             string(s.set.DB(space.Internal).Meta()[eventsParameter]),
 	}
@@ -75,9 +86,36 @@ func (c *session) parameters(draft *settings, policy *space.Policy) []parameter 
 		{"maxclients", c.server.options.ClientsMax, nil},
 		{"port", c.port(), nil},
 		{"proto-max-bulk-len", resp.ArgumentBytesMax, nil},
-		{"save", "", nil},
-		{"timeout", 0, nil},
+		{"latency-monitor-threshold", 0, nil},
+		{"latency-tracking", "yes", nil},
+		{"save", "", func(text string) string {
+			if text != "" && !logged {
+				return "the database has durability none, and Varve writes no snapshots"
+			}
+			return ""
+		}},
+		integerParameter("timeout", &draft.idleSeconds, 0, math.MaxInt32),
+		{"client-output-buffer-limit", fmt.Sprintf("normal 0 0 0 slave 0 0 0 pubsub %d 0 0", draft.backlogBytes), draft.setOutputLimits},
 	}
+}
+
+// setOutputLimits reads groups of a class, a hard limit, a soft limit and seconds. It keeps the
+// hard limit of subscribers.
+func (s *settings) setOutputLimits(text string) (problem string) {
+	for group := range slices.Chunk(strings.Fields(strings.ToLower(text)), 4) {
+		var hard, unused int64
+		switch {
+		case len(group) != 4:
+			return "Wrong number of arguments in buffer limit configuration."
+		case !slices.Contains([]string{"normal", "slave", "replica", "pubsub"}, group[0]):
+			return "Invalid client class specified in buffer limit configuration."
+		case parseBytes(&hard, group[1])+parseBytes(&unused, group[2])+parseBytes(&unused, group[3]) != "":
+			return "Error in hard, soft or soft_seconds setting in buffer limit configuration."
+		case group[0] == "pubsub":
+			s.backlogBytes = hard
+		}
+	}
+	return ""
 }
 
 func integerParameter(name string, value *int64, low, high int64) parameter {
@@ -134,8 +172,13 @@ func (c *session) configure(changes []string) (problem string) {
 	}
 	draft, policy := s.settings, s.set.Policy(database)
 	parameters := c.parameters(&draft, &policy)
+	var names []string
 	for change := range slices.Chunk(changes, 2) {
-		switch i := slices.IndexFunc(parameters, func(p parameter) bool { return strings.EqualFold(p.name, change[0]) }); {
+		name := strings.ToLower(change[0])
+		switch i := slices.IndexFunc(parameters, func(p parameter) bool { return p.name == name }); {
+		case slices.Contains(names, name):
+			problem = "duplicate parameter"
+		case i < 0 && withoutEffect.MatchString(name):
 		case i < 0:
 			return fmt.Sprintf("ERR Unknown option or number of arguments for CONFIG SET - '%.128s'", change[0])
 		case parameters[i].set != nil:
@@ -146,6 +189,7 @@ func (c *session) configure(changes []string) (problem string) {
 		if problem != "" {
 			return fmt.Sprintf("ERR CONFIG SET failed (possibly related to argument '%s') - %s", change[0], problem)
 		}
+		names = append(names, name)
 	}
 	if err := s.set.SetPolicy(database, policy); err != nil {
 		return "ERR CONFIG SET failed - " + err.Error()
@@ -153,6 +197,11 @@ func (c *session) configure(changes []string) (problem string) {
 	// Applications set the events once, when they start; they must outlast a failover.
 	if draft.events != s.settings.events {
 		s.set.DB(space.Internal).SetMeta(eventsParameter, append([]byte(nil), draft.events...))
+	}
+	for _, name := range names {
+		if withoutEffect.MatchString(name) {
+			s.options.Logger.Info("redis parameter has no effect", "parameter", name, "client", c.about.address)
+		}
 	}
 	s.settings = draft
 	s.installHooks()

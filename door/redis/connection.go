@@ -69,6 +69,12 @@ func (s *Server) serveSession(ctx context.Context, conn net.Conn, c *session) {
 	c.server = s
 	c.link = link{memory: &s.clients.memory, socket: conn, doneReading: make(chan struct{}, 1)}
 	c.about = description{address: conn.RemoteAddr().String(), localAddress: conn.LocalAddr().String(), command: "NULL"}
+	if _, ok := conn.LocalAddr().(*net.UnixAddr); ok {
+		c.about.unixSocket = true
+		c.about.localAddress += ":0"
+		c.about.address = c.about.localAddress
+	}
+	c.link.parser.CountMax = s.clients.memory.argumentsMax()
 	c.reply, c.login.remote = &c.out.Writer, conn.RemoteAddr()
 	c.out.Allow, c.out.deferred.Allow = c.allowOutput, func(int) bool { return !c.closing }
 	defer c.link.close()

@@ -109,15 +109,6 @@ func (c *session) role([][]byte) {
 	c.send(array{"slave", c.hostOf(master), master.Port, "connected", 0})
 }
 
-// wait counts replicas of Redis's kind, of which there are none.
-func (c *session) wait(args [][]byte) {
-	if _, ok := c.integer(args[1], notInteger); ok {
-		if _, ok := c.timeout(args[2]); ok {
-			c.reply.Int(0)
-		}
-	}
-}
-
 func (c *session) time([][]byte) {
 	now := c.server.options.Now()
 	c.reply.Array(2)
@@ -158,6 +149,7 @@ func (s *Server) totals() (total memory.Stats) {
 		total.Hits += stats.Hits
 		total.Misses += stats.Misses
 		total.Expired += stats.Expired
+		total.ExpiredFields += stats.ExpiredFields
 		total.Evicted += stats.Evicted
 	}
 	s.counters.peakBytes = max(s.counters.peakBytes, total.UsedBytes)

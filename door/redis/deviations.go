@@ -2,7 +2,7 @@ package redis
 
 import "strings"
 
-// deviations say where a command of this package differs from Redis 7.0. docs/reference/REDIS-COMMANDS.md lists them.
+// deviations say where a command of this package differs from Redis 7.2. docs/reference/REDIS-COMMANDS.md lists them.
 var deviations = map[string]string{
 	"acl|getuser":      "Knows only the connection's own user, and shows no password.",
 	"acl|list":         "Shows only the connection's own user.",
@@ -12,12 +12,11 @@ var deviations = map[string]string{
 	"bgsave":           "Same as SAVE.",
 	"client|list":      "Has no fd and events; qbuf, qbuf-free, argv-mem, obl and oll are 0. The same holds for CLIENT INFO.",
 	"client|no-evict":  "Changes nothing: clients are never evicted for memory.",
-	"client|pause":     "Keys go on expiring.",
+	"client|pause":     "Keys go on expiring, because no replica has to catch up.",
 	"client|reply":     "Refused inside MULTI.",
-	"client|setinfo":   "Accepted, as from Redis 7.2 on.",
-	"client|tracking":  "BCAST sends a message for each change instead of collecting keys. SWAPDB invalidates all keys. Read keys are forgotten once no client tracks.",
+	"client|tracking":  "SWAPDB invalidates all keys, and a script that reads also tracks its declared keys, so no cache stays stale. Read keys are forgotten once no client tracks.",
 	"cluster|nodes":    "Needs the [cluster listener](../keys/SHARDS.md#redis-cluster), as all of its group. The epoch is the shard's number.",
-	"command|docs":     "Has only groups and subcommands; the summary is the deviation from Redis.",
+	"command|docs":     "Has its own summaries, and no versions or complexities, which describe Redis.",
 	"command|info":     "Has no tips, and leaves keys that move to COMMAND GETKEYS. Commands that touch no data have fewer flags and categories.",
 	"config|get":       "Knows the parameters under [CONFIG](../keys/REDIS.md#config).",
 	"config|set":       "Memory, eviction and appendfsync apply to the selected database.",
@@ -26,22 +25,24 @@ var deviations = map[string]string{
 	"function|restore": "Takes only payloads from Varve; move libraries from Redis with FUNCTION LIST WITHCODE and FUNCTION LOAD.",
 	"hello":            "Its AUTH option is refused inside MULTI.",
 	"hotkeys|get":      "As in Valkey 9.2, but always on, and only for keys that stand out: see [HOT-KEYS.md](../keys/HOT-KEYS.md).",
-	"info":             "Has fewer fields, and avg_ttl is 0. maxmemory and maxmemory_policy are those of the selected database. used_memory_peak is the most that INFO has shown.",
+	"info":             "See [Monitoring](../keys/REDIS.md#monitoring).",
+	"latency|latest":   "Is empty, as LATENCY HISTORY is: SLOWLOG has the slow commands.",
 	"memory|stats":     "Has only totals.",
 	"memory|usage":     "Counts Varve's structures and ignores SAMPLES.",
-	"monitor":          "Shows a command before it runs, so EXEC precedes its commands. Leaves out AUTH and HELLO. Refused inside MULTI.",
+	"monitor":          "Leaves out AUTH and HELLO, which may hold passwords. Refused inside MULTI.",
 	"publish":          "A client that gets its own message gets it after the reply.",
 	"save":             "Syncs the log and writes no file. Other clients go on meanwhile.",
 	"script|load":      "The least recently used scripts are dropped beyond the [limits](../keys/REDIS.md#limits).",
 	"slowlog|get":      "Lists a script, but not the commands inside it. Leaves out AUTH, HELLO and CONFIG SET.",
-	"wait":             "Returns 0 at once. In a cluster every reply has already waited for a majority.",
+	"wait":             "In a cluster it returns at once with the replicas of a majority, because every reply has waited for those.",
+	"waitaof":          "Always waits for the fsync, which it starts itself. It counts replicas as WAIT does.",
 	"watch":            "Returns -BUSY while a script is busy.",
 }
 
 // clusterDisabled has the words that clients look for.
 const clusterDisabled = "This instance has cluster support disabled"
 
-// refused lists the commands of Redis 7.0 that Varve does not have, and why.
+// refused lists the commands of Redis 7.2 that Varve does not have, and why.
 var refused = []struct {
 	names  []string
 	reason string
@@ -51,12 +52,12 @@ var refused = []struct {
 		cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves restore-asking`),
 		"The command varve cluster manages nodes and slots"},
 	{strings.Fields("failover psync replconf replicaof sentinel slaveof sync"), "Nodes replicate with --cluster.join"},
-	{strings.Fields("acl|deluser acl|dryrun acl|load acl|log acl|save acl|setuser"), "Users and scopes are set in web.config.file"},
+	{strings.Fields("acl|deluser acl|dryrun acl|load acl|save acl|setuser"), "Users and scopes are set in web.config.file"},
 	{strings.Fields("config|rewrite"), "Lasting settings belong in the configuration file"},
 	{strings.Fields("shutdown"), "Stop the server with SIGTERM"},
 	{strings.Fields("migrate"), "Copy keys with a client"},
-	{strings.Fields("module"), "It cannot load modules"},
+	{strings.Fields("module|load module|loadex module|unload"), "It cannot load modules"},
 	{strings.Fields("command|getkeysandflags"), "Use COMMAND GETKEYS"},
-	{strings.Fields("latency memory|doctor memory|malloc-stats memory|purge"), "See SLOWLOG, INFO and /metrics"},
+	{strings.Fields("latency|doctor latency|graph memory|doctor memory|malloc-stats memory|purge"), "See SLOWLOG, INFO and /metrics"},
 	{strings.Fields("debug lolwut pfdebug pfselftest script|debug"), "The command belongs to the internals of Redis"},
 }

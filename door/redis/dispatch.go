@@ -22,10 +22,13 @@ const (
 func (c *session) process(mayWait bool) {
 	s, l := c.server, &c.link
 	s.current = c
+	consumed := l.consumed
 	if l.more = c.runRequests(mayWait); !l.more {
 		c.delay.Release()
 	}
 	s.current = nil
+	c.about.idleSeconds = 0
+	s.counters.traffic.total.inputBytes += int64(l.consumed - consumed)
 	c.settleMemory()
 	if !l.more && !c.closing && len(l.pending()) > inputBytesMax {
 		c.failAndClose(reasonInput, fmt.Sprintf("ERR Protocol error: waiting requests exceed the limit of %d MiB", inputBytesMax>>20))
@@ -33,6 +36,7 @@ func (c *session) process(mayWait bool) {
 	if l.last = c.closing; s.scripts.busy && c.out.received {
 		return // the output holds messages of a script whose writes are not logged yet
 	}
+	s.counters.traffic.total.outputBytes += int64(len(c.out.Buf))
 	l.sending, c.out.Buf = c.out.Buf, l.sending
 	l.sendingHeld, c.held.output = c.held.output, l.sendingHeld
 	l.ticket, c.out.ticket = c.out.ticket, space.Ticket{}
@@ -63,7 +67,8 @@ func (c *session) runRequests(mayWait bool) (more bool) {
 			s.prefetch.load(c)
 		}
 		cmd, refusal := s.commands.resolve(l.parser.Args)
-		if c.pausedFor(cmd) {
+		if refusal == "" && c.pausedFor(cmd) && !c.passesPause(cmd, l.parser.Args) {
+			c.about.paused = true
 			break
 		} else if c.waitsFor(cmd) {
 			if l.rounds = 0; !mayWait {
@@ -152,6 +157,7 @@ func (c *session) awaitKeys(cmd *command) {
 func (c *session) answer(cmd *command, args [][]byte, refusal string, now time.Duration) time.Duration {
 	s, start := c.server, len(c.out.Buf)
 	c.about.command, c.about.active = cmd.Name, now
+	c.about.paused = false
 	if refusal == "" {
 		refusal = c.refusal(cmd, args)
 	}
@@ -169,16 +175,28 @@ func (c *session) answer(cmd *command, args [][]byte, refusal string, now time.D
 	}
 	c.held.endWait()
 	if c.out.off || c.out.skip > 0 {
-		c.out.Buf, c.out.skip = c.out.Buf[:start], max(0, c.out.skip-1)
+		c.dropReply(cmd, start)
 	}
 	if c.tracking.caching && !c.transaction.open && !strings.HasPrefix(cmd.Name, "client|") {
 		c.tracking.caching = false
 	}
-	if len(s.ready) > 0 && !s.scripts.busy {
+	if len(s.ready)+len(s.tracking.pending) > 0 && !s.scripts.busy {
 		s.serveBlocked()
+		s.broadcastChanges()
 	}
 	c.appendDeferred()
 	return now
+}
+
+// dropReply obeys CLIENT REPLY.
+func (c *session) dropReply(cmd *command, start int) {
+	c.out.skip = max(0, c.out.skip-1)
+	if c.blocked != nil {
+		c.blocked.silent = true
+	}
+	if !cmd.has(confirms) || c.transaction.open || len(c.out.Buf) > start && c.out.Buf[start] == '-' {
+		c.out.Buf = c.out.Buf[:start]
+	}
 }
 
 func (c *session) appendDeferred() {
@@ -197,7 +215,7 @@ func (c *session) refusal(cmd *command, args [][]byte) string {
 	case c.transaction.open && cmd.has(notInMulti):
 		return notInTransaction
 	case !c.permits(cmd, args):
-		return noPermission(cmd)
+		return c.denyCommand(cmd)
 	case c.server.scripts.busy && !cmd.has(whileBusy):
 		return c.server.scripts.busyError()
 	case !c.out.RESP3 && c.subscribed() && !cmd.has(whileSubscribed):
@@ -211,6 +229,7 @@ func (c *session) refusal(cmd *command, args [][]byte) string {
 
 func (c *session) refuse(cmd *command, args [][]byte, refusal string) {
 	cmd.counts.rejected++
+	c.server.counters.countError([]byte(refusal))
 	switch {
 	case is(args[0], "post") || is(args[0], "host:"):
 		// A web page could otherwise send commands in the body of a request.
@@ -227,7 +246,7 @@ func (c *session) runTimed(cmd *command, args [][]byte, start time.Duration) tim
 	s := c.server
 	c.run(cmd, args)
 	end := s.uptime()
-	cmd.counts.duration += end - start
+	cmd.observe(end - start)
 	if limit := s.settings.slowMicroseconds; limit >= 0 && (end-start).Microseconds() >= limit && !cmd.has(secret) && cmd.Name != "exec" {
 		c.logSlow(c.shown(cmd, args), end-start)
 	}
@@ -236,7 +255,7 @@ func (c *session) runTimed(cmd *command, args [][]byte, start time.Duration) tim
 
 // run runs a permitted command of a client, a transaction or a script.
 func (c *session) run(cmd *command, args [][]byte) {
-	if len(c.server.clients.monitors) > 0 {
+	if len(c.server.clients.monitors) > 0 && cmd.Name != "exec" {
 		c.showToMonitors(cmd, c.shown(cmd, args))
 	}
 	c.checkOutput()
@@ -254,8 +273,10 @@ func (c *session) run(cmd *command, args [][]byte) {
 	if c.held.wanted > 0 {
 		return
 	}
+	c.server.counters.traffic.total.commands++
 	if cmd.counts.calls++; len(c.reply.Buf) > start && c.reply.Buf[start] == '-' {
 		cmd.counts.failed++
+		c.server.counters.countError(c.reply.Buf[start+1:])
 	}
 }
 
@@ -304,6 +325,8 @@ func (c *session) execute(cmd *command, args [][]byte) memory.Outcome {
 		}
 	}
 	call.Args, call.Reply, call.Stamp, call.CanBlock, call.Retry = args, c.reply, set.Stamp(), !c.nested, c.blocked != nil
+	call.NoTouch = c.about.noTouch
+	call.InScript = c == c.server.scripts.run.session
 	outcome := db.Exec(cmd.data, call)
 	if db.TakeTopicUse() {
 		set.RequireSync()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/door/redis/usage"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/memory"
 )
@@ -55,6 +56,34 @@ func TestListsAgreeWithTheTable(t *testing.T) {
 	}
 }
 
+// leastWords counts the words of the shortest request.
+func leastWords(arguments ...usage.Argument) (n int) {
+	for _, a := range arguments {
+		switch {
+		case a.Optional:
+		case a.Type == "oneof":
+			n += leastWords(slices.MinFunc(a.Arguments, func(x, y usage.Argument) int { return leastWords(x) - leastWords(y) }))
+		case a.Type == "block":
+			n += leastWords(a.Arguments...)
+		default:
+			n += 1 + oneIf(a.Token != "" && a.Type != "pure-token")
+		}
+	}
+	return n
+}
+
+func TestEachCommandHasAUsageThatFitsItsArity(t *testing.T) {
+	f := start(t, Options{})
+	for _, cmd := range f.commands.sorted {
+		described := usage.Lookup(cmd.Name)
+		words := 1 + strings.Count(cmd.Name, "|") + leastWords(described.Arguments...)
+		if described.Summary == "" || cmd.children == nil && words != max(cmd.Arity, -cmd.Arity) {
+			t.Errorf("usage/commands.txt: %s has the summary %q and %d words, for the arity %d", cmd.Name, described.Summary, words, cmd.Arity)
+		}
+	}
+	f.dial().Expect(`"Delete keys." "group" "generic" "arguments" *[*["name" "key" "type" "key" "flags" *[+multiple]]]`, "COMMAND", "DOCS", "del")
+}
+
 func commandReference(table *commandTable) string {
 	list := func(names ...string) string { return "`" + spelled(strings.Join(names, "`, `")) + "`" }
 	groups, differing := map[string][]string{}, map[string][]string{}
@@ -77,16 +106,16 @@ func commandReference(table *commandTable) string {
 		text += fmt.Sprintf("| %s | %s |\n", group, list(groups[group]...))
 	}
 	text += "\nThese need the scope `admin`: " + list(admin...) + ".\n"
-	text += "\nThese data commands need `write` without `read`, except for `SET … GET` and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
+	text += "\nThese data commands need `write` without `read`, except for `SET` with `GET` or a comparison, and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
 	text += "\n## Replicated databases\n\nA [replicated database](../keys/REPLICATED.md#redis-clients) takes these writes: " +
 		list(replicatedWrites...) + ". It refuses `ZADD … INCR`.\n\nIt takes all reads except " + list(refusedReads...) + ".\n"
-	text += "\n## Deviations from Redis 7.0\n\n- " + strings.Join(memory.Deviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
+	text += "\n## Deviations from Redis 7.2\n\n- " + strings.Join(memory.Deviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
 	for _, cmd := range table.sorted {
 		if names := differing[cmd.Deviation]; cmd.Deviation != "" && names[0] == cmd.Name {
 			text += fmt.Sprintf("| %s | %s |\n", list(names...), cmd.Deviation)
 		}
 	}
-	text += "\n## Refused commands\n\nCommands of later Redis versions and of modules get `ERR unknown command` with their name.\n\n| Commands | The error says |\n|---|---|\n"
+	text += "\n## Refused commands\n\nOther commands of later Redis versions and of modules get `ERR unknown command` with their name.\n\n| Commands | The error says |\n|---|---|\n"
 	for _, r := range refused {
 		text += fmt.Sprintf("| %s | %s |\n", list(r.names...), r.reason)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varve-db/varve/door/redis/usage"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/glob"
 )
@@ -66,11 +67,32 @@ func documentCommands(commands []*command) (documented pairs) {
 		if cmd == nil {
 			continue
 		}
-		entry := pairs{"summary", cmd.Deviation, "group", cmd.Group}
+		described := usage.Lookup(cmd.Name)
+		entry := pairs{"summary", described.Summary, "group", cmd.Group}
+		if described.Arguments != nil {
+			entry = append(entry, "arguments", documentArguments(described.Arguments))
+		}
 		if cmd.children != nil {
 			entry = append(entry, "subcommands", documentCommands(cmd.children))
 		}
 		documented = append(documented, cmd.Name, entry)
+	}
+	return documented
+}
+
+func documentArguments(arguments []usage.Argument) (documented array) {
+	for _, a := range arguments {
+		entry := pairs{"name", a.Name, "type", a.Type}
+		if a.Token != "" {
+			entry = append(entry, "token", a.Token)
+		}
+		if flags := flagNames([]flag{{"optional", a.Optional}, {"multiple", a.Multiple}}); flags != nil {
+			entry = append(entry, "flags", statusSet(flags))
+		}
+		if a.Arguments != nil {
+			entry = append(entry, "arguments", documentArguments(a.Arguments))
+		}
+		documented = append(documented, entry)
 	}
 	return documented
 }
@@ -117,9 +139,8 @@ func (c *session) help(args [][]byte) {
 	parent := c.server.commands.byName[lower(args[0])]
 	lines := []string{spelled(parent.Name) + " <subcommand> [<arg> ...]. Subcommands are:"}
 	for _, cmd := range parent.children {
-		if lines = append(lines, spelled(cmd.Name[len(parent.Name)+1:])); cmd.Deviation != "" {
-			lines = append(lines, "    "+cmd.Deviation)
-		}
+		text := strings.TrimSpace(usage.Lookup(cmd.Name).Summary + " " + cmd.Deviation)
+		lines = append(lines, spelled(cmd.Name[len(parent.Name)+1:]), "    "+text)
 	}
 	sendEach(lines, c.reply.Array, c.reply.Simple)
 }

@@ -37,8 +37,8 @@ type eventLoops struct {
 
 type eventLoop struct {
 	server        *Server
-	epoll, signal int // descriptors
-	members       map[int32]*member
+	epoll, signal int       // descriptors
+	members       []*member // by descriptor; the signal has a nil
 	round         []*member
 
 	mu       sync.Mutex
@@ -116,7 +116,7 @@ func (e *eventLoops) loopFor(c *session) (*eventLoop, error) {
 	if e.loops[i] == nil {
 		epoll, epollErr := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 		signal, signalErr := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
-		loop := &eventLoop{server: c.server, epoll: epoll, signal: signal, members: map[int32]*member{}}
+		loop := &eventLoop{server: c.server, epoll: epoll, signal: signal, members: make([]*member, signal+1)}
 		if err := errors.Join(epollErr, signalErr, loop.watch(signal)); err != nil {
 			loop.close()
 			return nil, err
@@ -204,7 +204,8 @@ func (e *eventLoop) takePoked() bool {
 		case closed || !m.joined && e.watch(m.fd) != nil:
 			e.giveBack(m)
 		default:
-			m.joined, e.members[int32(m.fd)] = true, m
+			e.members = append(e.members, make([]*member, max(m.fd+1-len(e.members), 0))...)
+			m.joined, e.members[m.fd] = true, m
 			e.schedule(m)
 		}
 	}
@@ -235,10 +236,12 @@ func (e *eventLoop) answer() {
 	s, round := e.server, slices.DeleteFunc(e.round, func(m *member) bool { return m.left })
 	s.lock()
 	for group := range slices.Chunk(round, memory.PrefetchMax) {
-		for _, m := range group {
-			s.prefetch.collect(m.session, 1)
+		if len(group) > 1 {
+			for _, m := range group {
+				s.prefetch.collect(m.session, 1)
+			}
+			s.prefetch.load(group[0].session)
 		}
-		s.prefetch.load(group[0].session)
 		for _, m := range group {
 			m.process(false)
 		}
@@ -267,7 +270,9 @@ func (e *eventLoop) answer() {
 
 func (e *eventLoop) giveBack(m *member) {
 	_ = unix.EpollCtl(e.epoll, unix.EPOLL_CTL_DEL, m.fd, nil) // fails if it never joined
-	delete(e.members, int32(m.fd))
+	if m.joined {
+		e.members[m.fd] = nil
+	}
 	m.left = true
 	close(m.returned)
 }

@@ -1,6 +1,10 @@
 package redis
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"bytes"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 type disconnectReason int
 
@@ -11,14 +15,36 @@ const (
 	reasonOutput
 	reasonLog
 	reasonPanic
+	reasonIdle
 )
 
-var reasonNames = [...]string{"clients", "protocol", "input", "output", "log", "panic"}
+var reasonNames = [...]string{"clients", "protocol", "input", "output", "log", "panic", "idle"}
 
 type counters struct {
 	connections, authFailures, limited int64
 	disconnects                        [len(reasonNames)]int64
 	peakBytes                          int64
+	traffic                            trafficMeter
+	errors                             map[string]*int64 // by code
+}
+
+// countError counts an error reply by its first word. Scripts invent codes, so those beyond the
+// bounds count as ERR.
+func (n *counters) countError(text []byte) {
+	const codesMax, codeBytesMax = 128, 32
+	text = text[:min(len(text), codeBytesMax)]
+	end := bytes.IndexFunc(text, func(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' })
+	code := []byte("ERR")
+	if end > 0 && text[end] == ' ' && (len(n.errors) < codesMax || n.errors[string(text[:end])] != nil) {
+		code = text[:end]
+	}
+	if n.errors == nil {
+		n.errors = map[string]*int64{}
+	}
+	if n.errors[string(code)] == nil {
+		n.errors[string(code)] = new(int64)
+	}
+	*n.errors[string(code)]++
 }
 
 // Stats are a Server's totals.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/door/redis/script"
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/reply"
 )
@@ -54,6 +55,7 @@ type scriptRun struct {
 	inTransaction       bool
 	allowOOM, overdrawn bool
 	wrote, slow, killed bool
+	untracked           [][]byte // declared keys that the first read adds to client tracking
 }
 
 // invocation is EVAL, FCALL or one of their variants.
@@ -72,6 +74,7 @@ func (h *scripting) environment() script.Environment {
 	return script.Environment{
 		Host: h, Logger: h.server.options.Logger, Seed: uint32(h.server.set.Stamp().Seed),
 		Hold: h.hold, CacheBytesMax: int(min(h.server.clients.memory.use.Limit()/cacheShare, math.MaxInt32)),
+		MemoryMax: h.server.clients.memory.scriptBytesMax(), Clock: platform.ProcessorTime,
 	}
 }
 
@@ -91,6 +94,20 @@ func (h *scripting) byName(name []byte) (*script.Script, error) {
 		return found, nil
 	}
 	return nil, script.Error("ERR Function not found")
+}
+
+// onlyReads reports whether the request runs a script or function with the flag no-writes.
+func (h *scripting) onlyReads(cmd *command, request [][]byte) bool {
+	var found *script.Script
+	switch cmd.Name {
+	case "eval":
+		return script.DeclaredFlags(request[1])&script.NoWrites != 0
+	case "evalsha":
+		found = h.cache.Lookup(request[1])
+	case "fcall":
+		found = h.functions[lower(request[1])]
+	}
+	return found != nil && found.Flags&script.NoWrites != 0
 }
 
 func splitKeys(request [][]byte, badNumber string) (keys, args [][]byte, problem string) {
@@ -127,6 +144,7 @@ func (how invocation) handle(c *session, request [][]byte) {
 	how.readOnly = how.readOnly || found.Flags&script.NoWrites != 0
 	h.run = scriptRun{invocation: how, session: c, script: found, request: request, allowOOM: found.Flags&script.Declared != 0 || c.nested && len(c.transaction.growing) > 0}
 	h.run.inTransaction = c.nested
+	h.run.untracked = keys
 	database, nested := c.database, c.nested
 	defer func() { c.database, c.nested, c.reply, h.run = database, nested, &c.out.Writer, scriptRun{} }()
 	c.nested = true
@@ -160,6 +178,7 @@ func (h *scripting) Call(args [][]byte, out *reply.Writer) {
 	case !cmd.has(inScripts):
 		out.Error("ERR This Redis command is not allowed from script")
 	case !c.permits(cmd, args):
+		c.denyCommand(cmd)
 		out.Error("ERR The user executing the script can't run this command or subcommand")
 	case r.readOnly && (cmd.has(needsWrite) || cmd.Flags&memory.MayReplicate != 0):
 		out.Error("ERR Write commands are not allowed from read-only scripts.")
@@ -178,6 +197,7 @@ func (h *scripting) Call(args [][]byte, out *reply.Writer) {
 		return
 	}
 	cmd.counts.rejected++
+	h.server.counters.countError(out.Buf[min(1, len(out.Buf)):])
 }
 
 // Permits answers redis.acl_check_cmd.

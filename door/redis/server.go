@@ -22,6 +22,11 @@ type Options struct {
 	// Authenticate checks credentials. It gets an empty user and password for each
 	// new connection: if it accepts those, no AUTH is needed. Nil allows everything.
 	Authenticate func(user, password string, remote net.Addr) (door.Rights, bool)
+	// KnowsUser reports whether a user exists. Nil knows only the default user.
+	KnowsUser func(name string) bool
+	// Confirming returns how many replicas have each acknowledged write. It is called under the lock.
+	// Nil means a single node.
+	Confirming func() (replicas int, clustered bool)
 	// ClientsMax bounds the connections; the default is 10,000.
 	ClientsMax int
 	// SlowerThan is the duration from which a command is slow; the default is 10 ms.
@@ -103,6 +108,12 @@ func New(set *space.Set, options Options) *Server {
 	if options.Authenticate == nil {
 		options.Authenticate = func(string, string, net.Addr) (door.Rights, bool) { return door.Read | door.Write | door.Admin, true }
 	}
+	if options.KnowsUser == nil {
+		options.KnowsUser = func(name string) bool { return name == defaultUser }
+	}
+	if options.Confirming == nil {
+		options.Confirming = func() (int, bool) { return 0, false }
+	}
 	s := &Server{set: set, options: options, started: time.Now(), commands: newCommandTable(), closed: make(chan struct{})}
 	s.clients.memory = sharedMemory{use: options.Memory, account: options.Memory.Lasting(), growing: make(chan struct{}, 1)}
 	s.clients.byID = map[int64]*session{}
@@ -115,6 +126,7 @@ func New(set *space.Set, options Options) *Server {
 	s.scripts.open(s)
 	s.installHooks()
 	set.AfterExpiry(func() {
+		s.upkeep(s.uptime())
 		s.serveBlocked()
 		s.wakeReceivers()
 	})
@@ -181,6 +193,7 @@ func (s *Server) unlock() (ticket space.Ticket) {
 
 // wakeReceivers lets sessions send what this hold gave them, once its writes are safe.
 func (s *Server) wakeReceivers() {
+	s.broadcastChanges()
 	if len(s.clients.receivers) == 0 {
 		return
 	}

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ const (
 	inputBytesMax = 128 << 20
 	// batchBytesMax is the size of replies at which a pipeline pauses to send them.
 	batchBytesMax = 1 << 20
-	// backlogBytesMax is how far a subscriber may fall behind.
+	// backlogBytesMax is how far a subscriber may fall behind, unless CONFIG SET changes it.
 	backlogBytesMax = 32 << 20
 	// namesBytesMax bounds watched keys, subscriptions and tracked prefixes together.
 	namesBytesMax   = 64 << 20
@@ -50,11 +51,14 @@ type session struct {
 
 // description is what CLIENT LIST shows.
 type description struct {
-	id                     int64
-	address, localAddress  string
-	name, library, version string
-	connected, active      time.Duration // as Server.uptime
-	command                string
+	id                           int64
+	address, localAddress        string
+	name, library, version       string
+	connected, active            time.Duration // as Server.uptime
+	command                      string
+	idleSeconds                  int64 // counted by closeIdle
+	paused                       bool  // its next command waits for the end of a pause
+	unixSocket, noTouch, noEvict bool
 }
 
 // output is what a session has yet to hand to its link.
@@ -71,18 +75,23 @@ type output struct {
 // messages returns the writer for a message that no request asked for.
 func (c *session) messages() *reply.Writer {
 	s, w := c.server, &c.out.Writer
+	limit := s.settings.backlogBytes
 	if c == s.current || c == s.scripts.run.session || c.closing {
 		w = &c.out.deferred
 		w.RESP3 = c.out.RESP3
+		limit = backlogBytesMax // the budget is not charged for this writer
 	} else {
 		c.markReceived()
 	}
-	if len(w.Buf) > backlogBytesMax {
+	if limit > 0 && int64(len(w.Buf)) > limit {
 		w.Buf = w.Buf[:0]
-		c.cutOff(reasonOutput, fmt.Sprintf("more than %d MiB of messages are unread", backlogBytesMax>>20))
+		c.cutOff(reasonOutput, fmt.Sprintf("more than %.4g MiB of messages are unread", float64(limit)/(1<<20)))
 	}
 	return w
 }
+
+// waiting reports whether a command of the session is blocked or paused.
+func (c *session) waiting() bool { return c.blocked != nil || c.about.paused }
 
 func (c *session) markReceived() {
 	if !c.out.received {
@@ -109,6 +118,7 @@ func (c *session) disconnect() {
 func (c *session) unlocked(work func()) {
 	s := c.server
 	s.current = nil
+	c.about.idleSeconds = math.MinInt64 // until process ends
 	ticket := s.unlock()
 	defer func() {
 		s.lock()

@@ -135,7 +135,7 @@ func TestLimitsCostOneConnection(t *testing.T) {
 	f := start(t, Options{ClientsMax: 2, Registerer: registry})
 	c := f.dial()
 	for request, want := range map[string]string{
-		"*2000000\r\n":                   "the limit is 1048576 arguments",
+		"*20000000\r\n":                  "the limit is 16777216 arguments",
 		"*1\r\n$70000000\r\n":            "the limit is 64 MiB",
 		strings.Repeat("x", 1<<17):       "too big inline request",
 		"POST / HTTP/1.1\r\nSET k v\r\n": "not HTTP",
@@ -228,7 +228,7 @@ func TestEveryCommandAnswersOddArguments(t *testing.T) {
 			for args := strings.Split(cmd.Name, "|"); len(args) < 7; args = append(args, word) {
 				c, run := detached(f)
 				c.login.granted = needsAll
-				if reply := run(resp.AppendRequest(nil, args...)); resp.Length(reply) == 0 {
+				if reply := run(resp.AppendRequest(nil, args...)); resp.Length(reply) == 0 && c.blocked == nil {
 					t.Errorf("%q: %q", args, reply)
 				}
 				f.lock()

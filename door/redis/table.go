@@ -26,6 +26,7 @@ const (
 	waits  // it may release or yield the lock, so no event loop runs it
 	secret // its arguments may hold a password
 	runsScript
+	confirms   // its replies are pushes, which CLIENT REPLY does not drop
 	countsKeys // of all databases, the replicated ones included
 
 	needsAll = needsRead | needsWrite | needsAdmin
@@ -36,13 +37,14 @@ type handler func(c *session, args [][]byte)
 // command is a data command of model/memory or one of this package.
 type command struct {
 	memory.Command
-	data     *memory.Command
-	handle   handler
-	guard    guard // may be nil
-	traits   traits
-	children []*command
-	counts   commandCounts
-	atReset  commandCounts // INFO subtracts these; metrics never go back
+	data      *memory.Command
+	handle    handler
+	guard     guard // may be nil
+	traits    traits
+	children  []*command
+	counts    commandCounts
+	atReset   commandCounts // INFO subtracts these; metrics never go back
+	latencies *latencies    // nil before the first call
 }
 
 type commandCounts struct {

@@ -3,7 +3,9 @@ package redis
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/reply"
@@ -14,6 +16,8 @@ const (
 	trackedBytesMax = 128 << 20
 	readerBytes     = 8
 	prefixesMax     = 1000
+	// collectedBytesMax bounds the keys that all sessions with BCAST collect. Beyond it they are sent early.
+	collectedBytesMax = 4 << 20
 )
 
 // trackingTable knows which clients may have cached which keys, of any database.
@@ -24,6 +28,9 @@ type trackingTable struct {
 	bytes     int
 	keys      [][]byte // scratch
 	flushing  bool     // a command that replaces several databases sends one message
+
+	pending      []*session // have collected keys
+	changedBytes int
 }
 
 type trackingOptions struct {
@@ -32,6 +39,7 @@ type trackingOptions struct {
 	redirect                             int64
 	redirectBroken                       bool
 	prefixes                             [][]byte
+	changed                              map[string]struct{} // by the running command, with BCAST
 }
 
 func (c *session) trackKeys(cmd *command, args [][]byte) {
@@ -43,6 +51,10 @@ func (c *session) trackKeys(cmd *command, args [][]byte) {
 		t.readers = map[string][]int64{}
 	}
 	t.keys = cmd.data.Keys(t.keys[:0], args)
+	if run := &c.server.scripts.run; run.session == c {
+		t.keys = append(t.keys, run.untracked...)
+		run.untracked = nil
+	}
 	for _, key := range t.keys {
 		readers := t.readers[string(key)]
 		if i, found := slices.BinarySearch(readers, c.about.id); !found {
@@ -65,10 +77,50 @@ func (s *Server) invalidate(key []byte) {
 	}
 	for _, c := range s.tracking.broadcast {
 		if slices.ContainsFunc(c.tracking.prefixes, func(prefix []byte) bool { return bytes.HasPrefix(key, prefix) }) {
-			c.sendInvalidation(key, s.current)
+			c.collectChange(key)
 		}
 	}
 	s.invalidateReaders(key, s.current)
+}
+
+func (c *session) collectChange(key []byte) {
+	t, o := &c.server.tracking, &c.tracking
+	if _, collected := o.changed[string(key)]; collected || o.noLoop && c == c.server.current {
+		return
+	}
+	if o.changed == nil {
+		o.changed = map[string]struct{}{}
+		t.pending = append(t.pending, c)
+	}
+	o.changed[string(key)] = struct{}{}
+	if t.changedBytes += len(key) + nameOverhead; t.changedBytes > collectedBytesMax {
+		c.server.broadcastChanges()
+	}
+}
+
+// broadcastChanges sends the collected keys, in one message for each prefix.
+func (s *Server) broadcastChanges() {
+	t := &s.tracking
+	for _, c := range t.pending {
+		keys := slices.Sorted(maps.Keys(c.tracking.changed))
+		c.tracking.changed = nil
+		for _, prefix := range c.tracking.prefixes { // they are sorted too
+			n := 0
+			for n < len(keys) && strings.HasPrefix(keys[n], string(prefix)) {
+				n++
+			}
+			if n == 0 {
+				continue
+			}
+			if w := c.beginInvalidation(); w != nil {
+				sendEach(keys[:n], w.Array, w.BulkString)
+			}
+			keys = keys[n:]
+		}
+	}
+	clear(t.pending)
+	t.pending = t.pending[:0]
+	t.changedBytes = 0
 }
 
 func (s *Server) invalidateReaders(key []byte, writer *session) {
@@ -224,6 +276,7 @@ func (c *session) startTracking(wanted trackingOptions) {
 	prefixes := append(wanted.prefixes, c.tracking.prefixes...)
 	slices.SortFunc(prefixes, bytes.Compare)
 	wanted.on, wanted.caching, wanted.prefixes = true, c.tracking.caching, slices.CompactFunc(prefixes, bytes.Equal)
+	wanted.changed = c.tracking.changed
 	c.tracking = wanted
 }
 

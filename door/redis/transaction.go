@@ -67,12 +67,15 @@ func (c *session) queue(cmd *command, args [][]byte) {
 		}
 	}
 	t.requests, t.count = resp.AppendRequest(t.requests, args...), t.count+1
-	t.waits, t.writes = t.waits || cmd.has(waits), t.writes || cmd.mayWrite()
+	t.waits, t.writes = t.waits || cmd.has(waits), t.writes || cmd.mayWrite() && !c.server.scripts.onlyReads(cmd, args)
 	c.reply.Simple("QUEUED")
 }
 
-func (c *session) exec([][]byte) {
+func (c *session) exec(args [][]byte) {
 	s, t := c.server, &c.transaction
+	if len(s.clients.monitors) > 0 {
+		defer c.showToMonitors(s.commands.byName["exec"], args)
+	}
 	if !t.open {
 		c.reply.Error("ERR EXEC without MULTI")
 		return

@@ -9,9 +9,9 @@ import (
 
 func nativeCodes(syscall.Errno) []syscall.Errno { return nil }
 
-// ProcessorTime returns the user and system time of this process so far.
-func ProcessorTime() (time.Duration, error) {
+// ProcessorTimes returns the user and the system time of this process so far.
+func ProcessorTimes() (user, system time.Duration, err error) {
 	var usage syscall.Rusage
-	err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), err
+	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano()), time.Duration(usage.Stime.Nano()), err
 }

@@ -27,11 +27,11 @@ func nativeCodes(errno syscall.Errno) []syscall.Errno {
 	return nil
 }
 
-// ProcessorTime returns the user and system time of this process so far.
-func ProcessorTime() (time.Duration, error) {
+// ProcessorTimes returns the user and the system time of this process so far.
+func ProcessorTimes() (time.Duration, time.Duration, error) {
 	var created, exited, kernel, user windows.Filetime
 	err := windows.GetProcessTimes(windows.CurrentProcess(), &created, &exited, &kernel, &user)
-	return elapsed(kernel) + elapsed(user), err
+	return elapsed(user), elapsed(kernel), err
 }
 
 func elapsed(t windows.Filetime) time.Duration {

@@ -2,13 +2,14 @@ package resp
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 )
 
 // Limits of a request.
 const (
-	ArgumentsMax     = 1 << 20
+	ArgumentsMax     = 1 << 24
 	ArgumentBytesMax = 64 << 20
 	LineBytesMax     = 64 << 10
 
@@ -28,6 +29,8 @@ type Parser struct {
 	Args [][]byte
 	// Guest applies the smaller limits of a client that has not authenticated.
 	Guest bool
+	// CountMax replaces ArgumentsMax if it is not 0.
+	CountMax int
 
 	// Wanted is the least length of an incomplete request, as far as its headers have told.
 	Wanted int
@@ -57,8 +60,8 @@ func (p *Parser) Next(input []byte) (int, error) {
 		return 0, nil
 	case !ok:
 		return 0, ProtocolError("invalid multibulk length")
-	case count > ArgumentsMax:
-		return 0, ProtocolError(fmt.Sprintf("invalid multibulk length: the limit is %d arguments", ArgumentsMax))
+	case count > cmp.Or(p.CountMax, ArgumentsMax):
+		return 0, ProtocolError(fmt.Sprintf("invalid multibulk length: the limit is %d arguments", cmp.Or(p.CountMax, ArgumentsMax)))
 	case count > guestArgumentsMax && p.Guest:
 		return 0, ProtocolError("unauthenticated multibulk length")
 	}

@@ -9,10 +9,12 @@ import (
 	"github.com/varve-db/varve/door/redis/lua"
 )
 
-// Limits of each of a Cache's two queues.
 const (
+	// These limit the scripts from EVAL. Only Environment.CacheBytesMax limits loaded ones.
 	cachedScriptsMax = 10_000
 	cachedBytesMax   = 8 << 20
+	// entryBytes is what a script takes beside its code.
+	entryBytes = 512
 )
 
 // Cache holds compiled scripts and drops the least recently used. Scripts from
@@ -21,6 +23,7 @@ type Cache struct {
 	interpreter       *interpreter
 	byName, bySource  map[string]*cached
 	evaluated, loaded queue
+	evicted           int
 }
 
 type queue struct {
@@ -44,6 +47,9 @@ func NewCache(environment Environment) *Cache {
 
 // Len returns the number of scripts.
 func (c *Cache) Len() int { return len(c.byName) }
+
+// Evicted returns the number of scripts that were dropped for a limit.
+func (c *Cache) Evicted() int { return c.evicted }
 
 // Held returns the bytes that Environment.Hold was told of for the cache and its scripts.
 func (c *Cache) Held() int {
@@ -80,7 +86,7 @@ func (c *Cache) Compile(source []byte, load bool) (*Script, error) {
 		if err != nil {
 			return nil, Error("ERR Error compiling script (new function): " + err.Error())
 		}
-		entry.compiledBytes = bytes
+		entry.compiledBytes = bytes + entryBytes
 		entry.Script = Script{Name: sha1Hex(source), Flags: flags, interpreter: c.interpreter, body: body}
 	}
 	if load {
@@ -99,10 +105,21 @@ func (c *Cache) insert(entry *cached) {
 	entry.place = q.order.PushBack(entry)
 	q.bytes += len(entry.source)
 	q.compiledBytes += entry.compiledBytes
-	most := c.interpreter.CacheBytesMax
-	for q.order.Len() > 1 && (q.bytes > cachedBytesMax || q.order.Len() > cachedScriptsMax || most > 0 && q.compiledBytes > most) {
+	for q.order.Len() > 1 && c.overfull(q) {
 		c.remove(q.order.Front().Value.(*cached))
+		c.evicted++
 	}
+}
+
+func (c *Cache) overfull(q *queue) bool {
+	most := c.interpreter.CacheBytesMax
+	switch {
+	case most > 0 && q.compiledBytes > most:
+		return true
+	case most > 0 && q == &c.loaded:
+		return false
+	}
+	return q.bytes > cachedBytesMax || q.order.Len() > cachedScriptsMax
 }
 
 func (c *Cache) remove(entry *cached) {

@@ -7,6 +7,9 @@ import (
 	"github.com/varve-db/varve/door/redis/lua"
 )
 
+// jsonLibraryBytes is about what a table of cjson.new takes.
+const jsonLibraryBytes = 2 << 10
+
 // jsonOptions are the settings of cjson. A script's changes end with its run.
 type jsonOptions struct {
 	precision, encodeDepth, decodeDepth int
@@ -22,6 +25,10 @@ var jsonDefaults = jsonOptions{
 
 func (o *jsonOptions) library() *lua.Table {
 	library := lua.Library(map[string]lua.Native{
+		"new": func(c lua.Call) int {
+			c.Charge(jsonLibraryBytes)
+			return c.Return(new(jsonDefaults).library().Value())
+		},
 		"decode": o.decode,
 		"encode": func(c lua.Call) int {
 			c.Check(len(c.Args) == 1, 1, "expected 1 argument")

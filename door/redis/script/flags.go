@@ -1,6 +1,7 @@
 package script
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 )
@@ -51,6 +52,12 @@ func cutShebang(source string) (words []string, code string) {
 	}
 	line, _, _ := strings.Cut(source, "\n")
 	return strings.Fields(line), source[len(line):]
+}
+
+// DeclaredFlags returns the flags in the first line of a script, or none if that line is wrong.
+func DeclaredFlags(source []byte) Flags {
+	flags, _, _ := scriptFlags(string(source[:bytes.IndexByte(source, '\n')+1])) // Compile reports the error
+	return flags
 }
 
 func scriptFlags(source string) (Flags, string, error) {

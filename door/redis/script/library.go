@@ -46,11 +46,11 @@ func LoadLibrary(environment Environment, source string) (*Library, error) {
 	whileRunning := in.state.Globals.Field("redis")
 	whileLoading := in.withLogging(map[string]lua.Native{"register_function": in.register})
 	whileLoading.SetMetatable(strict())
-	in.state.Globals.SetField("redis", whileLoading.Value())
+	in.setServerTable(whileLoading.Value())
 	in.loading = library
 	err = in.state.Run(func() { in.state.Invoke(body) })
 	in.loading = nil
-	in.state.Globals.SetField("redis", whileRunning)
+	in.setServerTable(whileRunning)
 	if failure, ok := errors.AsType[*lua.Error](err); ok {
 		return nil, Error("ERR Error registering functions: " + errorText(failure.Value))
 	} else if len(library.Functions) == 0 {

@@ -3,16 +3,19 @@ package script
 import (
 	"context"
 	"log/slog"
+	"math"
+	"strconv"
 	"strings"
 
 	"github.com/varve-db/varve/door/redis/lua"
+	"github.com/varve-db/varve/model/memory/reply"
 )
 
 // RedisVersion is the release of Redis whose behaviour the server follows.
-const RedisVersion = "7.0.15"
+const RedisVersion = "7.2.4"
 
 const (
-	redisVersionNumber = 0x07000f
+	redisVersionNumber = 0x070204
 	logBytesMax        = 1024
 )
 
@@ -100,13 +103,21 @@ func (in *interpreter) readCommand(c lua.Call) string {
 			c.Fit(start + len(arg.Text()))
 			in.argBytes = append(in.argBytes, arg.Text()...)
 		case lua.KindNumber:
-			in.argBytes = lua.AppendNumber(in.argBytes, arg.Float(), 17)
+			in.argBytes = appendArgument(in.argBytes, arg.Float())
 		default:
 			return "Lua redis lib command arguments must be strings or integers"
 		}
 		in.args = append(in.args, in.argBytes[start:len(in.argBytes):len(in.argBytes)])
 	}
 	return ""
+}
+
+// appendArgument writes a whole number without an exponent, so that commands take it as an integer.
+func appendArgument(out []byte, f float64) []byte {
+	if f == math.Trunc(f) && math.Abs(f) <= 1<<62 {
+		return strconv.AppendInt(out, int64(f), 10)
+	}
+	return reply.AppendDouble(out, f)
 }
 
 func (in *interpreter) checkCommand(c lua.Call) int {
@@ -137,7 +148,7 @@ func (in *interpreter) log(c lua.Call) int {
 	require(c, len(c.Args) >= 2, "redis.log() requires two arguments or more.")
 	level, ok := c.Arg(1).ToNumber()
 	require(c, ok, "First argument must be a number (log level).")
-	require(c, level >= 0 && level <= 3, "Invalid debug level.")
+	require(c, level >= 0 && level <= 3, "Invalid log level.")
 	var words []string
 	left := logBytesMax
 	for _, arg := range c.Args[1:] {

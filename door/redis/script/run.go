@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/varve-db/varve/door/redis/lua"
 	"github.com/varve-db/varve/model/memory/reply"
@@ -29,6 +30,10 @@ type Environment struct {
 	Hold func(bytes int) error
 	// CacheBytesMax bounds the compiled code in each queue of a Cache; 0: only its source is bounded.
 	CacheBytesMax int
+	// MemoryMax is that of lua.Options.
+	MemoryMax int
+	// Clock returns the CPU time of the process, for os.clock.
+	Clock func() (time.Duration, error)
 }
 
 // Error is an error reply that begins with its code.
@@ -65,17 +70,32 @@ type interpreter struct {
 
 func newInterpreter(environment Environment) *interpreter {
 	in := &interpreter{Environment: environment, json: jsonDefaults}
-	in.state = lua.New(lua.Options{Poll: environment.Host.Poll, Hold: environment.Hold})
+	in.state = lua.New(lua.Options{Poll: environment.Host.Poll, Hold: environment.Hold, MemoryMax: environment.MemoryMax})
 	in.replies.Allow = in.allowReplies
 	in.state.Seed(environment.Seed)
 	globals := in.state.Globals
 	globals.SetMetatable(strict())
-	globals.SetField("redis", in.redisLibrary().Value())
+	in.setServerTable(in.redisLibrary().Value())
+	globals.SetField("os", lua.Library(map[string]lua.Native{"clock": in.clock}).Value())
 	globals.SetField("cjson", in.json.library().Value())
 	globals.SetField("cmsgpack", msgpackLibrary().Value())
 	globals.SetField("struct", structLibrary().Value())
 	globals.SetField("bit", bitLibrary().Value())
 	return in
+}
+
+// setServerTable gives the table its names in Redis and in Valkey.
+func (in *interpreter) setServerTable(table lua.Value) {
+	in.state.Globals.SetField("redis", table)
+	in.state.Globals.SetField("server", table)
+}
+
+func (in *interpreter) clock(c lua.Call) int {
+	used, err := in.Clock()
+	if err != nil {
+		c.Fail("read the CPU time: %v", err)
+	}
+	return c.Return(lua.Number(used.Seconds()))
 }
 
 func (e *Environment) hold(bytes int) error {

@@ -36,6 +36,19 @@ func TestEvalDoesNotPushOutLoadedScripts(t *testing.T) {
 	}
 }
 
+func TestLoadedScriptsStayWhileTheyFit(t *testing.T) {
+	const count = cachedScriptsMax + 101
+	cache := NewCache(Environment{Host: noCommands{}, CacheBytesMax: 15 << 20})
+	for n := range count {
+		if _, err := cache.Compile(fmt.Append(nil, "return ", n), true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if cache.Len() != count || cache.Evicted() != 0 {
+		t.Errorf("%d scripts stay, %d were evicted", cache.Len(), cache.Evicted())
+	}
+}
+
 // The decoders may refuse their input. What they return must survive a round trip.
 func FuzzDecoders(f *testing.F) {
 	s, err := NewCache(Environment{Host: noCommands{}}).Compile([]byte(`

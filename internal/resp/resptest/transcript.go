@@ -2,6 +2,7 @@ package resptest
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -16,6 +17,7 @@ import (
 //	lua> return 1 connection lua sends EVAL with that script
 //	# remark
 //
+// A reply that ends with "..." is a beginning, and stays as it is when rewriting.
 // In a request, {a} stands for the id of connection a.
 func Replay(t *testing.T, path string, dial func() *Conn, rewrite bool) {
 	text, err := os.ReadFile(path)
@@ -32,6 +34,9 @@ func Replay(t *testing.T, path string, dial func() *Conn, rewrite bool) {
 			continue
 		}
 		if got := p.play(line); got != "" {
+			if beginning, cut := strings.CutSuffix(lines[i+1], "..."); cut && strings.HasPrefix("\t"+got, beginning) {
+				got = lines[i+1][1:]
+			}
 			if played = append(played, "\t"+got); !rewrite && lines[i+1] != "\t"+got {
 				t.Errorf("%s:%d: %s\n got\t%s\nwant%s", path, i+1, line, got, lines[i+1])
 			}
@@ -43,6 +48,12 @@ func Replay(t *testing.T, path string, dial func() *Conn, rewrite bool) {
 		}
 	}
 }
+
+// These parts of HELLO's reply differ between servers.
+var (
+	helloVersion = regexp.MustCompile(`"version" "[\d.]+"`)
+	helloModules = regexp.MustCompile(`"modules" .*`)
+)
 
 type player struct {
 	dial  func() *Conn
@@ -75,7 +86,8 @@ func (p *player) play(line string) string {
 	case '|':
 		p.conn("observer").Await("flags=b", "CLIENT", "LIST", "ID", p.ids[name])
 	case '>', '<':
-		return strings.Replace(c.Receive(), `"id" :`+p.ids[name], `"id" :{`+name+`}`, 1)
+		reply := helloModules.ReplaceAllString(helloVersion.ReplaceAllString(c.Receive(), `"version" {any}`), `"modules" {any}]`)
+		return strings.Replace(reply, `"id" :`+p.ids[name], `"id" :{`+name+`}`, 1)
 	}
 	return ""
 }
