@@ -31,20 +31,34 @@ func (n *Node) keyMemory(c config.Redis) (bytes int64, free func()) {
 	return int64(keys), func() { limitMemory(Resources{Memory: n.resources.Memory - keys}, n.options.KeepMemoryLimit) }
 }
 
+// spareFiles returns the open files that the store and the other listeners cannot take.
+func (r Resources) spareFiles(c config.Config) int {
+	const otherShare = 32 // for scrapes, backups and other nodes
+	spare := r.Files - r.storeFiles() - r.connections(c.HTTP.ConnectionsMax) - r.Files/otherShare
+	for _, listen := range []string{c.Etcd.Listen, c.Mongo.Listen, c.OTLP.GRPCListen} {
+		if listen != "" {
+			spare -= r.Files / 6 // the largest share of such a port
+		}
+	}
+	return max(spare, 0)
+}
+
 // redisPart opens the memory keyspaces, and serves them to Redis's clients.
 func (v *values) redisPart(ctx context.Context) (part, error) {
 	n := v.base.node
 	c := v.base.config
 	options := keyspaces.Options{
 		Redis: c.Redis, Gate: n.access.gate, Policies: v.policies, TopicsDatabase: c.Topics.Database,
-		Requests: v.base.memory.Use("redis").Prefer(), Files: n.resources.Files, Network: n.options.Network,
+		Requests: v.base.memory.Use("redis").Prefer(), Network: n.options.Network,
 		Store: v.base.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
 	options.Declared = keyspaces.Declared{Rates: v.databaseRates, MayKeep: v.mayKeep, Sites: v.sites}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)
 	options.OtherBytes = int64(n.resources.Memory+n.resources.KeyMemory) - options.MemoryBytes
+	options.Files = keyspaces.Files{Max: n.resources.Files, ClientsAssured: n.resources.spareFiles(c)}
 	if v.base.common != nil {
+		options.Files.ClientsAssured /= 2 // A relayed client takes two files.
 		options.Member = v.base.common.Member
 		options.Settle = v.agreement.obey
 	}

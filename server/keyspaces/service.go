@@ -32,9 +32,9 @@ import (
 // Options are what a Service gets from its node. All but Member and Settle have to be set.
 type Options struct {
 	config.Redis
-	MemoryBytes    int64           // for the keys of all databases
-	OtherBytes     int64           // the rest of the node's memory
-	Files          int             // how many the process may open; 0: not known
+	MemoryBytes    int64 // for the keys of all databases
+	OtherBytes     int64 // the rest of the node's memory
+	Files          Files
 	Store          kv.Store        // this node's own
 	Folder         string          // of the store
 	Member         *member.Member  // nil: the node is alone
@@ -54,6 +54,12 @@ type Options struct {
 	// Requests is charged for requests, replies and scripts. It may be nil.
 	Requests *memory.Use
 	Network  wire.Network // nil: the machine's
+}
+
+// Files bounds the clients by the open files.
+type Files struct {
+	Max            int // that the process may open; 0: not known
+	ClientsAssured int // as in port.Options
 }
 
 // Declared carries out what the declared policy of a database says. The zero value works while none has regions.
@@ -119,8 +125,8 @@ func (s *Service) openPort(ctx context.Context, protocol, address string) (*port
 	o := &s.options
 	p, err := port.Open(ctx, port.Options{
 		Protocol: protocol, Section: "redis", Listen: address, ProtectedMode: o.ProtectedMode, Gate: o.Gate, Log: o.Log,
-		Network:    o.Network,
-		ClientsMax: o.ClientsMax, Files: o.Files, FilesPerClient: 6, // A relayed client takes two.
+		Network: o.Network, SocketMode: o.SocketMode(address), ClientsAssured: o.Files.ClientsAssured,
+		ClientsMax: o.ClientsMax, Files: o.Files.Max, FilesPerClient: 6, // A relayed client takes two.
 	})
 	if err == nil {
 		o.ClientsMax = p.ClientsMax()

@@ -1,0 +1,36 @@
+//go:build unix
+
+package server
+
+import (
+	"net"
+	"testing"
+
+	"github.com/varve-db/varve/internal/resp"
+	"github.com/varve-db/varve/server/config"
+)
+
+func TestRedisListensOnAUnixSocket(t *testing.T) {
+	t.Chdir(t.TempDir()) // The path of a socket has to be short.
+	startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Redis.Listen = "./redis.sock" })
+	conn, err := net.Dial("unix", "redis.sock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	c := redisClient{resp.NewClient(conn), t, conn}
+	for range 50 { // enough for the event loop
+		c.want("INCR n", ":")
+	}
+	c.want("CLIENT INFO", "addr=./redis.sock:0").want("CLIENT INFO", "flags=U").want("WAITAOF 1 0 0", "[:1 :0]")
+}
+
+func TestRedisGetsTheFilesThatOthersLeave(t *testing.T) {
+	var c config.Config
+	c.HTTP.ConnectionsMax = 4096
+	for files, want := range map[int]int{0: 0, 1024: 224, 20_000: 10_279} {
+		if got := (Resources{Files: files}).spareFiles(c); got != want {
+			t.Errorf("%d files leave %d, want %d", files, got, want)
+		}
+	}
+}
