@@ -16,8 +16,8 @@ const (
 	PropertyFailure = "varve-failure"
 
 	spillBytes = 256 << 10
-	// fieldExpiryMax is the last time that Redis takes for a field, in the year 10889.
-	fieldExpiryMax = 1<<48 - 1
+	// fieldExpiryMax is the last time that Redis takes for a field, in the year 4199.
+	fieldExpiryMax = 1<<46 - 1
 )
 
 // Value is what a key holds.

@@ -108,8 +108,8 @@ func TestGoldenCells(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", key, got, want)
 		}
 	}
-	if got := s.dump("h"); got != sealDump("\x04\x01f\x01v") {
-		t.Errorf("DUMP gave %q", got)
+	if got := s.movedDump("h"); got != sealDump("\x04\x01f\x01v") {
+		t.Errorf("a move gave %q", got)
 	}
 }
 
@@ -117,6 +117,12 @@ func (s *session) dump(key string) string {
 	s.do("dump " + key)
 	_, payload, _ := strings.Cut(string(s.Reply.Buf), "\r\n")
 	return strings.TrimSuffix(payload, "\r\n")
+}
+
+// movedDump returns the payload in which a key moves between shards.
+func (s *session) movedDump(key string) string {
+	e := s.find([]byte(key))
+	return string(s.appendDump(nil, &e))
 }
 
 func sealDump(body string) string {
@@ -176,7 +182,7 @@ func FuzzRestore(f *testing.F) {
 	seed := newSession(f, Options{})
 	seed.script(everyType)
 	for _, key := range strings.Fields("s l t z h x") {
-		payload := seed.dump(key)
+		payload := seed.movedDump(key)
 		f.Add(payload[len(dumpMagic) : len(payload)-checksumBytes])
 	}
 	f.Add("\x01\x08\x00\x00\x00\x00\x00\x00\x00\x00\x01a\x08\xff\xff\xff\xff\xff\xff\xff\xff\x01b") // a list at both ends of its positions

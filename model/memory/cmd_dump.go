@@ -10,12 +10,18 @@ import (
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
-// The payload of DUMP:
+// DUMP gives a payload of Redis: see rdb.go. Keys move between shards in a format of their own,
+// which older versions gave to clients too:
 //
 //	"VRV" | version 1 | type u8 | the string, or field(cell) field(value) ... | XXH3 u64 of all before
 const (
 	dumpMagic     = "VRV\x01"
 	checksumBytes = 8
+)
+
+const (
+	errPayload   = "ERR DUMP payload version or checksum are wrong"
+	errMalformed = "ERR Bad data format"
 )
 
 func dump(r *request) {
@@ -32,7 +38,7 @@ func dump(r *request) {
 	if !r.Reserve(size) {
 		return
 	}
-	r.text = r.db.appendDump(r.text[:0], &e)
+	r.text = r.db.appendPayload(r.text[:0], &e)
 	r.Bulk(r.text)
 }
 
@@ -48,7 +54,7 @@ func (db *DB) appendDump(dst []byte, e *entry) []byte {
 }
 
 type restoreOptions struct {
-	replace                bool
+	replace, extend        bool
 	unit                   timeUnit
 	idleSeconds, frequency int64 // negative if not given
 }
@@ -59,6 +65,8 @@ func (r *request) restoreOptions() restoreOptions {
 		switch {
 		case r.is(i, "replace"):
 			o.replace = true
+		case r.is(i, "append") && len(r.args) == 5:
+			o.extend = true
 		case r.is(i, "absttl"):
 			o.unit = atMilli
 		case o.frequency < 0 && r.option(&i, "idletime", 1):
@@ -76,6 +84,10 @@ func (r *request) restoreOptions() restoreOptions {
 
 func restore(r *request) {
 	o, e := r.restoreOptions(), r.lookup(r.args[1])
+	if o.extend {
+		r.restorePiece(&e)
+		return
+	}
 	r.failIf(e.exists() && !o.replace, "BUSYKEY Target key name already exists.")
 	expires := r.integer(2)
 	r.failIf(expires < 0, "ERR Invalid TTL value, must be >= 0")
@@ -83,6 +95,7 @@ func restore(r *request) {
 	if expires != 0 {
 		expires = r.positiveExpiry(2, o.unit)
 	}
+	r.checkFormat(value, c)
 	if r.OK(); r.failed() || expires != 0 && expires <= r.now() {
 		if c != nil {
 			c.release()
@@ -106,13 +119,40 @@ func restore(r *request) {
 	r.db.announce('g', "restore", e.key)
 }
 
+// restorePiece is RESTORE key 0 payload APPEND, by which a large value arrives in many short commands.
+func (r *request) restorePiece(e *entry) {
+	r.failIf(r.integer(2) != 0, "ERR RESTORE with APPEND keeps the key's expiry, so its TTL has to be 0")
+	r.failIf(!e.exists(), errNoKey)
+	text, piece := r.decodePayload(r.args[3], nil)
+	c := r.db.collection(e)
+	r.failIf((c == nil) != (piece == nil) || c != nil && c.kind != piece.kind, errWrongType)
+	if !r.failed() && c != nil && c.kind == effect.Stream {
+		behind := piece.stream.last.less(c.stream.last) || piece.len() > 0 && !c.stream.last.less(piece.firstID())
+		r.failIf(behind, "ERR the IDs of the payload do not follow those of the stream")
+	}
+	r.checkFormat(nil, piece)
+	if piece != nil {
+		piece.release()
+	}
+	switch r.OK(); {
+	case r.failed():
+	case c == nil:
+		r.patch(e, int64(len(e.payload())), text)
+	default:
+		r.decodePayload(r.args[3], c)
+		c.announce("restore")
+		r.db.wake(e.key)
+	}
+}
+
 // decodeDump returns a string, or a collection that the caller attaches or releases.
 func (r *request) decodeDump(payload []byte) ([]byte, *collection) {
-	const errMalformed = "ERR Bad data format"
+	if !bytes.HasPrefix(payload, []byte(dumpMagic)) {
+		return r.decodePayload(payload, nil)
+	}
 	size := len(payload) - checksumBytes
-	intact := size > len(dumpMagic) && bytes.HasPrefix(payload, []byte(dumpMagic)) &&
-		xxh3.Hash(payload[:size]) == binary.LittleEndian.Uint64(payload[size:])
-	if r.failIf(!intact, "ERR DUMP payload version or checksum are wrong") {
+	intact := size > len(dumpMagic) && xxh3.Hash(payload[:size]) == binary.LittleEndian.Uint64(payload[size:])
+	if r.failIf(!intact, errPayload) {
 		return nil, nil
 	}
 	kind, body := effect.Type(payload[len(dumpMagic)]), payload[len(dumpMagic)+1:size]
@@ -126,6 +166,6 @@ func (r *request) decodeDump(payload []byte) ([]byte, *collection) {
 		r.failIf(!ok || !c.setCell(cell, value), errMalformed)
 		body = rest
 	}
-	r.failIf(c.empty(), errMalformed)
+	r.checkRestored(c)
 	return nil, c
 }

@@ -21,7 +21,6 @@ func Deviations() []string {
 
 const (
 	deviationCursor = "A cursor is valid until the server restarts or the leader changes."
-	deviationDump   = "The payload has Varve's own format. Payloads of Redis and Varve are not interchangeable."
 	deviationRandom = "A negative count is at least -16777216."
 	deviationTrim   = "Trimming with ~ removes whole blocks of 100 entries or about 4 KiB. Their borders may differ from those of Redis. " +
 		"KEEPREF, DELREF and ACKED of Redis 8 are missing."
@@ -29,13 +28,13 @@ const (
 
 var commandDeviations = map[string]string{
 	"bitop":       "DIFF, DIFF1, ANDOR and ONE of Redis 8 are missing.",
-	"dump":        deviationDump,
+	"dump":        "The payload is not compressed. Valkey does not take a hash whose fields expire, which has the form of Redis 7.4.",
 	"flushdb":     "ASYNC is accepted, and memory is freed before the reply.",
 	"hrandfield":  deviationRandom,
 	"lcs":         "The product of the two lengths is at most 32 million.",
 	"object":      "ENCODING names what Redis would choose for the value if it were stored anew. REFCOUNT is always 1.",
 	"pfadd":       "A corrupt HyperLogLog stays unchanged; Redis may add some elements before it fails.",
-	"restore":     deviationDump,
+	"restore":     "See [Single keys](../keys/FROM-REDIS.md#single-keys). With TTL 0, the option APPEND adds the payload to an existing value.",
 	"scan":        deviationCursor,
 	"sort":        "ALPHA compares bytes, whatever the locale. An empty weight counts as 0, and spaces may precede a number, as in Redis 7.0.",
 	"srandmember": deviationRandom,
