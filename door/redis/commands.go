@@ -52,6 +52,8 @@ func serverCommands() []row {
 		{"save", 1, needsAdmin | waits | notInMulti, saveAndSay("OK")},
 		{"bgsave", -1, needsAdmin | waits | notInMulti, saveAndSay("Background saving started")},
 		{"bgrewriteaof", 1, needsAdmin | waits | notInMulti, saveAndSay("Background append only file rewriting started")},
+		{"replconf", -1, notInMulti, (*session).replconf},
+		{"sync", 1, needsAdmin | needsRead | waits | notInMulti, (*session).sync},
 		{"lastsave", 1, inScripts, (*session).lastSave},
 		{"monitor", 1, needsAdmin | needsRead | notInMulti, (*session).monitor},
 		{"memory|usage", -3, needsRead | inScripts, (*session).memoryUsage},

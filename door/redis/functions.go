@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/door/redis/script"
+	"github.com/varve-db/varve/internal/rdb"
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/model/memory/glob"
 	"github.com/varve-db/varve/model/space"
@@ -31,6 +32,13 @@ type libraries map[string]*script.Library
 
 func (all libraries) sorted() []*script.Library {
 	return slices.SortedFunc(maps.Values(all), func(a, b *script.Library) int { return strings.Compare(a.Name, b.Name) })
+}
+
+func (all libraries) sources() (sources []string) {
+	for _, library := range all.sorted() {
+		sources = append(sources, library.Source)
+	}
+	return sources
 }
 
 func (h *scripting) loadStoredLibraries() {
@@ -171,11 +179,12 @@ func (c *session) functionFlush(args [][]byte) {
 
 func (c *session) functionList(args [][]byte) {
 	withCode, pattern := false, []byte("*")
+	named := false
 	for options := args[2:]; len(options) > 0; options = options[1:] {
 		switch {
 		case is(options[0], "withcode") && !withCode:
 			withCode = true
-		case !is(options[0], "libraryname"):
+		case !is(options[0], "libraryname") || named:
 			c.failf("ERR Unknown argument %.128s", options[0])
 			return
 		case len(options) == 1:
@@ -183,6 +192,7 @@ func (c *session) functionList(args [][]byte) {
 			return
 		default:
 			pattern, options = options[1], options[1:]
+			named = true
 		}
 	}
 	var listed array
@@ -205,19 +215,28 @@ func (c *session) functionList(args [][]byte) {
 	c.sendMatches(&work, listed)
 }
 
-// functionDump answers
-//
-//	RESP array of dumpTag and the sources | CRC-32 (IEEE) of it, little-endian
 func (c *session) functionDump([][]byte) {
-	parts := []string{dumpTag}
-	for _, library := range c.server.scripts.libraries.sorted() {
-		parts = append(parts, library.Source)
-	}
-	payload := resp.AppendRequest(nil, parts...)
-	c.reply.Bulk(binary.LittleEndian.AppendUint32(payload, crc32.ChecksumIEEE(payload)))
+	c.reply.Bulk(rdb.FunctionPayload(c.server.scripts.libraries.sources()))
 }
 
 func parseDump(payload []byte) (sources [][]byte, ok bool) {
+	var in rdb.Reader
+	if !in.OpenPayload(payload, 2*libraryBytesMax) {
+		return parseOlderDump(payload)
+	}
+	for in.Next() {
+		if in.Type != rdb.Function || len(sources) == 2*librariesMax {
+			return nil, false
+		}
+		sources = append(sources, slices.Clone(in.Text))
+	}
+	return sources, in.Err() == nil
+}
+
+// parseOlderDump reads what earlier versions gave:
+//
+//	RESP array of dumpTag and the sources | CRC-32 (IEEE) of it, little-endian
+func parseOlderDump(payload []byte) (sources [][]byte, ok bool) {
 	var parser resp.Parser
 	size, _ := parser.Next(payload) // 0 after an error
 	if size != len(payload)-crc32.Size || len(parser.Args) == 0 || string(parser.Args[0]) != dumpTag {

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -63,7 +62,7 @@ func TestFunctionsAndEventsOutlastARestart(t *testing.T) {
 	c.Expect(`"xE"`, "CONFIG", "GET", "notify-*")
 }
 
-func TestFunctionDumpHasGoldenBytes(t *testing.T) {
+func TestFunctionRestoreTakesOlderPayloads(t *testing.T) {
 	const golden = "*2\r\n$17\r\nvarve-functions-1\r\n$94\r\n" + runLibrary + "\r\n\x5c\xc2\x49\x3d"
 	c := start(t, Options{}).dial()
 	c.Expect("checksum", "FUNCTION", "RESTORE", strings.Replace(golden, "run", "ran", 1))
@@ -72,7 +71,7 @@ func TestFunctionDumpHasGoldenBytes(t *testing.T) {
 	c.Expect("+OK", "FUNCTION", "RESTORE", golden, "REPLACE")
 	c.Expect("old", "FUNCTION", "LOAD", "#!lua name=old\nredis.register_function('old', function() end)")
 	c.Expect("+OK", "FUNCTION", "RESTORE", golden, "FLUSH")
-	c.Expect(strconv.Quote(golden), "FUNCTION", "DUMP")
+	c.Expect("not found", "FCALL", "old", "0")
 }
 
 func TestScriptThatFailsKeepsItsWritesAndNoSettings(t *testing.T) {

@@ -70,6 +70,7 @@ type output struct {
 	off      bool         // CLIENT REPLY OFF
 	skip     int          // replies that CLIENT REPLY SKIP still drops
 	ahead    aheadReplies
+	file     fileOptions
 }
 
 // messages returns the writer for a message that no request asked for.
