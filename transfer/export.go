@@ -115,6 +115,15 @@ func setTime(form url.Values, name string, milliseconds int64) {
 	}
 }
 
+// WriteFile gives write a file as Export makes one.
+func WriteFile(path string, stdout io.Writer, write func(io.Writer) error) error {
+	to, err := create(path, stdout)
+	if err != nil {
+		return err
+	}
+	return to.finish(write(to))
+}
+
 // output is a file being written, perhaps through a compressor.
 type output struct {
 	io.Writer

@@ -16,6 +16,7 @@ const exportHelp = `Copy samples out of a server, as JSON lines.
 
   varve export --match='{job="node"}' --start=-30d -o node.jsonl.zst
   varve export --match=up | wc -l
+  varve export redis n1:6379 -o dump.rdb     keys; varve export redis --help has the flags
 
 A file whose name ends in .gz or .zst is compressed. varve import jsonl reads it, and
 so does VictoriaMetrics. The command names what it leaves out, and exits with 1 then:
@@ -36,7 +37,9 @@ type exporter struct {
 // exportCommand copies samples out of a server.
 func (p *program) exportCommand() *cobra.Command {
 	e := exporter{stdout: p.stdout, stderr: p.stderr, now: time.Now()}
-	return e.command()
+	cmd := e.command()
+	cmd.AddCommand(p.exportRedisCommand())
+	return cmd
 }
 
 func (e *exporter) command() *cobra.Command {

@@ -30,6 +30,7 @@ const importHelp = `Copy history into a server.
   varve import text metrics.txt              Prometheus's text format; openmetrics for the other
   varve import influx lines.gz --precision=s --db=telegraf
   varve import csv readings.csv              tables; varve import csv --help has the flags
+  varve import redis dump.rdb --to=n1:6379   keys; varve import redis --help has the flags
 
 With --state=FILE an import that was interrupted goes on where it was when it is
 called again. Sending something twice does no harm. Exits with 1 if anything of the
@@ -38,7 +39,7 @@ label that all imported series share and stored ones lack, such as an external l
 
 `
 
-// importKinds are the sources that importer.open knows. Tables have a subcommand.
+// importKinds are the sources that importer.open knows. Tables and keys have subcommands.
 var importKinds = []string{"prometheus-tsdb", "remote-read", "victoria-metrics", "jsonl", "text", "openmetrics", "influx"}
 
 // importer is one invocation of varve import.
@@ -70,7 +71,7 @@ func (p *program) importCommand() *cobra.Command {
 		i.progress = p.stderr
 	}
 	cmd := i.command()
-	cmd.AddCommand(importCSVCommand(i))
+	cmd.AddCommand(importCSVCommand(i), p.importRedisCommand())
 	return cmd
 }
 
@@ -112,7 +113,7 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 
 func (i *importer) run(ctx context.Context, args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv", errUsage, strings.Join(importKinds, " "))
+		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv redis", errUsage, strings.Join(importKinds, " "))
 	}
 	if len(i.labels.replica) > 0 && args[0] != "prometheus-tsdb" {
 		return fmt.Errorf("%w: --replica-label is for prometheus-tsdb", errUsage)
@@ -234,7 +235,7 @@ func (i *importer) open(kind, source string) (transfer.Source, error) {
 		return from, err
 	}
 	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics and influx, not %q%s",
-		errUsage, kind, config.Suggest(kind, append([]string{"csv"}, importKinds...)))
+		errUsage, kind, config.Suggest(kind, append([]string{"csv", "redis"}, importKinds...)))
 }
 
 // filterOf reads what says which samples are wanted.
