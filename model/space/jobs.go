@@ -23,7 +23,8 @@ const (
 	// writtenPoll is how often a wanted checkpoint looks whether the log has written its position.
 	writtenPoll = time.Millisecond
 	// loadKeys is how many keys are loaded in one hold of the lock.
-	loadKeys = 256
+	loadKeys     = 256
+	loadPauseMax = 5 * time.Millisecond
 	// After burstBytes of log, a checkpointPause with less than quietBytes leads to Options.Rest.
 	burstBytes, quietBytes = 32 << 20, 64 << 10
 )
@@ -49,13 +50,19 @@ func (s *Set) runLoading(ctx context.Context) {
 }
 
 // loadStep runs step under the lock. Loaders take turns, so a client waits for one step at most.
+// While others use the lock, they get it for at least half of the time.
 func (s *Set) loadStep(step func()) {
-	s.inherited.loading.Lock()
-	defer s.inherited.loading.Unlock()
+	last := <-s.inherited.turn
 	s.Lock()
+	seed, began := s.Stamp().Seed, s.options.Now()
 	step()
 	s.Unlock()
-	runtime.Gosched()
+	if seed == last+seedStep { // Nobody had the lock in between.
+		runtime.Gosched()
+	} else {
+		time.Sleep(min(s.options.Now().Sub(began), loadPauseMax))
+	}
+	s.inherited.turn <- seed
 }
 
 func (s *Set) loadLocked() (done bool, err error) {

@@ -3,7 +3,6 @@ package space
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/varve-db/varve/kv"
@@ -26,13 +25,15 @@ type inheritance struct {
 	catalog  *txn.Overlay // the store, with the log's entries of the catalog
 	bytes    atomic.Int64 // not yet folded; they do not hold writers back
 	folded   chan struct{}
-	loading  sync.Mutex // before Set.mu; see loadStep
+	turn     chan uint64 // of the loaders; it passes on the seed of the last step
 }
 
 // inherit reads the log. It folds a short one at once, and a damaged one too: nothing may be
 // answered before the damage is reported.
 func (s *Set) inherit() (err error) {
 	h := &inheritance{previews: map[location]*rows.Preview{}, catalog: txn.NewOverlay(s.store), folded: make(chan struct{})}
+	h.turn = make(chan uint64, 1)
+	h.turn <- 0
 	s.inherited = h
 	var damaged bool
 	add := func(record []byte) error { return eachSection(record, h.addSection) }
