@@ -303,7 +303,7 @@ func (c *session) pausedFor(cmd *command) bool {
 
 // passesPause reports whether a request that pausedFor holds back may run, because only writes wait.
 func (c *session) passesPause(cmd *command, args [][]byte) bool {
-	return !c.server.clients.pausedAll && c.server.scripts.onlyReads(cmd, args)
+	return !c.server.clients.pausedAll && c.server.scripts.storesNothing(cmd, args)
 }
 
 func (cmd *command) mayWrite() bool {

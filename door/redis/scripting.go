@@ -96,10 +96,12 @@ func (h *scripting) byName(name []byte) (*script.Script, error) {
 	return nil, script.Error("ERR Function not found")
 }
 
-// onlyReads reports whether the request runs a script or function with the flag no-writes.
-func (h *scripting) onlyReads(cmd *command, request [][]byte) bool {
+// storesNothing reports whether a request of the scripting group is sure to leave the log alone.
+func (h *scripting) storesNothing(cmd *command, request [][]byte) bool {
 	var found *script.Script
 	switch cmd.Name {
+	case "script|flush":
+		return true
 	case "eval":
 		return script.DeclaredFlags(request[1])&script.NoWrites != 0
 	case "evalsha":

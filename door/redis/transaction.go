@@ -67,7 +67,8 @@ func (c *session) queue(cmd *command, args [][]byte) {
 		}
 	}
 	t.requests, t.count = resp.AppendRequest(t.requests, args...), t.count+1
-	t.waits, t.writes = t.waits || cmd.has(waits), t.writes || cmd.mayWrite() && !c.server.scripts.onlyReads(cmd, args)
+	t.waits = t.waits || cmd.has(waits)
+	t.writes = t.writes || !t.failed && !t.conflict && cmd.mayWrite() && !c.server.scripts.storesNothing(cmd, args)
 	c.reply.Simple("QUEUED")
 }
 

@@ -78,9 +78,9 @@ func TestSessionsCartsAndCountersOutliveARegion(t *testing.T) {
 	}
 }
 
-// Redis runs each command that the replicated database has not refused.
+// A plain database runs each command that the replicated one has not refused. e2e/answers holds it to Redis.
 func TestRandomPipelinesOnAReplicatedDatabaseAsRedis(t *testing.T) {
-	redis, _ := startReference(t).client()
+	plain, _ := startVarve(t, processtest.Binary(t)).client()
 	eu, us := startRegions(t)
 	varve, conn := eu.client()
 	generator := memorytest.NewGenerator(seeds.Of(t), true)
@@ -108,10 +108,10 @@ func TestRandomPipelinesOnAReplicatedDatabaseAsRedis(t *testing.T) {
 			for i, arg := range args {
 				words[i] = string(arg)
 			}
-			want, err := redis.Do(words...)
+			want, err := plain.Do(words...)
 			check(t, err)
 			if got, want := memorytest.Unordered(args, got), memorytest.Unordered(args, want); got != want {
-				t.Fatalf("%.40q:\n%.500s, Redis has\n%.500s", args, got, want)
+				t.Fatalf("%.40q:\n%.500s, a plain database has\n%.500s", args, got, want)
 			}
 		}
 	}
