@@ -23,7 +23,8 @@ const (
 
 // scan reads a metric in the forms that suit it, and passes each table to use. names are all of the job, ascending.
 func (s *search) scan(ctx context.Context, name string, names []string, use func(*view, *table)) error {
-	v, guessed := s.viewOf(name, names)
+	g, typed := s.grid, s.request.TypeOf(name)
+	v, guessed := s.viewOf(name, typed, names, g)
 	if v == nil {
 		return nil
 	}
@@ -31,8 +32,21 @@ func (s *search) scan(ctx context.Context, name string, names []string, use func
 	if err != nil {
 		return err
 	}
+	// The metric may have fewer samples than the expression. A missed restart leaves no gap that would show it.
+	if t.patchy() || v.form == formRestarts {
+		if g.interval, err = s.sampleInterval(ctx, s.apply("%s", name, nil), 120, 360, 1800); err != nil {
+			return err
+		}
+		g.interval = max(g.interval, s.grid.interval)
+	}
+	if g != s.grid {
+		v, _ = s.viewOf(name, typed, names, g)
+		if t, native, err = s.read(ctx, v); err != nil {
+			return err
+		}
+	}
 	var better []*view
-	switch rate := "rate(%s" + s.grid.window() + ")"; {
+	switch rate := "rate(%s" + g.window() + ")"; {
 	case native:
 		count := "histogram_count(" + rate + ")"
 		better = []*view{s.mean(name, [2]string{name, name}, [2]string{"histogram_sum(" + rate + ")", count}), s.sum(name, formRate, count)}
@@ -53,7 +67,7 @@ func (s *search) scan(ctx context.Context, name string, names []string, use func
 
 // viewOf chooses by the metadata and the name. It returns nil for a metric that another one covers, and guessed for
 // one that is taken for a gauge because nothing says otherwise.
-func (s *search) viewOf(name string, names []string) (v *view, guessed bool) {
+func (s *search) viewOf(name string, typed model.MetricType, names []string, g grid) (v *view, guessed bool) {
 	stem, suffix := name, ""
 	if i := strings.LastIndexByte(name, '_'); i > 0 {
 		stem, suffix = name[:i], name[i:]
@@ -62,9 +76,8 @@ func (s *search) viewOf(name string, names []string) (v *view, guessed bool) {
 		_, ok := slices.BinarySearch(names, stem+suffix)
 		return ok
 	}
-	window := s.grid.window()
+	window := g.window()
 	rate := "rate(%s" + window + ")"
-	typed := s.request.TypeOf(name)
 	observed := has("_sum") && has("_count")
 	switch {
 	case suffix == "_created" && (observed || has("_total")), suffix == "_bucket" && observed:
@@ -75,7 +88,7 @@ func (s *search) viewOf(name string, names []string) (v *view, guessed bool) {
 		return s.average(name, formQuantile, "histogram_quantile(0.9, "+rate+")"), false
 	case strings.HasSuffix(name, "start_time_seconds"), strings.HasSuffix(name, "boot_time_seconds"):
 		// Neighbouring windows must share a sample.
-		return s.sum(name, formRestarts, "changes(%s"+brackets(s.grid.step+2*s.grid.interval)+")"), false
+		return s.sum(name, formRestarts, "changes(%s"+brackets(g.step+2*g.interval)+")"), false
 	case strings.HasSuffix(name, "_timestamp_seconds"):
 		return s.average(name, formAge, "time() - max_over_time(%s"+window+")"), false
 	case typed == model.MetricTypeCounter, suffix == "_count" && observed, suffix == "_total" && typed != model.MetricTypeGauge:
@@ -124,6 +137,19 @@ func (s *search) mean(family string, names, patterns [2]string) *view {
 // wholeNumbers reports whether a counter of this name counts things, and not time or another amount.
 func wholeNumbers(name string) bool {
 	return !strings.HasSuffix(name, "_sum") && !strings.HasSuffix(name, "seconds_total") && !strings.HasSuffix(name, "_seconds")
+}
+
+// patchy reports whether the table is empty or has a row with a gap, as it does if its window is too short.
+func (t *table) patchy() bool {
+	return len(t.rows) == 0 || slices.ContainsFunc(t.rows, func(r row) bool {
+		runs := 0
+		for i, v := range r.num {
+			if finite(v) && (i == 0 || !finite(r.num[i-1])) {
+				runs++
+			}
+		}
+		return runs > 1
+	})
 }
 
 // growsOnly reports whether the rows behave like counters in the baseline, but for a few resets.

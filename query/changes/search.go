@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,14 +119,29 @@ func (s *search) warn(warnings annotations.Annotations) {
 	}
 }
 
-// chooseGrid estimates the interval between samples from the densest series of the expression's first selector.
+// chooseGrid follows the interval between the samples of the expression's first selector.
 func (s *search) chooseGrid(ctx context.Context) error {
 	selector := &parser.VectorSelector{LabelMatchers: selectors(s.expr)[0].LabelMatchers}
+	interval, err := s.sampleInterval(ctx, selector.String(), 60, 1800)
+	if err != nil {
+		return err
+	}
+	s.grid = newGrid(s.request, cmp.Or(interval, 60))
+	s.report.BaselineStart = s.grid.time(0)
+	s.report.Start = s.grid.time(s.grid.before - 1)
+	s.report.End = s.grid.end
+	s.report.Step = s.grid.step
+	return nil
+}
+
+// sampleInterval estimates the seconds between the samples of a selector's densest series. It uses the first window
+// that holds three samples, and returns 0 if none does.
+func (s *search) sampleInterval(ctx context.Context, selector string, windows ...int64) (int64, error) {
 	probe := newGrid(s.request, 1)
-	interval := int64(60)
-	for _, window := range []int64{max(probe.step, 60), max(probe.step, 1800)} {
+	for _, window := range windows {
+		window = max(probe.step, window)
 		most := 0.0
-		err := s.run(ctx, "max(count_over_time("+selector.String()+brackets(window)+"))", probe, func(m promql.Matrix) error {
+		err := s.run(ctx, "max(count_over_time("+selector+brackets(window)+"))", probe, func(m promql.Matrix) error {
 			for _, series := range m {
 				for _, p := range series.Floats {
 					most = max(most, p.F)
@@ -134,19 +150,13 @@ func (s *search) chooseGrid(ctx context.Context) error {
 			return nil
 		})
 		if err != nil && !skippable(err) {
-			return err
+			return 0, err
 		}
 		if most >= 3 {
-			interval = int64(math.Ceil(float64(window) / most))
-			break
+			return int64(math.Ceil(float64(window) / most)), nil
 		}
 	}
-	s.grid = newGrid(s.request, interval)
-	s.report.BaselineStart = s.grid.time(0)
-	s.report.Start = s.grid.time(s.grid.before - 1)
-	s.report.End = s.grid.end
-	s.report.Step = s.grid.step
-	return nil
+	return 0, nil
 }
 
 // skippable reports whether an error concerns only one query.
@@ -217,9 +227,13 @@ func (s *search) scanAll(ctx context.Context) (candidates []candidate, _ error) 
 	}
 	early, cancel := withPartOfTime(ctx)
 	defer cancel()
-	var late, spent, large, sparse Names
+	var late, spent, large, sparse, effects Names
 	var limit error
 	for _, name := range names {
+		if name == "ALERTS" || name == "ALERTS_FOR_STATE" {
+			effects.add(name)
+			continue
+		}
 		if early.Err() != nil {
 			late.add(name)
 			continue
@@ -253,6 +267,7 @@ func (s *search) scanAll(ctx context.Context) (candidates []candidate, _ error) 
 	s.noteSkipped(spent, "the search has read nearly as many bytes as a query may")
 	s.noteSkipped(large, fmt.Sprint(limit))
 	s.noteSkipped(sparse, "there are too few samples")
+	s.noteSkipped(effects, "alerts are effects of a change")
 	return candidates, ctx.Err()
 }
 

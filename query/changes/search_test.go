@@ -162,3 +162,37 @@ func TestReportsSayWhatTheyLack(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCauseOfAnAlertOnARecordedSeriesComesFirst(t *testing.T) {
+	for _, length := range []int64{150, 540, 1920} { // A step holds no two samples of the counter, sometimes two, or more.
+		s := newStore(t)
+		start := testNow.Unix() - length
+		write := func(name string, interval int64, value func(since float64) float64) {
+			var times []int64
+			for at := start - 5*length; at <= testNow.Unix(); at += interval {
+				times = append(times, at)
+			}
+			s.add(labels.FromStrings("__name__", name, "job", "j"), times, func(i int) float64 { return value(float64(times[i] - start)) })
+		}
+		write("errors_total", 30, func(since float64) float64 { return 1e4 + since + 20*max(since, 0) })
+		write("job:errors:ratio", 5, func(since float64) float64 { return 0.01 + min(max(since, 0), 60)/300 })
+		for _, name := range []string{"ALERTS", "ALERTS_FOR_STATE"} {
+			write(name, 5, func(since float64) float64 {
+				if since < 30 {
+					return math.NaN()
+				}
+				return 1
+			})
+		}
+		s.commit()
+		report, err := s.find(Request{Query: "job:errors:ratio > 0.05", Start: time.Unix(start, 0), End: testNow})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(report.Metrics) != 1 || report.Metrics[0].Metric != "errors_total" ||
+			slices.ContainsFunc(report.Metrics[0].Points, func(v Value) bool { return !finite(float64(v)) }) ||
+			fmt.Sprint(report.Notes) != "[Not searched, because alerts are effects of a change: ALERTS, ALERTS_FOR_STATE.]" {
+			t.Errorf("%d s:%s", length, describe(report))
+		}
+	}
+}
