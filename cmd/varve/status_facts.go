@@ -233,15 +233,21 @@ func (f *fact) cluster(ctx context.Context) {
 
 // copies adds the keyspaces whose copies are not in order. What needs a decision has a detail.
 func (f *fact) copies(all []server.Copies) {
-	states := map[string]int{}
+	states, failing := map[string]int{}, 0
 	for _, k := range all {
 		states[k.State]++
+		if k.Fails != "" {
+			failing++
+		}
 		if warning := k.Warning(); warning != "" {
 			f.Details = append(f.Details, warning)
 		}
 	}
 	if n := states["lost"]; n > 0 {
 		f.add(healthProblem, "The keys of %s are lost", readable.Counted(n, "keyspace"))
+	}
+	if failing > 0 {
+		f.add(healthProblem, "Requests for %s fail", readable.Counted(failing, "keyspace"))
 	}
 	if n := states["no policy"]; n > 0 {
 		f.add(healthWarning, "The copies of %s have no policy", readable.Counted(n, "keyspace"))

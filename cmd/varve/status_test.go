@@ -72,6 +72,7 @@ func TestStatus(t *testing.T) {
 			exitDegraded, "The keys of 1 keyspace are lost. - a has lost its last copy"},
 		{[]string{"cluster", `{"alone":true,"copies":[{"keyspace":"a","state":"no policy"}]}`}, exitOK, "have no policy. - no policy names"},
 		{[]string{"cluster", `{"complete":true,"copies":[{"state":"degraded"},{"state":"ok"}]}`}, exitOK, "of 1 keyspace are degraded"},
+		{[]string{"cluster", `{"complete":true,"copies":[{"keyspace":"a","state":"degraded","fails":"writes"}]}`}, exitDegraded, "writes of a fail"},
 		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"down"}]}`}, exitDegraded, "regions PROBLEM This is eu; 0 of 1 peer up"},
 		{[]string{"forward", `{"destinations":[{"state":"failing"}]}`}, exitDegraded, "forward PROBLEM"},
 		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},

@@ -106,6 +106,9 @@ func (k Keyspace) Warning() string {
 		}
 		nodes = append(nodes, c.Node)
 	}
+	if k.Fails != "" {
+		return fmt.Sprintf("%s of %s fail: too few of its copies on %v are up and complete", k.Fails, k.Name, nodes)
+	}
 	if k.State != stateUnnamed {
 		return ""
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,6 +43,8 @@ type Keyspace struct {
 	// State is ok if all nodes are and follow each other, and else degraded. It is lost while a node tells of a loss,
 	// and no policy for rows that none names.
 	State string `json:"state"`
+	// Fails names what lacks its quorum, as this node sees the others: reads, writes, or reads and writes.
+	Fails string `json:"fails,omitempty"`
 	// Hints is the most that one node has for another. Repairs is the sum of the nodes'.
 	Hints   uint64 `json:"hints"`
 	Repairs uint64 `json:"repairs"`
@@ -291,10 +294,33 @@ func (all reports) keyspace(sp *space) Keyspace {
 	if slices.ContainsFunc(k.Nodes, func(c Copy) bool { return !c.Lost.IsZero() }) {
 		k.State = stateLost
 	}
+	k.Fails = k.failing()
 	if len(compared) > 0 && slices.Min(compared) > 0 {
 		k.Compared = time.UnixMilli(slices.Min(compared)).UTC()
 	}
 	return k
+}
+
+// failing returns Fails. It counts as follow.Quorum does: a copy that is filling serves only a quorum of one.
+func (k Keyspace) failing() string {
+	usable, responding := 0, 0
+	for _, c := range k.Nodes {
+		if c.complete() {
+			usable++
+		}
+		if c.State != stateSilent {
+			responding++
+		}
+	}
+	usable = max(usable, min(responding, 1))
+	var kinds []string
+	if usable < min(k.R, len(k.Nodes)) {
+		kinds = append(kinds, "reads")
+	}
+	if usable < min(k.W, len(k.Nodes)) {
+		kinds = append(kinds, "writes")
+	}
+	return strings.Join(kinds, " and ")
 }
 
 // unnamed returns the copies that no policy names.
