@@ -20,7 +20,7 @@ import (
 // The key is a parameter, because a browser rewrites a path with a segment such as "..".
 //
 //	GET  ?prefix=&after=&limit=   a page of keys of all types, with their sizes and without values
-//	GET  ?size=true               the size of a keyspace on disk (size.go)
+//	GET  ?size=true               the size of a keyspace that is not in memory (size.go)
 //	GET  ?key=&from=              the beginning of a string, or a page of a collection (browsekey.go)
 //	GET  ?key=&download=true      a whole string
 //	POST ?key=                    one edit (browseedit.go)
@@ -167,8 +167,10 @@ func (b *Browser) list(ctx *fasthttp.RequestCtx, t target) error {
 	var next []byte
 	switch {
 	case err != nil:
+	case size && t.policy.Engine == policy.CRDT:
+		page.Size, err = b.h.measureOnSites(t, sizeOnSitesPages)
 	case size && t.policy.Engine != policy.Disk:
-		err = door.BadRequest("size needs engine disk, and %s has engine %s", t.space.Name(), t.policy.Engine)
+		err = door.BadRequest("size needs engine disk or crdt, and %s has engine %s", t.space.Name(), t.policy.Engine)
 	case size:
 		page.Size, err = b.h.measure(t.space, request.slots, 1)
 	case t.policy.Engine == policy.Memory:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -17,7 +18,10 @@ const (
 	sizeBytesMax = 64 << 20
 )
 
-// How far a size can be trusted. The keys of one that is atLeast are not in tables yet, so nothing tells their share.
+// sizeOnSitesPages bounds the pages that are read of a keyspace of engine crdt. They may come from another node.
+const sizeOnSitesPages = 50
+
+// How far a size can be trusted. One is atLeast if nothing tells which share of the keys was read.
 const (
 	exact     = "exact"
 	estimated = "estimated"
@@ -94,6 +98,49 @@ func (h *Handler) measure(space record.Keyspace, slots *placement.Set, shares in
 		*size = sizeAnswer{int64(factor * float64(size.Keys)), int64(factor * float64(size.Bytes)), estimated}
 	}
 	return size, nil
+}
+
+// measureOnSites counts the keys in the first pages of one copy. Concurrent values add to the bytes.
+func (h *Handler) measureOnSites(t target, pages int) (*sizeAnswer, error) {
+	ctx, end := h.writing()
+	defer end()
+	size := &sizeAnswer{Accuracy: exact}
+	var after []byte
+	for range pages {
+		list := &cells.Listing{After: after, Keys: h.options.PageRowsMax, Bytes: sizeBytesMax / sizeOnSitesPages}
+		answer, err := h.options.Cluster.Sites.Run(ctx, &cells.Request{Space: t.space.Name(), Policy: t.policy, List: list, R: 1})
+		if err != nil {
+			return nil, err
+		}
+		if answer.Warning != "" || answer.Stale > 0 { // Other sites may have more.
+			size.Accuracy = atLeast
+		}
+		for _, r := range answer.Rows {
+			if r.Row.Present(answer.Time) {
+				size.Keys++
+				size.Bytes += int64(len(r.Key)) + rowBytes(r.Row)
+			}
+		}
+		if len(answer.Next) == 0 {
+			return size, nil
+		}
+		after = answer.Next
+	}
+	size.Accuracy = atLeast
+	return size, nil
+}
+
+// rowBytes returns the bytes of a replicated key's fields and values.
+func rowBytes(row cells.Row) (size int64) {
+	for field, cell := range row.Cells(row.Type()) {
+		if cell[0].Type != cells.String {
+			size += int64(len(field))
+		}
+		for i := range cell {
+			size += int64(len(cell[i].Value))
+		}
+	}
+	return size
 }
 
 // valueSize returns the bytes of a small or large value. A damaged head has none.
