@@ -50,6 +50,7 @@ const kvDeleteHelp = `Delete a key. It need not exist.
 `
 
 const kvScanHelp = `List the keys of a keyspace that begin with PREFIX, one a line.
+An unknown keyspace counts as empty: it gets a note, and the exit code is 0.
 
   varve kv scan config
   varve kv scan config db/ --values --limit=20
@@ -67,8 +68,29 @@ After a lost connection the watch resumes without a gap.
 // kvCommand groups the commands for keyspaces.
 func (p *program) kvCommand() *cobra.Command {
 	return newGroup("kv", "read, write and watch keyspaces", kvHelp,
-		p.kvGetCommand(), p.kvPutCommand(), p.kvDeleteCommand(), p.kvScanCommand(), p.kvWatchCommand(),
-		p.kvImportCommand(), p.kvExportCommand(), p.kvSpacesCommand(), p.kvDeclareCommand(), p.kvDropCommand(), p.kvRepairCommand())
+		withR(p.kvGetCommand()), withW(p.kvPutCommand()), withW(p.kvDeleteCommand()), withR(p.kvScanCommand()), p.kvWatchCommand(),
+		p.kvImportCommand(), withR(p.kvExportCommand()), p.kvSpacesCommand(), p.kvDeclareCommand(), p.kvDropCommand(), p.kvRepairCommand())
+}
+
+func withR(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Int("r", 0, "copies or regions to read (default: the policy's r)")
+	return cmd
+}
+
+func withW(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Int("w", 0, "copies or regions to wait for (default: the policy's w)")
+	return cmd
+}
+
+// setQuorums gives a client the flags of withR and withW.
+func setQuorums(cmd *cobra.Command, c *keys.Client) error {
+	for name, quorum := range map[string]*int{"r": &c.R, "w": &c.W} {
+		*quorum, _ = cmd.Flags().GetInt(name) // It is 0 if the command lacks the flag.
+		if cmd.Flags().Changed(name) && *quorum < 1 {
+			return fmt.Errorf("%w: --%s is %d: use 1 or more", errUsage, name, *quorum)
+		}
+	}
+	return nil
 }
 
 // newKVCommand returns a command whose first argument, if it has one, is a keyspace, a collection
@@ -94,6 +116,9 @@ func newKVCommand(use, summary, help string, run func(ctx context.Context, c *ke
 		}
 		defer client.CloseIdleConnections()
 		c := &keys.Client{HTTP: client, Server: server}
+		if err := setQuorums(cmd, c); err != nil {
+			return err
+		}
 		if len(args) > 0 {
 			c.Space, args = args[0], args[1:]
 		}
@@ -261,6 +286,12 @@ func (p *program) kvScanCommand() *cobra.Command {
 		}
 		if missing.Omitted > 0 {
 			fmt.Fprintf(p.stderr, "varve: note: %d keys are not listed: %s\n", missing.Omitted, whyOmitted)
+		}
+		if missing.Stale != "" {
+			p.warnOfKey("the list may be " + missing.Stale + " old")
+		}
+		if values && missing.Concurrent > 0 {
+			p.warnOfKey(leftOut(keys.Missing{Concurrent: missing.Concurrent}).Error())
 		}
 		if missing.Warning != "" {
 			fmt.Fprintf(p.stderr, "varve: note: %s\n", terminal.Text(missing.Warning))

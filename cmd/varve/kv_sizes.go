@@ -46,12 +46,12 @@ func sizesInMemory(ctx context.Context, c *keys.Client) map[string]spaceSize {
 	return sizes
 }
 
-// sizeOf asks for the size of a keyspace on disk that the list leaves out, since other shards have its keys.
+// sizeOf asks for the size of a keyspace that the list leaves out, since other shards or sites have its keys.
 func sizeOf(ctx context.Context, c *keys.Client, s declaredSpace, inMemory map[string]spaceSize) spaceSize {
 	switch {
 	case s.Size != nil:
 		return *s.Size
-	case s.engine() != "disk":
+	case s.engine() == "memory":
 		return inMemory[s.Name]
 	}
 	var answer struct{ Size spaceSize }

@@ -48,6 +48,7 @@ const kvDropHelp = `Delete a keyspace with all its keys and its policy.
 type declaredSpace struct {
 	Name, Error string
 	Warning     string
+	Declared    bool
 	Policy      map[string]json.RawMessage
 	Size        *spaceSize
 }
@@ -165,7 +166,7 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 		}
 		var space declaredSpace
 		if err := c.Call(ctx, http.MethodPut, spacePath(c, force), bytes.NewReader(body), &space); err != nil {
-			return err
+			return withOmittedFields(ctx, c, fields, err)
 		}
 		if space.Warning != "" {
 			if _, err := fmt.Fprintln(p.stderr, "warning:", terminal.Text(space.Warning)); err != nil {
@@ -177,6 +178,23 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&force, "force", false, forceHelp+", or accept a lost copy")
 	return cmd
+}
+
+// withOmittedFields adds to the refusal of a declaration which fields of the present policy it leaves out.
+func withOmittedFields(ctx context.Context, c *keys.Client, given map[string]any, err error) error {
+	refusal, ok := errors.AsType[*keys.Refusal](err)
+	if !ok || refusal.Status != http.StatusBadRequest && refusal.Status != http.StatusConflict {
+		return err
+	}
+	var present declaredSpace
+	_ = c.Call(ctx, http.MethodGet, spacePath(c, false), nil, &present) // The refusal stands without the hint.
+	maps.DeleteFunc(present.Policy, func(field string, _ json.RawMessage) bool {
+		return given[field] != nil || field == "id" || field == "nodes" || field == "nodes_version" // The server keeps these.
+	})
+	if !present.Declared || len(present.Policy) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; a declaration gives the whole policy, and this one leaves out %s", err, declaredSpace{Policy: present.Policy})
 }
 
 func (p *program) kvDropCommand() *cobra.Command {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,6 +49,37 @@ func TestKV(t *testing.T) {
 	t.Run("keys", func(t *testing.T) { kvKeys(keysAt{t, url}) })
 	t.Run("export and import", func(t *testing.T) { kvRoundTrip(keysAt{t, url}) })
 	t.Run("bad lines", func(t *testing.T) { kvBadLines(keysAt{t, url}) })
+	t.Run("copies", func(t *testing.T) { kvCopies(keysAt{t, url}) })
+}
+
+func kvCopies(k keysAt) {
+	k.want(exitOK, "declare users copies=3")
+	k.want(exitFailed, "declare users w=3", "a declaration gives the whole policy, and this one leaves out copies=3")
+	k.want(exitOK, "put users 1 Ada --w=1")
+	for _, line := range []string{"get users 1 --r", "scan users --r", "export users --r", "put users 2 x --w", "delete users 2 --w"} {
+		k.want(exitOK, line+"=1")
+		k.want(exitFailed, line+"=4", "use 1 to 3")
+		k.want(exitUsage, line+"=0", "use 1 or more")
+	}
+	if table := k.want(exitOK, "spaces --table"); !strings.Contains(strings.Join(strings.Fields(table), " "), "users crdt 1 4") {
+		k.t.Errorf("the table lacks the size:\n%s", table)
+	}
+	k.want(exitOK, "export usres", "no such keyspace")
+}
+
+func TestKVWarnsOfConcurrentAndStaleValues(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Varve-Concurrent", "2")
+		w.Header().Set("X-Varve-Stale", "9s")
+		_, _ = io.WriteString(w, `{"rows":[{"key":"a","value":"1","concurrent":2}]}`)
+	}))
+	defer server.Close()
+	k := keysAt{t, server.URL}
+	if value := k.want(exitOK, "get carts a", "hides 2: GET /kv/v1/carts/a?versions=all"); strings.Contains(value, "hides") {
+		t.Errorf("the warning is in the value: %s", value)
+	}
+	k.want(exitOK, "scan carts --values", "2 concurrent values", "may be 9s old")
+	k.want(exitFailed, "export carts", "2 concurrent values", "may be 9s old")
 }
 
 func kvKeys(k keysAt) {

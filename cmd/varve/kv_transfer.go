@@ -26,6 +26,7 @@ says how many did.
 
 const kvExportHelp = `Write the keys that begin with PREFIX to standard output, as varve kv import reads them.
 Of a Redis database it writes the strings. If it leaves out keys or concurrent values, the exit code is 1.
+An unknown keyspace counts as empty: it gets a note, and the exit code is 0.
 
   varve kv export config
   varve kv export config db/
@@ -46,7 +47,7 @@ func (p *program) kvImportCommand() *cobra.Command {
 			return err
 		}
 		defer input.Close()
-		if err := c.Call(ctx, "GET", spacePath(c, false), nil, nil); keys.BlamesContent(err) {
+		if err := c.Call(ctx, "GET", spacePath(c, false)+"?"+keys.LastKnown, nil, nil); keys.BlamesContent(err) {
 			return err // the name would refuse every line
 		}
 		told, shown := time.Now(), 0
@@ -94,6 +95,9 @@ func (p *program) kvExportCommand() *cobra.Command {
 		fmt.Fprintf(p.stderr, "%s exported\n", keyCount(count))
 		if err == nil && count+missing.Omitted == 0 {
 			p.sayIfNoKeyspace(ctx, c)
+		}
+		if missing.Stale != "" {
+			p.warnOfKey("the export may be " + missing.Stale + " old")
 		}
 		return cmp.Or(err, leftOut(missing))
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,8 @@ type Client struct {
 	HTTP   *http.Client
 	Server string
 	Space  string
+	// R and W override the quorums of the policy in Get and Scan, and in Put and Delete. 0 does not.
+	R, W int
 	// Waiting gets the refusal of a request before its first retry. It may be nil.
 	Waiting func(error)
 	// Warn gets the warnings in the headers of a response, also of a refusal. It may be nil.
@@ -67,12 +70,12 @@ type Put struct {
 
 // Get returns the answer that holds a value. The caller closes its body.
 func (c *Client) Get(ctx context.Context, key string) (*http.Response, error) {
-	return c.do(ctx, http.MethodGet, c.keyPath(key), nil, nil)
+	return c.do(ctx, http.MethodGet, c.keyPath(key)+quorum("?r=", c.R), nil, nil)
 }
 
 // Put writes a value of size bytes, or of -1 if that is not known, and returns its tag.
 func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int64, how Put) (string, error) {
-	response, err := c.do(ctx, http.MethodPut, c.keyPath(key), value, func(r *http.Request) {
+	response, err := c.do(ctx, http.MethodPut, c.keyPath(key)+quorum("?w=", c.W), value, func(r *http.Request) {
 		if r.ContentLength = size; size == 0 {
 			r.Body = http.NoBody
 		}
@@ -87,7 +90,8 @@ func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int6
 
 // Delete removes a key, if it has the tag or that is empty.
 func (c *Client) Delete(ctx context.Context, key, ifMatch string) error {
-	response, err := c.do(ctx, http.MethodDelete, c.keyPath(key), nil, func(r *http.Request) { setHeaders(r, "If-Match", ifMatch) })
+	path := c.keyPath(key) + quorum("?w=", c.W)
+	response, err := c.do(ctx, http.MethodDelete, path, nil, func(r *http.Request) { setHeaders(r, "If-Match", ifMatch) })
 	if err != nil {
 		return err
 	}
@@ -102,11 +106,14 @@ type Missing struct {
 	Concurrent int
 	// Warning is the server's first one, such as that other regions hold further keys.
 	Warning string
+	// Stale is how old a page may be, if the server has said so of any.
+	Stale string
 }
 
 // Scan visits the keys with a prefix, until visit fails.
 func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (missing Missing, err error) {
-	path := fmt.Sprintf("/kv/v1/%s?limit=1000&values=%t&prefix=%s&after=", url.PathEscape(c.Space), values, url.QueryEscape(prefix))
+	path := fmt.Sprintf("/kv/v1/%s?limit=1000&values=%t&prefix=%s", url.PathEscape(c.Space), values, url.QueryEscape(prefix))
+	path += quorum("&r=", c.R) + "&after="
 	for after := ""; ; {
 		var page struct {
 			Rows []struct {
@@ -116,9 +123,14 @@ func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit fun
 			Next, Warning string
 			Omitted       int
 		}
-		if err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path+after, nil, &page) }); err != nil {
+		response, err := c.Open(ctx, path+after)
+		if err != nil {
 			return missing, err
 		}
+		if err := errors.Join(json.NewDecoder(response.Body).Decode(&page), response.Body.Close()); err != nil {
+			return missing, fmt.Errorf("read the response of %s: %w", c.Server, err)
+		}
+		missing.Stale = cmp.Or(response.Header.Get("X-Varve-Stale"), missing.Stale)
 		missing.Omitted += page.Omitted
 		missing.Warning = cmp.Or(missing.Warning, page.Warning)
 		for _, row := range page.Rows {
@@ -169,6 +181,14 @@ func (c *Client) keyPath(key string) string {
 	return "/kv/v1/" + url.PathEscape(c.Space) + "/" + url.PathEscape(key)
 }
 
+// quorum returns a parameter with its value, or nothing for 0.
+func quorum(parameter string, n int) string {
+	if n == 0 {
+		return ""
+	}
+	return parameter + strconv.Itoa(n)
+}
+
 func (c *Client) do(ctx context.Context, method, path string, body io.Reader, prepare func(*http.Request)) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.Server, "/")+path, body)
 	if err != nil {
@@ -186,6 +206,9 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, pr
 	}
 	if age := response.Header.Get("X-Varve-Stale"); age != "" && c.Warn != nil {
 		c.Warn("the response may be " + age + " old")
+	}
+	if hidden := response.Header.Get("Varve-Concurrent"); hidden != "" && c.Warn != nil {
+		c.Warn("the key has concurrent values; this one hides " + hidden + ": GET " + request.URL.EscapedPath() + "?versions=all has all")
 	}
 	if response.StatusCode/100 == 2 {
 		return response, nil

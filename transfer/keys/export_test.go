@@ -41,3 +41,22 @@ func TestAScanSaysWhyItWaits(t *testing.T) {
 		t.Errorf("it has said %v, and returned %v", context.Cause(ctx), err)
 	}
 }
+
+func TestAnExportOfCopiesNeedsNoMajority(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch query := r.URL.Query(); {
+		case r.URL.Path == "/kv/spaces/carts" && query.Has("stale"):
+			_, _ = io.WriteString(w, `{"policy":{"ttl":"1h"}}`)
+		case query.Get("r") == "1" && !query.Has("stale"):
+			_, _ = io.WriteString(w, `{"rows":[{"key":"a","value":"1"}]}`)
+		default:
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer server.Close()
+	c := &Client{HTTP: server.Client(), Server: server.URL, Space: "carts", R: 1, Waiting: func(err error) { t.Fatal(err) }}
+	var out strings.Builder
+	if _, _, err := c.Export(t.Context(), "", &out); err != nil || out.String() != `{"key":"a","value":"1","ttl":"never"}`+"\n" {
+		t.Errorf("%s, %v", &out, err)
+	}
+}

@@ -11,6 +11,10 @@ import (
 // Never is the ttl of a key that does not expire, whatever its keyspace's policy says.
 const Never = "never"
 
+// LastKnown is the parameter that lets a node without a majority tell the policies that it has.
+// It serves keyspaces with copies by those.
+const LastKnown = "stale=1y"
+
 // treatment is what a keyspace does to the keys that it is given.
 type treatment struct {
 	ttl        string // of keys that name none; empty: they never expire
@@ -23,7 +27,8 @@ func (c *Client) treatment(ctx context.Context) (treatment, error) {
 		Declared bool
 		Policy   struct{ TTL string }
 	}
-	err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, "/kv/spaces/"+url.PathEscape(c.Space), nil, &space) })
+	path := "/kv/spaces/" + url.PathEscape(c.Space) + "?" + LastKnown
+	err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path, nil, &space) })
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
 		return treatment{}, nil // the server has no policies
 	}
