@@ -119,6 +119,7 @@ export interface ClusterStatus {
 export interface Copies {
   keyspace: string; id?: string; copies: number; w: number; r: number
   state: 'ok' | 'degraded' | 'lost' | 'no policy'; repairing: boolean; nodes: CopyNode[]
+  fails?: 'reads' | 'writes' | 'reads and writes' // for lack of their quorum
 }
 export interface CopyNode {
   node: string; state: 'ok' | 'filling' | 'no response' | 'no policy'; error?: string; keys: number; repairs: number

@@ -3,6 +3,7 @@
 import type { Copies, CopyNode } from './api'
 import { count, counted, visible } from './format'
 import { Listing, State } from './listing'
+import { quorums } from './nodes'
 import { Card } from './parts'
 import type { When } from './time'
 
@@ -31,8 +32,10 @@ export function CopiesCard({ k, when }: { k: Copies; when: When }) {
   const known = (cell: (n: CopyNode) => string) => (n: CopyNode) => n.state !== 'no response' && cell(n)
   const own = (n: CopyNode) => [n.error ?? [], n.lost ? `began again empty at ${when(n.lost)}` : []].flat()
   const hints = (n: CopyNode) => n.peers.filter((p) => p.hints > 0).map((p) => `${count(p.hints)} for ${p.node}`).join(', ') || 'none'
+  const applied = quorums(k)
+  const state = k.fails && k.state !== 'lost' ? <State text={`${k.fails} fail`} tone="failed" /> : <State text={k.state} tone={tones[k.state]} />
   return (
-    <Card title={`Copies of ${k.keyspace}`} aside={<span>{k.repairing && <State text="repairing" tone="suspect" />}<State text={k.state} tone={tones[k.state]} /></span>}>
+    <Card title={`Copies of ${k.keyspace}`} aside={<span>{k.repairing && <State text="repairing" tone="suspect" />}{state}</span>}>
       <Listing label={`Copies of ${k.keyspace}`} rows={k.nodes} columns={[
         ['Node', (n) => n.node, 'lead'],
         ['State', (n) => <State text={n.state} tone={tones[n.state]} />, 'lead'],
@@ -43,7 +46,8 @@ export function CopiesCard({ k, when }: { k: Copies; when: When }) {
         ['Remarks', (n) => lines([...own(n), ...n.peers.flatMap(remarks)]), 'line'],
       ]} />
       {k.state === 'no policy' ? <p class="note">These copies have the id <code>{k.id}</code>.</p> : <p class="note">
-        N = {k.copies}, W = {k.w}, R = {k.r}. Hints are changes that another node has yet to fetch. Read repairs count since a node started.
+        N = {applied.n}, W = {applied.w}, R = {applied.r}{applied.n < k.copies && `, until there are nodes for the declared ${k.copies}, ${k.w} and ${k.r}`}.
+        Hints are changes that another node has yet to fetch. Read repairs count since a node started.
         The nodes compare their copies daily, and on <code>varve kv repair {visible(k.keyspace)}</code>.
       </p>}
     </Card>

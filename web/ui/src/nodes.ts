@@ -109,6 +109,19 @@ function shardFaults(c: ClusterStatus, when: (time: string) => string): { faults
   return { faults, reasons: [...reasons, ...warnings.map(visible)] }
 }
 
+// quorums returns the N, W and R that apply. A keyspace may have fewer nodes than its policy asks for.
+export const quorums = ({ nodes: { length: n }, w, r }: Copies) => ({ n, w: Math.min(w, n), r: Math.min(r, n) })
+
+// needs says how many of its nodes a keyspace needs.
+function needs(k: Copies): string {
+  const { n, w, r } = quorums(k)
+  const lies = `The keyspace ${visible(k.keyspace)} lies ${n === 1 ? 'only ' : ''}on ${list(k.nodes.map((one) => one.node))}`
+  return n === 1 ? `${lies}.` : `${lies}: a write needs ${w} of them, and a read ${r}.`
+}
+
+// tolerated is how many of its nodes may fail before a request does.
+const tolerated = (k: Copies) => Math.max(k.nodes.length - Math.max(k.w, k.r), 0)
+
 // judgeCopies tells of the keyspaces that are lost or have no policy, if there are any.
 export function judgeCopies(all: Copies[] = [], when: (time: string) => string): Verdict | undefined {
   const [lost, unnamed] = ['lost', 'no policy'].map((state) => all.filter((k) => k.state === state))
@@ -160,6 +173,9 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   }
   // Who is heard is one matter, whether there is a majority another: the leaders tell.
   const leaderless = groups.filter((g) => !g.leader).map((g) => g.name)
+  const copies = (c.copies ?? []).filter((k) => k.state !== 'no policy')
+  const working = copies.filter((k) => !k.fails).map((k) => k.keyspace)
+  if (leaderless.length > 0 && working.length > 0) reasons.push(`The keys of ${list(working)} need no leader, and can be read and written.`)
   if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes can be heard, and ${needed} are needed.`)
   if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have elected a leader of the ${list(leaderless)}.`)
   if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
@@ -176,7 +192,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
     faults.push('the upgrade is not finished')
     reasons.push(`The nodes run different versions: ${list(versions)}.`)
   }
-  const degraded = (c.copies ?? []).filter((k) => k.state === 'degraded').map((k) => k.keyspace)
+  const degraded = copies.filter((k) => k.state === 'degraded' && !k.fails).map((k) => k.keyspace)
   if (degraded.length > 0) faults.push(`the copies of ${list(degraded)} are degraded`)
   if (up <= needed && voters.length > 1) reasons.push(`No other voting node ${shards.length > 0 ? 'of this shard ' : ''}may fail now.`)
   if (voters.length === 1 && faults.length === 0) {
@@ -184,8 +200,19 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
     reasons.push('Of three nodes, any one may fail.')
   }
   faults.push(...beyond.faults)
+  const failing = copies.filter((k) => k.fails)
+  if (failing.length > 0) {
+    reasons.unshift(...failing.map(needs), `Other writes and queries work${faults.length > 0 ? `, but ${sentence(faults)}` : ''}.`)
+    return verdict('bad', `Too few copies are up and complete: ${failing.map((k) => `${k.fails} of ${visible(k.keyspace)} fail`).join('; ')}.`)
+  }
   if (faults.length > 0) return verdict('warn', `Writes and queries work, but ${sentence(faults)}.`)
+  const fragile = copies.filter((k) => tolerated(k) < up - needed)
+  reasons.push(...fragile.map(needs))
   if (shards.length > 0) return verdict('good', `All is well: ${shards.flatMap((s) => s.nodes).length} nodes are up, in ${shards.length} shards.`)
+  if (fragile.length > 0) {
+    const failure = up - needed === 1 ? 'a node fails' : `${up - needed} nodes fail`
+    return verdict('good', `All is well: ${nodes.length} nodes are up. If ${failure}, requests for ${list(fragile.map((k) => k.keyspace))} may fail.`)
+  }
   return verdict('good', `All is well: ${nodes.length} nodes are up and have the same data, and any ${up - needed === 1 ? 'one' : up - needed} of them may fail.`)
 }
 

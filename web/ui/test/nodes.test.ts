@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode, ClusterStatus, Copies, Placed, Shard, Sharding } from '../src/api'
-import { follow, judge, judgeCopies, lags, lagText, present, secondsLeft, trouble, withCopies } from '../src/nodes'
+import { follow, judge, judgeCopies, lags, lagText, present, quorums, secondsLeft, trouble, withCopies } from '../src/nodes'
 import { partsText } from '../src/placed'
 import { moveText } from '../src/shards'
 
@@ -38,6 +38,23 @@ describe('a cluster', () => {
     const both = told('lost', node('c', down))
     expect(both).toMatchObject({ state: 'bad', text: 'The keys of k are lost.' })
     expect(both.reasons).toContain('Writes and queries work, but c is down.')
+  })
+  it('tells which keyspaces need more nodes than a majority', () => {
+    const keyspace = (name: string, on: string, copies: number, w: number, r: number): Copies => ({
+      keyspace: name, copies, w, r, state: 'ok', repairing: false, nodes: [...on].map((node) => ({ node, state: 'ok', keys: 0, repairs: 0, peers: [] })),
+    })
+    const [one, five, loose] = [keyspace('one', 'c', 1, 1, 1), keyspace('five', 'abc', 5, 4, 2), keyspace('loose', 'abc', 3, 1, 1)]
+    expect(quorums(five)).toEqual({ n: 3, w: 3, r: 2 })
+    expect(said(cluster([a, b, c], { copies: [loose] })).text).toContain('any one of them may fail')
+    expect(said(cluster([a, b, c], { copies: [one, five, loose] }))).toEqual({
+      state: 'good', text: 'All is well: 3 nodes are up. If a node fails, requests for one and five may fail.',
+      reasons: ['The keyspace one lies only on c.', 'The keyspace five lies on a, b and c: a write needs 3 of them, and a read 2.'],
+    })
+    const copies: Copies[] = [{ ...one, fails: 'reads and writes' }, { ...five, fails: 'writes' }, loose]
+    expect(said(cluster([a, b, node('c', down)], { copies })))
+      .toMatchObject({ state: 'bad', text: 'Too few copies are up and complete: reads and writes of one fail; writes of five fail.' })
+    expect(said(cluster([a, node('b', down), node('c', down)], { copies, groups: [{ ...group, leader: '' }] })).reasons)
+      .toContain('The keys of loose need no leader, and can be read and written.')
   })
   it('goes on without one node', () => {
     const v = said(cluster([a, b, node('c', down)]))

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { ofNode, useAccess } from '../access'
-import { get, getKV } from '../api'
+import { get } from '../api'
 import { beginning, formatNumber } from '../format'
 import { Card, Problem, useData, Warnings } from '../parts'
 import type { Route } from '../route'
@@ -10,22 +10,23 @@ import { useChange } from '../store'
 import { Field, Pager, Reasons, useWriting } from './ask'
 import { NewKey } from './edits'
 import { Key, remaining } from './key'
-import { etcd, keyOf, keysLink, kindName, listKeys, sizeText, type Page, type Row, type View } from './source'
+import { etcd, keyOf, keysLink, kindName, listKeys, listSpaces, sizeText, type Page, type Row, type View } from './source'
 import '../operate.css'
 
 interface Choice { name: string; group: string }
 
 const groups: Record<string, string> = { disk: 'On disk', memory: 'In memory', crdt: 'Replicated' }
 
+const cutOff = 'This node has no leader or lags behind it, so its list of keyspaces may be old. Only keyspaces with copies need no leader.'
+
 // loadChoices lists what can be browsed. The keyspaces on disk do not wait for those in memory to be served.
 async function loadChoices(signal: AbortSignal) {
-  const [stored, status] = await Promise.all([
-    getKV<{ spaces: { name: string; policy?: { engine: string } }[] }>('spaces', signal),
-    get<{ keyspaces: { name: string; database: number }[] }>('status/keyspaces', {}, signal).catch(() => undefined),
-  ])
+  const stored = await listSpaces(signal)
+  const stale = stored.warnings.length > 0
+  const status = stale ? undefined : await get<{ keyspaces: { name: string; database: number }[] }>('status/keyspaces', {}, signal).catch(() => undefined)
   const all = stored.data.spaces.map((s): Choice => ({ name: s.name, group: groups[s.policy?.engine ?? 'disk']! }))
   const databases = status?.data.keyspaces.filter((k) => k.database >= 0 && !all.some((c) => c.name === k.name)) ?? []
-  return { data: [...all, ...databases.map((k) => ({ name: k.name, group: groups.memory! }))] }
+  return { data: [...all, ...databases.map((k) => ({ name: k.name, group: groups.memory! }))], warnings: stale ? [cutOff] : [] }
 }
 
 export function KeysPage({ route }: { route: Route }) {
@@ -38,6 +39,7 @@ export function KeysPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={choices.error ?? access.error} />
+      <Warnings all={choices.warnings} />
       {choices.data && <Browser view={view} choices={choices.data} onCreate={choices.again} />}
     </>
   )

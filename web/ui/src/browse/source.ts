@@ -86,6 +86,9 @@ export async function showKey({ space = '', key = '', from = '' }: View, signal:
   }
 }
 
+// listSpaces also works without a majority, as keyspaces with copies do. It then has a warning.
+export const listSpaces = (signal: AbortSignal) => load<{ spaces: { name: string; policy?: { engine: string } }[] }>('spaces?stale=1y', signal)
+
 export const measure = (space: string, signal: AbortSignal) => load<{ size: Size }>(`${path(space)}?size=true`, signal)
 
 export async function editKey(space: string, key: string, edit: Edit) {

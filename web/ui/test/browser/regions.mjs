@@ -1,4 +1,5 @@
 // Two regions with a cut between them, and three nodes with copies of a keyspace.
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
@@ -150,6 +151,11 @@ export async function copies(outer, binary) {
     await ask(s, 'PUT', 'kv/v1/users/1?w=3', 'Ada')
     await ask(s, 'POST', 'kv/repair/users')
     for (const node of 'abc') await row(page, 'Copies of users', new RegExp(`^${node} ok 1 none \\d+ 2\\d{3}-.* repaired`))
+    await ask(s, 'PUT', 'kv/spaces/one', '{"nodes":"c"}')
+    await ask(s, 'PUT', 'kv/spaces/five', '{"copies":5,"w":4,"r":1}')
+    await ask(s, 'PUT', 'kv/v1/five/kept', 'Ada')
+    await page.getByText('If a node fails, requests for five and one may fail').waitFor(long)
+    await page.getByText('N = 3, W = 3, R = 1, until').waitFor()
     await s.shoot(page, 'copies-well', { fullPage: true })
 
     await end(nodes[2])
@@ -157,9 +163,24 @@ export async function copies(outer, binary) {
     await row(page, 'Copies of users', /^a ok 3 \d+ for c .*c: unreachable/)
     await row(page, 'Copies of users', /^c no response/)
     await page.getByText('the copies of users are degraded').waitFor(long)
+    await page.getByText('writes of five fail; reads and writes of one fail').waitFor(long)
     await inspect(s, 'copies', '#/cluster', '.listing td')
     await s.go(page, '#/keyspaces')
-    await page.getByText(/copies 3, nodes .*, w 2, r 2/).waitFor()
+    await page.getByText(/copies 3, nodes .*, w 2, r 2/).waitFor(long)
+    await page.getByRole('row', { name: /^users crdt 3 16/ }).waitFor(long)
+    await s.shoot(page, 'copies-sizes', { fullPage: true })
+
+    await end(nodes[1])
+    await s.go(page, '#/cluster')
+    await page.getByText('Writes and queries are refused').waitFor(long)
+    await s.go(page, '#/keys?space=five')
+    await page.reload()
+    await page.getByText('Only keyspaces with copies need no leader').waitFor(long)
+    await page.getByRole('link', { name: 'kept' }).waitFor(long)
+    await s.shoot(page, 'copies-alone')
+    const kv = (input, ...words) => String(execFileSync(binary, ['kv', ...words, `--url=${base}`], { ...long, input, stdio: 'pipe' }))
+    kv('Edsger', 'put', 'users', '4', '--w=1')
+    s.check(kv('', 'export', 'users', '--r=1').includes('Edsger'), 'the last node exports its copy')
   } finally {
     for (const context of s.browser.contexts()) await context.close()
     await Promise.all(nodes.map(end))
