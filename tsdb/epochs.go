@@ -77,14 +77,15 @@ func (es *epochs) freeze(ctx context.Context) error {
 // for a flush that waits for a request: that one's record may lie behind this entry in the log.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
 	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
-		if es.current.AwaitsAppends.Load() {
-			break
-		}
 		es.wakeUp()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(backlogLook):
+		}
+		// Each flush sets this for a moment, and one more epoch would have appends refused. So it counts only after a wait.
+		if es.current.AwaitsAppends.Load() {
+			break
 		}
 	}
 	es.epochMu.Lock()

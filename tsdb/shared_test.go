@@ -227,6 +227,20 @@ func TestManyTurnsAheadOfARecordDoNotStopTheLog(t *testing.T) {
 	}
 }
 
+func TestATurnGivesAFlushTimeBeforeItExceedsTheBacklog(t *testing.T) {
+	_, leader, _, _ := replicated(t)
+	for leader.current.Frozen() < leader.options.BacklogMax {
+		if err := leader.Turn(t.Context(), leader.epochs.open().ID+1, true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	leader.current.AwaitsAppends.Store(true)
+	began := time.Now()
+	if err := leader.Turn(t.Context(), leader.epochs.open().ID+1, true); err != nil || time.Since(began) < backlogLook {
+		t.Errorf("the turn has waited for %s: %v", time.Since(began), err)
+	}
+}
+
 // sharedFunc is a log with another way to commit.
 type sharedFunc struct {
 	SharedLog
