@@ -1089,7 +1089,7 @@ paths:
         - {name: key, in: query, schema: {type: string}, description: 'Shows this key: the first 256 KiB of a string, or about 100 elements.'}
         - {name: from, in: query, schema: {type: string}, description: The next of the page of elements before.}
         - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
-        - {name: size, in: query, schema: {type: boolean}, description: 'Tells the size of a keyspace on disk, over all shards.'}
+        - {name: size, in: query, schema: {type: boolean}, description: 'Tells the size of a keyspace of engine disk or crdt, over all shards.'}
       responses:
         '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. A field that expires has expires, in Unix milliseconds. refusals says which edits cannot work.'}
         '404': {description: There is no such key.}
