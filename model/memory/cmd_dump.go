@@ -130,6 +130,9 @@ func (r *request) restorePiece(e *entry) {
 		behind := piece.stream.last.less(c.stream.last) || piece.len() > 0 && !c.stream.last.less(piece.firstID())
 		r.failIf(behind, "ERR the IDs of the payload do not follow those of the stream")
 	}
+	if size := len(e.payload()) + len(text); size > effect.StringBytesMax && !r.failIf(size > effect.BitmapBytesMax, errStringSize) {
+		r.checkNewForm("a string above 64 MiB")
+	}
 	r.checkFormat(nil, piece)
 	if piece != nil {
 		piece.release()
@@ -137,7 +140,8 @@ func (r *request) restorePiece(e *entry) {
 	switch r.OK(); {
 	case r.failed():
 	case c == nil:
-		r.patch(e, int64(len(e.payload())), text)
+		r.db.patchString(e, len(e.payload()), text)
+		r.db.announce('$', "restore", e.key)
 	default:
 		r.decodePayload(r.args[3], c)
 		c.announce("restore")

@@ -91,6 +91,16 @@ func TestRestoreAppendsPieces(t *testing.T) {
 	s.checkReplica()
 }
 
+func TestPiecesMakeALargeBitmap(t *testing.T) {
+	older := errors.New("n2 is older")
+	s := newSession(t, Options{Extend: func() error { return older }})
+	s.script("setbit b 536870911 1\nset piece x")
+	s.restoreExpecting("n2 is older", "b", s.dump("piece"), "append")
+	older = nil
+	s.restoreExpecting("+OK", "b", s.dump("piece"), "append")
+	s.script("getrange b 67108864 -1 -> x")
+}
+
 func sealPayload(body string) string {
 	return string(binary.LittleEndian.AppendUint64([]byte(body), ^crc64.Update(1<<64-1, crc64.MakeTable(0x95ac9329ac4bc9b5), []byte(body))))
 }

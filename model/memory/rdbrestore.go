@@ -19,7 +19,6 @@ func (r *request) decodePayload(payload []byte, c *collection) ([]byte, *collect
 	case in.Type == rdb.Foreign:
 		r.fail(fmt.Sprintf("%s: Varve does not have the %s", errMalformed, in.Text))
 	case in.Type == rdb.String:
-		r.failIf(len(in.Text) > effect.StringBytesMax, errStringSize)
 		return in.Text, nil
 	default:
 		if c == nil {
