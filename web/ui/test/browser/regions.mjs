@@ -167,7 +167,7 @@ export async function copies(outer, binary) {
     await inspect(s, 'copies', '#/cluster', '.listing td')
     await s.go(page, '#/keyspaces')
     await page.getByText(/copies 3, nodes .*, w 2, r 2/).waitFor(long)
-    await page.getByRole('row', { name: /^users crdt 3 16/ }).waitFor(long)
+    await page.getByRole('row', { name: /^users crdt (at least )?3 (at least )?16/ }).waitFor(long) // c may have more.
     await s.shoot(page, 'copies-sizes', { fullPage: true })
 
     await end(nodes[1])
