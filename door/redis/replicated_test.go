@@ -185,7 +185,7 @@ func TestNoCommandReachesTheSetInSilence(t *testing.T) {
 	c := f.dial()
 	harmless := strings.Fields(`acl asking auth bgrewriteaof bgsave client cluster command config discard echo exec function hello
 		hotkeys info lastsave memory|help memory|stats monitor multi ping publish pubsub punsubscribe quit readonly readwrite reset role
-		save script slowlog spublish ssubscribe sunsubscribe time unsubscribe unwatch wait waitaof latency module`)
+		save script slowlog spublish ssubscribe sunsubscribe time unsubscribe unwatch wait waitaof latency module replconf sync`)
 	for _, cmd := range f.commands.sorted {
 		args := strings.Split(cmd.Name, "|")
 		if cmd.children != nil {
