@@ -251,7 +251,8 @@ bench-regions: build
 bench-cluster: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost
 
-# BENCH picks from ProcessorTime, OneClient, Memory and WhileSaving.
+# BENCH picks from ProcessorTime, OneClient, Memory, WhileSaving and Defaults, which needs
+# the binary of Valkey in VARVE_VALKEY.
 bench-redis: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(if $(filter .,$(BENCH)),ProcessorTime|Latency|Memory,$(BENCH))' -benchtime 1x ./e2e/redis ./e2e
 
