@@ -213,3 +213,25 @@ func TestAPauseAfterMuchLogFoldsItAndRests(t *testing.T) {
 		}
 	})
 }
+
+func TestRenamedKeysSurviveAPauseOfDurability(t *testing.T) {
+	store, o := memkv.New(memkv.Options{}), Options{Named: map[string]Policy{"jobs": {}}}
+	s := openSet(t, store, o)
+	wantNamed(t, s, "jobs", "RPUSH a"+counting(20_000), "20000")
+	restart := func() {
+		must(t, errors.Join(s.Close(), Checkpoint(t.Context(), store, o)))
+		s = openSet(t, store, o)
+	}
+	restart()
+	wantNamed(t, s, "jobs", "RENAME a b", "OK")
+	wantNamed(t, s, "jobs", "RPUSH a"+counting(200), "200")
+	restart()
+	wantNamed(t, s, "jobs", "LLEN a", "200")
+	s.Lock()
+	err := errors.Join(s.Declare("jobs", Policy{Durability: None}), s.Declare("jobs", Policy{}))
+	s.Unlock()
+	must(t, err)
+	restart()
+	wantNamed(t, s, "jobs", "LLEN a", "200")
+	wantNamed(t, s, "jobs", "LLEN b", "20000")
+}

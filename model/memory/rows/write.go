@@ -106,7 +106,7 @@ func (w *rowWriter) writeKey(key, record []byte) {
 }
 
 func (w *rowWriter) writeChange(key []byte, c *change) (err error) {
-	if c.wasCollection {
+	if c.wasCollection && !w.fold.flushed { // A flushed head may name an owner that is in use again.
 		w.dropCells(key)
 	}
 	head := Head{Type: c.kind, Expires: c.expires, Body: c.body}
