@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -204,6 +205,14 @@ func TestIngestBesideDamage(t *testing.T) {
 		wantValue(t, s, key, "new")
 		wantValue(t, s, "a0399", pairs[2*399+1])
 	}
+}
+
+func TestAFailedIngestBesideDamageKeepsItsFirstRow(t *testing.T) {
+	s, pairs := openDamagedAt(t, 199, 2*blockBytes)
+	if s.ingestOnTop(t.Context(), []string{"absent"}, []pebble.KeyRange{{Start: []byte("a0000")}}) == nil {
+		t.Fatal("an absent table was ingested")
+	}
+	wantValue(t, s, "a0000", pairs[1])
 }
 
 // TestIngestOverMemoryBesideDamage ingests a table over a row that is still in memory, and

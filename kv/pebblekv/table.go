@@ -241,10 +241,17 @@ func ingested(tables []kv.Table) {
 
 // ingestOnTop ingests tables whose places in the levels below cannot be read. The engine
 // does not look there if the highest level has a row among theirs, be it a deleted one.
+// A row that can be read is written again as it is, so it outlasts an ingest that fails.
 func (s *Store) ingestOnTop(ctx context.Context, paths []string, spans []pebble.KeyRange) error {
 	b := s.db.NewBatch()
 	for _, span := range spans {
-		if err := b.Delete(span.Start, nil); err != nil {
+		value, row, err := s.db.Get(span.Start)
+		if err == nil {
+			err = errors.Join(b.Set(span.Start, value, nil), row.Close())
+		} else {
+			err = b.Delete(span.Start, nil)
+		}
+		if err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}
