@@ -170,7 +170,7 @@ func writeCheck(w io.Writer, r tsdb.CheckReport) error {
 		{"size", fmt.Sprintf("%s in partitions, %.2f bytes per raw sample", terminal.Bytes(r.PartitionBytes), r.BytesPerSample)},
 		{"log", fmt.Sprintf("%d records with %d samples not flushed yet", r.LogRecords, r.LogSamples)},
 		{"metadata", fmt.Sprintf("%d metrics", r.Metadata)},
-		{"keyspaces", fmt.Sprintf("%d keys", r.Generic)},
+		{"keyspaces", fmt.Sprintf("%d keys on disk; those of memory keyspaces are checked, but not counted", r.Generic)},
 		{"read", fmt.Sprintf("%d rows, %s", r.Rows, terminal.Bytes(r.Bytes))},
 		{"digest", r.Digest},
 		{"sealed digest", r.SealedDigest},
