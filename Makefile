@@ -251,13 +251,15 @@ bench-regions: build
 bench-cluster: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost
 
-# BENCH picks from ProcessorTime, OneClient, Memory, WhileSaving and Defaults, which needs
+# BENCH picks from ProcessorTime, OneClient, Memory, WhileSaving, LargeKeys and Defaults, which needs
 # the binary of Valkey in VARVE_VALKEY.
 bench-redis: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(if $(filter .,$(BENCH)),ProcessorTime|Latency|Memory,$(BENCH))' -benchtime 1x ./e2e/redis ./e2e
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench '$(if $(filter .,$(BENCH)),ProcessorTime|Latency|Memory|LargeKeys,$(BENCH))' -benchtime 1x ./e2e/redis ./e2e
 
+# VARVE_VALKEY and VARVE_REDIS name the binaries of the oracles.
 soak-redis: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
+	VARVE_COMMANDS=500000 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/answers
 
 # Everything else takes web/dist as it is; a test says when it is out of date.
 web:
