@@ -64,11 +64,13 @@ type trim = effect.Effect
 func (f *Fold) addTrim(c *change, e *trim) {
 	var covered []arena.Ref
 	for ref := range c.cells.All {
+		f.yielder.step()
 		if one := f.cellAt(ref); !one.removed && e.Covers(one.name, one.value) {
 			covered = append(covered, ref)
 		}
 	}
 	for _, ref := range covered {
+		f.yielder.step()
 		f.addToCell(c, &effect.Effect{Op: effect.RemoveCell, Cell: f.arena.Name(ref)})
 	}
 	if !c.replaced {
@@ -160,6 +162,7 @@ func (w *rowWriter) writeTrims(lower, upper []byte, c *change) {
 	}
 	// Whoever loads a damaged cell reports it.
 	err := kv.Walk(w.stored, lower, upper, func([]byte, error) {}, func(rowKey, row []byte) bool {
+		w.fold.yielder.step()
 		if name, value, err := decodeCell(rowKey[len(lower):], row); err == nil && c.trimmed(name, value) {
 			w.delete(rowKey)
 		}

@@ -38,6 +38,8 @@ type Fold struct {
 	heapBytes int
 	sequence  uint32 // of the last cell added
 	skipped   []string
+
+	yielder yielder
 }
 
 // change is what happened to one key.
@@ -85,6 +87,7 @@ func (f *Fold) Add(effects []byte) error {
 	defer f.arena.Sweep()
 	r := effect.NewReader(effects)
 	for n := 0; r.Next(); n++ {
+		f.yielder.step()
 		if n%arena.PrefetchMax == 0 {
 			f.prefetch(r)
 		}

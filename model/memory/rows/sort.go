@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"math/bits"
+	"runtime"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -67,6 +68,7 @@ func (f *Fold) sortFrom(items []arena.Item, offset int) {
 func (f *Fold) inTurn(items []arena.Item) iter.Seq2[int, arena.Ref] {
 	return func(yield func(int, arena.Ref) bool) {
 		for i, item := range items {
+			f.yielder.step()
 			if i%arena.PrefetchMax == 0 {
 				f.arena.Prefetch(items[i:])
 			}
@@ -83,6 +85,9 @@ func sortItems(items []arena.Item) {
 	if len(items) <= few {
 		slices.SortFunc(items, func(a, b arena.Item) int { return cmp.Compare(a.Key, b.Key) })
 		return
+	}
+	if len(items) >= 8*yieldSteps {
+		runtime.Gosched()
 	}
 	var differing uint64
 	for _, item := range items {
