@@ -159,7 +159,9 @@ func (i *redisImporter) run(ctx context.Context, args []string) (err error) {
 	if n := report.LostTotal(); err == nil && n > 0 {
 		return fmt.Errorf("%w: the report lists %d as lost", errLost, n)
 	}
-	if err == nil && i.follow {
+	if err == nil && i.follow && report.Existing > 0 {
+		p.say("the server has every write of the source: switch if the keys that it had before may stay")
+	} else if err == nil && i.follow {
 		p.say("the server has every write of the source: it is safe to switch")
 	}
 	return err

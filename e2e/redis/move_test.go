@@ -187,6 +187,15 @@ func TestImportScansASourceThatRefusesSync(t *testing.T) {
 	})
 }
 
+func TestImportReportsLibrariesThatItMayNotRead(t *testing.T) {
+	t.Parallel()
+	eachMove(t, func(m *move) {
+		m.source.dial().Expect("kept", "FUNCTION", "LOAD", "#!lua name=kept\nredis.register_function('kept', function() return 1 end)")
+		m.atSource("ACL SETUSER default -sync -psync -function")
+		m.startImport().awaitText("as lost")
+	})
+}
+
 func TestImportFollowsUntilTheSwitch(t *testing.T) {
 	t.Parallel()
 	eachMove(t, func(m *move) {

@@ -104,6 +104,9 @@ func (m *importer) scan(ctx context.Context, c *conn, about facts) error {
 	var libraries rdb.Reader
 	if reply, err := c.do("FUNCTION", "DUMP"); err != nil || !libraries.OpenPayload(reply.text(0), math.MaxInt64) {
 		m.warn("the source did not answer FUNCTION DUMP, so no function library is copied")
+		if n := number([]byte(about["number_of_libraries"])); n > 0 {
+			m.report.lose(n, "function libraries", "the source's user needs FUNCTION DUMP")
+		}
 	} else if err := m.copyRecords(ctx, &libraries); err != nil {
 		return err
 	}

@@ -43,6 +43,9 @@ func runImport(ctx context.Context, o Options, work func(*importer) error) (*Rep
 	var err error
 	if m.target, err = openTarget(ctx, o.To); err == nil {
 		defer m.target.conn.close()
+		if _, m.report.Existing = m.target.atStart.keys(); m.report.Existing > 0 && o.Replace {
+			m.warn("the target was not empty: keys that the source lacks stay, also those deleted there since an earlier import")
+		}
 		err = cmp.Or(work(m), m.finish())
 	}
 	m.report.end(err)

@@ -78,7 +78,7 @@ func TestReportNamesAllThatIsMissing(t *testing.T) {
 	o.Replace = true
 	report, err = ImportFile(t.Context(), &packed, o)
 	must(t, err)
-	wantReport(t, report, "imported 22 keys", "libraries   1")
+	wantReport(t, report, "imported 22 keys", "libraries   1", "keys that the source lacks stay")
 	c.Expect("own", "GET", "text")
 	c.Expect(":4000000000500", "HPEXPIRETIME", "timed", "FIELDS", "1", "c")
 }

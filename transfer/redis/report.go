@@ -33,6 +33,7 @@ type Report struct {
 	Keys      int64
 	Types     map[string]int64
 	Libraries int64
+	Existing  int64    `json:",omitempty"` // keys that the target had before
 	Expired   int64    // keys whose time had passed
 	Bytes     int64    // of RDB data
 	Followed  int64    `json:",omitempty"` // commands
