@@ -18,17 +18,18 @@ import (
 
 // BenchmarkQuorumCost prints the processor time of a PUT with w=2 on three nodes, beside that of one through Raft.
 // All go to the leader, which is Raft's best case. The time includes the pages that follow the writes.
+// With w=1 a PUT stores the same three copies without any round trip, so that is the floor.
 func BenchmarkQuorumCost(b *testing.B) {
 	all := startWithQuorum(b)
 	to := all.pick(b, "keyspaces", true)
 	value := strings.Repeat("v", 100)
-	measure := func(space string, clients, count, round int) float64 {
+	measure := func(space, query string, clients, count, round int) float64 {
 		micros := all.processorMicros(b)
 		var writers errgroup.Group
 		for c := range clients {
 			writers.Go(func() (err error) {
 				for i := 0; i < count/clients && err == nil; i++ {
-					_, err = to.send(http.MethodPut, fmt.Sprintf("/kv/v1/%s/%d-%d-%d-%d", space, clients, round, c, i), value)
+					_, err = to.send(http.MethodPut, fmt.Sprintf("/kv/v1/%s/%d-%d-%d-%d%s", space, clients, round, c, i, query), value)
 				}
 				return err
 			})
@@ -37,15 +38,15 @@ func BenchmarkQuorumCost(b *testing.B) {
 		time.Sleep(2500 * time.Millisecond)
 		return (all.processorMicros(b) - micros) / float64(count)
 	}
-	fmt.Println("| PUT of 100 bytes | Raft, µs | w=2, µs | Factor |\n|---|--:|--:|--:|")
+	fmt.Println("| PUT of 100 bytes | Raft, µs | w=2, µs | Factor | w=1, µs |\n|---|--:|--:|--:|--:|")
 	for _, l := range []struct{ clients, count int }{{16, 6400}, {1, 1000}} {
-		var rounds [][3]float64
+		var rounds [][4]float64
 		for round := range 3 {
-			raft, quorum := measure("cost", l.clients, l.count, round), measure("quorum", l.clients, l.count, round)
-			rounds = append(rounds, [3]float64{quorum / raft, raft, quorum})
+			raft, quorum := measure("cost", "", l.clients, l.count, round), measure("quorum", "", l.clients, l.count, round)
+			rounds = append(rounds, [4]float64{quorum / raft, raft, quorum, measure("quorum", "?w=1", l.clients, l.count, 3+round)})
 		}
-		slices.SortFunc(rounds, func(x, y [3]float64) int { return slices.Compare(x[:], y[:]) })
-		fmt.Printf("| %d at a time | %.0f | %.0f | %.2f |\n", l.clients, rounds[1][1], rounds[1][2], rounds[1][0])
+		slices.SortFunc(rounds, func(x, y [4]float64) int { return slices.Compare(x[:], y[:]) })
+		fmt.Printf("| %d at a time | %.0f | %.0f | %.2f | %.0f |\n", l.clients, rounds[1][1], rounds[1][2], rounds[1][0], rounds[1][3])
 	}
 }
 
