@@ -4,6 +4,7 @@
 #   make build     bin/varve, static; with TAGS=sd_all it has all kinds of service discovery
 #   make release   archives, packages, images and the chart in dist/, with sd_all unless
 #                  TAGS is given; for all systems, or TARGETS='linux/amd64 darwin/arm64'
+#   make chart-files  copy the alerts and dashboards into the chart
 #   make test-release  type-check all systems; install and run this machine's release
 #   make test-kubernetes  discovery against a fake API server
 #   make check     formatting, vet, house style, modules
@@ -91,7 +92,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis web web-browser clean
+.PHONY: run build release chart-files test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -105,6 +106,11 @@ release:
 	rm -rf dist
 	cd contrib/release && $(STATIC) go run . -version '$(VERSION)' -date '$(DATE)' -tags '$(TAGS)' -out '$(CURDIR)/dist' \
 		$(if $(TARGETS),-targets '$(TARGETS)') $(if $(MAINTAINER),-maintainer '$(MAINTAINER)')
+
+# Helm reads only the chart's folder, and some checkouts have no symbolic links.
+chart-files:
+	cp docs/alerts.yml contrib/helm/varve/files/
+	cp web/grafana/dashboards/*.json contrib/helm/varve/files/dashboards/
 
 # These two share the compiled packages of make build, and those of Kubernetes.
 test-release:

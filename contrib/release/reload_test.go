@@ -94,7 +94,7 @@ func TestChartShipsAlertsAndDashboards(t *testing.T) {
 	var alerts map[string]any
 	must(t, yaml.Unmarshal([]byte(read(t, repository+"/docs/alerts.yml")), &alerts))
 	if rule := o["PrometheusRule/varve"].(*prometheusRule); !reflect.DeepEqual(rule.Spec, alerts) || rule.Labels["release"] != "main" {
-		t.Errorf("the PrometheusRule with the labels %v differs from docs/alerts.yml", rule.Labels)
+		t.Errorf("the PrometheusRule with the labels %v differs from docs/alerts.yml: run make chart-files", rule.Labels)
 	}
 	shipped := o["ConfigMap/varve-dashboards"].(*core.ConfigMap)
 	wantAll(t, shipped.Labels["grafana_dashboard"], "1")
@@ -104,7 +104,7 @@ func TestChartShipsAlertsAndDashboards(t *testing.T) {
 		var got, want any
 		must(t, json.Unmarshal([]byte(read(t, path)), &want))
 		if json.Unmarshal([]byte(shipped.Data["varve-"+filepath.Base(path)]), &got) != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("the chart lacks %s: link it in files/dashboards", filepath.Base(path))
+			t.Errorf("the chart's %s is missing or outdated: run make chart-files", filepath.Base(path))
 		}
 	}
 }
