@@ -30,6 +30,12 @@ type Query struct {
 	// SkipDamaged leaves out what a single node cannot read; Cursor.Damaged counts it. Otherwise
 	// damage fails the query.
 	SkipDamaged bool
+	// Collation compares strings. Without one, that of the collection does.
+	Collation bson.Raw
+	// Let has variables for the expressions of the filter and the projection.
+	Let bson.Raw
+	// NoDisk fails a sort that exceeds its memory.
+	NoDisk bool
 }
 
 // query is a Query, compiled.
@@ -41,7 +47,13 @@ type query struct {
 	skip, limit int64
 	hint        value.Value
 	after       string
-	countOnly   bool
+	// countOnly says that nobody needs a field. The cursor may then give empty documents.
+	countOnly bool
+	// groupBy, if set, lets the cursor leave out all but the first document with each value at that
+	// path, or all but the last with groupLast. Those that it gives may then come in another order.
+	groupBy     value.Path
+	groupLast   bool
+	noDisk      bool
 	skipDamaged bool
 	whole       bool       // it asks for all documents
 	allowance   *allowance // nil within a write or a $lookup
@@ -58,6 +70,7 @@ func compileQuery(given Query, scope expr.Scope) (q query, err error) {
 	}
 	q = query{operation: "find", skip: given.Skip, limit: given.Limit, hint: value.Clone(value.FromRaw(given.Hint)), after: given.After}
 	q.skipDamaged = given.SkipDamaged
+	q.noDisk = given.NoDisk
 	q.whole = value.Len(given.Filter) == 0 && given.Skip == 0 && given.Limit == 0 && given.After == ""
 	if q.after != "" {
 		q.skip = 0
@@ -143,11 +156,16 @@ func (s *Store) Count(ctx context.Context, name string, given Query) (int64, err
 
 // Distinct returns the values at a path in the matching documents, sorted. An array gives its items.
 func (s *Store) Distinct(ctx context.Context, name, path string, filter bson.Raw) ([]bson.RawValue, error) {
+	return s.DistinctWith(ctx, name, path, Query{Filter: filter})
+}
+
+// DistinctWith is Distinct with the filter, hint, collation and variables of a query.
+func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query) ([]bson.RawValue, error) {
 	parsed, err := value.ParseFieldPath(path, "key")
 	if err != nil {
 		return nil, err
 	}
-	cursor, err := s.findCharged(ctx, name, Query{Filter: filter}, "distinct")
+	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "distinct")
 	if err != nil {
 		return nil, err
 	}

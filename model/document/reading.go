@@ -25,6 +25,9 @@ const (
 // errReplanned says that a reading has changed its plan, and may now need a sort or none.
 var errReplanned = errors.New("the plan has changed")
 
+// noFields stands for a document that was counted and not read.
+var noFields = []byte{5, 0, 0, 0, 0}
+
 // reading finds the matching documents of a plan, each once.
 //
 // A document may have several entries within the plan. It belongs to the first that the plan
@@ -222,7 +225,8 @@ func (r *reading) passed() []region {
 // examine reports whether the walker's entry gives the next document.
 func (r *reading) examine(ctx context.Context) (bool, error) {
 	scan := r.plan.Scans[r.at]
-	if r.query.countOnly && scan.Exact && len(r.earlier) == 0 {
+	if r.query.countOnly && !r.plan.Sorts && scan.Exact && len(r.earlier) == 0 {
+		r.document = Document{Body: noFields}
 		return true, nil
 	}
 	if r.id = r.walker.Entry; !scan.Index.Primary() {
