@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/schema"
@@ -63,6 +64,8 @@ type definition struct {
 	indexes    []*index
 	migrations []*schema.Migration
 	validator  func() (*schema.Validator, error)
+	// collation is the default of the collection. The keys of its ids are made under it.
+	collation *collation.Collation
 }
 
 // index is a declared index, compiled.

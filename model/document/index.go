@@ -37,6 +37,8 @@ type Index struct {
 	Partial bson.Raw `json:"partial,omitempty" bson:"partial,omitempty"`
 	// ExpireAfterSeconds has documents deleted that long after the date in the only field.
 	ExpireAfterSeconds *int64 `json:"expire_after_seconds,omitempty" bson:"expire_after_seconds,omitempty"`
+	// Hidden keeps queries from using the index. It stays complete, unique and expiring.
+	Hidden bool `json:"hidden,omitempty" bson:"hidden,omitempty"`
 }
 
 // IndexStatus describes an index.

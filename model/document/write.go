@@ -44,6 +44,10 @@ type Write struct {
 	// Sort says which document is written without Many.
 	Sort bson.Raw
 	Hint bson.RawValue
+	// Collation takes the place of the collection's default.
+	Collation bson.Raw
+	// Let has variables for the expressions of the filter and the update.
+	Let bson.Raw
 	// If has to hold for the one document that the filter finds.
 	If         Condition
 	Return     Image

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -49,17 +50,22 @@ func Tag(t value.Type) byte {
 
 // Append appends the encoding of v to dst.
 func Append(dst []byte, v value.Value) []byte {
-	return appendBody(append(dst, Tag(v.Type)), v.Type, v.Data)
+	return appendBody(append(dst, Tag(v.Type)), v.Type, v.Data, nil)
 }
 
-// AppendDirected appends the encoding of v for an ascending or a descending field.
-func AppendDirected(dst []byte, v value.Value, descending bool) []byte {
+// AppendCollated is AppendDirected with each string, at any depth, replaced by its key under c.
+func AppendCollated(dst []byte, v value.Value, descending bool, c *collation.Collation) []byte {
 	start := len(dst)
-	dst = Append(dst, v)
+	dst = appendBody(append(dst, Tag(v.Type)), v.Type, v.Data, c)
 	if descending {
 		Invert(dst[start:])
 	}
 	return dst
+}
+
+// AppendDirected appends the encoding of v for an ascending or a descending field.
+func AppendDirected(dst []byte, v value.Value, descending bool) []byte {
+	return AppendCollated(dst, v, descending, nil)
 }
 
 // AppendStringPrefix appends the bytes that begin the encodings of all strings with a prefix.
@@ -75,14 +81,17 @@ func Invert(encoded []byte) {
 	}
 }
 
-func appendBody(dst []byte, t value.Type, data []byte) []byte {
+func appendBody(dst []byte, t value.Type, data []byte, c *collation.Collation) []byte {
 	switch Tag(t) {
 	case TagNumber:
 		return appendNumber(dst, t, data)
 	case TagString, TagCode:
+		if c != nil && t != value.TypeJavaScript {
+			return appendText(dst, c.AppendKey(nil, value.Text(value.Value{Type: t, Data: data})))
+		}
 		return appendText(dst, data[4:len(data)-1])
 	case TagDocument, TagArray:
-		return appendElements(dst, data, t == value.TypeDocument)
+		return appendElements(dst, data, t == value.TypeDocument, c)
 	case TagBinary, TagPointer:
 		return append(binary.BigEndian.AppendUint32(dst, binary.LittleEndian.Uint32(data)), data[4:]...)
 	case TagObjectID, TagRegex:
@@ -95,7 +104,7 @@ func appendBody(dst []byte, t value.Type, data []byte) []byte {
 		return keyspace.AppendUint64(dst, binary.LittleEndian.Uint64(data))
 	case TagScopedCode:
 		end := 8 + binary.LittleEndian.Uint32(data[4:])
-		return appendElements(appendText(dst, data[8:end-1]), data[end:], true)
+		return appendElements(appendText(dst, data[8:end-1]), data[end:], true, nil)
 	}
 	return dst
 }
@@ -107,13 +116,13 @@ func appendText(dst, text []byte) []byte {
 	return keyspace.AppendString(append(dst, text...), "")
 }
 
-func appendElements(dst, document []byte, named bool) []byte {
+func appendElements(dst, document []byte, named bool, texts *collation.Collation) []byte {
 	for c := value.NewCursor(document); c.Next(); {
 		dst = append(dst, Tag(c.Value.Type))
 		if named {
 			dst = append(append(dst, c.Name...), 0)
 		}
-		dst = appendBody(dst, c.Value.Type, c.Value.Data)
+		dst = appendBody(dst, c.Value.Type, c.Value.Data, texts)
 	}
 	return append(dst, 0)
 }

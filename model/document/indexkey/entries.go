@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -27,6 +28,13 @@ type Field struct {
 	// Positional is set if a component could be a position in an array. The values of such a
 	// field are combined with all values of the other fields.
 	Positional bool
+	// Collation orders the strings. All fields of an index have the same.
+	Collation *collation.Collation
+}
+
+// Append appends v as the field's entries have it.
+func (f *Field) Append(dst []byte, v value.Value) []byte {
+	return AppendCollated(dst, v, f.Descending, f.Collation)
 }
 
 // NewField returns the field for a path.
@@ -205,13 +213,13 @@ func (g *Generator) enter(steps []step, item value.Value) {
 // emit completes g.partial from a field on.
 func (g *Generator) emit(steps []step, field int) {
 	for ; field < len(steps) && !g.fields[field].Positional; field++ {
-		g.partial = AppendDirected(g.partial, steps[field].value, g.fields[field].Descending)
+		g.partial = g.fields[field].Append(g.partial, steps[field].value)
 	}
 	if field < len(steps) {
 		base := len(g.partial)
 		for _, v := range g.positional[field] {
 			if g.err == nil {
-				g.partial = AppendDirected(g.partial[:base], v, g.fields[field].Descending)
+				g.partial = g.fields[field].Append(g.partial[:base], v)
 				g.emit(steps, field+1)
 			}
 		}
