@@ -60,11 +60,21 @@ type Head struct {
 	Order  *order.Order  // nil: any
 	Skip   int64
 	Limit  int64 // 0: none
+
+	// Partial says that the other stages read only Paths, which may be none. No path lies below another.
+	Partial bool
+	Paths   []value.Path
+	// OnePer is set if the other stages need only the first document, in Order, for each value at
+	// that path; with Last, only the last. Null and a missing value count as one, and an array counts
+	// whole. Further documents do no harm as long as all come in Order.
+	OnePer value.Path
+	Last   bool
 }
 
 // stage is one compiled stage. open connects it to the next for one run.
 type stage struct {
 	name    string
+	operand value.Value
 	open    func(ctx context.Context, next sink) sink
 	reshape func(bson.Raw) (bson.Raw, error) // of a stage that gives one document for each
 	filter  *match.Filter
@@ -104,7 +114,8 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 		if err != nil {
 			return nil, err
 		}
-		if s.name = name; s.reshape != nil {
+		s.name, s.operand = name, operand
+		if s.reshape != nil {
 			s.open = o.reshaping(s.reshape)
 		}
 		p.stages = append(p.stages, s)
@@ -166,6 +177,13 @@ func (p *Pipeline) findHead() {
 	var taken int
 	p.head.Skip, p.head.Limit, taken = window(p.stages[p.headSize:])
 	p.headSize += taken
+	rest := p.stages[p.headSize:]
+	if n := needsOf(rest); !n.all {
+		p.head.Partial, p.head.Paths = true, n.paths
+	}
+	if taken == 0 && len(rest) > 0 && rest[0].name == "$group" {
+		p.head.OnePer, p.head.Last = onePerValue(rest[0].operand)
+	}
 }
 
 // window joins the leading $skip and $limit stages into one skip and one limit, and counts them.
