@@ -1,11 +1,13 @@
 package match
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -17,6 +19,7 @@ type state struct {
 	position int   // the array item that satisfied the last condition on an array
 	err      error // once it is set, the result does not count
 
+	collation   *collation.Collation
 	interrupted func() error
 	stepsLeft   int64 // until the next call of interrupted
 }
@@ -47,7 +50,7 @@ func (f *Filter) Match(doc bson.Raw) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	s := state{interrupted: f.interrupted}
+	s := state{collation: f.collation, interrupted: f.interrupted}
 	ok := f.Root.matches(doc, &s)
 	return ok && s.err == nil, s.err
 }
@@ -58,11 +61,39 @@ func (f *Filter) Position(doc bson.Raw) (int, error) {
 	if f == nil {
 		return -1, nil
 	}
-	s := state{position: -1, interrupted: f.interrupted}
-	if !f.Root.matches(doc, &s) || s.err != nil {
-		return -1, s.err
+	s := state{collation: f.collation, interrupted: f.interrupted}
+	position := -1
+	var deciding *Node
+	for _, n := range f.Root.Children {
+		s.position = -1
+		if !n.matches(doc, &s) || s.err != nil {
+			return -1, s.err
+		}
+		if s.position >= 0 && (deciding == nil || !n.testedBefore(deciding)) {
+			position = s.position
+			deciding = n
+		}
 	}
-	return s.position, nil
+	return position, nil
+}
+
+// testOrder is the order in which MongoDB tests conditions. The last one that matches an item gives the position.
+var testOrder = []Op{
+	ElemMatch, ElemMatchValue, Size, Eq, Lte, Lt, Gt, Gte, Regex, Mod, Exists, In, BitsAllSet, BitsAllClear, BitsAnySet, BitsAnyClear, Type,
+}
+
+func (n *Node) testedBefore(other *Node) bool {
+	return cmp.Or(n.testRank()-other.testRank(), slices.Compare(n.Path, other.Path)) < 0
+}
+
+func (n *Node) testRank() int {
+	switch {
+	case n.Op != In || len(n.Values)+len(n.Patterns) != 1:
+		return slices.Index(testOrder, n.Op)
+	case len(n.Values) == 1:
+		return slices.Index(testOrder, Eq)
+	}
+	return slices.Index(testOrder, Regex)
 }
 
 func (n *Node) matches(doc []byte, s *state) bool {
@@ -156,14 +187,14 @@ func (n *Node) test(v value.Value, s *state) bool {
 	}
 	switch n.Op {
 	case Eq:
-		return value.Equal(v, n.Operand) || n.Operand.Type == value.TypeNull && v.Type == value.TypeMissing
+		return s.collation.Equal(v, n.Operand) || n.Operand.Type == value.TypeNull && v.Type == value.TypeMissing
 	case Gt, Gte, Lt, Lte:
-		return n.compares(v)
+		return n.compares(v, s.collation)
 	case In, Regex:
 		if v.Type == value.TypeMissing {
 			v = value.Null
 		}
-		_, found := slices.BinarySearchFunc(n.Values, v, value.Compare)
+		_, found := slices.BinarySearchFunc(n.Values, v, s.collation.Compare)
 		for i := 0; i < len(n.Patterns) && !found; i++ {
 			found = s.matchPattern(n.Patterns[i], v)
 		}
@@ -213,7 +244,7 @@ func (t *interruptibleText) ReadRune() (rune, int, error) {
 	return t.Reader.ReadRune()
 }
 
-func (n *Node) compares(v value.Value) bool {
+func (n *Node) compares(v value.Value, by *collation.Collation) bool {
 	if v.Type == value.TypeMissing {
 		v = value.Null
 	}
@@ -221,7 +252,7 @@ func (n *Node) compares(v value.Value) bool {
 	if !bound && (value.Rank(v.Type) != value.Rank(n.Operand.Type) || value.IsNaN(v) != value.IsNaN(n.Operand)) {
 		return false
 	}
-	switch c := value.Compare(v, n.Operand); n.Op {
+	switch c := by.Compare(v, n.Operand); n.Op {
 	case Gt:
 		return c > 0
 	case Gte:

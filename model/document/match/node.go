@@ -1,8 +1,11 @@
 package match
 
 import (
+	"cmp"
+
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -55,7 +58,16 @@ type Filter struct {
 	Root *Node    // an And
 	Raw  bson.Raw // a copy of what was compiled
 
+	collation   *collation.Collation
 	interrupted func() error // may be nil
+}
+
+// Collation returns the order by which the filter compares strings. A nil filter has none.
+func (f *Filter) Collation() *collation.Collation {
+	if f == nil {
+		return nil
+	}
+	return f.collation
 }
 
 // Node is one test of a filter. No And has an And as a child. Callers must not change it.
@@ -63,9 +75,12 @@ type Node struct {
 	Op       Op
 	Path     value.Path    // nil for And, Or, Nor, Not and Expr, and below ElemMatchValue
 	Operand  value.Value   // as it was written
-	Values   []value.Value // of In: sorted, distinct, without regular expressions
+	Values   []value.Value // of In: sorted and distinct under the collation, without regular expressions
 	Patterns []*Pattern    // of In and Regex
 	Children []*Node
+
+	// Implied marks an Eq that follows from an $expr beside it, and that nobody wrote.
+	Implied bool
 
 	numbers    []int64 // the size; divisor and remainder; bit positions
 	types      []value.Type
@@ -73,14 +88,17 @@ type Node struct {
 }
 
 // Conjunction returns a filter that matches what all of the filters match. They may be nil.
+// The others must have one collation.
 func Conjunction(filters ...*Filter) *Filter {
 	root := &Node{Op: And}
 	var parts value.Builder
-	var interrupted func() error
+	all := &Filter{Root: root}
 	for _, f := range filters {
 		if f != nil {
-			if root.adopt(f.Root); interrupted == nil {
-				interrupted = f.interrupted
+			root.adopt(f.Root)
+			all.collation = cmp.Or(all.collation, f.collation)
+			if all.interrupted == nil {
+				all.interrupted = f.interrupted
 			}
 			parts.Push(value.Document(f.Raw))
 		}
@@ -88,7 +106,8 @@ func Conjunction(filters ...*Filter) *Filter {
 	if parts.Len() == 0 {
 		return nil
 	}
-	return &Filter{Root: root, Raw: value.Field("$and", parts.Array()).Data, interrupted: interrupted}
+	all.Raw = value.Field("$and", parts.Array()).Data
+	return all
 }
 
 // adopt adds a child; an And takes the children of an And in its place.
