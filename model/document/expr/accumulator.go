@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -16,23 +17,49 @@ type Accumulator interface {
 	Result() value.Value
 }
 
-// NewAccumulator returns the accumulator of that name, such as "$sum", or nil.
-func NewAccumulator(name string) Accumulator {
+// Accumulation is a compiled accumulator of a $group.
+type Accumulation struct {
+	// Input gives the value of a document that Accumulator.Add takes.
+	Input *Expression
+	// New returns the accumulator for the group with that _id.
+	New func(id value.Value) (Accumulator, error)
+	// Bytes is about the memory of an empty accumulator.
+	Bytes int
+}
+
+// CompileAccumulation compiles an accumulator, such as "$sum", with its operand.
+func CompileAccumulation(name string, operand value.Value, scope Scope, place string) (*Accumulation, error) {
+	if name == "$count" && len(documentBytes(operand)) == 5 {
+		name, operand = "$sum", one
+	}
+	if newAccumulator(name, nil) == nil {
+		return nil, value.Errorf(15952, place, "unknown or unsupported accumulator %s", name)
+	}
+	if operand.Type == value.TypeArray {
+		return nil, value.Errorf(40237, place, "an accumulator takes one argument, not an array")
+	}
+	input, err := Compile(operand, scope, place)
+	create := func(value.Value) (Accumulator, error) { return newAccumulator(name, scope.Collation), nil }
+	return &Accumulation{Input: input, New: create, Bytes: 48}, err
+}
+
+// NewAccumulator returns the accumulator of that name without a collation, or nil.
+func NewAccumulator(name string) Accumulator { return newAccumulator(name, nil) }
+
+func newAccumulator(name string, by *collation.Collation) Accumulator {
 	switch name {
 	case "$sum", "$avg":
 		return &summer{average: name == "$avg"}
 	case "$min":
-		return &picker{prefers: func(v, held value.Value) bool { return value.Compare(v, held) < 0 }, skipsNullish: true}
+		return &picker{by: by, direction: -1}
 	case "$max":
-		return &picker{prefers: func(v, held value.Value) bool { return value.Compare(v, held) > 0 }, skipsNullish: true}
-	case "$first":
-		return &picker{prefers: func(_, _ value.Value) bool { return false }}
-	case "$last":
-		return &picker{prefers: func(_, _ value.Value) bool { return true }}
+		return &picker{by: by, direction: 1}
+	case "$first", "$last":
+		return &picker{last: name == "$last"}
 	case "$push":
 		return &collector{}
 	case "$addToSet":
-		return &collector{seen: set{}}
+		return &collector{seen: set{}, by: by}
 	case "$stdDevPop":
 		return &deviation{}
 	case "$stdDevSamp":
@@ -44,12 +71,12 @@ func NewAccumulator(name string) Accumulator {
 }
 
 // accumulate uses an accumulator as an operator: on its arguments, or on the items of a single array.
-func accumulate(name string) function {
-	return func(args []value.Value) (value.Value, error) {
+func accumulate(name string) collated {
+	return func(args []value.Value, by *collation.Collation) (value.Value, error) {
 		if len(args) == 1 && args[0].Type == value.TypeArray {
 			args = value.Items(args[0])
 		}
-		a := NewAccumulator(name)
+		a := newAccumulator(name, by)
 		for _, v := range args {
 			if _, err := a.Add(v); err != nil {
 				return value.Missing, err
@@ -61,13 +88,13 @@ func accumulate(name string) function {
 
 // summer adds integers exactly, doubles with Neumaier's compensation, and decimals apart from both.
 type summer struct {
-	average      bool
 	count        int64
 	integers     int64
-	wraps        int // the sum of the integers is integers + wraps * 2^64
-	long, double bool
 	sum, lost    float64
-	decimals     value.Value
+	decimals     *value.Value
+	wraps        int32 // the sum of the integers is integers + wraps * 2^64
+	average      bool
+	long, double bool
 }
 
 func (s *summer) Add(v value.Value) (int, error) {
@@ -76,7 +103,7 @@ func (s *summer) Add(v value.Value) (int, error) {
 		n, _ := value.Integer(v)
 		total := s.integers + n
 		if (total > s.integers) != (n > 0) {
-			s.wraps += cmp.Compare(n, 0)
+			s.wraps += int32(cmp.Compare(n, 0))
 		}
 		s.integers = total
 		s.long = s.long || v.Type == value.TypeInt64
@@ -84,10 +111,10 @@ func (s *summer) Add(v value.Value) (int, error) {
 		s.addFloat(value.Float(v))
 		s.double = true
 	case value.TypeDecimal:
-		if s.decimals.Type == value.TypeMissing {
-			s.decimals = zero
+		if s.decimals == nil {
+			s.decimals = new(zero)
 		}
-		s.decimals = value.Add(s.decimals, v)
+		*s.decimals = value.Add(*s.decimals, v)
 	default:
 		return 0, nil
 	}
@@ -122,11 +149,11 @@ func (s *summer) Result() value.Value {
 	} else if s.long {
 		total = value.Int64(s.integers)
 	}
-	if s.decimals.Type != value.TypeMissing {
+	if s.decimals != nil {
 		if s.double {
 			total = parseNumber(strconv.FormatFloat(value.Float(total), 'g', 34, 64), value.TypeDecimal)
 		}
-		total = value.Add(s.decimals, total)
+		total = value.Add(*s.decimals, total)
 	}
 	switch {
 	case !s.average:
@@ -139,13 +166,22 @@ func (s *summer) Result() value.Value {
 
 // picker keeps one of the values.
 type picker struct {
-	prefers      func(v, held value.Value) bool
-	skipsNullish bool
-	held         value.Value
+	held      value.Value
+	by        *collation.Collation
+	direction int8 // -1 keeps the least, 1 the greatest, and 0 the first or the last
+	last      bool
+}
+
+func (p *picker) prefers(v value.Value) bool {
+	empty := p.held.Type == value.TypeMissing
+	if p.direction == 0 {
+		return empty || p.last
+	}
+	return !value.IsNullish(v) && (empty || p.by.Compare(v, p.held)*int(p.direction) > 0)
 }
 
 func (p *picker) Add(v value.Value) (int, error) {
-	if p.skipsNullish && value.IsNullish(v) || p.held.Type != value.TypeMissing && !p.prefers(v, p.held) {
+	if !p.prefers(v) {
 		return 0, nil
 	}
 	if v.Type == value.TypeMissing {
@@ -167,16 +203,20 @@ func (p *picker) Result() value.Value {
 type collector struct {
 	items value.Builder
 	seen  set
+	by    *collation.Collation
 }
 
 func (c *collector) Add(v value.Value) (int, error) {
-	if v.Type == value.TypeMissing || c.seen != nil && !c.seen.insert(v) {
+	if v.Type == value.TypeMissing || c.seen != nil && !c.seen.insert(v, c.by) {
 		return 0, nil
 	}
 	c.items.Push(v)
 	grown := len(v.Data) + 8
 	if c.seen != nil {
 		grown += len(v.Data) + 48
+	}
+	if len(c.seen) == 1 {
+		grown += 256 // the first table of the map
 	}
 	return grown, c.items.Check()
 }

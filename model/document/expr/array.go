@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -54,19 +55,19 @@ func concatArrays(args []value.Value) (value.Value, error) {
 	return b.Array(), nil
 }
 
-func contains(args []value.Value) (value.Value, error) {
+func contains(args []value.Value, by *collation.Collation) (value.Value, error) {
 	if args[1].Type != value.TypeArray {
 		return refuse(40081, "an array as second argument", args[1])
 	}
 	for _, item := range value.Fields(args[1].Data) {
-		if value.Equal(item, args[0]) {
+		if by.Equal(item, args[0]) {
 			return value.True, nil
 		}
 	}
 	return value.False, nil
 }
 
-func indexInArray(args []value.Value) (value.Value, error) {
+func indexInArray(args []value.Value, by *collation.Collation) (value.Value, error) {
 	if value.IsNullish(args[0]) {
 		return value.Null, nil
 	}
@@ -76,7 +77,7 @@ func indexInArray(args []value.Value) (value.Value, error) {
 	items := value.Items(args[0])
 	from, to, err := searchRange(args[2:], len(items))
 	for i := from; i < to; i++ {
-		if value.Equal(items[i], args[1]) {
+		if by.Equal(items[i], args[1]) {
 			return value.Int(int64(i)), nil
 		}
 	}
@@ -232,9 +233,9 @@ func quantifier(decisive bool, code int32) function {
 type set map[string]struct{}
 
 // insert adds v and reports whether it was new.
-func (s set) insert(v value.Value) bool {
+func (s set) insert(v value.Value, by *collation.Collation) bool {
 	var buffer [64]byte
-	key := value.AppendCanonical(buffer[:0], v)
+	key := by.AppendCanonical(buffer[:0], v)
 	if _, ok := s[string(key)]; ok {
 		return false
 	}
@@ -243,67 +244,76 @@ func (s set) insert(v value.Value) bool {
 }
 
 // sortedSets returns the distinct items of each argument, in order.
-func sortedSets(args []value.Value, code int32) ([][]value.Value, error) {
+func sortedSets(args []value.Value, by *collation.Collation, code int32) ([][]value.Value, error) {
 	sets := make([][]value.Value, len(args))
 	for i, v := range args {
 		if v.Type != value.TypeArray {
 			_, err := refuse(code, "arrays", v)
 			return nil, err
 		}
-		sets[i] = distinct(value.Items(v))
+		sets[i] = distinct(value.Items(v), by)
 	}
 	return sets, nil
 }
 
-func distinct(items []value.Value) []value.Value {
-	slices.SortStableFunc(items, value.Compare)
-	return slices.CompactFunc(items, value.Equal)
+func distinct(items []value.Value, by *collation.Collation) []value.Value {
+	slices.SortStableFunc(items, by.Compare)
+	return slices.CompactFunc(items, by.Equal)
 }
 
 // keep leaves in items those that are, or are not, in the sorted set.
-func keep(items, sorted []value.Value, present bool) []value.Value {
+func keep(items, sorted []value.Value, by *collation.Collation, present bool) []value.Value {
 	return slices.DeleteFunc(items, func(v value.Value) bool {
-		_, found := slices.BinarySearchFunc(sorted, v, value.Compare)
+		_, found := slices.BinarySearchFunc(sorted, v, by.Compare)
 		return found != present
 	})
 }
 
-func setUnion(args []value.Value) (value.Value, error) {
-	sets, err := sortedSets(args, 17043)
-	return value.Array(distinct(slices.Concat(sets...))...), err
+func setUnion(args []value.Value, by *collation.Collation) (value.Value, error) {
+	if slices.ContainsFunc(args, value.IsNullish) {
+		return value.Null, nil
+	}
+	sets, err := sortedSets(args, by, 17043)
+	return value.Array(distinct(slices.Concat(sets...), by)...), err
 }
 
-func setIntersection(args []value.Value) (value.Value, error) {
-	sets, err := sortedSets(args, 17047)
+func setIntersection(args []value.Value, by *collation.Collation) (value.Value, error) {
+	if slices.ContainsFunc(args, value.IsNullish) {
+		return value.Null, nil
+	}
+	sets, err := sortedSets(args, by, 17047)
 	if len(sets) == 0 {
 		return value.Array(), err
 	}
 	for _, other := range sets[1:] {
-		sets[0] = keep(sets[0], other, true)
+		sets[0] = keep(sets[0], other, by, true)
 	}
 	return value.Array(sets[0]...), nil
 }
 
-func setDifference(args []value.Value) (value.Value, error) {
-	sets, err := sortedSets(args, 17048)
+func setDifference(args []value.Value, by *collation.Collation) (value.Value, error) {
+	if slices.ContainsFunc(args, value.IsNullish) {
+		return value.Null, nil
+	}
+	sets, err := sortedSets(args, by, 17048)
 	if err != nil {
 		return value.Missing, err
 	}
 	seen := set{}
-	items := slices.DeleteFunc(keep(value.Items(args[0]), sets[1], false), func(v value.Value) bool { return !seen.insert(v) })
+	items := slices.DeleteFunc(keep(value.Items(args[0]), sets[1], by, false), func(v value.Value) bool { return !seen.insert(v, by) })
 	return value.Array(items...), nil
 }
 
-func setEquals(args []value.Value) (value.Value, error) {
-	sets, err := sortedSets(args, 17044)
-	differs := slices.ContainsFunc(sets, func(s []value.Value) bool { return !slices.EqualFunc(s, sets[0], value.Equal) })
+func setEquals(args []value.Value, by *collation.Collation) (value.Value, error) {
+	sets, err := sortedSets(args, by, 17044)
+	differs := slices.ContainsFunc(sets, func(s []value.Value) bool { return !slices.EqualFunc(s, sets[0], by.Equal) })
 	return value.Bool(!differs), err
 }
 
-func setIsSubset(args []value.Value) (value.Value, error) {
-	sets, err := sortedSets(args, 17046)
+func setIsSubset(args []value.Value, by *collation.Collation) (value.Value, error) {
+	sets, err := sortedSets(args, by, 17046)
 	if err != nil {
 		return value.Missing, err
 	}
-	return value.Bool(len(keep(sets[0], sets[1], false)) == 0), nil
+	return value.Bool(len(keep(sets[0], sets[1], by, false)) == 0), nil
 }

@@ -3,6 +3,7 @@ package expr
 import (
 	"slices"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -274,7 +275,7 @@ func (c *compiler) sortArray(operand value.Value, place string) (evaluator, erro
 	if err != nil {
 		return nil, err
 	}
-	compare, err := ItemOrder(specs[1], place+".sortBy")
+	compare, err := ItemOrderIn(specs[1], c.scope.Collation, place+".sortBy")
 	if err != nil {
 		return nil, err
 	}
@@ -289,12 +290,17 @@ func (c *compiler) sortArray(operand value.Value, place string) (evaluator, erro
 	}), []evaluator{input}, place), err
 }
 
-// ItemOrder compiles how $sortArray and $push order items: 1 or -1 for whole
-// items, or a document of paths with directions.
+// ItemOrder is ItemOrderIn without a collation.
 func ItemOrder(spec value.Value, place string) (func(a, b value.Value) int, error) {
+	return ItemOrderIn(spec, nil, place)
+}
+
+// ItemOrderIn compiles how $sortArray and $push order items: 1 or -1 for whole
+// items, or a document of paths with directions.
+func ItemOrderIn(spec value.Value, by *collation.Collation, place string) (func(a, b value.Value) int, error) {
 	wrong := value.Errorf(value.BadValue, place, "takes 1, -1, or a document of fields with 1 or -1")
 	if n, ok := value.Integer(spec); ok && (n == 1 || n == -1) {
-		return func(a, b value.Value) int { return int(n) * value.Compare(a, b) }, nil
+		return func(a, b value.Value) int { return int(n) * by.Compare(a, b) }, nil
 	}
 	var paths []value.Path
 	var directions []int
@@ -317,7 +323,7 @@ func ItemOrder(spec value.Value, place string) (func(a, b value.Value) int, erro
 	}
 	return func(a, b value.Value) int {
 		for i, path := range paths {
-			if c := value.Compare(key(a, path), key(b, path)); c != 0 {
+			if c := by.Compare(key(a, path), key(b, path)); c != 0 {
 				return c * directions[i]
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -27,6 +28,8 @@ type Scope struct {
 	Now       time.Time
 	Random    func() float64 // in [0, 1)
 	Variables map[string]value.Value
+	// Collation orders the strings in all comparisons. Nil is the order of their bytes.
+	Collation *collation.Collation
 	// Interrupted returns an error once the request has ended. Evaluations then fail with it.
 	// It may be nil.
 	Interrupted func() error
@@ -46,6 +49,9 @@ type Expression struct {
 	hold        func(bytes int) error
 	worked      *int
 	random      bool
+	// A constant and a bare field path need no frame.
+	constant value.Value
+	path     value.Path
 }
 
 // evaluator computes a value. After a failure it returns Missing, and the frame has the error.
@@ -82,7 +88,16 @@ func Compile(spec value.Value, scope Scope, place string) (*Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Expression{run: run, slots: c.slots, interrupted: scope.Interrupted, hold: scope.Hold, worked: scope.Worked, random: c.random}, nil
+	e := &Expression{run: run, slots: c.slots, interrupted: scope.Interrupted, hold: scope.Hold, worked: scope.Worked, random: c.random}
+	_, rebound := scope.Variables["CURRENT"]
+	switch text, isReference := strings.CutPrefix(value.Text(spec), "$"); {
+	case spec.Type == value.TypeDocument || spec.Type == value.TypeArray:
+	case spec.Type != value.TypeString || !isReference:
+		e.constant = spec
+	case text[0] != '$' && !rebound:
+		e.path = value.ParsePath(text)
+	}
+	return e, nil
 }
 
 // Random reports whether two evaluations for one document can differ.
@@ -90,12 +105,27 @@ func (e *Expression) Random() bool { return e.random }
 
 // Eval returns the expression's value for a document. It may be Missing, and may share memory with doc.
 func (e *Expression) Eval(doc []byte) (value.Value, error) {
+	if e.constant.Type != value.TypeMissing {
+		return e.constant, nil
+	}
+	if e.path == nil {
+		return e.evalInFrame(doc)
+	}
+	if e.interrupted != nil { // many paths through a large document take long
+		if err := e.interrupted(); err != nil {
+			return value.Missing, err
+		}
+	}
+	return Follow(value.Document(doc), e.path), nil
+}
+
+func (e *Expression) evalInFrame(doc []byte) (value.Value, error) {
 	f := frame{root: value.Document(doc), locals: make([]value.Value, e.slots), interrupted: e.interrupted, hold: e.hold}
 	if e.worked != nil {
 		f.workBytes = *e.worked
 	}
 	v := value.Missing
-	if f.charge(v, "") { // a bare path charges nothing, and can take long
+	if f.charge(v, "") { // a variable charges nothing, and can take long
 		v = e.run(&f)
 	}
 	if e.worked != nil {

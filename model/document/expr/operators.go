@@ -8,6 +8,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -20,6 +21,15 @@ type positional struct {
 	call        function
 }
 
+// collated is a function whose result may depend on the order of strings.
+type collated func(args []value.Value, by *collation.Collation) (value.Value, error)
+
+// comparer is a positional operator that takes the collation of its scope.
+type comparer struct {
+	least, most int
+	call        collated
+}
+
 // named is an operator with a document of arguments. Optional names end with a question mark.
 type named struct {
 	parameters string
@@ -27,9 +37,13 @@ type named struct {
 }
 
 // memo keeps what one use of an operator has parsed last; it is nearly always a constant.
+// It also has what the operator needs of its scope.
 type memo struct {
 	pattern atomic.Pointer[weak.Pointer[value.Pattern]] // weak: a pattern is far larger than its text
 	zone    atomic.Pointer[time.Location]
+
+	collation   *collation.Collation
+	interrupted func() error
 }
 
 const many = math.MaxInt
@@ -40,13 +54,6 @@ var absent = value.Value{Type: 0x20}
 func given(v value.Value) bool { return v.Type != absent.Type }
 
 var positionals = map[string]positional{
-	"$eq":  {2, 2, comparison(func(c int) bool { return c == 0 })},
-	"$ne":  {2, 2, comparison(func(c int) bool { return c != 0 })},
-	"$gt":  {2, 2, comparison(func(c int) bool { return c > 0 })},
-	"$gte": {2, 2, comparison(func(c int) bool { return c >= 0 })},
-	"$lt":  {2, 2, comparison(func(c int) bool { return c < 0 })},
-	"$lte": {2, 2, comparison(func(c int) bool { return c <= 0 })},
-	"$cmp": {2, 2, func(a []value.Value) (value.Value, error) { return value.Int(int64(value.Compare(a[0], a[1]))), nil }},
 	"$not": {1, 1, predicate(func(v value.Value) bool { return !value.Truthy(v) })},
 
 	"$add": {0, many, add}, "$subtract": {2, 2, nullable(subtract)}, "$multiply": {0, many, multiply},
@@ -57,11 +64,6 @@ var positionals = map[string]positional{
 	"$ln":    {1, 1, floating(math.Log, math.SmallestNonzeroFloat64, 28766)},
 	"$log10": {1, 1, floating(math.Log10, math.SmallestNonzeroFloat64, 28761)}, "$log": {2, 2, numeric(logarithm)},
 
-	"$sum": {0, many, accumulate("$sum")}, "$avg": {0, many, accumulate("$avg")},
-	"$min": {0, many, accumulate("$min")}, "$max": {0, many, accumulate("$max")},
-	"$stdDevPop": {0, many, accumulate("$stdDevPop")}, "$stdDevSamp": {0, many, accumulate("$stdDevSamp")},
-	"$mergeObjects": {0, many, accumulate("$mergeObjects")},
-
 	"$concat": {0, many, concat}, "$toLower": {1, 1, changeCase('A', 'a')}, "$toUpper": {1, 1, changeCase('a', 'A')},
 	"$substr": {3, 3, substringBytes}, "$substrBytes": {3, 3, substringBytes}, "$substrCP": {3, 3, substringRunes},
 	"$strLenBytes": {1, 1, lengthBytes}, "$strLenCP": {1, 1, lengthRunes}, "$split": {2, 2, nullable(split)},
@@ -70,11 +72,9 @@ var positionals = map[string]positional{
 
 	"$size": {1, 1, size}, "$arrayElemAt": {2, 2, nullable(itemAt)},
 	"$first": {1, 1, nullable(endItem(0))}, "$last": {1, 1, nullable(endItem(-1))},
-	"$concatArrays": {0, many, concatArrays}, "$in": {2, 2, contains}, "$indexOfArray": {2, 4, indexInArray},
-	"$slice": {2, 3, nullable(slice)}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
+	"$concatArrays": {0, many, concatArrays},
+	"$slice":        {2, 3, nullable(slice)}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
 	"$arrayToObject": {1, 1, nullable(arrayToObject)}, "$objectToArray": {1, 1, nullable(objectToArray)},
-	"$setUnion": {0, many, nullable(setUnion)}, "$setIntersection": {0, many, nullable(setIntersection)},
-	"$setDifference": {2, 2, nullable(setDifference)}, "$setEquals": {2, many, setEquals}, "$setIsSubset": {2, 2, setIsSubset},
 	"$allElementsTrue": {1, 1, quantifier(false, 17040)}, "$anyElementTrue": {1, 1, quantifier(true, 17041)},
 
 	"$isArray":  {1, 1, predicate(func(v value.Value) bool { return v.Type == value.TypeArray })},
@@ -85,6 +85,24 @@ var positionals = map[string]positional{
 	"$toDouble": {1, 1, conversion(value.TypeDouble)}, "$toDecimal": {1, 1, conversion(value.TypeDecimal)},
 	"$toString": {1, 1, conversion(value.TypeString)}, "$toBool": {1, 1, conversion(value.TypeBool)},
 	"$toDate": {1, 1, conversion(value.TypeDate)}, "$toObjectId": {1, 1, conversion(value.TypeObjectID)},
+}
+
+var comparers = map[string]comparer{
+	"$eq":  {2, 2, comparison(func(c int) bool { return c == 0 })},
+	"$ne":  {2, 2, comparison(func(c int) bool { return c != 0 })},
+	"$gt":  {2, 2, comparison(func(c int) bool { return c > 0 })},
+	"$gte": {2, 2, comparison(func(c int) bool { return c >= 0 })},
+	"$lt":  {2, 2, comparison(func(c int) bool { return c < 0 })},
+	"$lte": {2, 2, comparison(func(c int) bool { return c <= 0 })},
+	"$cmp": {2, 2, compareBoth}, "$in": {2, 2, contains}, "$indexOfArray": {2, 4, indexInArray},
+
+	"$sum": {0, many, accumulate("$sum")}, "$avg": {0, many, accumulate("$avg")},
+	"$min": {0, many, accumulate("$min")}, "$max": {0, many, accumulate("$max")},
+	"$stdDevPop": {0, many, accumulate("$stdDevPop")}, "$stdDevSamp": {0, many, accumulate("$stdDevSamp")},
+	"$mergeObjects": {0, many, accumulate("$mergeObjects")},
+
+	"$setUnion": {0, many, setUnion}, "$setIntersection": {0, many, setIntersection},
+	"$setDifference": {2, 2, setDifference}, "$setEquals": {2, many, setEquals}, "$setIsSubset": {2, 2, setIsSubset},
 }
 
 var nameds = map[string]named{
@@ -118,6 +136,11 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 		}
 		return apply(op.call, args, place), err
 	}
+	if op, ok := comparers[name]; ok {
+		args, err := c.counted(operand, op.least, op.most, place)
+		by := c.scope.Collation
+		return apply(func(values []value.Value) (value.Value, error) { return op.call(values, by) }, args, place), err
+	}
 	if part, ok := dateParts[name]; ok {
 		return c.datePart(part, operand, place)
 	}
@@ -146,7 +169,7 @@ func (c *compiler) counted(operand value.Value, least, most int, place string) (
 
 func (c *compiler) named(op named, operand value.Value, place string) (evaluator, error) {
 	args, err := c.namedArguments(operand, op.parameters, place)
-	m := new(memo)
+	m := &memo{collation: c.scope.Collation, interrupted: c.scope.Interrupted}
 	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, args, place), err
 }
 
@@ -233,10 +256,14 @@ func nullable(call function) function {
 	}
 }
 
-func comparison(holds func(int) bool) function {
-	return func(args []value.Value) (value.Value, error) {
-		return value.Bool(holds(value.Compare(args[0], args[1]))), nil
+func comparison(holds func(int) bool) collated {
+	return func(args []value.Value, by *collation.Collation) (value.Value, error) {
+		return value.Bool(holds(by.Compare(args[0], args[1]))), nil
 	}
+}
+
+func compareBoth(args []value.Value, by *collation.Collation) (value.Value, error) {
+	return value.Int(int64(by.Compare(args[0], args[1]))), nil
 }
 
 func predicate(holds func(value.Value) bool) function {

@@ -45,7 +45,7 @@ func TestOperatorsTakeAnyArguments(t *testing.T) {
 		}
 		return value.String("$none")
 	}
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(positionals)), slices.Sorted(maps.Keys(nameds)), slices.Sorted(maps.Keys(dateParts))) {
+	for _, name := range operatorNames() {
 		for range 300 {
 			var operand value.Builder
 			for _, parameter := range strings.Fields(nameds[name].parameters) {
@@ -54,7 +54,11 @@ func TestOperatorsTakeAnyArguments(t *testing.T) {
 				}
 			}
 			spec := operand.Document()
-			if op := positionals[name]; len(spec.Data) == 5 {
+			op := positionals[name]
+			if other, ok := comparers[name]; ok {
+				op.least, op.most = other.least, other.most
+			}
+			if len(spec.Data) == 5 {
 				for range max(op.least+random.IntN(min(op.most-op.least, 2)+1), 1) {
 					operand.Push(argument())
 				}
@@ -81,9 +85,31 @@ func TestOperatorsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	words := strings.Fields(strings.ReplaceAll(string(page), "`", " "))
-	for _, name := range slices.Concat(slices.Collect(maps.Keys(positionals)), slices.Collect(maps.Keys(nameds)), slices.Collect(maps.Keys(dateParts))) {
+	for _, name := range operatorNames() {
 		if !slices.Contains(words, name) {
 			t.Errorf("DOCUMENTS.md lacks %s", name)
+		}
+	}
+}
+
+func operatorNames() []string {
+	return slices.Concat(slices.Sorted(maps.Keys(positionals)), slices.Sorted(maps.Keys(comparers)),
+		slices.Sorted(maps.Keys(nameds)), slices.Sorted(maps.Keys(dateParts)))
+}
+
+func TestGroupingByPathsAndConstantsAllocatesNothing(t *testing.T) {
+	doc := value.Field("a", value.Field("b", one)).Data
+	for name, operand := range map[string]value.Value{"$sum": one, "$avg": value.String("$a.b"), "$last": value.String("$a")} {
+		a, err := CompileAccumulation(name, operand, Scope{Interrupted: t.Context().Err}, "e")
+		if err != nil {
+			t.Fatal(err)
+		}
+		accumulator, _ := a.New(value.Null)
+		if n := testing.AllocsPerRun(100, func() {
+			v, _ := a.Input.Eval(doc)
+			_, _ = accumulator.Add(v)
+		}); n > 0 {
+			t.Errorf("%s allocates %v times", name, n)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/value"
@@ -57,7 +58,10 @@ func (v *Validator) step() {
 }
 
 // Compile reads a validator. It returns nil for an empty one.
-func Compile(validator bson.Raw) (*Validator, error) {
+func Compile(validator bson.Raw) (*Validator, error) { return CompileIn(validator, nil) }
+
+// CompileIn is Compile for a collection with a collation. $jsonSchema ignores it, as in MongoDB.
+func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) {
 	if len(validator) > BytesMax {
 		return nil, value.Errorf(value.BadValue, "validator", "it has %d bytes, the limit is %d", len(validator), BytesMax)
 	}
@@ -76,7 +80,7 @@ func Compile(validator bson.Raw) (*Validator, error) {
 			return nil, value.Errorf(value.FailedToParse, "validator.$jsonSchema", "%s", describe(err))
 		}
 	}
-	if v.filter, err = match.CompileIn(rest.Raw(), expr.Scope{Interrupted: func() error { return v.interrupted() }}); err != nil {
+	if v.filter, err = match.CompileIn(rest.Raw(), expr.Scope{Collation: by, Interrupted: func() error { return v.interrupted() }}); err != nil {
 		return nil, err
 	}
 	return &v, nil

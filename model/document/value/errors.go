@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
 // MongoDB's error codes that have a name. Its other codes are named Location<code>.
@@ -80,6 +82,7 @@ type Error struct {
 	Name    string // MongoDB's name for Code
 	Path    string // the place in the request, such as filter.$or[1].age.$gtt; may be empty
 	Message string
+	Info    bson.Raw // MongoDB's errInfo; may be nil
 }
 
 // Errorf returns an *Error with the name that belongs to code.
@@ -112,7 +115,7 @@ func AsError(err error) *Error {
 // At gives err a place, unless it has one or is no *Error.
 func At(err error, path string) error {
 	if e := AsError(err); e != nil && e.Path == "" {
-		return &Error{Code: e.Code, Name: e.Name, Path: path, Message: e.Message}
+		return &Error{Code: e.Code, Name: e.Name, Path: path, Message: e.Message, Info: e.Info}
 	}
 	return err
 }

@@ -97,6 +97,39 @@ func (p *Pattern) Matches(v Value) bool {
 	return false
 }
 
+// Match is Matches for a search that ends with the error of interrupted, which may be nil.
+func (p *Pattern) Match(v Value, interrupted func() error) (bool, error) {
+	if interrupted == nil || int64(len(v.Data))*int64(p.Instructions) <= 16*checkSteps || Rank(v.Type) != Rank(TypeString) {
+		return p.Matches(v), nil
+	}
+	text := &interruptibleText{Reader: strings.NewReader(Text(v)), interrupted: interrupted, steps: p.Instructions}
+	found := p.Regexp.MatchReader(text)
+	return found && text.err == nil, text.err
+}
+
+// checkSteps is the work between two looks at whether a request has ended.
+const checkSteps = 1 << 20
+
+// interruptibleText hands a long search its text by characters.
+type interruptibleText struct {
+	*strings.Reader
+	interrupted func() error
+	steps       int // for each character
+	stepsLeft   int
+	err         error
+}
+
+// ReadRune implements io.RuneReader.
+func (t *interruptibleText) ReadRune() (rune, int, error) {
+	if t.stepsLeft -= t.steps; t.stepsLeft < 0 {
+		if t.err = t.interrupted(); t.err != nil {
+			return 0, 0, t.err
+		}
+		t.stepsLeft = checkSteps
+	}
+	return t.Reader.ReadRune()
+}
+
 // FindAll returns the start and end of up to most matches, each followed by those of its groups.
 func (p *Pattern) FindAll(text string, most int) [][]int {
 	matches := p.Regexp.FindAllStringSubmatchIndex(text, most)
