@@ -1,6 +1,7 @@
 package document
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"strings"
@@ -20,30 +21,84 @@ type stages struct {
 	returned int64
 }
 
-// Aggregate runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
-func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hint bson.RawValue) (_ *Cursor, err error) {
-	source, err := checkedArray(given, "pipeline")
-	if err == nil {
-		err = checkValue(hint, "hint")
+// Aggregation is a pipeline with its options.
+type Aggregation struct {
+	Stages []bson.Raw
+	Hint   bson.RawValue
+	// Collation compares strings, also in other collections. Without one, that of the collection does.
+	Collation bson.Raw
+	// Let has variables for the expressions of all stages.
+	Let bson.Raw
+	// NoDisk fails a stage that exceeds its memory.
+	NoDisk bool
+	// MayWrite names the collection that $out or $merge may write. Set it to what Target returns,
+	// after checking the caller's rights. Any other target is refused.
+	MayWrite string
+	// BypassValidation has $out and $merge ignore the schema of their target.
+	BypassValidation bool
+
+	explains bool // $out and $merge pass their documents on
+}
+
+// Aggregate is AggregateWith for a pipeline that only reads.
+func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hint bson.RawValue) (*Cursor, error) {
+	return s.AggregateWith(ctx, name, Aggregation{Stages: given, Hint: hint})
+}
+
+// ExplainAggregateWith is Explain for a pipeline. It never writes.
+func (s *Store) ExplainAggregateWith(ctx context.Context, name string, a Aggregation) (Explanation, error) {
+	a.explains = true
+	cursor, err := s.AggregateWith(ctx, name, a)
+	if err != nil {
+		return Explanation{}, err
 	}
+	return cursor.explainAll(ctx)
+}
+
+// AggregateWith runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
+func (s *Store) AggregateWith(ctx context.Context, name string, a Aggregation) (_ *Cursor, err error) {
+	source, err := checkedArray(a.Stages, "pipeline")
+	err = cmp.Or(err, checkValue(a.Hint, "hint"), checkDocument(a.Let, "let"), checkDocument(a.Collation, "collation"))
 	if err != nil {
 		return nil, err
 	}
-	database, _, _ := strings.Cut(name, ".")
-	lookup := func(ctx context.Context, other string, filter *match.Filter) iter.Seq2[bson.Raw, error] {
-		return s.lookup(ctx, database+"."+other, filter)
-	}
+	var c *collection
 	allowance := s.newAllowance()
 	defer func() {
 		if err != nil {
 			allowance.close()
 		}
 	}()
-	if err := allowance.holdCompiled(ctx, source.Data); err != nil {
+	if err := allowance.holdCompiled(ctx, source.Data, a.Let); err != nil {
 		return nil, err
 	}
+	if c, err = s.viewForQuery(ctx, name); err != nil {
+		return nil, err
+	}
+	allowance.enter(ctx)
+	cursor, err := c.aggregate(ctx, source, a, allowance)
+	if err != nil {
+		c.release()
+	}
+	return cursor, err
+}
+
+func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggregation, allowance *allowance) (_ *Cursor, err error) {
+	s := c.store
 	scope := s.scope(allowance.interrupted)
 	scope.Hold = allowance.hold
+	if _, err = c.collationFor(a.Collation); err != nil {
+		return nil, err
+	}
+	if a.Let != nil {
+		if scope, err = scope.With(a.Let, nil, "let"); err != nil {
+			return nil, err
+		}
+	}
+	database, _, _ := strings.Cut(c.name, ".")
+	lookup := func(ctx context.Context, other string, filter *match.Filter) iter.Seq2[bson.Raw, error] {
+		return s.lookup(ctx, database+"."+other, filter)
+	}
 	p, err := pipeline.Compile(source, pipeline.Options{
 		Scope: scope, Lookup: lookup, BytesMax: s.options.SortBytesMax, Hold: allowance.hold,
 	})
@@ -51,9 +106,10 @@ func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hi
 		return nil, err
 	}
 	head := p.Head()
-	cursor, err := s.find(ctx, name, query{
+	cursor, err := c.open(ctx, query{
 		operation: "aggregate", filter: head.Filter, order: head.Order, skip: head.Skip, limit: head.Limit,
-		hint: value.Clone(value.FromRaw(hint)), allowance: allowance,
+		hint: value.Clone(value.FromRaw(a.Hint)), allowance: allowance, noDisk: a.NoDisk,
+		countOnly: head.Partial && len(head.Paths) == 0 && head.Order == nil, groupBy: head.OnePer, groupLast: head.Last,
 	})
 	if err != nil {
 		return nil, err

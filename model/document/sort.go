@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/order"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -34,13 +33,9 @@ type sortItem struct {
 }
 
 func (s *sorter) add(id []byte, d Document) error {
-	values, err := s.order.Key(d.Body)
-	if err != nil {
+	var err error
+	if s.key, err = s.order.AppendKey(s.key[:0], d.Body); err != nil {
 		return err
-	}
-	s.key = s.key[:0]
-	for i, v := range values {
-		s.key = indexkey.AppendDirected(s.key, v, s.order.Fields[i].Descending)
 	}
 	s.key = append(s.key, id...)
 	if bytes.Compare(s.key, s.after) <= 0 || s.cutoff != nil && bytes.Compare(s.key, s.cutoff) > 0 {

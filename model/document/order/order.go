@@ -6,6 +6,8 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
+	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -13,7 +15,10 @@ import (
 const fieldsMax = 32
 
 // Order is a compiled sort specification.
-type Order struct{ Fields []Field }
+type Order struct {
+	Fields    []Field
+	Collation *collation.Collation
+}
 
 // Field is one path of a sort.
 type Field struct {
@@ -58,6 +63,27 @@ func CompileAt(spec bson.Raw, place string) (*Order, error) {
 	return o, nil
 }
 
+// Collated returns the order with its texts compared by c. A nil Order stays nil.
+func (o *Order) Collated(c *collation.Collation) *Order {
+	if o == nil || o.Collation == c {
+		return o
+	}
+	return &Order{Fields: o.Fields, Collation: c}
+}
+
+// AppendKey appends bytes that sort as the Key of doc does. No such key begins with another.
+func (o *Order) AppendKey(dst []byte, doc bson.Raw) ([]byte, error) {
+	var few [4]value.Value
+	key := slices.Grow(few[:0], len(o.Fields))[:len(o.Fields)]
+	if err := o.fill(key, doc); err != nil {
+		return dst, err
+	}
+	for i, v := range key {
+		dst = indexkey.AppendCollated(dst, v, o.Fields[i].Descending, o.Collation)
+	}
+	return dst, nil
+}
+
 // Key returns the key of doc, which shares memory with it. An array counts by
 // its first item in the direction of the sort, a missing field as null, and an
 // empty array as less than null. Fields below one array come from one item of it.
@@ -74,15 +100,15 @@ func (o *Order) fill(key Key, doc []byte) error {
 			return nil
 		}
 	}
-	return fill(key, o.Fields, doc)
+	return o.fillFields(key, o.Fields, doc)
 }
 
 // Compare orders two keys.
-func (o *Order) Compare(a, b Key) int { return compare(o.Fields, a, b) }
+func (o *Order) Compare(a, b Key) int { return o.compare(o.Fields, a, b) }
 
-func compare(fields []Field, a, b Key) int {
+func (o *Order) compare(fields []Field, a, b Key) int {
 	for i, field := range fields {
-		if c := value.Compare(a[i], b[i]); c != 0 {
+		if c := o.Collation.Compare(a[i], b[i]); c != 0 {
 			if field.Descending {
 				return -c
 			}
@@ -92,13 +118,13 @@ func compare(fields []Field, a, b Key) int {
 	return 0
 }
 
-// fill computes the key of doc for fields.
-func fill(key Key, fields []Field, doc []byte) error {
+// fillFields computes the key of doc for fields.
+func (o *Order) fillFields(key Key, fields []Field, doc []byte) error {
 	var array value.Path // the first array on the way of any field
 	var below []int      // the fields that pass it
 	for i, field := range fields {
 		var rest int
-		key[i], rest = extreme(value.Document(doc), field.Path, field.Descending)
+		key[i], rest = o.extreme(value.Document(doc), field.Path, field.Descending)
 		if len(fields) == 1 || rest < 0 {
 			continue
 		}
@@ -111,12 +137,12 @@ func fill(key Key, fields []Field, doc []byte) error {
 	if len(below) < 2 {
 		return nil
 	}
-	return fillFromOneItem(key, fields, below, len(array), array.Lookup(doc))
+	return o.fillFromOneItem(key, fields, below, len(array), array.Lookup(doc))
 }
 
 // extreme returns the value at path below v that sorts first. rest counts the
 // components behind the first array whose items were searched, or is -1.
-func extreme(v value.Value, path value.Path, descending bool) (first value.Value, rest int) {
+func (o *Order) extreme(v value.Value, path value.Path, descending bool) (first value.Value, rest int) {
 	for len(path) > 0 && (v.Type == value.TypeDocument || v.Type == value.TypeArray) {
 		next := value.Get(v.Data, path[0])
 		if v.Type == value.TypeArray && next.Type == value.TypeMissing {
@@ -136,11 +162,11 @@ func extreme(v value.Value, path value.Path, descending bool) (first value.Value
 	for c := value.NewCursor(v.Data); c.Next(); {
 		item := c.Value
 		if len(path) > 0 && item.Type == value.TypeDocument {
-			item, _ = extreme(item, path, descending)
+			item, _ = o.extreme(item, path, descending)
 		} else if len(path) > 0 {
 			item = value.Null
 		}
-		if first.Type == value.TypeMissing || (value.Compare(item, first) < 0) != descending {
+		if first.Type == value.TypeMissing || (o.Collation.Compare(item, first) < 0) != descending {
 			first = item
 		}
 	}
@@ -154,7 +180,7 @@ func extreme(v value.Value, path value.Path, descending bool) (first value.Value
 }
 
 // fillFromOneItem sets the fields below an array, depth components deep, from its item that sorts first.
-func fillFromOneItem(key Key, fields []Field, below []int, depth int, array value.Value) error {
+func (o *Order) fillFromOneItem(key Key, fields []Field, below []int, depth int, array value.Value) error {
 	inner := make([]Field, len(below))
 	for i, at := range below {
 		inner[i] = Field{Path: fields[at].Path[depth:], Descending: fields[at].Descending}
@@ -166,7 +192,7 @@ func fillFromOneItem(key Key, fields []Field, below []int, depth int, array valu
 			doc = nil
 		}
 		candidate := make(Key, len(inner))
-		if err := fill(candidate, inner, doc); err != nil {
+		if err := o.fillFields(candidate, inner, doc); err != nil {
 			return err
 		}
 		for i, field := range inner {
@@ -174,7 +200,7 @@ func fillFromOneItem(key Key, fields []Field, below []int, depth int, array valu
 				candidate[i] = item
 			}
 		}
-		if best == nil || compare(inner, candidate, best) < 0 {
+		if best == nil || o.compare(inner, candidate, best) < 0 {
 			best = candidate
 		}
 	}
