@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
@@ -44,6 +45,7 @@ type query struct {
 	filter      *match.Filter
 	order       *order.Order
 	projection  *project.Projection
+	collation   *collation.Collation // of the filter, the order and the groups
 	skip, limit int64
 	hint        value.Value
 	after       string
@@ -70,6 +72,7 @@ func compileQuery(given Query, scope expr.Scope) (q query, err error) {
 	}
 	q = query{operation: "find", skip: given.Skip, limit: given.Limit, hint: value.Clone(value.FromRaw(given.Hint)), after: given.After}
 	q.skipDamaged = given.SkipDamaged
+	q.collation = scope.Collation
 	q.noDisk = given.NoDisk
 	q.whole = value.Len(given.Filter) == 0 && given.Skip == 0 && given.Limit == 0 && given.After == ""
 	if q.after != "" {
@@ -89,8 +92,20 @@ func compileQuery(given Query, scope expr.Scope) (q query, err error) {
 		q.hint = value.Document(slices.Clone(given.Sort))
 	} else if given.Sort != nil {
 		q.order, err = order.Compile(given.Sort)
+		q.order = q.order.Collated(q.collation)
 	}
 	return q, err
+}
+
+// scopeFor adds a request's variables to a scope, and its collation or else that of the collection.
+func (c *collection) scopeFor(scope expr.Scope, collated, let bson.Raw) (_ expr.Scope, err error) {
+	if scope.Collation, err = c.collationFor(collated); err != nil || let == nil {
+		return scope, err
+	}
+	if err := checkDocument(let, "let"); err != nil {
+		return scope, err
+	}
+	return scope.With(let, noFields, "let")
 }
 
 // naturalName asks for a collection scan, as a hint or as a sort.
@@ -109,15 +124,31 @@ func (s *Store) findCharged(ctx context.Context, name string, given Query, opera
 			allowance.close()
 		}
 	}()
-	if err := allowance.holdCompiled(ctx, given.Filter, given.Projection); err != nil {
+	if err := allowance.holdCompiled(ctx, given.Filter, given.Projection, given.Let); err != nil {
 		return nil, err
 	}
-	q, err := compileQuery(given, s.scope(allowance.interrupted))
+	c, err := s.viewForQuery(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			c.release()
+		}
+	}()
+	if given.Let != nil {
+		allowance.enter(ctx)
+	}
+	scope, err := c.scopeFor(s.scope(allowance.interrupted), given.Collation, given.Let)
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	q, err := compileQuery(given, scope)
 	if err != nil {
 		return nil, err
 	}
 	q.allowance, q.operation, q.countOnly = allowance, operation, operation == "count"
-	return s.find(ctx, name, q)
+	return c.open(ctx, q)
 }
 
 func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error) {
@@ -134,7 +165,7 @@ func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error)
 
 // Count returns how many documents Find would give. Without a filter it reads none.
 func (s *Store) Count(ctx context.Context, name string, given Query) (int64, error) {
-	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint}, "count")
+	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "count")
 	if err != nil {
 		return 0, err
 	}
@@ -170,7 +201,7 @@ func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query
 		return nil, err
 	}
 	defer cursor.Close()
-	set := valueSet{seen: map[string]struct{}{}, values: []bson.RawValue{}}
+	set := valueSet{seen: map[string]struct{}{}, values: []bson.RawValue{}, collation: cursor.reading.query.collation}
 	allowance, held := cursor.reading.query.allowance, 0
 	allowance.settled = true // no client sets the pace, so it keeps its turn
 	for cursor.Next(ctx) {
@@ -183,7 +214,7 @@ func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}
-	slices.SortFunc(set.values, func(a, b bson.RawValue) int { return value.Compare(value.FromRaw(a), value.FromRaw(b)) })
+	slices.SortFunc(set.values, func(a, b bson.RawValue) int { return set.collation.Compare(value.FromRaw(a), value.FromRaw(b)) })
 	return set.values, cursor.Err()
 }
 
@@ -192,10 +223,11 @@ const distinctValueBytes = 80
 
 // valueSet collects distinct values, as many as fit into a document.
 type valueSet struct {
-	seen   map[string]struct{}
-	values []bson.RawValue
-	key    []byte
-	bytes  int
+	collation *collation.Collation
+	seen      map[string]struct{}
+	values    []bson.RawValue
+	key       []byte
+	bytes     int
 }
 
 func (s *valueSet) addFound(f value.Found) bool {
@@ -211,7 +243,7 @@ func (s *valueSet) addFound(f value.Found) bool {
 
 func (s *valueSet) add(v value.Value) {
 	const elementBytes = 9
-	s.key = value.AppendCanonical(s.key[:0], v)
+	s.key = s.collation.AppendCanonical(s.key[:0], v)
 	if _, known := s.seen[string(s.key)]; !known {
 		s.seen[string(s.key)] = struct{}{}
 		s.values = append(s.values, value.ToRaw(value.Clone(v)))
@@ -225,7 +257,7 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 		c.refreshStatistics(staleDivisor)
 	}
 	indexes := c.planIndexes()
-	request := plan.Query{Filter: q.filter, Order: q.order, CountOnly: q.countOnly}
+	request := plan.Query{Filter: q.filter, Order: q.order, Collation: q.collation, CountOnly: q.countOnly}
 	request.SortDocumentsMax = float64(c.store.options.SortBytesMax / (2 * sortItemBytes))
 	request.DocumentBytes = float64(c.state.bytes) / float64(max(c.state.documents, 1))
 	if cache := c.store.options.CacheBytes; cache > 0 && c.state.bytes > cache {
@@ -248,7 +280,7 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	case idIndex.isNamedBy(q.hint):
 		request.Hint = &indexes[0]
 	default:
-		at := slices.IndexFunc(c.definition.indexes, func(x *index) bool { return x.isNamedBy(q.hint) && x.ready() })
+		at := c.hinted(q)
 		if at < 0 {
 			return nil, value.Errorf(value.BadValue, "hint", "hint provided does not correspond to an existing index: %s", value.Brief(q.hint))
 		}
@@ -257,10 +289,26 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	return plan.New(c.reader, indexes, request), nil
 }
 
+// hinted returns the place of the index that a query's hint names, or -1. Of indexes with the same
+// keys it prefers one with the query's collation.
+func (c *collection) hinted(q query) int {
+	at := -1
+	for i, x := range c.definition.indexes {
+		switch {
+		case !x.isNamedBy(q.hint) || !x.ready() || x.Hidden:
+		case x.fields[0].Collation.Same(q.collation):
+			return i
+		case at < 0:
+			at = i
+		}
+	}
+	return at
+}
+
 // planIndexes returns the documents, and then the indexes in the order of the definition.
 func (c *collection) planIndexes() []plan.Index {
 	indexes := make([]plan.Index, 1, 1+len(c.definition.indexes))
-	indexes[0] = plan.Documents(rowKey(c.id, kindDocument), c.state.documents)
+	indexes[0] = plan.Documents(rowKey(c.id, kindDocument), c.state.documents, c.definition.collation)
 	statistics := c.statistics()
 	for i, x := range c.definition.indexes {
 		one := plan.Index{
@@ -273,6 +321,8 @@ func (c *collection) planIndexes() []plan.Index {
 			one.Unusable = "its build has failed"
 		case x.Build != nil:
 			one.Unusable = "it is being built"
+		case x.Hidden:
+			one.Unusable = "it is hidden"
 		case x.migrating:
 			one.Unusable = "a running migration changes its fields"
 		}

@@ -14,7 +14,7 @@ import (
 
 // A token is sealed like a row, and written in base64 for URLs. Its numbers are unsigned varints:
 //
-//	hash of the collection's id, the filter and the sort
+//	hash of the collection's id, the filter, the sort and the collation
 //	1 if the plan sorts, else 0
 //	number of regions that were returned; for each the fingerprint of its scan and its last entry
 //	number of scans that are left; for each its fingerprint
@@ -69,7 +69,7 @@ func (r *reading) queryHash() uint64 {
 			data = strconv.AppendBool(append(append(data, f.Path.String()...), 0), f.Descending)
 		}
 	}
-	return xxh3.Hash(data)
+	return xxh3.Hash(append(data, r.query.collation.Spec()...))
 }
 
 // tokenReader takes a token apart. It keeps its first error.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/value"
@@ -15,6 +16,10 @@ type condition struct {
 	values intervals
 	scopes []scope     // the $elemMatch around it, outermost first
 	part   *match.Node // of the filter's conjunction
+
+	collation *collation.Collation // of the query
+	collated  bool                 // values have strings, as keys of the collation
+	binary    bool                 // values have the prefix of a pattern, which no collation keeps together
 
 	exact      bool // an entry in values proves that part holds
 	present    bool // a document that lacks the path does not match
@@ -30,10 +35,10 @@ type scope struct {
 var notANumber = point(value.Double(math.NaN()))
 
 // conditions returns what indexes can know of the parts of a conjunction.
-func conditions(parts []*match.Node) []*condition {
+func conditions(parts []*match.Node, texts *collation.Collation) []*condition {
 	var all []*condition
 	for _, part := range parts {
-		all = appendConditions(all, part, condition{part: part})
+		all = appendConditions(all, part, condition{part: part, collation: texts})
 	}
 	return all
 }
@@ -86,6 +91,7 @@ func (c *condition) bound(n *match.Node) bool {
 		for _, pattern := range n.Patterns {
 			values = append(values, prefixed(indexkey.AppendStringPrefix(nil, pattern.Prefix), value.Missing), bracket(value.TypeRegex))
 			c.exact = false
+			c.binary = c.binary || pattern.Prefix != ""
 		}
 	case match.Gt, match.Gte, match.Lt, match.Lte:
 		if t := n.Operand.Type; t == value.TypeArray || t == value.TypeMinKey || t == value.TypeMaxKey {
@@ -112,9 +118,9 @@ func (c *condition) appendEqual(values []interval, v value.Value) []interval {
 		if first.Type == value.TypeMissing {
 			first = value.Undefined
 		}
-		values = append(values, point(first))
+		values = append(values, c.point(first))
 	}
-	return append(values, point(v))
+	return append(values, c.point(v))
 }
 
 func (c *condition) appendRange(values []interval, op match.Op, v value.Value) []interval {
@@ -122,7 +128,7 @@ func (c *condition) appendRange(values []interval, op match.Op, v value.Value) [
 		return c.appendEqual(values, v)
 	}
 	c.exact = isPlain(v)
-	i, at := bracket(v.Type), point(v)
+	i, at := bracket(v.Type), c.point(v)
 	if value.IsNumber(v) {
 		i.low = notANumber.high
 	}
@@ -155,7 +161,7 @@ func (c *condition) boundNegated(n *match.Node) bool {
 	for _, v := range operands {
 		switch {
 		case isPlain(v):
-			excluded = append(excluded, point(v))
+			excluded = append(excluded, c.point(v))
 		case v.Type == value.TypeNull: // an array on the way may give a null entry and still match
 			excluded = append(excluded, point(v))
 			c.scalarOnly, c.present = true, len(c.path) == 1
@@ -163,6 +169,17 @@ func (c *condition) boundNegated(n *match.Node) bool {
 	}
 	c.values = normalize(excluded).complement()
 	return true
+}
+
+// point returns the values that equal v under the query's collation.
+func (c *condition) point(v value.Value) interval {
+	c.collated = c.collated || collation.Affects(v)
+	return prefixed(indexkey.AppendCollated(make([]byte, 0, len(v.Data)+8), v, false, c.collation), v)
+}
+
+// fits reports whether the values are keys of an index with a collation.
+func (c *condition) fits(texts *collation.Collation) bool {
+	return (!c.collated || c.collation.Same(texts)) && (!c.binary || texts == nil)
 }
 
 // isPlain reports whether a filter compares v just as an index does.

@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -11,21 +12,27 @@ import (
 type conjunction struct {
 	parts      []*match.Node
 	conditions []*condition
+	collation  *collation.Collation
 }
 
-func newConjunction(parts []*match.Node) conjunction { return conjunction{parts, conditions(parts)} }
+func newConjunction(parts []*match.Node, texts *collation.Collation) conjunction {
+	return conjunction{parts, conditions(parts, texts), texts}
+}
 
-// implies reports whether each document that satisfies c satisfies n. It may miss a proof.
-func (c conjunction) implies(n *match.Node) bool {
+// implies reports whether each document that satisfies c satisfies n under a collation. It may
+// miss a proof.
+func (c conjunction) implies(n *match.Node, texts *collation.Collation) bool {
 	switch {
 	case n.Op == match.And:
-		return !slices.ContainsFunc(n.Children, func(child *match.Node) bool { return !c.implies(child) })
-	case n.Op == match.Or && slices.ContainsFunc(n.Children, c.implies):
+		return !slices.ContainsFunc(n.Children, func(child *match.Node) bool { return !c.implies(child, texts) })
+	case n.Op == match.Or && slices.ContainsFunc(n.Children, func(child *match.Node) bool { return c.implies(child, texts) }):
 		return true
+	case !c.collation.Same(texts) && comparesStrings(n):
+		return false
 	case slices.ContainsFunc(c.parts, func(part *match.Node) bool { return sameNode(part, n) }):
 		return true
 	}
-	var wanted condition
+	wanted := condition{collation: texts}
 	if !wanted.bound(n) {
 		return false
 	}
@@ -38,6 +45,11 @@ func (c conjunction) implies(n *match.Node) bool {
 		}
 		return wanted.exact && known.exact && known.values.within(wanted.values)
 	})
+}
+
+func comparesStrings(n *match.Node) bool {
+	return n.Op != match.Type && collation.Affects(n.Operand) ||
+		slices.ContainsFunc(n.Values, collation.Affects) || slices.ContainsFunc(n.Children, comparesStrings)
 }
 
 // sameNode compares the operators that the filter of a partial index may have.

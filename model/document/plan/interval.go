@@ -26,6 +26,8 @@ type intervals []interval
 var (
 	allValues  = intervals{{prefixed([]byte{indexkey.TagMinKey}, value.Missing).low, prefixed([]byte{indexkey.TagMaxKey}, value.Missing).high}}
 	nullValues = intervals{point(value.Undefined), point(value.Null)}
+	// textValues are those whose order depends on a collation.
+	textValues = intervals{{bracket(value.TypeString).low, bracket(value.TypeArray).high}}
 )
 
 func prefixed(prefix []byte, v value.Value) interval {

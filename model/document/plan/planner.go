@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
@@ -21,7 +22,7 @@ const (
 	conditionsMax = 64 // on one index
 )
 
-var idField = indexkey.Field{Path: value.Path{"_id"}}
+var idPath = value.Path{"_id"}
 
 // Index is what the planner knows of an index. An entry is the values and then the id. Its key
 // is Prefix and the entry, but a unique index has the id in the row's value. Index 0 is the
@@ -40,9 +41,9 @@ type Index struct {
 	Unusable   string      // why, if it is
 }
 
-// Documents returns index 0.
-func Documents(prefix []byte, count int64) Index {
-	return Index{Name: "_id_", Prefix: prefix, Fields: []indexkey.Field{idField}, Unique: true, Entries: count}
+// Documents returns index 0. Its ids are keys of the collection's collation.
+func Documents(prefix []byte, count int64, texts *collation.Collation) Index {
+	return Index{Name: "_id_", Prefix: prefix, Fields: []indexkey.Field{{Path: idPath, Collation: texts}}, Unique: true, Entries: count}
 }
 
 // Primary reports whether the rows of the index are the documents.
@@ -61,6 +62,8 @@ func (x *Index) arrays(field int) indexkey.Arrays {
 type Query struct {
 	Filter *match.Filter // nil matches all
 	Order  *order.Order  // nil takes any
+	// Collation is that of the filter and the order.
+	Collation *collation.Collation
 	// Limit is how many matches are needed, skipped ones included; 0 means all.
 	Limit int64
 	// CountOnly says that nobody needs the documents.
@@ -95,7 +98,7 @@ type refusal struct {
 func New(reader kv.Reader, indexes []Index, query Query) *Planner {
 	p := &Planner{reader: reader, indexes: indexes, query: query, progress: progress{needed: float64(query.Limit)}}
 	if query.Filter != nil {
-		p.filter = newConjunction(query.Filter.Root.Children)
+		p.filter = newConjunction(query.Filter.Root.Children, query.Filter.Collation())
 	}
 	if query.Natural != 0 {
 		p.plans = []*Plan{p.CollectionScan(query.Natural < 0, "the hint requests it")}
@@ -131,7 +134,7 @@ func (p *Planner) Choose(ctx context.Context) (*Plan, error) {
 func (p *Planner) CollectionScan(backward bool, reason string) *Plan {
 	s := newScan(&p.indexes[0], nil, len(p.filter.parts))
 	if p.query.Order != nil {
-		s.orient(p.query.Order.Fields)
+		p.orient(s)
 	}
 	s.Ordered, s.Backward = p.query.Order == nil || s.Ordered && s.Backward == backward, backward
 	s.measure(nil)
@@ -179,13 +182,15 @@ func (p *Planner) addScans(index *Index) {
 	}
 	for _, s := range scans {
 		if s.Ordered = p.query.Order == nil; !s.Ordered {
-			s.orient(p.query.Order.Fields)
+			p.orient(s)
 		}
 		if s.narrows() || index.Primary() || p.query.Hint != nil || p.query.Order != nil && s.Ordered {
 			p.plans, added = append(p.plans, &Plan{Scans: []*Scan{s}, Sorts: !s.Ordered}), true
 		}
 	}
-	if reason == "" {
+	if reason == "" && !index.Fields[0].Collation.Same(p.query.Collation) {
+		reason = "it has another collation than the query"
+	} else if reason == "" {
 		reason = "the filter does not bound its first field, and it does not give the order"
 	}
 	if !added {
@@ -215,8 +220,8 @@ func (p *Planner) addUnion(or *match.Node) {
 		if branch.Op == match.And {
 			parts = branch.Children
 		}
-		own := newConjunction(parts)
-		all := conjunction{slices.Concat(parts, p.filter.parts), slices.Concat(own.conditions, p.filter.conditions)}
+		own := newConjunction(parts, p.filter.collation)
+		all := conjunction{slices.Concat(parts, p.filter.parts), slices.Concat(own.conditions, p.filter.conditions), own.collation}
 		var choices []*Scan
 		for i := range p.indexes {
 			if p.query.Hint != nil && p.query.Hint != &p.indexes[i] || !p.indexes[i].mayNarrow(all) {
@@ -255,7 +260,7 @@ func (p *Planner) scans(index *Index, c conjunction) ([]*Scan, string) {
 		return nil, index.Unusable
 	case index.Sparse && !present:
 		return nil, "it is sparse, and the filter may match documents without its fields"
-	case index.Partial != nil && !c.implies(index.Partial.Root):
+	case index.Partial != nil && !c.implies(index.Partial.Root, index.Partial.Collation()):
 		return nil, "it is partial, and the filter does not imply its condition"
 	}
 	scans := []*Scan{newScan(index, uses, len(c.parts))}
@@ -276,7 +281,7 @@ func (x *Index) uses(conditions []*condition) (uses []use, present bool) {
 				continue
 			}
 			present = present || c.present
-			if !c.values.isAll() && !(c.scalarOnly && x.arrays(i) != 0) && len(uses) < conditionsMax {
+			if !c.values.isAll() && c.fits(f.Collation) && !(c.scalarOnly && x.arrays(i) != 0) && len(uses) < conditionsMax {
 				uses = append(uses, use{c, i})
 			}
 		}

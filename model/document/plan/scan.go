@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
@@ -135,32 +136,38 @@ func prefixedBy(prefix, key []byte) []byte {
 	return slices.Concat(prefix, key)
 }
 
-// orient turns the scan so that it gives the order of a sort, if it can.
-func (s *Scan) orient(wanted []order.Field) {
+// orient turns a scan so that it gives the order of the query, if it can.
+func (p *Planner) orient(s *Scan) {
 	fields, next, turned := s.Index.Fields, 0, false
-	for _, w := range wanted {
+	for _, w := range p.query.Order.Fields {
 		if s.fixes(w) {
 			continue
 		}
 		for next < len(fields) && s.values[next].isPoint() {
 			next++
 		}
-		have := idField // entries with equal values lie in the order of their ids
+		have, values := p.indexes[0].Fields[0], allValues // entries with equal values lie in the order of their ids
 		if next < len(fields) {
-			have = fields[next]
+			have, values = fields[next], s.values[next]
 		}
 		backward := have.Descending != w.Descending
-		if !slices.Equal(have.Path, w.Path) || s.Index.arrays(next) != 0 || turned && backward != s.Backward {
+		if !slices.Equal(have.Path, w.Path) || s.Index.arrays(next) != 0 || turned && backward != s.Backward ||
+			!comparesAlike(have, values, p.query.Collation) {
 			s.Backward = false
 			return
 		}
 		s.Backward, turned = backward, true
-		if slices.Equal(have.Path, idField.Path) {
+		if slices.Equal(have.Path, idPath) {
 			break
 		}
 		next++
 	}
 	s.Ordered = true
+}
+
+// comparesAlike reports whether a field orders some values as a collation does.
+func comparesAlike(f indexkey.Field, values intervals, texts *collation.Collation) bool {
+	return f.Collation.Same(texts) || len(values.intersect(textValues)) == 0
 }
 
 // fixes reports whether all documents of the scan have one value in a field.
