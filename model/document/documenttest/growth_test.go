@@ -125,7 +125,7 @@ func TestALongMatchEndsWithItsRequest(t *testing.T) {
 	for name, text := range map[string]string{
 		"$all":               "{a:{$all:[" + repeated(500, "1999") + "]}}",
 		"$or of paths":       "{$or:[" + repeated(500, `{"a.f#":1}`) + "]}",
-		"$elemMatch":         "{b:{$elemMatch:{$or:[" + repeated(500, "{c:-1}") + "]}}}",
+		"$elemMatch":         "{b:{$elemMatch:{$or:[" + repeated(500, "{c:{$lt:-1}}") + "]}}}",
 		"$elemMatch, values": "{a:{$elemMatch:{$bitsAnySet:[" + repeated(2000, "40") + "]}}}",
 		"bits":               "{a:{$bitsAnySet:[" + repeated(2000, "40") + "]}}",
 		"pattern":            "{s:/[a-z]{1000}!/}",
@@ -138,7 +138,7 @@ func TestALongMatchEndsWithItsRequest(t *testing.T) {
 			t.Errorf("%s: %t, %v", name, ok, err)
 		}
 	}
-	items := "{$or:[" + repeated(500, "{c:-1}") + "]}"
+	items := "{$or:[" + repeated(500, "{c:{$lt:-1}}") + "]}"
 	p, err := project.Compile(parse(t, "{b:{$elemMatch:"+items+"}}").Data, scope)
 	if err == nil {
 		_, err = p.Apply(doc, nil)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/value"
@@ -30,7 +31,7 @@ type compiler struct {
 // Compile checks and compiles a filter. It copies filter, which may be any bytes; none is {}.
 func Compile(filter bson.Raw) (*Filter, error) { return CompileAt(filter, expr.Scope{}, "filter") }
 
-// CompileIn is Compile with a scope for $expr.
+// CompileIn is Compile with a scope, for its collation and for $expr.
 func CompileIn(filter bson.Raw, scope expr.Scope) (*Filter, error) {
 	return CompileAt(filter, scope, "filter")
 }
@@ -49,13 +50,13 @@ func CompileAt(filter bson.Raw, scope expr.Scope, place string) (*Filter, error)
 	if err != nil {
 		return nil, err
 	}
-	return &Filter{Root: root, Raw: filter, interrupted: scope.Interrupted}, nil
+	return &Filter{Root: root, Raw: filter, collation: scope.Collation, interrupted: scope.Interrupted}, nil
 }
 
 // CompileItem compiles the condition of $pull, which tests the items of an array.
 // cond must be valid and must not change afterwards.
 func CompileItem(cond value.Value, scope expr.Scope, place string) (func(item value.Value) (bool, error), error) {
-	c, f := compiler{nested: true}, &Filter{interrupted: scope.Interrupted}
+	c, f := compiler{scope: scope, nested: true}, &Filter{collation: scope.Collation, interrupted: scope.Interrupted}
 	var err error
 	switch {
 	case cond.Type == value.TypeRegex || isOperators(cond) && !isTopLevel(cond):
@@ -70,7 +71,7 @@ func CompileItem(cond value.Value, scope expr.Scope, place string) (func(item va
 			return f.Match(item.Data)
 		}, err
 	}
-	return func(item value.Value) (bool, error) { return value.Equal(item, cond), nil }, nil
+	return func(item value.Value) (bool, error) { return scope.Collation.Equal(item, cond), nil }, nil
 }
 
 func (c *compiler) document(filter []byte, place string) (*Node, error) {
@@ -152,7 +153,7 @@ func (c *compiler) impliedEqualities(e value.Value) (implied []*Node) {
 		}
 		_, rebound := c.scope.Variables["CURRENT"]
 		if !rebound && !value.IsNullish(other) && other.Type != value.TypeDocument && other.Type != value.TypeArray {
-			implied = append(implied, &Node{Op: Eq, Path: value.ParsePath(dotted), Operand: other})
+			implied = append(implied, &Node{Op: Eq, Path: value.ParsePath(dotted), Operand: other, Implied: true})
 		}
 	}
 	return implied
@@ -175,7 +176,36 @@ func (c *compiler) logical(op Op, operand value.Value, place string) (*Node, err
 			return nil, err
 		}
 	}
+	if op == Or {
+		return c.simplifyOr(n), nil
+	}
 	return n, nil
+}
+
+// simplifyOr replaces an Or by its only child, or by an In if it lists values of one path.
+// MongoDB does so too, and only these forms of $or give a position to the operator $.
+func (c *compiler) simplifyOr(or *Node) *Node {
+	if len(or.Children) == 1 {
+		return or.Children[0]
+	}
+	in := &Node{Op: In, Path: or.Children[0].Path}
+	var operands value.Builder
+	for _, child := range or.Children {
+		isRegex := child.Operand.Type == value.TypeRegex
+		switch {
+		case !slices.Equal(child.Path, in.Path):
+			return or
+		case child.Op == Regex:
+			in.Patterns = append(in.Patterns, child.Patterns...)
+		case child.Op == Eq && !isRegex:
+			in.Values = append(in.Values, child.Operand)
+		default:
+			return or
+		}
+		operands.Push(child.Operand)
+	}
+	in.Operand = operands.Array()
+	return c.sortValues(in)
 }
 
 // isOperators reports whether v is a document of operators rather than a value or a DBRef.
@@ -305,6 +335,7 @@ func (c *compiler) regex(path value.Path, regex, options value.Value, place stri
 	if err != nil {
 		return nil, err
 	}
+	regex = value.Value{Type: value.TypeRegex, Data: bsoncore.AppendRegex(nil, source, flags)}
 	return &Node{Op: Regex, Path: path, Operand: regex, Patterns: []*Pattern{pattern}}, c.chargeTable(pattern.Bytes, place)
 }
 
@@ -334,9 +365,13 @@ func (c *compiler) in(path value.Path, operand value.Value, place string) (*Node
 			n.Values = append(n.Values, item)
 		}
 	}
-	slices.SortStableFunc(n.Values, value.Compare)
-	n.Values = slices.CompactFunc(n.Values, value.Equal)
-	return n, nil
+	return c.sortValues(n), nil
+}
+
+func (c *compiler) sortValues(in *Node) *Node {
+	slices.SortStableFunc(in.Values, c.scope.Collation.Compare)
+	in.Values = slices.CompactFunc(in.Values, c.scope.Collation.Equal)
+	return in
 }
 
 func (c *compiler) not(path value.Path, operand value.Value, place string) (*Node, error) {

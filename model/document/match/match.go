@@ -3,7 +3,6 @@ package match
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -218,30 +217,11 @@ func (n *Node) test(v value.Value, s *state) bool {
 	return n.testBits(v)
 }
 
-// matchPattern hands a long search its text by characters, so that it can be interrupted.
-func (s *state) matchPattern(p *Pattern, v value.Value) bool {
-	steps := int64(len(v.Data)) * int64(p.Instructions)
-	if steps <= 16*checkSteps || s.interrupted == nil || v.Type != value.TypeString && v.Type != value.TypeSymbol {
-		return s.spend(steps) && p.Matches(v)
+func (s *state) matchPattern(p *Pattern, v value.Value) (found bool) {
+	if s.spend(int64(len(v.Data)) * int64(p.Instructions)) {
+		found, s.err = p.Match(v, s.interrupted)
 	}
-	text := &interruptibleText{Reader: strings.NewReader(value.Text(v)), state: *s, steps: int64(p.Instructions)}
-	found := p.Regexp.MatchReader(text)
-	s.err = text.state.err
 	return found
-}
-
-type interruptibleText struct {
-	*strings.Reader
-	state state
-	steps int64 // for each character
-}
-
-// ReadRune implements io.RuneReader.
-func (t *interruptibleText) ReadRune() (rune, int, error) {
-	if !t.state.spend(t.steps) {
-		return 0, 0, t.state.err
-	}
-	return t.Reader.ReadRune()
 }
 
 func (n *Node) compares(v value.Value, by *collation.Collation) bool {

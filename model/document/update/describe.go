@@ -135,7 +135,8 @@ func (d *description) positional(named []*node, array value.Value) (nodes []*nod
 			break
 		}
 		if slices.ContainsFunc(identifiers, func(name string) bool {
-			return name == "" || d.filters[name].Matches(value.Field(name, item).Data)
+			found, err := d.filters[name].Match(value.Field(name, item).Data) // $[] has the nil filter
+			return found || err != nil                                        // whole items describe any change
 		}) {
 			matched++
 		}

@@ -64,9 +64,9 @@ func wrongType(code int32, wanted string, old value.Value) error {
 }
 
 func extreme(direction int) compileFunc {
-	return func(operand value.Value, _ expr.Scope, _ string) (modifier, error) {
+	return func(operand value.Value, scope expr.Scope, _ string) (modifier, error) {
 		return func(old value.Value) (value.Value, error) {
-			if old.Type == value.TypeMissing || value.Compare(operand, old) == direction {
+			if old.Type == value.TypeMissing || scope.Collation.Compare(operand, old)*direction > 0 {
 				return operand, nil
 			}
 			return old, nil
@@ -158,7 +158,7 @@ func modifiers(operand value.Value, parameters, place string) (each, specs []val
 	return value.Items(specs[0]), specs, nil
 }
 
-func push(operand value.Value, _ expr.Scope, place string) (modifier, error) {
+func push(operand value.Value, scope expr.Scope, place string) (modifier, error) {
 	each, specs, err := modifiers(operand, "$each $position? $slice? $sort?", place)
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func push(operand value.Value, _ expr.Scope, place string) (modifier, error) {
 	}
 	var compare func(a, b value.Value) int
 	if specs[3].Type != value.TypeMissing {
-		if compare, err = expr.ItemOrder(specs[3], place+".$sort"); err != nil {
+		if compare, err = expr.ItemOrderIn(specs[3], scope.Collation, place+".$sort"); err != nil {
 			return nil, err
 		}
 	}
@@ -195,21 +195,21 @@ func push(operand value.Value, _ expr.Scope, place string) (modifier, error) {
 	}), nil
 }
 
-func addToSet(operand value.Value, _ expr.Scope, place string) (modifier, error) {
+func addToSet(operand value.Value, scope expr.Scope, place string) (modifier, error) {
 	each, _, err := modifiers(operand, "$each", place)
 	return onItems(true, value.BadValue, func(items []value.Value) []value.Value {
 		if len(each) == 1 {
-			if slices.ContainsFunc(items, func(item value.Value) bool { return value.Equal(item, each[0]) }) {
+			if slices.ContainsFunc(items, func(item value.Value) bool { return scope.Collation.Equal(item, each[0]) }) {
 				return items
 			}
 			return append(items, each[0])
 		}
 		present := make(map[string]bool, len(items))
 		for _, item := range items {
-			present[string(value.AppendCanonical(nil, item))] = true
+			present[string(scope.Collation.AppendCanonical(nil, item))] = true
 		}
 		for _, item := range each {
-			if key := string(value.AppendCanonical(nil, item)); !present[key] {
+			if key := string(scope.Collation.AppendCanonical(nil, item)); !present[key] {
 				present[key], items = true, append(items, item)
 			}
 		}
@@ -244,14 +244,14 @@ func pull(operand value.Value, scope expr.Scope, place string) (modifier, error)
 	}, err
 }
 
-func pullAll(operand value.Value, _ expr.Scope, place string) (modifier, error) {
+func pullAll(operand value.Value, scope expr.Scope, place string) (modifier, error) {
 	if operand.Type != value.TypeArray {
 		return nil, value.Errorf(value.BadValue, place, "takes an array, not %s", value.Brief(operand))
 	}
 	unwanted := value.Items(operand)
-	slices.SortFunc(unwanted, value.Compare)
+	slices.SortFunc(unwanted, scope.Collation.Compare)
 	return removing(func(item value.Value) bool {
-		_, found := slices.BinarySearchFunc(unwanted, item, value.Compare)
+		_, found := slices.BinarySearchFunc(unwanted, item, scope.Collation.Compare)
 		return found
 	}), nil
 }

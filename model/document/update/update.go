@@ -167,7 +167,7 @@ func checkTopLevel(doc bson.Raw) error {
 func (u *Update) seed(root *node, n *match.Node) error {
 	v := n.Operand
 	switch {
-	case n.Op == match.And || n.Op == match.Or && len(n.Children) == 1:
+	case n.Op == match.And:
 		for _, child := range n.Children {
 			if err := u.seed(root, child); err != nil {
 				return err
@@ -176,7 +176,7 @@ func (u *Update) seed(root *node, n *match.Node) error {
 		return nil
 	case n.Op == match.In && len(n.Values) == 1 && len(n.Patterns) == 0:
 		v = n.Values[0]
-	case n.Op != match.Eq:
+	case n.Op != match.Eq || n.Implied:
 		return nil
 	}
 	if u.replacement != nil && n.Path[0] != "_id" {
