@@ -25,7 +25,7 @@ func (v *values) mongoPart(ctx context.Context) (part, error) {
 		},
 		Server: mongo.Options{
 			CursorsMax: c.CursorsMax, CursorTimeout: c.CursorTimeout, Version: n.options.Build.Version,
-			Memory: v.base.memory.Use("mongo"), Host: host,
+			Memory: v.base.memory.Use("mongo"), Host: host, ReplicaSet: c.ReplicaSet, ReplicaSetHosts: c.Hosts(),
 			Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
 		Documents: v.documents, Rows: v.transactions,

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -23,16 +24,29 @@ func (r *request) acknowledge(context.Context) error { return nil }
 
 // hello has no topologyVersion, so drivers poll. It offers no compression.
 func (r *request) hello(ctx context.Context) error {
-	if r.server.clustered() {
-		if err := r.awaitLeader(ctx); err != nil {
+	o, leads := &r.server.options, true
+	if r.server.clustered() { // On a node that is cut off the handshake fails, so that drivers choose another.
+		err := r.untilLeader(ctx, func(v lead.View) (again bool, err error) {
+			leads = v.Here
+			return v.Err != nil, noLeader(v.Err)
+		})
+		if err != nil {
 			return err
 		}
+	}
+	if o.ReplicaSet != "" {
+		hosts := o.ReplicaSetHosts
+		if len(hosts) == 0 {
+			hosts = []string{r.connection.conn.LocalAddr().String()}
+		}
+		r.reply("setName", o.ReplicaSet, "hosts", hosts, "secondary", !leads)
 	}
 	role := "ismaster"
 	if r.where == "hello" {
 		role = "isWritablePrimary"
 	}
-	r.reply(role, true, "helloOk", when(r.flag("helloOk"), true), "msg", when(r.server.clustered(), "isdbgrid"),
+	router := r.server.clustered() && o.ReplicaSet == ""
+	r.reply(role, leads || router, "helloOk", when(r.flag("helloOk"), true), "msg", when(router, "isdbgrid"),
 		"maxBsonObjectSize", value.DocumentBytesMax, "maxMessageSizeBytes", messageBytesMax, "maxWriteBatchSize", statementsMax,
 		"localTime", r.server.options.Now(), "logicalSessionTimeoutMinutes", sessionMinutes, "connectionId", r.connection.id,
 		"minWireVersion", 0, "maxWireVersion", wireVersion, "readOnly", false,
@@ -111,25 +125,5 @@ func (r *request) hostInfo(context.Context) error {
 	r.reply("system", object("currentTime", r.server.options.Now(), "hostname", r.server.options.Host,
 		"cpuAddrSize", strconv.IntSize, "numCores", runtime.NumCPU(), "cpuArch", runtime.GOARCH),
 		"os", object("type", runtime.GOOS), "extra", object())
-	return nil
-}
-
-func (r *request) serverStatus(context.Context) error {
-	s, now := r.server, r.server.options.Now()
-	var others int64
-	for _, c := range s.sortedCommands() {
-		if !listed("insert find update delete getMore", c.name) {
-			others += c.counts.calls.Load()
-		}
-	}
-	calls := func(name string) int64 { return s.commands[name].counts.calls.Load() }
-	up, connected := now.Sub(s.started), int(s.clients.Load())
-	r.reply("host", s.options.Host, "version", version, "process", "varve", "localTime", now,
-		"uptime", up.Seconds(), "uptimeMillis", up.Milliseconds(), "uptimeEstimate", int64(up.Seconds()),
-		"connections", object("current", connected, "available", s.options.ClientsMax-connected, "totalCreated", s.lastConnection.Load()),
-		"opcounters", object("insert", calls("insert"), "query", calls("find"), "update", calls("update"),
-			"delete", calls("delete"), "getmore", calls("getMore"), "command", others),
-		"storageEngine", object("name", "varve", "persistent", true),
-		"metrics", object("cursor", object("open", object("total", s.cursors.count()))))
 	return nil
 }

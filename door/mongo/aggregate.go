@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/pipeline"
 	"github.com/varve-db/varve/model/document/value"
@@ -13,6 +14,27 @@ import (
 
 // reportBytesMax bounds what stages may make of statistics or of a batch of events.
 const reportBytesMax = 64 << 20
+
+// variant returns the command as a write if its pipeline ends with one.
+func (r *request) variant(c *command) *command {
+	if c == nil || c.name != "aggregate" {
+		return c
+	}
+	var last string
+	if stages := r.get("pipeline"); stages.Type == value.TypeArray {
+		for _, stage := range value.Fields(stages.Data) {
+			if stage.Type == value.TypeDocument {
+				last, _ = value.First(stage.Data)
+			}
+		}
+	}
+	if last != "$out" && last != "$merge" {
+		return c
+	}
+	writing := *c
+	writing.needs, writing.traits = c.needs|door.Write, c.traits|writes
+	return &writing
+}
 
 func (r *request) aggregate(ctx context.Context) error {
 	r.require("pipeline")
@@ -38,7 +60,7 @@ func (r *request) aggregate(ctx context.Context) error {
 		}
 	}
 	if value.IsNumber(r.get("aggregate")) {
-		return unsupported("a pipeline without a collection, other than $currentOp,")
+		return unsupported("a pipeline without a collection, other than $currentOp and $changeStream,")
 	}
 	name, hint := r.collection(), r.hint()
 	if r.err != nil {

@@ -53,7 +53,7 @@ func (c *command) record(took time.Duration, err error) {
 // commandTable returns the commands by all their names.
 func commandTable() map[string]*command {
 	table := map[string]*command{}
-	for _, part := range [][]command{connectionCommands(), documentCommands(), collectionCommands()} {
+	for _, part := range [][]command{connectionCommands(), documentCommands(), collectionCommands(), upkeepCommands()} {
 		for _, c := range part {
 			c.counts = new(counts)
 			for name := range strings.FieldsSeq(c.name + " " + c.aliases) {

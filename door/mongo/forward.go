@@ -117,11 +117,6 @@ func (r *request) untilLeader(ctx context.Context, try func(lead.View) (again bo
 	return err
 }
 
-// awaitLeader lets the handshake fail on a node that is cut off, so that drivers choose another.
-func (r *request) awaitLeader(ctx context.Context) error {
-	return r.untilLeader(ctx, func(v lead.View) (again bool, err error) { return v.Err != nil, noLeader(v.Err) })
-}
-
 // noLeader marks the cause for which a command did not run.
 func noLeader(cause error) error {
 	if cause == nil {

@@ -25,6 +25,7 @@ type operation struct {
 	user, session string
 	database      string
 	command       bson.Raw
+	writes        bool
 	began         time.Time
 	cancel        context.CancelCauseFunc
 }
@@ -38,9 +39,10 @@ func (r *request) beginOperation(ctx context.Context, began time.Time, limit tim
 	ctx, cancel := context.WithCancelCause(ctx)
 	c.running.Store(&operation{
 		id: r.server.lastOperation.Add(1), connection: c, user: r.user.Name, session: r.session,
-		database: r.database, command: r.doc, began: began, cancel: cancel,
+		database: r.database, command: r.doc, writes: r.command.traits&writes != 0, began: began, cancel: cancel,
 	})
 	return ctx, func() {
+		r.recordLatency(began)
 		c.running.Store(nil)
 		cancel(nil)
 		stopLimit()

@@ -43,6 +43,11 @@ type Options struct {
 	Random        func() uint64 // for $rand and $sample behind stages of this package
 	Logger        *slog.Logger
 	Registerer    prometheus.Registerer
+
+	// With ReplicaSet the server calls itself a member of that set, and the leader its primary.
+	// Drivers then connect to ReplicaSetHosts. Without those it names the address that a client has reached.
+	ReplicaSet      string
+	ReplicaSetHosts []string
 }
 
 // Server answers the connections that it is given.
@@ -59,6 +64,8 @@ type Server struct {
 	lastConnection, lastOperation atomic.Int32
 	lastTimestamp                 atomic.Uint64
 	clients, loginFailures        atomic.Int64
+	bytesIn, bytesOut             atomic.Int64
+	latencies                     latencies
 
 	mu          sync.Mutex
 	connections map[*connection]struct{} // forwarded ones too

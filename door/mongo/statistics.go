@@ -51,9 +51,13 @@ func (r *request) collStats(ctx context.Context) error {
 
 func (r *request) collStatsStage(ctx context.Context, name string, options *arguments) ([]bson.Raw, error) {
 	options.allow("storageStats count latencyStats queryExecStats")
-	if options.has("latencyStats") || options.has("queryExecStats") {
-		return nil, unsupported("$collStats with latencyStats or queryExecStats")
+	if options.has("queryExecStats") {
+		return nil, unsupported("$collStats with queryExecStats")
 	}
+	timing, timed := options.nested("latencyStats"), options.has("latencyStats")
+	timing.allow("histograms")
+	times, since := r.server.latencies.report(name, timing.flag("histograms"))
+	options.fail(timing.err)
 	storage := options.nested("storageStats")
 	storage.allow("scale")
 	factor := scale(&storage)
@@ -63,6 +67,7 @@ func (r *request) collStatsStage(ctx context.Context, name string, options *argu
 	}
 	options.fail(storage.err)
 	return []bson.Raw{object("ns", name, "host", r.server.options.Host, "localTime", r.server.options.Now(),
+		"latencyStats", when(timed, times), "latencyStatsSince", when(timed && !since.IsZero(), since),
 		"storageStats", when(options.has("storageStats"), object(storageFields(c, factor)...)),
 		"count", when(options.has("count"), value.Int(c.Documents)))}, err
 }

@@ -131,3 +131,6 @@ func (s *Store) damaged(key []byte, err error) {
 func (s *Store) above(last uint64) uint64 {
 	return max(last+1, uint64(max(s.options.Now().UnixMicro(), 0)))
 }
+
+// SlowFrom returns the time from which a query is listed as slow.
+func (s *Store) SlowFrom() time.Duration { return s.options.SlowQuery }
