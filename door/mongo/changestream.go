@@ -23,14 +23,21 @@ const (
 	eventStages = "$match $project $addFields $set $unset $replaceRoot $replaceWith $redact"
 )
 
-// watch opens a change stream on one collection.
+// eventStream is the stream of a collection or of a database.
+type eventStream interface {
+	Next(ctx context.Context, limit int, wait time.Duration) ([]document.Event, error)
+	Token() string
+}
+
+// watch opens a change stream.
 func (r *request) watch(ctx context.Context, stages []bson.Raw, size int64) error {
-	if value.IsNumber(r.get("aggregate")) {
-		return unsupported("a change stream on more than one collection")
-	}
-	name, first := r.collection(), r.firstStage(stages)
+	name, whole, first := r.database+".$cmd.aggregate", value.IsNumber(r.get("aggregate")), r.firstStage(stages)
 	options := watchOptions(&first)
-	r.fail(first.err)
+	if r.fail(first.err); !whole {
+		name = r.collection()
+	} else if listed("admin config local", r.database) {
+		r.fail(errorf(value.InvalidNamespace, "the database %s has no change stream", r.database))
+	}
 	for _, stage := range stages[1:] {
 		if stage, _ := value.First(stage); !listed(eventStages, stage) {
 			r.fail(errorf(value.IllegalOperation, "%.100s is not permitted in a $changeStream pipeline", stage))
@@ -40,11 +47,16 @@ func (r *request) watch(ctx context.Context, stages []bson.Raw, size int64) erro
 	if r.fail(err); r.err != nil {
 		return r.err
 	}
-	stream, err := r.server.documents.Watch(ctx, name, options)
+	var stream eventStream
+	if whole {
+		stream, err = r.server.documents.WatchDatabase(ctx, r.database, options)
+	} else {
+		stream, err = r.server.documents.Watch(ctx, name, options)
+	}
 	if err != nil {
 		return err
 	}
-	from := &changeSource{stream: stream, stages: rest, namespace: namespaceObject(name), position: stream.Token(), lookup: options.Lookup}
+	from := &changeSource{stream: stream, stages: rest, position: stream.Token(), lookup: options.Lookup}
 	c := r.newCursor(name, from)
 	c.timeLeft = 0
 	return r.replyBatch(ctx, c, batch{first: true, most: size})
@@ -59,7 +71,7 @@ func watchOptions(a *arguments) (o document.WatchOptions) {
 		a.fail(unsupported("fullDocument other than default and updateLookup"))
 	}
 	if before := a.text("fullDocumentBeforeChange"); before != "" && before != "off" {
-		a.fail(unsupported("fullDocumentBeforeChange"))
+		a.fail(unsupported("an image from before a change (fullDocumentBeforeChange)"))
 	}
 	for _, field := range []string{"resumeAfter", "startAfter"} {
 		if token := a.object(field); token != nil {
@@ -83,11 +95,10 @@ func watchOptions(a *arguments) (o document.WatchOptions) {
 
 // changeSource turns the events of a stream into MongoDB's.
 type changeSource struct {
-	stream    *document.Stream
-	stages    *pipeline.Pipeline
-	namespace bson.Raw
-	lookup    bool
-	pending   []document.Event // read from the stream, and not handed out
+	stream  eventStream
+	stages  *pipeline.Pipeline
+	lookup  bool
+	pending []document.Event // read from the stream, and not handed out
 	// position is behind all events that the client has got or that its stages have dropped.
 	position string
 }
@@ -153,10 +164,10 @@ func (s *changeSource) describe(e *document.Event, id bson.Raw) bson.Raw {
 	}
 	fields := []any{
 		"_id", id, "operationType", e.Operation, "clusterTime", clusterTime(e.Time), "wallTime", e.Time,
-		"fullDocument", when(e.Operation != "update", full), "ns", when(e.Operation != "invalidate", s.namespace),
+		"fullDocument", when(e.Operation != "update", full), "ns", when(e.Operation != "invalidate", namespaceObject(e.Name)),
 	}
 	if e.To != "" {
-		fields = append(fields, "to", namespaceObject(e.To))
+		fields = append([]any{"to", namespaceObject(e.To)}, fields...)
 	}
 	if e.ID.Type != 0 {
 		fields = append(fields, "documentKey", object("_id", e.ID))
@@ -176,7 +187,7 @@ func (s *changeSource) describe(e *document.Event, id bson.Raw) bson.Raw {
 
 func (s *changeSource) held() (n int) {
 	for _, e := range s.pending {
-		n += len(e.Document) + len(e.Updated) + len(e.ID.Value)
+		n += len(e.Document) + len(e.Updated) + len(e.ID.Value) + len(e.Token)
 	}
 	return n
 }
@@ -194,5 +205,5 @@ func appendClusterTime(to []byte, t time.Time) []byte {
 
 func namespaceObject(name string) bson.Raw {
 	database, collection, _ := strings.Cut(name, ".")
-	return object("db", database, "coll", collection)
+	return object("db", database, "coll", when(collection != "", collection))
 }

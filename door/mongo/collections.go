@@ -195,13 +195,8 @@ func (r *request) drop(ctx context.Context) error {
 }
 
 func (r *request) dropDatabase(ctx context.Context) error {
-	collections, err := r.server.documents.List(ctx, r.database)
-	for _, c := range collections {
-		if err := r.server.documents.Drop(ctx, c.Name); err != nil && !hasCode(err, value.NamespaceNotFound) {
-			return err
-		}
-		r.applied = true
-	}
+	dropped, err := r.server.documents.DropDatabase(ctx, r.database)
+	r.applied = dropped > 0
 	return err
 }
 

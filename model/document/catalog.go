@@ -80,7 +80,7 @@ func (s *Store) Drop(ctx context.Context, name string) error {
 			return err
 		}
 		s.unlink(tx, name, id)
-		return nil
+		return s.depart(tx, departure{Operation: departDrop, ID: id, From: name})
 	})
 	if err == nil {
 		s.finishDrop(ctx, name, id)
@@ -112,7 +112,7 @@ func (s *Store) Rename(ctx context.Context, from, to string, dropTarget bool) er
 		s.unlink(tx, to, replaced)
 		tx.Delete(nameKey(from))
 		tx.Set(nameKey(to), encodeNumber(id))
-		return nil
+		return s.departRenamed(tx, id, replaced, from, to)
 	})
 	if err == nil {
 		s.remember(from, 0)

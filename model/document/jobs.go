@@ -49,6 +49,7 @@ func (s *Store) takeTurns(ctx context.Context) {
 // round does the leader's work that concerns no single collection, and returns those to look at.
 func (s *Store) round(ctx context.Context) (names []string) {
 	s.report("remove dropped collections", "", s.removeDropped(ctx))
+	s.report("forget drops and renames", "", s.forgetDepartures(ctx))
 	all, err := s.listRows(ctx, nameKey(""))
 	s.report("list collections", "", err)
 	for _, one := range all {

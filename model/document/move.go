@@ -64,6 +64,7 @@ func (m *Mover) Open(_ context.Context, fence kv.Store, u unit.Unit) (unit.Sourc
 		return nil, err
 	}
 	rows.Add(spanOf([]byte{keyspace.Documents, kindDoors}))
+	rows.Add(spanOf(departuresOf(u.Name.Name)))
 	return &leaving{Copy: rows, store: m.store, fence: fence, database: u.Name.Name}, nil
 }
 
@@ -193,6 +194,11 @@ func (a *arriving) take(tx *txn.Tx, op kv.Op) (err error) {
 		return errors.New("a row of a moving database has no kind")
 	case op.Key[1] == kindDoors:
 		return a.takeForDoor(tx, op)
+	case op.Key[1] == kindDeparture: // Later ones get higher numbers, whatever this shard's clock says.
+		var next uint64
+		if next, err = a.store.nextID(tx); err == nil && op.Kind == kv.OpSet {
+			tx.Set(lastIDKey, encodeNumber(max(next, departureNumber(op.Key))))
+		}
 	case op.Key[1] == kindName && op.Kind == kv.OpSet:
 		op.Value, err = a.admit(tx, op.Value)
 	case op.Key[1] != kindName:
@@ -259,6 +265,8 @@ func (a *arriving) renumber(key []byte) ([]byte, error) {
 // Clear implements unit.Kind.
 func (m *Mover) Clear(_ context.Context, fence kv.Store, u unit.Unit) error {
 	return m.inCatalog(fence, func(tx *txn.Tx) error {
+		departures := spanOf(departuresOf(u.Name.Name))
+		tx.DeleteRange(departures.Lower, departures.Upper)
 		names, err := idsOf(tx, u.Name.Name)
 		for name, id := range names {
 			row, _ := tx.Get(rowKey(id, kindState))

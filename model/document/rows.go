@@ -17,6 +17,7 @@ import (
 
 // The rows of the family, numbers in keys big-endian:
 //
+//	J | 'f' | database | 0 | number u64       a drop or a rename: departures.go
 //	J | 'g' | id u64                          a dropped collection: u64 time in ms
 //	J | 'l'                                   u64 last id
 //	J | 'n' | name                            u64 id
@@ -149,6 +150,8 @@ func CheckRow(key, row []byte) (err error) {
 		err = fmt.Errorf("%w: the key is too short", kv.ErrCorrupt)
 	case key[1] == kindDropped || key[1] == kindLastID || key[1] == kindName:
 		_, err = decodeNumber(row)
+	case key[1] == kindDeparture:
+		err = decodeRecord(row, &departure{})
 	case key[1] == kindCollection:
 		err = checkCollectionRow(key[prefixBytes], key[prefixBytes+1:], row)
 	}

@@ -14,7 +14,6 @@ import (
 func everyRow(t testing.TB) *fixture {
 	f := newFixture(t)
 	must(t, f.Create(t.Context(), "app.gone"))
-	must(t, f.Drop(t.Context(), "app.gone"))
 	f.index("{'tags':1,'n':-1}")
 	must(t, f.createIndex("{'key':{'n':1},'unique':true,'partialFilterExpression':{'n':{'$gt':0}}}", true))
 	f.insert(parseAll("{'_id':1,'n':1,'tags':['a','b']}", "{'_id':'x'}")...)
@@ -22,6 +21,7 @@ func everyRow(t testing.TB) *fixture {
 	f.write(Write{Filter: parse("{'_id':'x'}"), Delete: true})
 	must(t, f.createIndex("{'key':{'at':1},'expireAfterSeconds':5}", false))
 	f.setSchema(Schema{Validator: parse("{'n':{'$type':'int'}}"), Migration: parseAll("{'$unset':'old'}")})
+	must(t, f.Drop(t.Context(), "app.gone"))
 	return f
 }
 

@@ -184,7 +184,7 @@ func TestCollectionsAreCreatedRenamedAndDropped(t *testing.T) {
 	wantCode(t, f.Drop(ctx, users), value.NamespaceNotFound)
 	other.wantFound("{}", "")
 
-	f.pass(droppedLogAge)
+	f.pass(f.options.ChangesAge + droppedLogAge)
 	f.settle()
 	must(t, kv.Walk(f.base, []byte{keyspace.Documents}, nil, nil, func(key, _ []byte) bool {
 		if !slices.Equal(key, lastIDKey) {

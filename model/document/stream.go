@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"sort"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -17,7 +18,6 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
-	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -48,7 +48,9 @@ type WatchOptions struct {
 type Event struct {
 	// Token resumes behind this event.
 	Token string
-	// Operation is insert, update, replace, delete, drop, rename or invalidate.
+	// Name is the collection, or the database for dropDatabase.
+	Name string
+	// Operation is insert, update, replace, delete, drop, rename, dropDatabase or invalidate.
 	Operation string
 	Time      time.Time
 	Version   uint64
@@ -70,6 +72,7 @@ type Stream struct {
 	name   string
 	lookup bool
 	at     streamPosition
+	within *DatabaseStream // that gives the tokens, or nil
 }
 
 // streamPosition is before an event. Its token is the three numbers, big-endian, in hexadecimal.
@@ -96,6 +99,8 @@ func (p streamPosition) token(origin txn.Origin) string {
 // errRestored refuses a place in the history that a restore has ended.
 var errRestored = fmt.Errorf("%w: the store was restored since", changes.ErrTooOld)
 
+var errEnded = value.Errorf(invalidToken, "after", "the stream has ended with this token; start after it instead")
+
 func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	data, err := hex.DecodeString(token)
 	var of txn.Origin
@@ -107,7 +112,7 @@ func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	if len(data) == streamTokenLen+originLen {
 		data, of = data[:streamTokenLen], txn.Origin(binary.BigEndian.Uint64(data[streamTokenLen:]))
 	}
-	if err != nil || len(data) != streamTokenLen || binary.BigEndian.Uint64(data[8:]) == 0 {
+	if err != nil || len(data) != streamTokenLen || strings.HasPrefix(token, databaseTokenPrefix) || binary.BigEndian.Uint64(data[8:]) == 0 {
 		return streamPosition{}, value.Errorf(invalidToken, "after", "this is no token of a change stream")
 	}
 	if of != origin {
@@ -140,7 +145,7 @@ func (s *Store) Watch(ctx context.Context, name string, o WatchOptions) (*Stream
 	case w.at.invalidated() && o.StartAfter:
 		w.at = streamPosition{entry: 1}
 	case w.at.invalidated():
-		return nil, value.Errorf(invalidToken, "after", "the stream has ended with this token; start after it instead")
+		return nil, errEnded
 	case w.at.collection == c.id && w.at.entry != endEntry:
 		head, err := changeLog(c.id).Head(c.reader)
 		if err == nil && w.at.entry <= head.Dropped {
@@ -191,7 +196,12 @@ func historyLost(err error) error {
 }
 
 // Token resumes behind all that Next has returned. The tokens of a stream sort in their order.
-func (w *Stream) Token() string { return w.at.token(w.store.rows.Origin()) }
+func (w *Stream) Token() string {
+	if w.within != nil {
+		return w.within.Token()
+	}
+	return w.at.token(w.store.rows.Origin())
+}
 
 // Next returns up to limit events, and waits up to wait for the first. It returns none if that
 // time is over, and io.EOF after "invalidate".
@@ -258,7 +268,7 @@ func (w *Stream) read(ctx context.Context, limit int) ([]Event, error) {
 		w.at.entry, w.at.event = endEntry, 0
 	}
 	for !page.full() && !w.at.invalidated() {
-		e := Event{Operation: "invalidate", Time: w.store.options.Now()}
+		e := Event{Name: w.name, Operation: "invalidate", Time: w.store.options.Now()}
 		if w.at.event == 0 {
 			if e.Operation, e.To, err = w.ending(ctx); err != nil {
 				return page.events, err
@@ -318,8 +328,8 @@ func (w *Stream) readEntry(ctx context.Context, c *collection, page *eventPage, 
 		if w.at.event = n + 1; len(rest) == 0 {
 			w.at.entry, w.at.event = change.Position+1, 0
 		}
-		e.Token, e.Time = w.Token(), change.Time
-		page.events, page.bytes = append(page.events, e), page.bytes+len(d.Body)+len(e.Document)
+		e.Token, e.Name, e.Time = w.Token(), w.name, change.Time
+		page.events, page.bytes = append(page.events, e), page.bytes+len(d.Body)+len(e.Document)+len(e.Token)
 	}
 	if len(rest) == 0 {
 		w.at.entry, w.at.event = change.Position+1, 0
@@ -329,7 +339,7 @@ func (w *Stream) readEntry(ctx context.Context, c *collection, page *eventPage, 
 
 // present returns the document with an id, or nil if it is gone or damaged.
 func (c *collection) present(ctx context.Context, id bson.RawValue) (bson.Raw, error) {
-	d, err := c.stored(indexkey.Append(nil, value.FromRaw(id)))
+	d, err := c.stored(c.idKey(value.FromRaw(id)))
 	if errors.Is(err, kv.ErrCorrupt) || err == nil && d.Body == nil {
 		return nil, nil
 	}
