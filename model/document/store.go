@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/unit"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	SlowQuery time.Duration
 	// SortBytesMax bounds the memory of one sort or stage; the default is 64 MiB.
 	SortBytesMax int
+	// Spill takes what sorts, groups and joins have beyond SortBytesMax; nil takes nothing.
+	Spill *spill.Disk
 	// CacheBytes tells the planner how many bytes of rows the store keeps in memory; 0 means all.
 	CacheBytes int64
 	// Memory is charged for what sorts, stages and Distinct hold; nil bounds nothing.
@@ -76,6 +79,8 @@ type Store struct {
 	keepChanges atomic.Pointer[changes.Limits] // nil: those of options
 	// evaluating holds the values of expressions outside of pipelines.
 	evaluating *memory.Account
+	// staged has the ids of the collections that $out is filling.
+	staged sync.Map
 
 	mu     sync.RWMutex
 	caches map[string]*cache // by name
