@@ -10,6 +10,8 @@
 //     another node has led since the group began.
 //  5. All members return, and the turn goes on.
 //
+// A group may take the turns of other lanes, and write their rows in its batch (join.go).
+//
 // Above: kv/changes, the data models and their doors; server creates the Store.
 // Below: a kv.Store and, in a cluster, its kv.Replicated.
 // Concurrency: a Store may be used together; a Tx belongs to its function.

@@ -30,6 +30,7 @@ type group struct {
 	writes  writes
 	garbage []garbage
 	bytes   int
+	joined  []*lane // other lanes whose turn it has
 	members int
 	readers int // the first members, up to one that writes: they have seen only durable rows
 
@@ -99,7 +100,7 @@ func (s *Store) run(l *lane, change func(*Tx) error) (g *group, reader bool, err
 	g = l.open
 	g.members++
 	invariant.Check(g.members <= groupMembersMax && g.bytes < groupBytesMax, "a full group takes no transaction")
-	tx := &Tx{store: g.store, disk: g.store.Disk(), writes: g.writes.clone()}
+	tx := &Tx{group: g, store: g.store, disk: g.store.Disk(), writes: g.writes.clone()}
 	if err = change(tx); err == nil && tx.size > BytesMax {
 		err = fmt.Errorf("%w: it writes %d bytes, the limit is %d", ErrTooLarge, tx.size, BytesMax)
 	}
@@ -120,6 +121,9 @@ func (s *Store) leave(l *lane) {
 	switch {
 	case g != nil && (len(l.waiting) == 0 || g.members >= groupMembersMax || g.bytes >= groupBytesMax || g.bytes > 0 && s.full.Load()):
 		l.open, l.committing = nil, g
+		for _, other := range g.joined {
+			other.committing = g
+		}
 		go s.commit(l, g) // its members may stop waiting
 	case len(l.waiting) > 0:
 		l.committing = nil
@@ -132,9 +136,17 @@ func (s *Store) leave(l *lane) {
 }
 
 func (s *Store) commit(l *lane, g *group) {
-	defer s.leave(l)
-	defer close(g.done)
 	invariant.Check(l.committing == g && l.open == nil, "a lane commits one group at a time")
+	s.store(g)
+	for _, other := range g.joined {
+		s.leave(other)
+	}
+	s.leave(l)
+}
+
+// store applies the batch of a group, and lets its members return.
+func (s *Store) store(g *group) {
+	defer close(g.done)
 	batch := g.writes.batch()
 	g.err = s.apply(g, batch)
 	g.readErr = g.err

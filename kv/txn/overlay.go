@@ -7,7 +7,13 @@ import "github.com/varve-db/varve/kv"
 type Overlay struct{ tx Tx }
 
 // NewOverlay returns an Overlay without writes.
-func NewOverlay(below kv.Reader) *Overlay { return &Overlay{Tx{store: below}} }
+func NewOverlay(below kv.Reader) *Overlay { return &Overlay{Tx{store: below, disk: kv.NoDisk{}}} }
+
+// Tx returns a transaction that reads and writes the Overlay.
+func (o *Overlay) Tx() *Tx { return &o.tx }
+
+// Batch returns the last write of each key, in the order of the keys.
+func (o *Overlay) Batch() *kv.Batch { return o.tx.writes.batch() }
 
 // Get implements kv.Reader.
 func (o *Overlay) Get(key []byte) ([]byte, error) { return o.tx.Get(key) }

@@ -113,13 +113,36 @@ func (s *Store) View(ctx context.Context, lane string) (kv.Snapshot, error) {
 	if syncing == nil {
 		return snapshot, nil
 	}
-	select {
-	case <-syncing.done:
+	return onceDurable(ctx, snapshot, syncing)
+}
+
+// ViewAll is View for all lanes.
+func (s *Store) ViewAll(ctx context.Context) (kv.Snapshot, error) {
+	snapshot := s.rows.Snapshot()
+	if s.replicated != nil {
 		return snapshot, nil
-	case <-ctx.Done():
-		_ = snapshot.Close() // nothing was read
-		return nil, fmt.Errorf("wait for a commit: %w", ctx.Err())
 	}
+	var syncing []*group
+	s.mu.Lock()
+	for _, l := range s.lanes {
+		if l.committing != nil {
+			syncing = append(syncing, l.committing)
+		}
+	}
+	s.mu.Unlock()
+	return onceDurable(ctx, snapshot, syncing...)
+}
+
+func onceDurable(ctx context.Context, snapshot kv.Snapshot, syncing ...*group) (kv.Snapshot, error) {
+	for _, g := range syncing {
+		select {
+		case <-g.done:
+		case <-ctx.Done():
+			_ = snapshot.Close() // nothing was read
+			return nil, fmt.Errorf("wait for a commit: %w", ctx.Err())
+		}
+	}
+	return snapshot, nil
 }
 
 // Close refuses new transactions and waits for those that have begun.

@@ -10,6 +10,7 @@ import (
 // Tx reads the store with the writes of its lane, and collects its own. It copies what it is
 // given. It and its iterators are valid until the transaction's function returns.
 type Tx struct {
+	group   *group // nil in an Overlay
 	store   kv.Reader
 	disk    kv.Disk
 	writes  writes
