@@ -25,6 +25,9 @@ func (s *Store) serves(name string) error { return s.options.Units.Get(Unit(name
 
 // update is txn.Store.Update for a change to a collection that this shard has to serve.
 func (s *Store) update(ctx context.Context, name, lane string, change func(*txn.Tx) error) error {
+	if transactionIn(ctx) != nil {
+		return value.Errorf(NotInTransaction, "", "a transaction cannot drop, rename or replace %s", name)
+	}
 	return s.options.Units.Await(ctx, func() error {
 		return s.rows.Update(ctx, lane, func(tx *txn.Tx) error {
 			if err := s.serves(name); err != nil {
@@ -38,7 +41,11 @@ func (s *Store) update(ctx context.Context, name, lane string, change func(*txn.
 type opener func(ctx context.Context, name string) (*collection, error)
 
 // served returns what open does, if this shard has served the collection all the while.
+// Within a Transaction it returns the collection as that sees it.
 func (s *Store) served(ctx context.Context, name string, open opener) (c *collection, err error) {
+	if t := transactionIn(ctx); t != nil {
+		return t.view(name)
+	}
 	if s.options.Units == nil {
 		return open(ctx, name)
 	}

@@ -13,10 +13,13 @@ import (
 const transactionBytes = 2 << 20
 
 // Transact runs change as one transaction on a collection. It creates the collection if change
-// writes to it. The caller bounds the size of the transaction.
+// writes to it. The caller bounds the size of the transaction. Within a Transaction, it is a step of that.
 func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) error) error {
 	if err := CheckName(name); err != nil {
 		return err
+	}
+	if t := transactionIn(ctx); t != nil {
+		return t.write(ctx, name, change)
 	}
 	defer s.running.end(s.running.begin(s.options.Now))
 	for {
