@@ -177,7 +177,7 @@ func (c *Cursor) Err() error { return c.err }
 
 // Bytes returns about how much memory a paused cursor holds.
 func (c *Cursor) Bytes() int {
-	size := cursorBytes + c.reading.seen.bytes
+	size := cursorBytes + c.reading.seen.bytes + c.reading.walker.Bytes()
 	if a := c.reading.query.allowance; a != nil {
 		size += a.bytes
 	}

@@ -93,6 +93,7 @@ func (c *Cursor) explanation() Explanation {
 	if c.stages != nil {
 		e.Returned = c.stages.returned
 	}
+	e.Plan.KeysOnly = r.keysOnly()
 	e.Reason, e.Rejected = r.planner.Explain(r.plan)
 	e.SuggestedIndex = c.suggestIndex()
 	return e

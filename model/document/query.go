@@ -55,6 +55,7 @@ type query struct {
 	// path, or all but the last with groupLast. Those that it gives may then come in another order.
 	groupBy     value.Path
 	groupLast   bool
+	groupItems  bool // see plan.Group
 	noDisk      bool
 	skipDamaged bool
 	whole       bool       // it asks for all documents
@@ -113,11 +114,12 @@ const naturalName = "$natural"
 
 // Find returns a cursor over the matching documents.
 func (s *Store) Find(ctx context.Context, name string, given Query) (*Cursor, error) {
-	return s.findCharged(ctx, name, given, "find")
+	return s.findCharged(ctx, name, given, "find", nil)
 }
 
-// findCharged opens a cursor whose memory counts against the node's budget.
-func (s *Store) findCharged(ctx context.Context, name string, given Query, operation string) (_ *Cursor, err error) {
+// findCharged opens a cursor whose memory counts against the node's budget. With a path for
+// distinct, the cursor may leave out documents that have no new value there.
+func (s *Store) findCharged(ctx context.Context, name string, given Query, operation string, distinct value.Path) (_ *Cursor, err error) {
 	allowance := s.newAllowance()
 	defer func() {
 		if err != nil {
@@ -148,6 +150,8 @@ func (s *Store) findCharged(ctx context.Context, name string, given Query, opera
 		return nil, err
 	}
 	q.allowance, q.operation, q.countOnly = allowance, operation, operation == "count"
+	q.groupBy = distinct
+	q.groupItems = distinct != nil
 	return c.open(ctx, q)
 }
 
@@ -165,7 +169,7 @@ func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error)
 
 // Count returns how many documents Find would give. Without a filter it reads none.
 func (s *Store) Count(ctx context.Context, name string, given Query) (int64, error) {
-	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "count")
+	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "count", nil)
 	if err != nil {
 		return 0, err
 	}
@@ -185,72 +189,6 @@ func (s *Store) Count(ctx context.Context, name string, given Query) (int64, err
 	return n, cursor.Err()
 }
 
-// Distinct returns the values at a path in the matching documents, sorted. An array gives its items.
-func (s *Store) Distinct(ctx context.Context, name, path string, filter bson.Raw) ([]bson.RawValue, error) {
-	return s.DistinctWith(ctx, name, path, Query{Filter: filter})
-}
-
-// DistinctWith is Distinct with the filter, hint, collation and variables of a query.
-func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query) ([]bson.RawValue, error) {
-	parsed, err := value.ParseFieldPath(path, "key")
-	if err != nil {
-		return nil, err
-	}
-	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "distinct")
-	if err != nil {
-		return nil, err
-	}
-	defer cursor.Close()
-	set := valueSet{seen: map[string]struct{}{}, values: []bson.RawValue{}, collation: cursor.reading.query.collation}
-	allowance, held := cursor.reading.query.allowance, 0
-	allowance.settled = true // no client sets the pace, so it keeps its turn
-	for cursor.Next(ctx) {
-		if !parsed.Walk(cursor.Document(), set.addFound) {
-			return nil, value.CheckSize(set.bytes)
-		}
-		before := held
-		held = 2*set.bytes + distinctValueBytes*len(set.values)
-		if err := allowance.hold(held - before); err != nil {
-			return nil, cmp.Or(ctx.Err(), err)
-		}
-	}
-	slices.SortFunc(set.values, func(a, b bson.RawValue) int { return set.collation.Compare(value.FromRaw(a), value.FromRaw(b)) })
-	return set.values, cursor.Err()
-}
-
-// distinctValueBytes is what a valueSet takes for each value, besides two copies of it.
-const distinctValueBytes = 80
-
-// valueSet collects distinct values, as many as fit into a document.
-type valueSet struct {
-	collation *collation.Collation
-	seen      map[string]struct{}
-	values    []bson.RawValue
-	key       []byte
-	bytes     int
-}
-
-func (s *valueSet) addFound(f value.Found) bool {
-	if f.Value.Type == value.TypeArray {
-		for _, item := range value.Fields(f.Value.Data) {
-			s.add(item)
-		}
-	} else if f.Value.Type != value.TypeMissing {
-		s.add(f.Value)
-	}
-	return s.bytes <= value.DocumentBytesMax
-}
-
-func (s *valueSet) add(v value.Value) {
-	const elementBytes = 9
-	s.key = s.collation.AppendCanonical(s.key[:0], v)
-	if _, known := s.seen[string(s.key)]; !known {
-		s.seen[string(s.key)] = struct{}{}
-		s.values = append(s.values, value.ToRaw(value.Clone(v)))
-		s.bytes += len(v.Data) + elementBytes
-	}
-}
-
 // planner lists the plans of a query on the collection.
 func (c *collection) planner(q query) (*plan.Planner, error) {
 	if q.hint.Type == value.TypeMissing {
@@ -265,6 +203,9 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	}
 	if q.limit > 0 && q.skip < math.MaxInt64-q.limit {
 		request.Limit = q.skip + q.limit
+	}
+	if q.skip == 0 && q.limit == 0 {
+		request.Group = plan.Group{Path: q.groupBy, Last: q.groupLast, Items: q.groupItems}
 	}
 	name, direction := "", value.Missing
 	if q.hint.Type == value.TypeDocument {

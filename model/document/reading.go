@@ -99,6 +99,11 @@ func (r *reading) walk() {
 
 // next moves to the next matching document.
 func (r *reading) next(ctx context.Context) (bool, error) {
+	if r.fromCounters() {
+		r.document = Document{Body: noFields}
+		r.counts.found++
+		return r.counts.found <= r.collection.state.documents, nil
+	}
 	for r.walker != nil {
 		if r.walker.Keys+r.counts.steps > r.keysMax {
 			if err := r.reconsider(ctx); err != nil {
@@ -124,6 +129,9 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 		}
 		if found {
 			r.counts.found++
+			if r.plan.Scans[r.at].Skips() && (!r.query.groupItems || r.hasValueOfRun()) {
+				r.walker.SkipRun()
+			}
 		}
 		if found || err != nil {
 			return found, err
@@ -132,14 +140,26 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
+// keysOnly reports whether the entries of the plan answer the query.
+func (r *reading) keysOnly() bool {
+	return r.query.countOnly && !r.plan.Sorts && r.plan.Scans[r.at].Exact && len(r.earlier) == 0
+}
+
+// fromCounters reports whether the query counts all documents, whose number is known.
+func (r *reading) fromCounters() bool {
+	f := r.query.filter
+	return r.keysOnly() && (f == nil || len(f.Root.Children) == 0) && !r.collection.uncounted
+}
+
 // nextScan goes on after a walker has ended. A scan of the collection stands in for a damaged index.
 func (r *reading) nextScan() error {
 	err := r.walker.Err()
 	if scan := r.plan.Scans[r.at]; errors.Is(err, kv.ErrCorrupt) && (!scan.Index.Primary() || scan.Backward) {
 		r.collection.store.damaged(scan.Index.Prefix, err)
-		fallback := r.planner.CollectionScan(false, fmt.Sprintf("the index %s is damaged", scan.Index.Name))
-		fallback.Sorts = fallback.Sorts || r.plan.Sorts // only a sort goes on behind the token of one
-		return r.switchTo(fallback)
+		return r.fallBack(fmt.Sprintf("the index %s is damaged", scan.Index.Name))
+	}
+	if errors.Is(err, plan.ErrLongKeys) {
+		return r.fallBack(err.Error())
 	}
 	if errors.Is(err, kv.ErrCorrupt) {
 		r.collection.store.damaged(r.plan.Scans[r.at].Index.Prefix, err)
@@ -156,6 +176,12 @@ func (r *reading) nextScan() error {
 	return nil
 }
 
+func (r *reading) fallBack(reason string) error {
+	fallback := r.planner.CollectionScan(false, reason)
+	fallback.Sorts = fallback.Sorts || r.plan.Sorts // only a sort goes on behind the token of one
+	return r.switchTo(fallback)
+}
+
 func (r *reading) endWalk() {
 	if r.walker == nil {
 		return
@@ -163,7 +189,7 @@ func (r *reading) endWalk() {
 	r.walker.Pause()
 	r.counts.steps += r.walker.Keys
 	if scan := r.plan.Scans[r.at]; !scan.Index.Primary() || scan.Bounded() {
-		r.counts.keys += r.walker.Keys
+		r.counts.keys += r.walker.Examined()
 	}
 	r.walker = nil
 }
@@ -225,7 +251,7 @@ func (r *reading) passed() []region {
 // examine reports whether the walker's entry gives the next document.
 func (r *reading) examine(ctx context.Context) (bool, error) {
 	scan := r.plan.Scans[r.at]
-	if r.query.countOnly && !r.plan.Sorts && scan.Exact && len(r.earlier) == 0 {
+	if r.keysOnly() {
 		r.document = Document{Body: noFields}
 		return true, nil
 	}
@@ -257,6 +283,9 @@ func (r *reading) examine(ctx context.Context) (bool, error) {
 	if matches, err := r.query.filter.Match(r.document.Body); err != nil || !matches {
 		return false, err
 	}
+	if r.query.groupItems { // a repeat does no harm, and a skipped document may have other items
+		return true, nil
+	}
 	return !slices.ContainsFunc(r.earlier, r.within) && (!repeats || !r.seen.partial || r.isFirstEntry()), nil
 }
 
@@ -287,8 +316,7 @@ func (r *reading) within(passed region) bool {
 	if first == nil || passed.last == nil {
 		return first != nil
 	}
-	order := bytes.Compare(first, passed.last)
-	return order == 0 || order > 0 == passed.scan.Backward
+	return passed.scan.Compare(first, passed.last) <= 0
 }
 
 func (r *reading) isFirstEntry() bool {

@@ -47,6 +47,9 @@ func (p *Planner) Reconsider(ctx context.Context, running *Plan, keys, found int
 	if chosen.cost >= clearGain*running.cost {
 		return running, misled, nil
 	}
+	if s := running.Scans[0]; s.Skips() { // its runs have few matches, so it reads them whole
+		s.size.settle(float64(s.Index.Entries), fromCounters)
+	}
 	if running.yield = p.yield; !running.Sorts {
 		p.needed = max(p.needed-p.found, 1)
 	}

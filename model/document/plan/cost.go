@@ -47,6 +47,7 @@ func (p *Planner) cost(plan *Plan, o outlook, matches float64) (cost, share floa
 		cost += p.scanCost(s, o)
 	}
 	keys, opening, needed := plan.keys(o), openCost*float64(len(plan.Scans)), p.needed
+	opening += seekCost * float64(plan.Scans[0].mergedRanges)
 	matches, share = p.corrected(plan, o, matches), 1
 	if plan == p.running {
 		if opening, share = 0, 1-p.read/keys; share < 0 {
@@ -84,6 +85,11 @@ func (p *Planner) scanCost(s *Scan, o outlook) float64 {
 		gap := statistics.distance * float64(p.indexes[0].Entries) / float64(statistics.step)
 		each += nearFetchCost + statistics.scatter()*(farFetchCost-nearFetchCost) + p.readCost(max(gap, 1))
 	}
+	if s.Skips() {
+		each += seekCost
+	} else if s.mergedFields > 0 {
+		each += keyCost
+	}
 	return s.size.entries[o]*each + s.size.seeks[o]*seekCost
 }
 
@@ -105,7 +111,7 @@ func (p *Planner) matches(o outlook) float64 {
 	matches, known := total, make([]*match.Node, 0, 8)
 	for _, plan := range plans {
 		parts := plan.parts()
-		if len(parts) > 0 && !slices.ContainsFunc(parts, func(n *match.Node) bool { return slices.Contains(known, n) }) {
+		if len(parts) > 0 && !plan.Scans[0].Skips() && !slices.ContainsFunc(parts, func(n *match.Node) bool { return slices.Contains(known, n) }) {
 			matches *= min(plan.entries(o)/total, 1)
 			known = append(known, parts...)
 		}

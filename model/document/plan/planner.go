@@ -68,6 +68,8 @@ type Query struct {
 	Limit int64
 	// CountOnly says that nobody needs the documents.
 	CountOnly bool
+	// Group needs a query without a limit.
+	Group Group
 	// SortDocumentsMax is how many documents fit into the memory of a sort.
 	SortDocumentsMax float64
 	// DocumentBytes is their mean size. UncachedShare is the part of them that the cache cannot hold.
@@ -99,6 +101,9 @@ func New(reader kv.Reader, indexes []Index, query Query) *Planner {
 	p := &Planner{reader: reader, indexes: indexes, query: query, progress: progress{needed: float64(query.Limit)}}
 	if query.Filter != nil {
 		p.filter = newConjunction(query.Filter.Root.Children, query.Filter.Collation())
+	}
+	if query.Group.Items { // a sparse index has all documents that count
+		p.filter.conditions = append(p.filter.conditions, &condition{path: query.Group.Path, values: allValues, present: true})
 	}
 	if query.Natural != 0 {
 		p.plans = []*Plan{p.CollectionScan(query.Natural < 0, "the hint requests it")}
@@ -133,9 +138,7 @@ func (p *Planner) Choose(ctx context.Context) (*Plan, error) {
 // CollectionScan returns the plan that reads all documents. reason says why.
 func (p *Planner) CollectionScan(backward bool, reason string) *Plan {
 	s := newScan(&p.indexes[0], nil, len(p.filter.parts))
-	if p.query.Order != nil {
-		p.orient(s)
-	}
+	p.orient(s)
 	s.Ordered, s.Backward = p.query.Order == nil || s.Ordered && s.Backward == backward, backward
 	s.measure(nil)
 	return &Plan{Scans: []*Scan{s}, Sorts: !s.Ordered, decided: estimate{share: 1}, forced: reason}
@@ -176,25 +179,32 @@ func (p *Planner) eachScan(visit func(*Scan)) {
 func (p *Planner) addScans(index *Index) {
 	var scans []*Scan
 	var reason string
-	added := false
-	if index.Primary() || p.query.Hint != nil || p.query.Order != nil || index.mayNarrow(p.filter) {
+	before := len(p.plans)
+	if index.Primary() || p.query.Hint != nil || p.query.Order != nil || p.query.Group.Path != nil || index.mayNarrow(p.filter) {
 		scans, reason = p.scans(index, p.filter)
 	}
 	for _, s := range scans {
-		if s.Ordered = p.query.Order == nil; !s.Ordered {
-			p.orient(s)
-		}
+		p.orient(s)
 		if s.narrows() || index.Primary() || p.query.Hint != nil || p.query.Order != nil && s.Ordered {
-			p.plans, added = append(p.plans, &Plan{Scans: []*Scan{s}, Sorts: !s.Ordered}), true
+			p.addScan(s)
 		}
+		p.addScan(p.merging(s))
+		p.addScan(p.skipping(s))
 	}
 	if reason == "" && !index.Fields[0].Collation.Same(p.query.Collation) {
 		reason = "it has another collation than the query"
 	} else if reason == "" {
 		reason = "the filter does not bound its first field, and it does not give the order"
 	}
-	if !added {
+	if len(p.plans) == before {
 		p.refusals = append(p.refusals, refusal{index, reason})
+	}
+}
+
+// addScan adds the plan of one scan, which may be nil.
+func (p *Planner) addScan(s *Scan) {
+	if s != nil {
+		p.plans = append(p.plans, &Plan{Scans: []*Scan{s}, Sorts: !s.Ordered})
 	}
 }
 

@@ -19,6 +19,8 @@ type Report struct {
 	Kind  string       `json:"kind" bson:"kind"`
 	Scans []ScanReport `json:"scans" bson:"scans"`
 	Sorts bool         `json:"sorts" bson:"sorts"`
+	// KeysOnly is set if the plan has counted its matches without reading them.
+	KeysOnly bool `json:"keys_only,omitempty" bson:"keys_only,omitempty"`
 	// Cost is about microseconds. It and EstimatedDocuments are lower bounds if the planner
 	// stopped probing the plan.
 	Cost               float64 `json:"cost" bson:"cost"`
@@ -35,6 +37,10 @@ type ScanReport struct {
 	Fields   []FieldReport `json:"fields" bson:"fields"`
 	Backward bool          `json:"backward" bson:"backward"`
 	Multikey bool          `json:"multikey" bson:"multikey"`
+	// SkipsBy is the path for each of whose values the scan needs one document.
+	SkipsBy string `json:"skips_by,omitempty" bson:"skips_by,omitempty"`
+	// MergedRanges is how many ranges of the index the scan merges to give the order.
+	MergedRanges int `json:"merged_ranges,omitempty" bson:"merged_ranges,omitempty"`
 }
 
 // FieldReport has the bounds of one field, in ascending order.
@@ -97,7 +103,10 @@ func (plan *Plan) expectation() string {
 
 func (s *Scan) report() ScanReport {
 	multikey := slices.ContainsFunc(s.Index.Arrays, func(a indexkey.Arrays) bool { return a != 0 })
-	r := ScanReport{Index: s.Index.Name, Backward: s.Backward, Multikey: multikey}
+	r := ScanReport{Index: s.Index.Name, Backward: s.Backward, Multikey: multikey, MergedRanges: s.mergedRanges}
+	if s.Skips() {
+		r.SkipsBy = s.Index.Fields[s.runFields-1].Path.String()
+	}
 	for i, f := range s.Index.Fields {
 		field := FieldReport{Path: f.Path.String(), Descending: f.Descending, Bounds: []string{}}
 		for n, one := range s.values[i] {

@@ -34,6 +34,9 @@ type Scan struct {
 	parts        []*match.Node
 	size         size
 
+	runFields                  int // skip.go
+	mergedFields, mergedRanges int // merge.go
+
 	room struct { // spares a small scan its allocations
 		values [2]intervals
 		spans  [2][]span
@@ -136,9 +139,14 @@ func prefixedBy(prefix, key []byte) []byte {
 	return slices.Concat(prefix, key)
 }
 
-// orient turns a scan so that it gives the order of the query, if it can.
-func (p *Planner) orient(s *Scan) {
-	fields, next, turned := s.Index.Fields, 0, false
+// orient turns a scan so that it gives the order of the query, and reports whether it can. A scan
+// that skips needs the order only within each run.
+func (p *Planner) orient(s *Scan) bool {
+	s.Backward = false
+	if s.Ordered = p.query.Order == nil; s.Ordered {
+		return true
+	}
+	fields, next, turned := s.Index.Fields, max(s.mergedFields, s.runFields), false
 	for _, w := range p.query.Order.Fields {
 		if s.fixes(w) {
 			continue
@@ -154,7 +162,7 @@ func (p *Planner) orient(s *Scan) {
 		if !slices.Equal(have.Path, w.Path) || s.Index.arrays(next) != 0 || turned && backward != s.Backward ||
 			!comparesAlike(have, values, p.query.Collation) {
 			s.Backward = false
-			return
+			return false
 		}
 		s.Backward, turned = backward, true
 		if slices.Equal(have.Path, idPath) {
@@ -163,6 +171,7 @@ func (p *Planner) orient(s *Scan) {
 		next++
 	}
 	s.Ordered = true
+	return true
 }
 
 // comparesAlike reports whether a field orders some values as a collation does.
@@ -170,11 +179,11 @@ func comparesAlike(f indexkey.Field, values intervals, texts *collation.Collatio
 	return f.Collation.Same(texts) || len(values.intersect(textValues)) == 0
 }
 
-// fixes reports whether all documents of the scan have one value in a field.
+// fixes reports whether all documents of the scan, or of each of its runs, have one value in a field.
 func (s *Scan) fixes(w order.Field) bool {
 	for i, f := range s.Index.Fields {
 		if slices.Equal(f.Path, w.Path) {
-			return s.Index.arrays(i) == 0 && s.values[i].isPoint()
+			return s.Index.arrays(i) == 0 && (s.values[i].isPoint() || i == s.runFields-1)
 		}
 	}
 	return false
@@ -192,24 +201,53 @@ func (s *Scan) Fingerprint() uint64 {
 			data = keyspace.AppendString(keyspace.AppendString(data, one.low), one.high)
 		}
 	}
+	if s.mergedFields > 0 {
+		data = append(data, byte(s.mergedFields))
+	}
 	return xxhash.Sum64(data)
 }
 
 // Bounded reports whether the scan leaves out values of the index's first field.
 func (s *Scan) Bounded() bool { return !s.values[0].isAll() }
 
-// First returns the entry that the scan meets first among the sorted entries of a document,
+// First returns the entry that the scan meets first among the entries of a document,
 // or nil if it meets none.
-func (s *Scan) First(entries [][]byte) []byte {
-	for i := range entries {
-		if s.Backward {
-			i = len(entries) - 1 - i
-		}
-		if s.contains(entries[i]) {
-			return entries[i]
+func (s *Scan) First(entries [][]byte) (first []byte) {
+	for _, entry := range entries {
+		if (first == nil || s.Compare(entry, first) < 0) && s.contains(entry) {
+			first = entry
 		}
 	}
-	return nil
+	return first
+}
+
+// Compare orders two entries as the scan meets them.
+func (s *Scan) Compare(a, b []byte) int {
+	return s.compareFrom(a, s.offset(a, s.mergedFields), b, s.offset(b, s.mergedFields))
+}
+
+// compareFrom is Compare for entries whose merged fields end at known offsets. Those break ties.
+func (s *Scan) compareFrom(a []byte, i int, b []byte, j int) int {
+	result := bytes.Compare(a[i:], b[j:])
+	if result == 0 {
+		result = bytes.Compare(a[:i], b[:j])
+	}
+	if s.Backward {
+		return -result
+	}
+	return result
+}
+
+// offset returns where the first fields of an entry end. For a damaged entry that is its end.
+func (s *Scan) offset(entry []byte, fields int) (end int) {
+	for i := range fields {
+		n := indexkey.Length(entry[end:], s.Index.Fields[i].Descending)
+		if n < 0 {
+			return len(entry)
+		}
+		end += n
+	}
+	return end
 }
 
 func (s *Scan) contains(entry []byte) bool {

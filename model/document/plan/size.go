@@ -21,7 +21,7 @@ const (
 	firstProbeKeys = 32
 	// testedMax bounds the samples of a range that are tested against later fields.
 	testedMax = 48
-	// rangesMax bounds the key ranges of a scan that are looked up in a histogram.
+	// rangesMax bounds the key ranges of a scan that are looked up in a histogram, or merged.
 	rangesMax = 256
 )
 
@@ -40,11 +40,15 @@ type size struct {
 func (s *Scan) measure(statistics *Statistics) {
 	total := float64(s.Index.Entries)
 	s.size = size{source: fromCounters}
+	if s.Skips() {
+		s.measureRuns(statistics)
+		return
+	}
 	if len(s.spans) == 1 && !s.Bounded() {
 		s.size.settle(total, fromCounters)
 		return
 	}
-	ranges, fields := s.ranges()
+	ranges, fields := s.ranges(len(s.spans))
 	s.size.entries[most], s.size.seeks[most] = total, float64(len(ranges)-1)
 	if fields < len(s.spans) {
 		s.size.seeks[most] = total
@@ -69,11 +73,11 @@ func (z *size) settle(entries float64, source string) {
 }
 
 // ranges returns the key ranges that the first fields allow, and how many fields those are.
-func (s *Scan) ranges() (ranges []span, fields int) {
+func (s *Scan) ranges(fieldsMax int) (ranges []span, fields int) {
 	if s.contiguous {
 		return []span{{s.lower, s.upper}}, len(s.spans)
 	}
-	for i, spans := range s.spans {
+	for i, spans := range s.spans[:fieldsMax] {
 		if max(len(ranges), 1)*len(spans) > rangesMax || i > 0 && !s.values[i-1].arePoints() {
 			break
 		}
@@ -149,7 +153,7 @@ func (s *Scan) beyond(statistics *Statistics, fields int, entries float64) (shar
 func (s *Scan) refine(ctx context.Context, reader kv.Reader) (cost float64, _ error) {
 	z := &s.size
 	if z.probe == nil {
-		z.probe, cost = s.Walk(reader), probeCost
+		z.probe, cost = s.walkKeys(reader), probeCost
 	}
 	w := z.probe
 	spent := func() float64 { return float64(w.Keys)*keyCost + float64(w.Seeks)*seekCost }
@@ -157,6 +161,10 @@ func (s *Scan) refine(ctx context.Context, reader kv.Reader) (cost float64, _ er
 	w.KeysMax = max(w.Keys+w.Keys/2, firstProbeKeys)
 	for w.Next(ctx) {
 		z.probed++
+		if s.Skips() {
+			w.SkipRun()
+			cost += seekCost
+		}
 	}
 	if z.source = fromProbe; w.Ended() {
 		z.settle(z.probed, fromProbe)

@@ -15,6 +15,9 @@ import (
 // contextCheckKeys is how many keys a walker reads between looks at its context.
 const contextCheckKeys = 256
 
+// aboveTags sorts behind the first byte of every value, ascending or descending.
+const aboveTags = 0xFF
+
 // Walker reads the entries of a scan. It can release its iterator and go on later.
 type Walker struct {
 	// Entry is the last entry that was read, without the index's prefix. A caller that sets it
@@ -33,10 +36,24 @@ type Walker struct {
 	target []byte
 	done   bool
 	err    error
+
+	displaced bool   // Entry was changed, and the next step is a seek
+	inclusive bool   // of that seek
+	within    []byte // if set, Next returns false at an entry without this prefix
+	merge     *merge
 }
 
 // Walk returns a Walker before the first entry.
 func (s *Scan) Walk(reader kv.Reader) *Walker {
+	w := s.walkKeys(reader)
+	if s.mergedFields > 0 {
+		w.merge = newMerge(s.walkKeys(reader))
+	}
+	return w
+}
+
+// walkKeys is Walk in the order of the index, also for a scan that merges.
+func (s *Scan) walkKeys(reader kv.Reader) *Walker {
 	return &Walker{scan: s, reader: reader, done: bytes.Compare(s.lower, s.upper) >= 0}
 }
 
@@ -44,6 +61,9 @@ func (s *Scan) Walk(reader kv.Reader) *Walker {
 func (w *Walker) Next(ctx context.Context) bool {
 	if w.done || w.spent() {
 		return false
+	}
+	if w.merge != nil {
+		return w.nextMerged(ctx)
 	}
 	for ok := w.step(); ; {
 		if !ok {
@@ -61,6 +81,9 @@ func (w *Walker) Next(ctx context.Context) bool {
 		}
 		if w.scan.contiguous {
 			return true
+		}
+		if !bytes.HasPrefix(w.Entry, w.within) {
+			return false
 		}
 		p := w.scan.locate(w.Entry)
 		if p.inside || p.damaged { // the caller finds the damage in the row
@@ -96,6 +119,9 @@ func (w *Walker) Err() error { return w.err }
 
 // Pause releases the iterator. Every Walker needs it at its end, unless it has ended.
 func (w *Walker) Pause() {
+	if w.merge != nil {
+		w.merge.reader.Pause()
+	}
 	if w.it != nil {
 		_ = w.it.Close() // it repeats what Err has told
 		w.it = nil
@@ -106,6 +132,8 @@ func (w *Walker) step() bool {
 	switch {
 	case w.it == nil:
 		return w.open()
+	case w.displaced:
+		return w.seek()
 	case w.scan.Backward:
 		return w.it.Prev()
 	}
@@ -120,18 +148,32 @@ func (w *Walker) open() bool {
 		return false
 	}
 	switch {
-	case w.Entry == nil && w.scan.Backward:
-		return w.it.SeekLT(upper)
-	case w.Entry == nil:
-		return w.it.SeekGE(lower)
+	case w.Entry != nil:
+		return w.seek()
 	case w.scan.Backward:
-		key := w.Entry
-		if w.scan.Index.idInValue() {
-			key = key[:len(key)-len(indexkey.SplitID(w.scan.Index.Fields, key))]
-		}
-		return w.it.SeekLT(slices.Concat(prefix, key))
+		return w.it.SeekLT(upper)
 	}
-	return w.it.SeekGE(slices.Concat(prefix, w.Entry, []byte{0}))
+	return w.it.SeekGE(lower)
+}
+
+// seek moves behind Entry. An inclusive one moves to the first key that begins as Entry does.
+func (w *Walker) seek() bool {
+	x, key := w.scan.Index, w.Entry
+	if x.idInValue() && (w.scan.Backward || w.inclusive) {
+		key = key[:len(key)-len(indexkey.SplitID(x.Fields, key))]
+	}
+	w.target = append(append(w.target[:0], x.Prefix...), key...)
+	switch {
+	case w.scan.Backward && w.inclusive:
+		w.target = append(w.target, aboveTags)
+	case !w.scan.Backward && !w.inclusive:
+		w.target = append(w.target, 0)
+	}
+	w.displaced, w.inclusive = false, false
+	if w.scan.Backward {
+		return w.it.SeekLT(w.target)
+	}
+	return w.it.SeekGE(w.target)
 }
 
 // jump moves from an entry outside the bounds to the next one that may be inside.
@@ -168,7 +210,7 @@ func (w *Walker) recover() bool {
 func (w *Walker) fail(err error) bool {
 	w.Pause()
 	w.done, w.err = true, err
-	if errors.Is(err, kv.ErrCorrupt) {
+	if errors.Is(err, kv.ErrCorrupt) && w.merge == nil { // the reader of a merge has named the index
 		w.err = fmt.Errorf("read index %s: %w", w.scan.Index.Name, err)
 	}
 	return false
