@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/indexkey"
+	"github.com/varve-db/varve/model/document/order"
 	"github.com/varve-db/varve/model/document/plan"
 )
 
@@ -49,6 +50,7 @@ type reading struct {
 	seen    seenIDs
 	keys    indexkey.Generator
 	counts  counts
+	quota   quota
 	damaged int // documents and blocks that were left out
 
 	// The current document, valid until the reading moves.
@@ -66,6 +68,13 @@ type counts struct {
 	keys, documents int64
 	// steps are the keys and rows of the present plan's finished scans; found are its matches.
 	steps, found int64
+}
+
+// quota ends a scan that gives a sort its documents in order.
+type quota struct {
+	found int64
+	last  order.Key // of the last match that the limit needs
+	spent bool
 }
 
 // seenIDs spares fetches and the test for a document's first entry.
@@ -88,6 +97,7 @@ func (r *reading) start(chosen *plan.Plan, behind []byte) {
 }
 
 func (r *reading) walk() {
+	r.quota = quota{}
 	scan := r.plan.Scans[r.at]
 	if r.walker = scan.Walk(r.collection.reader); scan.Index.Primary() && r.query.skipDamaged {
 		r.walker.Damaged = func(key []byte, err error) {
@@ -110,7 +120,7 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 				return false, err
 			}
 		}
-		if !r.walker.Next(ctx) {
+		if r.quota.spent || !r.walker.Next(ctx) {
 			if err := r.nextScan(); err != nil {
 				return false, err
 			}
@@ -129,15 +139,32 @@ func (r *reading) next(ctx context.Context) (bool, error) {
 		}
 		if found {
 			r.counts.found++
-			if r.plan.Scans[r.at].Skips() && (!r.query.groupItems || r.hasValueOfRun()) {
-				r.walker.SkipRun()
-			}
+			r.skipNeedless()
 		}
 		if found || err != nil {
 			return found, err
 		}
 	}
 	return false, nil
+}
+
+// skipNeedless leaves out the entries that the current match makes needless.
+func (r *reading) skipNeedless() {
+	scan, q := r.plan.Scans[r.at], &r.query
+	if scan.Skips() && (!q.groupItems || r.hasValueOfRun()) {
+		r.walker.SkipRun()
+	}
+	if !scan.Stops || q.after != "" { // behind a token, the sort drops the first matches
+		return
+	}
+	// The sort orders ties by id, so the scan goes on through those. It also reports errors of Key.
+	r.quota.found++
+	if r.quota.found == q.skip+q.limit {
+		r.quota.last, _ = q.order.Key(bytes.Clone(r.document.Body))
+	} else if r.quota.last != nil {
+		key, err := q.order.Key(r.document.Body)
+		r.quota.spent = err == nil && q.order.Compare(key, r.quota.last) != 0
+	}
 }
 
 // keysOnly reports whether the entries of the plan answer the query.

@@ -21,9 +21,10 @@ type condition struct {
 	collated  bool                 // values have strings, as keys of the collation
 	binary    bool                 // values have the prefix of a pattern, which no collation keeps together
 
-	exact      bool // an entry in values proves that part holds
-	present    bool // a document that lacks the path does not match
-	scalarOnly bool // it holds only in an index that met no array on the path
+	exact       bool // an entry in values proves that part holds
+	scalarExact bool // exact, in an index that met no array on the path
+	present     bool // a document that lacks the path does not match
+	scalarOnly  bool // it holds only in an index that met no array on the path
 }
 
 // scope is an $elemMatch: all conditions inside speak of one item of the array at depth.
@@ -74,6 +75,7 @@ func appendConditions(all []*condition, n *match.Node, outer condition) []*condi
 		return all
 	}
 	c.exact = c.exact && n == c.part
+	c.scalarExact = c.scalarExact && n == c.part
 	return append(all, &c)
 }
 
@@ -167,6 +169,7 @@ func (c *condition) boundNegated(n *match.Node) bool {
 			c.scalarOnly, c.present = true, len(c.path) == 1
 		}
 	}
+	c.scalarExact = len(excluded) == len(operands) && len(n.Patterns) == 0
 	c.values = normalize(excluded).complement()
 	return true
 }

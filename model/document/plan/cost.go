@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/varve-db/varve/model/document/match"
@@ -59,6 +60,7 @@ func (p *Planner) cost(plan *Plan, o outlook, matches float64) (cost, share floa
 	}
 	switch {
 	case plan.Sorts:
+		share = min(share, p.stoppedShare(plan, o, cost))
 		cost += matches * sortCost
 		if p.query.Limit > 0 {
 			matches = min(matches, float64(p.query.Limit))
@@ -70,6 +72,30 @@ func (p *Planner) cost(plan *Plan, o outlook, matches float64) (cost, share floa
 		share = needed / matches
 	}
 	return cost*share + opening, share
+}
+
+// stoppedShare returns the part of a union's whole cost that is left if its ordered scans stop at the limit.
+func (p *Planner) stoppedShare(plan *Plan, o outlook, whole float64) float64 {
+	stopped := 0.0
+	for _, s := range plan.Scans {
+		stopped += p.stoppedCost(s, o)
+	}
+	switch {
+	case stopped >= whole:
+		return math.Inf(1)
+	case plan == p.running:
+		return max(stopped/whole, p.read/plan.keys(o))
+	case plan.yield > 0: // it has run, and did not stop early
+		return 1
+	}
+	return stopped / whole
+}
+
+func (p *Planner) stoppedCost(s *Scan, o outlook) float64 {
+	if s.Stops && s.size.entries[o] > p.needed {
+		return p.scanCost(s, o) * p.needed / s.size.entries[o]
+	}
+	return p.scanCost(s, o)
 }
 
 func (p *Planner) scanCost(s *Scan, o outlook) float64 {

@@ -241,6 +241,7 @@ func (p *Planner) addUnion(or *match.Node) {
 			for _, s := range scans {
 				// A scan that only the rest of the filter bounds is a plan by itself.
 				if s.narrows() && slices.ContainsFunc(s.parts, func(n *match.Node) bool { return slices.Contains(parts, n) }) {
+					s.Stops = plan.Sorts && p.orient(s) && p.query.Limit > 0
 					choices = append(choices, s)
 				}
 			}

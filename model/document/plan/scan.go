@@ -26,6 +26,8 @@ type Scan struct {
 	Repeats bool
 	// Exact is set if each entry within the bounds stands for one matching document.
 	Exact bool
+	// Stops is set for an ordered scan of a union whose sort needs only its first matches.
+	Stops bool
 
 	values       []intervals // by field
 	spans        [][]span    // by field, up to the last one that is bounded
@@ -68,7 +70,7 @@ func newScan(index *Index, uses []use, partCount int) *Scan {
 		} else {
 			s.values[u.field] = s.values[u.field].intersect(u.values)
 		}
-		if u.exact {
+		if u.exact || u.scalarExact && index.arrays(u.field) == 0 {
 			exact++
 		}
 	}
