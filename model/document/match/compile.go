@@ -26,6 +26,7 @@ type compiler struct {
 	nested          bool // inside $elemMatch, where $expr has no document
 	patterns, nodes int
 	tablesBytes     int
+	constantBytes   int
 }
 
 // Compile checks and compiles a filter. It copies filter, which may be any bytes; none is {}.
@@ -123,8 +124,8 @@ func (c *compiler) topLevel(name string, operand value.Value, place string) (*No
 			return nil, value.Errorf(value.BadValue, place, "$expr applies only to the whole document")
 		}
 		e, err := expr.Compile(operand, c.scope, place)
-		implied := c.impliedEqualities(operand)
-		return &Node{Op: And, Children: append(implied, &Node{Op: Expr, Operand: operand, expression: e})}, err
+		n := &Node{Op: Expr, Operand: operand, expression: e, Comparisons: c.comparisons(operand)}
+		return &Node{Op: And, Children: append(c.impliedEqualities(operand), n)}, err
 	case "$where", "$text", "$jsonSchema", "$sampleRate":
 		return nil, value.Errorf(value.NotImplemented, place, "%s is not supported", name)
 	}

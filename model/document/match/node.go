@@ -81,6 +81,8 @@ type Node struct {
 
 	// Implied marks an Eq that follows from an $expr beside it, and that nobody wrote.
 	Implied bool
+	// Comparisons hold wherever an Expr does.
+	Comparisons []Comparison
 
 	numbers    []int64 // the size; divisor and remainder; bit positions
 	types      []value.Type
