@@ -1,10 +1,10 @@
 // Package documenttest makes random documents and queries, and judges filters naively.
 //
-// Its tests compare the query language with the naive matcher, and with a real
-// mongod if VARVE_MONGOD names one.
+// Its tests compare the query language with the naive matcher, and with scripts of
+// MongoDB's answers. door/mongo/twin sends the operations of a Round to a real mongod.
 //
 // Above: tests only. Below: the driver's bson package, and nothing of model/document.
 // Concurrency: a Generator belongs to one goroutine.
 // Invariant: one seed gives one sequence.
-// Read generator.go first, then naive.go.
+// Read generator.go first, then round.go and naive.go.
 package documenttest

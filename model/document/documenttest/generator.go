@@ -13,10 +13,13 @@ import (
 var Paths = []string{"n", "s", "a", "b", "tags", "items", "items.a", "items.b", "a.a", "a.b", "b.a", "a.b.a", "tags.0", "a.0", "items.1.a", "a.0.b"}
 
 // Generator makes documents and queries from few values, so that they meet often.
-type Generator struct{ random *rand.Rand }
+type Generator struct {
+	random *rand.Rand
+	rich   bool // also texts for collations, and patterns that the naive matcher cannot run
+}
 
 // NewGenerator returns the generator of a seed.
-func NewGenerator(seed uint64) *Generator { return &Generator{rand.New(rand.NewPCG(seed, 26))} }
+func NewGenerator(seed uint64) *Generator { return &Generator{random: rand.New(rand.NewPCG(seed, 26))} }
 
 // Document returns a document with that _id.
 func (g *Generator) Document(id int) bson.Raw {
@@ -122,6 +125,9 @@ func (g *Generator) operand() any {
 }
 
 func (g *Generator) regex() bson.Regex {
+	if g.rich && g.oneIn(4) {
+		return bson.Regex{Pattern: pick(g, "^(?!a)", "(?=.*a)(?=.*b)", `(a)\1`, "(?<=a)b", `b\Z`, `a\h`, "^a++", `\d$`), Options: pick(g, "", "i")}
+	}
 	return bson.Regex{Pattern: pick(g, "^a", "^ab", "b$", "^a.*c", "B", "^$", "^(a|b)"), Options: pick(g, "", "", "i")}
 }
 
@@ -158,7 +164,12 @@ func (g *Generator) scalar() any {
 	return g.number()
 }
 
-func (g *Generator) text() string { return pick(g, "", "a", "a", "ab", "abc", "b", "B", "a\x00", "é") }
+func (g *Generator) text() string {
+	if g.rich && g.oneIn(3) {
+		return pick(g, "A", "A", "Ab", "aa", "ä", "e", "É", "e\u0301", "z", "a b", "a-b", "a2", "a10", "a02", "ß", "ss", "ñ", "b\n")
+	}
+	return pick(g, "", "a", "a", "ab", "abc", "b", "B", "a\x00", "é")
+}
 
 func (g *Generator) number() any {
 	n := g.random.IntN(6) - 1

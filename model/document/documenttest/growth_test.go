@@ -45,7 +45,7 @@ func repeated(count int, text string) string {
 func compileFilter(spec value.Value) error {
 	filter, err := match.Compile(spec.Data)
 	if err == nil {
-		plan.New(nil, []plan.Index{plan.Documents(nil, 0)}, plan.Query{Filter: filter})
+		plan.New(nil, []plan.Index{plan.Documents(nil, 0, nil)}, plan.Query{Filter: filter})
 	}
 	return err
 }

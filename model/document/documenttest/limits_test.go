@@ -74,7 +74,7 @@ func TestTopEqualsTheStartOfAWholeSort(t *testing.T) {
 	for limit := range int64(40) {
 		by, _ := order.Compile(g.Sort())
 		whole, top := collect(inOrder(by, matching(docs, nil), 0), nil), collect(inOrder(by, matching(docs, nil), limit+1), nil)
-		if difference := differ(top, outcome{docs: whole.docs[:limit+1]}, true); difference != "" {
+		if difference := differ(top, outcome{docs: whole.docs[:limit+1]}); difference != "" {
 			t.Fatal(difference)
 		}
 	}
@@ -108,7 +108,7 @@ func TestHeadAndRestEqualTheWholePipeline(t *testing.T) {
 			first = first[:min(head.Limit, int64(len(first)))]
 		}
 		split, whole := collect(p.Rest(t.Context(), matching(first, nil)), nil), collect(p.Run(t.Context(), matching(docs, nil)), nil)
-		if difference := differ(split, want, true) + differ(whole, want, true); difference != "" {
+		if difference := differ(split, want) + differ(whole, want); difference != "" {
 			t.Fatal(wrap(stages), difference)
 		}
 	}

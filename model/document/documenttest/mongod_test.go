@@ -9,10 +9,8 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -20,8 +18,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/varve-db/varve/internal/seeds"
-	"github.com/varve-db/varve/model/document/documenttest"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
@@ -39,7 +35,6 @@ type outcome struct {
 
 // peer is a mongod and the documents that both sides hold.
 type peer struct {
-	*documenttest.Generator
 	db   *mongo.Database
 	docs []bson.Raw
 }
@@ -47,35 +42,7 @@ type peer struct {
 // TestAgainstMongod needs the path of a mongod in VARVE_MONGOD.
 func TestAgainstMongod(t *testing.T) {
 	p := &peer{db: startMongod(t)}
-	for name, one := range map[string]func(*peer, context.Context) (string, outcome, outcome){
-		"filters": (*peer).filter, "sorts": (*peer).sort, "projections": (*peer).projection, "updates": (*peer).update,
-		"pipelines": (*peer).pipeline, "expressions": (*peer).expression,
-	} {
-		t.Run(name, func(t *testing.T) {
-			p.Generator = documenttest.NewGenerator(seeds.Of(t))
-			p.rewriteFilters(t, name == "updates") // an upsert takes its equalities from the rewritten filter
-			differences, refused := 0, 0
-			for round := 0; round < rounds(1000) && differences < 8; round++ {
-				if round%100 == 0 {
-					p.load(t, documents(p.Generator, 40))
-				}
-				query, got, want := one(p, t.Context())
-				if want.err != nil {
-					refused++
-				}
-				// Which of several faults is met first differs between MongoDB's own engines.
-				if difference := differ(got, want, name != "expressions" && name != "pipelines"); difference != "" {
-					t.Errorf("%s\n%s", query, difference)
-					differences++
-				}
-			}
-			t.Logf("mongod refused %d of %d", refused, rounds(1000))
-		})
-	}
-	t.Run("scripts", func(t *testing.T) {
-		p.rewriteFilters(t, true)
-		p.scripts(t)
-	})
+	t.Run("scripts", p.scripts)
 }
 
 func startMongod(t *testing.T) *mongo.Database {
@@ -106,14 +73,6 @@ func startMongod(t *testing.T) *mongo.Database {
 	return client.Database("test")
 }
 
-func (p *peer) rewriteFilters(t *testing.T, on bool) {
-	command := bson.D{{Key: "configureFailPoint", Value: "disableMatchExpressionOptimization"},
-		{Key: "mode", Value: map[bool]string{true: "off", false: "alwaysOn"}[on]}}
-	if err := p.db.Client().Database("admin").RunCommand(t.Context(), command).Err(); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (p *peer) load(t *testing.T, docs []bson.Raw) {
 	p.docs = docs
 	if err := p.store(t.Context(), "docs", docs...); err != nil {
@@ -129,26 +88,7 @@ func (p *peer) store(ctx context.Context, name string, docs ...bson.Raw) error {
 	return err
 }
 
-func (p *peer) filter(ctx context.Context) (string, outcome, outcome) {
-	return p.find(ctx, p.Filter(), nil, nil)
-}
-
-func (p *peer) sort(ctx context.Context) (string, outcome, outcome) {
-	sort := documenttest.Decode(p.Sort())
-	if sort[0].Key == "items.a" {
-		sort = bson.D{sort[0], {Key: "items.b", Value: -1}}
-	}
-	if !slices.ContainsFunc(sort, func(e bson.E) bool { return e.Key == "_id" }) {
-		sort = append(sort, bson.E{Key: "_id", Value: 1})
-	}
-	return p.find(ctx, nil, wrap(sort).Data, nil)
-}
-
-func (p *peer) projection(ctx context.Context) (string, outcome, outcome) {
-	return p.find(ctx, nil, nil, p.Projection())
-}
-
-func (p *peer) find(ctx context.Context, filter, sort, projection bson.Raw) (string, outcome, outcome) {
+func (p *peer) find(ctx context.Context, filter, sort, projection bson.Raw) outcome {
 	var query value.Builder
 	query.Add("find", value.String("docs"))
 	for name, part := range map[string]bson.Raw{"filter": filter, "sort": sort, "projection": projection} {
@@ -156,56 +96,10 @@ func (p *peer) find(ctx context.Context, filter, sort, projection bson.Raw) (str
 			query.Add(name, value.Document(part))
 		}
 	}
-	command := query.Raw()
-	return command.String(), find(p.docs, filter, sort, projection), p.cursor(ctx, command)
+	return p.cursor(ctx, query.Raw())
 }
 
-func (p *peer) update(ctx context.Context) (string, outcome, outcome) {
-	doc, filter := p.Document(1), wrap(bson.D{}).Data
-	spec, arrayFilters := p.Update(), bson.A{}
-	switch len(doc) % 5 {
-	case 0:
-		spec, arrayFilters = p.PositionalUpdate()
-		array, _, _ := strings.Cut(spec.Index(0).Value().Document().Index(0).Key(), ".")
-		filter = wrap(bson.M{array: bson.M{"$elemMatch": bson.M{"$type": bson.A{"string", "object"}}}}).Data
-	case 1:
-		filter = p.Filter()
-	}
-	query, got, want := p.updateOne(ctx, doc, filter, value.Document(spec), wrap(arrayFilters))
-	switch {
-	case regexp.MustCompile(`"\$(in|nin|all)": \[]|"\$setOnInsert": \{"[^"]*\$`).MatchString(query):
-		got = want // mongod drops the equalities of a filter that is never true, and resolves paths that it will not set
-	case want.err != nil && strings.Contains(want.err.Error(), "unknown top level operator: $not"):
-		got = want // $pull takes $not here
-	case got.err != nil && want.err != nil && (value.Len(spec) > 1 || len(filter) > 5):
-		got.err = want.err // either of two faults may be named
-	case got.err == nil && want.err == nil && value.Get(want.docs[0], "_id").Type == value.TypeMissing:
-		// mongod takes the equalities of an upsert from a hash table.
-		got.docs[0], want.docs[0] = sorted(value.Document(got.docs[0])).Data, sorted(value.Document(want.docs[0])).Data
-	}
-	return query, got, want
-}
-
-// sorted orders the fields of a document by name.
-func sorted(v value.Value) value.Value {
-	var b value.Builder
-	if v.Type == value.TypeArray {
-		for _, item := range value.Fields(v.Data) {
-			b.Push(sorted(item))
-		}
-		return b.Array()
-	}
-	if v.Type != value.TypeDocument {
-		return v
-	}
-	fields := maps.Collect(value.Fields(v.Data))
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		b.Add(name, sorted(fields[name]))
-	}
-	return b.Document()
-}
-
-func (p *peer) updateOne(ctx context.Context, doc, filter bson.Raw, spec, arrayFilters value.Value) (string, outcome, outcome) {
+func (p *peer) updateOne(ctx context.Context, doc, filter bson.Raw, spec, arrayFilters value.Value) outcome {
 	command := bson.D{{Key: "findAndModify", Value: "one"}, {Key: "query", Value: filter}, {Key: "update", Value: value.ToRaw(spec)},
 		{Key: "new", Value: true}, {Key: "upsert", Value: true}}
 	if value.Len(arrayFilters.Data) > 0 {
@@ -217,36 +111,12 @@ func (p *peer) updateOne(ctx context.Context, doc, filter bson.Raw, spec, arrayF
 		reply, want.err = p.db.RunCommand(ctx, command).Raw()
 		want.docs = []bson.Raw{withoutObjectID(value.Get(reply, "value").Data)}
 	}
-	return fmt.Sprintf("%s\non %s", bson.Raw(wrap(command).Data), doc), upsert(doc, filter, spec, arrayFilters), want
+	return want
 }
 
-func (p *peer) pipeline(ctx context.Context) (string, outcome, outcome) {
-	query, got, want := p.aggregate(ctx, wrap(p.Pipeline()))
-	// mongod remembers where a removed field was, and puts it there if a later stage sets it.
-	for _, docs := range [][]bson.Raw{got.docs, want.docs} {
-		for i, doc := range docs {
-			docs[i] = sorted(value.Document(doc)).Data
-		}
-	}
-	return query, got, want
-}
-
-func (p *peer) expression(ctx context.Context) (string, outcome, outcome) {
-	e := p.Expression()
-	doc := p.docs[len(wrap(e).Data)%len(p.docs)]
-	query, got, want := p.aggregate(ctx, wrap(bson.A{bson.M{"$match": bson.M{"_id": doc.Lookup("_id")}}, bson.M{"$project": bson.M{"v": e}}}))
-	// mongod folds constants: in branches that are never taken, and before the other arguments of $and
-	// and $or. Since 8.3 its $toString takes anything.
-	if want.err != nil && strings.Contains(want.err.Error(), "Failed to") ||
-		got.err != nil && regexp.MustCompile(`\$(toString:|and\[|or\[)`).MatchString(got.err.Error()) {
-		got = want
-	}
-	return query + "\non " + doc.String(), got, want
-}
-
-func (p *peer) aggregate(ctx context.Context, stages value.Value) (string, outcome, outcome) {
+func (p *peer) aggregate(ctx context.Context, stages value.Value) outcome {
 	command := bson.D{{Key: "aggregate", Value: "docs"}, {Key: "pipeline", Value: value.ToRaw(stages)}, {Key: "cursor", Value: bson.D{}}}
-	return stages.String(), aggregate(ctx, p.docs, stages), p.cursor(ctx, command)
+	return p.cursor(ctx, command)
 }
 
 func (p *peer) cursor(ctx context.Context, command any) (o outcome) {
@@ -287,10 +157,9 @@ func code(err error) int32 {
 	return -1
 }
 
-func differ(got, want outcome, codes bool) string {
+func differ(got, want outcome) string {
 	if got.err != nil || want.err != nil {
-		codes = codes && !strings.Contains(fmt.Sprint(want.err), "Invalid $slice syntax") // the code of a second attempt
-		if got.err == nil || want.err == nil || codes && code(got.err) != code(want.err) {
+		if got.err == nil || want.err == nil || code(got.err) != code(want.err) {
 			return fmt.Sprintf(" got error %d %v\nwant error %d %v", code(got.err), got.err, code(want.err), want.err)
 		}
 		return ""
@@ -307,7 +176,7 @@ func line(docs []bson.Raw, i int) string {
 	if i >= len(docs) {
 		return "nothing"
 	}
-	return strings.ReplaceAll(docs[i].String(), `Decimal":"-0`, `Decimal":"0`) // decimal results have no negative zero here
+	return docs[i].String()
 }
 
 func matching(docs []bson.Raw, filter *match.Filter) iter.Seq2[bson.Raw, error] {
@@ -373,4 +242,23 @@ func aggregate(ctx context.Context, docs []bson.Raw, stages value.Value) outcome
 		return outcome{err: err}
 	}
 	return collect(p.Run(ctx, matching(docs, nil)), nil)
+}
+
+// sorted orders the fields of a document by name.
+func sorted(v value.Value) value.Value {
+	var b value.Builder
+	if v.Type == value.TypeArray {
+		for _, item := range value.Fields(v.Data) {
+			b.Push(sorted(item))
+		}
+		return b.Array()
+	}
+	if v.Type != value.TypeDocument {
+		return v
+	}
+	fields := maps.Collect(value.Fields(v.Data))
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		b.Add(name, sorted(fields[name]))
+	}
+	return b.Document()
 }

@@ -131,11 +131,11 @@ func (p *peer) scripts(t *testing.T) {
 			case "documents":
 				p.load(t, c.documents())
 			case "find":
-				_, _, want = p.find(t.Context(), c.arg(0).Data, c.arg(1).Data, c.arg(2).Data)
+				want = p.find(t.Context(), c.arg(0).Data, c.arg(1).Data, c.arg(2).Data)
 			case "update":
-				_, _, want = p.updateOne(t.Context(), p.docs[0], c.arg(0).Data, c.arg(1), c.arg(2))
+				want = p.updateOne(t.Context(), p.docs[0], c.arg(0).Data, c.arg(1), c.arg(2))
 			default:
-				_, _, want = p.aggregate(t.Context(), c.stages())
+				want = p.aggregate(t.Context(), c.stages())
 			}
 			if recorded += c.text + c.format(want); !*rewrite && c.format(want) != c.answer {
 				t.Errorf("%s: %smongod answers\n%s", name, c.text, c.format(want))
