@@ -79,7 +79,7 @@ func (r *request) cursorOption() int64 {
 func (r *request) newCursor(namespace string, from source) *cursor {
 	return &cursor{
 		source: from, namespace: namespace, user: r.user.Name, session: r.session, messageBytes: len(r.message),
-		timeout: r.server.options.CursorTimeout, timeLeft: r.timeLimit,
+		timeout: r.server.options.CursorTimeout, timeLeft: r.timeLimit, transaction: r.transaction(),
 	}
 }
 
@@ -137,7 +137,7 @@ func (r *request) getMore(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	c, err := r.server.cursors.take(id, r.user.Name, namespace, func() { cancel(errKilled) })
+	c, err := r.server.cursors.take(id, r.user.Name, namespace, r.transaction(), func() { cancel(errKilled) })
 	if err != nil {
 		return err
 	}

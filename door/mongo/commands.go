@@ -84,8 +84,8 @@ func connectionCommands() []command {
 		{name: "refreshSessions", handle: (*request).acknowledge},
 		{name: "endSessions", handle: (*request).killSessions, traits: atLeader},
 		{name: "killSessions", handle: (*request).killSessions, traits: atLeader},
-		{name: "commitTransaction", handle: (*request).refuseTransaction, traits: anyFields},
-		{name: "abortTransaction", handle: (*request).refuseTransaction, traits: anyFields},
+		{name: "commitTransaction", handle: (*request).finishTransaction, traits: writes | adminOnly, fields: "recoveryToken"},
+		{name: "abortTransaction", handle: (*request).finishTransaction, traits: writes | adminOnly, fields: "recoveryToken"},
 		{name: "currentOp", handle: (*request).currentOp, traits: atLeader | adminOnly | anyFields},
 		{name: "killOp", handle: (*request).killOp, traits: atLeader | adminOnly, fields: "op"},
 	}

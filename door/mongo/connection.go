@@ -39,6 +39,7 @@ type connection struct {
 	client    string // its address
 	encrypted bool
 	forwarded bool // by another node
+	hangUp    bool // it ends after the reply
 	upstream  *upstream
 	id        int32
 	replies   int32
@@ -91,7 +92,7 @@ func (c *connection) answer(ctx context.Context) bool {
 		r.replyError(err)
 	}
 	if r.NoReply {
-		return !r.hangUp
+		return !c.hangUp
 	}
 	if c.replies++; !r.relayed {
 		r.endReply(c.replies)
@@ -99,7 +100,7 @@ func (c *connection) answer(ctx context.Context) bool {
 	if cap(r.out) <= keptBytesMax {
 		c.out = r.out
 	}
-	return c.send(r.out, r.unread) == nil && !r.hangUp
+	return c.send(r.out, r.unread) == nil && !c.hangUp
 }
 
 // send writes a reply. The unread rest of a leader's reply passes through the same buffer.

@@ -28,7 +28,8 @@ type cursor struct {
 	id            int64 // 0: not registered
 	namespace     string
 	user, session string
-	messageBytes  int // of the command, which the source may point into
+	transaction   *transaction // nil: none
+	messageBytes  int          // of the command, which the source may point into
 	timeout       time.Duration
 	timeLeft      time.Duration // of maxTimeMS, which counts for all batches; 0: no limit
 
@@ -76,6 +77,9 @@ func (s *cursors) keep(c *cursor) error {
 			c.id = id
 		}
 	}
+	if c.transaction != nil {
+		c.transaction.hasCursors.Store(true)
+	}
 	s.byID[c.id] = c
 	s.bytes += bytes - c.bytes
 	c.bytes, c.taken, c.cancel, c.expires = bytes, false, nil, s.now().Add(c.timeout)
@@ -83,7 +87,7 @@ func (s *cursors) keep(c *cursor) error {
 }
 
 // take lends a cursor to a command, which then calls keep or drop.
-func (s *cursors) take(id int64, user, namespace string, cancel context.CancelFunc) (*cursor, error) {
+func (s *cursors) take(id int64, user, namespace string, t *transaction, cancel context.CancelFunc) (*cursor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch c := s.byID[id]; {
@@ -93,6 +97,10 @@ func (s *cursors) take(id int64, user, namespace string, cancel context.CancelFu
 		return nil, errorf(value.Unauthorized, "cursor id %d was not created by the authenticated user", id)
 	case c.namespace != namespace:
 		return nil, errorf(value.Unauthorized, "Requested getMore on namespace '%s', but cursor belongs to a different namespace %s", namespace, c.namespace)
+	case c.transaction == nil && t != nil:
+		return nil, errorf(cursorOutside, "cursor id %d was opened outside of the transaction", id)
+	case c.transaction != t:
+		return nil, errorf(cursorWithin, "cursor id %d can only be read within its transaction", id)
 	case c.taken:
 		return nil, errorf(cursorInUse, "cursor id %d is already in use", id)
 	default:

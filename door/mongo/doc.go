@@ -11,8 +11,8 @@
 //     may have been applied.
 //
 // Above: server/mongoport. Below: door, door/mongo/wire, model/document, kv/txn, cluster/lead.
-// Concurrency: a goroutine a connection. Server.mu and cursors.mu are leaves. A cursor belongs
-// to the command that took it.
+// Concurrency: a goroutine a connection. Server.mu, sessions.mu and cursors.mu are leaves. A cursor
+// belongs to the command that took it.
 // Invariant: a retryable write and its receipt are one transaction.
-// Read server.go first, then connection.go, commands.go, write.go, receipt.go and forward.go.
+// Read server.go first, then connection.go, commands.go, write.go, receipt.go, transaction.go and forward.go.
 package mongo

@@ -1,6 +1,7 @@
 package mongo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,11 @@ const (
 	unknownConcern       = 79
 	shutdownInProgress   = 91
 	unsatisfiableConcern = 100
+	conflictingOperation = 117
+	commandFailed        = 125
 	exceededLimit        = value.ExceededMemoryLimit
 	transactionTooOld    = 225
-	notInTransaction     = 263
+	transactionCommitted = 256
 	changeStreamFatal    = 280
 	cursorInUse          = 143
 	apiVersionError      = 322
@@ -38,6 +41,8 @@ const (
 	searchNotEnabled     = 31082
 	missingField         = 40414
 	unknownField         = 40415
+	cursorOutside        = 50739
+	cursorWithin         = 50740
 	notRetryable         = 50768
 	legacyFind           = 5739101
 )
@@ -46,7 +51,9 @@ var codeNames = map[int32]string{
 	invalidLength: "InvalidLength", protocolError: "ProtocolError", authenticationFailed: "AuthenticationFailed",
 	unknownConcern: "UnknownReplWriteConcern", shutdownInProgress: "ShutdownInProgress",
 	unsatisfiableConcern: "UnsatisfiableWriteConcern", transactionTooOld: "TransactionTooOld",
-	notInTransaction: "OperationNotSupportedInTransaction", changeStreamFatal: "ChangeStreamFatalError",
+	conflictingOperation: "ConflictingOperationInProgress", commandFailed: "CommandFailed", transactionCommitted: "TransactionCommitted",
+	document.NoSuchTransaction: "NoSuchTransaction", document.TransactionTooLarge: "TransactionTooLarge",
+	document.NotInTransaction: "OperationNotSupportedInTransaction", changeStreamFatal: "ChangeStreamFatalError",
 	cursorInUse: "CursorInUse", apiVersionError: "APIVersionError", mechanismUnavailable: "MechanismUnavailable",
 	unsupportedQuery: "UnsupportedOpQueryCommand", temporarilyBusy: "TemporarilyUnavailable",
 	dataCorruption: "DataCorruptionDetected", notPrimary: "NotWritablePrimary", interrupted: "Interrupted",
@@ -76,10 +83,6 @@ func codeName(code int32) string {
 
 func unsupported(what string) error {
 	return errorf(value.NotImplemented, "%s is not supported by Varve", what)
-}
-
-func noTransactions() error {
-	return errorf(notInTransaction, "transactions over several commands are not supported by Varve; each write of one document is atomic")
 }
 
 func hasCode(err error, code int32) bool {
@@ -128,13 +131,12 @@ func (r *request) replyError(err error) {
 	e := classify(err, r.applied)
 	r.out = append(r.out[:r.bodyStart+4], failedField...)
 	r.out = appendFields(r.out, errorFields(e, err))
-	r.reply("codeName", e.Name, "$err", when(r.IsLegacyFind(), e.Error()))
-	if e.Code != notPrimary && e.Code != leaderChanged && e.Code != shutdownInProgress {
-		return
-	}
+	r.reply("codeName", cmp.Or(codeNames[e.Code], e.Name), "$err", when(r.IsLegacyFind(), e.Error()))
 	var labels []string
 	switch {
-	case r.command == nil:
+	case r.step != nil:
+		labels = r.step.labels(e.Code)
+	case r.command == nil, e.Code != notPrimary && e.Code != leaderChanged && e.Code != shutdownInProgress:
 	case r.command.name == "getMore" || r.command.name == "aggregate":
 		labels = append(labels, "ResumableChangeStreamError")
 	case r.has("txnNumber"):
@@ -149,7 +151,7 @@ func (r *request) replyError(err error) {
 // errorFields are what the errors of a command and of a statement have in common.
 func errorFields(e *value.Error, cause error) []any {
 	text := e.Error()
-	fields := []any{"code", e.Code, "errmsg", strings.ToValidUTF8(text[:min(len(text), messageTextMax)], "")}
+	fields := []any{"code", e.Code, "errmsg", strings.ToValidUTF8(text[:min(len(text), messageTextMax)], ""), "errInfo", e.Info}
 	if d, ok := errors.AsType[*document.DuplicateError](cause); ok {
 		pattern, values := d.Key()
 		fields = append(fields, "keyPattern", pattern, "keyValue", when(len(values) <= messageTextMax, values))

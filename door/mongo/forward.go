@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/mongo/wire"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -40,6 +41,8 @@ func (r *request) group() lead.Group {
 		return o.Cluster
 	case r.connection.forwarded:
 		return o.Shards.Own()
+	case r.step != nil && r.step.database != "":
+		return o.Shards.Of(r.step.database)
 	case r.command.name == "renameCollection":
 		return o.Shards.Of(value.Text(value.Get(r.doc, r.command.name)))
 	default:
@@ -73,6 +76,9 @@ func (s *Server) ServeForwarded(ctx context.Context, conn net.Conn) {
 // command that has written nothing, or that cannot be applied twice.
 func (r *request) runAtLeader(ctx context.Context) error {
 	repeatable := r.command.traits&writes == 0 && r.command.name != "getMore" || r.has("txnNumber")
+	if r.step != nil {
+		repeatable = r.step.ends
+	}
 	var open error // of an attempt that may be applied
 	err := r.untilLeader(ctx, func(v lead.View) (again bool, err error) {
 		r.beginReply(r.out[:0])
@@ -88,7 +94,7 @@ func (r *request) runAtLeader(ctx context.Context) error {
 		}
 		return false, err
 	})
-	if err != nil && open != nil && r.command.traits&writes != 0 {
+	if err != nil && open != nil && r.command.traits&writes != 0 && !hasCode(err, document.NoSuchTransaction) {
 		return open // a later failure does not undo that attempt
 	}
 	return err

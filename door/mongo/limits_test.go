@@ -78,7 +78,7 @@ func TestScopesAndOwners(t *testing.T) {
 	reader, writer, both, admin := s.logIn("read"), s.logIn("write"), s.logIn("both"), s.logIn("admin")
 	writer.want(object("insert", "c", "documents", numbered(200, 0)), "'n':200")
 	for name, command := range s.commands {
-		if command.traits&writes != 0 {
+		if command.traits&writes != 0 && !listed("commitTransaction abortTransaction", command.name) {
 			reader.want(object(name, "c"), "lacks the scope write")
 			admin.want(object(name, "c"), "lacks the scope")
 		}

@@ -69,7 +69,7 @@ func (r *request) authorize() (err error) {
 		r.user = User{Rights: door.Read | door.Write | door.Admin}
 	case c.login != nil:
 		if r.user, err = c.login(); err != nil {
-			r.hangUp = true // drivers log in on new connections only
+			c.hangUp = true // drivers log in on new connections only
 			return errorf(value.Unauthorized, "the login has ended: %v", err)
 		}
 	case r.command.traits&guest == 0:

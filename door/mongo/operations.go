@@ -127,7 +127,7 @@ func (r *request) killOp(context.Context) error {
 }
 
 // sessionID returns the bytes that name a session. The server keeps nothing for a session but
-// its cursors and its receipts.
+// its cursors, its transaction and its receipts.
 func sessionID(lsid bson.Raw) string {
 	_, id, _ := value.Get(lsid, "id").BinaryOK()
 	return string(id)
@@ -146,7 +146,7 @@ func uuidValue(id []byte) value.Value {
 	return binaryValue(bson.TypeBinaryUUID, id)
 }
 
-// killSessions ends the operations and cursors of some sessions of the user. Without a list,
+// killSessions ends the operations, transactions and cursors of some sessions of the user. Without a list,
 // killSessions means all of them, and endSessions none.
 func (r *request) killSessions(context.Context) error {
 	named := map[string]bool{}
@@ -165,8 +165,7 @@ func (r *request) killSessions(context.Context) error {
 			o.cancel(errKilled)
 		}
 	}
+	r.server.abortTransactions(errEnded, func(t *transaction) bool { return meant(t.user, t.sessionID) })
 	r.server.cursors.kill(func(c *cursor) bool { return meant(c.user, c.session) })
 	return nil
 }
-
-func (r *request) refuseTransaction(context.Context) error { return noTransactions() }

@@ -33,12 +33,12 @@ type request struct {
 	database   string
 	user       User
 	session    string        // the id of lsid; empty: none
+	step       *step         // nil outside of a transaction
 	timeLimit  time.Duration // maxTimeMS; 0: none
 	horizon    time.Time     // operationTime; zero: the reply has none
 
 	out       []byte
 	bodyStart int        // in out
-	hangUp    bool       // the connection ends after the reply
 	relayed   bool       // out is the leader's reply
 	unread    int        // bytes of it that out lacks
 	log       lead.Group // that has the database, in a cluster
@@ -66,6 +66,9 @@ func (r *request) run(ctx context.Context) error {
 	if r.command.traits&(reads|writes|atLeader) == 0 {
 		return r.execute(ctx)
 	}
+	if r.step != nil {
+		defer r.pinSession()()
+	}
 	if r.command.traits&writes == 0 && !r.NoReply {
 		var cancel context.CancelCauseFunc
 		ctx, cancel = context.WithCancelCause(ctx)
@@ -82,16 +85,17 @@ func (r *request) execute(ctx context.Context) (err error) {
 	began := r.server.options.Now()
 	defer func() { r.command.record(r.server.options.Now().Sub(began), err) }()
 	if r.command.traits&(reads|writes) == 0 {
-		return r.command.handle(r, ctx)
+		return r.handle(ctx)
 	}
 	ctx, end := r.beginOperation(ctx, began, r.timeLimit)
 	defer end()
 	r.err = nil // of an earlier attempt
-	if r.command.traits&reads != 0 && r.server.clustered() {
+	takesSnapshot := r.step == nil && r.command.traits&reads != 0 || r.step != nil && r.step.starts
+	if takesSnapshot && r.server.clustered() {
 		err = noLeader(r.log.Barrier(ctx))
 	}
 	if err == nil {
-		err = r.command.handle(r, ctx)
+		err = r.handle(ctx)
 	}
 	return withCause(ctx, err)
 }
@@ -137,11 +141,12 @@ func (r *request) findCommand() error {
 
 // readCommon refuses unknown fields, and checks those that all commands share.
 func (r *request) readCommon() {
+	r.session = sessionID(r.object("lsid"))
 	if r.has("autocommit") || r.has("startTransaction") {
-		r.fail(noTransactions())
+		r.readStep()
 	}
 	if r.command.traits&anyFields == 0 {
-		r.allow(r.where, r.command.fields, commonFields)
+		r.allow(r.where, r.command.fields, commonFields, stepFields)
 	}
 	for _, s := range r.Sequences {
 		if s.Name != r.command.sequence || r.has(s.Name) {
@@ -157,8 +162,7 @@ func (r *request) readCommon() {
 	if r.has("apiVersion") && r.text("apiVersion") != "1" {
 		r.fail(errorf(apiVersionError, `API version must be "1"`))
 	}
-	r.session = sessionID(r.object("lsid"))
-	if r.has("txnNumber") && r.command.traits&retryable == 0 {
+	if r.isRetryable() && r.command.traits&retryable == 0 {
 		r.fail(errorf(notRetryable, "txnNumber is only for retryable writes, and %s is none", r.where))
 	} else if r.has("txnNumber") && r.session == "" {
 		r.fail(errorf(value.InvalidOptions, "txnNumber needs a session"))
@@ -171,15 +175,20 @@ func (r *request) readCommon() {
 	r.checkConcerns()
 }
 
+// isRetryable reports whether the command has a number of its own, so that it is applied once at most.
+func (r *request) isRetryable() bool { return r.step == nil && r.has("txnNumber") }
+
 // checkConcerns refuses what Varve cannot promise. Reads are linearizable and writes are synced
 // on a majority, which satisfies all weaker concerns.
 func (r *request) checkConcerns() {
 	read := r.nested("readConcern")
 	read.allow("level afterClusterTime provenance atClusterTime")
 	switch level := read.text("level"); {
-	case level == "snapshot" || read.has("atClusterTime"):
+	case r.step != nil && (level == "available" || level == "linearizable"):
+		r.fail(errorf(value.InvalidOptions, "the readConcern of a transaction is local, majority or snapshot"))
+	case level == "snapshot" && r.step == nil || read.has("atClusterTime"):
 		r.fail(unsupported("reading at a point in time"))
-	case !slices.Contains([]string{"", "local", "available", "majority", "linearizable"}, level):
+	case !slices.Contains([]string{"", "local", "available", "majority", "linearizable", "snapshot"}, level):
 		r.fail(errorf(value.BadValue, "'%.100s' is no level of readConcern", level))
 	}
 	write := r.nested("writeConcern")

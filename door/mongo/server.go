@@ -58,6 +58,7 @@ type Server struct {
 	started   time.Time
 	commands  map[string]*command
 	cursors   *cursors
+	sessions  sessions
 	buffers   *semaphore.Weighted
 	account   *memory.Account // holds what buffers has handed out
 
@@ -97,7 +98,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 	return s
 }
 
-// Run closes idle cursors and deletes old receipts until ctx ends.
+// Run ends idle cursors and transactions, and deletes old receipts until ctx ends.
 func (s *Server) Run(ctx context.Context) {
 	ticker := time.NewTicker(min(upkeepInterval, s.options.CursorTimeout))
 	defer ticker.Stop()
@@ -108,6 +109,7 @@ func (s *Server) Run(ctx context.Context) {
 		case <-ticker.C:
 		}
 		s.cursors.expire()
+		s.expireSessions()
 		if hour := receiptHour(s.options.Now()); hour != swept && s.rows.Leads() && s.sweepReceipts(ctx, hour) == nil {
 			swept = hour
 		}
@@ -140,9 +142,10 @@ func (s *Server) serve(ctx context.Context, c *connection) {
 	c.serve(ctx)
 }
 
-// CloseCursors closes the cursors that no command reads. Call it after the last connection has
-// ended, before the store closes.
+// CloseCursors aborts all transactions, and closes the cursors that no command reads. Call it after
+// the last connection has ended, before the store closes.
 func (s *Server) CloseCursors() {
+	s.abortTransactions(errLost, func(*transaction) bool { return true })
 	s.cursors.kill(func(c *cursor) bool { return !c.taken })
 }
 

@@ -75,7 +75,7 @@ func (o *outcome) written() value.Value { return value.Int(o.matched + int64(len
 func (r *request) beginWrite() *writeCommand {
 	r.refuse("let")
 	return &writeCommand{collection: r.collection(), options: document.WriteOptions{
-		Unordered: r.has("ordered") && !r.flag("ordered"), SkipValidation: r.flag("bypassDocumentValidation"),
+		Unordered: r.has("ordered") && !r.flag("ordered") && r.step == nil, SkipValidation: r.flag("bypassDocumentValidation"),
 	}}
 }
 
@@ -88,7 +88,7 @@ func (r *request) apply(ctx context.Context, w *writeCommand) (o outcome, err er
 	switch {
 	case r.err != nil:
 		return o, r.err
-	case r.has("txnNumber"):
+	case r.isRetryable():
 		o, err = r.applyOnce(ctx, w, number)
 	case w.documents != nil:
 		var result document.InsertResult
@@ -100,6 +100,9 @@ func (r *request) apply(ctx context.Context, w *writeCommand) (o outcome, err er
 		for _, result := range results {
 			o.addWrite(result)
 		}
+	}
+	if t := r.transaction(); t != nil && o.failures != nil {
+		t.Abort(errFailed)
 	}
 	r.applied = o.matched > 0 || len(o.upserted) > 0
 	return o, err
@@ -121,7 +124,7 @@ func (r *request) change(ctx context.Context) error {
 			break
 		}
 		write, err := parseStatement(r.command.name, statement)
-		if r.fail(err); write.Many && r.has("txnNumber") {
+		if r.fail(err); write.Many && r.isRetryable() {
 			r.fail(errorf(value.InvalidOptions, "a write of many documents cannot be retryable"))
 		}
 		w.writes = append(w.writes, write)
