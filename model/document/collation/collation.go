@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -12,6 +13,8 @@ import (
 // Collation is an order of texts. All methods take nil, which is the order of their bytes.
 type Collation struct {
 	options
+	language *locale
+	table    *table
 }
 
 // Same reports whether both have the same locale and options.
@@ -55,8 +58,31 @@ func (c *Collation) compareTexts(a, b string) int {
 	if a == b {
 		return 0
 	}
+	if order := c.compareASCII(a, b); order != 0 {
+		return order
+	}
 	var x, y [256]byte
 	return bytes.Compare(c.AppendKey(x[:0], a), c.AppendKey(y[:0], b))
+}
+
+// compareASCII spares most comparisons their keys. It returns 0 unless the first letters that differ decide.
+func (c *Collation) compareASCII(a, b string) int {
+	if c.shifted() {
+		return 0
+	}
+	for i := range min(len(a), len(b)) {
+		if a[i]|b[i] >= utf8.RuneSelf || c.numeric && digit(rune(a[i])) >= 0 {
+			break
+		}
+		x, y := c.table.ascii[a[i]], c.table.ascii[b[i]]
+		if x == 0 || y == 0 {
+			break
+		}
+		if x != y {
+			return cmp.Compare(x, y)
+		}
+	}
+	return 0
 }
 
 func (c *Collation) compareFields(x, y value.Cursor) int {

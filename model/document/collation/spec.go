@@ -1,6 +1,7 @@
 package collation
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,6 +39,14 @@ func Parse(spec bson.Raw) (*Collation, error) {
 	}
 	locale := value.Get(spec, "locale")
 	o := options{locale: strings.Clone(value.Text(locale)), strength: 3, caseFirst: "off", alternate: "non-ignorable", maxVariable: "punct"}
+	language := locales[o.locale]
+	if language != nil {
+		o.normalization = language.normalization
+		o.backwards = language.backwards
+		if language.upperFirst {
+			o.caseFirst = "upper"
+		}
+	}
 	for name, v := range value.Fields(spec) {
 		if err := o.set(name, v); err != nil {
 			return nil, value.At(err, value.Member("collation", name))
@@ -48,13 +57,23 @@ func Parse(spec bson.Raw) (*Collation, error) {
 		return nil, value.Errorf(missingField, "collation", "it needs a locale")
 	case o.locale == "simple":
 		return nil, nil
+	case language == nil:
+		return nil, value.Errorf(value.BadValue, "collation.locale", "the locale %s is not supported; use simple or one of %s",
+			value.Brief(locale), strings.Join(slices.Sorted(maps.Keys(locales)), " "))
 	case o.backwards && o.strength == 1:
 		return nil, value.Errorf(value.BadValue, "collation.backwards", "it needs a strength above 1")
 	case o.caseFirst != "off" && o.strength < 3 && !o.caseLevel:
 		return nil, value.Errorf(value.BadValue, "collation.caseFirst", "%q needs caseLevel or a strength above 2", o.caseFirst)
+	case language.tailored && (o.caseLevel || o.caseFirst != "off" && !language.upperFirst):
+		return nil, value.Errorf(value.NotImplemented, "collation", "caseLevel and caseFirst are not supported with the locale %s", o.locale)
+	case o.shifted() && o.maxVariable == "space":
+		return nil, value.Errorf(value.NotImplemented, "collation", `maxVariable "space" is not supported with alternate "shifted"`)
 	}
-	return &Collation{options: o}, nil
+	return &Collation{o, language, language.table()}, nil
 }
+
+// shifted reports whether spaces and punctuation count only from strength 4.
+func (o *options) shifted() bool { return o.alternate == "shifted" }
 
 func (o *options) set(name string, v value.Value) error {
 	switch name {

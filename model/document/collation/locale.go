@@ -1,0 +1,141 @@
+package collation
+
+import (
+	"strings"
+	"sync"
+
+	"golang.org/x/text/collate"
+	"golang.org/x/text/language"
+)
+
+// script is the first letter of a script, and that of the next one in Unicode's order.
+type script [2]string
+
+var (
+	latin    = script{"a", "α"}
+	greek    = script{"α", "ⲁ"}
+	cyrillic = script{"а", "ⰰ"}
+	georgian = script{"ა", "ա"}
+	armenian = script{"ա", "א"}
+	hebrew   = script{"א", "\U00010900"}
+	arabic   = script{"ء", "ܐ"}
+	indic    = script{"ॐ", "ꫲ"}
+	thai     = script{"ก", "ໞ"}
+	hangul   = script{"ᄀ", "ぁ"}
+	kana     = script{"ぁ", "ㄅ"}
+)
+
+// rules say how a language differs from Unicode's order.
+type rules struct {
+	// tailored is set if it takes its own table of x/text.
+	tailored bool
+	// first has the scripts that come before all others. The tables of x/text lack that.
+	first []script
+	// letters has its Cyrillic letters that other languages read as a letter with an accent.
+	letters string
+	// These are the defaults of options.
+	normalization, backwards, upperFirst bool
+}
+
+// locales has the languages that agree with MongoDB on their alphabets, by MongoDB's names.
+var locales = listLocales(map[string]rules{
+	"ca cy de de_AT en en_US fr ga id it lb ms nl pt sw zu":                                             {},
+	"af cs de@collation=phonebook eo es et fi fil fo hu is lt lv nb nn pl ro sk sl sq sv tr zh zh_Hant": {tailored: true},
+	"az bs hr sr_Latn": {tailored: true, first: []script{latin, cyrillic}},
+	"bg ru":            {first: []script{cyrillic}},
+	"be":               {tailored: true, first: []script{cyrillic}, letters: "ёў"},
+	"kk":               {tailored: true, first: []script{cyrillic}, letters: "ё"},
+	"mk":               {tailored: true, first: []script{cyrillic}, letters: "ѓќ"},
+	"sr":               {tailored: true, first: []script{cyrillic}},
+	"uk":               {tailored: true, first: []script{cyrillic}, letters: "ї"},
+	"ar":               {tailored: true, first: []script{arabic}},
+	"fa":               {tailored: true, first: []script{arabic}, normalization: true},
+	"da":               {tailored: true, upperFirst: true},
+	"el":               {first: []script{greek}, normalization: true},
+	"fr_CA":            {backwards: true},
+	"he":               {tailored: true, first: []script{hebrew}, normalization: true},
+	"hi":               {tailored: true, first: []script{indic}, normalization: true},
+	"hy":               {tailored: true, first: []script{armenian}},
+	"ka":               {first: []script{georgian}},
+	"ko":               {tailored: true, first: []script{hangul}},
+	"ja":               {tailored: true, first: []script{latin, kana}},
+	"th":               {tailored: true, first: []script{thai}},
+	"vi":               {tailored: true, normalization: true},
+})
+
+// locale is a language with its table, which is prepared at its first use.
+type locale struct {
+	rules
+	table func() *table
+}
+
+func listLocales(groups map[string]rules) map[string]*locale {
+	all := map[string]*locale{}
+	for names, r := range groups {
+		for name := range strings.FieldsSeq(names) {
+			all[name] = &locale{r, sync.OnceValue(func() *table { return newTable(name, r) })}
+		}
+	}
+	return all
+}
+
+// table gives the weights of a language.
+type table struct {
+	// plain and shifted hold a *weigher for each value of the option alternate.
+	plain, shifted sync.Pool
+	// These are primary weights: of the last symbol before the digits, and of the first letter.
+	beforeDigits, firstLetter uint32
+	first                     []span
+	// ascii has the primary weights of those characters. It is zero in a tailored table.
+	ascii [128]uint32
+}
+
+// span is the primary weights in [from, to).
+type span struct{ from, to uint32 }
+
+func newTable(name string, r rules) *table {
+	tag := language.Und
+	if r.tailored {
+		tag = language.Make(strings.Replace(name, "@collation=phonebook", "-u-co-phonebk", 1))
+	}
+	t := &table{}
+	t.plain.New = func() any { return &weigher{collator: collate.New(tag)} }
+	t.shifted.New = func() any {
+		return &weigher{collator: collate.New(tag, collate.OptionsFromTag(language.Make("und-u-ka-shifted-ks-level4")))}
+	}
+	w := t.plain.Get().(*weigher)
+	defer t.plain.Put(w)
+	primary := func(text string) uint32 {
+		weight, _ := cutPrimary(w.collator.KeyFromString(&w.buffer, text))
+		return weight
+	}
+	t.beforeDigits = primary("﷼")
+	t.firstLetter = primary(latin[0])
+	for _, s := range r.first {
+		t.first = append(t.first, span{primary(s[0]), primary(s[1])})
+	}
+	if !r.tailored {
+		for c := range t.ascii {
+			t.ascii[c] = primary(string(rune(c)))
+		}
+	}
+	return t
+}
+
+// reorder moves the language's first scripts before all other letters.
+func (t *table) reorder(primary uint32) uint32 {
+	if primary < t.firstLetter {
+		return primary
+	}
+	next, moved := t.firstLetter, primary
+	for _, s := range t.first {
+		switch {
+		case primary < s.from:
+			moved += s.to - s.from
+		case primary < s.to:
+			return next + primary - s.from
+		}
+		next += s.to - s.from
+	}
+	return moved
+}
