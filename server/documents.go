@@ -26,6 +26,9 @@ func (v *values) documentsPart(context.Context) (part, error) {
 	if v.placer != nil {
 		options.Everywhere = v.placer.collections
 	}
+	if v.base.common != nil {
+		options.MayExtend = v.base.common.UseDocuments
+	}
 	store := document.New(v.transactions, options)
 	v.documents = store
 	h := documents.New(store, documents.Options{

@@ -6,3 +6,7 @@ const ExtendedKey = string(Structures) + "\x00\x00\x00\x00\x00\x00f"
 
 // StructuresLogEnd lies behind the log of the memory keyspaces, and before all their rows.
 const StructuresLogEnd = string(Structures) + "\x00\x00\x00\x01"
+
+// DocumentsExtendedKey is an empty row of the family Documents. It is written with each row of a
+// collection that needs format 7, and is never removed.
+const DocumentsExtendedKey = string(Documents) + "e"

@@ -28,14 +28,19 @@ const (
 	formatViews   = 5 // it has rows of keyspace.Views
 	// formatExtended has keyspace.ExtendedKey.
 	formatExtended = 6
+	// formatDocuments has keyspace.DocumentsExtendedKey.
+	formatDocuments = 7
 	// formatVersion is the newest that this version reads and writes.
-	formatVersion = formatExtended
+	formatVersion = formatDocuments
 )
 
 // formatOfKey returns the format that a row needs. The key is not empty.
 func formatOfKey(key []byte) int {
-	if string(key) == keyspace.ExtendedKey {
+	switch string(key) {
+	case keyspace.ExtendedKey:
 		return formatExtended
+	case keyspace.DocumentsExtendedKey:
+		return formatDocuments
 	}
 	return formatOfFamily(key[0])
 }
@@ -151,11 +156,13 @@ func (s *Store) format() int {
 
 // formatOfRows returns the lowest format that the rows allow. Rows that cannot be read count as the newest.
 func (s *Store) formatOfRows() int {
-	if _, row, err := s.db.Get([]byte(keyspace.ExtendedKey)); err == nil {
-		_ = row.Close() // Nothing was read from it.
-		return formatExtended
-	} else if !errors.Is(err, pebble.ErrNotFound) {
-		return formatVersion
+	for _, key := range []string{keyspace.DocumentsExtendedKey, keyspace.ExtendedKey} {
+		if _, row, err := s.db.Get([]byte(key)); err == nil {
+			_ = row.Close() // Nothing was read from it.
+			return formatOfKey([]byte(key))
+		} else if !errors.Is(err, pebble.ErrNotFound) {
+			return formatVersion
+		}
 	}
 	for _, family := range []byte{keyspace.Views, keyspace.Copies, keyspace.Regional, keyspace.Units, keyspace.Commits, keyspace.Shards} {
 		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{family}, UpperBound: []byte{family + 1}})

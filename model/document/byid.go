@@ -6,7 +6,6 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -43,7 +42,10 @@ func (s *Store) Get(ctx context.Context, name string, id bson.RawValue) (Documen
 		return Document{}, err
 	}
 	defer c.release()
-	d, err := c.stored(indexkey.Append(nil, value.FromRaw(id)))
+	if c.definition.foreign != nil {
+		return Document{}, c.definition.foreign
+	}
+	d, err := c.stored(c.idKey(value.FromRaw(id)))
 	if err != nil {
 		return Document{}, fmt.Errorf("read a document of %s: %w", name, err)
 	}

@@ -8,9 +8,12 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -32,6 +35,8 @@ type Collection struct {
 	IndexBytes int64         `json:"index_bytes" bson:"index_bytes"`
 	Indexes    []IndexStatus `json:"indexes" bson:"indexes"`
 	Schema     *Schema       `json:"schema,omitempty" bson:"schema,omitempty"`
+	// Collation is the default of queries and new indexes, with all its options.
+	Collation bson.Raw `json:"collation,omitempty" bson:"collation,omitempty"`
 	// Migration is the running or the last one.
 	Migration *Migration `json:"migration,omitempty" bson:"migration,omitempty"`
 }
@@ -56,13 +61,25 @@ func CheckName(name string) error {
 }
 
 // Create creates an empty collection. Writes do that by themselves.
-func (s *Store) Create(ctx context.Context, name string) error {
+func (s *Store) Create(ctx context.Context, name string) error { return s.CreateWith(ctx, name, nil) }
+
+// CreateWith is Create with a default collation, which also tells the collection's ids apart.
+func (s *Store) CreateWith(ctx context.Context, name string, collated bson.Raw) error {
+	by, err := collation.Parse(collated)
+	if err != nil {
+		return err
+	}
 	return s.Transact(ctx, name, func(w *Writer) error {
 		if !w.creates {
 			return value.Errorf(value.NamespaceExists, "", "the collection %s exists already", name)
 		}
-		w.changed = true
-		return nil
+		d := declaration{Collation: by.Spec()}
+		if by != nil {
+			if err := w.useCollation(&d); err != nil {
+				return err
+			}
+		}
+		return w.declare(d)
 	})
 }
 
@@ -222,7 +239,7 @@ func (s *Store) Describe(ctx context.Context, name string) (Collection, error) {
 		}
 	}
 	d := c.definition
-	described := Collection{Name: name, ID: c.id, Documents: c.state.documents, Bytes: c.state.bytes, Schema: d.Schema}
+	described := Collection{Name: name, ID: c.id, Documents: c.state.documents, Bytes: c.state.bytes, Schema: d.Schema, Collation: d.Collation}
 	described.Indexes = c.indexStatuses()
 	for _, status := range described.Indexes {
 		described.IndexBytes += status.Bytes

@@ -27,6 +27,10 @@ type declaration struct {
 	Rewrite pass                `bson:"rewrite"`
 	// Migration reports on the running or the last rewrite.
 	Migration Migration `bson:"migration"`
+	// Collation is the default of the collection. It never changes.
+	Collation bson.Raw `bson:"collation,omitempty"`
+	// Tables is collation.Tables of the program that made the keys under collations.
+	Tables string `bson:"collation_tables,omitempty"`
 }
 
 type declaredIndex struct {
@@ -66,6 +70,8 @@ type definition struct {
 	validator  func() (*schema.Validator, error)
 	// collation is the default of the collection. The keys of its ids are made under it.
 	collation *collation.Collation
+	// foreign is the result of checkTables. Documents are neither read nor written if it is set.
+	foreign error
 }
 
 // index is a declared index, compiled.
@@ -84,6 +90,11 @@ func decodeDefinition(row []byte) (*definition, error) {
 	if err := decodeRecord(row, &d.declaration); err != nil {
 		return nil, err
 	}
+	var err error
+	if d.collation, err = collation.Parse(d.Collation); err != nil {
+		return nil, asDamage(err)
+	}
+	d.foreign = d.checkTables()
 	for _, m := range d.Pending {
 		compiled, err := schema.CompileMigration(m.Stages, m.Time)
 		if err != nil {
@@ -100,7 +111,7 @@ func decodeDefinition(row []byte) (*definition, error) {
 		d.indexes = append(d.indexes, x)
 	}
 	if d.Schema != nil {
-		d.validator = sync.OnceValues(func() (*schema.Validator, error) { return schema.Compile(d.Schema.Validator) })
+		d.validator = sync.OnceValues(func() (*schema.Validator, error) { return schema.CompileIn(d.Schema.Validator, d.collation) })
 	}
 	return d, nil
 }

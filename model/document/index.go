@@ -1,6 +1,7 @@
 package document
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -9,6 +10,8 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/collation"
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/plan"
@@ -37,6 +40,9 @@ type Index struct {
 	Partial bson.Raw `json:"partial,omitempty" bson:"partial,omitempty"`
 	// ExpireAfterSeconds has documents deleted that long after the date in the only field.
 	ExpireAfterSeconds *int64 `json:"expire_after_seconds,omitempty" bson:"expire_after_seconds,omitempty"`
+	// Collation orders the strings of the keys and of the filter. A new index without one takes the
+	// default of its collection. A listed index without one orders them by their bytes.
+	Collation bson.Raw `json:"collation,omitempty" bson:"collation,omitempty"`
 	// Hidden keeps queries from using the index. It stays complete, unique and expiring.
 	Hidden bool `json:"hidden,omitempty" bson:"hidden,omitempty"`
 }
@@ -59,37 +65,28 @@ type IndexStatus struct {
 // idIndex stands for the order of the documents themselves.
 var idIndex = Index{Name: "_id_", Keys: value.Field(idName, value.Int32(1)).Data}
 
+// idleOptions change nothing in an index of the kind that Varve has.
+var idleOptions = strings.Fields(`v ns background dropDups storageEngine default_language language_override textIndexVersion
+	2dsphereIndexVersion coarsestIndexedLevel finestIndexedLevel bits min max bucketSize`)
+
 // ParseIndex reads an index as MongoDB's createIndexes has it.
-func ParseIndex(spec bson.Raw) (x Index, err error) {
+func ParseIndex(spec bson.Raw) (Index, error) { return parseIndex(spec, false) }
+
+// ParseIndexLeniently is ParseIndex for ignoreUnknownIndexOptions.
+func ParseIndexLeniently(spec bson.Raw) (Index, error) { return parseIndex(spec, true) }
+
+func parseIndex(spec bson.Raw, lenient bool) (x Index, err error) {
 	if err := value.Validate(spec); err != nil {
 		return x, err
 	}
-	for name, v := range value.Fields(slices.Clone(spec)) {
-		wanted := v.Type
-		switch name {
-		case "key":
-			x.Keys, wanted = v.Data, value.TypeDocument
-		case "name":
-			x.Name, wanted = value.Text(v), value.TypeString
-		case "partialFilterExpression":
-			x.Partial, wanted = v.Data, value.TypeDocument
-		case "unique":
-			x.Unique = value.Truthy(v)
-		case "sparse":
-			x.Sparse = value.Truthy(v)
-		case "expireAfterSeconds":
-			seconds, whole := value.Integer(v)
-			if x.ExpireAfterSeconds = &seconds; !whole {
-				wanted = value.TypeInt32
-			}
-		case "v", "ns", "background":
-		default:
-			if harmless := name == "hidden" && !value.Truthy(v) || name == "collation" && isSimpleCollation(v); !harmless {
-				return x, value.Errorf(invalidIndexOption, name, "an index has no such option here")
-			}
+	if keys := value.Get(spec, "key"); keys.Type == value.TypeDocument {
+		if err := checkKind(keys.Data, value.Text(value.Get(spec, "name"))); err != nil {
+			return x, err
 		}
-		if v.Type != wanted {
-			return x, value.Errorf(value.TypeMismatch, name, "it must be of type %s, not %s", value.TypeName(wanted), value.TypeName(v.Type))
+	}
+	for name, v := range value.Fields(slices.Clone(spec)) {
+		if err := x.setOption(name, v, lenient); err != nil {
+			return x, err
 		}
 	}
 	if x.Keys == nil {
@@ -98,8 +95,62 @@ func ParseIndex(spec bson.Raw) (x Index, err error) {
 	return x, nil
 }
 
-func isSimpleCollation(v value.Value) bool {
-	return v.Type == value.TypeDocument && value.Text(value.Get(v.Data, "locale")) == "simple"
+func (x *Index) setOption(name string, v value.Value, lenient bool) error {
+	wanted := v.Type
+	switch name {
+	case "key":
+		x.Keys, wanted = v.Data, value.TypeDocument
+	case "name":
+		x.Name, wanted = value.Text(v), value.TypeString
+	case "partialFilterExpression":
+		x.Partial, wanted = v.Data, value.TypeDocument
+	case "collation":
+		x.Collation, wanted = v.Data, value.TypeDocument
+	case "unique":
+		x.Unique = value.Truthy(v)
+	case "sparse":
+		x.Sparse = value.Truthy(v)
+	case "hidden":
+		x.Hidden = value.Truthy(v)
+		if x.Hidden {
+			wanted = value.TypeBool
+		}
+	case "expireAfterSeconds":
+		seconds, whole := value.Integer(v)
+		if x.ExpireAfterSeconds = &seconds; !whole {
+			wanted = value.TypeInt32
+		}
+	case "prepareUnique", "clustered", "weights", "wildcardProjection": // MongoDB does not ignore these
+		if value.Truthy(v) {
+			return cannotCreate(name, "this option is not supported")
+		}
+	default:
+		if !lenient && !slices.Contains(idleOptions, name) {
+			return value.Errorf(invalidIndexOption, name, "an index has no such option here")
+		}
+	}
+	if v.Type != wanted {
+		return value.Errorf(value.TypeMismatch, name, "it must be of type %s, not %s", value.TypeName(wanted), value.TypeName(v.Type))
+	}
+	return nil
+}
+
+// checkKind refuses the other kinds of index that MongoDB has. The name may be empty.
+func checkKind(keys bson.Raw, name string) error {
+	for dotted, v := range value.Fields(keys) {
+		kind := value.Text(v)
+		switch {
+		case kind == "text" || kind == "hashed":
+		case strings.HasPrefix(kind, "2d") || kind == "geoHaystack":
+			kind = "geospatial"
+		case strings.HasSuffix(dotted, "$**"):
+			kind = "wildcard"
+		default:
+			continue
+		}
+		return cannotCreate("key."+dotted, "%.200s is a %s index, which is not supported; the keys of an index are 1 or -1", cmp.Or(name, "this"), kind)
+	}
+	return nil
 }
 
 // Spec writes the index as MongoDB's listIndexes has it.
@@ -111,6 +162,9 @@ func (x Index) Spec() bson.Raw {
 	if x.Unique {
 		b.Add("unique", value.True)
 	}
+	if x.Hidden {
+		b.Add("hidden", value.True)
+	}
 	if x.Sparse {
 		b.Add("sparse", value.True)
 	}
@@ -119,6 +173,9 @@ func (x Index) Spec() bson.Raw {
 	}
 	if x.ExpireAfterSeconds != nil {
 		b.Add("expireAfterSeconds", value.Int(*x.ExpireAfterSeconds))
+	}
+	if x.Collation != nil {
+		b.Add("collation", value.Document(x.Collation))
 	}
 	return b.Raw()
 }
@@ -141,6 +198,17 @@ func compileIndex(given Index) (_ *index, err error) {
 	if x.fields, name, err = parseKeys(given.Keys); err != nil {
 		return nil, err
 	}
+	by, err := collation.Parse(given.Collation)
+	if err != nil {
+		return nil, err
+	}
+	if given.Collation != nil && value.Len(given.Collation) == 0 {
+		return nil, value.Errorf(value.BadValue, "collation", "it needs a locale")
+	}
+	x.Collation = by.Spec()
+	for i := range x.fields {
+		x.fields[i].Collation = by
+	}
 	if x.Name == "" {
 		x.Name = strings.Join(name, "_")
 	}
@@ -161,7 +229,7 @@ func compileIndex(given Index) (_ *index, err error) {
 	if err := checkDocument(x.Partial, "partialFilterExpression"); err != nil {
 		return nil, err
 	}
-	if x.partial, err = match.Compile(x.Partial); err != nil {
+	if x.partial, err = match.CompileIn(x.Partial, expr.Scope{Collation: by}); err != nil {
 		return nil, err
 	}
 	return x, plan.CheckPartial(x.partial)
@@ -172,12 +240,13 @@ func parseKeys(keys bson.Raw) (fields []indexkey.Field, name []string, err error
 	if err := checkDocument(keys, "key"); err != nil {
 		return nil, nil, err
 	}
+	if err := checkKind(keys, ""); err != nil {
+		return nil, nil, err
+	}
 	for dotted, v := range value.Fields(keys) {
 		place := "key." + dotted
 		path, err := value.ParseFieldPath(dotted, "")
 		switch {
-		case v.Type == value.TypeString || strings.HasSuffix(dotted, "$**"):
-			return nil, nil, cannotCreate(place, "text, hashed, geospatial and wildcard indexes are not supported; use 1 or -1")
 		case err != nil:
 			return nil, nil, cannotCreate(place, "%v", err)
 		case !value.IsNumber(v) || value.IsNaN(v) || value.Float(v) == 0:
@@ -202,6 +271,7 @@ func cannotCreate(place, format string, args ...any) error {
 
 func (c *collection) indexStatuses() []IndexStatus {
 	all := []IndexStatus{{Index: idIndex, State: "ready", Progress: 1, Entries: c.state.documents, Uses: c.cache.usesOf(0), Since: c.cache.since}}
+	all[0].Collation = c.definition.Collation
 	for i, x := range c.definition.indexes {
 		counters := &c.state.indexes[i]
 		status := IndexStatus{

@@ -16,6 +16,9 @@ import (
 // indexBuildAborted is MongoDB's code for a build whose index was dropped.
 const indexBuildAborted = 276
 
+// ambiguousIndexKeys is MongoDB's code for keys that several indexes have.
+const ambiguousIndexKeys = 181
+
 // Created says what CreateIndexes did.
 type Created struct {
 	// Names has one name for each index that was asked for.
@@ -31,18 +34,18 @@ type Created struct {
 // or when ctx ends, Run builds them, and a failed one stays listed with its error.
 func (s *Store) CreateIndexes(ctx context.Context, name string, indexes []Index, wait bool) (Created, error) {
 	var created Created
-	wanted := make([]*index, len(indexes))
-	for i, given := range indexes {
-		var err error
-		if wanted[i], err = compileIndex(given); err != nil {
-			return created, err
-		}
-	}
 	var added []uint32
 	err := s.Transact(ctx, name, func(w *Writer) error {
 		d := w.definition.edit()
 		created = Created{Before: len(d.Indexes) + 1, NewCollection: w.creates}
-		for _, x := range wanted {
+		for _, given := range indexes {
+			if given.Collation == nil {
+				given.Collation = d.Collation
+			}
+			x, err := compileIndex(given)
+			if err != nil {
+				return err
+			}
 			known, err := w.addIndex(&d, x)
 			if err != nil {
 				return err
@@ -70,19 +73,23 @@ func (s *Store) CreateIndexes(ctx context.Context, name string, indexes []Index,
 // addIndex adds an index to d unless it is there, and returns its name.
 func (w *Writer) addIndex(d *declaration, x *index) (string, error) {
 	if idIndex.isNamedBy(value.Document(x.Keys)) {
-		if x.Sparse || x.Partial != nil {
-			return "", value.Errorf(invalidIndexOption, "key", "the index of _id is neither sparse nor partial")
+		if x.Sparse || x.Partial != nil || x.Hidden {
+			return "", value.Errorf(invalidIndexOption, "key", "the index of _id is not sparse, partial or hidden")
+		}
+		if !bytes.Equal(x.Collation, d.Collation) {
+			return "", value.Errorf(value.BadValue, "collation", "the index of _id has the collation of its collection")
 		}
 		return idIndex.Name, nil
 	}
 	d.Indexes = slices.DeleteFunc(d.Indexes, func(old declaredIndex) bool { return old.Failure != nil && old.Name == x.Name })
 	for _, old := range append([]declaredIndex{{Index: idIndex}}, d.Indexes...) {
-		same := old.isNamedBy(value.Document(x.Keys)) && old.Unique == x.Unique && old.Sparse == x.Sparse && bytes.Equal(old.Partial, x.Partial)
+		same := old.isNamedBy(value.Document(x.Keys)) && old.Unique == x.Unique && old.Sparse == x.Sparse &&
+			bytes.Equal(old.Partial, x.Partial) && bytes.Equal(old.Collation, x.Collation)
 		switch {
-		case same && old.Name == x.Name && reflect.DeepEqual(old.ExpireAfterSeconds, x.ExpireAfterSeconds):
+		case same && old.Name == x.Name && old.Hidden == x.Hidden && reflect.DeepEqual(old.ExpireAfterSeconds, x.ExpireAfterSeconds):
 			return x.Name, nil
 		case same && old.Failure == nil:
-			return "", value.Errorf(value.IndexOptionsConflict, "", "an equivalent index exists with another name or time to live: %s", cutJSON(old.Spec()))
+			return "", value.Errorf(value.IndexOptionsConflict, "", "an equivalent index exists with another name, time to live or value of hidden: %s", cutJSON(old.Spec()))
 		case old.Name == x.Name:
 			return "", value.Errorf(value.IndexKeySpecsConflict, "", "an index with this name has other keys or options: %s", cutJSON(old.Spec()))
 		}
@@ -92,6 +99,16 @@ func (w *Writer) addIndex(d *declaration, x *index) (string, error) {
 		return "", cannotCreate("", "a collection has at most %d indexes", IndexesMax)
 	case x.Unique && slices.ContainsFunc(w.definition.migrations, x.changedBy):
 		return "", cannotCreate("unique", "a running migration changes the fields of %s; create it when that has ended", x.Name)
+	}
+	if x.Collation != nil {
+		if err := w.useCollation(d); err != nil {
+			return "", err
+		}
+	}
+	if x.Hidden {
+		if err := w.extend("a hidden index"); err != nil {
+			return "", err
+		}
 	}
 	d.LastIndex++
 	declared := declaredIndex{ID: d.LastIndex, Index: x.Index}
@@ -170,6 +187,33 @@ func (s *Store) SetExpiry(ctx context.Context, name string, which bson.RawValue,
 	})
 }
 
+// SetHidden hides an index from queries, or shows it again. It reports whether it was hidden.
+func (s *Store) SetHidden(ctx context.Context, name string, which bson.RawValue, hidden bool) (was bool, err error) {
+	if err := checkValue(which, "index"); err != nil {
+		return false, err
+	}
+	if idIndex.isNamedBy(value.FromRaw(which)) {
+		return false, value.Errorf(value.BadValue, "index", "the index of _id cannot be hidden")
+	}
+	err = s.transactExisting(ctx, name, func(w *Writer) error {
+		at, err := w.findIndex(value.FromRaw(which))
+		if err != nil {
+			return err
+		}
+		d := w.definition.edit()
+		was = d.Indexes[at].Hidden
+		if was == hidden {
+			return nil
+		}
+		if err := w.extend("a hidden index"); err != nil {
+			return err
+		}
+		d.Indexes[at].Hidden = hidden
+		return w.declare(d)
+	})
+	return was, err
+}
+
 func (w *Writer) findIndex(which value.Value) (int, error) {
 	named := func(x declaredIndex) bool { return x.isNamedBy(which) }
 	at := slices.IndexFunc(w.definition.Indexes, named)
@@ -179,7 +223,7 @@ func (w *Writer) findIndex(which value.Value) (int, error) {
 	case at < 0:
 		return 0, value.Errorf(value.IndexNotFound, "index", "index not found: %s has none with the name or keys %s", w.name, value.Brief(which))
 	case slices.ContainsFunc(w.definition.Indexes[at+1:], named):
-		return 0, value.Errorf(value.BadValue, "index", "several indexes have the keys %s; give the name", value.Brief(which))
+		return 0, value.Errorf(ambiguousIndexKeys, "index", "several indexes have the keys %s; give the name", value.Brief(which))
 	}
 	return at, nil
 }
@@ -203,6 +247,9 @@ func (w *Writer) deleteEntries(position int) {
 
 // build adds the entries of the next documents to an index.
 func (w *Writer) build(ctx context.Context, position int) error {
+	if w.definition.foreign != nil {
+		return w.definition.foreign
+	}
 	x, d := w.definition.indexes[position], w.definition.edit()
 	var edit indexEdit
 	progress, ended, err := w.advance(ctx, *x.Build, func(id []byte, stored Document) error {

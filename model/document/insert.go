@@ -14,7 +14,7 @@ import (
 const (
 	idName = "_id"
 	// idBytesMax bounds an _id, which each index entry repeats.
-	idBytesMax  = 4 << 10
+	idBytesMax  = 16 << 10
 	warningsMax = 100
 )
 
@@ -76,7 +76,7 @@ func (w *Writer) insertFrom(documents []bson.Raw, next int, o WriteOptions, resu
 		body, id, err := w.identify(documents[next])
 		var warning error
 		if err == nil {
-			key = indexkey.Append(key[:0], id)
+			key = indexkey.AppendCollated(key[:0], id, false, w.definition.collation)
 			_, warning, err = w.insert(key, body, o)
 		}
 		switch {
@@ -147,13 +147,16 @@ func checkID(id value.Value) error {
 
 // insert adds a document that identify has returned.
 func (w *Writer) insert(id []byte, body bson.Raw, o WriteOptions) (version uint64, warning, err error) {
+	_, given := value.First(body)
 	existing, err := w.stored(id)
 	if existing.Body != nil || errors.Is(err, kv.ErrCorrupt) { // a damaged document keeps its id
-		_, given := value.First(body)
 		return 0, nil, duplicate(w.name, idIndex, value.Field(idName, given).Data)
 	}
 	if err == nil {
 		warning, err = w.validate(nil, body, o)
+	}
+	if err == nil && len(given.Data) > shortIDBytesMax {
+		err = w.extend("an _id of more than 4 KiB")
 	}
 	d := Document{body, w.nextVersion()}
 	if err == nil {

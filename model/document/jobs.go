@@ -88,6 +88,9 @@ func (s *Store) step(ctx context.Context, name string) (more bool) {
 			return changeLog(w.id).Trim(w.tx, w.now, s.changeLimits())
 		}))
 	}
+	if d.foreign != nil {
+		return false
+	}
 	if c.uncounted || len(d.Pending) > 0 || slices.ContainsFunc(d.indexes, isBuilding) {
 		more = s.report("build or migrate", name, s.transactExisting(ctx, name, func(w *Writer) error { return w.continueWork(ctx) }))
 	}
@@ -122,7 +125,9 @@ func (s *Store) expire(ctx context.Context, name string, known *cache, x *index)
 		filter = value.Field("$and", value.Array(filter, value.Document(x.Partial)))
 	}
 	writes := []Write{{Filter: filter.Data, Delete: true, Many: true}}
-	st, err := compileWrite(writes[0], WriteOptions{}, s.scope(nil))
+	scope := s.scope(nil)
+	scope.Collation = x.fields[0].Collation
+	st, err := compileWrite(writes[0], WriteOptions{}, scope)
 	if err != nil {
 		return false, err
 	}

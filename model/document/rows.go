@@ -17,6 +17,7 @@ import (
 
 // The rows of the family, numbers in keys big-endian:
 //
+//	J | 'e'                                   nothing: extend.go
 //	J | 'f' | database | 0 | number u64       a drop or a rename: departures.go
 //	J | 'g' | id u64                          a dropped collection: u64 time in ms
 //	J | 'l'                                   u64 last id
@@ -152,6 +153,8 @@ func CheckRow(key, row []byte) (err error) {
 		_, err = decodeNumber(row)
 	case key[1] == kindDeparture:
 		err = decodeRecord(row, &departure{})
+	case string(key) == keyspace.DocumentsExtendedKey && len(row) > 0:
+		err = fmt.Errorf("%w: the marker of format 7 is not empty", kv.ErrCorrupt)
 	case key[1] == kindCollection:
 		err = checkCollectionRow(key[prefixBytes], key[prefixBytes+1:], row)
 	}
@@ -165,7 +168,8 @@ func checkCollectionRow(kind byte, rest, row []byte) (err error) {
 		if d, err = decodeDocument(row); err == nil {
 			err = asDamage(value.Validate(d.Body))
 		}
-		if err == nil && !slices.Equal(rest, indexkey.Append(nil, value.Get(d.Body, idName))) {
+		id := value.Get(d.Body, idName) // only Verify knows the collection's collation
+		if err == nil && !slices.Equal(rest, indexkey.Append(nil, id)) && !indexkey.MayBeCollated(rest, id) {
 			err = fmt.Errorf("%w: the key is not that of the document's _id", kv.ErrCorrupt)
 		}
 	case kindIndex:

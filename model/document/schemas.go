@@ -29,6 +29,8 @@ type Schema struct {
 	Warn bool `json:"warn" bson:"warn"`
 	// Moderate lets a document that was invalid be updated to another invalid one.
 	Moderate bool `json:"moderate" bson:"moderate"`
+	// Off keeps the validator, and checks nothing.
+	Off bool `json:"off,omitempty" bson:"off,omitempty"`
 	// Migration is an update pipeline for the documents that exist.
 	Migration []bson.Raw `json:"migration,omitempty" bson:"migration,omitempty"`
 	Time      time.Time  `json:"time" bson:"time"`
@@ -65,6 +67,11 @@ func (s *Store) SetSchema(ctx context.Context, name string, given Schema) (uint3
 		}
 		if d.Schema = &next; migration != nil && w.state.documents > 0 {
 			if err := w.addMigration(&d, migration); err != nil {
+				return err
+			}
+		}
+		if next.Off {
+			if err := w.extend("this schema"); err != nil {
 				return err
 			}
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
-	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/project"
 	"github.com/varve-db/varve/model/document/update"
@@ -30,6 +30,15 @@ type statement struct {
 	result Result
 	ids    [][]byte // of matching documents that are still to be written
 	large  bool     // it matches too many for one transaction, and has written none
+}
+
+// compile compiles a write with its variables, under its collation or that of the collection.
+func (w *Writer) compile(ctx context.Context, write Write, o WriteOptions) (*statement, error) {
+	scope, err := w.scopeFor(w.store.scope(ctx.Err), write.Collation, write.Let)
+	if err != nil {
+		return nil, err
+	}
+	return compileWrite(write, o, scope)
 }
 
 func compileWrite(w Write, o WriteOptions, scope expr.Scope) (*statement, error) {
@@ -94,7 +103,7 @@ func (w *Writer) run(ctx context.Context, st *statement, limit int) error {
 
 // find lists the ids that a statement may write.
 func (w *Writer) find(ctx context.Context, st *statement, limit int) error {
-	if id := st.query.onlyID(); id != nil {
+	if id := w.onlyID(&st.query); id != nil {
 		st.ids = [][]byte{id}
 		return nil
 	}
@@ -150,7 +159,7 @@ func (w *Writer) modify(ctx context.Context, st *statement, id []byte) error {
 	}
 	var after bson.Raw
 	if !st.Delete {
-		if after, err = st.updated(id, current.Body); err != nil {
+		if after, err = st.updated(current.Body); err != nil {
 			return err
 		}
 	}
@@ -204,7 +213,7 @@ func (w *Writer) modifyDamaged(ctx context.Context, st *statement, id []byte, da
 		return err
 	}
 	switch {
-	case st.query.onlyID() == nil:
+	case w.onlyID(&st.query) == nil:
 		return nil
 	case st.If != Condition{} || !st.Delete && (!st.Upsert || !st.update.IsReplacement()):
 		return value.Errorf(value.InternalError, "", "the document is damaged: delete it, or replace it with upsert and without a condition")
@@ -222,13 +231,13 @@ func (w *Writer) modifyDamaged(ctx context.Context, st *statement, id []byte, da
 }
 
 // updated applies the update, and checks what the store relies on.
-func (st *statement) updated(id []byte, before bson.Raw) (bson.Raw, error) {
+func (st *statement) updated(before bson.Raw) (bson.Raw, error) {
 	after, err := st.update.Apply(before, st.query.filter)
 	if err != nil {
 		return nil, err
 	}
 	given := value.Get(after, idName)
-	if given.Type == value.TypeMissing || !bytes.Equal(indexkey.Append(nil, given), id) {
+	if given.Type == value.TypeMissing || !value.Equal(given, value.Get(before, idName)) {
 		return nil, value.Errorf(value.ImmutableField, "update", "it would change the immutable field _id")
 	}
 	if first, _ := value.First(after); first != idName {
@@ -261,7 +270,7 @@ func (w *Writer) upsert(st *statement) error {
 	if err != nil {
 		return err
 	}
-	version, warning, err := w.insert(indexkey.Append(nil, id), body, st.options)
+	version, warning, err := w.insert(w.idKey(id), body, st.options)
 	if err == nil {
 		st.result = Result{UpsertedID: value.ToRaw(id), Document: image, Version: version, Warning: warning}
 	}
@@ -269,7 +278,7 @@ func (w *Writer) upsert(st *statement) error {
 }
 
 // onlyID returns the key of the id if the query asks for nothing but one id.
-func (q *query) onlyID() []byte {
+func (c *collection) onlyID(q *query) []byte {
 	if q.filter == nil || len(q.filter.Root.Children) != 1 || q.hint.Type != value.TypeMissing {
 		return nil
 	}
@@ -277,5 +286,8 @@ func (q *query) onlyID() []byte {
 	if n.Op != match.Eq || len(n.Path) != 1 || n.Path[0] != idName {
 		return nil
 	}
-	return indexkey.Append(nil, n.Operand)
+	if !q.collation.Same(c.definition.collation) && collation.Affects(n.Operand) {
+		return nil
+	}
+	return c.idKey(n.Operand)
 }

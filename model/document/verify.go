@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/indexkey"
+	"github.com/varve-db/varve/model/document/value"
 )
 
 // Verification is the result of Verify.
@@ -64,6 +65,7 @@ func (s *Store) Verify(ctx context.Context, name string) (Verification, error) {
 	}
 	complain(want.damaged > 0, "documents are damaged in %d places", want.damaged)
 	complain(damaged > 0, "indexes are damaged in %d places", damaged)
+	complain(c.definition.foreign != nil, "%v", c.definition.foreign)
 	complain(c.undefined != nil, "the definition is damaged")
 	complain(c.state.documents != want.state.documents || c.state.bytes != want.state.bytes,
 		"the counters say %d documents of %d bytes, but there are %d of %d", c.state.documents, c.state.bytes, want.state.documents, want.state.bytes)
@@ -106,6 +108,9 @@ func (c *collection) rebuild(ctx context.Context) (r rebuilt, err error) {
 		r.state.bytes += int64(len(d.Body))
 		r.state.version = max(r.state.version, d.Version)
 		r.state.raiseCeiling(id)
+		if _, given := value.First(d.Body); c.definition.collation != nil && len(r.problems) == 0 && !bytes.Equal(id, c.idKey(given)) {
+			r.problems = append(r.problems, fmt.Sprintf("the document %s lies under another key", value.Brief(given)))
+		}
 		for i, x := range c.definition.indexes {
 			if !x.covers(id) {
 				continue

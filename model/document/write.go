@@ -86,7 +86,7 @@ func (s *Store) Write(ctx context.Context, name string, w Write) (Result, error)
 
 // Write runs one write within the transaction, however many documents it changes.
 func (w *Writer) Write(ctx context.Context, write Write, o WriteOptions) (Result, error) {
-	st, err := compileWrite(write, o, w.store.scope(ctx.Err))
+	st, err := w.compile(ctx, write, o)
 	if err != nil {
 		return Result{}, err
 	}
@@ -168,7 +168,7 @@ func (b *bulk) tighten(err error) bool {
 // runSome runs the next writes in one transaction. The last one may stay open.
 func (b *bulk) runSome(ctx context.Context, w *Writer) (results []Result, open *statement, err error) {
 	for results = b.results; !b.done(results) && !w.full() && len(results)-len(b.results) < b.step; {
-		st, err := compileWrite(b.writes[len(results)], b.options, b.store.scope(ctx.Err))
+		st, err := w.compile(ctx, b.writes[len(results)], b.options)
 		if err != nil {
 			results = append(results, Result{Err: err})
 			continue

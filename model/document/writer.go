@@ -57,6 +57,9 @@ func (w *Writer) nextVersion() uint64 {
 // replace changes the row of an id and its index entries. A nil body is no document. If it
 // returns an error it has written nothing.
 func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
+	if w.definition.foreign != nil {
+		return w.definition.foreign
+	}
 	if w.edits == nil {
 		w.edits = make([]indexEdit, len(w.definition.indexes))
 	}
@@ -109,8 +112,8 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 		return value.At(err, "index "+x.Name)
 	}
 	e.removed, e.added = withoutCommon(e.removed, e.added)
-	if !x.Unique {
-		return nil
+	if err := w.extendForEntries(e.added, id); err != nil || !x.Unique {
+		return err
 	}
 	for _, entry := range e.added {
 		w.key, _ = x.appendRow(append(w.key[:0], e.prefix...), entry, id)
@@ -165,7 +168,7 @@ func (x *index) values(doc bson.Raw, entry []byte) bson.Raw {
 	for _, f := range x.fields {
 		n, found := indexkey.Length(entry, f.Descending), value.Null
 		f.Path.Keys(doc, func(one value.Found) bool {
-			if one.Value.Type != value.TypeMissing && bytes.Equal(indexkey.AppendDirected(nil, one.Value, f.Descending), entry[:n]) {
+			if one.Value.Type != value.TypeMissing && bytes.Equal(f.Append(nil, one.Value), entry[:n]) {
 				found = one.Value
 			}
 			return true
@@ -179,7 +182,7 @@ func (x *index) values(doc bson.Raw, entry []byte) bson.Raw {
 // validate checks a document against the schema. before is nil for a new one.
 func (w *Writer) validate(before, after bson.Raw, o WriteOptions) (warning, err error) {
 	declared := w.definition.Schema
-	if declared == nil || o.SkipValidation {
+	if declared == nil || declared.Off || o.SkipValidation {
 		return nil, nil
 	}
 	validator, err := w.definition.validator()

@@ -59,6 +59,9 @@ func (m *Member) UseViews() error { return m.useLevel(viewLevel) }
 // UseExtended is UseFleet for extendedLevel.
 func (m *Member) UseExtended() error { return m.useLevel(extendedLevel) }
 
+// UseDocuments is UseFleet for documentsLevel.
+func (m *Member) UseDocuments() error { return m.useLevel(documentsLevel) }
+
 func (m *Member) useLevel(needed uint32) error {
 	err := m.fleetHas(needed)
 	if err == nil {
@@ -139,6 +142,9 @@ func (m *Member) readFleet() {
 	}
 	m.keys.levels.fleet.stored.Store(&stored)
 	m.keys.levels.fleet.used.Store(stored.Used)
+	if _, err := m.store.Get([]byte(keyspace.DocumentsExtendedKey)); err == nil { // from a single node or a backup
+		m.keys.levels.fleet.raise(documentsLevel)
+	}
 }
 
 // keepFleet brings the row up to date. After an error the next call tries again.

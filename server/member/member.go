@@ -239,8 +239,9 @@ const (
 	regionLevel = 8 // regions, and keyspaces with copies
 	viewLevel   = 9 // saved views
 
-	extendedLevel = 10 // the effects and rows of memory keyspaces that need format 6
-	level         = extendedLevel
+	extendedLevel  = 10 // the effects and rows of memory keyspaces that need format 6
+	documentsLevel = 11 // the rows of collections that need format 7
+	level          = documentsLevel
 )
 
 // Drive runs the logs until ctx ends, or the store fails.

@@ -12,7 +12,7 @@ import (
 // An encoded value is a tag and a body. Types that compare with each other share a tag.
 //
 //	number     see number.go
-//	string     as keyspace.AppendString writes it
+//	string     as keyspace.AppendString writes it; under a collation FF, and then its key so
 //	document   for each field: tag, name, 00, body; then 00
 //	array      for each element: tag, body; then 00
 //	binary     length u32, subtype, bytes
@@ -39,6 +39,14 @@ const (
 	TagScopedCode
 	TagMaxKey
 )
+
+// collatedMark begins a collation's key. No UTF-8 has this byte.
+const collatedMark = 0xFF
+
+// MayBeCollated reports whether key could be the ascending encoding of v under some collation.
+func MayBeCollated(key []byte, v value.Value) bool {
+	return collation.Affects(v) && Length(key, false) == len(key) && key[0] == Tag(v.Type) && bytes.IndexByte(key, collatedMark) > 0
+}
 
 // Tag returns the first byte of the encodings of a type. A missing value counts as null.
 func Tag(t value.Type) byte {
@@ -87,7 +95,8 @@ func appendBody(dst []byte, t value.Type, data []byte, c *collation.Collation) [
 		return appendNumber(dst, t, data)
 	case TagString, TagCode:
 		if c != nil && t != value.TypeJavaScript {
-			return appendText(dst, c.AppendKey(nil, value.Text(value.Value{Type: t, Data: data})))
+			var key [256]byte
+			return appendText(append(dst, collatedMark), c.AppendKey(key[:0], value.Text(value.Value{Type: t, Data: data})))
 		}
 		return appendText(dst, data[4:len(data)-1])
 	case TagDocument, TagArray:

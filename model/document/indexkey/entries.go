@@ -13,7 +13,7 @@ import (
 const (
 	FieldsMax       = 32
 	PathDepthMax    = 32
-	EntryBytesMax   = 32 << 10
+	EntryBytesMax   = 256 << 10
 	EntriesBytesMax = 16 << 20
 
 	// entryOverhead is what an entry counts for besides its values and the document's id.
