@@ -19,7 +19,7 @@ func TestIndexSpecsAreChecked(t *testing.T) {
 		"{'key':{'a.$**':1}}":                          value.CannotCreateIndex,
 		"{'key':{'a..b':1}}":                           value.CannotCreateIndex,
 		"{'key':{'a':0}}":                              value.CannotCreateIndex,
-		"{'key':{'a':1},'weights':{}}":                 invalidIndexOption,
+		"{'key':{'a':1},'safe':true}":                  invalidIndexOption,
 		"{'key':7}":                                    value.TypeMismatch,
 		"{'name':'a'}":                                 value.FailedToParse,
 		"{'key':{'a':1,'b':-1},'name':'other'}":        value.IndexOptionsConflict,
@@ -66,7 +66,7 @@ func TestDocumentsThatAnIndexCannotHoldAreRefusedWhole(t *testing.T) {
 	f := newFixture(t)
 	f.index("{'n':1}", "{'a':1,'b':1}")
 	wantCode(t, f.refused("{'n':1,'a':[1],'b':[2]}"), value.CannotIndexParallelArrays)
-	wantCode(t, f.refused("{'n':1,'a':'"+strings.Repeat("x", 40<<10)+"'}"), 17280)
+	wantCode(t, f.refused("{'n':1,'a':'"+strings.Repeat("x", 300<<10)+"'}"), 17280)
 	wantEqual(t, "entries", f.verify().Entries, 0)
 }
 

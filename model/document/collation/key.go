@@ -17,7 +17,7 @@ const Tables = "1/cldr-" + collate.CLDRVersion + "/unicode-" + collate.UnicodeVe
 //
 //	letters      2 bytes each, the first from 02; 3 bytes from 82
 //	accents      1 byte each; 2 bytes from E0                        strength 2
-//	case         02 or 03 for each                                   caseLevel
+//	case         02 or 04 for each                                   caseLevel
 //	variants     1 byte each                                         strength 3
 //	punctuation  as x/text writes it                                 strength 4, if shifted
 //	the text     decomposed                                          strength 5
@@ -40,7 +40,6 @@ func (c *Collation) AppendKey(dst []byte, text string) []byte {
 		pool = &c.table.shifted
 	}
 	w := pool.Get().(*weigher)
-	w.table = c.table
 	w.weigh(c, text)
 	dst = append(dst, w.primaries...)
 	if c.strength >= 2 {
@@ -107,16 +106,19 @@ func (c *Collation) appendVariants(dst, tertiaries []byte) []byte {
 	return dst
 }
 
-// caseRank returns 0 for the case that comes first, and 1 for the other.
+// caseRank returns 0 for the case that comes first, 2 for the other, and 1 for a mix.
 func (c *Collation) caseRank(tertiary byte) byte {
 	upper := tertiary >= 0x08 && tertiary <= 0x0C || tertiary == 0x0E || tertiary == 0x11 || tertiary == 0x12 || tertiary == 0x1D
 	if c.language.upperFirst { // the Danish table counts å Å aa Aa AA from 2
-		upper = upper || tertiary == 3 || tertiary == 5 || tertiary == 6
+		if tertiary == 5 {
+			return 1
+		}
+		upper = upper || tertiary == 3 || tertiary == 6
 	}
 	if upper == (c.caseFirst == "upper") {
 		return 0
 	}
-	return 1
+	return 2
 }
 
 // appendDecomposed leaves unknown characters as they are.

@@ -1,11 +1,13 @@
 package collation
 
 import (
+	"cmp"
 	"strings"
 	"sync"
 
 	"golang.org/x/text/collate"
 	"golang.org/x/text/language"
+	"golang.org/x/text/unicode/norm"
 )
 
 // script is the first letter of a script, and that of the next one in Unicode's order.
@@ -16,51 +18,49 @@ var (
 	greek    = script{"α", "ⲁ"}
 	cyrillic = script{"а", "ⰰ"}
 	georgian = script{"ა", "ա"}
-	armenian = script{"ա", "א"}
 	hebrew   = script{"א", "\U00010900"}
-	arabic   = script{"ء", "ܐ"}
-	indic    = script{"ॐ", "ꫲ"}
-	thai     = script{"ก", "ໞ"}
-	hangul   = script{"ᄀ", "ぁ"}
-	kana     = script{"ぁ", "ㄅ"}
 )
+
+// accentedCyrillic are letters of their own to x/text, and letters with an accent to MongoDB.
+const accentedCyrillic = "ѓїќўѷӑӓӗӛӝӟӥӧӫӭӱӳӵӹ"
 
 // rules say how a language differs from Unicode's order.
 type rules struct {
 	// tailored is set if it takes its own table of x/text.
 	tailored bool
+	// tag names that table, if the name of the locale does not.
+	tag string
 	// first has the scripts that come before all others. The tables of x/text lack that.
 	first []script
-	// letters has its Cyrillic letters that other languages read as a letter with an accent.
-	letters string
+	// letters has its exceptions from accentedCyrillic, and accented its additions.
+	letters, accented string
+	// clashing has characters whose weights its table also gives to other letters.
+	clashing string
 	// These are the defaults of options.
 	normalization, backwards, upperFirst bool
 }
 
 // locales has the languages that agree with MongoDB on their alphabets, by MongoDB's names.
 var locales = listLocales(map[string]rules{
-	"ca cy de de_AT en en_US fr ga id it lb ms nl pt sw zu":                                             {},
-	"af cs de@collation=phonebook eo es et fi fil fo hu is lt lv nb nn pl ro sk sl sq sv tr zh zh_Hant": {tailored: true},
-	"az bs hr sr_Latn": {tailored: true, first: []script{latin, cyrillic}},
-	"bg ru":            {first: []script{cyrillic}},
-	"be":               {tailored: true, first: []script{cyrillic}, letters: "ёў"},
-	"kk":               {tailored: true, first: []script{cyrillic}, letters: "ё"},
-	"mk":               {tailored: true, first: []script{cyrillic}, letters: "ѓќ"},
-	"sr":               {tailored: true, first: []script{cyrillic}},
-	"uk":               {tailored: true, first: []script{cyrillic}, letters: "ї"},
-	"ar":               {tailored: true, first: []script{arabic}},
-	"fa":               {tailored: true, first: []script{arabic}, normalization: true},
-	"da":               {tailored: true, upperFirst: true},
-	"el":               {first: []script{greek}, normalization: true},
-	"fr_CA":            {backwards: true},
-	"he":               {tailored: true, first: []script{hebrew}, normalization: true},
-	"hi":               {tailored: true, first: []script{indic}, normalization: true},
-	"hy":               {tailored: true, first: []script{armenian}},
-	"ka":               {first: []script{georgian}},
-	"ko":               {tailored: true, first: []script{hangul}},
-	"ja":               {tailored: true, first: []script{latin, kana}},
-	"th":               {tailored: true, first: []script{thai}},
-	"vi":               {tailored: true, normalization: true},
+	"ca de de_AT en en_US fr ga id it lb ms nl pt sw zu": {},
+	"af cs eo es fi fil fo hu lt pl ro sk sl sq sv":      {tailored: true},
+
+	"be":                     {tailored: true, first: []script{cyrillic}, letters: "ў"},
+	"bg ru":                  {first: []script{cyrillic}},
+	"bs hr sr_Latn":          {tailored: true, tag: "hr", first: []script{latin, cyrillic}},
+	"da":                     {tailored: true, accented: "ę", upperFirst: true},
+	"de@collation=phonebook": {tailored: true, tag: "de-u-co-phonebk"},
+	"el":                     {first: []script{greek}, normalization: true},
+	"fr_CA":                  {backwards: true},
+	"he":                     {tailored: true, first: []script{hebrew}, normalization: true},
+	"is":                     {tailored: true, clashing: "ᵼᴕᵿ"},
+	"ka":                     {first: []script{georgian}},
+	"kk":                     {tailored: true, first: []script{cyrillic}},
+	"mk":                     {first: []script{cyrillic}, letters: "ѓќ", accented: "й"},
+	"nb nn":                  {tailored: true, tag: "nn"},
+	"sr":                     {first: []script{cyrillic}, accented: "й"},
+	"tr":                     {tailored: true, clashing: "ʽ"},
+	"uk":                     {tailored: true, first: []script{cyrillic}, letters: "ї"},
 })
 
 // locale is a language with its table, which is prepared at its first use.
@@ -86,6 +86,8 @@ type table struct {
 	// These are primary weights: of the last symbol before the digits, and of the first letter.
 	beforeDigits, firstLetter uint32
 	first                     []span
+	// apart has the lowercase letters and accents that must not be weighed as one.
+	apart map[[2]rune]bool
 	// ascii has the primary weights of those characters. It is zero in a tailored table.
 	ascii [128]uint32
 }
@@ -96,12 +98,15 @@ type span struct{ from, to uint32 }
 func newTable(name string, r rules) *table {
 	tag := language.Und
 	if r.tailored {
-		tag = language.Make(strings.Replace(name, "@collation=phonebook", "-u-co-phonebk", 1))
+		tag = language.Make(cmp.Or(r.tag, name))
 	}
-	t := &table{}
-	t.plain.New = func() any { return &weigher{collator: collate.New(tag)} }
+	t := &table{apart: map[[2]rune]bool{}}
+	for _, letter := range accentedCyrillic + r.accented {
+		t.apart[[2]rune([]rune(norm.NFD.String(string(letter))))] = !strings.ContainsRune(r.letters, letter)
+	}
+	t.plain.New = func() any { return &weigher{table: t, collator: collate.New(tag)} }
 	t.shifted.New = func() any {
-		return &weigher{collator: collate.New(tag, collate.OptionsFromTag(language.Make("und-u-ka-shifted-ks-level4")))}
+		return &weigher{table: t, collator: collate.New(tag, collate.OptionsFromTag(language.Make("und-u-ka-shifted-ks-level4")))}
 	}
 	w := t.plain.Get().(*weigher)
 	defer t.plain.Put(w)

@@ -58,44 +58,45 @@ func (w *weigher) weigh(c *Collation, text string) {
 		switch {
 		case c.numeric && digit(r) >= 0:
 			size = w.addNumber(text)
-		case !isKnown(r):
+		case !c.language.weighs(r):
 			w.addUnknown(r)
 		default:
-			size = strings.IndexFunc(text, func(r rune) bool { return !isKnown(r) || c.numeric && digit(r) >= 0 })
+			size = strings.IndexFunc(text, func(r rune) bool { return !c.language.weighs(r) || c.numeric && digit(r) >= 0 })
 			if size < 0 {
 				size = len(text)
 			}
-			w.addText(text[:size], c.language.letters)
+			w.addText(text[:size])
 		}
 		text = text[size:]
 	}
 }
 
+// weighs reports whether the language's table has sound weights for a character.
+func (l *locale) weighs(r rune) bool {
+	return r < utf8.RuneSelf || isKnown(r) && !strings.ContainsRune(l.clashing, r)
+}
+
+// isKnown leaves out three characters whose weights Unicode has changed since.
 func isKnown(r rune) bool {
 	return r < 0x378 || r != utf8.RuneError && r != 0x180E && r != 0x108D && unicode.Is(known, r)
 }
 
-// addText weighs known characters. The tables take many Cyrillic letters with an accent for letters
-// of their own, so it parts those, unless they are й or among letters.
-func (w *weigher) addText(text, letters string) {
-	w.text = norm.NFC.AppendString(w.text[:0], text)
-	rest := w.text
-	for {
-		at := bytes.IndexFunc(rest, func(r rune) bool { return isAccentedCyrillic(r) && !strings.ContainsRune(letters, unicode.ToLower(r)) })
-		if at < 0 {
-			w.add(rest)
-			return
+// addText weighs known characters.
+func (w *weigher) addText(text string) {
+	w.text = norm.NFD.AppendString(w.text[:0], text)
+	start := 0
+	for at, b := range w.text {
+		if b != 0xCC { // with which the accents of table.apart begin
+			continue
 		}
-		parts := norm.NFD.Properties(rest[at:]).Decomposition()
-		w.add(rest[:at])
-		w.add(parts[:2])
-		rest = rest[at:]
-		copy(rest, parts[2:]) // the accent has two bytes, as the letter had
+		letter, _ := utf8.DecodeLastRune(w.text[:at])
+		accent, _ := utf8.DecodeRune(w.text[at:])
+		if w.table.apart[[2]rune{unicode.ToLower(letter), accent}] {
+			w.add(w.text[start:at])
+			start = at
+		}
 	}
-}
-
-func isAccentedCyrillic(r rune) bool {
-	return r >= 0x400 && r <= 0x4FF && (r < 'А' || r > 'я') && strings.ContainsRune("ѓїќўѷӑӓӗӛӝӟӥӧӫӭӱӳӵӹ", unicode.ToLower(r))
+	w.add(w.text[start:])
 }
 
 // add takes the key of x/text apart:
