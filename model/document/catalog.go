@@ -61,11 +61,18 @@ func CheckName(name string) error {
 }
 
 // Create creates an empty collection. Writes do that by themselves.
-func (s *Store) Create(ctx context.Context, name string) error { return s.CreateWith(ctx, name, nil) }
+func (s *Store) Create(ctx context.Context, name string) error {
+	return s.CreateWith(ctx, name, nil, nil)
+}
 
-// CreateWith is Create with a default collation, which also tells the collection's ids apart.
-func (s *Store) CreateWith(ctx context.Context, name string, collated bson.Raw) error {
+// CreateWith is Create with a default collation, which also tells the collection's ids apart, and
+// with a first schema. Each may be nil.
+func (s *Store) CreateWith(ctx context.Context, name string, collated bson.Raw, first *Schema) error {
 	by, err := collation.Parse(collated)
+	if err == nil && first != nil {
+		first = new(*first)
+		_, err = first.compile(s.options.Now())
+	}
 	if err != nil {
 		return err
 	}
@@ -76,6 +83,11 @@ func (s *Store) CreateWith(ctx context.Context, name string, collated bson.Raw) 
 		d := declaration{Collation: by.Spec()}
 		if by != nil {
 			if err := w.useCollation(&d); err != nil {
+				return err
+			}
+		}
+		if first != nil {
+			if err := w.addSchema(&d, *first, nil); err != nil {
 				return err
 			}
 		}

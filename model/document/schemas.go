@@ -51,49 +51,59 @@ type Migration struct {
 // SetSchema adds the next version of a collection's schema. It checks later writes only. Readers
 // see all documents migrated at once, and Run rewrites them.
 func (s *Store) SetSchema(ctx context.Context, name string, given Schema) (uint32, error) {
-	given.Time = s.options.Now().UTC().Truncate(time.Millisecond)
-	migration, err := given.compile()
+	migration, err := given.compile(s.options.Now())
 	if err != nil {
 		return 0, err
 	}
-	next := given
+	var version uint32
 	err = s.Transact(ctx, name, func(w *Writer) error {
 		d := w.definition.edit()
-		if next.Version = 1; d.Schema != nil {
-			next.Version = d.Schema.Version + 1
-		}
-		if given.Version != 0 && given.Version != next.Version {
-			return fmt.Errorf("%w: the next version of the schema is %d", ErrConditionFailed, next.Version)
-		}
-		if d.Schema = &next; migration != nil && w.state.documents > 0 {
-			if err := w.addMigration(&d, migration); err != nil {
-				return err
-			}
-		}
-		if next.Off {
-			if err := w.extend("this schema"); err != nil {
-				return err
-			}
-		}
-		row, err := encodeRecord(next)
-		if err != nil {
+		if err := w.addSchema(&d, given, migration); err != nil {
 			return err
 		}
-		w.tx.Set(schemaKey(w.id, next.Version), row)
-		if next.Version > schemasKeptMax {
-			w.tx.Delete(schemaKey(w.id, next.Version-schemasKeptMax))
-		}
+		version = d.Schema.Version
 		return w.declare(d)
 	})
 	if err != nil {
 		return 0, err
 	}
 	s.wake()
-	return next.Version, nil
+	return version, nil
 }
 
-// compile checks a schema from outside, and returns its migration or nil.
-func (s *Schema) compile() (*schema.Migration, error) {
+// addSchema makes a compiled schema that of d, and stores it among the versions.
+func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migration) error {
+	next := given
+	if next.Version = 1; d.Schema != nil {
+		next.Version = d.Schema.Version + 1
+	}
+	if given.Version != 0 && given.Version != next.Version {
+		return fmt.Errorf("%w: the next version of the schema is %d", ErrConditionFailed, next.Version)
+	}
+	if d.Schema = &next; migration != nil && w.state.documents > 0 {
+		if err := w.addMigration(d, migration); err != nil {
+			return err
+		}
+	}
+	if next.Off {
+		if err := w.extend("this schema"); err != nil {
+			return err
+		}
+	}
+	row, err := encodeRecord(next)
+	if err != nil {
+		return err
+	}
+	w.tx.Set(schemaKey(w.id, next.Version), row)
+	if next.Version > schemasKeptMax {
+		w.tx.Delete(schemaKey(w.id, next.Version-schemasKeptMax))
+	}
+	return nil
+}
+
+// compile checks a schema from outside, gives it its time, and returns its migration or nil.
+func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
+	s.Time = now.UTC().Truncate(time.Millisecond)
 	if err := checkDocument(s.Validator, "validator"); err != nil {
 		return nil, err
 	}
