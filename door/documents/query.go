@@ -20,13 +20,22 @@ const (
 	pageBytesMax     = 16 << 20
 )
 
-const queryParameters = "filter projection sort skip limit hint"
+const (
+	scopeParameters = " collation let"
+	queryParameters = "filter projection sort skip limit hint" + scopeParameters
+)
 
 func (p *parameters) query() document.Query {
 	return document.Query{
 		Filter: p.document("filter"), Projection: p.spec("projection", 0), Sort: p.spec("sort", -1),
 		Skip: p.count("skip"), Limit: p.count("limit"), Hint: value.ToRaw(p.values["hint"]), After: p.text("cursor"),
+		Collation: p.document("collation"), Let: p.document("let"),
 	}
+}
+
+func (p *parameters) aggregation() document.Aggregation {
+	q := p.query()
+	return document.Aggregation{Stages: p.documents("pipeline"), Hint: q.Hint, Collation: q.Collation, Let: q.Let}
 }
 
 // writer returns how documents become JSON.
@@ -115,11 +124,11 @@ func (c *call) count() error {
 func (c *call) distinct() error {
 	p := c.request()
 	p.require("field", "it names the path whose values are wanted")
-	path, filter := p.text("field"), p.document("filter")
+	path, q := p.text("field"), p.query()
 	if err := cmp.Or(p.err, c.hold(c.queryPlaces)); err != nil {
 		return err
 	}
-	found, err := c.store.Distinct(c.ctx, c.name, path, filter)
+	found, err := c.store.DistinctWith(c.ctx, c.name, path, q)
 	if err != nil {
 		return err
 	}
@@ -146,11 +155,11 @@ func (c *call) pipelineRequest() *parameters {
 func (c *call) aggregate() error {
 	p := c.pipelineRequest()
 	p.require("pipeline", "it is an array of stages")
-	stages := p.documents("pipeline")
+	stages := p.aggregation()
 	if err := cmp.Or(p.err, c.hold(c.streamPlaces)); err != nil {
 		return err
 	}
-	cursor, err := c.store.Aggregate(c.ctx, c.name, stages, value.ToRaw(p.values["hint"]))
+	cursor, err := c.store.AggregateWith(c.ctx, c.name, stages)
 	if err != nil {
 		return err
 	}
@@ -161,10 +170,10 @@ func (c *call) aggregate() error {
 
 func (c *call) explain() error {
 	p := c.pipelineRequest()
-	q, stages := p.query(), p.documents("pipeline")
+	q, stages := p.query(), p.aggregation()
 	_, isPipeline := p.values["pipeline"]
 	if isPipeline && (q.Filter != nil || q.Sort != nil || q.Projection != nil || q.Skip+q.Limit != 0) {
-		p.fail(badRequest("pipeline", "goes only with hint; put the rest into its stages"))
+		p.fail(badRequest("pipeline", "goes only with hint, collation and let; put the rest into its stages"))
 	}
 	err := cmp.Or(p.err, c.hold(c.queryPlaces))
 	if err != nil {
@@ -172,7 +181,7 @@ func (c *call) explain() error {
 	}
 	var explanation document.Explanation
 	if isPipeline {
-		explanation, err = c.store.ExplainAggregate(c.ctx, c.name, stages, q.Hint)
+		explanation, err = c.store.ExplainAggregateWith(c.ctx, c.name, stages)
 	} else {
 		explanation, err = c.store.Explain(c.ctx, c.name, q)
 	}

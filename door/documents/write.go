@@ -136,7 +136,7 @@ func (p *parameters) write() document.Write {
 	return document.Write{
 		Filter: p.document("filter"), Many: p.flag("many"), Sort: p.spec("sort", -1), Hint: value.ToRaw(p.values["hint"]),
 		Return:     map[string]document.Image{"before": document.Before, "after": document.After}[p.choice("return", "before", "after")],
-		Projection: p.spec("projection", 0),
+		Projection: p.spec("projection", 0), Collation: p.document("collation"), Let: p.document("let"),
 	}
 }
 

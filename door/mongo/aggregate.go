@@ -7,6 +7,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/model/document"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/pipeline"
 	"github.com/varve-db/varve/model/document/value"
@@ -38,7 +40,6 @@ func (r *request) variant(c *command) *command {
 
 func (r *request) aggregate(ctx context.Context) error {
 	r.require("pipeline")
-	r.refuse("collation let")
 	stages, size := r.objects("pipeline"), r.cursorOption()
 	if r.flag("explain") {
 		return r.explainCommand(ctx, &r.arguments, "queryPlanner")
@@ -55,6 +56,8 @@ func (r *request) aggregate(ctx context.Context) error {
 			return r.watch(ctx, stages, size)
 		case "$collStats", "$indexStats", "$currentOp":
 			return r.aggregateReport(ctx, stages, size)
+		case "$documents":
+			return unsupported(stage)
 		case "$listSearchIndexes", "$search", "$searchMeta", "$vectorSearch":
 			return errorf(searchNotEnabled, "%s is not supported by Varve: it has no search indexes", stage)
 		}
@@ -62,15 +65,22 @@ func (r *request) aggregate(ctx context.Context) error {
 	if value.IsNumber(r.get("aggregate")) {
 		return unsupported("a pipeline without a collection, other than $currentOp and $changeStream,")
 	}
-	name, hint := r.collection(), r.hint()
+	name, given := r.collection(), aggregation(&r.arguments)
 	if r.err != nil {
 		return r.err
 	}
-	found, err := r.server.documents.Aggregate(ctx, name, stages, hint)
+	found, err := r.server.documents.AggregateWith(ctx, name, given)
 	if err != nil {
 		return err
 	}
 	return r.replyBatch(ctx, r.newCursor(name, &storeSource{cursor: found}), batch{first: true, most: size})
+}
+
+func aggregation(a *arguments) document.Aggregation {
+	return document.Aggregation{
+		Stages: a.objects("pipeline"), Hint: a.hint(), Collation: a.object("collation"), Let: a.object("let"),
+		NoDisk: forbidsDisk(a), BypassValidation: a.flag("bypassDocumentValidation"),
+	}
 }
 
 // firstStage returns the options of a stage that this package runs itself.
@@ -119,6 +129,13 @@ func (r *request) aggregateReport(ctx context.Context, stages []bson.Raw, size i
 func (r *request) compileStages(stages []bson.Raw) (*pipeline.Pipeline, error) {
 	random := r.server.options.Random
 	scope := expr.Scope{Now: r.server.options.Now(), Random: func() float64 { return float64(random()>>11) / (1 << 53) }}
+	var err error
+	if scope.Collation, err = collation.Parse(r.object("collation")); err == nil {
+		scope, err = scope.With(r.object("let"), object(), "let")
+	}
+	if err != nil {
+		return nil, err
+	}
 	return pipeline.Compile(array(stages...), pipeline.Options{Scope: scope})
 }
 

@@ -94,8 +94,8 @@ func connectionCommands() []command {
 // The fields of the commands that explain takes too.
 const (
 	findFields = "filter projection sort skip limit hint batchSize singleBatch noCursorTimeout allowDiskUse " +
-		"allowPartialResults oplogReplay " + findRefused
-	findRefused    = "collation let min max returnKey showRecordId tailable awaitData"
+		"allowPartialResults oplogReplay collation let " + findRefused
+	findRefused    = "min max returnKey showRecordId tailable awaitData"
 	batchFields    = "ordered bypassDocumentValidation bypassEmptyTsReplacement let"
 	modifiedFields = "query sort remove update new fields upsert arrayFilters hint bypassDocumentValidation bypassEmptyTsReplacement collation let"
 )

@@ -87,6 +87,7 @@ func (c *connection) answer(ctx context.Context) bool {
 	if r.Request, err = wire.Parse(message); err != nil {
 		return false
 	}
+	c.server.bytesIn.Add(int64(len(message)))
 	r.beginReply(c.out[:0])
 	if err = r.run(ctx); err != nil {
 		r.replyError(err)
@@ -97,6 +98,7 @@ func (c *connection) answer(ctx context.Context) bool {
 	if c.replies++; !r.relayed {
 		r.endReply(c.replies)
 	}
+	c.server.bytesOut.Add(int64(len(r.out) + r.unread))
 	if cap(r.out) <= keptBytesMax {
 		c.out = r.out
 	}

@@ -31,15 +31,18 @@ func (r *request) explainCommand(ctx context.Context, a *arguments, verbosity st
 	}
 	a.allow(a.where, c.fields, commonFields)
 	query, name := explainedQuery(a, c), r.collectionIn(a)
-	stages := a.objects("pipeline")
+	stages, key := aggregation(a), a.text("key")
 	if a.err != nil {
 		return a.err
 	}
 	var e document.Explanation
 	var err error
-	if c.name == "aggregate" {
-		e, err = r.server.documents.ExplainAggregate(ctx, name, stages, query.Hint)
-	} else {
+	switch c.name {
+	case "aggregate":
+		e, err = r.server.documents.ExplainAggregateWith(ctx, name, stages)
+	case "distinct":
+		e, err = r.server.documents.ExplainDistinct(ctx, name, key, query)
+	default:
 		e, err = r.server.documents.Explain(ctx, name, query)
 	}
 	if err != nil {
@@ -68,8 +71,7 @@ func explainedQuery(a *arguments, c *command) document.Query {
 	case "count", "distinct":
 		return countQuery(a)
 	case "aggregate":
-		a.refuse("collation let")
-		return document.Query{Hint: a.hint()}
+		return document.Query{}
 	case "findAndModify":
 		w = findAndModifyWrite(a)
 	case "update", "delete":
@@ -84,7 +86,7 @@ func explainedQuery(a *arguments, c *command) document.Query {
 	default:
 		a.fail(errorf(value.IllegalOperation, "Cannot explain cmd: %s", c.name))
 	}
-	query := document.Query{Filter: w.Filter, Sort: w.Sort, Hint: w.Hint}
+	query := document.Query{Filter: w.Filter, Sort: w.Sort, Hint: w.Hint, Collation: w.Collation, Let: a.object("let")}
 	if !w.Many {
 		query.Limit = 1
 	}
@@ -103,6 +105,8 @@ func planStages(p document.Plan, run *document.Explanation) bson.Raw {
 	switch {
 	case p.Kind == "collection scan" || len(p.Scans) == 0:
 		stage = []any{"stage", "COLLSCAN", "direction", direction(len(p.Scans) > 0 && p.Scans[0].Backward)}
+	case len(p.Scans) == 1 && p.KeysOnly:
+		stage = []any{"stage", "COUNT", "inputStage", indexScan(p.Scans[0], keys)}
 	case len(p.Scans) == 1:
 		stage = []any{"stage", "FETCH", "inputStage", indexScan(p.Scans[0], keys)}
 	default:
@@ -128,8 +132,13 @@ func indexScan(s document.Scan, keysExamined value.Value) bson.Raw {
 		}
 		pattern, bounds = append(pattern, f.Path, order), append(bounds, f.Path, f.Bounds)
 	}
-	return object("stage", "IXSCAN", "keyPattern", object(pattern...), "indexName", s.Index, "isMultiKey", s.Multikey,
-		"direction", direction(s.Backward), "indexBounds", object(bounds...), "keysExamined", keysExamined)
+	stage := "IXSCAN"
+	if s.SkipsBy != "" {
+		stage = "DISTINCT_SCAN"
+	}
+	return object("stage", stage, "keyPattern", object(pattern...), "indexName", s.Index, "isMultiKey", s.Multikey,
+		"direction", direction(s.Backward), "indexBounds", object(bounds...), "keysExamined", keysExamined,
+		"mergedRanges", when(s.MergedRanges > 0, s.MergedRanges))
 }
 
 func direction(backward bool) string {

@@ -13,8 +13,11 @@ func findQuery(a *arguments) document.Query {
 	return document.Query{
 		Filter: a.object("filter"), Projection: a.object("projection"), Sort: a.object("sort"),
 		Skip: a.count("skip"), Limit: a.count("limit"), Hint: a.hint(),
+		Collation: a.object("collation"), Let: a.object("let"), NoDisk: forbidsDisk(a),
 	}
 }
+
+func forbidsDisk(a *arguments) bool { return a.has("allowDiskUse") && !a.flag("allowDiskUse") }
 
 func (r *request) find(ctx context.Context) error {
 	name, query, size := r.collection(), findQuery(&r.arguments), batchSize(&r.arguments)
@@ -39,9 +42,8 @@ func (r *request) find(ctx context.Context) error {
 
 // countQuery reads count and distinct.
 func countQuery(a *arguments) document.Query {
-	a.refuse("collation")
 	limit := a.integer("limit")
-	return document.Query{Filter: a.object("query"), Skip: a.count("skip"), Limit: max(limit, -limit, 0), Hint: a.hint()}
+	return document.Query{Filter: a.object("query"), Skip: a.count("skip"), Limit: max(limit, -limit, 0), Hint: a.hint(), Collation: a.object("collation")}
 }
 
 func (r *request) countDocuments(ctx context.Context) error {
@@ -56,12 +58,11 @@ func (r *request) countDocuments(ctx context.Context) error {
 
 func (r *request) distinct(ctx context.Context) error {
 	r.require("key")
-	r.refuse("hint")
 	name, path, query := r.collection(), r.text("key"), countQuery(&r.arguments)
 	if r.err != nil {
 		return r.err
 	}
-	values, err := r.server.documents.Distinct(ctx, name, path, query.Filter)
+	values, err := r.server.documents.DistinctWith(ctx, name, path, query)
 	if err != nil {
 		return err
 	}

@@ -120,7 +120,7 @@ func (r *request) findCommand() error {
 		r.doc = inner.Data
 	}
 	r.where, _ = value.First(r.doc)
-	r.command = r.server.commands[r.where]
+	r.command = r.variant(r.server.commands[r.where])
 	if r.Legacy {
 		r.database, _, _ = strings.Cut(r.Namespace, ".")
 		if r.IsLegacyFind() {
