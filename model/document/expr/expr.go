@@ -39,6 +39,8 @@ type Scope struct {
 	// Worked, if set, sums the work of all evaluations, which then share one limit. They must not
 	// run together.
 	Worked *int
+	// Repeatable keeps regular expressions from backtracking, so that no result depends on a deadline.
+	Repeatable bool
 }
 
 // Expression is a compiled expression.

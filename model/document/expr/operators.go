@@ -44,6 +44,7 @@ type memo struct {
 
 	collation   *collation.Collation
 	interrupted func() error
+	repeatable  bool
 }
 
 const many = math.MaxInt
@@ -169,7 +170,7 @@ func (c *compiler) counted(operand value.Value, least, most int, place string) (
 
 func (c *compiler) named(op named, operand value.Value, place string) (evaluator, error) {
 	args, err := c.namedArguments(operand, op.parameters, place)
-	m := &memo{collation: c.scope.Collation, interrupted: c.scope.Interrupted}
+	m := &memo{collation: c.scope.Collation, interrupted: c.scope.Interrupted, repeatable: c.scope.Repeatable}
 	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, args, place), err
 }
 

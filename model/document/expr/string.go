@@ -235,19 +235,9 @@ func search(args []value.Value, m *memo) (string, *value.Pattern, error) {
 	case regex.Type != value.TypeString:
 		return "", nil, failure(51105, "regex must be a string or a regular expression")
 	}
-	var pattern *value.Pattern
-	if kept := m.pattern.Load(); kept != nil {
-		pattern = kept.Value()
-	}
-	if pattern == nil || pattern.Source != source || pattern.Options != flags {
-		var err error
-		if pattern, err = value.CompilePattern(strings.Clone(source), strings.Clone(flags), ""); err != nil {
-			return "", nil, err
-		}
-		m.pattern.Store(new(weak.Make(pattern)))
-	}
-	if value.IsNullish(input) {
-		return "", nil, nil
+	pattern, err := m.compilePattern(source, flags)
+	if err != nil || value.IsNullish(input) {
+		return "", nil, err
 	}
 	if int64(len(input.Data))*int64(pattern.Instructions) > searchStepsMax {
 		return "", nil, failure(value.ExceededMemoryLimit, "the regular expression is too large for an input of %d bytes", len(input.Data))
@@ -255,9 +245,31 @@ func search(args []value.Value, m *memo) (string, *value.Pattern, error) {
 	return value.Text(input), pattern, nil
 }
 
+func (m *memo) compilePattern(source, flags string) (*value.Pattern, error) {
+	if kept := m.pattern.Load(); kept != nil {
+		if p := kept.Value(); p != nil && p.Source == source && p.Options == flags {
+			return p, nil
+		}
+	}
+	p, err := value.CompilePattern(strings.Clone(source), strings.Clone(flags), "")
+	if err == nil && m.repeatable {
+		err = p.KeepLinear()
+	}
+	if err == nil {
+		m.pattern.Store(new(weak.Make(p)))
+	} else if value.AsError(err).Code == value.InvalidPattern {
+		err = failure(51111, "%v", err)
+	}
+	return p, err
+}
+
 func regexMatch(args []value.Value, m *memo) (value.Value, error) {
 	text, pattern, err := search(args, m)
-	return value.Bool(pattern != nil && pattern.Regexp.MatchString(text)), err
+	if pattern == nil {
+		return value.False, err
+	}
+	found, err := pattern.MatchText(text, m.interrupted)
+	return value.Bool(found), err
 }
 
 func regexFind(args []value.Value, m *memo) (value.Value, error) {
@@ -278,10 +290,14 @@ func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
 		return value.Array(), err
 	}
 	// More matches than this do not fit into a document, which the builder notices.
-	most = min(most, value.DocumentBytesMax/(40+3*pattern.Regexp.NumSubexp())+1)
+	most = min(most, value.DocumentBytesMax/(40+3*pattern.Groups)+1)
+	found, err := pattern.FindAll(text, most, m.interrupted)
+	if err != nil {
+		return value.Missing, err
+	}
 	var all, match, captures value.Builder
 	offset, index := 0, 0
-	for _, spans := range pattern.FindAll(text, most) {
+	for _, spans := range found {
 		index += utf8.RuneCountInString(text[offset:spans[0]])
 		offset = spans[0]
 		for i := 2; i < len(spans) && captures.Check() == nil; i += 2 {

@@ -62,7 +62,7 @@ func (m *Migration) takeRun() (r *run, err error) {
 		return r, nil
 	}
 	r = &run{}
-	scope := expr.Scope{Now: m.declared, Interrupted: func() error { return r.interrupted() }, Worked: &r.worked}
+	scope := expr.Scope{Now: m.declared, Interrupted: func() error { return r.interrupted() }, Worked: &r.worked, Repeatable: true}
 	r.update, err = update.Compile(m.source, update.Options{Scope: scope})
 	return r, err
 }

@@ -1,11 +1,11 @@
 package schema
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
-	"regexp/syntax"
 	"strings"
 	"sync"
 
@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/shape"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -39,7 +40,11 @@ const (
 // Validator says which documents are valid. A nil Validator takes all.
 type Validator struct {
 	schema *jsonschema.Schema // may be nil
-	filter *match.Filter
+	// shape is the same schema if it is in MongoDB's dialect. It then decides, and schema words the message.
+	shape   *shape.Schema
+	filter  *match.Filter
+	scope   expr.Scope
+	clauses func() *clause
 
 	mu          sync.Mutex
 	steps       int          // that the running check may still take
@@ -47,7 +52,9 @@ type Validator struct {
 }
 
 // tooCostly is the panic that leaves the library, which has no other way out.
-type tooCostly struct{}
+type tooCostly struct {
+	search error // nil if the steps are used up
+}
 
 // step counts one step of the running check, and ends it at its limit or with its request.
 func (v *Validator) step() {
@@ -68,6 +75,7 @@ func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) 
 	if value.Len(validator) == 0 {
 		return nil, nil
 	}
+	validator = bytes.Clone(validator)
 	var (
 		v    Validator
 		rest value.Builder
@@ -78,9 +86,13 @@ func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) 
 			rest.Add(name, part)
 		} else if v.schema, err = v.compileSchema(part); err != nil {
 			return nil, value.Errorf(value.FailedToParse, "validator.$jsonSchema", "%s", describe(err))
+		} else {
+			v.shape, _ = shape.Compile(part, "") // nil in another dialect
 		}
 	}
-	if v.filter, err = match.CompileIn(rest.Raw(), expr.Scope{Collation: by, Interrupted: func() error { return v.interrupted() }}); err != nil {
+	v.scope = expr.Scope{Collation: by, Interrupted: func() error { return v.interrupted() }}
+	v.clauses = sync.OnceValue(func() *clause { return parseClauses(validator, v.scope) })
+	if v.filter, err = match.CompileIn(rest.Raw(), v.scope); err != nil {
 		return nil, err
 	}
 	return &v, nil
@@ -96,9 +108,9 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 		c := jsonschema.NewCompiler()
 		c.DefaultDraft(draft)
 		c.UseLoader(noLoader{})
-		if value.Get(source.Data, "$schema").Type == value.TypeMissing {
-			c.UseRegexpEngine(compilePattern)
-		}
+		c.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) {
+			return v.compilePattern(text, value.Get(source.Data, "$schema").Type != value.TypeMissing)
+		})
 		c.AssertFormat()
 		c.AssertVocabs()
 		c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "varve:///bson", Compile: v.compileTypes})
@@ -118,19 +130,33 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 
 // pattern is a regular expression as MongoDB reads it.
 type pattern struct {
-	*regexp.Regexp
 	source string
+	match  func(text string) bool
 }
 
 // String implements jsonschema.Regexp.
 func (p pattern) String() string { return p.source }
 
-func compilePattern(source string) (jsonschema.Regexp, error) {
-	if _, err := syntax.Parse(source, syntax.Perl); err != nil {
-		return nil, err
+// MatchString implements jsonschema.Regexp.
+func (p pattern) MatchString(text string) bool { return p.match(text) }
+
+// compilePattern gives a schema that names its dialect Go's meaning of a pattern, if there is one.
+func (v *Validator) compilePattern(source string, named bool) (jsonschema.Regexp, error) {
+	plain := value.IsRE2(source, "")
+	if named && plain {
+		return regexp.Compile(source)
 	}
-	compiled, err := regexp.Compile(value.TranslatePattern(source))
-	return pattern{compiled, source}, err
+	compiled, err := value.CompilePattern(source, "", "")
+	if err != nil && plain { // stored schemas may have patterns beyond the limits of filters
+		return regexp.Compile(value.TranslatePattern(source))
+	}
+	return pattern{source, func(text string) bool {
+		found, err := compiled.MatchText(text, v.interrupted)
+		if err != nil {
+			panic(tooCostly{err})
+		}
+		return found
+	}}, err
 }
 
 type noLoader struct{}
@@ -140,7 +166,8 @@ func (noLoader) Load(string) (any, error) {
 	return nil, errors.New("a schema may only refer to its own parts")
 }
 
-// Check returns an error with code 121 that says where doc is invalid, or the error of interrupted.
+// Check returns an error with code 121 that says where doc is invalid. It has no verdict
+// if it returns the error of interrupted, or that of a search at its limit.
 func (v *Validator) Check(doc bson.Raw, interrupted func() error) error {
 	if v == nil {
 		return nil
@@ -156,36 +183,56 @@ func (v *Validator) Check(doc bson.Raw, interrupted func() error) error {
 }
 
 func (v *Validator) checkLocked(doc bson.Raw) error {
-	if v.schema != nil {
-		if err := v.checkSchemaLocked(doc); err != nil {
-			return invalid(describe(err))
-		}
+	e := explanation{doc: doc, scope: v.scope}
+	err := v.checkSchemaLocked(doc)
+	if err != nil {
+		e.schemaFault = describe(err)
+	} else {
+		err = v.checkFilterLocked(doc)
 	}
-	matches, err := v.filter.Match(doc)
-	switch {
-	case err != nil:
-		return invalid(err.Error())
-	case !matches:
-		return invalid("it does not match " + value.Brief(value.Document(v.filter.Raw)))
+	if fault := value.AsError(err); err == nil || fault != nil && fault.Code == value.SearchLimitExceeded {
+		return err
 	}
-	return nil
+	info := shape.NewReport()
+	info.Add("failingDocumentId", value.Get(doc, "_id"))
+	e.write(v.clauses(), false, info.Child("details"))
+	fault := value.AsError(value.Errorf(value.DocumentValidationFailure, "", "Document failed validation: %s", describe(err)))
+	fault.Info = info.Document().Data
+	return fault
 }
 
-func (v *Validator) checkSchemaLocked(doc bson.Raw) (err error) {
+func (v *Validator) checkFilterLocked(doc bson.Raw) error {
+	if matches, err := v.filter.Match(doc); matches || err != nil {
+		return err
+	}
+	return errors.New("it does not match " + value.Brief(value.Document(v.filter.Raw)))
+}
+
+func (v *Validator) checkSchemaLocked(doc bson.Raw) error {
+	if v.schema == nil {
+		return nil
+	}
+	if v.shape == nil {
+		return v.validateLocked(doc)
+	}
+	if matches, err := v.shape.Match(doc, v.interrupted); matches || err != nil {
+		return err
+	}
+	return cmp.Or(v.validateLocked(doc), errors.New("it does not match $jsonSchema"))
+}
+
+func (v *Validator) validateLocked(doc bson.Raw) (err error) {
 	limit := stepsBase + stepsPerByte*len(doc)
 	defer func() {
-		if r := recover(); r == (tooCostly{}) {
-			err = fmt.Errorf("the schema takes more than %d steps for it", limit)
+		r := recover()
+		if costly, ok := r.(tooCostly); ok {
+			err = cmp.Or(costly.search, fmt.Errorf("the schema takes more than %d steps for it", limit))
 		} else if r != nil {
 			panic(r)
 		}
 	}()
 	v.steps = limit
 	return v.schema.Validate(toJSON(value.Document(doc)))
-}
-
-func invalid(why string) error {
-	return value.Errorf(value.DocumentValidationFailure, "", "Document failed validation: %s", why)
 }
 
 // describe puts the first faults into one line.

@@ -1,10 +1,14 @@
 package value
 
 import (
-	"cmp"
+	"fmt"
 	"regexp"
 	"regexp/syntax"
+	"slices"
 	"strings"
+	"sync"
+
+	"github.com/dlclark/regexp2/v2"
 )
 
 const (
@@ -15,57 +19,73 @@ const (
 	instructionBytes = 64
 )
 
-// Pattern is a compiled regular expression. It runs in linear time, so it has
-// neither lookaround nor backreferences.
+// Pattern is a compiled regular expression. It runs in linear time where Go's regexp can give
+// MongoDB's answer. Elsewhere it backtracks, within limits of time and memory.
 type Pattern struct {
 	Source, Options string
 	// Prefix is what every matching string begins with. It may be empty.
 	Prefix string
-	// Regexp tells whether a text matches. FindAll tells where.
-	Regexp *regexp.Regexp
-	// Bytes is about the memory of Regexp. Instructions bounds its steps for each character.
+	// Bytes is about its memory. Instructions bounds the steps of a linear search for each character.
 	Bytes, Instructions int
+	// Groups counts the groups that capture.
+	Groups int
+
+	linear       *regexp.Regexp                  // may be nil
+	backtracking func() (*regexp2.Regexp, error) // nil after KeepLinear
+	// Where linear does not serve; see translation.
+	lineFeedDiffers, spansDiffer, mayBeEmpty bool
+}
+
+// InvalidPattern is the code for a regular expression that does not compile.
+const InvalidPattern = 51091
+
+func invalidPattern(why error) error {
+	return Errorf(InvalidPattern, "", "cannot compile the regular expression: %.200v", why)
 }
 
 // CompilePattern compiles a regular expression with MongoDB's options i, m, s, u and x.
 func CompilePattern(source, options, place string) (*Pattern, error) {
-	if len(source) > patternBytesMax || strings.IndexByte(source, 0) >= 0 {
+	if max(len(source), len(options)) > patternBytesMax || strings.IndexByte(source, 0) >= 0 {
 		return nil, Errorf(BadValue, place, "a regular expression has at most 32 KiB and no zero byte")
 	}
-	text := source
-	if strings.Contains(options, "x") {
-		text = rewrite(text, true, nil)
-	}
-	flags := ""
-	for _, option := range options {
-		switch option {
-		case 'i', 'm', 's':
-			flags += string(option)
-		case 'u', 'x':
-		default:
-			return nil, Errorf(51108, place, "%q is no option of a regular expression; use i, m, s, u or x", option)
-		}
-	}
-	if flags != "" {
-		text = "(?" + flags + ")" + text
+	if unknown := strings.Trim(options, "imsux"); unknown != "" {
+		return nil, Errorf(51108, place, "%.1q is no option of a regular expression; use i, m, s, u or x", unknown)
 	}
 	p := &Pattern{Source: source, Options: options}
-	tree, err := syntax.Parse(text, syntax.Perl)
-	if translated := TranslatePattern(text); err == nil && translated != text { // errors quote the user's text
-		text = translated
-		tree, err = syntax.Parse(text, syntax.Perl)
-	}
-	if err == nil {
-		if p.measure(tree, 1); p.Bytes > programBytesMax {
-			return nil, Errorf(51091, place, "the regular expression takes more than %d MiB when compiled; lower its counts in {}", programBytesMax>>20)
-		}
-		p.Prefix = anchoredPrefix(tree)
-		p.Regexp, err = regexp.Compile(text)
-	}
-	if err != nil {
-		return nil, Errorf(51091, place, "%v (the syntax is RE2: no lookaround, no backreferences)", err)
+	p.backtracking = sync.OnceValues(p.compileBacktracking)
+	if err := p.compile(); err != nil {
+		return nil, At(err, place)
 	}
 	return p, nil
+}
+
+func (p *Pattern) compile() error {
+	t := translate(p.Source, p.Options, true)
+	text := string(t.out)
+	if t.err == nil {
+		p.lineFeedDiffers, p.spansDiffer, p.mayBeEmpty = t.lineFeedDiffers, t.spansDiffer, t.mayBeEmpty
+	} else if IsRE2(p.Source, p.Options) { // stored definitions may use what only RE2 has
+		text = TranslatePattern(withOptions(p.Source, p.Options))
+	} else {
+		return invalidPattern(t.err)
+	}
+	tree, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		p.Groups = len(t.groups)
+		p.Bytes = stackBytes + 16*len(text)
+		p.Instructions = 1
+		_, err = p.backtracking()
+		return err
+	}
+	if p.measure(tree, 1); p.Bytes > programBytesMax {
+		return invalidPattern(fmt.Errorf("it takes more than %d MiB when compiled; lower its counts in {}", programBytesMax>>20))
+	}
+	p.Prefix = anchoredPrefix(tree)
+	p.Groups = len(slices.DeleteFunc(tree.CapNames(), func(name string) bool { return name == finalLineFeed })) - 1
+	if p.linear, err = regexp.Compile(text); err != nil {
+		return invalidPattern(err)
+	}
+	return nil
 }
 
 // measure adds the size of some copies of a part. The parser limits nested counts to 1,000 in all.
@@ -85,26 +105,45 @@ func (p *Pattern) measure(part *syntax.Regexp, copies int) {
 	}
 }
 
-// Matches reports whether v is a string that matches, or the same regular expression.
-func (p *Pattern) Matches(v Value) bool {
+// Match reports whether v is a string that matches, or the same regular expression. A search
+// fails at its limits, and with the error of interrupted, which may be nil.
+func (p *Pattern) Match(v Value, interrupted func() error) (bool, error) {
 	switch v.Type {
 	case TypeString, TypeSymbol:
-		return p.Regexp.MatchString(Text(v))
+		return p.MatchText(Text(v), interrupted)
 	case TypeRegex:
 		source, options, _ := strings.Cut(alias(v.Data[:len(v.Data)-1]), "\x00")
-		return source == p.Source && options == p.Options
+		return source == p.Source && options == p.Options, nil
 	}
-	return false
+	return false, nil
 }
 
-// Match is Matches for a search that ends with the error of interrupted, which may be nil.
-func (p *Pattern) Match(v Value, interrupted func() error) (bool, error) {
-	if interrupted == nil || int64(len(v.Data))*int64(p.Instructions) <= 16*checkSteps || Rank(v.Type) != Rank(TypeString) {
-		return p.Matches(v), nil
+// MatchText is Match for a string.
+func (p *Pattern) MatchText(text string, interrupted func() error) (bool, error) {
+	if p.backtracksOn(text) {
+		return p.matchBacktracking(text, interrupted)
 	}
-	text := &interruptibleText{Reader: strings.NewReader(Text(v)), interrupted: interrupted, steps: p.Instructions}
-	found := p.Regexp.MatchReader(text)
-	return found && text.err == nil, text.err
+	if interrupted == nil || int64(len(text))*int64(p.Instructions) <= 16*checkSteps {
+		return p.linear.MatchString(text), nil
+	}
+	reader := &interruptibleText{Reader: strings.NewReader(text), interrupted: interrupted, steps: p.Instructions}
+	found := p.linear.MatchReader(reader)
+	return found && reader.err == nil, reader.err
+}
+
+// KeepLinear gives up backtracking, whose deadline makes a result depend on the load of a node. Go's
+// answers then stand where they differ. It must come before the first search.
+func (p *Pattern) KeepLinear() error {
+	if p.linear == nil {
+		return Errorf(NotImplemented, "", "the regular expression %.100q backtracks, which is not allowed where results must repeat", p.Source)
+	}
+	p.backtracking = nil
+	p.lineFeedDiffers = false
+	return nil
+}
+
+func (p *Pattern) backtracksOn(text string) bool {
+	return p.linear == nil || p.lineFeedDiffers && strings.HasSuffix(text, "\n")
 }
 
 // checkSteps is the work between two looks at whether a request has ended.
@@ -131,11 +170,16 @@ func (t *interruptibleText) ReadRune() (rune, int, error) {
 }
 
 // FindAll returns the start and end of up to most matches, each followed by those of its groups.
-func (p *Pattern) FindAll(text string, most int) [][]int {
-	matches := p.Regexp.FindAllStringSubmatchIndex(text, most)
+func (p *Pattern) FindAll(text string, most int, interrupted func() error) ([][]int, error) {
+	// Go's regexp skips an empty match behind another one, and a line feed that $ has taken.
+	skips := p.mayBeEmpty || p.linear != nil && p.linear.NumSubexp() > p.Groups && strings.HasSuffix(text, "\n")
+	if p.backtracking != nil && (p.backtracksOn(text) || p.spansDiffer || most > 1 && skips) {
+		return p.findBacktracking(text, most, interrupted)
+	}
+	matches := p.linear.FindAllStringSubmatchIndex(text, most)
 	for i, spans := range matches {
 		end, kept := len(text), 0
-		for group, name := range p.Regexp.SubexpNames() {
+		for group, name := range p.linear.SubexpNames() {
 			if name != finalLineFeed {
 				kept += copy(spans[kept:], spans[2*group:2*group+2])
 			} else if spans[2*group] >= 0 {
@@ -147,7 +191,7 @@ func (p *Pattern) FindAll(text string, most int) [][]int {
 			spans[j] = min(spans[j], end)
 		}
 	}
-	return matches
+	return matches, nil
 }
 
 func anchoredPrefix(tree *syntax.Regexp) string {
@@ -158,67 +202,4 @@ func anchoredPrefix(tree *syntax.Regexp) string {
 		return string(literal.Rune)
 	}
 	return ""
-}
-
-var namedClass = regexp.MustCompile(`^\[:\^?[a-z]+:\]`)
-
-// finalLineFeed names the group in which $ takes the line feed at the end of a text. RE2 cannot
-// look ahead, so FindAll takes it out of the match again.
-const finalLineFeed = "0_final_line_feed"
-
-// spelling is how RE2 says something outside of a class, and within one.
-type spelling struct{ outside, inside string }
-
-// pcreSpellings are for what PCRE and RE2 both accept, with different meanings.
-var pcreSpellings = map[string]spelling{
-	`$`:  {`(?:$|(?P<` + finalLineFeed + `>\n)\z)`, `$`},
-	`\s`: {`[[:space:]]`, `[:space:]`},
-	`\S`: {`[[:^space:]]`, `[:^space:]`},
-	`\v`: {`[\n-\r\x{85}\x{2028}\x{2029}]`, `\x{85}\x{2028}\x{2029}\n-\r`},
-}
-
-// TranslatePattern gives a valid expression of RE2 the meaning that it has in MongoDB's PCRE.
-func TranslatePattern(source string) string { return rewrite(source, false, pcreSpellings) }
-
-// rewrite replaces spellings. With extended it removes the white space and comments of the option x.
-func rewrite(source string, extended bool, spellings map[string]spelling) string {
-	var out strings.Builder
-	class := -1 // where the items of the open class begin
-	write := func(token string) {
-		if class >= 0 {
-			out.WriteString(cmp.Or(spellings[token].inside, token))
-		} else {
-			out.WriteString(cmp.Or(spellings[token].outside, token))
-		}
-	}
-	for i := 0; i < len(source); i++ {
-		switch c := source[i]; {
-		case strings.HasPrefix(source[i:], `\Q`):
-			quoted, _, _ := strings.Cut(source[i+2:], `\E`)
-			out.WriteString(regexp.QuoteMeta(quoted))
-			i += len(quoted) + 3
-		case c == '\\' && i+1 < len(source):
-			write(source[i : i+2])
-			i++
-		case class >= 0:
-			item := cmp.Or(namedClass.FindString(source[i:]), source[i:i+1])
-			if c == ']' && i > class { // the first item may be a ]
-				class = -1
-			}
-			out.WriteString(item)
-			i += len(item) - 1
-		case c == '[':
-			if class = i + 1; strings.HasPrefix(source[class:], "^") {
-				class++
-			}
-			out.WriteByte(c)
-		case c == '#' && extended:
-			for i < len(source) && source[i] != '\n' {
-				i++
-			}
-		case !extended || !strings.ContainsRune(" \t\r\n\f\v", rune(c)):
-			write(source[i : i+1])
-		}
-	}
-	return out.String()
 }

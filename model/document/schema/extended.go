@@ -1,0 +1,57 @@
+package schema
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/model/document/value"
+)
+
+// laterOperators are those that nodes before format 7 do not know.
+var laterOperators = strings.Fields(`$setField $unsetField $zip $firstN $lastN $maxN $minN $top $topN $bottom $bottomN
+	$percentile $median $bitAnd $bitOr $bitXor $bitNot $sin $cos $tan $asin $acos $atan $atan2 $sinh $cosh $tanh $asinh $acosh $atanh
+	$degreesToRadians $radiansToDegrees $jsonSchema`)
+
+// laterParameters are the parameters that those nodes do not know, by operator.
+var laterParameters = map[string]string{"$dateFromString": "format", "$dateToParts": "iso8601", "$dateFromParts": "isoWeekYear"}
+
+// Extended reports whether a validator, a filter or a stage of a migration uses something that
+// nodes before format 7 cannot compile. It goes by names, so a literal can make it true as well.
+// It takes a $jsonSchema at the top as a validator's.
+func Extended(doc []byte) bool {
+	for name, v := range value.Fields(doc) {
+		if name == "$jsonSchema" {
+			name = ""
+		}
+		if extended(name, v, "") {
+			return true
+		}
+	}
+	return false
+}
+
+// extended judges one field. options are those of a regular expression beside it.
+func extended(name string, v value.Value, options string) bool {
+	switch {
+	case slices.Contains(laterOperators, name):
+		return true
+	case v.Type == value.TypeRegex:
+		source, own := v.Regex()
+		return !value.IsRE2(source, own+options)
+	case v.Type == value.TypeString:
+		return (name == "$regex" || name == "regex" || name == "pattern") && !value.IsRE2(value.Text(v), options)
+	case v.Type != value.TypeDocument && v.Type != value.TypeArray:
+		return false
+	}
+	options = value.Text(value.Get(v.Data, "$options")) + value.Text(value.Get(v.Data, "options"))
+	for inner, field := range value.Fields(v.Data) {
+		if inner == "$literal" && name == "regex" {
+			inner = name
+		}
+		if inner != "" && inner == laterParameters[name] || name == "patternProperties" && !value.IsRE2(inner, "") ||
+			extended(inner, field, options) {
+			return true
+		}
+	}
+	return false
+}
