@@ -52,6 +52,13 @@ func appendConditions(all []*condition, n *match.Node, outer condition) []*condi
 			all = appendConditions(all, child, outer)
 		}
 		return all
+	case match.Expr:
+		for _, compared := range n.Comparisons {
+			c := outer
+			c.boundCompared(compared)
+			all = append(all, &c)
+		}
+		return all
 	case match.ElemMatch, match.ElemMatchValue:
 		// An index does not look into an array in an array, and has no longer path.
 		if len(n.Path) == 0 || len(outer.path)+len(n.Path) > indexkey.PathDepthMax {
@@ -172,6 +179,33 @@ func (c *condition) boundNegated(n *match.Node) bool {
 	c.scalarExact = len(excluded) == len(operands) && len(n.Patterns) == 0
 	c.values = normalize(excluded).complement()
 	return true
+}
+
+// boundCompared is bound for a part of an $expr. There a missing value is less than null, whose entry it has.
+func (c *condition) boundCompared(compared match.Comparison) {
+	operands := []value.Value{compared.Operand}
+	if compared.Op == match.In {
+		operands = value.Items(compared.Operand)
+	}
+	c.path = compared.Path
+	c.present = compared.Op == match.Eq || compared.Op == match.In
+	var values []interval
+	for _, v := range operands {
+		i := c.point(v)
+		if value.IsNullish(v) {
+			i = interval{nullValues[0].low, nullValues[1].high}
+		}
+		switch compared.Op {
+		case match.Gt, match.Gte:
+			i.high = allValues[0].high
+		case match.Lt, match.Lte:
+			i.low = allValues[0].low
+		}
+		values = append(values, i)
+		c.present = c.present && isPlain(v)
+	}
+	c.scalarOnly = !c.present // a path through an array gives an array, which equals no plain value
+	c.values = normalize(values)
 }
 
 // point returns the values that equal v under the query's collation.

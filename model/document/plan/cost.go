@@ -23,6 +23,7 @@ const (
 	// byteCost is for each byte of a document, and partCost for each of the first parts of the filter.
 	byteCost = 0.0003
 	partCost = 0.06
+	exprCost = 0.3 // if one of them is an $expr
 	sortCost = 0.3
 	// blockCost is for reading and decompressing blockBytes that the cache lacks.
 	blockCost  = 80.0
@@ -123,7 +124,12 @@ func (p *Planner) scanCost(s *Scan, o outlook) float64 {
 func (p *Planner) readCost(gap float64) float64 {
 	size := p.query.DocumentBytes
 	blocks := max(min(gap*size, blockBytes), size) / blockBytes
-	return size*byteCost + float64(min(len(p.filter.parts), 4))*partCost + p.query.UncachedShare*blocks*blockCost
+	parts := p.filter.parts[:min(len(p.filter.parts), 4)]
+	matching := float64(len(parts)) * partCost
+	if slices.ContainsFunc(parts, func(n *match.Node) bool { return n.Op == match.Expr }) {
+		matching += exprCost
+	}
+	return size*byteCost + matching + p.query.UncachedShare*blocks*blockCost
 }
 
 // matches estimates the matching documents. It takes the parts of the filter for independent.
