@@ -194,7 +194,7 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	if q.hint.Type == value.TypeMissing {
 		c.refreshStatistics(staleDivisor)
 	}
-	indexes := c.planIndexes()
+	indexes := c.planIndexes(q.seesHidden())
 	request := plan.Query{Filter: q.filter, Order: q.order, Collation: q.collation, CountOnly: q.countOnly}
 	request.SortDocumentsMax = float64(c.store.options.SortBytesMax / (2 * sortItemBytes))
 	request.DocumentBytes = float64(c.state.bytes) / float64(max(c.state.documents, 1))
@@ -236,7 +236,7 @@ func (c *collection) hinted(q query) int {
 	at := -1
 	for i, x := range c.definition.indexes {
 		switch {
-		case !x.isNamedBy(q.hint) || !x.ready() || x.Hidden:
+		case !x.isNamedBy(q.hint) || !x.ready() || x.Hidden && !q.seesHidden():
 		case x.fields[0].Collation.Same(q.collation):
 			return i
 		case at < 0:
@@ -246,8 +246,12 @@ func (c *collection) hinted(q query) int {
 	return at
 }
 
-// planIndexes returns the documents, and then the indexes in the order of the definition.
-func (c *collection) planIndexes() []plan.Index {
+// seesHidden reports whether the query may use a hidden index, which still expires documents.
+func (q *query) seesHidden() bool { return q.operation == "expire" }
+
+// planIndexes returns the documents, and then the indexes in the order of the definition. hidden
+// lets plans use hidden ones.
+func (c *collection) planIndexes(hidden bool) []plan.Index {
 	indexes := make([]plan.Index, 1, 1+len(c.definition.indexes))
 	indexes[0] = plan.Documents(rowKey(c.id, kindDocument), c.state.documents, c.definition.collation)
 	statistics := c.statistics()
@@ -262,7 +266,7 @@ func (c *collection) planIndexes() []plan.Index {
 			one.Unusable = "its build has failed"
 		case x.Build != nil:
 			one.Unusable = "it is being built"
-		case x.Hidden:
+		case x.Hidden && !hidden:
 			one.Unusable = "it is hidden"
 		case x.migrating:
 			one.Unusable = "a running migration changes its fields"

@@ -52,7 +52,7 @@ func (s *Store) Analyze(ctx context.Context, name string) error {
 	}
 	defer c.release()
 	a := &analysis{writes: c.state.writes, indexes: map[uint32]*plan.Statistics{}}
-	indexes, room := c.planIndexes(), s.statisticsRoom(c.cache)
+	indexes, room := c.planIndexes(true), s.statisticsRoom(c.cache)
 	defer c.cache.outdated.Store(false)
 	for i, x := range c.definition.indexes {
 		if !x.ready() {

@@ -113,6 +113,12 @@ func (s intervals) isAll() bool {
 
 func (s intervals) isPoint() bool { return len(s) == 1 && s[0].isPoint() }
 
+// areShortPoints reports whether each value can be copied into the keys of many ranges.
+func (s intervals) areShortPoints() bool {
+	const bytesMax = 1 << 10
+	return !slices.ContainsFunc(s, func(i interval) bool { return !i.isPoint() || len(i.low.key) > bytesMax })
+}
+
 func (s intervals) arePoints() bool {
 	return !slices.ContainsFunc(s, func(i interval) bool { return !i.isPoint() })
 }

@@ -25,7 +25,7 @@ func (p *Planner) merging(plain *Scan) *Scan {
 	}
 	ranges := 1
 	for i, values := range plain.values[:len(plain.spans)] {
-		if ranges *= len(values); ranges > rangesMax || !values.arePoints() {
+		if ranges *= len(values); ranges > rangesMax || !values.areShortPoints() {
 			break
 		}
 		if len(values) > 1 {

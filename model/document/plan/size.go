@@ -78,7 +78,7 @@ func (s *Scan) ranges(fieldsMax int) (ranges []span, fields int) {
 		return []span{{s.lower, s.upper}}, len(s.spans)
 	}
 	for i, spans := range s.spans[:fieldsMax] {
-		if max(len(ranges), 1)*len(spans) > rangesMax || i > 0 && !s.values[i-1].arePoints() {
+		if max(len(ranges), 1)*len(spans) > rangesMax || i > 0 && !s.values[i-1].areShortPoints() {
 			break
 		}
 		if i == 0 {
