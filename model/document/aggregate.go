@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/pipeline"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -83,24 +84,23 @@ func (s *Store) AggregateWith(ctx context.Context, name string, a Aggregation) (
 	return cursor, err
 }
 
-func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggregation, allowance *allowance) (_ *Cursor, err error) {
+func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggregation, allowed *allowance) (_ *Cursor, err error) {
 	s := c.store
-	scope := s.scope(allowance.interrupted)
-	scope.Hold = allowance.hold
-	if _, err = c.collationFor(a.Collation); err != nil {
-		return nil, err
-	}
-	if a.Let != nil {
-		if scope, err = scope.With(a.Let, nil, "let"); err != nil {
-			return nil, err
-		}
+	scope := s.scope(allowed.interrupted)
+	scope.Hold = allowed.hold
+	if scope, err = c.scopeFor(scope, a.Collation, a.Let); err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
 	}
 	database, _, _ := strings.Cut(c.name, ".")
-	lookup := func(ctx context.Context, other string, filter *match.Filter) iter.Seq2[bson.Raw, error] {
-		return s.lookup(ctx, database+"."+other, filter)
+	read := func(ctx context.Context, source *pipeline.Source) pipeline.Documents {
+		q := query{operation: "lookup", filter: source.Filter, collation: scope.Collation, noDisk: a.NoDisk}
+		if q.order, q.limit = source.Order, source.Limit; q.order != nil {
+			q.allowance = &allowance{parent: allowed, disk: allowed.disk, done: ctx.Done()}
+		}
+		return s.lookup(ctx, database+"."+source.Collection, q, source)
 	}
 	p, err := pipeline.Compile(source, pipeline.Options{
-		Scope: scope, Lookup: lookup, BytesMax: s.options.SortBytesMax, Hold: allowance.hold,
+		Scope: scope, Read: read, BytesMax: s.options.SortBytesMax, Hold: allowed.hold, Files: allowed.temporaryFiles(a.NoDisk),
 	})
 	if err != nil {
 		return nil, err
@@ -108,8 +108,8 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	head := p.Head()
 	cursor, err := c.open(ctx, query{
 		operation: "aggregate", filter: head.Filter, order: head.Order, skip: head.Skip, limit: head.Limit,
-		hint: value.Clone(value.FromRaw(a.Hint)), allowance: allowance, noDisk: a.NoDisk,
-		countOnly: head.Partial && len(head.Paths) == 0 && head.Order == nil, groupBy: head.OnePer, groupLast: head.Last,
+		hint: value.Clone(value.FromRaw(a.Hint)), allowance: allowed, noDisk: a.NoDisk, collation: scope.Collation,
+		countOnly: head.NoFields && head.Order == nil, groupBy: head.OnePer, groupLast: head.Last,
 	})
 	if err != nil {
 		return nil, err
@@ -138,16 +138,26 @@ func (c *Cursor) results(ctx context.Context) iter.Seq2[bson.Raw, error] {
 	}
 }
 
-func (s *Store) lookup(ctx context.Context, name string, filter *match.Filter) iter.Seq2[bson.Raw, error] {
+func (s *Store) lookup(ctx context.Context, name string, q query, source *pipeline.Source) pipeline.Documents {
 	return func(yield func(bson.Raw, error) bool) {
-		cursor, err := s.find(ctx, name, query{operation: "lookup", filter: filter})
+		cursor, err := s.find(ctx, name, q)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
 		defer cursor.Close()
 		cursor.results(ctx)(yield)
+		source.Scanned = cursor.reading.scannedShare(source.Joined)
 	}
+}
+
+// scannedShare returns the share of the collection that was read, unless an index on path has served.
+func (r *reading) scannedShare(path value.Path) float64 {
+	scan := r.plan.Scans[0]
+	if scan.Bounded() && slices.ContainsFunc(scan.Index.Fields, func(f indexkey.Field) bool { return slices.Equal(f.Path, path) }) {
+		return 0
+	}
+	return float64(r.counts.documents) / float64(max(r.collection.state.documents, 1))
 }
 
 func (s *stages) next(ctx context.Context) (bson.Raw, bool, error) {

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -22,7 +23,7 @@ const (
 	readBytesMin, readCopies = 1 << 20, 2
 )
 
-// allowance is the time and the memory of one query. A cursor outlives the call that opens it,
+// allowance is the time, memory and disk of one query. A cursor outlives the call that opens it,
 // so each call of Next enters with its own context. A nil allowance bounds nothing.
 type allowance struct {
 	use     *memory.Use
@@ -31,9 +32,22 @@ type allowance struct {
 	bytes   int
 	largest int // of the documents that were read
 	settled bool
+	disk    *spill.Disk
+	files   *spill.Files // nil until a sort or a pipeline asks
+	parent  *allowance   // that of the pipeline, for a query of its $lookup
 }
 
-func (s *Store) newAllowance() *allowance { return &allowance{use: s.options.Memory} }
+func (s *Store) newAllowance() *allowance {
+	return &allowance{use: s.options.Memory, disk: s.options.Spill}
+}
+
+// temporaryFiles returns the files that close removes, or nil if the query may have none.
+func (a *allowance) temporaryFiles(noDisk bool) *spill.Files {
+	if a.files == nil && !noDisk {
+		a.files = a.disk.Files()
+	}
+	return a.files
+}
 
 // enter has expressions and waits for memory end with ctx.
 func (a *allowance) enter(ctx context.Context) {
@@ -58,12 +72,16 @@ func (a *allowance) hold(bytes int) error {
 	if a == nil {
 		return nil
 	}
-	if a.bytes += bytes; a.account == nil && a.bytes > unchargedBytes {
+	a.bytes += bytes
+	if a.parent != nil {
+		return a.parent.hold(bytes)
+	}
+	if a.account == nil && a.bytes > unchargedBytes {
 		a.account = a.use.Open(a.done)
 	}
 	change := int64(a.bytes) - a.account.Held()
-	if change <= 0 {
-		a.account.Give(-change)
+	if change <= 0 || bytes <= 0 {
+		a.account.Give(max(-change, 0))
 		return nil
 	}
 	return memoryError(a.account.Take(change))
@@ -143,6 +161,8 @@ func (a *allowance) settle() {
 func (a *allowance) close() {
 	if a != nil {
 		a.account.Close()
+		a.files.Close()
+		_ = a.parent.hold(-a.bytes) // giving back does not fail
 		a.bytes = 0
 	}
 }

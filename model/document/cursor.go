@@ -2,7 +2,6 @@ package document
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -112,53 +111,7 @@ func (c *Cursor) nextMatch(ctx context.Context) (bool, error) {
 	if !r.plan.Sorts {
 		return r.next(ctx)
 	}
-	if c.sorter == nil {
-		if err := c.sortAll(ctx); err != nil {
-			return false, err
-		}
-	}
-	if len(c.sorter.items) == 0 {
-		return false, nil
-	}
-	item := c.sorter.take()
-	if err := r.query.allowance.hold(-item.size()); err != nil {
-		return false, err
-	}
-	c.sortKey, r.id, r.document = item.key, item.key[item.idOffset:], item.document
-	if r.document.Body != nil {
-		return true, nil
-	}
-	row, err := r.fetcher.fetch(r.collection, r.id)
-	if err == nil {
-		r.document, err = r.collection.decode(ctx, row)
-	}
-	return err == nil, err
-}
-
-func (c *Cursor) sortAll(ctx context.Context) error {
-	r := &c.reading
-	s := &sorter{order: r.query.order, bytesMax: r.collection.store.options.SortBytesMax, after: c.sortKey}
-	if r.query.limit > 0 {
-		s.keep = max(r.query.skip+r.query.limit, 0)
-	}
-	for {
-		found, err := r.next(ctx)
-		before := s.bytes
-		switch {
-		case found:
-			if err = s.add(r.id, r.document); err != nil && s.bytes > s.bytesMax {
-				s.bytes, err = 0, r.avoidSort(err)
-			}
-		case err == nil:
-			s.sort()
-			c.sorter = s
-		default: // another plan may begin the sort anew
-			s.bytes = 0
-		}
-		if err = cmp.Or(r.query.allowance.hold(s.bytes-before), err); err != nil || !found {
-			return err
-		}
-	}
+	return c.nextSorted(ctx)
 }
 
 // ids returns the keys of the next ids, at most limit, and whether it got that many.

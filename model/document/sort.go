@@ -2,95 +2,86 @@ package document
 
 import (
 	"bytes"
-	"slices"
+	"context"
+	"encoding/binary"
+	"errors"
 
-	"github.com/varve-db/varve/model/document/order"
-	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/model/document/spill"
 )
 
-// sortItemBytes is what an item of a sort takes besides its key and document.
+// sortItemBytes is about what a sort takes for a document of which it keeps only the key.
 const sortItemBytes = 72
 
-// sorter orders documents in memory. If they do not fit, it keeps only their keys, and the
-// cursor fetches them again.
-type sorter struct {
-	order    *order.Order
-	keep     int64 // how many of the first are needed; 0: all
-	bytesMax int
-	after    []byte // it ignores keys up to this one
+// sorter orders the documents of a query. A record's key is the values of the sort, the id and
+// u32 length of the id. Its value is u64 version and the document. Where the sorter has dropped
+// the value, the cursor fetches the document again.
+type sorter = spill.Sorter
 
-	items    []sortItem
-	bytes    int
-	keysOnly bool
-	cutoff   []byte // no key above it is among the first
-	key      []byte
+// nextSorted moves the reading to the next document of a plan that sorts.
+func (c *Cursor) nextSorted(ctx context.Context) (bool, error) {
+	r := &c.reading
+	if c.sorter == nil {
+		s := r.newSorter()
+		if err := c.fillSorter(ctx, s); err != nil {
+			s.Close() // another plan may begin the sort anew
+			return false, err
+		}
+		c.sorter, c.sortKey = s, bytes.Clone(c.sortKey)
+	}
+	key, kept, err := c.sorter.Next()
+	if key == nil {
+		return false, err
+	}
+	end := len(key) - 4
+	c.sortKey = append(c.sortKey[:0], key[:end]...)
+	r.id = c.sortKey[end-int(binary.BigEndian.Uint32(key[end:])):]
+	if len(kept) > 0 {
+		r.document = Document{kept[8:], binary.BigEndian.Uint64(kept)}
+		return true, nil
+	}
+	row, err := r.fetcher.fetch(r.collection, r.id)
+	if err == nil {
+		r.document, err = r.collection.decode(ctx, row)
+	}
+	return err == nil, err
 }
 
-type sortItem struct {
-	key      []byte // the values of the sort, and then the id
-	idOffset int
-	document Document
+func (r *reading) newSorter() *sorter {
+	q, s := &r.query, &sorter{OptionalValues: true}
+	s.BytesMax = r.collection.store.options.SortBytesMax
+	if a := q.allowance; a != nil {
+		s.Files, s.Hold, s.Interrupted = a.temporaryFiles(q.noDisk), a.hold, a.interrupted
+	}
+	if q.limit > 0 {
+		s.Keep = max(q.skip+q.limit, 0)
+	}
+	return s
 }
 
-func (s *sorter) add(id []byte, d Document) error {
-	var err error
-	if s.key, err = s.order.AppendKey(s.key[:0], d.Body); err != nil {
-		return err
-	}
-	s.key = append(s.key, id...)
-	if bytes.Compare(s.key, s.after) <= 0 || s.cutoff != nil && bytes.Compare(s.key, s.cutoff) > 0 {
-		return nil
-	}
-	if s.keysOnly {
-		d = Document{}
-	}
-	item := sortItem{bytes.Clone(s.key), len(s.key) - len(id), Document{bytes.Clone(d.Body), d.Version}}
-	s.items, s.bytes = append(s.items, item), s.bytes+item.size()
-	if s.keep > 0 && int64(len(s.items))/2 > s.keep {
-		s.sort()
-	}
-	if s.bytes > s.bytesMax {
-		return s.shrink()
-	}
-	return nil
-}
-
-// sort orders the items, and drops those that are not needed.
-func (s *sorter) sort() {
-	slices.SortFunc(s.items, func(a, b sortItem) int { return bytes.Compare(a.key, b.key) })
-	if s.keep == 0 || int64(len(s.items)) <= s.keep {
-		return
-	}
-	for _, item := range s.items[s.keep:] {
-		s.bytes -= item.size()
-	}
-	s.items = slices.Delete(s.items, int(s.keep), len(s.items))
-	s.cutoff = s.items[s.keep-1].key
-}
-
-func (s *sorter) shrink() error {
-	if s.keysOnly && s.keep > 0 && int64(len(s.items)) > s.keep+s.keep/8 {
-		s.sort()
-	}
-	if !s.keysOnly {
-		s.keysOnly = true
-		for i := range s.items {
-			s.bytes -= len(s.items[i].document.Body)
-			s.items[i].document = Document{}
+// fillSorter adds the matching documents that lie behind the cursor's token.
+func (c *Cursor) fillSorter(ctx context.Context, s *sorter) error {
+	r := &c.reading
+	var key, kept []byte
+	for {
+		found, err := r.next(ctx)
+		if !found {
+			return err
+		}
+		if key, err = r.query.order.AppendKey(key[:0], r.document.Body); err != nil {
+			return err
+		}
+		key = append(key, r.id...)
+		if bytes.Compare(key, c.sortKey) <= 0 || !s.Wants(key) {
+			continue
+		}
+		key = binary.BigEndian.AppendUint32(key, uint32(len(r.id)))
+		if kept = kept[:0]; len(r.document.Body) < readBytesMin {
+			kept = append(binary.BigEndian.AppendUint64(kept, r.document.Version), r.document.Body...)
+		}
+		if err := s.Add(key, kept); errors.Is(err, spill.ErrNoRoom) {
+			return r.avoidSort(err)
+		} else if err != nil {
+			return err
 		}
 	}
-	if s.bytes > s.bytesMax {
-		return value.Errorf(value.QueryExceededMemoryLimit, "sort",
-			"the keys of %d documents exceed the limit of %d bytes; add a limit, or an index that gives the order", len(s.items), s.bytesMax)
-	}
-	return nil
 }
-
-// take removes the first item.
-func (s *sorter) take() sortItem {
-	item := s.items[0]
-	s.items[0], s.items, s.bytes = sortItem{}, s.items[1:], s.bytes-item.size()
-	return item
-}
-
-func (i sortItem) size() int { return len(i.key) + len(i.document.Body) + sortItemBytes }

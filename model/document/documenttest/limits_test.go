@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
 	"github.com/varve-db/varve/model/document/pipeline"
+	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/update"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -33,17 +34,19 @@ func parse(t testing.TB, text string) value.Value {
 // inOrder yields the first limit documents of in (0: all) in order, or one error.
 func inOrder(by *order.Order, in pipeline.Documents, limit int64) pipeline.Documents {
 	return func(yield func(bson.Raw, error) bool) {
-		s := by.NewSorter(limit, 0)
+		s := spill.Sorter{Options: spill.Options{BytesMax: 64 << 20}, Keep: limit}
 		for doc, err := range in {
-			if err == nil {
-				err = s.Add(doc)
-			}
-			if err != nil {
+			key, errKey := by.AppendKey(nil, doc)
+			if err = errors.Join(err, errKey, s.Add(key, doc)); err != nil {
 				yield(nil, err)
 				return
 			}
 		}
-		s.Drain()(func(doc bson.Raw) bool { return yield(doc, nil) })
+		for n := int64(0); limit == 0 || n < limit; n++ {
+			if key, doc, err := s.Next(); key == nil || !yield(doc, err) {
+				return
+			}
+		}
 	}
 }
 

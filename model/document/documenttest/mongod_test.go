@@ -234,8 +234,9 @@ func upsert(doc, filter bson.Raw, spec, arrayFilters value.Value) outcome {
 
 func aggregate(ctx context.Context, docs []bson.Raw, stages value.Value) outcome {
 	p, err := pipeline.Compile(stages, pipeline.Options{
-		Lookup: func(_ context.Context, _ string, filter *match.Filter) iter.Seq2[bson.Raw, error] {
-			return matching(docs, filter)
+		Read: func(_ context.Context, source *pipeline.Source) iter.Seq2[bson.Raw, error] {
+			source.Scanned = 1
+			return matching(docs, source.Filter)
 		},
 	})
 	if err != nil {

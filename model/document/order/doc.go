@@ -1,7 +1,7 @@
-// Package order compiles sort specifications and sorts documents in bounded memory.
+// Package order compiles sort specifications and gives the keys by which documents sort.
 //
-// Above: model/document, pipeline, plan. Below: value.
-// Concurrency: an Order may be shared; a Sorter belongs to one goroutine.
-// Invariant: documents with equal keys keep the order in which they came.
-// Read order.go first, then sorter.go.
+// Above: model/document, pipeline, plan. Below: indexkey, collation, value.
+// Concurrency: an Order may be shared.
+// Invariant: the bytes of AppendKey sort as Compare does.
+// Read order.go.
 package order

@@ -22,23 +22,8 @@ type grouping struct {
 
 // output is one accumulated field of a group.
 type output struct {
-	name, accumulator, place string
-	input                    *expr.Expression
-}
-
-// groups is the state of one run. Groups leave in the order in which they began.
-type groups struct {
-	*grouping
-	byKey   map[string]*group
-	list    []*group
-	bytes   int
-	memory  holding
-	scratch []byte
-}
-
-type group struct {
-	id           value.Value
-	accumulators []expr.Accumulator
+	*expr.Accumulation
+	name, place string
 }
 
 var countOutput = value.Field("count", value.Field("$sum", value.Int32(1)))
@@ -78,15 +63,16 @@ func (o Options) bucket(operand value.Value, place string) (stage, error) {
 	if specs[1].Type == value.TypeArray {
 		bounds = value.Items(specs[1])
 	}
+	compare := o.Scope.Collation.Compare
 	valid := len(bounds) >= 2
 	for i := 1; i < len(bounds); i++ {
-		valid = valid && value.Rank(bounds[i].Type) == value.Rank(bounds[0].Type) && value.Compare(bounds[i-1], bounds[i]) < 0
+		valid = valid && value.Rank(bounds[i].Type) == value.Rank(bounds[0].Type) && compare(bounds[i-1], bounds[i]) < 0
 	}
 	if !valid {
 		return stage{}, value.Errorf(40194, place+".boundaries", "takes at least two ascending values of one type")
 	}
 	fallback, outputs := specs[2], specs[3]
-	if value.Compare(fallback, bounds[0]) >= 0 && value.Compare(fallback, bounds[len(bounds)-1]) < 0 {
+	if compare(fallback, bounds[0]) >= 0 && compare(fallback, bounds[len(bounds)-1]) < 0 {
 		return stage{}, value.Errorf(40199, place+".default", "must be outside the boundaries")
 	}
 	if outputs.Type == value.TypeMissing {
@@ -100,7 +86,7 @@ func (o Options) bucket(operand value.Value, place string) (stage, error) {
 	}
 	g, err := o.grouping(func(doc []byte) (value.Value, error) {
 		v, err := by.Eval(doc)
-		at, found := slices.BinarySearchFunc(bounds, v, value.Compare)
+		at, found := slices.BinarySearchFunc(bounds, v, compare)
 		if !found {
 			at--
 		}
@@ -128,86 +114,20 @@ func (o Options) grouping(key func([]byte) (value.Value, error), outputs []byte,
 			return nil, value.Errorf(40234, at, "takes one accumulator, such as {\"$sum\": 1}")
 		}
 		at += "." + accumulator
-		if accumulator == "$count" && operand.Type == value.TypeDocument && len(operand.Data) == 5 {
-			accumulator, operand = "$sum", value.Int32(1)
-		}
-		if expr.NewAccumulator(accumulator) == nil {
-			return nil, value.Errorf(15952, at, "unknown or unsupported accumulator %s", accumulator)
-		}
-		if operand.Type == value.TypeArray {
-			return nil, value.Errorf(40237, at, "an accumulator takes one argument, not an array")
-		}
-		input, err := expr.Compile(operand, o.Scope, at)
+		accumulation, err := expr.CompileAccumulation(accumulator, operand, o.Scope, at)
 		if err != nil {
 			return nil, err
 		}
-		g.outputs, seen[name] = append(g.outputs, output{name, accumulator, at, input}), true
+		g.outputs, seen[name] = append(g.outputs, output{accumulation, name, at}), true
 	}
 	return g, nil
 }
 
 func (g *grouping) sortedBy(field order.Field) stage {
-	by := &order.Order{Fields: []order.Field{field}}
 	return stage{open: func(ctx context.Context, next sink) sink {
-		return g.open(ctx, g.options.sorting(by, 0)(ctx, next))
+		by := &order.Order{Fields: []order.Field{field}, Collation: g.options.Scope.Collation}
+		return g.open(ctx, g.options.sorting(by, nil)(ctx, next))
 	}}
-}
-
-func (g *grouping) open(ctx context.Context, next sink) sink {
-	state := &groups{grouping: g, byKey: map[string]*group{}, memory: holding{hold: g.options.Hold}}
-	return sink{push: state.push, finish: func() error { return state.memory.drain(ctx, state.drain, next) }}
-}
-
-func (g *groups) push(doc bson.Raw) error {
-	id, err := g.key(doc)
-	if err != nil {
-		return err
-	}
-	if id.Type == value.TypeMissing {
-		id = value.Null
-	}
-	g.scratch = value.AppendCanonical(g.scratch[:0], id)
-	found := g.byKey[string(g.scratch)]
-	if found == nil {
-		found = &group{id: value.Clone(id), accumulators: make([]expr.Accumulator, len(g.outputs))}
-		for i, out := range g.outputs {
-			found.accumulators[i] = expr.NewAccumulator(out.accumulator)
-		}
-		g.byKey[string(g.scratch)], g.list = found, append(g.list, found)
-		g.bytes += len(g.scratch) + len(id.Data) + 112 + 96*len(g.outputs)
-	}
-	for i := 0; i < len(g.outputs) && g.bytes <= g.options.BytesMax; i++ {
-		v, err := g.outputs[i].input.Eval(doc)
-		if err != nil {
-			return err
-		}
-		grown, err := found.accumulators[i].Add(v)
-		if err != nil {
-			return value.At(err, g.outputs[i].place)
-		}
-		g.bytes += grown
-	}
-	if g.bytes > g.options.BytesMax {
-		return g.options.overLimit(g.place)
-	}
-	return g.memory.resize(g.bytes)
-}
-
-func (g *groups) drain(yield func(bson.Raw, error) bool) {
-	list := g.list
-	g.list, g.byKey = nil, nil
-	for i, one := range list {
-		list[i] = nil
-		var b value.Builder
-		b.Add("_id", one.id)
-		for j, out := range g.outputs {
-			b.Add(out.name, one.accumulators[j].Result())
-		}
-		doc := b.Raw()
-		if !yield(doc, checkResult(doc, g.place)) {
-			return
-		}
-	}
 }
 
 // checkResult refuses a document that a stage made too large or too deep.

@@ -7,29 +7,28 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// pathsMax bounds the paths that are listed. Stages that read more count as reading all.
-const pathsMax = 32
+// fieldsMax bounds the fields that are listed. Stages that read more count as reading all.
+const fieldsMax = 32
 
-// needs is what stages read of their input. It may name more than they read, never less.
+// stagesAheadMax bounds the stages that each $sort looks at.
+const stagesAheadMax = 16
+
+// needs is the top-level fields that stages read of their input. It may name more, never less.
 type needs struct {
-	paths []value.Path
-	all   bool
+	fields []string
+	all    bool
 }
 
 // needsOf follows the stages up to the first that builds new documents.
 func needsOf(stages []stage) (n needs) {
-	for _, s := range stages {
+	for _, s := range stages[:min(len(stages), stagesAheadMax)] {
 		switch s.name {
 		case "$skip", "$limit", "$sample", "$unset":
 		case "$match":
 			n.filter(s.operand)
 		case "$sort":
 			n.names(s.operand)
-		case "$unwind":
-			n.expression(s.operand)
-			n.wholeFields()
-		case "$set", "$addFields":
-			n.names(s.operand)
+		case "$unwind", "$set", "$addFields":
 			n.expression(s.operand)
 		case "$project":
 			n.field("_id")
@@ -62,20 +61,21 @@ func includes(projection value.Value) bool {
 	return false
 }
 
-func (n *needs) path(p value.Path) {
-	if n.all || slices.ContainsFunc(n.paths, p.HasPrefix) {
-		return
+// trim writes the needed fields of doc into buffer.
+func (n *needs) trim(buffer, doc []byte) []byte {
+	buffer = beginDocument(buffer)
+	for c := value.NewCursor(doc); len(n.fields) > 0 && c.Next(); {
+		if slices.Contains(n.fields, c.Name) {
+			buffer = appendField(buffer, c.Name, c.Value)
+		}
 	}
-	n.paths = append(slices.DeleteFunc(n.paths, func(old value.Path) bool { return old.HasPrefix(p) }), p)
-	n.all = len(n.paths) > pathsMax
+	return endDocument(buffer)
 }
 
-// field notes the whole top-level field of a dotted path.
-func (n *needs) field(dotted string) { n.path(value.ParsePath(dotted)[:1]) }
-
-func (n *needs) wholeFields() {
-	for _, p := range slices.Clone(n.paths) {
-		n.path(p[:1])
+func (n *needs) field(dotted string) {
+	if name, _, _ := strings.Cut(dotted, "."); !n.all && !slices.Contains(n.fields, name) {
+		n.fields = append(n.fields, name)
+		n.all = len(n.fields) > fieldsMax
 	}
 }
 
@@ -111,7 +111,7 @@ func (n *needs) expression(spec value.Value) {
 		case name == "sortBy" && v.Type == value.TypeDocument:
 			n.names(v)
 		case len(text) > 1 && text[0] == '$' && text[1] != '$':
-			n.path(value.ParsePath(text[1:]))
+			n.field(text[1:])
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
+	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -31,9 +32,11 @@ type Documents = iter.Seq2[bson.Raw, error]
 // Options are what a pipeline needs from its caller. The zero value works.
 type Options struct {
 	Scope expr.Scope
-	// Lookup yields the documents of another collection of the same database
-	// that match filter, which may be nil. Without it $lookup and $unionWith are refused.
-	Lookup func(ctx context.Context, collection string, filter *match.Filter) iter.Seq2[bson.Raw, error]
+	// Read yields documents of another collection of the same database. Without it $lookup and
+	// $unionWith are refused.
+	Read func(ctx context.Context, source *Source) Documents
+	// Files takes what sorts, groups and joins have beyond BytesMax. It may be nil. The caller closes it.
+	Files *spill.Files
 	// BytesMax bounds the memory of each stage that holds documents: 64 MiB.
 	BytesMax int
 	// Hold is told of the bytes that stages take, and of those that they give back as a negative
@@ -44,6 +47,20 @@ type Options struct {
 
 	nesting int
 	inFacet bool
+	within  string   // the stage around a nested pipeline
+	varying []string // the variables that the $lookup stages around it set for each document
+}
+
+// Source is what a stage reads of another collection.
+type Source struct {
+	Collection string
+	Filter     *match.Filter // nil: all
+	// Only the first Limit documents in Order are needed, if Limit is not 0. Read may ignore both.
+	Order *order.Order
+	Limit int64
+	// Read sets Scanned to the share of the collection that it has examined without an index on Joined.
+	Joined  value.Path
+	Scanned float64
 }
 
 // Pipeline is a compiled pipeline.
@@ -61,9 +78,8 @@ type Head struct {
 	Skip   int64
 	Limit  int64 // 0: none
 
-	// Partial says that the other stages read only Paths, which may be none. No path lies below another.
-	Partial bool
-	Paths   []value.Path
+	// NoFields says that the other stages read no field.
+	NoFields bool
 	// OnePer is set if the other stages need only the first document, in Order, for each value at
 	// that path; with Last, only the last. Null and a missing value count as one, and an array counts
 	// whole. Further documents do no harm as long as all come in Order.
@@ -73,13 +89,15 @@ type Head struct {
 
 // stage is one compiled stage. open connects it to the next for one run.
 type stage struct {
-	name    string
-	operand value.Value
-	open    func(ctx context.Context, next sink) sink
-	reshape func(bson.Raw) (bson.Raw, error) // of a stage that gives one document for each
-	filter  *match.Filter
-	order   *order.Order
-	number  int64 // of $skip and $limit
+	name      string
+	operand   value.Value
+	open      func(ctx context.Context, next sink) sink
+	reshape   func(bson.Raw) (bson.Raw, error) // of a stage that gives one document for each
+	filter    *match.Filter
+	order     *order.Order
+	join      *join
+	unwinding *unwinding
+	number    int64 // of $skip and $limit
 }
 
 // sink takes the documents of one run. finish is called once after the last push, unless a push failed.
@@ -90,7 +108,7 @@ type sink struct {
 
 // Compile checks and compiles an array of stages. It copies them.
 func Compile(stages value.Value, o Options) (*Pipeline, error) {
-	o.Place, o.BytesMax = cmp.Or(o.Place, "pipeline"), cmp.Or(o.BytesMax, order.BytesMax)
+	o.Place, o.BytesMax = cmp.Or(o.Place, "pipeline"), cmp.Or(o.BytesMax, 64<<20)
 	if stages.Type != value.TypeArray {
 		return nil, value.Errorf(value.TypeMismatch, o.Place, "a pipeline is an array of stages")
 	}
@@ -118,30 +136,54 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 		if s.reshape != nil {
 			s.open = o.reshaping(s.reshape)
 		}
-		p.stages = append(p.stages, s)
+		p.append(s)
 	}
 	for i, s := range p.stages {
 		if s.order != nil {
-			skip, limit, _ := window(p.stages[i+1:])
-			if limit > 0 {
-				limit = saturatedSum(skip, limit)
-			}
-			p.stages[i].open = o.sorting(s.order, limit)
+			p.stages[i].open = o.sorting(s.order, p.stages[i+1:])
 		}
 	}
 	p.findHead()
 	return p, nil
 }
 
+// append adds a stage. A $lookup takes in an $unwind of its result.
+func (p *Pipeline) append(s stage) {
+	if last := len(p.stages) - 1; last >= 0 && s.unwinding != nil {
+		if j := p.stages[last].join; j != nil && slices.Equal(j.as, s.unwinding.path) {
+			p.stages[last] = stage{name: "$lookup", open: j.unwound(s.unwinding)}
+			return
+		}
+	}
+	p.stages = append(p.stages, s)
+}
+
 // Head returns what the leading $match, $sort, $skip and $limit stages ask for.
 func (p *Pipeline) Head() Head { return p.head }
 
 // Run passes the documents of a collection through all stages.
-func (p *Pipeline) Run(ctx context.Context, in Documents) Documents { return run(ctx, p.stages, in) }
+func (p *Pipeline) Run(ctx context.Context, in Documents) Documents {
+	return runOutermost(ctx, p.stages, in)
+}
 
 // Rest passes documents that are what Head asks for through the other stages.
 func (p *Pipeline) Rest(ctx context.Context, in Documents) Documents {
-	return run(ctx, p.stages[p.headSize:], in)
+	return runOutermost(ctx, p.stages[p.headSize:], in)
+}
+
+// source returns what a nested pipeline reads.
+func (p *Pipeline) source(collection string) *Source {
+	s := &Source{Collection: collection, Filter: p.head.Filter}
+	if p.head.Limit > 0 {
+		s.Order, s.Limit = p.head.Order, saturatedSum(p.head.Skip, p.head.Limit)
+	}
+	return s
+}
+
+// filtered passes the documents of a source through the stages, but for those of its filter.
+func (p *Pipeline) filtered(ctx context.Context, in Documents) Documents {
+	head := slices.DeleteFunc(slices.Clone(p.stages[:p.headSize]), func(s stage) bool { return s.filter != nil })
+	return run(ctx, append(head, p.stages[p.headSize:]...), in)
 }
 
 // Reshaper returns the pipeline as a function from document to document, if
@@ -178,9 +220,8 @@ func (p *Pipeline) findHead() {
 	p.head.Skip, p.head.Limit, taken = window(p.stages[p.headSize:])
 	p.headSize += taken
 	rest := p.stages[p.headSize:]
-	if n := needsOf(rest); !n.all {
-		p.head.Partial, p.head.Paths = true, n.paths
-	}
+	needed := needsOf(rest)
+	p.head.NoFields = !needed.all && len(needed.fields) == 0
 	if taken == 0 && len(rest) > 0 && rest[0].name == "$group" {
 		p.head.OnePer, p.head.Last = onePerValue(rest[0].operand)
 	}
@@ -205,6 +246,14 @@ func window(stages []stage) (skip, limit int64, taken int) {
 }
 
 func saturatedSum(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+
+func runOutermost(ctx context.Context, stages []stage, in Documents) Documents {
+	return func(yield func(bson.Raw, error) bool) {
+		shared := tables{}
+		defer shared.close()
+		run(context.WithValue(ctx, tablesKey{}, shared), stages, in)(yield)
+	}
+}
 
 func run(ctx context.Context, stages []stage, in Documents) Documents {
 	return func(yield func(bson.Raw, error) bool) {
@@ -307,5 +356,6 @@ func (o *Options) while(bytes int, work func() error) error {
 }
 
 func (o Options) overLimit(place string) error {
-	return value.Errorf(value.QueryExceededMemoryLimit, place, "the stage needs more than %d bytes of memory; filter its input first", o.BytesMax)
+	return value.Errorf(value.QueryExceededMemoryLimit, place,
+		"the stage needs more than %d bytes of memory (documents.max-sort-bytes) and may not use the disk", o.BytesMax)
 }

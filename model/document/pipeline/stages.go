@@ -47,7 +47,7 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 		if err == nil && by == nil {
 			err = value.Errorf(15976, place, "takes at least one field")
 		}
-		return stage{order: by}, err
+		return stage{order: by.Collated(o.Scope.Collation)}, err
 	case "$skip":
 		return skip(operand, place)
 	case "$limit":
@@ -143,19 +143,6 @@ func (o Options) replaceWith(spec value.Value, place string) (stage, error) {
 		}
 		return v.Data, value.CheckDepth(v)
 	}}, err
-}
-
-func (o Options) sorting(by *order.Order, limit int64) func(context.Context, sink) sink {
-	return func(ctx context.Context, next sink) sink {
-		sorter, memory := by.NewSorter(limit, o.BytesMax), holding{hold: o.Hold}
-		push := func(doc bson.Raw) error {
-			if err := sorter.Add(doc); err != nil {
-				return err
-			}
-			return memory.resize(sorter.Bytes())
-		}
-		return sink{push: push, finish: func() error { return memory.drain(ctx, held(sorter.Drain()), next) }}
-	}
 }
 
 func skip(operand value.Value, place string) (stage, error) {
@@ -277,7 +264,7 @@ func (o Options) unwind(operand value.Value, place string) (_ stage, err error) 
 	if u.path, err = value.ParseFieldPath(dotted, place); err == nil && specs[1].Type != value.TypeMissing {
 		u.indexPath, err = value.ParseFieldPath(value.Text(specs[1]), place+".includeArrayIndex")
 	}
-	return stage{open: func(ctx context.Context, next sink) sink {
+	return stage{unwinding: &u, open: func(ctx context.Context, next sink) sink {
 		return sink{finish: next.finish, push: func(doc bson.Raw) error {
 			// The document and its copy without the array stay while later stages run.
 			return o.while(2*len(doc), func() error { return u.push(ctx, doc, next) })
@@ -285,16 +272,18 @@ func (o Options) unwind(operand value.Value, place string) (_ stage, err error) 
 	}}, err
 }
 
-func (u unwinding) push(ctx context.Context, doc bson.Raw, next sink) error {
-	emit := func(doc bson.Raw, index value.Value) error {
-		if u.indexPath != nil {
-			doc = withField(doc, u.indexPath, index)
-		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		return next.push(doc)
+func (u *unwinding) emit(ctx context.Context, doc bson.Raw, index value.Value, next sink) error {
+	if u.indexPath != nil {
+		doc = withField(doc, u.indexPath, index)
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return next.push(doc)
+}
+
+func (u *unwinding) push(ctx context.Context, doc bson.Raw, next sink) error {
+	emit := func(doc bson.Raw, index value.Value) error { return u.emit(ctx, doc, index, next) }
 	v := value.Document(doc)
 	for _, name := range u.path {
 		if v.Type != value.TypeDocument {
