@@ -11,7 +11,7 @@ import (
 
 // Accumulator folds the values of a group into one.
 type Accumulator interface {
-	// Add takes a value, copies what it keeps, and returns by how many bytes it has grown.
+	// Add takes a value, copies what it keeps, and returns by how many bytes it has grown or shrunk.
 	Add(v value.Value) (grownBytes int, err error)
 	// Result returns the value of the group. It is called once.
 	Result() value.Value
@@ -29,6 +29,14 @@ type Accumulation struct {
 
 // CompileAccumulation compiles an accumulator, such as "$sum", with its operand.
 func CompileAccumulation(name string, operand value.Value, scope Scope, place string) (*Accumulation, error) {
+	switch name {
+	case "$firstN", "$lastN", "$minN", "$maxN":
+		return compileSeveral(name, operand, scope, place)
+	case "$top", "$topN", "$bottom", "$bottomN":
+		return compileTop(name, operand, scope, place)
+	case "$percentile", "$median":
+		return compilePercentile(name, operand, scope, place)
+	}
 	if name == "$count" && len(documentBytes(operand)) == 5 {
 		name, operand = "$sum", one
 	}
@@ -70,20 +78,24 @@ func newAccumulator(name string, by *collation.Collation) Accumulator {
 	return nil
 }
 
-// accumulate uses an accumulator as an operator: on its arguments, or on the items of a single array.
+// accumulate uses an accumulator as an operator.
 func accumulate(name string) collated {
 	return func(args []value.Value, by *collation.Collation) (value.Value, error) {
-		if len(args) == 1 && args[0].Type == value.TypeArray {
-			args = value.Items(args[0])
-		}
-		a := newAccumulator(name, by)
-		for _, v := range args {
-			if _, err := a.Add(v); err != nil {
-				return value.Missing, err
-			}
-		}
-		return a.Result(), nil
+		return fold(newAccumulator(name, by), args)
 	}
+}
+
+// fold accumulates the arguments, or the items of a single array.
+func fold(a Accumulator, args []value.Value) (value.Value, error) {
+	if len(args) == 1 && args[0].Type == value.TypeArray {
+		args = value.Items(args[0])
+	}
+	for _, v := range args {
+		if _, err := a.Add(v); err != nil {
+			return value.Missing, err
+		}
+	}
+	return a.Result(), nil
 }
 
 // summer adds integers exactly, doubles with Neumaier's compensation, and decimals apart from both.

@@ -3,6 +3,7 @@ package expr
 import (
 	"math"
 	"math/big"
+	"slices"
 
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -180,4 +181,54 @@ func power(args []value.Value) (value.Value, error) {
 		return value.Int64(exact.Int64()), nil
 	}
 	return value.Int(exact.Int64()), nil
+}
+
+// undecimal is numeric for an operator that MongoDB computes to 34 digits, and Varve only in doubles.
+func undecimal(call function) function {
+	return numeric(func(args []value.Value) (value.Value, error) {
+		if slices.ContainsFunc(args, func(v value.Value) bool { return v.Type == value.TypeDecimal }) {
+			return value.Missing, failure(value.NotImplemented, "decimals are not supported here; use $toDouble")
+		}
+		return call(args)
+	})
+}
+
+// trigonometric refuses a number for which the function has no value.
+func trigonometric(compute func(float64) float64) positional {
+	return positional{1, 1, undecimal(func(args []value.Value) (value.Value, error) {
+		result := compute(value.Float(args[0]))
+		if math.IsNaN(result) && !value.IsNaN(args[0]) {
+			return refuse(50989, "a number within the domain of the function", args[0])
+		}
+		return value.Double(result), nil
+	})}
+}
+
+// arcSine and arcCosine keep their precision near 1, where those of package math lose half of it.
+func arcSine(x float64) float64   { return math.Atan2(x, math.Sqrt((1-x)*(1+x))) }
+func arcCosine(x float64) float64 { return math.Atan2(math.Sqrt((1-x)*(1+x)), x) }
+
+func angle(args []value.Value) (value.Value, error) {
+	y := value.Float(args[0])
+	return value.Double(math.Copysign(math.Atan2(y, value.Float(args[1])), y)), nil
+}
+
+// bitwise combines integers, beginning with start. The result is a long if any of them is.
+func bitwise(start int64, combine func(a, b int64) int64) function {
+	return func(args []value.Value) (value.Value, error) {
+		bits, build := start, value.Int
+		for _, v := range args {
+			switch {
+			case value.IsNullish(v):
+				return value.Null, nil
+			case !value.IsInt(v):
+				return refuse(value.TypeMismatch, "ints and longs", v)
+			case v.Type == value.TypeInt64:
+				build = value.Int64
+			}
+			n, _ := value.Integer(v)
+			bits = combine(bits, n)
+		}
+		return build(bits), nil
+	}
 }

@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -213,6 +214,103 @@ func getField(args []value.Value, _ *memo) (value.Value, error) {
 		return value.Null, nil
 	}
 	return value.Get(documentBytes(args[1]), value.Text(args[0])), nil
+}
+
+// setField compiles $setField, and $unsetField, which has no value.
+func (c *compiler) setField(parameters string, operand value.Value, place string) (evaluator, error) {
+	args, err := c.namedArguments(operand, parameters, place)
+	if err != nil {
+		return nil, err
+	}
+	field := value.Get(operand.Data, "field")
+	switch operator, literal := value.First(documentBytes(field)); {
+	case operator == "$literal" || operator == "$const":
+		field = literal
+	case operator != "":
+		return nil, value.Errorf(4161106, place+".field", "takes a constant")
+	case strings.HasPrefix(value.Text(field), "$"):
+		return nil, value.Errorf(4161108, place+".field", "takes a constant; use $literal for a name that begins with $")
+	}
+	if field.Type != value.TypeString || strings.Contains(value.Text(field), "\x00") {
+		return nil, value.Errorf(4161107, place+".field", "takes a string without a zero byte")
+	}
+	return applyUntil(value.IsNullish, replaceField, append(args, constant(value.Missing))[:3], place), nil
+}
+
+func replaceField(args []value.Value) (value.Value, error) {
+	if value.IsNullish(args[1]) {
+		return value.Null, nil
+	}
+	if args[1].Type != value.TypeDocument {
+		return refuse(4161105, "a document as input", args[1])
+	}
+	var b value.Builder
+	field, pending := value.Text(args[0]), args[2]
+	for name, v := range value.Fields(args[1].Data) {
+		if name == field {
+			v, pending = pending, value.Missing
+		}
+		b.Add(name, v)
+	}
+	b.Add(field, pending)
+	return b.Document(), nil
+}
+
+func (c *compiler) zip(operand value.Value, place string) (evaluator, error) {
+	specs, err := Parameters(operand, "inputs defaults? useLongestLength?", place)
+	if err != nil {
+		return nil, err
+	}
+	if specs[1].Type == value.TypeMissing {
+		specs[1] = value.Array()
+	}
+	width, longest := value.Len(specs[0].Data), value.Truthy(specs[2])
+	switch defaults := value.Len(specs[1].Data); {
+	case specs[0].Type != value.TypeArray || specs[1].Type != value.TypeArray:
+		return nil, value.Errorf(34461, place, "takes arrays of expressions as inputs and defaults")
+	case specs[2].Type != value.TypeMissing && specs[2].Type != value.TypeBool:
+		return nil, value.Errorf(34463, place, "takes true or false as useLongestLength")
+	case width == 0:
+		return nil, value.Errorf(34465, place, "takes at least one input")
+	case defaults > 0 && !longest:
+		return nil, value.Errorf(34466, place, "takes defaults only with useLongestLength")
+	case defaults > 0 && defaults != width:
+		return nil, value.Errorf(34467, place, "takes as many defaults as inputs")
+	}
+	inputs, inputsErr := c.arguments(specs[0], place+".inputs")
+	defaults, err := c.compile(specs[1], place+".defaults")
+	call := func(args []value.Value) (value.Value, error) { return zipArrays(args[1:], args[0], longest) }
+	return applyUntil(value.IsNullish, call, slices.Insert(inputs, 0, defaults), place), cmp.Or(inputsErr, err)
+}
+
+func zipArrays(inputs []value.Value, defaults value.Value, longest bool) (value.Value, error) {
+	cursors, fillers := make([]value.Cursor, len(inputs)), make([]value.Value, len(inputs))
+	copy(fillers, value.Items(defaults))
+	for i, v := range inputs {
+		if value.IsNullish(v) {
+			return value.Null, nil
+		}
+		if v.Type != value.TypeArray {
+			return refuse(34468, "arrays as inputs", v)
+		}
+		cursors[i] = value.NewCursor(v.Data)
+	}
+	var rows, row value.Builder
+	for rows.Check() == nil {
+		ended := 0
+		for i := range cursors {
+			if !cursors[i].Next() {
+				cursors[i].Value = fillers[i]
+				ended++
+			}
+			row.Push(cursors[i].Value)
+		}
+		if ended == len(inputs) || ended > 0 && !longest {
+			return rows.Array(), nil
+		}
+		rows.Push(row.Array())
+	}
+	return value.Missing, rows.Check()
 }
 
 func quantifier(decisive bool, code int32) function {

@@ -7,7 +7,7 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// control compiles the operators that do not evaluate each argument exactly once.
+// control compiles the operators that do not evaluate each argument exactly once, or that take constants.
 func (c *compiler) control(name string, operand value.Value, place string) (evaluator, error) {
 	switch name {
 	case "$literal", "$const":
@@ -28,8 +28,16 @@ func (c *compiler) control(name string, operand value.Value, place string) (eval
 		return c.filterItems(operand, place)
 	case "$reduce":
 		return c.reduceItems(operand, place)
-	case "$sortArray":
-		return c.sortArray(operand, place)
+	case "$sortArray", "$top", "$topN", "$bottom", "$bottomN":
+		return c.sortArray(name, operand, place)
+	case "$percentile", "$median":
+		return c.percentile(name, operand, place)
+	case "$setField":
+		return c.setField("field input value", operand, place)
+	case "$unsetField":
+		return c.setField("field input", operand, place)
+	case "$zip":
+		return c.zip(operand, place)
 	case "$rand":
 		random := c.scope.Random
 		if random == nil || len(operand.Data) != 5 || operand.Type != value.TypeDocument && operand.Type != value.TypeArray {
@@ -268,31 +276,6 @@ func (c *compiler) reduceItems(operand value.Value, place string) (evaluator, er
 		}
 		return result
 	}, err
-}
-
-func (c *compiler) sortArray(operand value.Value, place string) (evaluator, error) {
-	specs, err := Parameters(operand, "input sortBy", place)
-	if err != nil {
-		return nil, err
-	}
-	compare, err := ItemOrderIn(specs[1], c.scope.Collation, place+".sortBy")
-	if err != nil {
-		return nil, err
-	}
-	input, err := c.compile(specs[0], place+".input")
-	return apply(nullable(func(args []value.Value) (value.Value, error) {
-		if args[0].Type != value.TypeArray {
-			return refuse(2942504, "an array as input", args[0])
-		}
-		items := value.Items(args[0])
-		slices.SortStableFunc(items, compare)
-		return value.Array(items...), nil
-	}), []evaluator{input}, place), err
-}
-
-// ItemOrder is ItemOrderIn without a collation.
-func ItemOrder(spec value.Value, place string) (func(a, b value.Value) int, error) {
-	return ItemOrderIn(spec, nil, place)
 }
 
 // ItemOrderIn compiles how $sortArray and $push order items: 1 or -1 for whole

@@ -1,8 +1,10 @@
 package expr
 
 import (
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -147,6 +149,11 @@ func toString(v value.Value) (value.Value, error) {
 		return value.String(bson.NewDecimal128(v.Decimal128()).String()), nil
 	case value.TypeObjectID:
 		return value.String(hex.EncodeToString(v.Data)), nil
+	case value.TypeBinary:
+		if id := v.Data[5:]; v.Data[4] == bson.TypeBinaryUUID && len(id) == 16 {
+			return value.String(fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])), nil
+		}
+		return value.String(base64.StdEncoding.EncodeToString(v.Data[5:])), nil
 	case value.TypeDate:
 		return formatDate(time.UnixMilli(value.Millis(v)).UTC(), isoFormat+"Z")
 	}

@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -164,7 +165,7 @@ func parseDate(v value.Value, zone *time.Location) (value.Value, error) {
 	text := strings.Replace(value.Text(v), " ", "T", 1)
 	for _, clock := range []string{"T15:04:05", "T15:04", ""} {
 		for _, offset := range []string{"Z07:00", "", "Z0700", "Z07", " Z07:00", " Z0700"} {
-			if t, err := time.ParseInLocation("2006-01-02"+clock+offset, text, zone); err == nil {
+			if t, err := time.ParseInLocation("2006-01-02"+clock+offset, text, cmp.Or(zone, time.UTC)); err == nil {
 				return value.Date(t.UnixMilli()), nil
 			}
 		}
@@ -172,54 +173,75 @@ func parseDate(v value.Value, zone *time.Location) (value.Value, error) {
 	return refuse(value.ConversionFailure, "a date such as 2026-03-01 or 2026-03-01T12:00:00Z", v)
 }
 
-func dateFromString(args []value.Value, m *memo) (value.Value, error) {
-	onError, onNull := args[2], args[3]
-	if value.IsNullish(args[0]) && given(onNull) {
-		return onNull, nil
+func dateFromString(args []value.Value, m *memo) (date value.Value, err error) {
+	onError, onNull, format := args[2], args[3], args[4]
+	var zone *time.Location
+	if given(args[1]) && !value.IsNullish(args[1]) {
+		zone, err = m.location(args[1])
 	}
-	if slices.ContainsFunc(args[:2], value.IsNullish) {
-		return value.Null, nil
-	}
-	zone, err := m.location(args[1])
-	if err != nil {
+	switch err = cmp.Or(checkReadFormat(format), err); {
+	case err != nil:
 		return value.Missing, err
+	case value.IsNullish(args[0]) && given(onNull):
+		return onNull, nil
+	case value.IsNullish(args[0]):
+		return value.Null, nil
+	case args[0].Type != value.TypeString:
+		date, err = refuse(value.ConversionFailure, "a string", args[0])
+	case value.IsNullish(args[1]) || value.IsNullish(format):
+		return value.Null, nil
+	case given(format):
+		date, err = readFormatted(args[0], value.Text(format), zone)
+	default:
+		date, err = readDate(args[0], zone)
 	}
-	date, err := readDate(args[0], zone)
 	if fallsBack(err, onError) {
 		return onError, nil
 	}
 	return date, err
 }
 
-var dateToParts = dated(func(t time.Time, _ []value.Value) (value.Value, error) {
+var dateToParts = dated(func(t time.Time, args []value.Value) (value.Value, error) {
+	parts := []string{"year", "month", "dayOfMonth", "hour", "minute", "second", "millisecond"}
+	if iso := args[0]; value.Identical(iso, value.True) {
+		copy(parts, []string{"isoWeekYear", "isoWeek", "isoDayOfWeek"})
+	} else if given(iso) && iso.Type != value.TypeBool {
+		return refuse(40521, "true or false as iso8601", iso)
+	}
 	var b value.Builder
-	for _, part := range []string{"year", "month", "dayOfMonth", "hour", "minute", "second", "millisecond"} {
+	for _, part := range parts {
 		b.Add(strings.TrimSuffix(part, "OfMonth"), value.Int(int64(dateParts["$"+part](t))))
 	}
 	return b.Document(), nil
 })
 
-func dateFromParts(args []value.Value, m *memo) (value.Value, error) {
-	if slices.ContainsFunc(args, value.IsNullish) {
-		return value.Null, nil
-	}
-	parts := [7]int{1970, 1, 1}
-	for i, v := range args[:7] {
-		if !given(v) {
-			continue
+func dateFromParts(iso bool) func([]value.Value, *memo) (value.Value, error) {
+	return func(args []value.Value, m *memo) (value.Value, error) {
+		if slices.ContainsFunc(args, value.IsNullish) {
+			return value.Null, nil
 		}
-		n, ok := smallInteger(v)
-		if !ok || i == 0 && (n < 1 || n > 9999) {
-			return refuse(40515, "integers, and a year from 1 to 9999", v)
+		parts := [7]int{1970, 1, 1}
+		for i, v := range args[:7] {
+			if !given(v) {
+				continue
+			}
+			n, ok := smallInteger(v)
+			if !ok || i == 0 && (n < 1 || n > 9999) {
+				return refuse(40515, "integers, and a year from 1 to 9999", v)
+			}
+			parts[i] = n
 		}
-		parts[i] = n
+		zone, err := m.location(args[7])
+		if err != nil {
+			return value.Missing, err
+		}
+		if iso {
+			parts[2] = isoYearDay(parts[0], parts[1], parts[2])
+			parts[1] = 1
+		}
+		t := time.Date(parts[0], time.Month(parts[1]), parts[2], parts[3], parts[4], parts[5], 0, zone)
+		return value.Date(t.UnixMilli() + int64(parts[6])), nil
 	}
-	zone, err := m.location(args[7])
-	if err != nil {
-		return value.Missing, err
-	}
-	t := time.Date(parts[0], time.Month(parts[1]), parts[2], parts[3], parts[4], parts[5], 0, zone)
-	return value.Date(t.UnixMilli() + int64(parts[6])), nil
 }
 
 func parseUnit(name, startOfWeek value.Value) (u unit, weekStart time.Weekday, err error) {

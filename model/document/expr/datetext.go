@@ -111,14 +111,18 @@ func matchLayout(text string) dateFields {
 			continue
 		}
 		fields := dateFields{}
-		for i, name := range layout.SubexpNames() {
-			if name != "" && parts[i] != "" {
-				fields[name] = strings.ToLower(parts[i])
-			}
-		}
+		fields.fill(layout, parts)
 		return fields
 	}
 	return nil
+}
+
+func (f dateFields) fill(layout *regexp.Regexp, parts []string) {
+	for i, name := range layout.SubexpNames() {
+		if name != "" && parts[i] != "" {
+			f[name] = strings.ToLower(parts[i])
+		}
+	}
 }
 
 func (f dateFields) number(name string) int {
@@ -149,11 +153,11 @@ func (f dateFields) time(zone *time.Location) (_ time.Time, valid bool) {
 		zone = time.FixedZone("", offset)
 	}
 	millis, _ := strconv.Atoi((f["fraction"] + "000")[:3]) // they are digits
-	return time.Date(year, month, day, hour, minute, second, millis*1e6, zone), valid
+	return time.Date(year, month, day, hour, minute, second, millis*1e6, cmp.Or(zone, time.UTC)), valid
 }
 
 func (f dateFields) date() (year int, month time.Month, day int) {
-	year = f.number("year")
+	year = f.number("year") + f.number("fullYear")
 	if len(f["year"]) == 2 {
 		year = 1970 + (year+30)%100
 	}

@@ -27,7 +27,7 @@ func TestDatesAreReadAsInMongoDBOrRefused(t *testing.T) {
 			t.Fatal(line, err)
 		}
 		converted, convertErr := convertWithFallbacks([]value.Value{value.String(text), value.String("date"), onError, absent}, &memo{})
-		read, readErr := dateFromString([]value.Value{value.String(text), absent, onError, absent}, &memo{})
+		read, readErr := dateFromString([]value.Value{value.String(text), absent, onError, absent, absent}, &memo{})
 		if !value.Identical(converted, read) || (convertErr == nil) != (readErr == nil) {
 			t.Errorf("%q: $convert and $dateFromString differ", text)
 		}

@@ -76,10 +76,11 @@ type frame struct {
 
 // compiler holds the local variables that are visible, by their slots.
 type compiler struct {
-	scope  Scope
-	locals []string
-	slots  int
-	random bool
+	scope     Scope
+	locals    []string
+	slots     int
+	random    bool
+	readsRoot bool
 }
 
 // Compile compiles spec, which must be valid BSON and must not change afterwards.
@@ -90,7 +91,7 @@ func Compile(spec value.Value, scope Scope, place string) (*Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Expression{run: run, slots: c.slots, interrupted: scope.Interrupted, hold: scope.Hold, worked: scope.Worked, random: c.random}
+	e := c.expression(run)
 	_, rebound := scope.Variables["CURRENT"]
 	switch text, isReference := strings.CutPrefix(value.Text(spec), "$"); {
 	case spec.Type == value.TypeDocument || spec.Type == value.TypeArray:
@@ -100,6 +101,13 @@ func Compile(spec value.Value, scope Scope, place string) (*Expression, error) {
 		e.path = value.ParsePath(text)
 	}
 	return e, nil
+}
+
+func (c *compiler) expression(run evaluator) *Expression {
+	return &Expression{
+		run: run, slots: c.slots, random: c.random,
+		interrupted: c.scope.Interrupted, hold: c.scope.Hold, worked: c.scope.Worked,
+	}
 }
 
 // Random reports whether two evaluations for one document can differ.
@@ -282,6 +290,7 @@ func (c *compiler) variable(name, place string) (evaluator, error) {
 	}
 	switch {
 	case name == "ROOT" || name == "CURRENT":
+		c.readsRoot = true
 		return func(f *frame) value.Value { return f.root }, nil
 	case name == "REMOVE":
 		return constant(value.Missing), nil

@@ -52,6 +52,8 @@ const many = math.MaxInt
 // absent stands for an optional argument that is not given, which differs from a missing field.
 var absent = value.Value{Type: 0x20}
 
+var emptyDocument = new(value.Builder).Document()
+
 func given(v value.Value) bool { return v.Type != absent.Type }
 
 var positionals = map[string]positional{
@@ -64,6 +66,19 @@ var positionals = map[string]positional{
 	"$sqrt": {1, 1, floating(math.Sqrt, 0, 28714)}, "$exp": {1, 1, floating(math.Exp, math.Inf(-1), 0)},
 	"$ln":    {1, 1, floating(math.Log, math.SmallestNonzeroFloat64, 28766)},
 	"$log10": {1, 1, floating(math.Log10, math.SmallestNonzeroFloat64, 28761)}, "$log": {2, 2, numeric(logarithm)},
+
+	"$sin": trigonometric(math.Sin), "$cos": trigonometric(math.Cos), "$tan": trigonometric(math.Tan),
+	"$asin": trigonometric(arcSine), "$acos": trigonometric(arcCosine), "$atan": trigonometric(math.Atan),
+	"$sinh": trigonometric(math.Sinh), "$cosh": trigonometric(math.Cosh), "$tanh": trigonometric(math.Tanh),
+	"$asinh": trigonometric(math.Asinh), "$acosh": trigonometric(math.Acosh), "$atanh": trigonometric(math.Atanh),
+	"$atan2":            {2, 2, undecimal(angle)},
+	"$degreesToRadians": trigonometric(func(x float64) float64 { return x * (math.Pi / 180) }),
+	"$radiansToDegrees": trigonometric(func(x float64) float64 { return x * (180 / math.Pi) }),
+
+	"$bitAnd": {0, many, bitwise(-1, func(a, b int64) int64 { return a & b })},
+	"$bitOr":  {0, many, bitwise(0, func(a, b int64) int64 { return a | b })},
+	"$bitXor": {0, many, bitwise(0, func(a, b int64) int64 { return a ^ b })},
+	"$bitNot": {1, 1, numeric(bitwise(0, func(_, b int64) int64 { return ^b }))},
 
 	"$concat": {0, many, concat}, "$toLower": {1, 1, changeCase('A', 'a')}, "$toUpper": {1, 1, changeCase('a', 'A')},
 	"$substr": {3, 3, substringBytes}, "$substrBytes": {3, 3, substringBytes}, "$substrCP": {3, 3, substringRunes},
@@ -119,10 +134,12 @@ var nameds = map[string]named{
 	"$regexFindAll": {"input regex options?", regexFindAll},
 	"$getField":     {"field input", getField},
 
+	"$firstN": several("$firstN"), "$lastN": several("$lastN"), "$minN": several("$minN"), "$maxN": several("$maxN"),
+
 	"$dateToString":   {"date timezone? format? onNull?", dateToString},
-	"$dateFromString": {"dateString timezone? onError? onNull?", dateFromString},
-	"$dateToParts":    {"date timezone?", dateToParts},
-	"$dateFromParts":  {"year month? day? hour? minute? second? millisecond? timezone?", dateFromParts},
+	"$dateFromString": {"dateString timezone? onError? onNull? format?", dateFromString},
+	"$dateToParts":    {"date timezone? iso8601?", dateToParts},
+	"$dateFromParts":  {"year month? day? hour? minute? second? millisecond? timezone?", dateFromParts(false)},
 	"$dateTrunc":      {"date timezone? unit binSize? startOfWeek?", dateTrunc},
 	"$dateAdd":        {"startDate timezone? unit amount", dateAdd(1)},
 	"$dateSubtract":   {"startDate timezone? unit amount", dateAdd(-1)},
@@ -147,6 +164,10 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 	}
 	if name == "$getField" && value.Get(documentBytes(operand), "input").Type == value.TypeMissing {
 		operand = withCurrentInput(operand)
+	}
+	if name == "$dateFromParts" && value.Get(documentBytes(operand), "isoWeekYear").Type != value.TypeMissing {
+		const parameters = "isoWeekYear isoWeek? isoDayOfWeek? hour? minute? second? millisecond? timezone?"
+		return c.named(named{parameters, dateFromParts(true)}, operand, place)
 	}
 	if op, ok := nameds[name]; ok {
 		return c.named(op, operand, place)
