@@ -17,6 +17,7 @@ type collectionReport struct {
 	Bytes      int64               `json:"bytes"`
 	IndexBytes int64               `json:"index_bytes"`
 	Indexes    []indexReport       `json:"indexes"`
+	Collation  asJSON              `json:"collation,omitzero"`
 	Schema     *schemaReport       `json:"schema,omitempty"`
 	Migration  *document.Migration `json:"migration,omitempty"`
 }
@@ -29,6 +30,8 @@ type indexReport struct {
 	Sparse             bool      `json:"sparse"`
 	Partial            asJSON    `json:"partialFilterExpression,omitzero"`
 	ExpireAfterSeconds *int64    `json:"expireAfterSeconds,omitempty"`
+	Collation          asJSON    `json:"collation,omitzero"`
+	Hidden             bool      `json:"hidden,omitempty"`
 	State              string    `json:"state"`
 	Progress           float64   `json:"progress"`
 	Error              string    `json:"error,omitempty"`
@@ -50,11 +53,13 @@ type schemaReport struct {
 
 func reportCollection(c document.Collection) collectionReport {
 	r := collectionReport{Name: c.Name, Documents: c.Documents, Bytes: c.Bytes, IndexBytes: c.IndexBytes, Migration: c.Migration}
+	r.Collation = documentJSON(c.Collation)
 	for _, x := range c.Indexes {
 		r.Indexes = append(r.Indexes, indexReport{
 			Name: x.Name, Key: documentJSON(x.Keys), Unique: x.Unique, Sparse: x.Sparse, Partial: documentJSON(x.Partial),
 			ExpireAfterSeconds: x.ExpireAfterSeconds, State: x.State, Progress: x.Progress, Error: x.Error,
 			Multikey: x.Multikey, Entries: x.Entries, Bytes: x.Bytes, Uses: x.Uses, Since: x.Since,
+			Collation: documentJSON(x.Collation), Hidden: x.Hidden,
 		})
 	}
 	if c.Schema != nil {
@@ -68,7 +73,9 @@ func reportSchema(s document.Schema) *schemaReport {
 	if s.Warn {
 		r.Action = "warn"
 	}
-	if s.Moderate {
+	if s.Off {
+		r.Level = "off"
+	} else if s.Moderate {
 		r.Level = "moderate"
 	}
 	for _, stage := range s.Migration {
@@ -86,11 +93,13 @@ func (c *call) info() error {
 }
 
 func (c *call) create() error {
-	if p := c.request(); p.err != nil {
-		return badRequest("", "PUT without an id creates an empty collection and takes nothing; POST inserts a document")
+	p := c.request()
+	collation := p.document("collation")
+	if p.err != nil {
+		return badRequest("", "PUT without an id creates an empty collection and takes only a collation; POST inserts a document")
 	}
 	c.http.SetStatusCode(fasthttp.StatusCreated)
-	return c.store.Create(c.ctx, c.name)
+	return c.store.CreateWith(c.ctx, c.name, collation, nil)
 }
 
 // drop refuses parameters: whoever sends a filter does not mean the whole collection.
@@ -197,7 +206,8 @@ func (c *call) setSchema() error {
 	p := c.request()
 	s := document.Schema{
 		Validator: p.document("validator"), Migration: p.documents("migration"), Version: uint32(min(p.count("version"), math.MaxUint32)),
-		Warn: p.choice("action", "error", "warn") == "warn", Moderate: p.choice("level", "strict", "moderate") == "moderate",
+		Warn: p.choice("action", "error", "warn") == "warn", Moderate: p.choice("level", "strict", "moderate", "off") == "moderate",
+		Off: p.text("level") == "off",
 	}
 	if schema := p.document("schema"); schema != nil {
 		if s.Validator != nil {

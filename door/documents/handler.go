@@ -118,7 +118,7 @@ func (h *Handler) Routes() []door.Route {
 		read("GET", "/kv/docs", (*call).overview, "database"),
 		read("GET", base, (*call).find, queryParameters+" cursor exact"),
 		write("POST", base, (*call).insert, ""),
-		write("PUT", base, (*call).create, ""),
+		write("PUT", base, (*call).create, "collation"),
 		write("DELETE", base, (*call).drop, ""),
 		read("GET", base+"/_info", (*call).info, ""),
 		write("POST", base+"/_rename", (*call).rename, "to replace"),

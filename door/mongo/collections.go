@@ -1,12 +1,10 @@
 package mongo
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -15,12 +13,6 @@ import (
 
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
-)
-
-const (
-	schemaFields  = "validator validationLevel validationAction"
-	createRefused = "capped size max timeseries expireAfterSeconds clusteredIndex viewOn pipeline collation " +
-		"changeStreamPreAndPostImages encryptedFields storageEngine indexOptionDefaults"
 )
 
 func (r *request) listDatabases(ctx context.Context) error {
@@ -55,8 +47,8 @@ func (r *request) listCollections(ctx context.Context) error {
 	}
 	var list []bson.Raw
 	for _, c := range collections {
-		list = append(list, object("name", strings.TrimPrefix(c.Name, r.database+"."), "type", "collection", "options", schemaOptions(c.Schema),
-			"info", object("readOnly", false, "uuid", collectionUUID(c.ID)), "idIndex", object("v", 2, "key", object("_id", 1), "name", "_id_")))
+		list = append(list, object("name", strings.TrimPrefix(c.Name, r.database+"."), "type", "collection", "options", collectionOptions(c.Schema, c.Collation),
+			"info", object("readOnly", false, "uuid", collectionUUID(c.ID)), "idIndex", object("v", 2, "key", object("_id", 1), "name", "_id_", "collation", c.Collation)))
 	}
 	if list, err = filtered(list, filter); err != nil {
 		return err
@@ -70,114 +62,6 @@ func (r *request) listCollections(ctx context.Context) error {
 func collectionUUID(id uint64) value.Value {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(nil, id))
 	return uuidValue(sum[:16])
-}
-
-// schemaOptions returns a schema as the options of create.
-func schemaOptions(s *document.Schema) bson.Raw {
-	if s == nil || value.Len(s.Validator) == 0 && !s.Moderate && !s.Warn {
-		return object()
-	}
-	level, action := "strict", "error"
-	if s.Moderate {
-		level = "moderate"
-	}
-	if s.Warn {
-		action = "warn"
-	}
-	return object("validator", s.Validator, "validationLevel", level, "validationAction", action)
-}
-
-// nextSchema returns the schema that the command's options make of the present one, or of none.
-func (r *request) nextSchema(present *document.Schema) document.Schema {
-	next := document.Schema{Version: 1}
-	if present != nil {
-		next = document.Schema{Version: present.Version + 1, Validator: present.Validator, Warn: present.Warn, Moderate: present.Moderate}
-	}
-	if r.has("validator") {
-		if next.Validator = r.object("validator"); value.Len(next.Validator) == 0 {
-			next.Validator = nil
-		}
-	}
-	switch level := r.text("validationLevel"); level {
-	case "":
-	case "strict", "moderate":
-		next.Moderate = level == "moderate"
-	case "off":
-		r.fail(unsupported("validationLevel off (an empty validator ends validation)"))
-	default:
-		r.fail(errorf(value.BadValue, "validationLevel is none of strict and moderate"))
-	}
-	switch action := r.text("validationAction"); action {
-	case "":
-	case "error", "warn":
-		next.Warn = action == "warn"
-	default:
-		r.fail(errorf(value.BadValue, "validationAction is none of error and warn"))
-	}
-	return next
-}
-
-// create succeeds for a collection that exists with the same options.
-func (r *request) create(ctx context.Context) error {
-	r.refuse(createRefused)
-	name, schema := r.collection(), r.nextSchema(nil)
-	idIndex := r.nested("idIndex")
-	idIndex.refuse("collation")
-	if r.fail(idIndex.err); r.has("autoIndexId") && !r.flag("autoIndexId") {
-		r.fail(unsupported("a collection without an index on _id"))
-	}
-	if r.err != nil {
-		return r.err
-	}
-	store, wanted := r.server.documents, schemaOptions(&schema)
-	present, err := store.Describe(ctx, name)
-	if hasCode(err, value.NamespaceNotFound) {
-		if value.Len(wanted) == 0 {
-			err = store.Create(ctx, name)
-		} else {
-			_, err = store.SetSchema(ctx, name, schema)
-		}
-		if !hasCode(err, value.NamespaceExists) && !errors.Is(err, document.ErrConditionFailed) {
-			return err
-		}
-		present, err = store.Describe(ctx, name) // another client was faster
-	}
-	if err == nil && !bytes.Equal(schemaOptions(present.Schema), wanted) {
-		return errorf(value.NamespaceExists, "namespace '%s' already exists, but with different options", name)
-	}
-	return err
-}
-
-func (r *request) collMod(ctx context.Context) error {
-	r.refuse(createRefused)
-	name, index := r.collection(), r.nested("index")
-	index.allow("name keyPattern expireAfterSeconds hidden unique prepareUnique")
-	index.refuse("hidden unique prepareUnique")
-	which, seconds := index.typed("keyPattern", value.TypeDocument), index.count("expireAfterSeconds")
-	if index.has("name") {
-		which = index.typed("name", value.TypeString)
-	}
-	if r.has("index") && (!index.has("expireAfterSeconds") || index.has("name") == index.has("keyPattern")) {
-		index.fail(errorf(value.InvalidOptions, "index needs expireAfterSeconds, and one of name and keyPattern"))
-	}
-	if r.fail(index.err); r.err != nil {
-		return r.err
-	}
-	present, err := r.server.documents.Describe(ctx, name)
-	r.fail(err)
-	schema := r.nextSchema(present.Schema)
-	if r.err == nil && r.has("index") {
-		r.fail(r.server.documents.SetExpiry(ctx, name, value.ToRaw(which), seconds))
-		r.applied = r.err == nil
-		r.reply("expireAfterSeconds_new", seconds)
-	}
-	if r.err != nil || bytes.Equal(schemaOptions(present.Schema), schemaOptions(&schema)) {
-		return r.err
-	}
-	if _, err = r.server.documents.SetSchema(ctx, name, schema); errors.Is(err, document.ErrConditionFailed) {
-		return errorf(value.WriteConflict, "another client changed the schema of %s at the same time", name)
-	}
-	return err
 }
 
 // drop succeeds for a collection that does not exist.

@@ -18,9 +18,13 @@ func (r *request) createIndexes(ctx context.Context) error {
 	if len(specifications) == 0 {
 		r.fail(errorf(value.BadValue, "Must specify at least one index to create"))
 	}
+	parse := document.ParseIndex
+	if r.flag("ignoreUnknownIndexOptions") {
+		parse = document.ParseIndexLeniently
+	}
 	var indexes []document.Index
 	for _, specification := range specifications {
-		index, err := document.ParseIndex(specification)
+		index, err := parse(specification)
 		if r.fail(err); r.err != nil {
 			break
 		}
