@@ -70,7 +70,7 @@ func (c *Collation) compareASCII(a, b string) int {
 	if c.shifted() {
 		return 0
 	}
-	for i := range min(len(a), len(b)) {
+	for i := range min(len(a), len(b), weighedBytesMax) {
 		if a[i]|b[i] >= utf8.RuneSelf || c.numeric && digit(rune(a[i])) >= 0 {
 			break
 		}

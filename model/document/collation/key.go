@@ -27,6 +27,10 @@ const (
 	behind = 0xFF
 )
 
+// weighedBytesMax bounds the memory of a key, which can be 24 times its text. The rest of a longer
+// text counts by its bytes. No index entry holds so many letters.
+const weighedBytesMax = 1 << 20
+
 // pooledBytesMax is the longest text whose buffers are kept.
 const pooledBytesMax = 16 << 10
 
@@ -34,6 +38,9 @@ const pooledBytesMax = 16 << 10
 func (c *Collation) AppendKey(dst []byte, text string) []byte {
 	if c == nil {
 		return append(dst, text...)
+	}
+	if len(text) > weighedBytesMax {
+		return append(append(c.AppendKey(dst, text[:weighedBytesMax]), 0), text[weighedBytesMax:]...)
 	}
 	pool := &c.table.plain
 	if c.shifted() {

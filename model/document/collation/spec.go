@@ -65,7 +65,7 @@ func Parse(spec bson.Raw) (*Collation, error) {
 	case o.caseFirst != "off" && o.strength < 3 && !o.caseLevel:
 		return nil, value.Errorf(value.BadValue, "collation.caseFirst", "%q needs caseLevel or a strength above 2", o.caseFirst)
 	case language.tailored && (o.caseLevel || o.caseFirst != "off" && !language.upperFirst):
-		return nil, value.Errorf(value.NotImplemented, "collation", "caseLevel and caseFirst are not supported with the locale %s", o.locale)
+		return nil, value.Errorf(value.NotImplemented, "collation", "the locale %s supports neither caseLevel nor caseFirst", o.locale)
 	case o.shifted() && o.maxVariable == "space":
 		return nil, value.Errorf(value.NotImplemented, "collation", `maxVariable "space" is not supported with alternate "shifted"`)
 	}
