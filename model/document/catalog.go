@@ -251,7 +251,8 @@ func (s *Store) Describe(ctx context.Context, name string) (Collection, error) {
 		}
 	}
 	d := c.definition
-	described := Collection{Name: name, ID: c.id, Documents: c.state.documents, Bytes: c.state.bytes, Schema: d.Schema, Collation: d.Collation}
+	described := Collection{Name: name, ID: c.id, Documents: c.state.documents, Bytes: c.state.bytes, Schema: d.Schema}
+	described.Collation = d.Collation
 	described.Indexes = c.indexStatuses()
 	for _, status := range described.Indexes {
 		described.IndexBytes += status.Bytes

@@ -29,6 +29,21 @@ func (c *collection) idKey(id value.Value) []byte {
 	return indexkey.AppendCollated(nil, id, false, c.definition.collation)
 }
 
+// recoverCollation reads the copy of the default collation, for a collection whose definition is lost.
+func (c *collection) recoverCollation() error {
+	row, err := c.reader.Get(rowKey(c.id, kindCollation))
+	var d *definition
+	if err == nil {
+		d, err = decodeDefinition(row)
+	}
+	if err == nil {
+		c.definition = d
+	} else if !isLost(err) {
+		return err
+	}
+	return nil
+}
+
 // useCollation records the tables with which the keys of a collection are made.
 func (w *Writer) useCollation(d *declaration) error {
 	if w.definition.foreign != nil {
@@ -49,5 +64,6 @@ func (d *declaration) checkTables() error {
 	if !collated || d.Tables == collation.Tables {
 		return nil
 	}
-	return value.Errorf(incompatibleCollation, "", "the collection has keys of the collation tables %q, and this version has %q: %s", d.Tables, collation.Tables, advice)
+	return value.Errorf(incompatibleCollation, "", "the collection has keys of the collation tables %q, and this version has %q: %s",
+		d.Tables, collation.Tables, advice)
 }

@@ -1,7 +1,12 @@
 package document
 
 import (
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/schema"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -31,4 +36,28 @@ func (w *Writer) extendForEntries(entries [][]byte, id []byte) error {
 		}
 	}
 	return nil
+}
+
+// extendForFirst writes the rows that go with a collection's first declaration, which may come
+// from a Transaction or another collection. No id can be found without the default collation, so
+// that gets a copy.
+func (w *Writer) extendForFirst(d declaration) error {
+	hidden := slices.ContainsFunc(d.Indexes, func(x declaredIndex) bool { return x.Hidden })
+	if d.Tables == "" && !hidden && (d.Schema == nil || !d.Schema.extended()) {
+		return nil
+	}
+	if err := w.extend("this collection"); err != nil || d.Collation == nil {
+		return err
+	}
+	row, err := encodeRecord(declaration{Collation: d.Collation, Tables: d.Tables})
+	if err == nil {
+		w.tx.Set(rowKey(w.id, kindCollation), row)
+	}
+	return err
+}
+
+// extended reports whether the schema needs format 7.
+func (s *Schema) extended() bool {
+	extended := func(doc bson.Raw) bool { return schema.Extended(doc) }
+	return s.Off || extended(s.Validator) || slices.ContainsFunc(s.Migration, extended)
 }

@@ -147,16 +147,13 @@ func checkID(id value.Value) error {
 
 // insert adds a document that identify has returned.
 func (w *Writer) insert(id []byte, body bson.Raw, o WriteOptions) (version uint64, warning, err error) {
-	_, given := value.First(body)
 	existing, err := w.stored(id)
 	if existing.Body != nil || errors.Is(err, kv.ErrCorrupt) { // a damaged document keeps its id
+		_, given := value.First(body)
 		return 0, nil, duplicate(w.name, idIndex, value.Field(idName, given).Data)
 	}
 	if err == nil {
 		warning, err = w.validate(nil, body, o)
-	}
-	if err == nil && len(given.Data) > shortIDBytesMax {
-		err = w.extend("an _id of more than 4 KiB")
 	}
 	d := Document{body, w.nextVersion()}
 	if err == nil {

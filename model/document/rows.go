@@ -25,6 +25,7 @@ import (
 //	J | 'c' | id u64 | partition u16 | 'd' | _id           u64 version, BSON
 //	                                 | 'i' | index u32 | values | _id   nothing
 //	                                 | 'i' | index u32 | values         _id, if the index is unique
+//	                                 | 'k'                 a definition of only the default collation
 //	                                 | 'm'                 state.go
 //	                                 | 'o'                 definition.go
 //	                                 | 's' | version u32   a schema, as BSON
@@ -41,6 +42,7 @@ const (
 
 	kindDocument   = 'd'
 	kindIndex      = 'i'
+	kindCollation  = 'k'
 	kindState      = 'm'
 	kindDefinition = 'o'
 	kindSchema     = 's'
@@ -178,7 +180,7 @@ func checkCollectionRow(kind byte, rest, row []byte) (err error) {
 		}
 	case kindState:
 		_, err = decodeState(row)
-	case kindDefinition:
+	case kindDefinition, kindCollation:
 		_, err = decodeDefinition(row)
 	case kindSchema:
 		err = decodeRecord(row, &Schema{})

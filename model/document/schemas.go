@@ -85,7 +85,7 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 			return err
 		}
 	}
-	if next.Off {
+	if next.extended() {
 		if err := w.extend("this schema"); err != nil {
 			return err
 		}

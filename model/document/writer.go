@@ -55,10 +55,15 @@ func (w *Writer) nextVersion() uint64 {
 }
 
 // replace changes the row of an id and its index entries. A nil body is no document. If it
-// returns an error it has written nothing.
+// returns an error it has written nothing of the collection.
 func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 	if w.definition.foreign != nil {
 		return w.definition.foreign
+	}
+	if _, given := value.First(after.Body); before == nil && len(given.Data) > shortIDBytesMax {
+		if err := w.extend("an _id of more than 4 KiB"); err != nil {
+			return err
+		}
 	}
 	if w.edits == nil {
 		w.edits = make([]indexEdit, len(w.definition.indexes))
@@ -193,17 +198,23 @@ func (w *Writer) validate(before, after bson.Raw, o WriteOptions) (warning, err 
 	if fault == nil {
 		return nil, nil
 	}
-	wasInvalid := declared.Moderate && before != nil && validator.Check(before, w.interrupted) != nil
+	wasInvalid := declared.Moderate && before != nil && isVerdict(validator.Check(before, w.interrupted))
 	switch err := w.interrupted(); {
 	case err != nil: // the checks may not have come to their end
 		return nil, err
 	case wasInvalid:
 		return nil, nil
-	case declared.Warn:
+	case declared.Warn && isVerdict(fault):
 		w.tally.invalid++
 		return fault, nil
 	}
 	return nil, fault
+}
+
+// isVerdict tells an invalid document from a check that has met a limit.
+func isVerdict(err error) bool {
+	e := value.AsError(err)
+	return e != nil && e.Code == value.DocumentValidationFailure
 }
 
 // purge removes a damaged document. Its entries are unknown, so it searches all indexes for its id.
