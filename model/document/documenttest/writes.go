@@ -94,6 +94,7 @@ func (r *Round) findAndModify() bson.D {
 
 func (r *Round) delete() bson.D {
 	r.operation.Changes = "docs"
+	r.operation.Open |= Progress // MongoDB deletes in batches, whatever the hint
 	limit := r.random.IntN(2)
 	filter := pick(r.Generator, r.query(), r.query(), fields("_id", r.usedID()))
 	filter = with(filter, limit == 0 && !has(filter, "t"), "t", fields("$mod", bson.A{4, r.random.IntN(4)})) // most documents stay

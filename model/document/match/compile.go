@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/shape"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -24,6 +25,7 @@ const (
 type compiler struct {
 	scope           expr.Scope
 	nested          bool // inside $elemMatch, where $expr has no document
+	pulls           bool // the condition of $pull
 	patterns, nodes int
 	tablesBytes     int
 	constantBytes   int
@@ -57,7 +59,8 @@ func CompileAt(filter bson.Raw, scope expr.Scope, place string) (*Filter, error)
 // CompileItem compiles the condition of $pull, which tests the items of an array.
 // cond must be valid and must not change afterwards.
 func CompileItem(cond value.Value, scope expr.Scope, place string) (func(item value.Value) (bool, error), error) {
-	c, f := compiler{scope: scope, nested: true}, &Filter{collation: scope.Collation, interrupted: scope.Interrupted}
+	c := compiler{scope: scope, nested: true, pulls: true}
+	f := &Filter{collation: scope.Collation, interrupted: scope.Interrupted}
 	var err error
 	switch {
 	case cond.Type == value.TypeRegex || isOperators(cond) && !isTopLevel(cond):
@@ -126,10 +129,23 @@ func (c *compiler) topLevel(name string, operand value.Value, place string) (*No
 		e, err := expr.Compile(operand, c.scope, place)
 		n := &Node{Op: Expr, Operand: operand, expression: e, Comparisons: c.comparisons(operand)}
 		return &Node{Op: And, Children: append(c.impliedEqualities(operand), n)}, err
-	case "$where", "$text", "$jsonSchema", "$sampleRate":
+	case "$jsonSchema":
+		return c.jsonSchema(operand, place)
+	case "$where", "$text", "$sampleRate":
 		return nil, value.Errorf(value.NotImplemented, place, "%s is not supported", name)
 	}
 	return nil, value.Errorf(value.BadValue, place, "unknown top level operator: %s", name)
+}
+
+func (c *compiler) jsonSchema(operand value.Value, place string) (*Node, error) {
+	if c.pulls {
+		return nil, value.Errorf(value.QueryFeatureNotAllowed, place, "$pull takes no $jsonSchema")
+	}
+	schema, err := shape.Compile(operand, place)
+	if err != nil {
+		return nil, err
+	}
+	return &Node{Op: Expr, Operand: operand, schema: schema}, c.chargeTable(schema.Bytes, place)
 }
 
 // impliedEqualities returns conditions that hold wherever an $expr does, so
@@ -154,7 +170,7 @@ func (c *compiler) impliedEqualities(e value.Value) (implied []*Node) {
 		}
 		_, rebound := c.scope.Variables["CURRENT"]
 		if !rebound && !value.IsNullish(other) && other.Type != value.TypeDocument && other.Type != value.TypeArray {
-			implied = append(implied, &Node{Op: Eq, Path: value.ParsePath(dotted), Operand: other, Implied: true})
+			implied = append(implied, &Node{Op: Eq, Path: value.ParsePath(dotted), Operand: other})
 		}
 	}
 	return implied
@@ -221,7 +237,7 @@ func isOperators(v value.Value) bool {
 // isTopLevel reports whether a document begins with an operator that has no path.
 func isTopLevel(v value.Value) bool {
 	name, _ := value.First(v.Data)
-	return slices.Contains([]string{"$and", "$or", "$nor", "$expr", "$comment", "$where", "$alwaysTrue", "$alwaysFalse"}, name)
+	return slices.Contains([]string{"$and", "$or", "$nor", "$expr", "$jsonSchema", "$comment", "$where", "$alwaysTrue", "$alwaysFalse"}, name)
 }
 
 func (c *compiler) field(path value.Path, operand value.Value, place string) (*Node, error) {
@@ -391,7 +407,9 @@ func (c *compiler) all(path value.Path, operand value.Value, place string) (*Nod
 		return nil, value.Errorf(value.BadValue, place, "$all takes an array, not %s", value.Brief(operand))
 	}
 	items := value.Items(operand)
-	if len(items) == 0 {
+	if len(items) == 0 && path != nil {
+		return &Node{Op: Or}, nil
+	} else if len(items) == 0 {
 		return &Node{Op: In, Path: path, Operand: operand}, nil
 	}
 	and := &Node{Op: And}

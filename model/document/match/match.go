@@ -111,6 +111,11 @@ func (n *Node) matches(doc []byte, s *state) bool {
 		s.position = position
 		return found == (n.Op == Or)
 	case Expr:
+		if n.schema != nil {
+			valid, err := n.schema.Match(doc, s.interrupted)
+			s.err = err
+			return valid
+		}
 		v, err := n.expression.Eval(doc)
 		if s.err == nil {
 			s.err = err

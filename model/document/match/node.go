@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/shape"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -37,7 +38,7 @@ const (
 	BitsAnySet
 	BitsAllClear
 	BitsAnyClear
-	Expr
+	Expr // $expr or $jsonSchema
 )
 
 var opNames = [...]string{
@@ -79,14 +80,13 @@ type Node struct {
 	Patterns []*Pattern    // of In and Regex
 	Children []*Node
 
-	// Implied marks an Eq that follows from an $expr beside it, and that nobody wrote.
-	Implied bool
 	// Comparisons hold wherever an Expr does.
 	Comparisons []Comparison
 
 	numbers    []int64 // the size; divisor and remainder; bit positions
 	types      []value.Type
 	expression *expr.Expression
+	schema     *shape.Schema
 }
 
 // Conjunction returns a filter that matches what all of the filters match. They may be nil.

@@ -54,6 +54,17 @@ type difference struct {
 	was, now value.Value
 }
 
+// compareDifferences is the order in which MongoDB lists what operators did: new fields come last.
+func compareDifferences(a, b difference) int {
+	switch isNew := a.was.Type == value.TypeMissing; {
+	case isNew == (b.was.Type == value.TypeMissing):
+		return compareNames(a.name, b.name)
+	case isNew:
+		return 1
+	}
+	return -1
+}
+
 func differences(before, after []byte) (changed []difference, removed []string) {
 	old := map[string]value.Value{}
 	for name, v := range value.Fields(before) {
@@ -77,6 +88,10 @@ func differences(before, after []byte) (changed []difference, removed []string) 
 // paths that lead to it; nil stands for any path.
 func (d *description) compare(prefix string, was, now value.Value, named []*node) {
 	changed, removed := differences(was.Data, now.Data)
+	if named != nil {
+		slices.SortFunc(changed, compareDifferences)
+		slices.SortFunc(removed, compareNames)
+	}
 	for _, name := range removed {
 		d.removed.Push(value.String(prefix + name))
 	}

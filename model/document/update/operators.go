@@ -54,6 +54,9 @@ func arithmetic(multiply bool) compileFunc {
 			if value.IsInt(old) && value.IsInt(operand) && !value.IsInt(result) {
 				return old, value.Errorf(value.BadValue, "", "the result for %s does not fit into 64 bits", value.Brief(old))
 			}
+			if result.Type == old.Type && value.Equal(result, old) {
+				return old, nil // 0.0 does not become -0.0, nor the decimal 2 become 2.0
+			}
 			return result, nil
 		}, nil
 	}

@@ -87,7 +87,7 @@ func (u *Update) compileFilters(o Options) error {
 		names := slices.Compact(firstComponents(filter.Root))
 		switch {
 		case slices.Contains(names, "$expr"):
-			return value.Errorf(value.QueryFeatureNotAllowed, place, "an array filter takes no $expr")
+			return value.Errorf(value.QueryFeatureNotAllowed, place, "an array filter takes neither $expr nor $jsonSchema")
 		case len(names) != 1:
 			return value.Errorf(value.FailedToParse, place, "all paths of an array filter begin with one name, such as {\"item.price\": 5}")
 		case names[0] == "" || names[0][0] < 'a' || names[0][0] > 'z':

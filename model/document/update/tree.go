@@ -132,7 +132,7 @@ func (n *node) array(array value.Value) (value.Value, error) {
 	return b.Array(), nil
 }
 
-// absent returns the children that doc lacks, indexes by number and other names by bytes.
+// absent returns the children that doc lacks, in the order of their names.
 // met counts the fields of doc that have a child.
 func (n *node) absent(doc []byte, met int) []string {
 	if met > 0 && len(n.children) == 1 {
@@ -145,19 +145,22 @@ func (n *node) absent(doc []byte, met int) []string {
 			delete(left, name)
 		}
 	}
-	return slices.SortedFunc(maps.Keys(left), func(a, b string) int {
-		x, isIndexA := arrayIndex(a)
-		y, isIndexB := arrayIndex(b)
-		switch {
-		case isIndexA && isIndexB:
-			return cmp.Compare(x, y)
-		case isIndexA: // all indexes sort as "0" does, so that the order is total
-			a = "0"
-		case isIndexB:
-			b = "0"
-		}
-		return strings.Compare(a, b)
-	})
+	return slices.SortedFunc(maps.Keys(left), compareNames)
+}
+
+// compareNames orders indexes by number and other names by bytes.
+func compareNames(a, b string) int {
+	x, isIndexA := arrayIndex(a)
+	y, isIndexB := arrayIndex(b)
+	switch {
+	case isIndexA && isIndexB:
+		return cmp.Compare(x, y)
+	case isIndexA: // all indexes sort as "0" does, so that the order is total
+		a = "0"
+	case isIndexB:
+		b = "0"
+	}
+	return strings.Compare(a, b)
 }
 
 func arrayIndex(name string) (int, bool) {

@@ -176,7 +176,7 @@ func (u *Update) seed(root *node, n *match.Node) error {
 		return nil
 	case n.Op == match.In && len(n.Values) == 1 && len(n.Patterns) == 0:
 		v = n.Values[0]
-	case n.Op != match.Eq || n.Implied:
+	case n.Op != match.Eq:
 		return nil
 	}
 	if u.replacement != nil && n.Path[0] != "_id" {
