@@ -126,7 +126,8 @@ func (g *Generator) operand() any {
 
 func (g *Generator) regex() bson.Regex {
 	if g.rich && g.oneIn(4) {
-		return bson.Regex{Pattern: pick(g, "^(?!a)", "(?=.*a)(?=.*b)", `(a)\1`, "(?<=a)b", `b\Z`, `a\h`, "^a++", `\d$`), Options: pick(g, "", "i")}
+		pattern := pick(g, "^(?!a)", "(?=.*a)(?=.*b)", `(a)\1`, "(?<=a)b", `b\Z`, `a\h`, "^a++", `\d$`)
+		return bson.Regex{Pattern: pattern, Options: pick(g, "", "i")}
 	}
 	return bson.Regex{Pattern: pick(g, "^a", "^ab", "b$", "^a.*c", "B", "^$", "^(a|b)"), Options: pick(g, "", "", "i")}
 }

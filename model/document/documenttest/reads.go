@@ -160,11 +160,14 @@ func (r *Round) grouping() bson.D {
 		bson.A{fields("$sort", fields("k", up, "t", -up, "_id", up)), group("$k", fields(end, pick(g, "$$ROOT", r.path())))},
 		bson.A{fields("$sort", fields("s", up, "n", -up, "_id", up)), group("$s", fields(end, r.path()))},
 		bson.A{fields("$group", fields("_id", key))},
-		bson.A{group(key, pick(g, fields(pick(g, "$sum", "$avg"), "$t"), fields(pick(g, "$min", "$max"), r.path()), fields("$count", bson.D{})))},
-		bson.A{group(key, fields("$addToSet", r.path())), fields("$set", fields("v", fields("$sortArray", fields("input", "$v", "sortBy", 1))))},
+		bson.A{group(key, pick(g, fields(pick(g, "$sum", "$avg"), "$t"),
+			fields(pick(g, "$min", "$max"), r.path()), fields("$count", bson.D{})))},
+		bson.A{group(key, fields("$addToSet", r.path())),
+			fields("$set", fields("v", fields("$sortArray", fields("input", "$v", "sortBy", 1))))},
 		bson.A{fields("$sort", fields("_id", 1)), group(key, fields(pick(g, "$push", "$sum", "$avg"), r.path()))},
 		bson.A{fields("$unwind", "$tags"), fields("$sortByCount", "$tags")},
-		bson.A{fields("$bucket", fields("groupBy", r.path(), "boundaries", pick(g, bson.A{0, 2, 4}, bson.A{"a", "b", "z"}), "default", nil))},
+		bson.A{fields("$bucket", fields("groupBy", r.path(),
+			"boundaries", pick(g, bson.A{0, 2, 4}, bson.A{"a", "b", "z"}), "default", nil))},
 		bson.A{fields("$unionWith", fields("coll", "other", "pipeline", r.head())), group(key, fields("$sum", 1))},
 	)...)...)
 }

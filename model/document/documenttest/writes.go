@@ -40,7 +40,7 @@ func (r *Round) change(many bool) (filter bson.D, update any, options bson.D) {
 		update = spec
 		options = with(options, len(arrayFilters) > 0, "arrayFilters", arrayFilters)
 	default:
-		operators := Decode(r.Update())
+		operators := pick(g, Decode(r.Update()), r.fittingUpdate(), r.fittingUpdate())
 		if len(operators) > 1 {
 			r.operation.Open |= Fault
 		}
@@ -57,6 +57,24 @@ func (r *Round) change(many bool) (filter bson.D, update any, options bson.D) {
 		}
 	}
 	return filter, update, r.collated(options)
+}
+
+// fittingUpdate returns up to three operators on fields that mostly have the types for them.
+func (r *Round) fittingUpdate() (update bson.D) {
+	for range 1 + r.random.IntN(3) {
+		operator := r.updateOperator("")
+		field := &operator.Value.(bson.D)[0]
+		switch operator.Key {
+		case "$inc", "$mul", "$bit":
+			field.Key = pick(r.Generator, "n", "n", "d.n")
+		case "$push", "$addToSet", "$pop", "$pull", "$pullAll":
+			field.Key = pick(r.Generator, "tags", "tags", "items", "d.list")
+		default:
+			field.Key = pick(r.Generator, "a", "b", "s", "d.a", "tags.1", "items.0.a")
+		}
+		update = with(update, !has(update, operator.Key), operator.Key, operator.Value)
+	}
+	return update
 }
 
 // inOrder fixes which documents a statement meets first, or notes that this is open.

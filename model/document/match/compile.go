@@ -237,7 +237,8 @@ func isOperators(v value.Value) bool {
 // isTopLevel reports whether a document begins with an operator that has no path.
 func isTopLevel(v value.Value) bool {
 	name, _ := value.First(v.Data)
-	return slices.Contains([]string{"$and", "$or", "$nor", "$expr", "$jsonSchema", "$comment", "$where", "$alwaysTrue", "$alwaysFalse"}, name)
+	pathless := []string{"$and", "$or", "$nor", "$expr", "$jsonSchema", "$comment", "$where", "$alwaysTrue", "$alwaysFalse"}
+	return slices.Contains(pathless, name)
 }
 
 func (c *compiler) field(path value.Path, operand value.Value, place string) (*Node, error) {
