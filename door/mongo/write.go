@@ -73,7 +73,6 @@ func (o *outcome) ends(w *writeCommand) bool {
 func (o *outcome) written() value.Value { return value.Int(o.matched + int64(len(o.upserted))) }
 
 func (r *request) beginWrite() *writeCommand {
-	r.refuse("let")
 	return &writeCommand{collection: r.collection(), options: document.WriteOptions{
 		Unordered: r.has("ordered") && !r.flag("ordered") && r.step == nil, SkipValidation: r.flag("bypassDocumentValidation"),
 	}}
@@ -127,6 +126,7 @@ func (r *request) change(ctx context.Context) error {
 		if r.fail(err); write.Many && r.isRetryable() {
 			r.fail(errorf(value.InvalidOptions, "a write of many documents cannot be retryable"))
 		}
+		write.Let = r.object("let")
 		w.writes = append(w.writes, write)
 	}
 	o, err := r.apply(ctx, w)
@@ -140,7 +140,8 @@ func parseStatement(command string, statement bson.Raw) (w document.Write, err e
 		return w, err
 	}
 	a := arguments{where: command + "." + command + "s", doc: statement}
-	a.refuse("collation c")
+	a.refuse("c")
+	w.Collation = a.object("collation")
 	w.Filter, w.Hint = a.object("q"), a.hint()
 	if command == "delete" {
 		a.allow("q limit hint collation")
@@ -169,10 +170,10 @@ func updateSpecification(a *arguments, name string) bson.RawValue {
 }
 
 func findAndModifyWrite(a *arguments) document.Write {
-	a.refuse("collation let")
 	w := document.Write{
 		Filter: a.object("query"), Sort: a.object("sort"), Projection: a.object("fields"), Hint: a.hint(), Return: document.Before,
 		Update: updateSpecification(a, "update"), ArrayFilters: a.objects("arrayFilters"), Delete: a.flag("remove"), Upsert: a.flag("upsert"),
+		Collation: a.object("collation"), Let: a.object("let"),
 	}
 	if a.flag("new") {
 		w.Return = document.After
