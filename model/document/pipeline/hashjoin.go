@@ -84,26 +84,26 @@ func (j *join) once(ctx context.Context, results Documents) Documents {
 	return t.find(hashes, nil)
 }
 
-// linked yields the documents of a source whose foreign field has one of the values. It asks the
+// linked yields the documents of a source that satisfy a link. It asks the
 // collection until that has cost one whole scan, which never happens with an index. Then it builds a table.
-func (j *join) linked(ctx context.Context, source *Source, values []value.Value) Documents {
-	equal, err := match.CompileAt(j.link.filter(values), j.options.Scope, j.place)
+func (j *join) linked(ctx context.Context, source *Source, l link) Documents {
+	equal, err := match.CompileAt(l.filter(), j.options.Scope, j.place)
 	if err != nil {
 		return failed(err)
 	}
 	if source.Filter != nil {
 		equal = match.Conjunction(equal, source.Filter)
 	}
-	source.Filter, source.Joined = equal, j.link.foreign
-	t := tablesOf(ctx).get(tableName{collection: j.from, path: j.link.foreign.String()})
-	h := hasher{collation: j.options.Scope.Collation, path: j.link.foreign}
+	source.Filter, source.Joined = equal, l.foreign
+	t := tablesOf(ctx).get(tableName{collection: j.from, path: l.foreign.String()})
+	h := hasher{collation: j.options.Scope.Collation, path: l.foreign}
 	if t.rows == nil && !t.noRoom && t.scanned >= 1 {
 		if err := j.build(ctx, t, j.options.Read(ctx, &Source{Collection: j.from}), h.document); err != nil {
 			return failed(err)
 		}
 	}
 	if t.rows != nil {
-		return t.find(h.values(values), source.Filter)
+		return t.find(h.values(l.values), source.Filter)
 	}
 	return func(yield func(bson.Raw, error) bool) {
 		j.options.Read(ctx, source)(yield)

@@ -6,81 +6,65 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/varve-db/varve/model/document/expr"
+	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// link is an equality that all partners of a document satisfy: their foreign field has a value of
-// the local field, or of a variable. The zero link says nothing.
+// link is an equality that all partners of a document satisfy: a filter finds one of the values in
+// their foreign field. The zero link says nothing.
 type link struct {
-	foreign  value.Path
-	local    value.Path
-	variable value.Path // its name, and a path below it
-	items    bool       // the variable is an array of the values
+	foreign value.Path
+	values  []value.Value
 }
 
-// findLink searches the leading $match stages for {$expr: {$eq: ["$field", "$$variable"]}}, or the same with $in.
-func findLink(stages []stage, variables []string) (l link) {
-	for i := 0; i < len(stages) && stages[i].name == "$match"; i++ {
-		l.search(stages[i].operand, variables)
-	}
-	return l
-}
-
-// search descends through $and and $expr. A filter has no $eq and no $in at its top.
-func (l *link) search(condition value.Value, variables []string) {
-	if condition.Type != value.TypeDocument {
-		return
-	}
-	for name, operand := range value.Fields(condition.Data) {
-		switch {
-		case name == "$expr":
-			l.search(operand, variables)
-		case operand.Type != value.TypeArray || l.foreign != nil:
-		case name == "$and":
-			for _, part := range value.Fields(operand.Data) {
-				l.search(part, variables)
-			}
-		case name == "$eq" || name == "$in":
-			sides := value.Items(operand)
-			if name == "$eq" && fieldPath(sides[0]) == nil {
-				slices.Reverse(sides)
-			}
-			if field, variable := fieldPath(sides[0]), variablePath(sides[1], variables); field != nil && variable != nil {
-				*l = link{foreign: field, variable: variable, items: name == "$in"}
-			}
+// link comes from localField and foreignField, or else from an $expr in the pipeline's filter for doc.
+func (j *join) link(doc bson.Raw, filter *match.Filter) (found link) {
+	if j.local != nil {
+		if values := appendLocal(nil, value.Document(doc), j.local); values != nil {
+			return link{j.foreign, values}
 		}
+		return link{j.foreign, []value.Value{value.Null}}
 	}
+	for _, l := range linksOf(filter) {
+		if !slices.ContainsFunc(j.fixed, func(other link) bool { return slices.Equal(l.foreign, other.foreign) }) {
+			return l
+		}
+		found = l
+	}
+	return found
 }
 
-// values returns values of which a filter finds one in the foreign field of each partner. It
-// returns nil if it knows none.
-func (l *link) values(doc bson.Raw, scope expr.Scope) []value.Value {
-	if l.local != nil {
-		if values := appendLocal(nil, value.Document(doc), l.local); values != nil {
-			return values
-		}
-		return []value.Value{value.Null}
-	}
-	if l.variable == nil {
+// linksOf returns the links of conditions such as {$expr: {$eq: ["$field", "$$variable"]}}, and those with $in.
+func linksOf(filter *match.Filter) (all []link) {
+	if filter == nil {
 		return nil
 	}
-	values := []value.Value{expr.Follow(scope.Variables[l.variable[0]], l.variable[1:])}
-	if l.items {
-		if values[0].Type != value.TypeArray {
-			return nil
+	for _, n := range filter.Root.Children {
+		for _, c := range n.Comparisons {
+			values := []value.Value{c.Operand}
+			switch {
+			case c.Op == match.In:
+				values = value.Items(c.Operand)
+			case c.Op != match.Eq:
+				continue
+			case c.Operand.Type == value.TypeMissing:
+				values[0] = value.Null
+			}
+			// An expression makes arrays along a path, and a filter does not.
+			differs := func(v value.Value) bool {
+				return v.Type == value.TypeUndefined || v.Type == value.TypeArray && len(c.Path) > 1
+			}
+			if !slices.ContainsFunc(values, differs) {
+				all = append(all, link{c.Path, values})
+			}
 		}
-		values = append(values[:0], value.Items(values[0])...)
 	}
-	for i, v := range values {
-		switch {
-		case v.Type == value.TypeMissing:
-			values[i] = value.Null
-		case v.Type == value.TypeUndefined, v.Type == value.TypeArray && len(l.foreign) > 1:
-			return nil // an expression makes arrays along a path, and a filter does not
-		}
-	}
-	return values
+	return all
+}
+
+// isBlank reports whether a link may come from variables that have no value.
+func (l link) isBlank() bool {
+	return len(l.values) == 0 || slices.ContainsFunc(l.values, value.IsNullish)
 }
 
 // appendLocal appends the values at a path below v. A number picks an item of an array, and an
@@ -105,8 +89,8 @@ func appendLocal(values []value.Value, v value.Value, path value.Path) []value.V
 }
 
 // filter returns the filter for documents whose foreign field equals one of the values.
-func (l *link) filter(values []value.Value) bson.Raw {
-	foreign := l.foreign.String()
+func (l link) filter() bson.Raw {
+	foreign, values := l.foreign.String(), l.values
 	if len(values) == 1 {
 		return value.Field(foreign, value.Field("$eq", values[0])).Data
 	}

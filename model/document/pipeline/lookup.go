@@ -14,15 +14,16 @@ import (
 
 // join is a compiled $lookup.
 type join struct {
-	options     Options
-	place       string
-	from        string
-	as          value.Path
-	let, stages value.Value
-	pipeline    *Pipeline
-	usesLet     bool // the pipeline is compiled anew for each document
-	constant    bool // all documents get the same result
-	link        link
+	options        Options
+	place          string
+	from           string
+	as             value.Path
+	let, stages    value.Value
+	pipeline       *Pipeline
+	usesLet        bool       // the pipeline is compiled anew for each document
+	constant       bool       // all documents get the same result
+	local, foreign value.Path // nil without localField
+	fixed          []link     // those of the pipeline that no variable changes
 }
 
 func (o Options) lookup(operand value.Value, place string) (stage, error) {
@@ -35,10 +36,10 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 		return stage{}, err
 	}
 	if specs[2].Type != value.TypeMissing || specs[3].Type != value.TypeMissing || j.stages.Type == value.TypeMissing {
-		if j.link.local, err = value.ParseFieldPath(value.Text(specs[2]), place+".localField"); err != nil {
+		if j.local, err = value.ParseFieldPath(value.Text(specs[2]), place+".localField"); err != nil {
 			return stage{}, err
 		}
-		if j.link.foreign, err = value.ParseFieldPath(value.Text(specs[3]), place+".foreignField"); err != nil {
+		if j.foreign, err = value.ParseFieldPath(value.Text(specs[3]), place+".foreignField"); err != nil {
 			return stage{}, err
 		}
 	}
@@ -58,10 +59,8 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 		return stage{}, err
 	}
 	j.usesLet = mentions(j.stages, own)
-	j.constant = j.link.local == nil && !mentions(j.stages, o.varying) && !isRandom(j.stages)
-	if _, rebound := o.Scope.Variables["CURRENT"]; j.link.local == nil && !rebound {
-		j.link = findLink(j.pipeline.stages, o.varying)
-	}
+	j.constant = j.local == nil && !mentions(j.stages, o.varying) && !isRandom(j.stages)
+	j.fixed = slices.DeleteFunc(linksOf(j.pipeline.head.Filter), link.isBlank)
 	return stage{join: j, open: func(ctx context.Context, next sink) sink {
 		return j.options.reshaping(func(doc bson.Raw) (bson.Raw, error) { return j.extend(ctx, doc) })(ctx, next)
 	}}, o.checkCollection(j.from, place+".from")
@@ -70,19 +69,11 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 // mentions reports whether spec may use one of the variables.
 func mentions(spec value.Value, variables []string) (found bool) {
 	visit("", spec, func(_ string, v value.Value) {
-		found = found || variablePath(v, variables) != nil
+		dotted, isVariable := strings.CutPrefix(value.Text(v), "$$")
+		name, _, _ := strings.Cut(dotted, ".")
+		found = found || isVariable && slices.Contains(variables, name)
 	})
 	return found || slices.Contains(variables, "CURRENT")
-}
-
-// variablePath returns the path of an expression such as "$$a.b" if it begins with one of the variables.
-func variablePath(spec value.Value, variables []string) value.Path {
-	if dotted, ok := strings.CutPrefix(value.Text(spec), "$$"); ok && spec.Type == value.TypeString {
-		if name, _, _ := strings.Cut(dotted, "."); slices.Contains(variables, name) {
-			return value.ParsePath(dotted)
-		}
-	}
-	return nil
 }
 
 func isRandom(spec value.Value) (found bool) {
@@ -158,14 +149,13 @@ func (j *join) partners(ctx context.Context, doc bson.Raw) Documents {
 		return failed(err)
 	}
 	source := p.source(j.from)
-	if values := j.link.values(doc, o.Scope); values != nil {
-		return p.filtered(ctx, j.linked(ctx, source, values))
-	}
-	results := p.filtered(ctx, o.Read(ctx, source))
 	if j.constant {
-		return j.once(ctx, results)
+		return j.once(ctx, p.filtered(ctx, o.Read(ctx, source)))
 	}
-	return results
+	if l := j.link(doc, source.Filter); l.foreign != nil {
+		return p.filtered(ctx, j.linked(ctx, source, l))
+	}
+	return p.filtered(ctx, o.Read(ctx, source))
 }
 
 func failed(err error) Documents {

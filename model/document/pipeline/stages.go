@@ -20,6 +20,10 @@ var needsDocument = map[string]int32{
 	"$match": 15959, "$project": 15969, "$addFields": 40272, "$set": 40272, "$sort": 15973, "$group": 15947, "$facet": 40169,
 }
 
+// misplacedWrite has the codes for $out and $merge, by the stage around them. The caller of Compile
+// takes them off the end of a pipeline.
+var misplacedWrite = map[string]int32{"": 40601, "$facet": 40600, "$lookup": 51047, "$unionWith": 31441}
+
 func (o Options) stage(name string, operand value.Value, place string) (stage, error) {
 	if code, ok := needsDocument[name]; ok && operand.Type != value.TypeDocument {
 		return stage{}, value.Errorf(code, place, "takes a document, not %s", value.Brief(operand))
@@ -70,6 +74,8 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 		return o.lookup(operand, place)
 	case "$unionWith":
 		return o.unionWith(operand, place)
+	case "$out", "$merge":
+		return stage{}, value.Errorf(misplacedWrite[o.within], place, "%s can only end an aggregation on a collection", name)
 	}
 	return stage{}, value.Errorf(40324, place, "unknown or unsupported stage %s", name)
 }

@@ -19,7 +19,7 @@ const OutOfDiskSpace = 14031
 const filesMax = 256
 
 // ErrNoRoom is in the errors that say that records fit neither into memory nor on the disk.
-var ErrNoRoom = errors.New("add an index, a limit or a narrower filter")
+var ErrNoRoom = errors.New("the records have no room")
 
 // File is a temporary file. Close removes it.
 type File interface {
@@ -135,6 +135,10 @@ func (f *Files) remove(t *tape) {
 	delete(f.open, t)
 }
 
+type noRoomError struct{ error }
+
+func (e noRoomError) Unwrap() []error { return []error{e.error, ErrNoRoom} }
+
 func noRoom(code int32, format string, args ...any) error {
-	return fmt.Errorf("%w; %w", value.Errorf(code, "", format, args...), ErrNoRoom)
+	return noRoomError{value.Errorf(code, "", "%s; add an index, a limit or a narrower filter", fmt.Sprintf(format, args...))}
 }
