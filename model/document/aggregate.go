@@ -3,12 +3,15 @@ package document
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/pipeline"
 	"github.com/varve-db/varve/model/document/value"
@@ -20,6 +23,7 @@ type stages struct {
 	end      func()
 	cancel   context.CancelFunc
 	returned int64
+	scope    expr.Scope
 }
 
 // Aggregation is a pipeline with its options.
@@ -57,7 +61,40 @@ func (s *Store) ExplainAggregateWith(ctx context.Context, name string, a Aggrega
 }
 
 // AggregateWith runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
-func (s *Store) AggregateWith(ctx context.Context, name string, a Aggregation) (_ *Cursor, err error) {
+// With $out or $merge it writes all results before it returns, and the cursor is empty.
+func (s *Store) AggregateWith(ctx context.Context, name string, a Aggregation) (*Cursor, error) {
+	t, err := parseTarget(name, a.Stages)
+	if err != nil {
+		return nil, err
+	}
+	if t == nil {
+		return s.openPipeline(ctx, name, a)
+	}
+	if err := t.permit(ctx, a); err != nil {
+		return nil, err
+	}
+	last := a.Stages[len(a.Stages)-1]
+	a.Stages = a.Stages[:len(a.Stages)-1]
+	cursor, err := s.openPipeline(ctx, name, a)
+	if err != nil {
+		return nil, err
+	}
+	if err = cursor.reading.query.allowance.holdCompiled(ctx, last); err == nil {
+		err = s.writeTarget(ctx, t, cursor, a)
+	}
+	if err != nil || !a.explains {
+		cursor.Close()
+	}
+	if errors.Is(err, context.Canceled) && !errors.Is(err, kv.ErrUnconfirmed) {
+		err = cmp.Or(ctx.Err(), err) // an allowance does not know why the context has ended
+	}
+	if err != nil {
+		return nil, err
+	}
+	return cursor, nil
+}
+
+func (s *Store) openPipeline(ctx context.Context, name string, a Aggregation) (_ *Cursor, err error) {
 	source, err := checkedArray(a.Stages, "pipeline")
 	err = cmp.Or(err, checkValue(a.Hint, "hint"), checkDocument(a.Let, "let"), checkDocument(a.Collation, "collation"))
 	if err != nil {
@@ -116,7 +153,7 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	}
 	// The stages outlive this call. Each Next passes the end of its context on to them.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	cursor.stages = &stages{cancel: cancel}
+	cursor.stages = &stages{cancel: cancel, scope: scope}
 	cursor.stages.pull, cursor.stages.end = iter.Pull2(p.Rest(running, cursor.results(running)))
 	return cursor, nil
 }

@@ -63,8 +63,12 @@ func (s *Store) round(ctx context.Context) (names []string) {
 func (s *Store) removeDropped(ctx context.Context) error {
 	all, err := s.listRows(ctx, []byte{keyspace.Documents, kindDropped})
 	for _, one := range all {
-		if len(one.key) == 8 && s.options.Now().Sub(time.UnixMilli(int64(one.number))) >= droppedLogAge {
-			err = errors.Join(err, s.removeRows(ctx, binary.BigEndian.Uint64([]byte(one.key)), true))
+		if len(one.key) != 8 || s.options.Now().Sub(time.UnixMilli(int64(one.number))) < droppedLogAge {
+			continue
+		}
+		id := binary.BigEndian.Uint64([]byte(one.key))
+		if _, filling := s.staged.Load(id); !filling {
+			err = errors.Join(err, s.removeIfDropped(ctx, id))
 		}
 	}
 	return err
