@@ -15,11 +15,11 @@ import (
 func (v *values) documentsPart(context.Context) (part, error) {
 	n := v.base.node
 	c := v.base.config.Documents
-	// A sort keeps only keys from its limit on, so the limit has to fit into the node's memory.
+	// A sort uses the disk only from its limit on, so the limit has to fit into the node's memory.
 	sortBytesMax := min(int64(c.SortBytesMax), max(v.base.memory.Limit()/2, 1<<20))
 	options := document.Options{
 		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
-		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"),
+		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"), Spill: v.openSpill(),
 		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
 		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.now, Units: v.units,
 	}

@@ -1,0 +1,36 @@
+package server
+
+import (
+	"math"
+	"path/filepath"
+
+	"github.com/varve-db/varve/model/document/spill"
+)
+
+const (
+	spillFolder = "spill"
+	// Queries leave a fiftieth of the disk, up to a bound, free above the reserve, so that writes go on.
+	spillSpareShare    = 50
+	spillSpareBytesMax = 1 << 30
+)
+
+// openSpill returns the disk for the temporary files of queries. The open store has locked the data folder.
+func (v *values) openSpill() *spill.Disk {
+	n, c := v.base.node, v.base.config
+	folder := spill.Folder(filepath.Join(c.Storage.Path, spillFolder))
+	if err := folder.Clear(); err != nil {
+		n.log.Warn("old temporary files of queries were not removed", "err", err)
+	}
+	free := func() int64 {
+		used, total := n.options.Disk(c.Storage.Path)
+		if total == 0 {
+			return math.MaxInt64
+		}
+		return total - used - v.base.store.Reserve() - min(total/spillSpareShare, spillSpareBytesMax)
+	}
+	disk := spill.NewDisk(folder.Create, spill.DiskOptions{BytesMax: int64(c.Documents.SpillBytesMax), Free: free, Registerer: n.registry})
+	if c.Documents.SpillBytesMax == 0 {
+		return nil
+	}
+	return disk
+}
