@@ -128,17 +128,17 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 	return nil, first
 }
 
-// pattern is a regular expression as MongoDB reads it.
+// pattern is a regular expression as MongoDB reads it. The library uses its pointer as the key of a map.
 type pattern struct {
 	source string
 	match  func(text string) bool
 }
 
 // String implements jsonschema.Regexp.
-func (p pattern) String() string { return p.source }
+func (p *pattern) String() string { return p.source }
 
 // MatchString implements jsonschema.Regexp.
-func (p pattern) MatchString(text string) bool { return p.match(text) }
+func (p *pattern) MatchString(text string) bool { return p.match(text) }
 
 // compilePattern gives a schema that names its dialect Go's meaning of a pattern, if there is one.
 func (v *Validator) compilePattern(source string, named bool) (jsonschema.Regexp, error) {
@@ -150,7 +150,7 @@ func (v *Validator) compilePattern(source string, named bool) (jsonschema.Regexp
 	if err != nil && plain { // stored schemas may have patterns beyond the limits of filters
 		return regexp.Compile(value.TranslatePattern(source))
 	}
-	return pattern{source, func(text string) bool {
+	return &pattern{source, func(text string) bool {
 		found, err := compiled.MatchText(text, v.interrupted)
 		if err != nil {
 			panic(tooCostly{err})
