@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document"
+	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -56,11 +57,13 @@ func statusForCode(code int32) (int, string) {
 		return fasthttp.StatusConflict, "conflict"
 	case value.ChangeStreamHistoryLost, value.QueryPlanKilled:
 		return fasthttp.StatusGone, "too_old"
+	case value.Unauthorized:
+		return fasthttp.StatusForbidden, "forbidden"
 	case value.ObjectTooLarge:
 		return fasthttp.StatusRequestEntityTooLarge, "too_large"
 	case value.DocumentValidationFailure:
 		return fasthttp.StatusUnprocessableEntity, "invalid"
-	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit:
+	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit, spill.OutOfDiskSpace:
 		return fasthttp.StatusUnprocessableEntity, "execution"
 	}
 	return fasthttp.StatusBadRequest, "bad_data"

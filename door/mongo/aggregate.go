@@ -69,6 +69,9 @@ func (r *request) aggregate(ctx context.Context) error {
 	if r.err != nil {
 		return r.err
 	}
+	if r.command.traits&writes != 0 {
+		given.MayWrite = document.Target(name, stages)
+	}
 	found, err := r.server.documents.AggregateWith(ctx, name, given)
 	if err != nil {
 		return err
