@@ -18,6 +18,12 @@ func TestPlantedBugsAreNoticed(t *testing.T) {
 		"multikey bounds are intersected without $elemMatch": {
 			"plan/scan.go", "return arrays == 0 ||", "return arrays < 1<<63 ||", "NaiveMatcher", "differs from the naive matcher",
 		},
+		"a commit overwrites what has changed since its snapshot": {
+			"commit.go", "if before.Version != d.versions[id] {", "if before.Version < d.versions[id] {", "BankKeeps", "transfers give",
+		},
+		"a commit writes past the lanes of its collections": {
+			"commit.go", "Join(waiting, tx, d.cache.lane)", "Join(waiting, tx, name)", "BankKeeps", "--- FAIL",
+		},
 		"writers skip an index until it is ready": {
 			"definition.go", "return bytes.Compare(id, x.Build.Done) <= 0 ||", "return bytes.Equal(id, nil) &&", "PowerCuts", "differs from a rebuild",
 		},
