@@ -36,6 +36,19 @@ func transferOf(id int) (from, to account, amount int) {
 	return all[order[0]], all[order[1]], 1 + dice.IntN(100)
 }
 
+func balancesAfter(transfers []int) map[account]int {
+	balances := map[account]int{}
+	for _, a := range accounts() {
+		balances[a] = openingBalance
+	}
+	for _, id := range transfers {
+		from, to, amount := transferOf(id)
+		balances[from] -= amount
+		balances[to] += amount
+	}
+	return balances
+}
+
 // step is an operation of a transaction.
 type step map[string]string
 
@@ -147,20 +160,15 @@ func (s *storm) expectReconciled(n *node) {
 		if err != nil {
 			return err
 		}
-		want := map[account]int{}
-		for _, a := range accounts() {
-			want[a] = openingBalance
-		}
+		var ids []int
 		for _, r := range receipts {
 			id, err := pair(r.Key, r.Value)
 			if err != nil {
 				return err
 			}
-			from, to, amount := transferOf(id)
-			want[from] -= amount
-			want[to] += amount
+			ids = append(ids, id)
 		}
-		if !maps.Equal(balances, want) {
+		if want := balancesAfter(ids); !maps.Equal(balances, want) {
 			return wrongf("%d receipts give %v, but the bank has %v", len(receipts), want, balances)
 		}
 		s.notef("  %d receipts explain the balances", len(receipts))
