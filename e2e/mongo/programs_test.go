@@ -10,11 +10,15 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-// Each program logs in, checks its own replies, and prints "passed" last.
-func TestDriversRunUnchanged(t *testing.T) {
+func installModules(t *testing.T) {
 	if _, err := os.Stat("programs/node_modules/.package-lock.json"); err != nil {
 		run(t, "npm", "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
 	}
+}
+
+// Each program logs in, checks its own replies, and prints "passed" last.
+func TestDriversRunUnchanged(t *testing.T) {
+	installModules(t)
 	varve := processtest.Binary(t)
 	web := writeFile(t, run(t, varve, "password", "alice", "--password-file="+writeFile(t, "wonder\n")))
 	url := "mongodb://alice:wonder@" + startNode(t, "--web.config.file="+web) + "/?serverSelectionTimeoutMS=120000"

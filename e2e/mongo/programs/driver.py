@@ -43,4 +43,14 @@ assert list(orders.aggregate([{"$group": {"_id": None, "sum": {"$sum": "$total"}
 orders.rename("archive")
 assert client.python.list_collection_names() == ["archive"]
 assert client.python.command("collstats", "archive")["count"] == 10
+
+
+def restore(session):
+    orders.insert_one(client.python.archive.find_one_and_delete({"_id": 999}, session=session), session=session)
+    assert (orders.count_documents({}), orders.count_documents({}, session=session)) == (0, 1)
+
+
+with client.start_session() as session:
+    session.with_transaction(restore)
+assert (orders.count_documents({}), client.python.archive.count_documents({})) == (1, 9)
 print("passed")
