@@ -153,6 +153,7 @@ func (c *collection) loadDefinition() error {
 			return err
 		}
 		c.undefined = fmt.Errorf("%w: the indexes and the schema of %s are lost; export its documents, drop it and import them", kv.ErrCorrupt, c.name)
+		return c.recoverCollation()
 	case err != nil:
 		return err
 	default:

@@ -148,6 +148,11 @@ func (w *Writer) committed() {
 
 // declare replaces the definition.
 func (w *Writer) declare(d declaration) error {
+	if w.definition == emptyDefinition {
+		if err := w.extendForFirst(d); err != nil {
+			return err
+		}
+	}
 	row, err := encodeRecord(d)
 	if err != nil {
 		return err
