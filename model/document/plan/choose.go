@@ -36,6 +36,9 @@ type progress struct {
 func (p *Planner) Reconsider(ctx context.Context, running *Plan, keys, found int64) (chosen *Plan, misled bool, err error) {
 	p.running, p.read, p.found = running, float64(keys), float64(found)
 	for _, s := range running.Scans {
+		if s.Skips() && !s.size.settled {
+			s.size.raise(2 * p.read) // it may be half way
+		}
 		if s.size.guided && p.read > surprise*max(running.keys(likely), FirstReviewKeys) {
 			misled = misled || p.read > running.keys(most)
 			s.measure(nil)
@@ -130,6 +133,9 @@ func (p *Planner) corrected(plan *Plan, o outlook, matches float64) float64 {
 
 // doubtful returns the plan to probe next, or nil if best stands.
 func (p *Planner) doubtful(best *Plan) *Plan {
+	if s := best.Scans[0]; s.Skips() && p.read <= unprobedShare*float64(s.Index.Entries) {
+		return nil
+	}
 	if !best.estimated() {
 		// Only its least cost is known. A plan that stops at its limit needs no whole size.
 		if p.unbeatable(best) || best.share < 1 && best != p.running && p.probed > best.cost/2 {

@@ -72,6 +72,13 @@ func (z *size) settle(entries float64, source string) {
 	z.entries, z.settled, z.source = [...]float64{entries, entries, entries}, true, source
 }
 
+// raise says that there are at least so many entries.
+func (z *size) raise(entries float64) {
+	for o := range z.entries {
+		z.entries[o] = max(z.entries[o], entries)
+	}
+}
+
 // ranges returns the key ranges that the first fields allow, and how many fields those are.
 func (s *Scan) ranges(fieldsMax int) (ranges []span, fields int) {
 	if s.contiguous {

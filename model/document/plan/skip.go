@@ -7,6 +7,10 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
+// unprobedShare is the part of an index that a scan which skips may read before it is probed. A
+// probe would repeat its seeks, which are most of its cost.
+const unprobedShare = 0.01
+
 // Group says that one matching document is enough for each value of a path: the first in the
 // order of the query. A plan may give more, and may give the groups in any order.
 type Group struct {
@@ -60,6 +64,7 @@ func (s *Scan) Skips() bool { return s.runFields > 0 }
 func (s *Scan) measureRuns(statistics *Statistics) {
 	total := float64(s.Index.Entries)
 	s.size.entries[most] = total
+	s.size.raise(min(total, 1))
 	if statistics != nil && len(s.spans) == 1 && !s.Bounded() {
 		s.size.settle(total/statistics.runs[s.runFields-1].mean, fromStatistics)
 	}
