@@ -208,6 +208,15 @@ func (c *condition) boundCompared(compared match.Comparison) {
 	c.values = normalize(values)
 }
 
+// tightenNull takes undefined out of an equality with null, so that keys alone can count its
+// matches. Other queries keep the wider bounds, which their tokens name.
+func (c *condition) tightenNull() {
+	if c.part.Op == match.Eq && c.part.Operand.Type == value.TypeNull {
+		c.values = nullValues[1:]
+		c.scalarExact = true
+	}
+}
+
 // point returns the values that equal v under the query's collation.
 func (c *condition) point(v value.Value) interval {
 	c.collated = c.collated || collation.Affects(v)

@@ -102,6 +102,11 @@ func New(reader kv.Reader, indexes []Index, query Query) *Planner {
 	if query.Filter != nil {
 		p.filter = newConjunction(query.Filter.Root.Children, query.Filter.Collation())
 	}
+	if query.CountOnly {
+		for _, c := range p.filter.conditions {
+			c.tightenNull()
+		}
+	}
 	if query.Group.Items { // a sparse index has all documents that count
 		p.filter.conditions = append(p.filter.conditions, &condition{path: query.Group.Path, values: allValues, present: true})
 	}
@@ -153,6 +158,13 @@ func (p *Planner) Fingerprints() map[uint64]*Scan {
 		}
 	}
 	p.eachScan(visit)
+	p.eachScan(func(s *Scan) { // the tokens of older nodes have all scans of a union forward
+		if s.Backward {
+			forward := *s
+			forward.Backward, forward.Ordered = false, false
+			visit(&forward)
+		}
+	})
 	visit(p.CollectionScan(false, "").Scans[0])
 	return found
 }
