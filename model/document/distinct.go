@@ -56,7 +56,8 @@ func (s *Store) findDistinct(ctx context.Context, name, path string, given Query
 	if err != nil {
 		return nil, err
 	}
-	return s.findCharged(ctx, name, Query{Filter: given.Filter, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "distinct", parsed)
+	given = Query{Filter: given.Filter, Hint: given.Hint, Collation: given.Collation, Let: given.Let}
+	return s.findCharged(ctx, name, given, "distinct", parsed)
 }
 
 // hasValueOfRun reports whether the current document has the value of its entry. An index also

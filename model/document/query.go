@@ -169,7 +169,8 @@ func (s *Store) find(ctx context.Context, name string, q query) (*Cursor, error)
 
 // Count returns how many documents Find would give. Without a filter it reads none.
 func (s *Store) Count(ctx context.Context, name string, given Query) (int64, error) {
-	cursor, err := s.findCharged(ctx, name, Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint, Collation: given.Collation, Let: given.Let}, "count", nil)
+	given = Query{Filter: given.Filter, Skip: given.Skip, Limit: given.Limit, Hint: given.Hint, Collation: given.Collation, Let: given.Let}
+	cursor, err := s.findCharged(ctx, name, given, "count", nil)
 	if err != nil {
 		return 0, err
 	}
@@ -221,29 +222,31 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	case idIndex.isNamedBy(q.hint):
 		request.Hint = &indexes[0]
 	default:
-		at := c.hinted(q)
-		if at < 0 {
-			return nil, value.Errorf(value.BadValue, "hint", "hint provided does not correspond to an existing index: %s", value.Brief(q.hint))
+		at, err := c.hinted(q)
+		if err != nil {
+			return nil, err
 		}
 		request.Hint = &indexes[at+1]
 	}
 	return plan.New(c.reader, indexes, request), nil
 }
 
-// hinted returns the place of the index that a query's hint names, or -1. Of indexes with the same
-// keys it prefers one with the query's collation.
-func (c *collection) hinted(q query) int {
-	at := -1
-	for i, x := range c.definition.indexes {
+// hinted returns the place of the index that a query's hint names.
+func (c *collection) hinted(q query) (int, error) {
+	at, indexes := -1, c.definition.indexes
+	for i, x := range indexes {
 		switch {
 		case !x.isNamedBy(q.hint) || !x.ready() || x.Hidden && !q.seesHidden():
-		case x.fields[0].Collation.Same(q.collation):
-			return i
 		case at < 0:
 			at = i
+		case !x.fields[0].Collation.Same(indexes[at].fields[0].Collation):
+			return 0, value.Errorf(value.IndexNotFound, "hint", "the indexes %s and %s have these keys; name one", indexes[at].Name, x.Name)
 		}
 	}
-	return at
+	if at < 0 {
+		return 0, value.Errorf(value.BadValue, "hint", "hint provided does not correspond to an existing index: %s", value.Brief(q.hint))
+	}
+	return at, nil
 }
 
 // seesHidden reports whether the query may use a hidden index, which still expires documents.

@@ -289,6 +289,9 @@ func TestIndexServesStringsOnlyUnderItsCollation(t *testing.T) {
 	}
 	_, err := f.Find(t.Context(), users, Query{Hint: parseValue("'n_1'")})
 	wantCode(t, err, value.BadValue)
+	must(t, f.createIndex("{'key':{'s':1},'name':'binary'}", true))
+	_, err = f.Find(t.Context(), users, Query{Hint: parseValue("{'s':1}")})
+	wantCode(t, err, value.IndexNotFound)
 	cursor, err := f.Find(t.Context(), users, Query{Collation: folded})
 	must(t, err)
 	defer cursor.Close()

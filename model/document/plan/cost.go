@@ -143,7 +143,8 @@ func (p *Planner) matches(o outlook) float64 {
 	matches, known := total, make([]*match.Node, 0, 8)
 	for _, plan := range plans {
 		parts := plan.parts()
-		if len(parts) > 0 && !plan.Scans[0].Skips() && !slices.ContainsFunc(parts, func(n *match.Node) bool { return slices.Contains(known, n) }) {
+		if len(parts) > 0 && !plan.Scans[0].Skips() &&
+			!slices.ContainsFunc(parts, func(n *match.Node) bool { return slices.Contains(known, n) }) {
 			matches *= min(plan.entries(o)/total, 1)
 			known = append(known, parts...)
 		}

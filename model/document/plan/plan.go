@@ -29,7 +29,9 @@ type estimate struct {
 // pick takes the cheapest scan of each branch.
 func (plan *Plan) pick(p *Planner) {
 	for i, scans := range plan.branches {
-		plan.Scans[i] = slices.MinFunc(scans, func(a, b *Scan) int { return cmp.Compare(p.stoppedCost(a, likely), p.stoppedCost(b, likely)) })
+		plan.Scans[i] = slices.MinFunc(scans, func(a, b *Scan) int {
+			return cmp.Compare(p.stoppedCost(a, likely), p.stoppedCost(b, likely))
+		})
 	}
 }
 
