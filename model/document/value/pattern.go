@@ -40,6 +40,9 @@ type Pattern struct {
 const InvalidPattern = 51091
 
 func invalidPattern(why error) error {
+	if e := AsError(why); e != nil {
+		return e
+	}
 	return Errorf(InvalidPattern, "", "cannot compile the regular expression: %.200v", why)
 }
 

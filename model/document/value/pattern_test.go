@@ -23,8 +23,8 @@ func TestOnlyWhatGoCannotRunBacktracks(t *testing.T) {
 }
 
 func TestUnknownSyntaxIsRefused(t *testing.T) {
-	for _, source := range []string{`(a(?1)?)`, `(a)?(?(1)b)`, `a\Kb`, `(*UCP)\w`, `(?|a)`, `\X`, `(?:(?>(){999}).)*`, `(a{9999}){9999}`} {
-		if _, err := CompilePattern(source, "", ""); err == nil || AsError(err).Code != InvalidPattern {
+	for _, source := range []string{`(a(?1)?)`, `(a)?(?(1)b)`, `a\Kb`, `(*UCP)\w`, `(?|a)`, `\X`, `(?:(?>(){999}).)*`} {
+		if _, err := CompilePattern(source, "", ""); err == nil || AsError(err).Code != NotImplemented {
 			t.Errorf("%s gives %v", source, err)
 		}
 	}

@@ -79,6 +79,11 @@ func (t *translation) fail(format string, args ...any) piece {
 	return piece{}
 }
 
+// unsupported is fail for what PCRE may take.
+func (t *translation) unsupported(what string) piece {
+	return t.fail("%w", Errorf(NotImplemented, "", "%.80s is not supported in a regular expression", strings.ToValidUTF8(what, "")))
+}
+
 func (t *translation) has(flag rune) bool { return strings.ContainsRune(t.flags, flag) }
 
 func (t *translation) take(prefix string) (found bool) {
@@ -206,7 +211,7 @@ func (t *translation) repeat(p piece, start int) piece {
 	case !found:
 		return p
 	case most > 1 && (p.kept > keptCapturesMax || p.captures > 0 && t.behind):
-		return t.fail("so many repeated captures in lookaround or an atomic group are not supported; use (?:...)")
+		return t.unsupported("the repetition of so many captures in lookaround or an atomic group")
 	case least*p.least > DocumentBytesMax:
 		return t.fail("its counts in {} ask for more characters than a document has")
 	case most == unbounded && least < 2:
@@ -306,7 +311,7 @@ func (t *translation) group() piece {
 	}
 	switch {
 	case strings.HasPrefix(t.rest, "?") || strings.HasPrefix(t.rest, "*"):
-		return t.fail("(%.4s is not supported: Varve has no recursion, conditions or verbs", t.rest)
+		return t.unsupported("(" + t.rest[:min(len(t.rest), 4)])
 	case t.has('n'):
 		return t.body("?:", t.flags)
 	}
@@ -315,7 +320,7 @@ func (t *translation) group() piece {
 
 func (t *translation) setFlags(on, off string, grouped bool) piece {
 	if strings.Contains(on, "xx") {
-		return t.fail("(?xx) is not supported")
+		return t.unsupported("(?xx)")
 	}
 	flags := ""
 	for _, flag := range "imsxnU" {
@@ -424,7 +429,7 @@ func (t *translation) reference(group string) piece {
 	case n < 1:
 		return t.fail("no group %.40s comes before its reference", group)
 	case t.behind:
-		return t.fail("a back reference in a lookbehind is not supported")
+		return t.unsupported("a back reference in a lookbehind")
 	case t.has('i'):
 		t.write(fmt.Sprintf(`(?i:\k<%d>)`, n))
 	default:

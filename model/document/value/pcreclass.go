@@ -1,11 +1,12 @@
 package value
 
 import (
+	"cmp"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 )
@@ -58,18 +59,29 @@ func spellBounds(bounds []rune) string {
 	return out.String()
 }
 
-// spellFolded writes a range with the other cases of its letters.
-func spellFolded(first, last rune) string {
-	text := spellBounds([]rune{first, last})
-	if first < last {
-		if tree, err := syntax.Parse("["+text+"]", syntax.Perl|syntax.FoldCase); err == nil && tree.Op == syntax.OpCharClass {
-			return spellBounds(tree.Rune)
+// casePairs lists each letter with each of its other cases, ascending. Letters with cases lie in the first two planes.
+var casePairs = sync.OnceValue(func() (pairs [][2]rune) {
+	for r := range rune(0x20000) {
+		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+			pairs = append(pairs, [2]rune{r, other})
 		}
 	}
-	for other := unicode.SimpleFold(first); other != first; other = unicode.SimpleFold(other) {
-		text += spell(other)
+	return pairs
+})
+
+// spellFolded writes a range with the other cases of its letters.
+func spellFolded(first, last rune) string {
+	bounds, pairs := []rune{first, last}, casePairs()
+	i, _ := slices.BinarySearchFunc(pairs, first, func(pair [2]rune, r rune) int { return cmp.Compare(pair[0], r) })
+	for ; i < len(pairs) && pairs[i][0] <= last; i++ {
+		switch other := pairs[i][1]; {
+		case other == bounds[len(bounds)-1]+1:
+			bounds[len(bounds)-1] = other
+		case other < first || other > last:
+			bounds = append(bounds, other, other)
+		}
 	}
-	return text
+	return spellBounds(bounds)
 }
 
 func (t *translation) literal(r rune) piece {
@@ -126,7 +138,7 @@ func (t *translation) classItem() (r rune, set string) {
 			name = "alpha"
 		}
 		if posixClasses[name] == "" {
-			t.fail("%.40s is not supported", parts[0])
+			t.unsupported(parts[0])
 		}
 		return 0, spellRanges(posixClasses[name], parts[1] != "")
 	}
@@ -154,7 +166,7 @@ func (t *translation) escapedSet() string {
 	}
 	name := parts[2] + parts[4]
 	if unicode.Categories[name] == nil && unicode.Scripts[name] == nil {
-		t.fail(`\%.40s is not supported; name a category or a script`, parts[0])
+		t.unsupported(`\` + parts[0])
 	}
 	if (parts[1] == "P") != (parts[3] == "^") {
 		return `\P{` + name + "}"
@@ -183,7 +195,7 @@ func (t *translation) escapedRune() rune {
 		return rune("\a\b\x1b\f\n\r\t"[i])
 	}
 	if r < utf8.RuneSelf && unicode.IsLetter(r) {
-		t.fail(`\%c is not supported here`, r)
+		t.unsupported(`\` + string(r))
 	}
 	return r
 }
