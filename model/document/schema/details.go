@@ -145,7 +145,6 @@ func (e explanation) write(c *clause, negated bool, why *shape.Report) {
 	case c.operator == "$not":
 		e.write(c.children[0], !negated, why.Child("details"))
 	case c.shape != nil:
-		why.Add("specifiedAs", c.spec)
 		why.Text("reason", "schema matched")
 	case c.operator == "$jsonSchema":
 		why.Text("reason", e.schemaFault)

@@ -100,6 +100,8 @@ func FuzzValidator(f *testing.F) {
 	for _, c := range cases {
 		f.Add([]byte(validatorFor(f, c.schema)), []byte(parse(f, "{'v':"+c.invalid+"}")))
 	}
+	f.Add([]byte(parse(f, `{'$nor':[{'a':{'$not':{'$size':1}}}],'$jsonSchema':{'patternProperties':{'a':{'items':[{}],'additionalItems':false}},
+		'additionalProperties':{'enum':[1]},'dependencies':{'a':['b']},'oneOf':[{'required':['c']}]}}`)), []byte(parse(f, "{'a':[1,2],'d':2}")))
 	f.Fuzz(func(t *testing.T, validator, doc []byte) {
 		if value.Validate(validator) != nil || value.Validate(doc) != nil {
 			return

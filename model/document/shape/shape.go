@@ -106,8 +106,9 @@ func (s *Schema) compile(spec value.Value, place string) (*node, error) {
 		}
 	}
 	// Beside a single type, MongoDB does not report the keywords for other types.
+	single := len(n.types) == 1 || slices.Equal(n.types, numberTypes)
 	n.rules = slices.DeleteFunc(n.rules, func(r rule) bool {
-		return r.applies != value.TypeMissing && (len(n.types) == 1 || slices.Equal(n.types, numberTypes)) && !r.appliesTo(n.types[0])
+		return r.applies != value.TypeMissing && single && r.name != "dependencies" && !r.appliesTo(n.types[0])
 	})
 	return n, s.charge(ruleBytes*(1+len(n.rules)), place)
 }
