@@ -51,9 +51,6 @@ func CompileAccumulation(name string, operand value.Value, scope Scope, place st
 	return &Accumulation{Input: input, New: create, Bytes: 48}, err
 }
 
-// NewAccumulator returns the accumulator of that name without a collation, or nil.
-func NewAccumulator(name string) Accumulator { return newAccumulator(name, nil) }
-
 func newAccumulator(name string, by *collation.Collation) Accumulator {
 	switch name {
 	case "$sum", "$avg":
@@ -98,7 +95,7 @@ func fold(a Accumulator, args []value.Value) (value.Value, error) {
 	return a.Result(), nil
 }
 
-// summer adds integers exactly, doubles with Neumaier's compensation, and decimals apart from both.
+// summer adds integers exactly until a double comes, then with compensation, and decimals apart.
 type summer struct {
 	count        int64
 	integers     int64
@@ -113,6 +110,10 @@ func (s *summer) Add(v value.Value) (int, error) {
 	switch v.Type {
 	case value.TypeInt32, value.TypeInt64:
 		n, _ := value.Integer(v)
+		if s.double {
+			s.addInteger(n, v.Type == value.TypeInt64)
+			break
+		}
 		total := s.integers + n
 		if (total > s.integers) != (n > 0) {
 			s.wraps += int32(cmp.Compare(n, 0))
@@ -120,8 +121,8 @@ func (s *summer) Add(v value.Value) (int, error) {
 		s.integers = total
 		s.long = s.long || v.Type == value.TypeInt64
 	case value.TypeDouble:
+		s.widen()
 		s.addFloat(value.Float(v))
-		s.double = true
 	case value.TypeDecimal:
 		if s.decimals == nil {
 			s.decimals = new(zero)
@@ -135,19 +136,32 @@ func (s *summer) Add(v value.Value) (int, error) {
 }
 
 // addInteger adds n in two halves, each of which a double holds exactly.
-func (s *summer) addInteger(n int64) {
-	s.addFloat(float64(n &^ math.MaxUint32))
-	s.addFloat(float64(n & math.MaxUint32))
+func (s *summer) addInteger(n int64, long bool) {
+	low := n % (1 << 32)
+	if s.addFloat(float64(low)); long {
+		s.addFloat(float64(n - low))
+	}
 }
 
+// widen moves the sum of the integers into that of the doubles.
+func (s *summer) widen() {
+	if s.double {
+		return
+	}
+	s.double = true
+	if s.addInteger(s.integers, true); s.wraps != 0 {
+		s.addFloat(float64(s.wraps) * 0x1p64)
+	}
+}
+
+// addFloat gives what earlier additions have lost to the next one. The last bit is then MongoDB's.
 func (s *summer) addFloat(f float64) {
-	total := s.sum + f
-	switch {
-	case math.IsInf(total, 0) || math.IsNaN(total):
-	case math.Abs(s.sum) >= math.Abs(f):
-		s.lost += s.sum - total + f
-	default:
-		s.lost += f - total + s.sum
+	corrected := f + s.lost
+	total := s.sum + corrected
+	if !math.IsInf(total, 0) && !math.IsNaN(total) {
+		taken := total - s.sum
+		s.lost -= corrected - f
+		s.lost += (s.sum - (total - taken)) + (corrected - taken)
 	}
 	s.sum = total
 }
@@ -155,15 +169,14 @@ func (s *summer) addFloat(f float64) {
 func (s *summer) Result() value.Value {
 	total := value.Int(s.integers)
 	if s.double || s.wraps != 0 {
-		s.addFloat(float64(s.wraps) * 0x1p64)
-		s.addInteger(s.integers)
-		total = value.Double(s.sum + s.lost)
+		s.widen()
+		total = value.Double(s.sum)
 	} else if s.long {
 		total = value.Int64(s.integers)
 	}
 	if s.decimals != nil {
-		if s.double {
-			total = parseNumber(strconv.FormatFloat(value.Float(total), 'g', 34, 64), value.TypeDecimal)
+		if total.Type == value.TypeDouble {
+			total = value.Add(longDecimal(s.sum), longDecimal(s.lost))
 		}
 		total = value.Add(*s.decimals, total)
 	}
@@ -174,6 +187,15 @@ func (s *summer) Result() value.Value {
 		return value.Null
 	}
 	return value.Divide(total, value.Int64(s.count))
+}
+
+// longDecimal converts a double with 34 digits, of which an exact one drops the zeros at its end.
+func longDecimal(f float64) value.Value {
+	short := parseNumber(strconv.FormatFloat(f, 'g', 34, 64), value.TypeDecimal)
+	if value.Equal(short, value.Double(f)) {
+		return short
+	}
+	return parseNumber(strconv.FormatFloat(f, 'e', 33, 64), value.TypeDecimal)
 }
 
 // picker keeps one of the values.

@@ -11,35 +11,43 @@ import (
 var zero, one = value.Int32(0), value.Int32(1)
 
 func add(args []value.Value) (value.Value, error) {
-	sum, dated := zero, false
+	sum := zero
 	for _, v := range args {
+		var err error
 		switch {
 		case value.IsNullish(v):
 			return value.Null, nil
-		case v.Type == value.TypeDate && dated:
-			return value.Missing, failure(16612, "takes only one date")
+		case v.Type == value.TypeDate && sum.Type == value.TypeDate:
+			err = failure(16612, "takes only one date")
 		case v.Type == value.TypeDate:
-			v, dated = value.Int64(value.Millis(v)), true
+			sum, err = shiftDate(v, sum, value.Add)
 		case !value.IsNumber(v):
 			return refuse(value.TypeMismatch, "numbers and dates", v)
+		case sum.Type == value.TypeDate:
+			sum, err = shiftDate(sum, v, value.Add)
+		default:
+			sum = value.Add(sum, v)
 		}
-		sum = value.Add(sum, v)
-	}
-	if dated {
-		return roundToDate(sum)
+		if err != nil {
+			return value.Missing, err
+		}
 	}
 	return sum, nil
 }
 
-func roundToDate(millis value.Value) (value.Value, error) {
-	if !value.IsInt(millis) {
+// shiftDate rounds the milliseconds first: half of a double away from zero, half of a decimal to even.
+func shiftDate(date, millis value.Value, shift func(a, b value.Value) value.Value) (value.Value, error) {
+	if millis.Type == value.TypeDouble {
 		millis = value.Double(math.Round(value.Float(millis)))
+	} else if millis.Type == value.TypeDecimal {
+		millis = value.Round(millis, 0, value.HalfEven)
 	}
-	n, ok := value.Integer(millis)
-	if !ok {
+	n, fits := value.Integer(millis)
+	shifted := shift(value.Int64(value.Millis(date)), value.Int64(n))
+	if !fits || shifted.Type != value.TypeInt64 {
 		return value.Missing, failure(value.Overflow, "the date is out of range")
 	}
-	return value.Date(n), nil
+	return value.Date(shifted.Int64()), nil
 }
 
 func subtract(args []value.Value) (value.Value, error) {
@@ -50,10 +58,7 @@ func subtract(args []value.Value) (value.Value, error) {
 	case a.Type == value.TypeDate && b.Type == value.TypeDate:
 		return value.Int64(value.Millis(a) - value.Millis(b)), nil
 	case a.Type == value.TypeDate && value.IsNumber(b):
-		if !value.IsInt(b) {
-			b = value.Double(math.Round(value.Float(b)))
-		}
-		return roundToDate(value.Subtract(value.Int64(value.Millis(a)), b))
+		return shiftDate(a, b, value.Subtract)
 	}
 	return value.Missing, failure(value.TypeMismatch, "cannot subtract %s from %s", value.TypeName(b.Type), value.TypeName(a.Type))
 }
@@ -114,7 +119,7 @@ func absolute(args []value.Value) (value.Value, error) {
 		return value.Double(math.Abs(value.Float(v))), nil
 	case value.Identical(v, value.Int64(math.MinInt64)):
 		return value.Missing, failure(28680, "the smallest long has no absolute value")
-	case value.Compare(v, zero) < 0:
+	case math.Signbit(value.Float(v)):
 		return value.Multiply(v, value.Int32(-1)), nil
 	default:
 		return v, nil
@@ -122,7 +127,7 @@ func absolute(args []value.Value) (value.Value, error) {
 }
 
 func rounding(mode value.Rounding) function {
-	return numeric(func(args []value.Value) (value.Value, error) {
+	round := numeric(func(args []value.Value) (value.Value, error) {
 		places, ok := 0, true
 		if len(args) > 1 {
 			places, ok = smallInteger(args[1])
@@ -130,8 +135,18 @@ func rounding(mode value.Rounding) function {
 		if !ok || places < -20 || places > 100 {
 			return refuse(51083, "-20 to 100 places", args[1])
 		}
-		return value.Round(args[0], places, mode), nil
+		rounded := value.Round(args[0], places, mode)
+		if value.IsInt(args[0]) && !value.IsInt(rounded) {
+			return refuse(51080, "a long that is one after rounding", args[0])
+		}
+		return rounded, nil
 	})
+	return func(args []value.Value) (value.Value, error) {
+		if !value.IsNumber(args[0]) {
+			args = args[:1] // it decides before the places do
+		}
+		return round(args)
+	}
 }
 
 // floating computes in doubles; an argument below least fails with code.
@@ -140,18 +155,56 @@ func floating(compute func(float64) float64, least float64, code int32) function
 		if value.Float(args[0]) < least {
 			return refuse(code, "a positive number", args[0])
 		}
-		return floatResult(compute(value.Float(args[0])), args), nil
+		return floatResult(compute(value.Float(args[0])), args)
 	})
 }
 
 // floatResult is a decimal if an argument is one, though with the precision of a double.
-func floatResult(f float64, args []value.Value) value.Value {
-	for _, v := range args {
-		if v.Type == value.TypeDecimal {
-			return value.ToDecimal(value.Double(f))
-		}
+func floatResult(f float64, args []value.Value) (value.Value, error) {
+	if !slices.ContainsFunc(args, isDecimal) {
+		return value.Double(f), nil
 	}
-	return value.Double(f)
+	if slices.ContainsFunc(args, beyondDoubles) || math.IsInf(f, 0) && value.Rat(args[0]) != nil {
+		return value.Missing, failure(value.NotImplemented, "decimals beyond the range of doubles are not supported here")
+	}
+	return value.ToDecimal(value.Double(f)), nil
+}
+
+func isDecimal(v value.Value) bool { return v.Type == value.TypeDecimal }
+
+// beyondDoubles reports whether a decimal would become zero or infinite as a double.
+func beyondDoubles(v value.Value) bool {
+	f := value.Float(v)
+	return isDecimal(v) && (f == 0 || math.IsInf(f, 0)) && !value.Equal(v, value.Double(f))
+}
+
+// decimalLogarithm is exact for powers of ten, which math.Log10 is not.
+func decimalLogarithm(x float64) float64 {
+	result := math.Log10(x)
+	if whole := math.Round(result); math.Pow10(int(whole)) == x {
+		return whole
+	}
+	return result
+}
+
+// raise is math.Pow, whose error grows with a whole exponent, with one rounding for those.
+func raise(base, exponent float64) float64 {
+	rough, times := math.Pow(base, exponent), math.Abs(exponent)
+	if times <= 2 || times > math.MaxInt32 || times != math.Trunc(times) || rough == 0 || math.IsInf(rough, 0) || math.IsNaN(rough) {
+		return rough
+	}
+	product, square := big.NewFloat(1).SetPrec(128), big.NewFloat(base).SetPrec(128)
+	for n := int(times); n > 0; n /= 2 {
+		if n%2 == 1 {
+			product.Mul(product, square)
+		}
+		square.Mul(square, square)
+	}
+	if exponent < 0 {
+		product.Quo(big.NewFloat(1), product)
+	}
+	result, _ := product.Float64()
+	return result
 }
 
 func logarithm(args []value.Value) (value.Value, error) {
@@ -159,7 +212,7 @@ func logarithm(args []value.Value) (value.Value, error) {
 	if x <= 0 || base <= 0 || base == 1 {
 		return value.Missing, failure(28758, "takes a positive number and a positive base other than 1")
 	}
-	return floatResult(math.Log(x)/math.Log(base), args), nil
+	return floatResult(math.Log(x)/math.Log(base), args)
 }
 
 func power(args []value.Value) (value.Value, error) {
@@ -167,9 +220,9 @@ func power(args []value.Value) (value.Value, error) {
 	if base == 0 && exponent < 0 {
 		return value.Missing, failure(28764, "cannot raise 0 to a negative power")
 	}
-	result := math.Pow(base, exponent)
+	result := raise(base, exponent)
 	if !value.IsInt(args[0]) || !value.IsInt(args[1]) || math.Abs(result) > 0x1p63 || exponent < 0 && math.Abs(base) != 1 {
-		return floatResult(result, args), nil
+		return floatResult(result, args)
 	}
 	x, _ := value.Integer(args[0])
 	y, _ := value.Integer(args[1])
@@ -186,7 +239,7 @@ func power(args []value.Value) (value.Value, error) {
 // undecimal is numeric for an operator that MongoDB computes to 34 digits, and Varve only in doubles.
 func undecimal(call function) function {
 	return numeric(func(args []value.Value) (value.Value, error) {
-		if slices.ContainsFunc(args, func(v value.Value) bool { return v.Type == value.TypeDecimal }) {
+		if slices.ContainsFunc(args, isDecimal) {
 			return value.Missing, failure(value.NotImplemented, "decimals are not supported here; use $toDouble")
 		}
 		return call(args)

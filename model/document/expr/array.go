@@ -100,6 +100,9 @@ func searchRange(args []value.Value, length int) (from, to int, err error) {
 }
 
 func slice(args []value.Value) (value.Value, error) {
+	if slices.ContainsFunc(args[:2], value.IsNullish) {
+		return value.Null, nil
+	}
 	if args[0].Type != value.TypeArray {
 		return refuse(28724, "an array", args[0])
 	}
@@ -110,6 +113,9 @@ func slice(args []value.Value) (value.Value, error) {
 	}
 	if len(args) == 2 {
 		return value.Array(Slice(items, min(first, 0), max(first, -first))...), nil
+	}
+	if value.IsNullish(args[2]) {
+		return value.Null, nil
 	}
 	count, ok := smallInteger(args[2])
 	if !ok || count <= 0 {
@@ -367,8 +373,14 @@ func keep(items, sorted []value.Value, by *collation.Collation, present bool) []
 	})
 }
 
+// arraysEndInNull reports whether the first argument that is no array is nullish.
+func arraysEndInNull(args []value.Value) bool {
+	i := slices.IndexFunc(args, func(v value.Value) bool { return v.Type != value.TypeArray })
+	return i >= 0 && value.IsNullish(args[i])
+}
+
 func setUnion(args []value.Value, by *collation.Collation) (value.Value, error) {
-	if slices.ContainsFunc(args, value.IsNullish) {
+	if arraysEndInNull(args) {
 		return value.Null, nil
 	}
 	sets, err := sortedSets(args, by, 17043)
@@ -376,7 +388,7 @@ func setUnion(args []value.Value, by *collation.Collation) (value.Value, error) 
 }
 
 func setIntersection(args []value.Value, by *collation.Collation) (value.Value, error) {
-	if slices.ContainsFunc(args, value.IsNullish) {
+	if arraysEndInNull(args) {
 		return value.Null, nil
 	}
 	sets, err := sortedSets(args, by, 17047)

@@ -234,7 +234,8 @@ func (c *compiler) filterItems(operand value.Value, place string) (evaluator, er
 			return value.Null
 		}
 		most := many
-		if v := limit(f); !value.IsNullish(v) {
+		peek := items
+		if v := limit(f); peek.Next() && !value.IsNullish(v) {
 			if most, ok = smallInteger(v); !ok || most < 1 {
 				return f.fail(failure(327392, "the limit must be a positive integer"), place)
 			}

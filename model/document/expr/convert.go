@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,12 +38,16 @@ func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
 	input, onError, onNull := args[0], args[2], args[3]
 	to, ok := value.ParseType(args[1])
 	switch {
+	case args[1].Type == value.TypeDocument:
+		return value.Missing, failure(value.NotImplemented, "a type with a subtype is not supported")
 	case !ok && !value.IsNullish(args[1]):
 		return refuse(value.BadValue, "the name or number of a type", args[1])
 	case value.IsNullish(input) && given(onNull):
 		return onNull, nil
 	case value.IsNullish(input) || !ok:
 		return value.Null, nil
+	case input.Type == value.TypeBinary && to == value.TypeString:
+		return value.Missing, failure(4341115, "binary data needs a format, which is not supported; use $toString")
 	}
 	v, err := convert(input, to)
 	if fallsBack(err, onError) {
@@ -53,13 +58,47 @@ func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
 
 func convert(v value.Value, to value.Type) (value.Value, error) {
 	if v.Type == value.TypeString && to == value.TypeDate {
-		return readDate(v, time.UTC)
+		return readDate(v, nil)
+	}
+	if v.Type == to && !slices.Contains(convertibleTypes, to) {
+		return unconvertible(v, to)
 	}
 	converted, err := Convert(v, to)
 	if err != nil && v.Type == value.TypeString && to == value.TypeDecimal && value.IsNumber(parseNumber(value.Text(v), value.TypeDouble)) {
 		return value.Missing, failure(value.NotImplemented, "%s does not fit into the 34 digits of a decimal, and Varve does not round it", value.Brief(v))
 	}
+	if to == value.TypeDouble && (beyondDoubles(v) || err == nil && !value.Truthy(converted) && hasDigits(value.Text(v))) {
+		return unconvertible(v, to)
+	}
+	if err != nil && convertsInMongoDB(v, to) || to == value.TypeBinary {
+		return value.Missing, failure(value.NotImplemented, "a conversion of %s (%s) to %s is not supported, so onError does not apply",
+			value.Brief(v), value.TypeName(v.Type), value.TypeName(to))
+	}
 	return converted, err
+}
+
+var convertibleTypes = []value.Type{
+	value.TypeInt32, value.TypeInt64, value.TypeDouble, value.TypeDecimal,
+	value.TypeString, value.TypeBool, value.TypeDate, value.TypeObjectID, value.TypeBinary,
+}
+
+// hasDigits reports whether the text of a number is not zero.
+func hasDigits(text string) bool {
+	digits, _, _ := strings.Cut(strings.ToLower(text), "e")
+	return strings.ContainsAny(digits, "123456789")
+}
+
+// convertsInMongoDB reports whether MongoDB 8 may have a conversion that Convert lacks.
+func convertsInMongoDB(v value.Value, to value.Type) bool {
+	switch to {
+	case value.TypeString:
+		return v.Type != value.TypeDate
+	case value.TypeArray, value.TypeDocument:
+		return v.Type == value.TypeString || v.Type == value.TypeBinary
+	case value.TypeInt32, value.TypeInt64, value.TypeDouble:
+		return v.Type == value.TypeBinary
+	}
+	return false
 }
 
 // Convert converts a value that is not nullish as $convert does, but reads dates only in ISO 8601.
@@ -116,6 +155,9 @@ func toNumber(v value.Value, to value.Type) (value.Value, error) {
 func parseNumber(text string, to value.Type) value.Value {
 	switch to {
 	case value.TypeDouble:
+		if strings.EqualFold(text, "-nan") || strings.EqualFold(text, "+nan") {
+			text = text[1:]
+		}
 		if f, err := strconv.ParseFloat(text, 64); err == nil && !strings.ContainsAny(text, "xX_") {
 			return value.Double(f)
 		}
@@ -185,7 +227,7 @@ func toDate(v value.Value) (value.Value, error) {
 	case value.TypeTimestamp:
 		return value.Date(1000 * int64(binary.LittleEndian.Uint32(v.Data[4:]))), nil
 	case value.TypeString:
-		return parseDate(v, time.UTC)
+		return parseDate(v, nil)
 	}
 	return unconvertible(v, value.TypeDate)
 }

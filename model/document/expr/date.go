@@ -43,24 +43,28 @@ var units = map[string]unit{
 }
 
 // datePart compiles $year and its like, which take a date or {date, timezone}.
-func (c *compiler) datePart(part func(time.Time) int, operand value.Value, place string) (evaluator, error) {
+func (c *compiler) datePart(operator string, operand value.Value, place string) (evaluator, error) {
 	if operand.Type == value.TypeArray && value.Len(operand.Data) == 1 {
 		_, operand = value.First(operand.Data)
 		operand = value.Field("date", operand)
 	} else if name, _ := value.First(documentBytes(operand)); name == "" || name[0] == '$' {
 		operand = value.Field("date", operand)
 	}
-	return c.named(named{"date timezone?", dated(func(t time.Time, _ []value.Value) (value.Value, error) {
-		return value.Int(int64(part(t))), nil
+	part, build := dateParts[operator], value.Int
+	if operator == "$isoWeekYear" {
+		build = value.Int64
+	}
+	return c.named(named{"date timezone?", dated("d0 z1", func(t time.Time, _ []value.Value) (value.Value, error) {
+		return build(int64(part(t))), nil
 	})}, operand, place)
 }
 
 // dated reads a date and a time zone from the first two arguments and passes the others on.
-// It gives null if any argument is nullish.
-func dated(call func(time.Time, []value.Value) (value.Value, error)) func([]value.Value, *memo) (value.Value, error) {
+// It gives null if any argument is nullish, unless one of the checks fails first; see checkUntilNull.
+func dated(checks string, call func(time.Time, []value.Value) (value.Value, error)) func([]value.Value, *memo) (value.Value, error) {
 	return func(args []value.Value, m *memo) (value.Value, error) {
 		if slices.ContainsFunc(args, value.IsNullish) {
-			return value.Null, nil
+			return value.Null, m.checkUntilNull(args, checks)
 		}
 		zone, err := m.location(args[1])
 		if err != nil {
@@ -74,6 +78,56 @@ func dated(call func(time.Time, []value.Value) (value.Value, error)) func([]valu
 	}
 }
 
+// checkUntilNull checks arguments in MongoDB's order, up to a nullish one. Each check is a letter and an index.
+func (m *memo) checkUntilNull(args []value.Value, checks string) (err error) {
+	for check := range strings.FieldsSeq(checks) {
+		v := args[check[1]-'0']
+		switch n, whole := value.Integer(v); {
+		case err != nil || value.IsNullish(v):
+			return err
+		case !given(v):
+		case check[0] == 'd':
+			_, err = instant(v)
+		case check[0] == 'z':
+			_, err = m.location(v)
+		case check[0] == 'u':
+			_, _, err = parseUnit(v, absent)
+		case check[0] == 'w':
+			_, _, err = parseUnit(value.String("week"), v)
+		case check[0] == 'p' && (!whole || n < 1):
+			_, err = refuse(5439018, "a positive integer as binSize", v)
+		}
+	}
+	return err
+}
+
+// weekly drops startOfWeek, the last argument, beside other units than the week.
+func weekly(call func([]value.Value, *memo) (value.Value, error)) func([]value.Value, *memo) (value.Value, error) {
+	return func(args []value.Value, m *memo) (value.Value, error) {
+		if value.Text(args[2]) != "week" {
+			args[4] = absent
+		}
+		return call(args, m)
+	}
+}
+
+// inZone returns the instant at which the clocks of a zone show what wall shows in UTC. A time that
+// they skip moves forward. One that they show twice is the later, unless summer is set.
+func inZone(wall time.Time, zone *time.Location, summer bool) time.Time {
+	offset := func(t time.Time) time.Duration {
+		_, seconds := t.In(cmp.Or(zone, time.UTC)).Zone()
+		return time.Duration(seconds) * time.Second
+	}
+	before, after := offset(wall.Add(-24*time.Hour)), offset(wall.Add(24*time.Hour))
+	if offset(wall.Add(-after)) != after || summer && offset(wall.Add(-before)) == before {
+		return wall.Add(-before)
+	}
+	return wall.Add(-after)
+}
+
+// takesOwnZone reports whether a text may name a time zone beside the given one, which may be nil.
+func takesOwnZone(zone *time.Location) bool { return zone == nil || zone == time.UTC }
+
 func instant(v value.Value) (time.Time, error) {
 	if v.Type != value.TypeDate && v.Type != value.TypeTimestamp && v.Type != value.TypeObjectID {
 		_, err := refuse(16006, "a date", v)
@@ -86,6 +140,10 @@ func instant(v value.Value) (time.Time, error) {
 // location reads a name of the time zone database, or an offset such as +02:00.
 func (m *memo) location(v value.Value) (*time.Location, error) {
 	name := value.Text(v)
+	if given(v) && v.Type != value.TypeString {
+		_, err := refuse(40517, "a string as time zone", v)
+		return nil, err
+	}
 	if !given(v) || name == "UTC" || name == "Z" {
 		return time.UTC, nil
 	}
@@ -96,6 +154,9 @@ func (m *memo) location(v value.Value) (*time.Location, error) {
 	for _, layout := range []string{"-07:00", "-0700", "-07"} {
 		if t, err := time.Parse(layout, name); err == nil {
 			_, offset := t.Zone()
+			if offset == 0 {
+				return time.UTC, nil
+			}
 			zone := time.FixedZone(name, offset)
 			m.zone.Store(zone)
 			return zone, nil
@@ -112,15 +173,19 @@ func (m *memo) location(v value.Value) (*time.Location, error) {
 }
 
 func dateToString(args []value.Value, m *memo) (value.Value, error) {
-	if value.IsNullish(args[0]) && given(args[3]) {
-		return args[3], nil
+	if format := args[2]; given(format) && !value.IsNullish(format) && format.Type != value.TypeString {
+		return refuse(18533, "a string as format", format)
 	}
-	return dated(func(t time.Time, rest []value.Value) (value.Value, error) {
+	if _, err := formatLetters(value.Text(args[2]), "YmdjbBHMSLGVuzZwU"); err != nil {
+		return value.Missing, err
+	}
+	if value.IsNullish(args[0]) && given(args[3]) {
+		return args[3], m.checkUntilNull(args, "z1")
+	}
+	return dated("z1", func(t time.Time, rest []value.Value) (value.Value, error) {
 		switch format := rest[0]; {
 		case format.Type == value.TypeString:
 			return formatDate(t, value.Text(format))
-		case given(format):
-			return refuse(18533, "a string as format", format)
 		case t.Location() == time.UTC:
 			return formatDate(t, isoFormat+"Z")
 		}
@@ -128,6 +193,7 @@ func dateToString(args []value.Value, m *memo) (value.Value, error) {
 	})(args[:3], m)
 }
 
+// formatDate writes t in a checked format.
 func formatDate(t time.Time, format string) (value.Value, error) {
 	if t.Year() < 0 || t.Year() > 9999 {
 		return value.Missing, failure(18537, "the year %d is not between 0 and 9999", t.Year())
@@ -138,9 +204,6 @@ func formatDate(t time.Time, format string) (value.Value, error) {
 		if out = append(out, text...); !found {
 			return value.String(string(out)), nil
 		}
-		if rest == "" {
-			return value.Missing, failure(18535, "the format ends with %%")
-		}
 		_, offset := t.Zone()
 		switch number, ok := formatParts[rest[0]]; {
 		case ok:
@@ -150,11 +213,7 @@ func formatDate(t time.Time, format string) (value.Value, error) {
 		case rest[0] == '%':
 			out = append(out, '%')
 		default:
-			layout, ok := map[byte]string{'z': "-0700", 'b': "Jan", 'B': "January"}[rest[0]]
-			if !ok {
-				return value.Missing, failure(18536, "the format has an unknown part %%%.1s", rest)
-			}
-			out = t.AppendFormat(out, layout)
+			out = t.AppendFormat(out, map[byte]string{'z': "-0700", 'b': "Jan", 'B': "January"}[rest[0]])
 		}
 		format = rest[1:]
 	}
@@ -165,8 +224,11 @@ func parseDate(v value.Value, zone *time.Location) (value.Value, error) {
 	text := strings.Replace(value.Text(v), " ", "T", 1)
 	for _, clock := range []string{"T15:04:05", "T15:04", ""} {
 		for _, offset := range []string{"Z07:00", "", "Z0700", "Z07", " Z07:00", " Z0700"} {
-			if t, err := time.ParseInLocation("2006-01-02"+clock+offset, text, cmp.Or(zone, time.UTC)); err == nil {
-				return value.Date(t.UnixMilli()), nil
+			if t, err := time.Parse("2006-01-02"+clock+offset, text); err == nil {
+				if offset != "" && !takesOwnZone(zone) {
+					return refuse(value.ConversionFailure, "either a timezone or a date that has one", v)
+				}
+				return value.Date(inZone(t, zone, false).UnixMilli()), nil
 			}
 		}
 	}
@@ -201,7 +263,7 @@ func dateFromString(args []value.Value, m *memo) (date value.Value, err error) {
 	return date, err
 }
 
-var dateToParts = dated(func(t time.Time, args []value.Value) (value.Value, error) {
+var dateToParts = dated("z1", func(t time.Time, args []value.Value) (value.Value, error) {
 	parts := []string{"year", "month", "dayOfMonth", "hour", "minute", "second", "millisecond"}
 	if iso := args[0]; value.Identical(iso, value.True) {
 		copy(parts, []string{"isoWeekYear", "isoWeek", "isoDayOfWeek"})
@@ -217,15 +279,22 @@ var dateToParts = dated(func(t time.Time, args []value.Value) (value.Value, erro
 
 func dateFromParts(iso bool) func([]value.Value, *memo) (value.Value, error) {
 	return func(args []value.Value, m *memo) (value.Value, error) {
-		if slices.ContainsFunc(args, value.IsNullish) {
-			return value.Null, nil
-		}
 		parts := [7]int{1970, 1, 1}
-		for i, v := range args[:7] {
+		for _, i := range []int{3, 4, 5, 6, 0, 1, 2} { // as MongoDB checks them
+			v := args[i]
+			if value.IsNullish(v) || i == 0 && value.IsNullish(args[7]) {
+				return value.Null, m.checkUntilNull(args, "-3 -4 -5 -6 z7")
+			}
 			if !given(v) {
 				continue
 			}
 			n, ok := smallInteger(v)
+			if _, whole := value.Integer(v); whole && !ok && i >= 5 {
+				return value.Missing, failure(value.NotImplemented, "seconds and milliseconds beyond 32 bits are not supported; use $add")
+			}
+			if ok && i > 0 && i < 5 && n != int(int16(n)) {
+				return refuse(31034, "-32768 to 32767 for the parts from month to minute", v)
+			}
 			if !ok || i == 0 && (n < 1 || n > 9999) {
 				return refuse(40515, "integers, and a year from 1 to 9999", v)
 			}
@@ -239,8 +308,8 @@ func dateFromParts(iso bool) func([]value.Value, *memo) (value.Value, error) {
 			parts[2] = isoYearDay(parts[0], parts[1], parts[2])
 			parts[1] = 1
 		}
-		t := time.Date(parts[0], time.Month(parts[1]), parts[2], parts[3], parts[4], parts[5], 0, zone)
-		return value.Date(t.UnixMilli() + int64(parts[6])), nil
+		t := time.Date(parts[0], time.Month(parts[1]), parts[2], parts[3], parts[4], parts[5], 0, time.UTC)
+		return value.Date(inZone(t.Add(time.Duration(parts[6])*time.Millisecond), zone, false).UnixMilli()), nil
 	}
 }
 
@@ -285,7 +354,7 @@ func (u unit) ordinal(t time.Time, weekStart time.Weekday) int64 {
 
 func floorDivide(a, b int64) int64 { return (a - (a%b+b)%b) / b }
 
-var dateTrunc = dated(func(t time.Time, args []value.Value) (value.Value, error) {
+var dateTrunc = weekly(dated("-0 p3 u2 w4 z1", func(t time.Time, args []value.Value) (value.Value, error) {
 	u, weekStart, err := parseUnit(args[0], args[2])
 	if err != nil {
 		return value.Missing, err
@@ -297,21 +366,21 @@ var dateTrunc = dated(func(t time.Time, args []value.Value) (value.Value, error)
 		return refuse(5439018, "a positive integer as binSize", args[1])
 	}
 	n := floorDivide(u.ordinal(t, weekStart), int64(bin)) * int64(bin)
-	start := time.Date(2000, time.Month(1+n*u.months), u.firstDay(weekStart)+int(n*u.days), 0, 0, 0, 0, t.Location())
-	return value.Date(start.UnixMilli() + n*u.millis), nil
-})
+	start := time.Date(2000, time.Month(1+n*u.months), u.firstDay(weekStart)+int(n*u.days), 0, 0, 0, 0, time.UTC)
+	return value.Date(inZone(start, t.Location(), false).UnixMilli() + n*u.millis), nil
+}))
 
-var dateDiff = dated(func(start time.Time, args []value.Value) (value.Value, error) {
+var dateDiff = weekly(dated("-0 -3 u2 w4 z1", func(start time.Time, args []value.Value) (value.Value, error) {
 	u, weekStart, err := parseUnit(args[0], args[2])
 	if err != nil {
 		return value.Missing, err
 	}
 	end, err := instant(args[1])
 	return value.Int64(u.ordinal(end.In(start.Location()), weekStart) - u.ordinal(start, weekStart)), err
-})
+}))
 
 func dateAdd(sign int64) func([]value.Value, *memo) (value.Value, error) {
-	return dated(func(t time.Time, args []value.Value) (value.Value, error) {
+	return dated("-0 u2 -3 z1", func(t time.Time, args []value.Value) (value.Value, error) {
 		u, _, err := parseUnit(args[0], absent)
 		if err != nil {
 			return value.Missing, err
@@ -329,6 +398,7 @@ func dateAdd(sign int64) func([]value.Value, *memo) (value.Value, error) {
 		month += time.Month(amount * u.months)
 		// The 31st plus a month is the last day of the next month.
 		day = min(day, time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()) + int(amount*u.days)
-		return value.Date(time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), t.Location()).UnixMilli()), nil
+		wall := time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), time.UTC)
+		return value.Date(inZone(wall, t.Location(), t.IsDST()).UnixMilli()), nil
 	})
 }

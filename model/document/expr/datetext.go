@@ -69,7 +69,7 @@ var mayBeDate = sync.OnceValue(func() *regexp.Regexp {
 		`\d/\d.*\d{4}|\d{4}.*\d/\d|` + month + `.*\d|\d.*` + month)
 })
 
-// readDate reads a text as $toDate does. A text without a zone is in the given one.
+// readDate reads a text as $toDate does. A text without a zone is in the given one, or in UTC for nil.
 func readDate(v value.Value, zone *time.Location) (value.Value, error) {
 	date, failed := parseDate(v, zone)
 	if failed == nil || v.Type != value.TypeString {
@@ -150,10 +150,11 @@ func (f dateFields) time(zone *time.Location) (_ time.Time, valid bool) {
 		if f["sign"] == "-" {
 			offset = -offset
 		}
+		valid = valid && takesOwnZone(zone)
 		zone = time.FixedZone("", offset)
 	}
 	millis, _ := strconv.Atoi((f["fraction"] + "000")[:3]) // they are digits
-	return time.Date(year, month, day, hour, minute, second, millis*1e6, cmp.Or(zone, time.UTC)), valid
+	return inZone(time.Date(year, month, day, hour, minute, second, millis*1e6, time.UTC), zone, false), valid
 }
 
 func (f dateFields) date() (year int, month time.Month, day int) {

@@ -65,3 +65,22 @@ func FuzzReadDate(f *testing.F) {
 		}
 	})
 }
+
+func FuzzReadFormatted(f *testing.F) {
+	f.Add("5 Jan 2024 10:20:30.5+01", "%d %b %Y %H:%M:%S.%L%z")
+	f.Add("2020-53-7%-90", "%G-%V-%u%%%Z")
+	f.Fuzz(func(t *testing.T, text, format string) {
+		date, err := dateFromString([]value.Value{value.String(text), absent, absent, absent, value.String(format)}, &memo{})
+		if (err == nil) != (date.Type == value.TypeDate) {
+			t.Errorf("%q in %q gives %s, %v", text, format, date, err)
+		}
+	})
+}
+
+func TestOnErrorDoesNotHideWhatMongoDBConverts(t *testing.T) {
+	for to, v := range map[string]value.Value{"string": value.Array(one), "array": value.String("[1]"), "binData": one} {
+		if got, err := convertWithFallbacks([]value.Value{v, value.String(to), value.Null, absent}, &memo{}); err == nil {
+			t.Errorf("%s gives %s", to, got)
+		}
+	}
+}

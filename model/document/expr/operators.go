@@ -65,7 +65,7 @@ var positionals = map[string]positional{
 	"$round": {1, 2, rounding(value.HalfEven)}, "$trunc": {1, 2, rounding(value.TowardZero)},
 	"$sqrt": {1, 1, floating(math.Sqrt, 0, 28714)}, "$exp": {1, 1, floating(math.Exp, math.Inf(-1), 0)},
 	"$ln":    {1, 1, floating(math.Log, math.SmallestNonzeroFloat64, 28766)},
-	"$log10": {1, 1, floating(math.Log10, math.SmallestNonzeroFloat64, 28761)}, "$log": {2, 2, numeric(logarithm)},
+	"$log10": {1, 1, floating(decimalLogarithm, math.SmallestNonzeroFloat64, 28761)}, "$log": {2, 2, numeric(logarithm)},
 
 	"$sin": trigonometric(math.Sin), "$cos": trigonometric(math.Cos), "$tan": trigonometric(math.Tan),
 	"$asin": trigonometric(arcSine), "$acos": trigonometric(arcCosine), "$atan": trigonometric(math.Atan),
@@ -89,7 +89,7 @@ var positionals = map[string]positional{
 	"$size": {1, 1, size}, "$arrayElemAt": {2, 2, nullable(itemAt)},
 	"$first": {1, 1, nullable(endItem(0))}, "$last": {1, 1, nullable(endItem(-1))},
 	"$concatArrays": {0, many, concatArrays},
-	"$slice":        {2, 3, nullable(slice)}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
+	"$slice":        {2, 3, slice}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
 	"$arrayToObject": {1, 1, nullable(arrayToObject)}, "$objectToArray": {1, 1, nullable(objectToArray)},
 	"$allElementsTrue": {1, 1, quantifier(false, 17040)}, "$anyElementTrue": {1, 1, quantifier(true, 17041)},
 
@@ -159,8 +159,8 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 		by := c.scope.Collation
 		return apply(func(values []value.Value) (value.Value, error) { return op.call(values, by) }, args, place), err
 	}
-	if part, ok := dateParts[name]; ok {
-		return c.datePart(part, operand, place)
+	if dateParts[name] != nil {
+		return c.datePart(name, operand, place)
 	}
 	if name == "$getField" && value.Get(documentBytes(operand), "input").Type == value.TypeMissing {
 		operand = withCurrentInput(operand)

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -110,6 +111,63 @@ func TestGroupingByPathsAndConstantsAllocatesNothing(t *testing.T) {
 			_, _ = accumulator.Add(v)
 		}); n > 0 {
 			t.Errorf("%s allocates %v times", name, n)
+		}
+	}
+}
+
+func TestOperatorsFollowTheCollation(t *testing.T) {
+	parse := func(text string) value.Value {
+		var doc bson.Raw
+		if err := bson.UnmarshalExtJSON([]byte(strings.ReplaceAll("{'v':"+text+"}", "'", `"`)), false, &doc); err != nil {
+			t.Fatal(err)
+		}
+		return value.Get(doc, "v")
+	}
+	by, err := collation.Parse(parse("{'locale':'en','strength':2}").Data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		"{'$eq':[['a'],['A']]}": "true", "{'$cmp':['a','B']}": "-1", "{'$in':['a',['A']]}": "true", "{'$indexOfArray':[['A'],'a']}": "0",
+		"{'$setUnion':[['a'],['A']]}": "['a']", "{'$setDifference':[['a','b','B'],['A']]}": "['b']", "{'$max':['a','B']}": "'B'",
+		"{'$sortArray':{'input':['B','a'],'sortBy':1}}": "['a','B']", "{'$indexOfCP':['A','a']}": "-1",
+	} {
+		e, err := Compile(parse(text), Scope{Collation: by}, "e")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := e.Eval(nil); !value.Identical(got, parse(want)) {
+			t.Errorf("%s gives %s, %v", text, got, err)
+		}
+	}
+	for text, want := range map[string]string{
+		"{'$addToSet':'$a'}": "['B','a']", "{'$minN':{'n':1,'input':'$a'}}": "['a']", "{'$top':{'sortBy':{'a':1},'output':'$a'}}": "'a'",
+	} {
+		name, operand := value.First(parse(text).Data)
+		a, err := CompileAccumulation(name, operand, Scope{Collation: by}, "e")
+		if err != nil {
+			t.Fatal(err)
+		}
+		accumulator, _ := a.New(value.Null)
+		for _, letter := range []string{"B", "a", "b"} {
+			v, _ := a.Input.Eval(value.Field("a", value.String(letter)).Data)
+			_, _ = accumulator.Add(v)
+		}
+		if got := accumulator.Result(); !value.Identical(got, parse(want)) {
+			t.Errorf("%s gives %s", text, got)
+		}
+	}
+}
+
+func TestRankingsHoldFewValues(t *testing.T) {
+	for _, name := range []string{"$firstN", "$lastN", "$minN", "$maxN"} {
+		a, held := newSeveral(name, 3, nil), 0
+		for i := range int32(1000) {
+			grown, _ := a.Add(value.Int32(i))
+			held += grown
+		}
+		if held < 3*keptBytes || held > 6*keptBytes {
+			t.Errorf("%s holds %d bytes", name, held)
 		}
 	}
 }

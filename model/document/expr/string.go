@@ -2,6 +2,7 @@ package expr
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 	"weak"
@@ -15,8 +16,12 @@ const whiteSpace = "\x00 \t\n\v\f\r\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2
 // coerceText returns a string, or the text of a number or a date, or "" for a nullish value.
 func coerceText(v value.Value) (string, error) {
 	switch {
-	case value.IsNullish(v) || v.Type == value.TypeString || v.Type == value.TypeSymbol:
+	case value.IsNullish(v) || v.Type == value.TypeString || v.Type == value.TypeSymbol || v.Type == value.TypeJavaScript:
 		return value.Text(v), nil
+	case v.Type == value.TypeDouble: // as C's %g
+		return strings.ToLower(strings.TrimPrefix(strconv.FormatFloat(value.Float(v), 'g', 6, 64), "+")), nil
+	case v.Type == value.TypeTimestamp:
+		return "", failure(value.NotImplemented, "a timestamp as a string is not supported")
 	case value.IsNumber(v) || v.Type == value.TypeDate:
 		text, err := toString(v)
 		return value.Text(text), err
@@ -127,6 +132,9 @@ func split(args []value.Value) (value.Value, error) {
 	if args[0].Type != value.TypeString {
 		return refuse(40085, "a string", args[0])
 	}
+	if args[1].Type == value.TypeRegex {
+		return value.Missing, failure(value.NotImplemented, "a regular expression as separator is not supported")
+	}
 	if args[1].Type != value.TypeString || value.Text(args[1]) == "" {
 		return refuse(40086, "a separator that is a string and not empty", args[1])
 	}
@@ -156,7 +164,7 @@ func indexInString(runes bool) function {
 			length = utf8.RuneCountInString(text)
 		}
 		from, to, err := searchRange(args[2:], length)
-		if err != nil || from > to {
+		if err != nil || from > to || runes && from == to && text != "" {
 			return value.Int32(-1), err
 		}
 		if runes {
@@ -195,6 +203,9 @@ func trim(cut func(text, characters string) string) func([]value.Value, *memo) (
 
 func replace(times int) func([]value.Value, *memo) (value.Value, error) {
 	return func(args []value.Value, _ *memo) (value.Value, error) {
+		if args[1].Type == value.TypeRegex {
+			return value.Missing, failure(value.NotImplemented, "a regular expression as find is not supported")
+		}
 		for _, v := range args {
 			if v.Type != value.TypeString && !value.IsNullish(v) {
 				return refuse(51746, "strings", v)

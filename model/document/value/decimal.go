@@ -63,7 +63,7 @@ func Round(v Value, places int, mode Rounding) Value {
 	rounded := decimal{divideRounding(r.Num(), r.Denom(), mode), -places}
 	switch n := rounded.rat(); {
 	case v.Type == TypeDecimal:
-		return rounded.value()
+		return signedZero(rounded.value(), decimalSign(v))
 	case IsInt(v) && n.Num().IsInt64():
 		return widest(n.Num().Int64(), v, v)
 	default:
@@ -113,20 +113,37 @@ func (d decimal) appendCanonical(dst []byte) []byte {
 	return strconv.AppendInt(append(append(dst, trimmed...), 'e'), int64(d.exponent+len(digits)-len(trimmed)), 10)
 }
 
-// decimalOperation applies op. If an operand is NaN or infinite, only the sign of the other one
-// counts, and special gives the result.
+// decimalOperation applies op. special is the same operation on doubles. It gives the sign of a
+// zero, and the result if an operand is NaN or infinite.
 func decimalOperation(a, b Value, op func(x, y decimal) decimal, special func(x, y float64) float64) Value {
-	x, finiteX := finiteDecimal(ToDecimal(a))
-	y, finiteY := finiteDecimal(ToDecimal(b))
+	a, b = ToDecimal(a), ToDecimal(b)
+	x, finiteX := finiteDecimal(a)
+	y, finiteY := finiteDecimal(b)
+	outline := func(v Value, d decimal, finite bool) float64 {
+		if !finite {
+			return Float(v)
+		}
+		return math.Copysign(float64(d.digits.Sign()), decimalSign(v))
+	}
+	rough := special(outline(a, x, finiteX), outline(b, y, finiteY))
 	switch {
 	case finiteX && finiteY:
-		return op(x, y).value()
-	case finiteX:
-		return ToDecimal(Double(special(float64(x.digits.Sign()), Float(b))))
-	case finiteY:
-		return ToDecimal(Double(special(Float(a), float64(y.digits.Sign()))))
+		return signedZero(op(x, y).value(), rough)
+	case rough == 0:
+		return signedZero(decimal{new(big.Int), bson.MinDecimal128Exp}.value(), rough)
 	}
-	return ToDecimal(Double(special(Float(a), Float(b))))
+	return ToDecimal(Double(rough))
+}
+
+// decimalSign is 1 or -1, also for a zero.
+func decimalSign(v Value) float64 { return 1 - 2*float64(v.Data[15]>>7) }
+
+// signedZero gives a new decimal a sign if it is zero.
+func signedZero(v Value, sign float64) Value {
+	if math.Signbit(sign) && !Truthy(v) {
+		v.Data[15] |= 0x80
+	}
+	return v
 }
 
 func (d decimal) plus(o decimal) decimal {

@@ -27,7 +27,7 @@ func Float(v Value) float64 {
 	case TypeDecimal:
 		if r := bounded(v); r != nil {
 			f, _ := r.Float64()
-			return f
+			return math.Copysign(f, decimalSign(v))
 		}
 		if sign := toDecimal128(v).IsInf(); sign != 0 {
 			return math.Inf(sign)
