@@ -74,6 +74,8 @@ var (
 		`(sqrt|exp|ln|log|log10|pow)".*Decimal`,                                     // the precision of a double
 		`(sum|avg)".*(Decimal.*(Double|Long)|(Double|Long).*Decimal)`,               // the last of 34 digits
 		`(ceil|floor)".*Decimal":"(1E\+400|-Inf)`,                                   // MongoDB gives NaN
+		`round".*Int":"-?214748364`,                                                 // MongoDB overflows
+		`setIntersection".*(Decimal|Double|Long|symbol|"A")`,                        // either of two equal values
 		`replaceAll".*"b": ""`,                                                      // MongoDB splits characters
 		`(topN|bottomN|minN|maxN)".*(sortBy": \{"a|Decimal|Double|Long|symbol|"A")`, // ties have no order
 		`(median|percentile)".*"-0\.0`,                                              // nor have the two zeros
@@ -140,6 +142,9 @@ func (g *Generator) AccumulatorCase() (accumulator bson.D, docs []bson.Raw) {
 	}
 	if name == "$sum" || name == "$avg" {
 		kind = pick(g, []byte("Cce")...) // decimals beside doubles differ in the last digits
+	}
+	if name == "$avg" && kind == 'c' {
+		kind = 'k' // so do longs that cancel each other
 	}
 	for id := range 1 + g.random.IntN(7) {
 		docs = append(docs, encode(bson.D{{Key: "_id", Value: id}, {Key: pick(g, "a", "a", "a", "a", "b"), Value: g.edgeOperand(kind)}}))
