@@ -74,10 +74,8 @@ func (t *Transaction) join(ctx context.Context, tx *txn.Tx) error {
 	if t.fence != nil && tx.Follows(t.fence) != nil {
 		return conflict("the leader has changed")
 	}
-	select {
-	case <-t.moved:
-		return conflict("the shard has begun or ended a move")
-	default:
+	if t.store.options.Units.Lapses(Unit(t.database)) != t.lapses {
+		return conflict("the database has moved")
 	}
 	waiting, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()

@@ -44,8 +44,8 @@ type Transaction struct {
 	store    *Store
 	database string
 	snapshot kv.Snapshot
-	fence    kv.Store        // nil on a single node
-	moved    <-chan struct{} // is closed when the shard's units change
+	fence    kv.Store // nil on a single node
+	lapses   uint64   // of the database on this shard, before the snapshot
 	hold     func(bytes int) error
 	drafts   map[string]*draft // by name
 	bytes    int               // as TransactionBytesMax counts them
@@ -88,9 +88,7 @@ func (s *Store) Begin(ctx context.Context, database string, hold func(bytes int)
 			_ = t.snapshot.Close() // nothing was read
 			t.snapshot = nil
 		}
-		if s.options.Units != nil {
-			_, t.moved, _ = s.options.Units.Rows() // row has the error
-		}
+		t.lapses = s.options.Units.Lapses(Unit(database))
 		if err = row.Slots(nil); err == nil {
 			t.snapshot, err = s.rows.ViewAll(ctx)
 		}

@@ -60,6 +60,9 @@ func TestCommitMeetsWhatHappenedMeanwhile(t *testing.T) {
 			must(f.t, f.createIndex("{'key':{'at':1},'expireAfterSeconds':1}", true))
 			f.settle()
 		}},
+		"the move of another database": {false, func(f *fixture) {
+			must(f.t, f.options.Units.Store(f.rows.Rows(), Unit("other"), unit.Row{}))
+		}},
 		"a move away and back": {true, func(f *fixture) {
 			must(f.t, f.options.Units.Store(f.rows.Rows(), Unit(users), unit.Row{}))
 			must(f.t, f.options.Units.Store(f.rows.Rows(), Unit(users), unit.Row{Owned: placement.Everything}))

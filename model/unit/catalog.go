@@ -93,11 +93,12 @@ type Catalog struct {
 	mu      sync.RWMutex            // locked while a batch with a row is applied
 	rows    map[placement.Name]*Row // nil: not read yet. It is replaced, never changed.
 	changed chan struct{}
+	lapses  map[placement.Name]uint64
 }
 
 // NewCatalog returns the catalog of a shard's store.
 func NewCatalog(store *txn.Store, shard placement.Number) *Catalog {
-	c := &Catalog{store: store.Rows(), absent: nothing, changed: make(chan struct{})}
+	c := &Catalog{store: store.Rows(), absent: nothing, changed: make(chan struct{}), lapses: map[placement.Name]uint64{}}
 	if shard == placement.First {
 		c.absent = everything
 	}
@@ -110,6 +111,7 @@ func NewCatalog(store *txn.Store, shard placement.Number) *Catalog {
 		return func() {
 			defer c.mu.Unlock()
 			c.rows = c.rereadLocked(b)
+			c.countLapsesLocked(b)
 			close(c.changed)
 			c.changed = make(chan struct{})
 		}
@@ -137,6 +139,31 @@ func (c *Catalog) rereadLocked(b *kv.Batch) map[placement.Name]*Row {
 		all[name] = row
 	}
 	return all
+}
+
+func (c *Catalog) countLapsesLocked(b *kv.Batch) {
+	for _, op := range b.Ops() {
+		if !changesRow(op) {
+			continue
+		}
+		name, row, _ := decode(op.Key, op.Value) // without a row, it counts as a lapse
+		if op.Kind == kv.OpDelete {
+			row = c.absent
+		}
+		if row == nil || !row.whole {
+			c.lapses[name]++
+		}
+	}
+}
+
+// Lapses returns a number that grows whenever the shard stops serving all keys of a name.
+func (c *Catalog) Lapses(name placement.Name) uint64 {
+	if c == nil {
+		return 0
+	}
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.lapses[name]
 }
 
 // Rows returns all rows, for reading only, and a channel that is closed when one changes.

@@ -1,0 +1,46 @@
+package shardtest
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+)
+
+func TestMongoCommitIsKnownAfterAKillAndAMove(t *testing.T) {
+	l := layout{shards: []int{1, 1}, flagsOf: map[int][]string{}}
+	for i := 1; i <= 2; i++ {
+		l.flagsOf[i] = []string{fmt.Sprintf("--mongo.listen=127.0.0.%d:27017", i)}
+	}
+	withFleet(t, l, func(f *fleet) {
+		const place, ok = "/api/v1/admin/cluster/place?database=shop&shard=", "ok\x00\x00\x00\x00\x00\x00\x00\xf0\x3f"
+		step := func(node int, session, database string, command bson.D) string {
+			lsid := bson.M{"id": bson.Binary{Subtype: bson.TypeBinaryUUID, Data: fmt.Appendf(nil, "%16s", session)}}
+			command = append(command, bson.D{{Key: "lsid", Value: lsid}, {Key: "txnNumber", Value: int64(1)}, {Key: "autocommit", Value: false}}...)
+			return f.talk(node, "27017", f.mongoMessageTo(database, command...))
+		}
+		begin := func(session string) {
+			insert := bson.D{{Key: "insert", Value: "c"}, {Key: "documents", Value: bson.A{bson.M{"_id": session}}}, {Key: "startTransaction", Value: true}}
+			f.contains("the first command", step(1, session, "shop", insert), ok, "recoveryToken")
+		}
+		commit := bson.D{{Key: "commitTransaction", Value: 1}, {Key: "recoveryToken", Value: bson.M{"database": "shop"}}}
+
+		f.demand(1, http.MethodPost, place+"2", "")
+		begin("done")
+		f.contains("a commit without its token", step(1, "done", "admin", bson.D{commit[0]}), ok)
+		begin("killed")
+		f.kill(2)
+		f.start(2)
+		f.awaitReady(2)
+		f.contains("after the kill", step(2, "done", "admin", commit), ok)
+		f.contains("a lost transaction", step(2, "killed", "admin", commit), "NoSuchTransaction")
+		begin("moved")
+		f.demand(1, http.MethodPost, place+"1", "")
+		f.contains("after the move", step(2, "done", "admin", commit), ok)
+		f.contains("a transaction that stayed behind", step(2, "moved", "admin", commit), "NoSuchTransaction")
+		f.demand(1, http.MethodPost, place+"2", "")
+		f.contains("after the move back", step(2, "moved", "admin", commit), "TransientTransactionError")
+		f.contains("the documents", f.get(1, "/kv/docs/shop.c"), `[{"_id":"done"}]`)
+	})
+}
