@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -24,6 +25,10 @@ type stages struct {
 	cancel   context.CancelFunc
 	returned int64
 	scope    expr.Scope
+
+	watched <-chan struct{} // of the context of the last call
+	pulling *atomic.Bool    // a call with that context is running
+	unwatch func() bool
 }
 
 // Aggregation is a pipeline with its options.
@@ -153,7 +158,7 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	}
 	// The stages outlive this call. Each Next passes the end of its context on to them.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	cursor.stages = &stages{cancel: cancel, scope: scope}
+	cursor.stages = &stages{cancel: cancel, scope: scope, unwatch: func() bool { return false }}
 	cursor.stages.pull, cursor.stages.end = iter.Pull2(p.Rest(running, cursor.results(running)))
 	return cursor, nil
 }
@@ -198,7 +203,14 @@ func (r *reading) scannedShare(path value.Path) float64 {
 }
 
 func (s *stages) next(ctx context.Context) (bson.Raw, bool, error) {
-	defer context.AfterFunc(ctx, s.cancel)()
+	if s.pulling == nil || ctx.Done() != s.watched {
+		s.watch(ctx)
+	}
+	s.pulling.Store(true)
+	defer s.pulling.Store(false)
+	if err := ctx.Err(); err != nil { // it may have ended before the flag was set
+		return nil, false, err
+	}
 	body, err, found := s.pull()
 	if found {
 		s.returned++
@@ -206,7 +218,21 @@ func (s *stages) next(ctx context.Context) (bson.Raw, bool, error) {
 	return body, found, err
 }
 
+// watch has the end of ctx cancel the stages, if it comes during a call. One watch serves all
+// documents of a batch.
+func (s *stages) watch(ctx context.Context) {
+	s.unwatch()
+	pulling := new(atomic.Bool)
+	s.watched, s.pulling = ctx.Done(), pulling
+	s.unwatch = context.AfterFunc(ctx, func() {
+		if pulling.Load() {
+			s.cancel()
+		}
+	})
+}
+
 func (s *stages) stop() {
+	s.unwatch()
 	s.cancel()
 	s.end()
 }

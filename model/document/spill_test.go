@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -121,6 +122,20 @@ func TestTemporaryFilesEndWithTheirQuery(t *testing.T) {
 			wantCode(t, err, spill.OutOfDiskSpace)
 		}
 	}
+}
+
+func TestAPipelineOutlivesTheContextOfEachBatch(t *testing.T) {
+	cursor, found := mailFixture(t, 40).aggregate(t.Context(), selfJoin), 0
+	for more := true; more; {
+		ctx, cancel := context.WithCancel(t.Context())
+		if more = cursor.Next(ctx); more {
+			found++
+		}
+		cancel()
+		runtime.Gosched()
+	}
+	must(t, cursor.Err())
+	wantEqual(t, "documents", found, 40)
 }
 
 func TestJoinsReadTheOtherCollectionAFewTimes(t *testing.T) {
