@@ -133,6 +133,9 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	if scope, err = c.scopeFor(scope, a.Collation, a.Let); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
+	if a.Let != nil && namesField(value.Document(a.Let)) {
+		return nil, value.Errorf(4890500, "let", "it is evaluated before any document, so it cannot use a field")
+	}
 	database, _, _ := strings.Cut(c.name, ".")
 	read := func(ctx context.Context, source *pipeline.Source) pipeline.Documents {
 		q := query{operation: "lookup", filter: source.Filter, collation: scope.Collation, noDisk: a.NoDisk}
@@ -161,6 +164,20 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	cursor.stages = &stages{cancel: cancel, scope: scope, unwatch: func() bool { return false }}
 	cursor.stages.pull, cursor.stages.end = iter.Pull2(p.Rest(running, cursor.results(running)))
 	return cursor, nil
+}
+
+// namesField reports whether an expression has a field path or $$ROOT.
+func namesField(spec value.Value) bool {
+	if spec.Type != value.TypeDocument && spec.Type != value.TypeArray {
+		text := value.Text(spec)
+		return strings.HasPrefix(text, "$") && !strings.HasPrefix(text, "$$") || strings.HasPrefix(text, "$$ROOT")
+	}
+	for name, v := range value.Fields(spec.Data) {
+		if name != "$literal" && name != "$const" && namesField(v) {
+			return true
+		}
+	}
+	return false
 }
 
 // results yields what the query itself finds.
