@@ -16,6 +16,7 @@ import (
 const (
 	commonSecondary  = 0x20
 	commonTertiary   = 2
+	upperTertiary    = 8
 	commonQuaternary = 0xFF
 	// These secondaries tell the digits of one script from those of another. MongoDB does not.
 	digitScriptFirst, digitScriptLast = 0x13F, 0x177
@@ -53,6 +54,10 @@ func (w *weigher) weigh(c *Collation, text string) {
 	w.secondaries = w.secondaries[:0]
 	w.tertiaries = w.tertiaries[:0]
 	w.quaternaries = w.quaternaries[:0]
+	if c.isPlain(text) {
+		w.addPlain(text)
+		return
+	}
 	for text != "" {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {
@@ -68,6 +73,27 @@ func (w *weigher) weigh(c *Collation, text string) {
 			w.addText(text[:size])
 		}
 		text = text[size:]
+	}
+}
+
+// isPlain reports whether table.ascii has the weight of each character.
+func (c *Collation) isPlain(text string) bool {
+	for _, r := range text {
+		if r >= utf8.RuneSelf || c.table.ascii[r] == 0 || c.numeric && digit(r) >= 0 {
+			return false
+		}
+	}
+	return !c.shifted()
+}
+
+// addPlain gives the weights of addText, without the allocations of x/text.
+func (w *weigher) addPlain(text string) {
+	for _, r := range text {
+		w.primaries = appendPrimary(w.primaries, w.table.reorder(w.table.ascii[r]))
+		w.addCommon()
+		if r >= 'A' && r <= 'Z' {
+			w.tertiaries[len(w.tertiaries)-1] = upperTertiary
+		}
 	}
 }
 
