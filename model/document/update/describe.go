@@ -101,7 +101,9 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 	if isArray {
 		var matched int
 		positional, matched = d.positional(named, was)
-		if whole = matched > 1; whole && len(changed) > 1 {
+		// For MongoDB, $unset also changes an item that is null.
+		unsets := slices.ContainsFunc(positional, func(n *node) bool { return n.leaf && n.change.operator == "$unset" })
+		if whole = matched > 1; whole && (len(changed) > 1 || unsets) {
 			d.updated.Add(strings.TrimSuffix(prefix, "."), now)
 			return
 		}
@@ -172,36 +174,22 @@ func descend(c difference, named []*node) (split bool, rest []*node) {
 		return false, nil
 	}
 	items := c.was.Data[4 : len(c.was.Data)-1]
-	switch named[at].change.appends {
-	case appendsAlways:
-	case appendsToItems:
-		if len(items) == 0 {
-			return false, nil
-		}
-	default:
-		return false, nil
-	}
-	return bytes.HasPrefix(c.now.Data[4:], items), nil
+	return named[at].change.appends(c.was, c.now) && bytes.HasPrefix(c.now.Data[4:], items), nil
 }
 
-// appending says when MongoDB describes an operator by the items that it has appended.
-type appending uint8
-
-const (
-	appendsNever appending = iota
-	appendsAlways
-	appendsToItems // unless the array was empty
-)
-
-func appendingOf(operator string, operand value.Value) appending {
-	sorts := operand.Type == value.TypeDocument && value.Get(operand.Data, "$sort").Type != value.TypeMissing
-	switch {
-	case operator == "$addToSet":
-		return appendsAlways
-	case operator == "$push" && !sorts:
-		return appendsToItems
+// appends reports whether MongoDB describes the change of an array by its new items.
+func (c *change) appends(was, now value.Value) bool {
+	if c.operator != "$push" {
+		return c.operator == "$addToSet"
 	}
-	return appendsNever
+	length := value.Len(was.Data)
+	if c.operand.Type != value.TypeDocument || value.Get(c.operand.Data, "$each").Type == value.TypeMissing {
+		return length > 0
+	}
+	added := value.Len(value.Get(c.operand.Data, "$each").Data)
+	position, placed := value.Integer(value.Get(c.operand.Data, "$position"))
+	sorts := value.Get(c.operand.Data, "$sort").Type != value.TypeMissing
+	return length > 0 && !sorts && (!placed || position > int64(length)) && value.Len(now.Data) == length+added
 }
 
 // keepsOrder reports whether the fields that stay have their order, and new ones follow them.

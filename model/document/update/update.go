@@ -39,7 +39,8 @@ type change struct {
 	onlyInsert bool       // $setOnInsert
 	needsWay   bool       // it creates nothing, yet fails if a scalar blocks its path
 	renameTo   value.Path // $rename
-	appends    appending
+	operator   string
+	operand    value.Value
 }
 
 // Compile checks and compiles a document of operators, a replacement, or an
@@ -215,7 +216,8 @@ func (u *Update) compileOperators(spec []byte, o Options) error {
 		for dotted, operand := range value.Fields(fields.Data) {
 			c := change{place: value.Member(place, dotted), onlyInsert: operator == "$setOnInsert"}
 			c.needsWay = operator == "$pop" || operator == "$pull" || operator == "$pullAll"
-			c.appends = appendingOf(operator, operand)
+			c.operator = operator
+			c.operand = operand
 			var err error
 			if c.path, err = u.parsePath(dotted, c.place); err != nil {
 				return err
@@ -253,10 +255,16 @@ func (u *Update) applyOperators(doc bson.Raw, filter *match.Filter, inserting bo
 	if tree == nil {
 		r := resolver{tree: &node{}, doc: doc, filter: filter, filters: u.filters}
 		for i := range u.changes {
-			if c := &u.changes[i]; inserting || !c.onlyInsert {
-				if err := r.add(c); err != nil {
-					return nil, err
+			c := &u.changes[i]
+			if c.onlyInsert && !inserting {
+				if !isDynamic(c.path) {
+					continue
 				}
+				// MongoDB resolves positional operators even where it sets nothing.
+				c = &change{path: c.path, place: c.place, modify: func(old value.Value) (value.Value, error) { return old, nil }}
+			}
+			if err := r.add(c); err != nil {
+				return nil, err
 			}
 		}
 		tree = r.tree
