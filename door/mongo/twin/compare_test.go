@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -47,27 +48,37 @@ func compareRounds(t *testing.T, first uint64, rounds int) (recording string) {
 	for _, page := range must(filepath.Glob("../../../docs/keys/*.md")) {
 		c.manual += string(must(os.ReadFile(page)))
 	}
-	for i := range uint64(rounds) {
+	compared := 0
+	for i := uint64(0); i < uint64(rounds); i++ {
 		seed := first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			c.varve = newSide(client{t, startVarve(t, seed)}, seed)
-			c.mongod = newSide(client{t, mongod}, seed)
+			c.varve = newSide(client{t: t, conn: startVarve(t, seed)}, seed)
+			c.mongod = newSide(client{t: t, conn: mongod, isMongod: true}, seed)
 			c.definitions = ""
 			all := operations(seed)
 			recording += fmt.Sprint(seed, " ", digestOfCommands(all))
 			for _, o := range all {
 				recording += " " + c.compare(t, o)
+				compared++
 			}
 			recording += "\n"
 			if extra := slices.Concat(c.varve.eventsUntilMark(), c.mongod.eventsUntilMark()); len(extra) > 0 {
 				t.Errorf("events without a change: %s", extra)
 			}
 		})
+		if mongod.SetDeadline(time.Time{}) != nil { // some queries crash it; another round makes up for this one
+			const crash = "mongod ended during a round"
+			if c.tally[crash]++; c.tally[crash] > 3+rounds/10 {
+				t.Fatal(crash + " too often")
+			}
+			mongod = startMongod(t)
+			rounds++
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.tally)) {
-		t.Logf("%6d %6.2f%%  %s", c.tally[name], 100*float64(c.tally[name])/float64(rounds*roundOperations), name)
+		t.Logf("%6d %6.2f%%  %s", c.tally[name], 100*float64(c.tally[name])/float64(compared), name)
 	}
-	t.Logf("%d operations made %d temporary files", rounds*roundOperations, spills.Load())
+	t.Logf("%d operations made %d temporary files", compared, spills.Load())
 	return recording
 }
 
@@ -104,10 +115,17 @@ func (c *comparison) compare(t *testing.T, o documenttest.Operation) (recorded s
 		needed, ok = agree(o, got, want)
 		needed = append(needed, "MongoDB answers so only "+opinions[i].name)
 	}
+	if !ok && slices.ContainsFunc(first, inventsID) && !slices.ContainsFunc(got, inventsID) {
+		c.tally["outcome: not compared, MongoDB's upsert drops the _id of a filter that is never true"]++
+		return digest(o, got)
+	}
 	if !ok {
 		c.tally["outcome: DIFFERENT"]++
 		t.Errorf("%s differs from MongoDB%s%s", o.Kind, c.report(o, got, first, before), c.definitions)
 		return ""
+	}
+	if slices.ContainsFunc(want, func(p part) bool { return p.idle }) {
+		needed = append(needed, idleExcuse)
 	}
 	for _, name := range needed {
 		c.tally["excuse: "+name]++
@@ -117,6 +135,10 @@ func (c *comparison) compare(t *testing.T, o documenttest.Operation) (recorded s
 	}
 	c.tally[outcome(got, needed)]++
 	return digest(o, want)
+}
+
+func inventsID(p part) bool {
+	return at(p.counts.Data, "upserted.0._id").Type == value.TypeObjectID || at(p.counts.Data, "lastErrorObject.upserted").Type == value.TypeObjectID
 }
 
 func outcome(got answer, excuses []string) string {
@@ -132,17 +154,28 @@ func outcome(got answer, excuses []string) string {
 	return name
 }
 
-var refusedName = regexp.MustCompile(`\$\w+|\b[a-z]+[A-Z]\w+|\b(alternate|backwards)\b`)
+var refusedName = regexp.MustCompile(`\$\w+|\b[a-z]+[A-Z]\w+`)
 
 // listedRefusal returns the name of what Varve has refused, if a line of the manual about refusals has it.
 func (c *comparison) listedRefusal(a answer) string {
 	for _, p := range a {
+		const limit = "documents.max-sort-bytes"
+		if hasLittleMemory(c.varve.seed) && strings.Contains(p.message, limit) && strings.Contains(c.manual, limit) {
+			return limit + " in " + refusedName.FindString(p.message)
+		}
 		if !slices.Contains(p.codes, value.NotImplemented) {
 			continue
 		}
-		for _, name := range slices.Backward(refusedName.FindAllString(p.message, -1)) {
+		// The name is the innermost operator of the error's place, or else an option in its text.
+		place, text, _ := strings.Cut(p.message, ": ")
+		names := refusedName.FindAllString(place, -1)
+		if names = names[max(len(names)-1, 0):]; len(names) == 0 {
+			names = refusedName.FindAllString(text, -1)
+		}
+		for _, name := range names {
+			listed := regexp.MustCompile("[` ]" + regexp.QuoteMeta(name) + "[` ]")
 			for line := range strings.Lines(c.manual) {
-				if strings.Contains(line, "`"+name) && (strings.Contains(line, "238") || strings.Contains(line, "refused")) {
+				if listed.MatchString(line) && (strings.Contains(line, "238") || strings.Contains(line, "refused")) {
 					return name
 				}
 			}
@@ -187,6 +220,15 @@ func (p opinion) ask(s *side, o documenttest.Operation) answer {
 	}
 	o.Commands = slices.Clone(o.Commands)
 	for i, command := range o.Commands {
+		if stages := value.Items(at(command, "pipeline")); len(stages) > 0 && p.failPoints != nil {
+			// Else mongod keeps only the paths that the stages read, and so drops scalars from arrays before a sort.
+			barrier := value.Document(object("$_internalInhibitOptimization", bson.D{}))
+			command = with(command, "pipeline", value.Array(slices.Insert(stages, 0, barrier)...))
+		}
+		projection := at(command, "projection").Data
+		if _, first := value.First(projection); p.failPoints != nil && value.Equal(first, value.Int32(1)) {
+			command = with(command, "projection", with(projection, "none", "$none")) // the same for a find
+		}
 		switch name, _ := value.First(command); name {
 		case "insert":
 		case "update", "delete":
@@ -227,11 +269,14 @@ func (c *comparison) report(o documenttest.Operation, got, want answer, before [
 		for _, doc := range before {
 			if id := at(doc.Data, "_id"); own[first].Type == value.TypeDocument && !value.Identical(doc, own[first]) &&
 				(value.Equal(id, at(own[first].Data, "_id")) || value.Equal(id, at(own[first].Data, "documentKey._id"))) {
+				if !value.Identical(source, doc) {
+					text += fmt.Sprintf("\nfrom %.700s", show(doc))
+				}
 				source = doc
 			}
 		}
 	}
-	return text + fmt.Sprintf("\nfrom %.700s", show(source))
+	return text
 }
 
 func digest(o documenttest.Operation, a answer) string {

@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// excuse takes from an answer something that MongoDB leaves open, where the operation says so.
+// excuse takes from an answer something that MongoDB leaves open, or a difference that the manual lists.
 type excuse struct {
 	name  string
 	open  documenttest.Open // 0: in all operations
@@ -20,6 +20,8 @@ type excuse struct {
 }
 
 var excuses = []excuse{
+	{"an event lists a path that has kept its value", 0, onlyChanges},
+	{"the order of paths in the event of a $rename", 0, sortPaths},
 	{"the bits of a NaN", 0, func(p *part, _ documenttest.Operation, _ bool) { p.rewrite(plainNaN) }},
 	{"the order of fields after a projection, a stage or an upsert", documenttest.FieldOrder,
 		func(p *part, _ documenttest.Operation, _ bool) { p.rewrite(sortFields) }},
@@ -44,7 +46,9 @@ var excuses = []excuse{
 		}
 	}},
 	{"both fail, with different codes", documenttest.Fault, func(p *part, _ documenttest.Operation, _ bool) {
-		if !slices.Contains(p.codes, value.InternalError) && !slices.Contains(p.codes, value.NotImplemented) {
+		const unknownStage = 40324
+		never := []int32{value.InternalError, value.NotImplemented, value.InvalidPipelineOperator, unknownStage}
+		if !slices.ContainsFunc(p.codes, func(code int32) bool { return slices.Contains(never, code) }) {
 			p.codes = make([]int32, len(p.codes))
 		}
 	}},
@@ -122,6 +126,41 @@ func sortKeys(p *part, o documenttest.Operation, _ bool) {
 		slices.SortFunc(p.documents[start:end], byBytes)
 		if start == 0 && mentions(o, "skip") || end == len(p.documents) && mentions(o, "limit") {
 			copy(p.documents[start:], slices.Repeat([]value.Value{value.String(tied)}, end-start))
+		}
+	}
+}
+
+func onlyChanges(p *part, _ documenttest.Operation, _ bool) {
+	if p.states == nil {
+		return
+	}
+	for i, e := range p.documents {
+		description := at(e.Data, "updateDescription")
+		if description.Type == value.TypeMissing {
+			continue
+		}
+		id := at(e.Data, "documentKey._id")
+		var changed value.Builder
+		for path, v := range value.Fields(at(description.Data, "updatedFields").Data) {
+			if !slices.ContainsFunc(slices.Concat(p.states...), func(doc value.Value) bool {
+				return value.Equal(value.Get(doc.Data, "_id"), id) && value.Identical(at(doc.Data, path), v)
+			}) {
+				changed.Add(path, v)
+			}
+		}
+		p.documents[i] = value.Document(with(e.Data, "updateDescription", with(description.Data, "updatedFields", changed.Document())))
+	}
+}
+
+func sortPaths(p *part, o documenttest.Operation, _ bool) {
+	if p.name != "events" || !mentions(o, "$rename") {
+		return
+	}
+	for i, e := range p.documents {
+		if d := at(e.Data, "updateDescription").Data; d != nil {
+			removed := slices.SortedFunc(slices.Values(value.Items(at(d, "removedFields"))), byBytes)
+			sorted := with(d, "removedFields", value.Array(removed...), "updatedFields", sortFields(at(d, "updatedFields")))
+			p.documents[i] = value.Document(with(e.Data, "updateDescription", sorted))
 		}
 	}
 }

@@ -28,6 +28,8 @@ const patience = 2 * time.Minute
 // spills counts the temporary files of all servers.
 var spills atomic.Int64
 
+func hasLittleMemory(seed uint64) bool { return seed%3 == 0 }
+
 // startVarve returns a connection to an empty server. With some seeds it has so little memory that sorts and groups spill.
 func startVarve(t *testing.T, seed uint64) net.Conn {
 	folder := t.TempDir()
@@ -36,7 +38,7 @@ func startVarve(t *testing.T, seed uint64) net.Conn {
 		return os.CreateTemp(folder, "")
 	}
 	options := document.Options{Spill: spill.NewDisk(create, spill.DiskOptions{})}
-	if seed%3 == 0 {
+	if hasLittleMemory(seed) {
 		options.SortBytesMax = 4 << 10
 	}
 	rows := txn.New(memkv.New(memkv.Options{}), nil, txn.Options{})
@@ -85,8 +87,9 @@ func startMongod(t *testing.T) net.Conn {
 
 // client sends commands as they are written, to the database test unless they name one.
 type client struct {
-	t    *testing.T
-	conn net.Conn
+	t        *testing.T
+	conn     net.Conn
+	isMongod bool
 }
 
 func (c client) do(command bson.Raw) bson.Raw {
@@ -97,10 +100,16 @@ func (c client) do(command bson.Raw) bson.Raw {
 	head := make([]byte, headBytes)
 	binary.LittleEndian.PutUint32(head, uint32(headBytes+len(command)))
 	binary.LittleEndian.PutUint32(head[12:], opMsg)
+	if c.t.Skipped() {
+		c.t.SkipNow() // a deferred call
+	}
 	check(c.t, c.conn.SetDeadline(time.Now().Add(patience)))
 	_, err := c.conn.Write(append(head, command...))
 	check(c.t, err)
-	if _, err = io.ReadFull(c.conn, head); err != nil {
+	if _, err = io.ReadFull(c.conn, head); err == io.EOF && c.isMongod {
+		c.conn.Close()
+		c.t.Skipf("mongod ended at %s", show(value.Document(command)))
+	} else if err != nil {
 		c.t.Fatalf("%s: %v", show(value.Document(command)), err)
 	}
 	reply := make([]byte, binary.LittleEndian.Uint32(head)-headBytes)

@@ -18,9 +18,11 @@ import (
 type answer []part
 
 type part struct {
+	idle      bool        // idleExcuse was applied
 	name      string      // of the command, "stored" or "events"
 	counts    value.Value // the reply's other fields
 	documents []value.Value
+	states    [][]value.Value // of events: the collection before each command
 	codes     []int32
 	message   string // of the errors; it is not compared
 }
@@ -46,22 +48,29 @@ func (s *side) perform(o documenttest.Operation) (a answer) {
 	}
 	before := s.stored[o.Changes]
 	events := 0
+	states := [][]value.Value{before}
 	if o.End == "" {
 		a = answer{s.run(o.Commands[0])}
 	} else {
-		a, events = s.transact(o)
+		a, states, events = s.transact(o)
 	}
 	if o.Changes == "" {
 		return a
 	}
 	s.stored[o.Changes] = s.dump(o.Changes)
 	changed := changes(before, s.stored[o.Changes])
+	if o.End == "" {
+		s.discountIdle(&a[0], len(changed))
+	}
 	a = append(a, part{name: "stored", documents: changed})
 	switch {
 	case watched && o.Kind == "$out, $merge": // it can write a document several times
 		a = append(a, part{name: "events", documents: s.eventsUntilMark()})
+	case watched && s.isMongod && a.mayBeIdle():
+		a = append(a, part{name: "events", states: states, documents: s.eventsUntilMark()})
+		a[len(a)-1].dropIdleEvents(s.stored[o.Changes])
 	case watched:
-		a = append(a, part{name: "events", documents: s.events(max(events, len(changed)))})
+		a = append(a, part{name: "events", states: states, documents: s.events(max(events, len(changed)))})
 	}
 	if o.Open&documenttest.Progress != 0 && a.failed() {
 		s.load(o.Changes, before)
@@ -69,8 +78,8 @@ func (s *side) perform(o documenttest.Operation) (a answer) {
 	return a
 }
 
-// transact also returns how many events the transaction causes.
-func (s *side) transact(o documenttest.Operation) (a answer, events int) {
+// transact also returns the documents before each command, and how many events are due.
+func (s *side) transact(o documenttest.Operation) (a answer, states [][]value.Value, events int) {
 	s.transactions++
 	id := bson.Binary{Subtype: 4, Data: binary.BigEndian.AppendUint64(make([]byte, 8), s.seed)}
 	session := []any{"lsid", object("id", id), "txnNumber", s.transactions, "autocommit", false}
@@ -83,14 +92,17 @@ func (s *side) transact(o documenttest.Operation) (a answer, events int) {
 			break
 		}
 		now := s.dump(o.Changes, session...)
-		events += len(changes(seen, now))
+		changed := len(changes(seen, now))
+		s.discountIdle(&a[i], changed)
+		events += changed
+		states = append(states, seen)
 		seen = now
 	}
 	a = append(a, s.run(object(o.End, 1, "$db", "admin"), session...))
 	if a.failed() || o.End == "abortTransaction" {
-		return a, 0
+		return a, states, 0
 	}
-	return a, events
+	return a, states, events
 }
 
 // run sends a command and reads its cursor to the end.
@@ -179,7 +191,7 @@ func (s *side) watch() {
 	if s.watchesDatabase() {
 		target = 1
 	}
-	// $out writes through collections of its own, and the last event before the stream is the mark.
+	// $out writes through collections of its own. The mark skips events from just before the stream.
 	stages := bson.A{object("$changeStream", bson.D{}), object("$match", object("ns.coll", object("$in", bson.A{"docs", "other"})))}
 	s.stream = at(s.require("aggregate", target, "pipeline", stages, "cursor", object("batchSize", 0)), "cursor.id").Int64()
 	s.eventsUntilMark()

@@ -33,6 +33,7 @@ func (r *Round) variable() string {
 	return "$$v"
 }
 
+// schema leaves out maxProperties: MongoDB 8.3 ends when it negates that.
 func (r *Round) schema(depth int) bson.D {
 	g := r.Generator
 	name := pick(g, Paths[:6]...)
@@ -44,7 +45,7 @@ func (r *Round) schema(depth int) bson.D {
 	}
 	return pick(g, fields("bsonType", pick(g, "int", "number", "string", "array", "object", "date")),
 		fields("type", pick(g, "number", "string", "object", "null")), fields(pick(g, "minimum", "maximum"), r.random.IntN(4)),
-		fields(pick(g, "minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties", "multipleOf"), 2),
+		fields(pick(g, "minLength", "maxLength", "minItems", "maxItems", "minProperties", "multipleOf"), 2),
 		fields("enum", bson.A{r.text(), r.number()}), fields("pattern", r.regex().Pattern), fields("uniqueItems", true),
 		fields("required", bson.A{name}))
 }
@@ -143,10 +144,26 @@ func (r *Round) orderedPipeline() bson.D {
 func (r *Round) evaluation() bson.D {
 	r.operation.Open |= Fault
 	return r.aggregate(fields("$match", fields("_id", fields("$gte", r.usedID()))), fields("$sort", fields("_id", 1)), fields("$limit", 1),
-		fields("$project", fields("v", r.anyExpression())))
+		fields("$project", fields("v", r.Expression())))
 }
 
-func (r *Round) anyExpression() any { return r.Expression() }
+// operatorCase runs one operator or accumulator on documents that the pipeline brings along.
+func (r *Round) operatorCase() bson.D {
+	r.operation.Open |= Fault
+	expression, doc := r.OperatorCase()
+	docs := []bson.Raw{doc}
+	rest := bson.A{fields("$project", fields("v", expression))}
+	if r.oneIn(5) {
+		expression, docs = r.AccumulatorCase()
+		rest = bson.A{fields("$group", fields("_id", nil, "v", expression))}
+		if has(expression, "$addToSet") {
+			rest = append(rest, fields("$set", fields("v", fields("$sortArray", fields("input", "$v", "sortBy", 1)))))
+		}
+	}
+	stages := bson.A{fields("$limit", 1), fields("$project", fields("d", fields("$literal", docs))),
+		fields("$unwind", "$d"), fields("$replaceWith", "$d")}
+	return r.aggregate(append(stages, rest...)...)
+}
 
 func (r *Round) grouping() bson.D {
 	g := r.Generator

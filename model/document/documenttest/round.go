@@ -3,6 +3,7 @@ package documenttest
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
@@ -101,7 +102,9 @@ func (r *Round) Next() Operation {
 		return r.single("$group", r.grouping)
 	case 27, 28:
 		return r.single("$lookup", r.join)
-	case 29, 30, 31:
+	case 29, 30:
+		return r.single("operator", r.operatorCase)
+	case 31:
 		return r.single("expression", r.evaluation)
 	}
 	return r.single("find", r.find)
@@ -170,13 +173,16 @@ func (r *Round) createIndex(collection string) bson.D {
 	index := fields("key", key, "name", name)
 	switch r.random.IntN(10) {
 	case 0:
-		index = fields("key", pick(g, fields("t", 1), fields("s", 1, "n", 1, "k", 1), fields("k", 1, "tags", 1)), "name", name, "unique", true)
+		key = pick(g, fields("t", 1), fields("s", 1, "n", 1, "k", 1), fields("k", 1, "tags", 1))
+		index = fields("key", key, "name", name, "unique", true)
 	case 1:
 		index = with(index, true, "sparse", true)
 	case 2, 3:
 		partial := pick(g, fields("n", fields("$gt", 1)), fields("s", "a"), fields("s", fields("$gte", "B")),
 			fields("a", fields("$exists", true)), fields("k", fields("$in", bson.A{"a", "b"})), fields("a", fields("$type", "string")))
-		index = with(index, true, "partialFilterExpression", partial, "unique", r.oneIn(3))
+		// A known difference: for a.0, Varve also has the key null for each document in the array a.
+		unique := r.oneIn(3) && !strings.ContainsAny(key[0].Key, "01")
+		index = with(index, true, "partialFilterExpression", partial, "unique", unique)
 	default:
 		if collection == "docs" {
 			r.hints = append(r.hints, name)

@@ -34,6 +34,7 @@ func (r *Round) change(many bool) (filter bson.D, update any, options bson.D) {
 				fields("$replaceWith", fields("$mergeObjects", bson.A{fields("b", r.path()), "$$ROOT"})))
 		})
 	case kind <= 4:
+		r.operation.Open |= Fault // each item can have one
 		spec, arrayFilters := r.PositionalUpdate()
 		array, _, _ := strings.Cut(spec.Index(0).Value().Document().Index(0).Key(), ".")
 		filter = r.itemQuery(array)
@@ -50,6 +51,10 @@ func (r *Round) change(many bool) (filter bson.D, update any, options bson.D) {
 		r.operation.Open |= FieldOrder | Fault
 		options = with(options, true, "upsert", true)
 		// A server would invent an _id of its own.
+		filter = slices.DeleteFunc(filter, func(e bson.E) bool {
+			_, isRange := e.Value.(bson.D)
+			return e.Key == "_id" && isRange
+		})
 		if operators, ok := update.(bson.D); ok && len(operators) > 0 && operators[0].Key == "$set" && len(operators) == 1 {
 			update = with(operators, !has(filter, "_id"), "$setOnInsert", fields("_id", r.newID()))
 		} else {
