@@ -218,6 +218,10 @@ func (p opinion) ask(s *side, o documenttest.Operation) answer {
 		s.require("configureFailPoint", name, "mode", "alwaysOn", "$db", "admin")
 		defer s.require("configureFailPoint", name, "mode", "off", "$db", "admin")
 	}
+	if mentions(o, "$lookup") { // no hint reaches the joined collection
+		s.hideIndexes(true)
+		defer s.hideIndexes(false)
+	}
 	o.Commands = slices.Clone(o.Commands)
 	for i, command := range o.Commands {
 		if stages := value.Items(at(command, "pipeline")); len(stages) > 0 && p.failPoints != nil {
@@ -238,6 +242,16 @@ func (p opinion) ask(s *side, o documenttest.Operation) answer {
 		}
 	}
 	return s.perform(o)
+}
+
+func (s *side) hideIndexes(hidden bool) {
+	for _, collection := range []string{"docs", "other"} {
+		for _, index := range s.run(object("listIndexes", collection)).documents {
+			if name := value.Text(at(index.Data, "name")); name != "_id_" {
+				s.require("collMod", collection, "index", object("name", name, "hidden", hidden))
+			}
+		}
+	}
 }
 
 // report shows the commands, and for each side the first value that the other lacks, with the document that it comes from.

@@ -115,6 +115,9 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 			if child := n.children[c.name]; child != nil {
 				below = append(below, child)
 			}
+			if _, isIndex := arrayIndex(c.name); isIndex && !isArray && n.children["$"] != nil {
+				below = append(below, n.children["$"]) // the position is that in another array
+			}
 		}
 		if named != nil && len(below) == 0 {
 			continue // a null that pads an array
