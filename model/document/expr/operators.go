@@ -150,14 +150,18 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 	if op, ok := positionals[name]; ok {
 		args, err := c.counted(operand, op.least, op.most, place)
 		if slices.Contains([]string{"$add", "$multiply", "$concat", "$concatArrays"}, name) {
-			return applyUntil(value.IsNullish, op.call, args, place), err
+			return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }, op.call, args, place), err
 		}
 		return apply(op.call, args, place), err
 	}
 	if op, ok := comparers[name]; ok {
 		args, err := c.counted(operand, op.least, op.most, place)
 		by := c.scope.Collation
-		return apply(func(values []value.Value) (value.Value, error) { return op.call(values, by) }, args, place), err
+		call := func(values []value.Value) (value.Value, error) { return op.call(values, by) }
+		if name == "$indexOfArray" {
+			return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[0]) }, call, args, place), err
+		}
+		return apply(call, args, place), err
 	}
 	if dateParts[name] != nil {
 		return c.datePart(name, operand, place)
@@ -242,7 +246,7 @@ func apply(call function, args []evaluator, place string) evaluator {
 }
 
 // applyUntil is apply without the arguments behind one that decides the result.
-func applyUntil(decides func(value.Value) bool, call function, args []evaluator, place string) evaluator {
+func applyUntil(decides func(sofar []value.Value) bool, call function, args []evaluator, place string) evaluator {
 	return func(f *frame) value.Value {
 		values, total := make([]value.Value, len(args)), 0
 		for i, arg := range args {
@@ -252,7 +256,7 @@ func applyUntil(decides func(value.Value) bool, call function, args []evaluator,
 			if total += len(values[i].Data); total > 4*value.DocumentBytesMax {
 				return f.fail(failure(value.ExceededMemoryLimit, "the arguments take more than 64 MiB"), place)
 			}
-			if decides != nil && decides(values[i]) {
+			if decides != nil && decides(values[:i+1]) {
 				values = values[:i+1]
 				break
 			}

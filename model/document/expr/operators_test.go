@@ -128,6 +128,8 @@ func TestOperatorsFollowTheCollation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
+		"{'$type':{'$indexOfArray':['$none',{'$size':'$none'}]}}": `"null"`,
+
 		"{'$eq':[['a'],['A']]}": "true", "{'$cmp':['a','B']}": "-1", "{'$in':['a',['A']]}": "true", "{'$indexOfArray':[['A'],'a']}": "0",
 		"{'$setUnion':[['a'],['A']]}": "['a']", "{'$setDifference':[['a','b','B'],['A']]}": "['b']", "{'$max':['a','B']}": "'B'",
 		"{'$sortArray':{'input':['B','a'],'sortBy':1}}": "['a','B']", "{'$indexOfCP':['A','a']}": "-1",
