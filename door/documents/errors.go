@@ -63,7 +63,7 @@ func statusForCode(code int32) (int, string) {
 		return fasthttp.StatusRequestEntityTooLarge, "too_large"
 	case value.DocumentValidationFailure:
 		return fasthttp.StatusUnprocessableEntity, "invalid"
-	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit, spill.OutOfDiskSpace:
+	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit, value.SearchLimitExceeded, spill.OutOfDiskSpace:
 		return fasthttp.StatusUnprocessableEntity, "execution"
 	}
 	return fasthttp.StatusBadRequest, "bad_data"

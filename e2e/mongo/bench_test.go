@@ -47,7 +47,7 @@ var growingQueries = []struct {
 	{"find by _id", 2000, "{'find': 'all', 'filter': {'_id': 7}}"},
 }
 
-// BenchmarkQueriesBesideMongoDB prints the median processor time of three rounds on VARVE_DOCUMENTS
+// BenchmarkQueriesBesideMongoDB prints the median processor time of VARVE_ROUNDS on VARVE_DOCUMENTS
 // documents. The pattern VARVE_LOAD picks queries. VARVE_FOLDER keeps the data for the next run.
 func BenchmarkQueriesBesideMongoDB(b *testing.B) {
 	count, folder := processtest.Number(b, "VARVE_DOCUMENTS", 500_000), cmp.Or(os.Getenv("VARVE_FOLDER"), b.TempDir())
@@ -57,16 +57,16 @@ func BenchmarkQueriesBesideMongoDB(b *testing.B) {
 		p.fill(b, "few", count/100)
 	}
 	fmt.Printf("\n| Processor ms, %d documents | MongoDB | Varve | Ratio | Varve's first run | Varve's peak, MiB |\n|---|--:|--:|--:|--:|--:|\n", count)
-	picked := regexp.MustCompile(os.Getenv("VARVE_LOAD"))
+	picked, rounds := regexp.MustCompile(os.Getenv("VARVE_LOAD")), processtest.Number(b, "VARVE_ROUNDS", 3)
 	for _, q := range growingQueries {
 		if !picked.MatchString(q.name) {
 			continue
 		}
 		command := parseCommand(b, strings.ReplaceAll(q.command, "LAST", fmt.Sprint(count-10)))
 		mustWork(b, bench.ForgetPeakMemory(peers[1].Pid()))
-		var millis [2][3]float64
+		millis := [2][]float64{make([]float64, rounds), make([]float64, rounds)}
 		var answers [2]string
-		for round := range 3 {
+		for round := range rounds {
 			for i, p := range peers {
 				millis[i][round], answers[i] = p.measure(b, command, q.repeats)
 			}
@@ -75,11 +75,12 @@ func BenchmarkQueriesBesideMongoDB(b *testing.B) {
 			}
 		}
 		first := millis[1][0]
-		slices.Sort(millis[0][:])
-		slices.Sort(millis[1][:])
+		slices.Sort(millis[0])
+		slices.Sort(millis[1])
+		theirs, ours := millis[0][rounds/2], millis[1][rounds/2]
 		peak, err := bench.PeakMemory(peers[1].Pid())
 		mustWork(b, err)
-		fmt.Printf("| %s | %.2f | %.2f | %.2f | %.2f | %d |\n", q.name, millis[0][1], millis[1][1], millis[1][1]/millis[0][1], first, peak>>20)
+		fmt.Printf("| %s | %.2f | %.2f | %.2f | %.2f | %d |\n", q.name, theirs, ours, ours/theirs, first, peak>>20)
 	}
 }
 
