@@ -119,7 +119,8 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 				below = append(below, n.children["$"]) // the position is that in another array
 			}
 		}
-		if named != nil && len(below) == 0 {
+		isNewNull := isArray && c.was.Type == value.TypeMissing && c.now.Type == value.TypeNull
+		if named != nil && (len(below) == 0 || isNewNull && !slices.ContainsFunc(below, (*node).setsValue)) {
 			continue // a null that pads an array
 		}
 		switch split, rest := descend(c, below); {
@@ -134,6 +135,10 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 	for _, compare := range nested {
 		compare()
 	}
+}
+
+func (n *node) setsValue() bool {
+	return n.leaf && slices.Contains([]string{"$set", "$min", "$max"}, n.change.operator)
 }
 
 // positional returns the positional operators behind an array, and how many of its items $[] and
