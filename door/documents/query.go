@@ -128,7 +128,7 @@ func (c *call) distinct() error {
 	if err := cmp.Or(p.err, c.hold(c.queryPlaces)); err != nil {
 		return err
 	}
-	found, err := c.store.DistinctWith(c.ctx, c.name, path, q)
+	found, err := c.store.Distinct(c.ctx, c.name, path, q)
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (c *call) aggregate() error {
 	if err := cmp.Or(p.err, c.hold(c.streamPlaces)); err != nil {
 		return err
 	}
-	cursor, err := c.store.AggregateWith(c.ctx, c.name, stages)
+	cursor, err := c.store.Aggregate(c.ctx, c.name, stages)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (c *call) explain() error {
 	}
 	var explanation document.Explanation
 	if isPipeline {
-		explanation, err = c.store.ExplainAggregateWith(c.ctx, c.name, stages)
+		explanation, err = c.store.ExplainAggregate(c.ctx, c.name, stages)
 	} else {
 		explanation, err = c.store.Explain(c.ctx, c.name, q)
 	}

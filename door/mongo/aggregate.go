@@ -72,7 +72,7 @@ func (r *request) aggregate(ctx context.Context) error {
 	if r.command.traits&writes != 0 {
 		given.MayWrite = document.Target(name, stages)
 	}
-	found, err := r.server.documents.AggregateWith(ctx, name, given)
+	found, err := r.server.documents.Aggregate(ctx, name, given)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,8 @@ func collectionOptions(s *document.Schema, collated bson.Raw) bson.Raw {
 func (r *request) nextSchema(present *document.Schema) document.Schema {
 	next := document.Schema{Version: 1}
 	if present != nil {
-		next = document.Schema{Version: present.Version + 1, Validator: present.Validator, Warn: present.Warn, Moderate: present.Moderate, Off: present.Off}
+		next = document.Schema{Version: present.Version + 1, Validator: present.Validator}
+		next.Warn, next.Moderate, next.Off = present.Warn, present.Moderate, present.Off
 	}
 	if r.has("validator") {
 		if next.Validator = r.object("validator"); value.Len(next.Validator) == 0 {

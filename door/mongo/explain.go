@@ -39,7 +39,7 @@ func (r *request) explainCommand(ctx context.Context, a *arguments, verbosity st
 	var err error
 	switch c.name {
 	case "aggregate":
-		e, err = r.server.documents.ExplainAggregateWith(ctx, name, stages)
+		e, err = r.server.documents.ExplainAggregate(ctx, name, stages)
 	case "distinct":
 		e, err = r.server.documents.ExplainDistinct(ctx, name, key, query)
 	default:

@@ -43,7 +43,9 @@ func (r *request) find(ctx context.Context) error {
 // countQuery reads count and distinct.
 func countQuery(a *arguments) document.Query {
 	limit := a.integer("limit")
-	return document.Query{Filter: a.object("query"), Skip: a.count("skip"), Limit: max(limit, -limit, 0), Hint: a.hint(), Collation: a.object("collation")}
+	return document.Query{
+		Filter: a.object("query"), Skip: a.count("skip"), Limit: max(limit, -limit, 0), Hint: a.hint(), Collation: a.object("collation"),
+	}
 }
 
 func (r *request) countDocuments(ctx context.Context) error {
@@ -62,7 +64,7 @@ func (r *request) distinct(ctx context.Context) error {
 	if r.err != nil {
 		return r.err
 	}
-	values, err := r.server.documents.DistinctWith(ctx, name, path, query)
+	values, err := r.server.documents.Distinct(ctx, name, path, query)
 	if err != nil {
 		return err
 	}

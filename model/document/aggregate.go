@@ -50,24 +50,19 @@ type Aggregation struct {
 	explains bool // $out and $merge pass their documents on
 }
 
-// Aggregate is AggregateWith for a pipeline that only reads.
-func (s *Store) Aggregate(ctx context.Context, name string, given []bson.Raw, hint bson.RawValue) (*Cursor, error) {
-	return s.AggregateWith(ctx, name, Aggregation{Stages: given, Hint: hint})
-}
-
-// ExplainAggregateWith is Explain for a pipeline. It never writes.
-func (s *Store) ExplainAggregateWith(ctx context.Context, name string, a Aggregation) (Explanation, error) {
+// ExplainAggregate is Explain for a pipeline. It never writes.
+func (s *Store) ExplainAggregate(ctx context.Context, name string, a Aggregation) (Explanation, error) {
 	a.explains = true
-	cursor, err := s.AggregateWith(ctx, name, a)
+	cursor, err := s.Aggregate(ctx, name, a)
 	if err != nil {
 		return Explanation{}, err
 	}
 	return cursor.explainAll(ctx)
 }
 
-// AggregateWith runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
+// Aggregate runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
 // With $out or $merge it writes all results before it returns, and the cursor is empty.
-func (s *Store) AggregateWith(ctx context.Context, name string, a Aggregation) (*Cursor, error) {
+func (s *Store) Aggregate(ctx context.Context, name string, a Aggregation) (*Cursor, error) {
 	t, err := parseTarget(name, a.Stages)
 	if err != nil {
 		return nil, err
@@ -132,9 +127,6 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 	scope.Hold = allowed.hold
 	if scope, err = c.scopeFor(scope, a.Collation, a.Let); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
-	}
-	if a.Let != nil && namesField(value.Document(a.Let)) {
-		return nil, value.Errorf(4890500, "let", "it is evaluated before any document, so it cannot use a field")
 	}
 	database, _, _ := strings.Cut(c.name, ".")
 	read := func(ctx context.Context, source *pipeline.Source) pipeline.Documents {

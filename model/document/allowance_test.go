@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -26,7 +24,7 @@ func wideFixture(t *testing.T, o Options) *fixture {
 
 func (f *fixture) aggregate(ctx context.Context, stages ...string) *Cursor {
 	f.t.Helper()
-	cursor, err := f.Aggregate(ctx, users, parseAll(stages...), bson.RawValue{})
+	cursor, err := f.Aggregate(ctx, users, Aggregation{Stages: parseAll(stages...)})
 	must(f.t, err)
 	f.t.Cleanup(cursor.Close)
 	return cursor
@@ -48,7 +46,7 @@ func TestQueriesShareTheMemoryOfTheNode(t *testing.T) {
 		idle.Close()
 		wantEqual(t, "sorted alone", len(f.find(Query{Sort: parse("{'n':1}")})), 100)
 	}
-	_, err := f.Distinct(t.Context(), users, "text", nil)
+	_, err := f.Distinct(t.Context(), users, "text", Query{})
 	wantCode(t, err, value.QueryExceededMemoryLimit)
 
 	// Each run of the inner pipeline gives its memory back, also when the limit ends it early.

@@ -13,12 +13,8 @@ import (
 )
 
 // Distinct returns the values at a path in the matching documents, sorted. An array gives its items.
-func (s *Store) Distinct(ctx context.Context, name, path string, filter bson.Raw) ([]bson.RawValue, error) {
-	return s.DistinctWith(ctx, name, path, Query{Filter: filter})
-}
-
-// DistinctWith is Distinct with the filter, hint, collation and variables of a query.
-func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query) ([]bson.RawValue, error) {
+// Of the query it takes the filter, hint, collation and variables.
+func (s *Store) Distinct(ctx context.Context, name, path string, given Query) ([]bson.RawValue, error) {
 	cursor, err := s.findDistinct(ctx, name, path, given)
 	if err != nil {
 		return nil, err
@@ -41,7 +37,7 @@ func (s *Store) DistinctWith(ctx context.Context, name, path string, given Query
 	return set.values, cursor.Err()
 }
 
-// ExplainDistinct is Explain for DistinctWith.
+// ExplainDistinct is Explain for Distinct.
 func (s *Store) ExplainDistinct(ctx context.Context, name, path string, given Query) (Explanation, error) {
 	cursor, err := s.findDistinct(ctx, name, path, given)
 	if err != nil {

@@ -66,15 +66,6 @@ func (s *Store) Explain(ctx context.Context, name string, q Query) (Explanation,
 	return cursor.explainAll(ctx)
 }
 
-// ExplainAggregate is Explain for a pipeline.
-func (s *Store) ExplainAggregate(ctx context.Context, name string, stages []bson.Raw, hint bson.RawValue) (Explanation, error) {
-	cursor, err := s.Aggregate(ctx, name, stages, hint)
-	if err != nil {
-		return Explanation{}, err
-	}
-	return cursor.explainAll(ctx)
-}
-
 func (c *Cursor) explainAll(ctx context.Context) (Explanation, error) {
 	for more := true; more; {
 		more = c.Next(ctx)

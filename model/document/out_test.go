@@ -118,7 +118,7 @@ func TestPipelinesWriteOnlyWherePermitted(t *testing.T) {
 			_, err := f.runStages(ctx, text, Aggregation{MayWrite: permitted})
 			wantCode(t, err, value.Unauthorized)
 		}
-		_, err := f.ExplainAggregateWith(ctx, users, Aggregation{Stages: stagesOf(text), MayWrite: "other.c"})
+		_, err := f.ExplainAggregate(ctx, users, Aggregation{Stages: stagesOf(text), MayWrite: "other.c"})
 		must(t, err)
 		open, err := f.Begin(ctx, "app", func(int) error { return nil })
 		must(t, err)

@@ -106,6 +106,9 @@ func (c *collection) scopeFor(scope expr.Scope, collated, let bson.Raw) (_ expr.
 	if err := checkDocument(let, "let"); err != nil {
 		return scope, err
 	}
+	if namesField(value.Document(let)) {
+		return scope, value.Errorf(4890500, "let", "it is evaluated before any document, so it cannot use a field")
+	}
 	return scope.With(let, noFields, "let")
 }
 

@@ -37,7 +37,7 @@ func (f *fixture) aggregated(stages string, q Query) (string, Explanation) {
 	for _, stage := range value.Fields(parse("[%s]", stages)) {
 		a.Stages = append(a.Stages, stage.Data)
 	}
-	cursor, err := f.AggregateWith(f.t.Context(), users, a)
+	cursor, err := f.Aggregate(f.t.Context(), users, a)
 	must(f.t, err)
 	all, err := drain(f.t.Context(), cursor)
 	must(f.t, err)
@@ -61,9 +61,9 @@ func naturally(q Query) Query {
 
 func (f *fixture) sameDistinctAsScan(path string, q Query) Explanation {
 	f.t.Helper()
-	got, err := f.DistinctWith(f.t.Context(), users, path, q)
+	got, err := f.Distinct(f.t.Context(), users, path, q)
 	must(f.t, err)
-	want, err := f.DistinctWith(f.t.Context(), users, path, naturally(q))
+	want, err := f.Distinct(f.t.Context(), users, path, naturally(q))
 	must(f.t, err)
 	e, err := f.ExplainDistinct(f.t.Context(), users, path, q)
 	must(f.t, err)

@@ -35,7 +35,7 @@ func stagesOf(text string) (all []bson.Raw) {
 
 func (f *fixture) runStages(ctx context.Context, text string, a Aggregation) ([]bson.Raw, error) {
 	a.Stages = stagesOf(text)
-	cursor, err := f.AggregateWith(ctx, users, a)
+	cursor, err := f.Aggregate(ctx, users, a)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func TestTemporaryFilesEndWithTheirQuery(t *testing.T) {
 	f := mailFixture(t, 400)
 	for _, text := range []string{"{'$sort':{'text':1}}", "{'$unset':'a'},{'$sort':{'n':1}}", "{'$group':{'_id':'$text'}}", selfJoin} {
 		small := f.spilling(spill.DiskOptions{}, func() {})
-		cursor, err := small.AggregateWith(t.Context(), users, Aggregation{Stages: stagesOf(text + ",{'$skip':2}")})
+		cursor, err := small.Aggregate(t.Context(), users, Aggregation{Stages: stagesOf(text + ",{'$skip':2}")})
 		must(t, err)
 		wantEqual(t, text+" has a file", cursor.Next(t.Context()) && small.options.Spill.Bytes() > 0, true)
 		cursor.Close()
@@ -203,7 +203,7 @@ func BenchmarkStagesBeyondMemory(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, err := f.ExplainAggregateWith(b.Context(), users, Aggregation{Stages: stagesOf(text)})
+				_, err := f.ExplainAggregate(b.Context(), users, Aggregation{Stages: stagesOf(text)})
 				must(b, err)
 			}
 			b.ReportMetric(float64(b.Elapsed())/float64(b.N*count), "ns/document")

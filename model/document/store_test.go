@@ -201,18 +201,18 @@ func TestCountDistinctAndAggregate(t *testing.T) {
 	n, err := f.Count(ctx, users, Query{Skip: 195, Limit: 10})
 	must(t, err)
 	wantEqual(t, "count with skip", n, 5)
-	values, err := f.Distinct(ctx, users, "tags", parse("{'n':{'$lt':9}}"))
+	values, err := f.Distinct(ctx, users, "tags", Query{Filter: parse("{'n':{'$lt':9}}")})
 	must(t, err)
 	wantEqual(t, "distinct values", len(values), 3)
 
 	stages := parseAll("{'$match':{'n':7}}", "{'$sort':{'_id':-1}}", "{'$limit':2}",
 		"{'$lookup':{'from':'users','localField':'n','foreignField':'_id','as':'to'}}", "{'$project':{'to._id':1}}")
-	cursor, err := f.Aggregate(ctx, users, stages, bson.RawValue{})
+	cursor, err := f.Aggregate(ctx, users, Aggregation{Stages: stages})
 	must(t, err)
 	got, err := drain(ctx, cursor)
 	must(t, err)
 	wantEqual(t, "aggregate", show(got...), "{'_id':157,'to':[{'_id':7}]} {'_id':107,'to':[{'_id':7}]}")
-	e, err := f.ExplainAggregate(ctx, users, stages, bson.RawValue{})
+	e, err := f.ExplainAggregate(ctx, users, Aggregation{Stages: stages})
 	must(t, err)
 	wantEqual(t, "documents examined", e.DocumentsExamined, 2)
 }

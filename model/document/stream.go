@@ -112,7 +112,8 @@ func parseStreamToken(token string, origin txn.Origin) (streamPosition, error) {
 	if len(data) == streamTokenLen+originLen {
 		data, of = data[:streamTokenLen], txn.Origin(binary.BigEndian.Uint64(data[streamTokenLen:]))
 	}
-	if err != nil || len(data) != streamTokenLen || strings.HasPrefix(token, databaseTokenPrefix) || binary.BigEndian.Uint64(data[8:]) == 0 {
+	if err != nil || len(data) != streamTokenLen || binary.BigEndian.Uint64(data[8:]) == 0 ||
+		strings.HasPrefix(token, databaseTokenPrefix) {
 		return streamPosition{}, value.Errorf(invalidToken, "after", "this is no token of a change stream")
 	}
 	if of != origin {

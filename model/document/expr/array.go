@@ -240,7 +240,7 @@ func (c *compiler) setField(parameters string, operand value.Value, place string
 	if field.Type != value.TypeString || strings.Contains(value.Text(field), "\x00") {
 		return nil, value.Errorf(4161107, place+".field", "takes a string without a zero byte")
 	}
-	return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }, replaceField, append(args, constant(value.Missing))[:3], place), nil
+	return applyUntil(endsWithNull, replaceField, append(args, constant(value.Missing))[:3], place), nil
 }
 
 func replaceField(args []value.Value) (value.Value, error) {
@@ -286,7 +286,7 @@ func (c *compiler) zip(operand value.Value, place string) (evaluator, error) {
 	inputs, inputsErr := c.arguments(specs[0], place+".inputs")
 	defaults, err := c.compile(specs[1], place+".defaults")
 	call := func(args []value.Value) (value.Value, error) { return zipArrays(args[1:], args[0], longest) }
-	return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }, call, slices.Insert(inputs, 0, defaults), place), cmp.Or(inputsErr, err)
+	return applyUntil(endsWithNull, call, slices.Insert(inputs, 0, defaults), place), cmp.Or(inputsErr, err)
 }
 
 func zipArrays(inputs []value.Value, defaults value.Value, longest bool) (value.Value, error) {
@@ -427,3 +427,5 @@ func setIsSubset(args []value.Value, by *collation.Collation) (value.Value, erro
 	}
 	return value.Bool(len(keep(sets[0], sets[1], by, false)) == 0), nil
 }
+
+func endsWithNull(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }
