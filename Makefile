@@ -31,6 +31,8 @@
 #   make bench-regions  latencies and lags of two regions, 70 ms apart
 #   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
+#   make bench-mongo  CPU time of queries beside MongoDB
+#   make soak-mongo  long: random operations beside MongoDB, its tools, planted bugs
 #   make web       web/dist from web/ui; needs Node.js
 #   make web-browser  the application in Chromium, against the built binary; some
 #                     minutes, or BROWSERPARTS=speed alone
@@ -73,7 +75,7 @@ PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + $
 # other tests race their code. When it takes all packages, these run afterwards without it.
 # With UNRACED= UNRACED_TESTS= it takes them too.
 UNRACED ?= ./chunks/... ./ingest/csv ./ingest/influx ./ingest/text ./ingest/remotewrite ./query/exec/... ./server/lifetest ./server/twin \
-	./cluster/placement ./door/redis/lua ./ingest/otlp/reference ./model/document/documenttest ./server/config
+	./cluster/placement ./door/redis/lua ./ingest/otlp/reference ./model/document/documenttest ./server/config ./door/mongo/twin
 UNRACED_TESTS ?= $(shell sed 's/\#.*//' .ci/unraced)
 # Packages with tests that skip the race detector by themselves: they run a second time.
 SEQUENTIAL ?= ./tsdb ./query
@@ -92,7 +94,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release chart-files test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis web web-browser clean
+.PHONY: run build release chart-files test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -170,7 +172,7 @@ overload: build
 clients: build
 	cd e2e/clients && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -count=1 ./...
 
-soak: build
+soak: build soak-mongo
 	GOFLAGS="$(FLAGS)" go test -vet=off -count=1 -timeout 24h ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/...
 	VARVE_SEED=random VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
@@ -178,7 +180,7 @@ soak: build
 	VARVE_COMMANDS=1000000 $(STATIC) go test -tags e2e -count=1 -timeout 1h -run 'SameAnswers|Reproduce' ./e2e/answers ./model/memory
 	VARVE_SEED=random $(TEST) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./model/... ./door/...
 	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(TEST) go test -timeout 24h -count=1 ./model/space
-	VARVE_FILTERS=50000 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
+	VARVE_FILTERS=50000 VARVE_SHORTCUTS=300 VARVE_STREAM_SEEDS=200 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
 	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
@@ -266,6 +268,14 @@ bench-redis: build
 soak-redis: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
 	VARVE_COMMANDS=500000 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/answers
+
+# VARVE_MONGOD names MongoDB's server, beside which its tools lie. Without it, what needs them is skipped.
+bench-mongo: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 3h -run '^$$' -bench . -benchtime 1x -v ./e2e/mongo
+
+soak-mongo: build
+	VARVE_SEED=random VARVE_OPERATIONS=50000 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 -v ./door/mongo/twin
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -count=1 -v ./e2e/mongo
 
 # Everything else takes web/dist as it is; a test says when it is out of date.
 web:
