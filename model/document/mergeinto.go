@@ -33,6 +33,9 @@ type mergeStage struct {
 
 func compileMerge(t *target, into *collection, scope expr.Scope, o WriteOptions) (*mergeStage, error) {
 	scope.Hold = into.store.holdAtOnce // its expressions run in a lane
+	if into.id == 0 { // A new target tells its ids apart by their bytes.
+		scope.Collation = nil
+	}
 	m := &mergeStage{target: t, store: into.store, scope: scope, options: o}
 	if _, err := into.collationFor(nil); err != nil { // it refuses the tables of another version
 		return nil, err
@@ -135,7 +138,7 @@ func (m *mergeStage) parseLet(let value.Value) error {
 // findIndex reports whether the fields of on find one document at most.
 func (m *mergeStage) findIndex(c *collection) (found bool) {
 	if len(m.on) == 1 && m.on[0] == idName {
-		return c.id == 0 || c.definition.collation.Same(m.scope.Collation)
+		return c.definition.collation.Same(m.scope.Collation)
 	}
 	isOther := func(f indexkey.Field) bool {
 		return !slices.Contains(m.on, f.Path.String()) || !f.Collation.Same(m.scope.Collation)
