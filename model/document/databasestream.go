@@ -317,6 +317,8 @@ func (w *DatabaseStream) pass(d departure, page *eventPage) error {
 	}
 	if d.Operation == departDatabase {
 		w.ending = 1
+	} else if !w.has(d.To) { // also a rename into another database
+		d.Operation, d.To = departDrop, ""
 	}
 	page.events = append(page.events, Event{Token: w.Token(), Operation: d.Operation, Time: at, Name: d.From, To: d.To})
 	return nil

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -46,7 +47,9 @@ func (f *fixture) changeAtRandom(random *rand.Rand, step int) (events []string) 
 			events = append(events, "drop "+name)
 		}
 	case 1:
-		if f.Rename(ctx, name, other, true) == nil {
+		if err := f.Rename(ctx, name, other, true); err == nil && other == "apple.a" {
+			events = append(events, "drop "+name)
+		} else if err == nil {
 			events = append(events, "rename "+name+" "+other)
 		}
 	default:
@@ -175,4 +178,18 @@ func FuzzDatabaseToken(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestAFullDiskTakesTheDropOfADatabase(t *testing.T) {
+	f := newFixture(t)
+	f.insert(parse("{}"))
+	f.rows.Observe(func(b *kv.Batch) func() {
+		if !b.Relieves() {
+			t.Errorf("a full disk would refuse %q", b.Ops())
+		}
+		return nil
+	})
+	dropped, err := f.DropDatabase(t.Context(), "app")
+	must(t, err)
+	wantEqual(t, "dropped", dropped, 1)
 }

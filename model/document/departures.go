@@ -118,6 +118,7 @@ func (s *Store) DropDatabase(ctx context.Context, database string) (dropped int,
 		if err == nil && (len(past) == 0 || past[len(past)-1].Operation == departDatabase) {
 			return nil // There was no such database.
 		}
+		tx.Delete(departuresOf(database)) // There is no such row, but a full disk takes only batches that delete.
 		return s.depart(tx, departure{Operation: departDatabase, From: database})
 	})
 }
