@@ -313,3 +313,13 @@ func TestNullMissingAndUndefinedStayApart(t *testing.T) {
 		f.sameAsScan("{'$sort':{'_id':1}},{'$group':{'_id':'$a','id':{'"+pick+"':'$_id'}}}", Query{})
 	}
 }
+
+func TestPartialIndexServesEachBranchOfItsOr(t *testing.T) {
+	f := newFixture(t)
+	must(t, f.createIndex("{'key':{'n':1},'partialFilterExpression':{'$or':[{'a':null},{'a':2},{'a':[3]}]}}", true))
+	f.insert(parseAll("{'_id':0,'a':null}", "{'_id':1,'a':2}", "{'_id':2,'a':[3]}", "{'_id':3,'a':4}")...)
+	for id, a := range []string{"null", "2", "[3]"} {
+		found := f.find(Query{Filter: parse("{'a':%s}", a), Hint: parseValue("'n_1'")})
+		wantEqual(t, a, fmt.Sprint(ids(found)), fmt.Sprint([]int{id}))
+	}
+}

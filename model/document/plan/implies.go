@@ -29,7 +29,7 @@ func (c conjunction) implies(n *match.Node, texts *collation.Collation) bool {
 		return true
 	case !c.collation.Same(texts) && comparesStrings(n):
 		return false
-	case slices.ContainsFunc(c.parts, func(part *match.Node) bool { return sameNode(part, n) }):
+	case slices.ContainsFunc(c.parts, func(part *match.Node) bool { return sameNode(part, n) || listedIn(part, n) }):
 		return true
 	}
 	wanted := condition{collation: texts}
@@ -45,6 +45,12 @@ func (c conjunction) implies(n *match.Node, texts *collation.Collation) bool {
 		}
 		return wanted.exact && known.exact && known.values.within(wanted.values)
 	})
+}
+
+// listedIn reports whether an equality is one of the choices of an In. Bounds cannot prove that for null or an array.
+func listedIn(eq, in *match.Node) bool {
+	return eq.Op == match.Eq && in.Op == match.In && slices.Equal(eq.Path, in.Path) &&
+		slices.ContainsFunc(in.Values, func(v value.Value) bool { return value.Equal(v, eq.Operand) })
 }
 
 func comparesStrings(n *match.Node) bool {
