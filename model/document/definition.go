@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/model/document/collation"
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/schema"
@@ -51,6 +52,7 @@ type declaredMigration struct {
 	Version uint64     `bson:"version"`
 	Stages  []bson.Raw `bson:"stages"`
 	Time    time.Time  `bson:"time"`
+	Dialect uint32     `bson:"dialect,omitempty"` // as in Schema
 }
 
 // pass is a walk in steps over the documents that existed when it began.
@@ -96,7 +98,7 @@ func decodeDefinition(row []byte) (*definition, error) {
 	}
 	d.foreign = d.checkTables()
 	for _, m := range d.Pending {
-		compiled, err := schema.CompileMigration(m.Stages, m.Time)
+		compiled, err := schema.CompileMigration(m.Stages, expr.Scope{Now: m.Time, Collation: d.collation, Legacy: m.Dialect == 0})
 		if err != nil {
 			return nil, asDamage(err)
 		}
@@ -111,7 +113,8 @@ func decodeDefinition(row []byte) (*definition, error) {
 		d.indexes = append(d.indexes, x)
 	}
 	if d.Schema != nil {
-		d.validator = sync.OnceValues(func() (*schema.Validator, error) { return schema.CompileIn(d.Schema.Validator, d.collation) })
+		scope := expr.Scope{Collation: d.collation, Legacy: d.Schema.Dialect == 0}
+		d.validator = sync.OnceValues(func() (*schema.Validator, error) { return schema.CompileIn(d.Schema.Validator, scope) })
 	}
 	return d, nil
 }

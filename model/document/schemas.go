@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/schema"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -34,6 +35,8 @@ type Schema struct {
 	// Migration is an update pipeline for the documents that exist.
 	Migration []bson.Raw `json:"migration,omitempty" bson:"migration,omitempty"`
 	Time      time.Time  `json:"time" bson:"time"`
+	// Dialect is 1, or 0 if 0.2.0 has stored the schema, which then keeps its meaning. The store sets it.
+	Dialect uint32 `json:"-" bson:"dialect,omitempty"`
 }
 
 // Migration reports on the rewrite of a collection's documents.
@@ -104,6 +107,7 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 // compile checks a schema from outside, gives it its time, and returns its migration or nil.
 func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
 	s.Time = now.UTC().Truncate(time.Millisecond)
+	s.Dialect = 1
 	if err := checkDocument(s.Validator, "validator"); err != nil {
 		return nil, err
 	}
@@ -113,7 +117,7 @@ func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
 	if _, err := checkedArray(s.Migration, "migration"); err != nil {
 		return nil, err
 	}
-	return schema.CompileMigration(s.Migration, s.Time)
+	return schema.CompileMigration(s.Migration, expr.Scope{Now: s.Time})
 }
 
 func schemaKey(id uint64, version uint32) []byte {
@@ -133,7 +137,7 @@ func (w *Writer) addMigration(d *declaration, migration *schema.Migration) error
 		}
 	}
 	w.state.version = w.nextVersion()
-	d.Pending = append(d.Pending, declaredMigration{w.state.version, d.Schema.Migration, d.Schema.Time})
+	d.Pending = append(d.Pending, declaredMigration{w.state.version, d.Schema.Migration, d.Schema.Time, d.Schema.Dialect})
 	d.Rewrite, d.Migration = *w.beginPass(), Migration{Version: d.Schema.Version}
 	return nil
 }

@@ -204,7 +204,7 @@ func (w *Writer) validate(before, after bson.Raw, o WriteOptions) (warning, err 
 		return nil, err
 	case wasInvalid:
 		return nil, nil
-	case declared.Warn && isVerdict(fault):
+	case declared.Warn:
 		w.tally.invalid++
 		return fault, nil
 	}

@@ -34,9 +34,10 @@ func conversion(to value.Type) function {
 	return nullable(func(args []value.Value) (value.Value, error) { return convert(args[0], to) })
 }
 
-func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
+func convertWithFallbacks(args []value.Value, m *memo) (value.Value, error) {
 	input, onError, onNull := args[0], args[2], args[3]
 	to, ok := value.ParseType(args[1])
+	conversion := convert
 	switch {
 	case args[1].Type == value.TypeDocument:
 		return value.Missing, failure(value.NotImplemented, "a type with a subtype is not supported")
@@ -46,10 +47,12 @@ func convertWithFallbacks(args []value.Value, _ *memo) (value.Value, error) {
 		return onNull, nil
 	case value.IsNullish(input) || !ok:
 		return value.Null, nil
+	case m.scope.Legacy:
+		conversion = convertLegacy
 	case input.Type == value.TypeBinary && to == value.TypeString:
 		return value.Missing, failure(4341115, "binary data needs a format, which is not supported; use $toString")
 	}
-	v, err := convert(input, to)
+	v, err := conversion(input, to)
 	if fallsBack(err, onError) {
 		return onError, nil
 	}

@@ -41,6 +41,8 @@ type Scope struct {
 	Worked *int
 	// Repeatable keeps regular expressions from backtracking, so that no result depends on a deadline.
 	Repeatable bool
+	// Legacy is for validators and migrations that 0.2.0 has stored; see legacy.go.
+	Legacy bool
 }
 
 // Expression is a compiled expression.

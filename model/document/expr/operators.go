@@ -37,14 +37,10 @@ type named struct {
 }
 
 // memo keeps what one use of an operator has parsed last; it is nearly always a constant.
-// It also has what the operator needs of its scope.
 type memo struct {
 	pattern atomic.Pointer[weak.Pointer[value.Pattern]] // weak: a pattern is far larger than its text
 	zone    atomic.Pointer[time.Location]
-
-	collation   *collation.Collation
-	interrupted func() error
-	repeatable  bool
+	scope   Scope
 }
 
 const many = math.MaxInt
@@ -152,6 +148,9 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 		if slices.Contains([]string{"$add", "$multiply", "$concat", "$concatArrays"}, name) {
 			return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }, op.call, args, place), err
 		}
+		if c.scope.Legacy {
+			op.call = withAllDigits(op.call, coercedArguments[name])
+		}
 		return apply(op.call, args, place), err
 	}
 	if op, ok := comparers[name]; ok {
@@ -195,7 +194,10 @@ func (c *compiler) counted(operand value.Value, least, most int, place string) (
 
 func (c *compiler) named(op named, operand value.Value, place string) (evaluator, error) {
 	args, err := c.namedArguments(operand, op.parameters, place)
-	m := &memo{collation: c.scope.Collation, interrupted: c.scope.Interrupted, repeatable: c.scope.Repeatable}
+	m := &memo{scope: c.scope}
+	if err == nil && c.scope.Repeatable && !c.scope.Legacy {
+		err = value.At(m.checkConstantPattern(operand), place)
+	}
 	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, args, place), err
 }
 

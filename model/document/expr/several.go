@@ -46,7 +46,7 @@ func several(name string) named {
 		if args[1].Type != value.TypeArray {
 			return refuse(5788200, "an array as input", args[1])
 		}
-		return fold(newSeveral(name, n, m.collation), args[1:])
+		return fold(newSeveral(name, n, m.scope.Collation), args[1:])
 	}}
 }
 

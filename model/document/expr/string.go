@@ -262,10 +262,7 @@ func (m *memo) compilePattern(source, flags string) (*value.Pattern, error) {
 			return p, nil
 		}
 	}
-	p, err := value.CompilePattern(strings.Clone(source), strings.Clone(flags), "")
-	if err == nil && m.repeatable {
-		err = p.KeepLinear()
-	}
+	p, err := m.scope.CompilePattern(strings.Clone(source), strings.Clone(flags), "")
 	if err == nil {
 		m.pattern.Store(new(weak.Make(p)))
 	} else if value.AsError(err).Code == value.InvalidPattern {
@@ -274,12 +271,23 @@ func (m *memo) compilePattern(source, flags string) (*value.Pattern, error) {
 	return p, err
 }
 
+// checkConstantPattern finds a fault before the first document, if an operand has a constant regex and options.
+func (m *memo) checkConstantPattern(operand value.Value) error {
+	args := []value.Value{value.Null, value.Get(operand.Data, "regex"), value.Get(operand.Data, "options")}
+	computed := func(v value.Value) bool { return v.Type == value.TypeDocument || strings.HasPrefix(value.Text(v), "$") }
+	if slices.ContainsFunc(args, computed) {
+		return nil
+	}
+	_, _, err := search(args, m)
+	return err
+}
+
 func regexMatch(args []value.Value, m *memo) (value.Value, error) {
 	text, pattern, err := search(args, m)
 	if pattern == nil {
 		return value.False, err
 	}
-	found, err := pattern.MatchText(text, m.interrupted)
+	found, err := pattern.MatchText(text, m.scope.Interrupted)
 	return value.Bool(found), err
 }
 
@@ -302,7 +310,7 @@ func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
 	}
 	// More matches than this do not fit into a document, which the builder notices.
 	most = min(most, value.DocumentBytesMax/(40+3*pattern.Groups)+1)
-	found, err := pattern.FindAll(text, most, m.interrupted)
+	found, err := pattern.FindAll(text, most, m.scope.Interrupted)
 	if err != nil {
 		return value.Missing, err
 	}

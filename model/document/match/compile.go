@@ -349,7 +349,7 @@ func (c *compiler) regex(path value.Path, regex, options value.Value, place stri
 	if c.patterns++; c.patterns > patternsMax {
 		return nil, value.Errorf(value.BadValue, place, "a filter has at most %d regular expressions", patternsMax)
 	}
-	pattern, err := value.CompilePattern(source, flags, place)
+	pattern, err := c.scope.CompilePattern(source, flags, place)
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/shape"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -71,12 +71,14 @@ func TestSearchAtItsLimitIsNoVerdict(t *testing.T) {
 }
 
 func TestMigrationDoesNotBacktrack(t *testing.T) {
-	m, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'b':{'$regexMatch':{'input':'a','regex':'(?=a)'}}}}")}, time.Unix(1, 0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Apply(t.Context(), parse(t, "{'_id':1}")); err == nil || value.AsError(err).Code != value.NotImplemented {
-		t.Errorf("got %v", err)
+	for _, regex := range []string{"(?=a)", "$pattern"} {
+		m, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'b':{'$regexMatch':{'input':'a','regex':'"+regex+"'}}}}")}, expr.Scope{})
+		if regex == "$pattern" && err == nil {
+			_, err = m.Apply(t.Context(), parse(t, "{'_id':1,'pattern':'(?=a)'}"))
+		}
+		if err == nil || value.AsError(err).Code != value.NotImplemented {
+			t.Errorf("%s: got %v", regex, err)
+		}
 	}
 }
 

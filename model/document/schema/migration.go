@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -15,11 +14,11 @@ import (
 
 // Migration turns a document of one version of a schema into one of the next.
 type Migration struct {
-	source   value.Value
-	declared time.Time
-	idle     sync.Pool // of *run
-	fields   []string  // the top-level fields that it may change
-	all      bool      // it may change any field
+	source value.Value
+	scope  expr.Scope
+	idle   sync.Pool // of *run
+	fields []string  // the top-level fields that it may change
+	all    bool      // it may change any field
 }
 
 // run is the compiled pipeline for one caller at a time, whose context interrupts its expressions.
@@ -29,8 +28,8 @@ type run struct {
 	worked      int // for the present document
 }
 
-// CompileMigration reads an update pipeline. $$NOW is the time at which it was declared.
-func CompileMigration(stages []bson.Raw, declared time.Time) (*Migration, error) {
+// CompileMigration reads an update pipeline. The time of the scope is that at which it was declared.
+func CompileMigration(stages []bson.Raw, scope expr.Scope) (*Migration, error) {
 	var (
 		m        Migration
 		pipeline value.Builder
@@ -45,7 +44,7 @@ func CompileMigration(stages []bson.Raw, declared time.Time) (*Migration, error)
 	if len(source.Data) > BytesMax {
 		return nil, value.Errorf(value.BadValue, "migration", "it has %d bytes, the limit is %d", len(source.Data), BytesMax)
 	}
-	m.source, m.declared = source, declared
+	m.source, m.scope = source, scope
 	r, err := m.takeRun()
 	if err != nil {
 		return nil, err
@@ -62,7 +61,10 @@ func (m *Migration) takeRun() (r *run, err error) {
 		return r, nil
 	}
 	r = &run{}
-	scope := expr.Scope{Now: m.declared, Interrupted: func() error { return r.interrupted() }, Worked: &r.worked, Repeatable: true}
+	scope := m.scope
+	scope.Interrupted = func() error { return r.interrupted() }
+	scope.Worked = &r.worked
+	scope.Repeatable = true
 	r.update, err = update.Compile(m.source, update.Options{Scope: scope})
 	return r, err
 }

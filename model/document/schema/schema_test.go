@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -114,7 +115,7 @@ func FuzzValidator(f *testing.F) {
 
 func TestMigrationKnowsWhatItChanges(t *testing.T) {
 	declared := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	m, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'a.b':'$$NOW'}}"), parse(t, "{'$unset':['c']}")}, declared)
+	m, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'a.b':'$$NOW'}}"), parse(t, "{'$unset':['c']}")}, expr.Scope{Now: declared})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,10 +128,10 @@ func TestMigrationKnowsWhatItChanges(t *testing.T) {
 	if err != nil || got.String() != parse(t, "{'_id':1,'a':{'b':"+date+"}}").String() {
 		t.Errorf("got %s, %v", got, err)
 	}
-	if m, err = CompileMigration([]bson.Raw{parse(t, "{'$project':{'a':1}}")}, declared); err != nil || !m.Changes(value.Path{"b"}) {
+	if m, err = CompileMigration([]bson.Raw{parse(t, "{'$project':{'a':1}}")}, expr.Scope{Now: declared}); err != nil || !m.Changes(value.Path{"b"}) {
 		t.Errorf("a projection leaves other fields alone: %v", err)
 	}
-	if _, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'a':[{'$rand':{}}]}}")}, declared); err == nil {
+	if _, err := CompileMigration([]bson.Raw{parse(t, "{'$set':{'a':[{'$rand':{}}]}}")}, expr.Scope{Now: declared}); err == nil {
 		t.Error("a random migration is accepted")
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
-	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/shape"
@@ -65,10 +64,10 @@ func (v *Validator) step() {
 }
 
 // Compile reads a validator. It returns nil for an empty one.
-func Compile(validator bson.Raw) (*Validator, error) { return CompileIn(validator, nil) }
+func Compile(validator bson.Raw) (*Validator, error) { return CompileIn(validator, expr.Scope{}) }
 
-// CompileIn is Compile for a collection with a collation. $jsonSchema ignores it, as in MongoDB.
-func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) {
+// CompileIn is Compile with a scope. $jsonSchema ignores its collation, as in MongoDB.
+func CompileIn(validator bson.Raw, scope expr.Scope) (*Validator, error) {
 	if len(validator) > BytesMax {
 		return nil, value.Errorf(value.BadValue, "validator", "it has %d bytes, the limit is %d", len(validator), BytesMax)
 	}
@@ -77,7 +76,7 @@ func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) 
 	}
 	validator = bytes.Clone(validator)
 	var (
-		v    Validator
+		v    = Validator{scope: scope}
 		rest value.Builder
 		err  error
 	)
@@ -86,11 +85,11 @@ func CompileIn(validator bson.Raw, by *collation.Collation) (*Validator, error) 
 			rest.Add(name, part)
 		} else if v.schema, err = v.compileSchema(part); err != nil {
 			return nil, value.Errorf(value.FailedToParse, "validator.$jsonSchema", "%s", describe(err))
-		} else {
+		} else if !scope.Legacy {
 			v.shape, _ = shape.Compile(part, "") // nil in another dialect
 		}
 	}
-	v.scope = expr.Scope{Collation: by, Interrupted: func() error { return v.interrupted() }}
+	v.scope.Interrupted = func() error { return v.interrupted() }
 	v.clauses = sync.OnceValue(func() *clause { return parseClauses(validator, v.scope) })
 	if v.filter, err = match.CompileIn(rest.Raw(), v.scope); err != nil {
 		return nil, err
@@ -146,7 +145,7 @@ func (v *Validator) compilePattern(source string, named bool) (jsonschema.Regexp
 	if named && plain {
 		return regexp.Compile(source)
 	}
-	compiled, err := value.CompilePattern(source, "", "")
+	compiled, err := v.scope.CompilePattern(source, "", "")
 	if err != nil && plain { // stored schemas may have patterns beyond the limits of filters
 		return regexp.Compile(value.TranslatePattern(source))
 	}

@@ -48,6 +48,19 @@ func invalidPattern(why error) error {
 
 // CompilePattern compiles a regular expression with MongoDB's options i, m, s, u and x.
 func CompilePattern(source, options, place string) (*Pattern, error) {
+	return compilePattern(source, options, place, false)
+}
+
+// CompileRE2 is CompilePattern for a stored pattern that Go's regexp has always run. It keeps its answers.
+func CompileRE2(source, options, place string) (*Pattern, error) {
+	p, err := compilePattern(source, options, place, true)
+	if err != nil {
+		return nil, err
+	}
+	return p, p.KeepLinear()
+}
+
+func compilePattern(source, options, place string, re2 bool) (*Pattern, error) {
 	if max(len(source), len(options)) > patternBytesMax || strings.IndexByte(source, 0) >= 0 {
 		return nil, Errorf(BadValue, place, "a regular expression has at most 32 KiB and no zero byte")
 	}
@@ -56,21 +69,22 @@ func CompilePattern(source, options, place string) (*Pattern, error) {
 	}
 	p := &Pattern{Source: source, Options: options}
 	p.backtracking = sync.OnceValues(p.compileBacktracking)
-	if err := p.compile(); err != nil {
+	if err := p.compile(re2); err != nil {
 		return nil, At(err, place)
 	}
 	return p, nil
 }
 
-func (p *Pattern) compile() error {
+func (p *Pattern) compile(re2 bool) error {
 	t := translate(p.Source, p.Options, true)
 	text := string(t.out)
-	if t.err == nil {
-		p.lineFeedDiffers, p.spansDiffer, p.mayBeEmpty = t.lineFeedDiffers, t.spansDiffer, t.mayBeEmpty
-	} else if IsRE2(p.Source, p.Options) { // stored definitions may use what only RE2 has
+	switch {
+	case (re2 || t.err != nil) && IsRE2(p.Source, p.Options): // it may use what only RE2 has
 		text = TranslatePattern(withOptions(p.Source, p.Options))
-	} else {
+	case t.err != nil:
 		return invalidPattern(t.err)
+	default:
+		p.lineFeedDiffers, p.spansDiffer, p.mayBeEmpty = t.lineFeedDiffers, t.spansDiffer, t.mayBeEmpty
 	}
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
