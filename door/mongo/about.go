@@ -35,11 +35,7 @@ func (r *request) hello(ctx context.Context) error {
 		}
 	}
 	if o.ReplicaSet != "" {
-		hosts := o.ReplicaSetHosts
-		if len(hosts) == 0 {
-			hosts = []string{r.connection.conn.LocalAddr().String()}
-		}
-		r.reply("setName", o.ReplicaSet, "hosts", hosts, "secondary", !leads)
+		r.reply(r.membership(leads)...)
 	}
 	role := "ismaster"
 	if r.where == "hello" {
@@ -58,6 +54,15 @@ func (r *request) hello(ctx context.Context) error {
 		}
 	}
 	return r.err
+}
+
+// membership returns the fields that describe the node within a named set.
+func (r *request) membership(leads bool) []any {
+	hosts := r.server.options.ReplicaSetHosts
+	if len(hosts) == 0 {
+		hosts = []string{r.connection.conn.LocalAddr().String()}
+	}
+	return []any{"setName", r.server.options.ReplicaSet, "hosts", hosts, "secondary", !leads}
 }
 
 func (r *request) buildInfo(context.Context) error {

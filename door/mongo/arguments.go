@@ -50,8 +50,7 @@ func (a *arguments) refuse(list string) {
 			continue
 		}
 		empty := v.Type == value.TypeDocument && value.Len(v.Data) == 0
-		simple := name == "collation" && v.Type == value.TypeDocument && value.Text(value.Get(v.Data, "locale")) == "simple"
-		if !empty && !simple && !value.IsNullish(v) && (v.Type != value.TypeBool || value.Truthy(v)) {
+		if !empty && !value.IsNullish(v) && (v.Type != value.TypeBool || value.Truthy(v)) {
 			a.fail(unsupported(a.where + "." + name))
 		}
 	}

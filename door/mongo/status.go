@@ -25,6 +25,10 @@ func (r *request) serverStatus(context.Context) error {
 		"network", object("bytesIn", s.bytesIn.Load(), "bytesOut", s.bytesOut.Load(), "numRequests", all),
 		"storageEngine", object("name", "varve", "persistent", true),
 		"metrics", object("cursor", object("open", object("total", s.cursors.count()))))
+	if s.options.ReplicaSet != "" {
+		leads := !s.clustered() || r.group().View().Here
+		r.reply("repl", object(append(r.membership(leads), "ismaster", leads, "isWritablePrimary", leads)...))
+	}
 	readers, writers := s.active()
 	r.reply("globalLock", object("totalTime", up.Microseconds(), // There is no such lock, so nobody waits for it.
 		"currentQueue", object("total", 0, "readers", 0, "writers", 0),
