@@ -28,7 +28,7 @@ func mongoBankDoor(s *storm) *door {
 		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
 			_, err := withinTransaction(ctx, receipts(n), func(ctx context.Context) (err error) {
 				if _, err = auditDocuments(ctx, receipts(n).Database()); err == nil {
-					err = receipts(n).Distinct(ctx, "_id", bson.M{"_id": bson.M{"$gte": from, "$lt": from + pageSize}}).Decode(&found)
+					found, err = numbersOf(receipts(n).Distinct(ctx, "_id", bson.M{"_id": bson.M{"$gte": from, "$lt": from + pageSize}}))
 				}
 				return err
 			})
@@ -54,6 +54,14 @@ func mongoBankDoor(s *storm) *door {
 		return fmt.Sprintf("%s; %d transactions ran again", figures(), repeats.Load())
 	}
 	return d
+}
+
+// numbersOf asks for the error first, because Decode hides it and its labels.
+func numbersOf(result *mongo.DistinctResult) (numbers []int, err error) {
+	if err = result.Err(); err == nil {
+		err = result.Decode(&numbers)
+	}
+	return numbers, err
 }
 
 type balance struct {
@@ -131,8 +139,8 @@ func auditDocuments(ctx context.Context, db *mongo.Database) (map[account]int, e
 }
 
 func reconcileDocuments(ctx context.Context, receipts *mongo.Collection) error {
-	var ids []int
-	if err := receipts.Distinct(ctx, "_id", bson.M{}).Decode(&ids); err != nil {
+	ids, err := numbersOf(receipts.Distinct(ctx, "_id", bson.M{}))
+	if err != nil {
 		return err
 	}
 	balances, err := auditDocuments(ctx, receipts.Database())

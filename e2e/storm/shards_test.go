@@ -47,7 +47,7 @@ func TestShards(t *testing.T) {
 	}
 	more := []func(*storm) *door{flowDoor, singlesDoor, fixedDoor, bankDoor}
 	if first[0].program == program {
-		more = append(more, redisClusterDoor, redisHashDoor, mongoBankDoor)
+		more = append(more, redisClusterDoor, redisHashDoor, mongoBankDoor, mongoStagesDoor)
 	}
 	s.found(more...)
 	s.seal()
