@@ -22,11 +22,6 @@ func expect[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-func failsWith(err error, code int) bool {
-	e, ok := errors.AsType[driver.ServerError](err)
-	return ok && e.HasErrorCode(code)
-}
-
 func TestGoDriver(t *testing.T) {
 	for name, s := range map[string]*testServer{"alone": start(t, Options{}), "follower": startFollower(start(t, asRouter()), Options{})} {
 		t.Run(name, func(t *testing.T) {
