@@ -311,6 +311,13 @@ func (g gate) Confirmed(id cells.PartID) bool {
 	return p != nil && p.started.Load()
 }
 
+// Stopped implements cells.Gate.
+func (g gate) Stopped() bool {
+	g.site.mu.Lock()
+	defer g.site.mu.Unlock()
+	return g.site.period == 0
+}
+
 // slots bounds how many do something at once.
 type slots chan struct{}
 

@@ -263,7 +263,9 @@ func sharedRedisDoor(s *storm) *door {
 	}
 	d := p.door("replicated Redis", 700*time.Millisecond)
 	d.prepare = declare("redis:4", "{"+bothRegions+"}")
-	d.breaks = closed
+	d.breaks = func(err error) bool { // A refusal can come before the connection closes.
+		return closed(err) || strings.HasSuffix(err.Error(), "another node takes writes")
+	}
 	return d
 }
 

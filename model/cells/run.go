@@ -70,6 +70,9 @@ func (r *run) part(prefix string) (*Part, error) {
 		return p, err
 	}
 	if gate := r.tx.store.gate.Load(); gate != nil && r.tx.Writer != nil && !(*gate).Confirmed(p.ID) {
+		if r.tx.store.rows.Replicated() != nil && (*gate).Stopped() { // The caller asks the next leader.
+			return nil, fmt.Errorf("write %s: %w", r.Space, kv.ErrNotLeader)
+		}
 		return nil, Refuse(ErrUnavailable, "%s is starting here", r.Space)
 	}
 	if p.State.Fresh {

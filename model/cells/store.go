@@ -48,6 +48,8 @@ type Gate interface {
 	Wait(ctx context.Context, space string, writes bool)
 	// Confirmed reports whether a part may be written.
 	Confirmed(PartID) bool
+	// Stopped reports whether this node runs no parts. A leader stops them before it hands over.
+	Stopped() bool
 }
 
 // SetGate has the requests of Run pass g.
