@@ -41,6 +41,7 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	s.awaitService(founder)
 	s.await("the single node seals", func() error { return founder.admin("seal") })
 	s.awaitService(founder)
+	s.verify(s.far...) // Founding ends the queue, and a gap leaves out what was stored before the first contact.
 	s.kill(founder)
 	founder.program = program
 	founder.alone = false
