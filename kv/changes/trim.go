@@ -16,6 +16,23 @@ type Limits struct {
 	Bytes int64
 }
 
+// Size returns what the log counts against Limits.Bytes. It reads two rows.
+func (l Log) Size(r kv.Reader) (int64, error) {
+	h, err := l.Head(r)
+	if err != nil || h.Dropped == h.Last {
+		return 0, err
+	}
+	row, err := r.Get(l.appendKey(nil, h.Dropped+1))
+	if err != nil {
+		return 0, fmt.Errorf("measure a change log: %w", err)
+	}
+	first, err := decodeChange(h.Dropped+1, row)
+	if err != nil {
+		return 0, err
+	}
+	return int64(h.bytes - first.offset), nil
+}
+
 // Due reports whether Trim would drop anything. It reads two rows.
 func (l Log) Due(r kv.Reader, now time.Time, limits Limits) (bool, error) {
 	h, err := l.Head(r)

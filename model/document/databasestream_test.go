@@ -111,6 +111,9 @@ func TestDatabaseStreamSaysWhatItHasLost(t *testing.T) {
 		must(t, f.Drop(t.Context(), users))
 		shown, _, _ := f.drainStream(prompt)
 		wantEqual(t, "events", len(shown), 2)
+		if away == droppedLogAge {
+			f.options.ChangesBytes = 10 // no room for the log
+		}
 		f.pass(away)
 		f.settle()
 		_, _, err := f.drainStream(late)
@@ -118,6 +121,18 @@ func TestDatabaseStreamSaysWhatItHasLost(t *testing.T) {
 		_, _, err = f.drainStream(prompt)
 		must(t, err)
 	}
+}
+
+func TestDatabaseStreamPassesADroppedCollectionLater(t *testing.T) {
+	f := newFixture(t)
+	late := f.watchApp(WatchOptions{})
+	f.insert(parse("{'_id':1}"))
+	must(t, f.Drop(t.Context(), users))
+	f.pass(f.options.ChangesAge / 2)
+	f.settle()
+	shown, _, err := f.drainStream(late)
+	must(t, err)
+	wantEqual(t, "events", strings.Join(shown, ", "), "insert app.users {'_id':1}, drop app.users")
 }
 
 func TestDatabaseStreamEndsWithItsDatabase(t *testing.T) {

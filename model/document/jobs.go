@@ -2,7 +2,6 @@ package document
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"sync"
@@ -10,12 +9,8 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/value"
 )
-
-// droppedLogAge is how long the change log of a dropped collection stays.
-const droppedLogAge = time.Minute
 
 // Run does the background work until ctx ends. Every node refreshes its statistics. The leader
 // builds indexes, rewrites migrated documents, deletes expired ones and trims change logs. All
@@ -58,20 +53,6 @@ func (s *Store) round(ctx context.Context) (names []string) {
 		}
 	}
 	return names
-}
-
-func (s *Store) removeDropped(ctx context.Context) error {
-	all, err := s.listRows(ctx, []byte{keyspace.Documents, kindDropped})
-	for _, one := range all {
-		if len(one.key) != 8 || s.options.Now().Sub(time.UnixMilli(int64(one.number))) < droppedLogAge {
-			continue
-		}
-		id := binary.BigEndian.Uint64([]byte(one.key))
-		if _, filling := s.staged.Load(id); !filling {
-			err = errors.Join(err, s.removeIfDropped(ctx, id))
-		}
-	}
-	return err
 }
 
 // step does a bounded part of a collection's work, and reports whether more is left. It writes

@@ -60,7 +60,7 @@ func TestOutReplacesInOneStep(t *testing.T) {
 	})
 	f.setSchema(Schema{Validator: parse("{'text':{'$type':'string'}}")})
 	must(t, f.writeStages(t.Context(), withRandom+"{'$out':'users'}"))
-	f.pass(2 * droppedLogAge)
+	f.pass(f.options.ChangesAge)
 	f.settle()
 	f.verify()
 	wantEqual(t, "found by the index", len(f.find(Query{Filter: parse("{'r':0.5}"), Hint: parseValue("'r_1'")})), 8)
