@@ -111,7 +111,12 @@ func (r *request) validate(ctx context.Context) error {
 	if len(found.Problems) > 0 && r.user.Rights&door.Read == 0 {
 		found.Problems = []string{"the details may show stored values, so they need the scope read"}
 	}
+	warnings := []string{}
+	if found.Invalid > 0 {
+		warnings = append(warnings, "some documents do not match the validator")
+	}
 	r.reply("ns", c.Name, "valid", len(found.Problems) == 0 && found.Damaged == 0, "repaired", false, "nrecords", value.Int(found.Documents),
-		"nInvalidDocuments", value.Int(found.Damaged), "nIndexes", len(c.Indexes), "warnings", []string{}, "errors", found.Problems)
+		"nInvalidDocuments", value.Int(found.Damaged), "nNonCompliantDocuments", value.Int(found.Invalid),
+		"nIndexes", len(c.Indexes), "warnings", warnings, "errors", found.Problems)
 	return err
 }

@@ -32,6 +32,10 @@ func TestStoredValidatorTakesWhatItTook(t *testing.T) {
 		wantCode(t, f.refused("{'a':"+a+"}"), value.DocumentValidationFailure)
 		f.forgetDialect()
 		f.insert(parse("{'a':%s}", a))
+		f.setSchema(Schema{Validator: parse("%s", validator), Moderate: true})
+		wantEqual(t, "invalid under the same validator", f.verify().Invalid, 0)
+		f.setSchema(Schema{Validator: parse("{'b':null,%s", validator[1:])})
+		wantEqual(t, "invalid under an edited one", f.verify().Invalid, 1)
 	}
 }
 

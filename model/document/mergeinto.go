@@ -33,7 +33,7 @@ type mergeStage struct {
 
 func compileMerge(t *target, into *collection, scope expr.Scope, o WriteOptions) (*mergeStage, error) {
 	scope.Hold = into.store.holdAtOnce // its expressions run in a lane
-	if into.id == 0 { // A new target tells its ids apart by their bytes.
+	if into.id == 0 {                  // A new target tells its ids apart by their bytes.
 		scope.Collation = nil
 	}
 	m := &mergeStage{target: t, store: into.store, scope: scope, options: o}

@@ -1,6 +1,7 @@
 package document
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -17,6 +18,8 @@ import (
 const (
 	schemasKeptMax = 100
 	pendingMax     = 16
+	// dialect marks the validators and migrations that follow MongoDB.
+	dialect = 1
 )
 
 // Schema is one version of the rules for a collection's documents.
@@ -35,7 +38,7 @@ type Schema struct {
 	// Migration is an update pipeline for the documents that exist.
 	Migration []bson.Raw `json:"migration,omitempty" bson:"migration,omitempty"`
 	Time      time.Time  `json:"time" bson:"time"`
-	// Dialect is 1, or 0 if 0.2.0 has stored the schema, which then keeps its meaning. The store sets it.
+	// Dialect is 0 if 0.2.0 has stored the validator, which then keeps its meaning. The store sets it.
 	Dialect uint32 `json:"-" bson:"dialect,omitempty"`
 }
 
@@ -79,6 +82,9 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 	next := given
 	if next.Version = 1; d.Schema != nil {
 		next.Version = d.Schema.Version + 1
+		if bytes.Equal(next.Validator, d.Schema.Validator) {
+			next.Dialect = d.Schema.Dialect
+		}
 	}
 	if given.Version != 0 && given.Version != next.Version {
 		return fmt.Errorf("%w: the next version of the schema is %d", ErrConditionFailed, next.Version)
@@ -107,7 +113,7 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 // compile checks a schema from outside, gives it its time, and returns its migration or nil.
 func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
 	s.Time = now.UTC().Truncate(time.Millisecond)
-	s.Dialect = 1
+	s.Dialect = dialect
 	if err := checkDocument(s.Validator, "validator"); err != nil {
 		return nil, err
 	}
@@ -137,7 +143,7 @@ func (w *Writer) addMigration(d *declaration, migration *schema.Migration) error
 		}
 	}
 	w.state.version = w.nextVersion()
-	d.Pending = append(d.Pending, declaredMigration{w.state.version, d.Schema.Migration, d.Schema.Time, d.Schema.Dialect})
+	d.Pending = append(d.Pending, declaredMigration{w.state.version, d.Schema.Migration, d.Schema.Time, dialect})
 	d.Rewrite, d.Migration = *w.beginPass(), Migration{Version: d.Schema.Version}
 	return nil
 }

@@ -21,6 +21,8 @@ type Verification struct {
 	Entries   int64 `json:"entries" bson:"entries"`
 	// Damaged counts the places at which documents cannot be read.
 	Damaged int64 `json:"damaged" bson:"damaged"`
+	// Invalid counts the documents that the validator would refuse. They are no problem.
+	Invalid int64 `json:"invalid,omitempty" bson:"invalid,omitempty"`
 	// Problems is empty if the collection is sound.
 	Problems []string `json:"problems" bson:"problems"`
 }
@@ -42,7 +44,7 @@ type rebuilt struct {
 }
 
 // Verify compares the indexes and counters of a collection with what a rebuild gives. It reads
-// one snapshot once, in constant memory.
+// one snapshot, in constant memory.
 func (s *Store) Verify(ctx context.Context, name string) (Verification, error) {
 	c, err := s.viewExisting(ctx, name)
 	if err != nil {
@@ -80,7 +82,26 @@ func (s *Store) Verify(ctx context.Context, name string) (Verification, error) {
 		delete(have, x.ID)
 	}
 	complain(len(have) > 0, "%d dropped indexes have left entries", len(have))
-	return v, nil
+	v.Invalid, err = c.countInvalid(ctx)
+	return v, err
+}
+
+func (c *collection) countInvalid(ctx context.Context) (invalid int64, err error) {
+	if declared := c.definition.Schema; declared == nil || declared.Off || value.Len(declared.Validator) == 0 {
+		return 0, nil
+	}
+	validator, err := c.definition.validator()
+	if err != nil {
+		return 0, err
+	}
+	_, err = c.walk(ctx, nil, []byte{0xFF}, func(_ []byte, stored Document) bool {
+		d, ended := c.definition.current(ctx, stored)
+		if ended == nil && validator.Check(d.Body, ctx.Err) != nil {
+			invalid++
+		}
+		return ended == nil
+	})
+	return invalid, err
 }
 
 // recount returns the state that the rows give.
