@@ -146,7 +146,7 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 	if op, ok := positionals[name]; ok {
 		args, err := c.counted(operand, op.least, op.most, place)
 		if slices.Contains([]string{"$add", "$multiply", "$concat", "$concatArrays"}, name) {
-			return applyUntil(func(sofar []value.Value) bool { return value.IsNullish(sofar[len(sofar)-1]) }, op.call, args, place), err
+			return applyUntil(endsWithNull, op.call, args, place), err
 		}
 		if c.scope.Legacy {
 			op.call = withAllDigits(op.call, coercedArguments[name])
