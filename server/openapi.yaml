@@ -1308,7 +1308,7 @@ paths:
       tags: [keyspaces]
       summary: 'A page of documents'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users?sort=-age&limit=10'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
       responses: {'200': {description: 'documents, and a cursor if more follow.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1320,6 +1320,7 @@ paths:
       tags: [keyspaces]
       summary: 'Creates an empty collection'
       x-example: 'curl -X PUT http://127.0.0.1:7480/kv/docs/empty'
+      parameters: [{$ref: '#/components/parameters/collation'}]
       responses: {'201': {description: 'Created.'}, '409': {description: 'It exists.'}}
     delete:
       tags: [keyspaces]
@@ -1361,7 +1362,7 @@ paths:
       tags: [keyspaces]
       summary: 'A page of documents'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_find?limit=10'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: cursor, in: query, schema: {type: string}}, {name: exact, in: query, schema: {type: boolean}, description: 'Wraps each int64, so that every value keeps its type when it is written again.'}]
       responses: {'200': {description: 'documents, and a cursor if more follow.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1375,7 +1376,7 @@ paths:
       tags: [keyspaces]
       summary: 'Counts documents'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_count'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}]
       responses: {'200': {description: 'count.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1389,7 +1390,7 @@ paths:
       tags: [keyspaces]
       summary: 'The distinct values of a field'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_distinct?field=city'''
-      parameters: [{name: field, in: query, schema: {type: string}}, {name: filter, in: query, schema: {type: string}}]
+      parameters: [{name: field, in: query, schema: {type: string}}, {name: filter, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}]
       responses: {'200': {description: 'values.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1403,7 +1404,7 @@ paths:
       tags: [keyspaces]
       summary: 'Runs a pipeline'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_aggregate?pipeline=%5B%5D'''
-      parameters: [{name: pipeline, in: query, schema: {type: string}}, {name: hint, in: query, schema: {type: string}}]
+      parameters: [{name: pipeline, in: query, schema: {type: string}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}]
       responses: {'200': {description: 'documents, streamed.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1417,7 +1418,7 @@ paths:
       tags: [keyspaces]
       summary: 'Runs a query or a pipeline and says how'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_explain?sort=city'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: pipeline, in: query, schema: {type: string}}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: pipeline, in: query, schema: {type: string}}]
       responses: {'200': {description: 'The plan, the rejected ones, and what was examined.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1431,7 +1432,7 @@ paths:
       tags: [keyspaces]
       summary: 'Streams documents as JSON lines, a JSON array or CSV'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_export?format=csv'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, puts no apostrophe before text that looks like a formula.'}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, puts no apostrophe before text that looks like a formula.'}]
       responses: {'200': {description: 'The file.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1459,7 +1460,7 @@ paths:
       tags: [keyspaces]
       summary: 'Updates the first or all matching documents'
       x-example: 'curl http://127.0.0.1:7480/kv/docs/users/_update -d ''{"filter":{},"update":{"$set":{"active":true}},"many":true}'''
-      requestBody: {description: 'filter, update or replacement, arrayFilters, many, upsert, sort, hint, return, projection.', content: {application/json: {schema: {}}}}
+      requestBody: {description: 'filter, update or replacement, arrayFilters, many, upsert, sort, hint, return, projection, collation, let.', content: {application/json: {schema: {}}}}
       responses: {'200': {description: 'matched and modified.'}, '400': {description: 'The request has a mistake; path names the place.'}}
   /kv/docs/{collection}/_delete:
     parameters: [{name: collection, in: path, required: true, schema: {type: string}, example: users}]
@@ -1467,7 +1468,7 @@ paths:
       tags: [keyspaces]
       summary: 'Deletes the first or all matching documents'
       x-example: 'curl http://127.0.0.1:7480/kv/docs/users/_delete -d ''{"filter":{"active":false},"many":true}'''
-      requestBody: {description: 'filter, many, sort, hint, return, projection.', content: {application/json: {schema: {}}}}
+      requestBody: {description: 'filter, many, sort, hint, return, projection, collation, let.', content: {application/json: {schema: {}}}}
       responses: {'200': {description: 'deleted.'}, '400': {description: 'The request has a mistake; path names the place.'}}
   /kv/docs/{collection}/_info:
     parameters: [{name: collection, in: path, required: true, schema: {type: string}, example: users}]
@@ -1596,6 +1597,8 @@ components:
     resolution: {name: max_source_resolution, in: query, schema: {type: string}, description: 'The coarsest windows that are read in place of samples: auto, raw, or a width.', example: 5m}
     match: {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, explode: true, description: Series selectors; several are alternatives., example: ['up{job="node"}']}
     metric: {name: metric, in: query, schema: {type: string}, example: up}
+    collation: {name: collation, in: query, schema: {type: string}, description: 'How texts compare, as JSON.', example: '{"locale":"en","strength":2}'}
+    let: {name: let, in: query, schema: {type: string}, description: 'Variables for expressions, as JSON.', example: '{"least":18}'}
     ifMatch: {name: If-Match, in: header, schema: {type: string}}
     ifNoneMatch: {name: If-None-Match, in: header, schema: {type: string}}
   responses:
