@@ -221,6 +221,8 @@ func TestARequestIsNeverSentTwice(t *testing.T) {
 		us.Handle("half", Route{Serve: func(_ context.Context, c *Call) error { return errors.Join(c.Send([]byte("a")), c.out.Conn().Close()) }})
 		r.wants(eu, "us", "half", ErrUnanswered, "")
 
+		// A request is only sent into a cut on an open connection, and pings replace the closed ones.
+		time.Sleep(3 * time.Second)
 		r.cut(1, 2, true)
 		r.wants(eu, "us", "write", ErrUnanswered, "")
 		time.Sleep(time.Second)
