@@ -108,7 +108,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 
 		"kv.s3.endpoint": "127.0.0.1:3", "kv.s3.timeout": "7s", "topics.database": "7", "documents.database": "shop",
 		"etcd.listen": "127.0.0.1:4", "etcd.advertise-url": "http://127.0.0.1:4", "mongo.listen": "127.0.0.1:5",
-		"otlp.grpc-listen": "127.0.0.1:7",
+		"otlp.grpc-listen": "127.0.0.1:7", "mongo.replica-set-hosts": "127.0.0.1:5",
 	}
 	for _, s := range Settings() {
 		if s.Name == "alertmanager.config.file" {
@@ -133,6 +133,9 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		var needed []string
 		if s.Name == "region.peers" {
 			needed = []string{"--region.name=eu"}
+		}
+		if s.Name == "mongo.replica-set-hosts" {
+			needed = []string{"--mongo.replica-set=rs"}
 		}
 		if s.Name == "cluster.spare" || s.Name == "cluster.shard" {
 			needed = []string{"--cluster.join=127.0.0.1:7", "--cluster.listen=127.0.0.1:8"}
