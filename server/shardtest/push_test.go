@@ -2,9 +2,12 @@ package shardtest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // TestPushedQueriesEqualOneNodes writes before and after a switch, so that evaluators pull a part of their samples.
@@ -23,6 +26,10 @@ func TestPushedQueriesEqualOneNodes(t *testing.T) {
 		}
 		writeMinutes(0, 8)
 		f.share(false)
+		// A holder that reports its newest sample after the next write covers all times, and evaluates alone.
+		f.await("the holder's newest sample", func() bool {
+			return !slices.ContainsFunc(f.member(1).Shards().Logged().Holds, func(h placement.Hold) bool { return h.Before == placement.Unbounded })
+		})
 		writeMinutes(8, 20)
 		end := start.Add(19 * time.Minute)
 		for i, query := range []string{
