@@ -101,9 +101,9 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 	if isArray {
 		var matched int
 		positional, matched = d.positional(named, was)
-		// For MongoDB, $unset also changes an item that is null.
-		unsets := slices.ContainsFunc(positional, func(n *node) bool { return n.leaf && n.change.operator == "$unset" })
-		if whole = matched > 1; whole && (len(changed) > 1 || unsets) {
+		// For MongoDB, $unset also changes an item that is null, and $sort an array that is in order.
+		changesAll := slices.ContainsFunc(positional, func(n *node) bool { return n.leaf && n.change.operator == "$unset" || n.sorts() })
+		if whole = matched > 1; whole && (len(changed) > 1 || changesAll) {
 			d.updated.Add(strings.TrimSuffix(prefix, "."), now)
 			return
 		}
@@ -139,6 +139,20 @@ func (d *description) compare(prefix string, was, now value.Value, named []*node
 
 func (n *node) setsValue() bool {
 	return n.leaf && slices.Contains([]string{"$set", "$min", "$max"}, n.change.operator)
+}
+
+// sorts reports whether a path without further positional operators leads to a $push with $sort.
+func (n *node) sorts() bool {
+	for component, child := range n.children {
+		if !isPositional(component) && child.sorts() {
+			return true
+		}
+	}
+	return n.leaf && n.change.pushesWith("$each") && n.change.pushesWith("$sort")
+}
+
+func (c *change) pushesWith(modifier string) bool {
+	return c.operator == "$push" && c.operand.Type == value.TypeDocument && value.Get(c.operand.Data, modifier).Type != value.TypeMissing
 }
 
 // positional returns the positional operators behind an array, and how many of its items $[] and
@@ -191,13 +205,12 @@ func (c *change) appends(was, now value.Value) bool {
 		return c.operator == "$addToSet"
 	}
 	length := value.Len(was.Data)
-	if c.operand.Type != value.TypeDocument || value.Get(c.operand.Data, "$each").Type == value.TypeMissing {
+	if !c.pushesWith("$each") {
 		return length > 0
 	}
 	added := value.Len(value.Get(c.operand.Data, "$each").Data)
 	position, placed := value.Integer(value.Get(c.operand.Data, "$position"))
-	sorts := value.Get(c.operand.Data, "$sort").Type != value.TypeMissing
-	return length > 0 && !sorts && (!placed || position > int64(length)) && value.Len(now.Data) == length+added
+	return length > 0 && !c.pushesWith("$sort") && (!placed || position > int64(length)) && value.Len(now.Data) == length+added
 }
 
 // keepsOrder reports whether the fields that stay have their order, and new ones follow them.
