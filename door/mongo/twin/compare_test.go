@@ -154,7 +154,10 @@ func outcome(got answer, excuses []string) string {
 	return name
 }
 
-var refusedName = regexp.MustCompile(`\$\w+|\b[a-z]+[A-Z]\w+`)
+var (
+	refusedName = regexp.MustCompile(`\$\w+|\b[a-z]+[A-Z]\w+`)
+	refusedForm = regexp.MustCompile(`: ([a-z ]+) is not supported in a regular expression`)
+)
 
 // listedRefusal returns the name of what Varve has refused, if a line of the manual about refusals has it.
 func (c *comparison) listedRefusal(a answer) string {
@@ -165,6 +168,9 @@ func (c *comparison) listedRefusal(a answer) string {
 		}
 		if !slices.Contains(p.codes, value.NotImplemented) {
 			continue
+		}
+		if form := refusedForm.FindStringSubmatch(p.message); form != nil && strings.Contains(c.manual, form[1]) {
+			return form[1]
 		}
 		// The name is the innermost operator of the error's place, or else an option in its text.
 		place, text, _ := strings.Cut(p.message, ": ")

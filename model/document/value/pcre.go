@@ -211,7 +211,7 @@ func (t *translation) repeat(p piece, start int) piece {
 	case !found:
 		return p
 	case most > 1 && (p.kept > keptCapturesMax || p.captures > 0 && t.behind):
-		return t.unsupported("the repetition of so many captures in lookaround or an atomic group")
+		return t.unsupported("the repetition of many captures in lookaround or an atomic group")
 	case least*p.least > DocumentBytesMax:
 		return t.fail("its counts in {} ask for more characters than a document has")
 	case most == unbounded && least < 2:
