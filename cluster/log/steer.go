@@ -284,9 +284,12 @@ func (g *Group) HandsOver() bool {
 	return heir != 0
 }
 
-// reluctant reports whether this node should let others win an election.
+// reluctant reports whether this node should let others win an election. If all voters have
+// its handicap, they would only wait for each other.
 func (g *Group) reluctant() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.host.fullHere() || g.steering.own.handicap&^lagging != 0
+	own := g.steering.own.handicap &^ lagging
+	differs := func(id uint64) bool { return id != g.host.options.ID && g.steering.reports[id].handicap != own }
+	return g.host.fullHere() || own != 0 && slices.ContainsFunc(g.members.Voters, differs)
 }

@@ -227,6 +227,28 @@ func TestAbstainingNodeLetsAnotherWin(t *testing.T) {
 	}
 }
 
+func TestNoElectionIsLeftOutIfAllAbstain(t *testing.T) {
+	quick := 0
+	for range 10 {
+		withFleet(t, func(f *fleet) {
+			a, b, c := f.roles()
+			for _, id := range []uint64{b, c, a} {
+				f.nodes[id].host.Abstain(true)
+				time.Sleep(time.Second)
+			}
+			f.sever(a, b, true)
+			f.sever(a, c, true)
+			time.Sleep(1800 * time.Millisecond) // Two election timeouts take longer.
+			if f.nodes[b].views[0].View().Here || f.nodes[c].views[0].View().Here {
+				quick++
+			}
+		})
+	}
+	if quick < 2 { // Timeouts are random, and votes may split.
+		t.Errorf("%d of 10 groups had a leader after one election timeout", quick)
+	}
+}
+
 func TestFullDiskWeighsMoreThanAbstaining(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		a, b, c := f.roles()
