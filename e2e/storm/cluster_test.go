@@ -37,11 +37,14 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	s.start(founder)
 	s.start(s.far...)
 	s.await("the single node is ready", founder.ready)
+	// Gaps leave out the times that were sealed before the first contact. A copy ends only after it.
+	for _, far := range s.far {
+		s.await("the regions have met", func() error { return s.varve("region", "copy", "--from=near", "--start=1m", "--url="+far.url()) })
+	}
 	s.load.start()
 	s.awaitService(founder)
 	s.await("the single node seals", func() error { return founder.admin("seal") })
 	s.awaitService(founder)
-	s.verify(s.far...) // Founding ends the queue, and a gap leaves out what was stored before the first contact.
 	s.kill(founder)
 	founder.program = program
 	founder.alone = false
