@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // receiver counts what it is sent and answers with what reply says.
@@ -137,9 +139,7 @@ func TestIngestReportsRefusalsAndDeadServers(t *testing.T) {
 	if !errors.Is(err, ErrNotAcknowledged) || report.Failed != 250 || report.Samples != 750 || report.FirstError != "status 400: out of bounds" {
 		t.Errorf("%+v, %v", report, err)
 	}
-	dead := httptest.NewServer(http.NotFoundHandler())
-	dead.Close()
-	report, err = run(dead.URL, 1)
+	report, err = run("http://"+processtest.FreeAddress(t), 1)
 	if !errors.Is(err, ErrNotAcknowledged) || report.Samples != 0 || report.Failed != 250 || report.Statuses["no reply"] != 2 {
 		t.Errorf("%+v, %v", report, err)
 	}

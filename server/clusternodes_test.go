@@ -3,11 +3,11 @@ package server
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -27,18 +27,7 @@ type clusterNodes struct {
 // change does of each one's settings.
 func startCluster(t *testing.T, change func(name string, c *config.Config, o *Options)) *clusterNodes {
 	t.Helper()
-	var addresses []string
-	for range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	addresses := []string{processtest.FreeAddress(t), processtest.FreeAddress(t), processtest.FreeAddress(t)}
 	now := running()
 	cluster := &clusterNodes{t: t}
 	for i, address := range addresses {

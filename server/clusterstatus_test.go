@@ -1,24 +1,20 @@
 package server
 
 import (
-	"net"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/server/config"
 )
 
 // aloneInCluster makes a node the only one of its cluster. Its logs need a clock that goes.
 func aloneInCluster(t *testing.T) func(*config.Config, *Options) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
+	address := processtest.FreeAddress(t)
 	return func(c *config.Config, o *Options) {
-		c.Cluster.Join, c.Cluster.Listen, c.Cluster.Name = l.Addr().String(), l.Addr().String(), "n1"
+		c.Cluster.Join, c.Cluster.Listen, c.Cluster.Name = address, address, "n1"
 		c.Redis.Listen = "127.0.0.1:0"
 		o.Now = time.Now
 	}

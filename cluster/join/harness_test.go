@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 )
@@ -73,13 +73,9 @@ func places(t *testing.T, names ...string) []*place {
 	var all []*place
 	var nodes []string
 	for _, name := range names {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // the ports differ, as all are open at once
-		all = append(all, &place{t: t, name: name, folder: t.TempDir(), address: l.Addr().String()})
-		nodes = append(nodes, l.Addr().String())
+		address := processtest.FreeAddress(t)
+		all = append(all, &place{t: t, name: name, folder: t.TempDir(), address: address})
+		nodes = append(nodes, address)
 	}
 	for _, p := range all {
 		p.nodes = nodes

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/e2e/processtest"
 )
 
 // lines takes what a server writes while a test reads it.
@@ -43,16 +44,7 @@ type process struct {
 }
 
 func newProcess(t *testing.T) *process {
-	return &process{t: t, folder: t.TempDir(), http: freePort(t), others: freePort(t)}
-}
-
-func freePort(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
+	return &process{t: t, folder: t.TempDir(), http: processtest.FreeAddress(t), others: processtest.FreeAddress(t)}
 }
 
 func (s *process) start(flags ...string) {

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -119,12 +120,20 @@ func below(root string, args []string) []string {
 	return moved
 }
 
+var portsTried atomic.Int32
+
+// freeAddress counts up below the ports that the system hands out, and below those of the product's
+// tests. So nothing takes the port before its server listens.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
-	return l.Addr().String()
+	for range 1000 {
+		address := fmt.Sprint("127.0.0.1:", 8000+(os.Getpid()*100+int(portsTried.Add(1)))%1000)
+		if l, err := net.Listen("tcp", address); err == nil && l.Close() == nil {
+			return address
+		}
+	}
+	t.Fatal("there is no free port")
+	return ""
 }
 
 // node is a running server.

@@ -5,13 +5,10 @@ package processtest
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"testing"
 )
 
@@ -71,29 +68,4 @@ func Number(t testing.TB, variable string, otherwise int) int {
 		t.Fatalf("%s is %q, it must be a whole number above 0", variable, text)
 	}
 	return n
-}
-
-// The ports of tests are below those that systems hand out for outgoing connections. Otherwise
-// a client that retries could get the port of a server that is down, and keep it from restarting.
-const (
-	portMin = 10000
-	portMax = 32000
-)
-
-var givenAddresses sync.Map
-
-// FreeAddress returns a loopback address that nobody listens at, and that no other test gets.
-func FreeAddress(t testing.TB) string {
-	t.Helper()
-	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", portMin+rand.IntN(portMax-portMin))
-		if _, given := givenAddresses.LoadOrStore(address, true); given {
-			continue
-		}
-		if listener, err := net.Listen("tcp", address); err == nil && listener.Close() == nil {
-			return address
-		}
-	}
-	t.Fatal("there is no free port")
-	return ""
 }

@@ -132,6 +132,7 @@ var layers = []layer{
 	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
 	{path: "series", row: 0},
 	{path: "internal", row: 0},
+	{path: "e2e/processtest", row: 0, tests: true},
 	{path: "internal/bubble", row: 0, tests: true},
 }
 

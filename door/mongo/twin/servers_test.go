@@ -16,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/door/mongo"
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
@@ -65,9 +66,7 @@ func startMongod(t *testing.T) net.Conn {
 		t.Skip("neither VARVE_MONGOD nor PATH has a mongod")
 	}
 	check(t, err)
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	address := listener.Addr().String()
-	listener.Close()
+	address := processtest.FreeAddress(t)
 	process := exec.Command(program, "--dbpath", t.TempDir(), "--bind_ip", "127.0.0.1", "--port", address[len("127.0.0.1:"):],
 		"--nounixsocket", "--replSet", "twin", "--oplogSize", "200", "--wiredTigerCacheSizeGB", "0.25",
 		"--setParameter", "diagnosticDataCollectionEnabled=false", "--setParameter", "enableTestCommands=1",

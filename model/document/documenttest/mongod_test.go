@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
@@ -50,12 +49,7 @@ func startMongod(t *testing.T) *mongo.Database {
 	if program == "" {
 		t.Skip("VARVE_MONGOD does not name a mongod")
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
-	listener.Close()
+	port := processtest.FreeAddress(t)[len("127.0.0.1:"):]
 	// Rewrites of queries change results in corner cases; the classic engine without them defines the language.
 	process := exec.Command(program, "--dbpath", t.TempDir(), "--bind_ip", "127.0.0.1", "--port", port, "--nounixsocket",
 		"--wiredTigerCacheSizeGB", "0.25", "--setParameter", "internalQueryFrameworkControl=forceClassicEngine",
