@@ -65,11 +65,12 @@ func startWith(t testing.TB, options Options, spaces space.Options) *fixture {
 	engine := func(context.Context) (pubsub.Engine, error) { return pubsub.Engine{Server: server, Set: set}, nil }
 	h := New(pubsub.New(engine, pubsub.Options{Memory: options.Memory}), streams, options)
 	front := &fasthttp.Server{Handler: router(h.Routes(nil)), StreamRequestBody: true}
+	ctx := t.Context() // a testing.F refuses this call once its target runs
 	var running sync.WaitGroup
 	running.Go(func() { _ = front.Serve(web) })
 	running.Go(func() {
 		if conn, err := resp.Accept(); err == nil {
-			server.ServeConn(t.Context(), conn)
+			server.ServeConn(ctx, conn)
 		}
 	})
 	t.Cleanup(func() {
