@@ -142,9 +142,9 @@ func TestLockNeedsBothScopesWhileItWaits(t *testing.T) {
 
 func TestLockOverJSON(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		n := start(t, Options{})
+		n := startOn(t, revision.New(newRows(), revision.Options{Random: func() uint64 { return 0xb << 1 }}), Options{})
 		n.wantHTTP("POST /v3/lock/lock", `{"name":"bA==","lease":7}`, `404 {"code":5,"error":"etcdserver: requested lease not found"`)
-		n.wantHTTP("POST /v3/lock/lock", `{"name":"bA=="}`, "200 "+jsonHeader(2)+`,"key":"bC8`)
+		n.wantHTTP("POST /v3/lock/lock", `{"name":"bA=="}`, "200 "+jsonHeader(2)+`,"key":"bC9i"}`) // l/b
 		n.wantHTTP("POST /v3/lease/grant", `{"ID":7,"TTL":600}`, "200")
 		n.wantHTTP("POST /v3/lock/lock", `{"name":"bA==","lease":"7"}`, "200 "+jsonHeader(4)+`,"key":"bC83"}`) // after the first one's lease
 		n.wantHTTP("POST /v3/lock/unlock", `{"key":"bC83"}`, "200 "+jsonHeader(5)+"}")
