@@ -2,6 +2,8 @@ package redis
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -118,6 +120,26 @@ func TestAWriteWithoutMemoryForItsReplyChangesNothing(t *testing.T) {
 		c.Do("PUBLISH", "news", value[:200_000])
 	}
 	c.Await(":0", "PUBLISH", "news", "")
+}
+
+func TestAStalledSubscriberIsClosedWhenItLosesAMessage(t *testing.T) {
+	o, b := withBudget(8 << 20)
+	f := start(t, o)
+	near, far := net.Pipe()
+	defer near.Close()
+	go f.ServeConn(t.Context(), far)
+	if _, err := io.WriteString(near, "SUBSCRIBE news\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := near.Read(make([]byte, 1)); err != nil { // the rest of the reply stalls
+		t.Fatal(err)
+	}
+	b.Use("others").Lasting().Add(12 << 20)
+	c, message := f.dial(), strings.Repeat("v", bufferBytesKept*3/4)
+	c.Expect(":1", "PUBLISH", "news", message)
+	c.Expect(":1", "PUBSUB", "NUMSUB", "news")
+	c.Do("PUBLISH", "news", message)
+	c.Await(":0", "PUBSUB", "NUMSUB", "news")
 }
 
 func TestWhatAConnectionKeepsIsCharged(t *testing.T) {

@@ -200,6 +200,7 @@ func (s *Server) wakeReceivers() {
 	ticket := s.set.Ticket()
 	for _, c := range s.clients.receivers {
 		c.out.ticket, c.out.received = c.out.ticket.Join(ticket), false
+		c.checkOutput() // a wake does not end a stalled write
 		c.link.wake()
 	}
 	clear(s.clients.receivers)
