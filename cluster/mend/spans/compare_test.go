@@ -112,7 +112,9 @@ func TestLeaderComparesByItselfOnceAllAreUpgraded(t *testing.T) {
 		nodes[0].digestAt = time.Now().Add(-every)
 		nodes[0].Keeper.mu.Unlock()
 		time.Sleep(dueLook)
-		if outvoted, _ := nodes[2].verdicts(); len(outvoted) != 1 {
+		// The node's own look falls on the same instant, and may ask for the repair again.
+		outvoted, _ := nodes[2].verdicts()
+		if len(slices.CompactFunc(slices.Clone(outvoted), func(a, b strong.Span) bool { return a.String() == b.String() })) != 1 {
 			t.Errorf("outvoted: %v", outvoted)
 		}
 	})
