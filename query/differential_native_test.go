@@ -127,13 +127,18 @@ func TestGapsOfDenseHistogramsAreCharged(t *testing.T) {
 	}
 	db := w.load(t)
 	defer func() { _ = db.Close() }()
-	for query, least := range map[string]int64{
-		"sum by (group) (rate(h[2m]))": 2 * groups * steps * counts * 8, // sums and their compensations
-		"sum(rate(h[2m]))":             16 * steps * counts * 8,         // the rows of a block
+	for query, c := range map[string]struct {
+		step  time.Duration
+		least int64
+	}{
+		"sum by (group) (rate(h[2m]))": {time.Minute, 2 * groups * steps * counts * 8},        // sums and their compensations
+		"sum(rate(h[2m]))":             {time.Minute / 10, 3 * 10 * (steps - 1) * counts * 8}, // those of one group, and one row
 	} {
-		budget := memory.New(1<<30, memory.Options{})
-		r := Request{Query: query, Start: time.UnixMilli(60_000), End: time.UnixMilli(w.to), Step: time.Minute}
-		result, err := New(Options{Memory: budget}).Run(t.Context(), Local(db, series.DefaultTenant), r)
+		budget, least := memory.New(1<<30, memory.Options{}), c.least
+		r := Request{Query: query, Start: time.UnixMilli(60_000), End: time.UnixMilli(w.to), Step: c.step}
+		e := New(Options{Memory: budget})
+		e.slots = nil // with more workers, the scheduler decides how many rows wait for their turn
+		result, err := e.Run(t.Context(), Local(db, series.DefaultTenant), r)
 		if err != nil {
 			t.Fatal(err)
 		}
