@@ -17,11 +17,12 @@ import (
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 )
 
 // tenantHeader names the tenant of a request, as Mimir, Loki and Grafana send it.
-const tenantHeader = "X-Scope-OrgID"
+const tenantHeader = member.HeaderTenant
 
 // thanosTenantHeader stands in for it at the path of Thanos's receiver.
 const thanosTenantHeader = "THANOS-TENANT"
@@ -83,6 +84,7 @@ const (
 	deniedTenant  = "tenant"
 	deniedSize    = "request_bytes"
 	deniedSite    = "other_site"
+	deniedPassed  = "other_node"
 )
 
 // admit returns nil if a request may pass to its route, or how it is refused. A
@@ -92,9 +94,8 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	if scope == auth.Public {
 		return nil
 	}
-	if ctx.UserValue(passedKey{}) != nil {
-		a.adopt(ctx)
-		return nil
+	if p := passedOf(ctx); p != nil {
+		return a.adopt(ctx, p, r)
 	}
 	who, err := a.identify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), ctx.Conn())
 	if err != nil {
@@ -122,9 +123,8 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	default:
 		c.name = tenant.Default
 	}
-	ctx.Request.Header.Del(everyTenantHeader)
 	if a.namesSeveral(c) {
-		return a.admitSeveral(ctx, c, r)
+		return a.admitSeveral(c, r)
 	}
 	if err := tenant.CheckName(c.name); err != nil {
 		return &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()}
@@ -220,7 +220,7 @@ func (a *access) audit(ctx *fasthttp.RequestCtx, r *door.Route) {
 		user, name = c.identity.Name, c.name
 	}
 	a.log.Info("admin call", "user", user, "tenant", name, "remote", ctx.RemoteAddr().String(),
-		"method", string(ctx.Method()), "route", r.Path, "path", string(ctx.Path()), "status", ctx.Response.StatusCode())
+		"method", string(ctx.Method()), "route", r.Path, "path", string(ctx.URI().PathOriginal()), "status", ctx.Response.StatusCode())
 }
 
 // secure sets the headers that keep browsers from misusing an answer, unless its

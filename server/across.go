@@ -15,9 +15,6 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
-// everyTenantHeader tells the replica that takes over a read that tenant.All is not the name of a tenant.
-const everyTenantHeader = "Varve-Passed-Every-Tenant"
-
 // namesSeveral reports whether a caller asks for a read across tenants. A tenant that is called
 // tenant.All, in the store or in the caller's credentials, keeps that name.
 func (a *access) namesSeveral(c *caller) bool {
@@ -34,7 +31,7 @@ func (a *access) namesSeveral(c *caller) bool {
 
 // admitSeveral ends admit for a read across tenants. It leaves tenant.All as the name only of
 // a caller who may read every tenant, so that another node need not know the credentials.
-func (a *access) admitSeveral(ctx *fasthttp.RequestCtx, c *caller, r *door.Route) *refusal {
+func (a *access) admitSeveral(c *caller, r *door.Route) *refusal {
 	if !r.AcrossTenants {
 		text := tenantHeader + " names several tenants: send one request per tenant to " + r.Path
 		return &refusal{fasthttp.StatusBadRequest, kindBadData, text}
@@ -43,7 +40,6 @@ func (a *access) admitSeveral(ctx *fasthttp.RequestCtx, c *caller, r *door.Route
 	allowed := c.identity.Tenants
 	if c.name == tenant.All {
 		if allowed == nil {
-			ctx.Request.Header.Set(everyTenantHeader, "1")
 			return nil
 		}
 		// The first name comes twice, so that a single one has a separator too.

@@ -85,8 +85,9 @@ func TestAReplicaReadsTheSameTenants(t *testing.T) {
 		if why := n.access.admit(&ctx, &door.Route{Needs: door.Read, AcrossTenants: true}); why != nil {
 			t.Fatal(why.message)
 		}
-		ctx.Request.Header.Set(tenantHeader, forwardedCaller(&ctx).Tenant)
-		n.access.adopt(&ctx)
+		if why := n.access.adopt(&ctx, &passed{Caller: forwardedCaller(&ctx)}, &door.Route{Needs: door.Read, AcrossTenants: true}); why != nil {
+			t.Fatal(why.message)
+		}
 		if got := fmt.Sprint(callerOf(&ctx).name, " ", readsSeveral(&ctx)); got != want {
 			t.Errorf("%s: the replica reads %s, want %s", token, got, want)
 		}

@@ -1,13 +1,10 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -18,11 +15,9 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/member"
-	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -143,36 +138,6 @@ func lastEpoch(ctx context.Context, n *Node, c config.Config, store tsdb.Store) 
 		last := db.Unflushed()
 		return last, errors.Join(err, db.Close())
 	}
-}
-
-// passedKey is the user value of a request that another node has sent on. It is false if that node
-// is of another shard: such a request enters the first shard as a client's does, but is identified.
-type passedKey struct{}
-
-// forwarded reports whether another node of this shard has sent the request.
-func forwarded(ctx *fasthttp.RequestCtx) bool { return ctx.UserValue(passedKey{}) == true }
-
-// handlePassed serves a request that another node has sent on: that one has found out who
-// asks.
-func (f *front) handlePassed(ctx *fasthttp.RequestCtx) {
-	ctx.SetUserValue(passedKey{}, !takeRelayed(ctx))
-	f.handle(ctx)
-}
-
-// adopt takes over what the first node of a request found out. What a node asks for itself is for
-// the default tenant.
-func (a *access) adopt(ctx *fasthttp.RequestCtx) {
-	h := &ctx.Request.Header
-	scopes, _ := strconv.ParseUint(string(h.Peek(member.HeaderScopes)), 10, 32)
-	c := &caller{
-		identity: &auth.Identity{Name: string(h.Peek(member.HeaderUser)), Scopes: auth.Scope(scopes)},
-		name:     cmp.Or(string(h.Peek(tenantHeader)), tenant.Default),
-	}
-	if known := a.tenants.Load(); known != nil {
-		c.tenant, _ = known.Find(c.name)
-	}
-	c.several = strings.Contains(c.name, tenant.Separator) || len(h.Peek(everyTenantHeader)) > 0
-	ctx.SetUserValue(callerKey{}, c)
 }
 
 // serve answers requests that other nodes pass on.

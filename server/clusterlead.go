@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/server/member"
-	"github.com/varve-db/varve/tenant"
 )
 
 // group returns a log for doors and jobs. A node that is alone always leads.
@@ -82,15 +81,6 @@ func (c *clustered) lead(group uint16, handle fasthttp.RequestHandler) fasthttp.
 			comeAgain(ctx, err.Error())
 		}
 	}
-}
-
-// forwardedCaller describes the caller of a request to another node.
-func forwardedCaller(ctx *fasthttp.RequestCtx) member.Caller {
-	c := callerOf(ctx)
-	if c == nil {
-		return member.Caller{Tenant: tenant.Default, TenantHeader: tenantHeader}
-	}
-	return member.Caller{User: c.identity.Name, Scopes: uint32(c.identity.Scopes), Tenant: c.name, TenantHeader: tenantHeader}
 }
 
 // staleHeader tells how old an answer may be.

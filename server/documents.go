@@ -8,7 +8,6 @@ import (
 	"github.com/varve-db/varve/door/documents"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/member"
 )
 
 // documentsPart opens the document store, and serves it over HTTP.
@@ -58,5 +57,6 @@ func (v *values) askOtherNodes(request *fasthttp.RequestCtx, uri string) map[str
 
 // gathered reports whether another node has sent a request for itself, and not for a client.
 func gathered(request *fasthttp.RequestCtx) bool {
-	return forwarded(request) && len(request.Request.Header.Peek(member.HeaderScopes)) == 0
+	p := passedOf(request)
+	return p != nil && p.Own
 }

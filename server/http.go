@@ -131,10 +131,14 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		t.fallback(ctx)
 		return
 	}
+	if method != fasthttp.MethodOptions && r.Needs == door.Admin {
+		defer f.access.audit(ctx, r)
+	}
+	if why := f.access.distrust(ctx, r); why != nil {
+		refuse(ctx, r, why)
+		return
+	}
 	if method != fasthttp.MethodOptions { // browsers ask what they may without credentials
-		if r.Needs == door.Admin {
-			defer f.access.audit(ctx, r)
-		}
 		if why := f.access.admit(ctx, r); why != nil {
 			f.access.refused.denied(ctx, r, why)
 			refuse(ctx, r, why)

@@ -19,7 +19,6 @@ import (
 	"github.com/varve-db/varve/ingest/refused"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -77,8 +76,8 @@ func (s *refusedSenders) scraped(job, target string, lost series.Refusals) {
 // senderOf describes a request's client, also behind the node that has passed the request on.
 func senderOf(ctx *fasthttp.RequestCtx, path string) refused.Sender {
 	address := ctx.RemoteAddr().String()
-	if forwarded(ctx) && len(ctx.Request.Header.Peek(member.HeaderSender)) > 0 {
-		address = string(ctx.Request.Header.Peek(member.HeaderSender))
+	if p := passedOf(ctx); p != nil && p.Address != "" {
+		address = p.Address
 	}
 	if host, _, err := net.SplitHostPort(address); err == nil {
 		address = host

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -67,17 +66,6 @@ func (c *clustered) ofThisNode(routes []door.Route) []door.Route {
 	return routes
 }
 
-// takeRelayed reports whether a node of another shard has relayed a request, and shows its client's address.
-func takeRelayed(ctx *fasthttp.RequestCtx) bool {
-	client := ctx.Request.Header.Peek(member.HeaderClient)
-	if len(client) == 0 {
-		return false
-	}
-	address, _ := netip.ParseAddrPort(string(client)) // Clients without an IP address count as one.
-	ctx.SetRemoteAddr(net.TCPAddrFromAddrPort(address))
-	return true
-}
-
 // serve has the first shard serve a request.
 func (r *relay) serve(ctx *fasthttp.RequestCtx) {
 	if ctx.UserValue(passedKey{}) != nil && !forwarded(ctx) {
@@ -126,6 +114,7 @@ func (r *relay) send(life context.Context, cancel func(), request *member.Relaye
 	size := ctx.Request.Header.ContentLength()
 	if ctx.Request.IsBodyStream() && (size > 0 || size == -1) {
 		body := &relayedRequest{from: ctx.RequestBodyStream(), left: size}
+		body.watch = func() func() { return r.clients.Conn(ctx.Conn(), cancel) }
 		if ctx.IsPut() && bytes.HasPrefix(ctx.URI().PathOriginal(), []byte("/kv/v1/")) {
 			body.from = member.WithProgress(body.from, func() error { return ctx.SetReadDeadline(time.Now().Add(r.limits.ReadTimeout)) })
 		}
@@ -171,6 +160,10 @@ type relayedRequest struct {
 	from  io.Reader // nil after end
 	left  int       // bytes; negative if the size is not known
 	whole bool
+
+	// The client is watched from the end of the body on, since unread bytes hide that it has left. Both may be nil.
+	watch   func() (stop func())
+	unwatch func()
 }
 
 // Read implements io.Reader.
@@ -186,6 +179,9 @@ func (b *relayedRequest) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
 	b.left -= n
 	b.whole = errors.Is(err, io.EOF) || n > 0 && b.left == 0
+	if b.whole && b.watch != nil {
+		b.unwatch = b.watch()
+	}
 	return n, err
 }
 
@@ -194,6 +190,9 @@ func (b *relayedRequest) end() (whole bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.from = nil
+	if b.unwatch != nil {
+		b.unwatch()
+	}
 	return b.whole
 }
 

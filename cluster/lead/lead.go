@@ -178,9 +178,18 @@ func (c *leaderConn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseWrite ends the sending half, if the connection has halves.
+// CloseWrite ends the sending half, if the connection has halves. It does so below TLS too,
+// where a leader that is not reading can see it.
 func (c *leaderConn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+	err := closeWrite(c.Conn)
+	if secured, ok := c.Conn.(interface{ NetConn() net.Conn }); ok && err == nil {
+		err = closeWrite(secured.NetConn())
+	}
+	return err
+}
+
+func closeWrite(conn net.Conn) error {
+	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return nil

@@ -28,6 +28,7 @@ type pair struct {
 	nodes  [3]*node
 	groups [3]leadtest.Group
 	leader atomic.Uint64
+	sent   atomic.Int64 // bytes, from node to node
 }
 
 // elect makes a node the leader; 0: none.
@@ -80,7 +81,7 @@ func (m pairMember) Barrier(context.Context) error {
 
 func (m pairMember) Dial(context.Context, string, string) (net.Conn, error) {
 	other := m.nodes[3-m.id]
-	return other.dial(other.ServePeer), nil
+	return tapped{other.dial(other.ServePeer), &m.sent}, nil
 }
 
 func TestFollowerAnswersAsEtcdDoes(t *testing.T) {
@@ -148,5 +149,32 @@ func TestMemberListRemembersStoppedNode(t *testing.T) {
 			p.nodes[1].stop()
 		}
 		p.nodes[2].script(`KV/Put key:"k"`, "error Unavailable: etcdserver: the leader cannot be reached (etcd.listen has to be set on all nodes)")
+	})
+}
+
+// tapped is a connection that counts what is written to it.
+type tapped struct {
+	net.Conn
+	written *atomic.Int64
+}
+
+func (c tapped) Write(p []byte) (int, error) {
+	c.written.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
+func TestAClientsMetadataStaysAtItsNode(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := startPair(t, someUsers())
+		ctx := p.nodes[2].login("writer")
+		_, err := p.nodes[2].Put(ctx, &pb.PutRequest{Key: []byte("k")})
+		must(t, err)
+		before := p.sent.Load()
+		forged := strings.Repeat("~", 2000) // HTTP/2 does not compress it.
+		_, err = p.nodes[2].Put(metadata.AppendToOutgoingContext(ctx, "varve-passed-user", forged), &pb.PutRequest{Key: []byte("k")})
+		must(t, err)
+		if sent := p.sent.Load() - before; sent == 0 || sent >= int64(len(forged)) {
+			t.Errorf("the leader got %d bytes", sent)
+		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -84,21 +83,13 @@ const (
 
 // askOther streams the answer, as an export may be of any size.
 func (m *Member) askOther(ctx *fasthttp.RequestCtx, address string, c Caller, body []byte) (*http.Response, error) {
-	// The answer outlasts the handler's context.
-	request, err := http.NewRequestWithContext(context.Background(), string(ctx.Method()), "http://"+address+string(ctx.URI().RequestURI()), bytes.NewReader(body))
+	// The answer outlasts the handler. Until it begins, the client may leave.
+	life, cancel := context.WithCancel(context.Background())
+	defer m.leading.clients.Conn(ctx.Conn(), cancel)()
+	request, err := c.request(life, ctx, destination{address: address}, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	h := request.Header
-	for name, value := range ctx.Request.Header.All() {
-		h.Add(string(name), string(value))
-	}
-	for _, name := range []string{fasthttp.HeaderAuthorization, fasthttp.HeaderConnection, fasthttp.HeaderExpect, fasthttp.HeaderCookie} {
-		h.Del(name)
-	}
-	h.Set(HeaderUser, c.User)
-	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
-	h.Set(c.TenantHeader, c.Tenant)
 	once := http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: m.dialOther}
 	response, err := once.RoundTrip(request)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"sync"
 
 	"github.com/valyala/fasthttp"
@@ -53,19 +52,10 @@ func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed
 }
 
 func (w *way) fetch(ctx context.Context, from *fasthttp.RequestCtx, c Caller) (*http.Response, error) {
-	uri := from.URI()
-	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+w.client.Addr, nil)
+	request, err := c.request(ctx, from, destination{address: w.client.Addr}, nil)
 	if err != nil {
 		return nil, err
 	}
-	request.URL.Opaque, request.URL.RawQuery = string(uri.PathOriginal()), string(uri.QueryArgs().QueryString())
-	for _, name := range []string{fasthttp.HeaderAccept, fasthttp.HeaderLastEventID} {
-		if value := from.Request.Header.Peek(name); len(value) > 0 {
-			request.Header.Set(name, string(value))
-		}
-	}
-	request.Header.Set(HeaderUser, c.User)
-	request.Header.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
 	return w.streams.RoundTrip(request)
 }
 
@@ -108,6 +98,7 @@ func download(ctx context.Context, client *http.Client, url string) []byte {
 	if err != nil {
 		return nil
 	}
+	itself().introduce(request.Header.Add)
 	response, err := client.Do(request)
 	if err != nil {
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/query/watch"
 )
 
 const (
@@ -29,9 +30,10 @@ const (
 
 // leading is what a member needs to find the leaders, and to leave the lead to others.
 type leading struct {
-	groups [2]*group // by number, from 1
-	reach  reach
-	held   atomic.Int64 // bytes of bodies that are kept for another try
+	groups  [2]*group // by number, from 1
+	reach   reach
+	held    atomic.Int64 // bytes of bodies that are kept for another try
+	clients *watch.Watch // of requests that are with another node
 
 	mu      sync.Mutex
 	host    *log.Host // nil until the logs are open
@@ -54,6 +56,7 @@ type group struct {
 
 func (l *leading) init(m *Member) {
 	l.reach.wake = make(chan struct{}, 1)
+	l.clients = watch.New(watch.Options{Every: clientsLook})
 	for i := range l.groups {
 		g := &group{m: m, name: groupNames[uint16(i+1)]}
 		g.source = lead.NewSource(func(address string) bool { return g.log.Load().Silence(address) >= lostAfter })

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -9,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -20,15 +20,8 @@ import (
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/series"
-)
-
-// Headers of a request that is passed on: who sends it, as its first node found out. They
-// count on the connections between nodes only.
-const (
-	HeaderUser   = "Varve-Passed-User"
-	HeaderScopes = "Varve-Passed-Scopes"
-	HeaderSender = "Varve-Passed-Sender" // the client's address
 )
 
 const (
@@ -38,6 +31,8 @@ const (
 	idleMax = 15 * time.Second
 	// passedMax bounds the requests that are with one node at a time.
 	passedMax = 4096
+	// clientsLook is how often a node looks whether the clients of those requests have left.
+	clientsLook = 250 * time.Millisecond
 )
 
 const (
@@ -130,6 +125,7 @@ type way struct {
 	changed <-chan struct{} // of the view
 	client  fasthttp.HostClient
 	streams http.Transport // for Fetch and Relay
+	clients *watch.Watch
 }
 
 // to returns the way to the leader of v.
@@ -139,7 +135,7 @@ func (g *group) to(v lead.View) *way {
 		return old
 	}
 	w := &way{
-		changed: v.Changed,
+		changed: v.Changed, clients: g.m.leading.clients,
 		client: fasthttp.HostClient{
 			Addr: v.Address, MaxConns: passedMax, MaxIdleConnDuration: idleMax, ReadTimeout: answerMax, WriteTimeout: answerMax,
 			MaxIdemponentCallAttempts: 1, // senders decide what may be sent twice
@@ -168,21 +164,15 @@ func (g *group) to(v lead.View) *way {
 func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
 	request := fasthttp.AcquireRequest()
 	defer fasthttp.ReleaseRequest(request)
-	ctx.Request.Header.CopyTo(&request.Header)
 	h := &request.Header
-	for _, name := range []string{fasthttp.HeaderAuthorization, fasthttp.HeaderConnection, fasthttp.HeaderExpect, fasthttp.HeaderCookie} {
-		h.Del(name)
-	}
-	h.Del(HeaderClient)
-	h.Set(HeaderSender, ctx.RemoteAddr().String())
-	h.Set(HeaderUser, c.User)
-	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
-	h.Set(c.TenantHeader, c.Tenant)
-	request.UseHostHeader = true
+	h.SetNoDefaultContentType(true)
+	h.SetMethodBytes(ctx.Method())
+	c.describe(ctx, headerSender, h.Add)
 	uri := request.URI()
-	uri.DisablePathNormalizing = true
-	ctx.URI().CopyTo(uri)
-	uri.SetScheme("http")
+	uri.DisablePathNormalizing = true // A path that is normalized could be that of another route.
+	uri.SetHost(w.client.Addr)
+	uri.SetPathBytes(ctx.URI().PathOriginal())
+	uri.SetQueryStringBytes(ctx.URI().QueryString())
 	switch stream := ctx.RequestBodyStream(); {
 	case body != nil:
 		request.SetBodyRaw(body)
@@ -193,15 +183,54 @@ func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
 	default:
 		request.SetBodyRaw(ctx.Request.Body())
 	}
-	return w.client.Do(request, &ctx.Response)
+	return w.exchange(ctx, request)
 }
 
-// Caller is who sends a request.
-type Caller struct {
-	User         string
-	Scopes       uint32
-	Tenant       string
-	TenantHeader string
+// exchange sends request and reads the response into ctx. If the client ends its side of its connection meanwhile,
+// so does this node towards the leader. The leader's handler then does what it does for a client of its own.
+func (w *way) exchange(ctx *fasthttp.RequestCtx, request *fasthttp.Request) (err error) {
+	pooled, err := w.client.AcquireConn(0, false)
+	if err != nil {
+		return err
+	}
+	conn := pooled.Conn()
+	ended := false
+	defer func() {
+		if err != nil || ended || ctx.Response.ConnectionClose() {
+			w.client.CloseConn(pooled)
+		} else {
+			w.client.ReleaseConn(pooled)
+		}
+	}()
+	if err := conn.SetWriteDeadline(time.Now().Add(answerMax)); err != nil {
+		return err
+	}
+	out := w.client.AcquireWriter(conn)
+	if err = request.Write(out); err == nil {
+		err = out.Flush()
+	}
+	w.client.ReleaseWriter(out)
+	if err != nil {
+		return err
+	}
+	defer w.clients.Conn(ctx.Conn(), func() {
+		ended = true
+		if half, ok := conn.(interface{ CloseWrite() error }); ok {
+			_ = half.CloseWrite() // If the connection is broken, the read says so.
+		}
+	})()
+	in := w.client.AcquireReader(conn)
+	defer w.client.ReleaseReader(in)
+	return readResponse(ctx, conn, in)
+}
+
+func readResponse(ctx *fasthttp.RequestCtx, conn net.Conn, in *bufio.Reader) error {
+	if err := conn.SetReadDeadline(time.Now().Add(answerMax)); err != nil {
+		return err
+	}
+	ctx.Response.SkipBody = ctx.IsHead()
+	ctx.Response.Header.DisableNormalizing()
+	return ctx.Response.Read(in)
 }
 
 // Requests are those that other nodes pass on.
@@ -230,6 +259,7 @@ func (m *Member) ask(ctx context.Context, path string, request *fasthttp.Request
 		return ErrNoLeader
 	}
 	request.SetRequestURI("http://" + v.Address + path)
+	itself().introduce(request.Header.Add)
 	until, ok := ctx.Deadline()
 	if !ok {
 		until = m.options.Now().Add(askMax)

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -25,9 +24,6 @@ import (
 
 // A node follows the leader of another shard's keyspaces through a group without a log: it never leads,
 // and passes no barrier. It follows the first shard always, and the others once the map places keys.
-
-// HeaderClient has the address of the client whose request a node of another shard relays.
-const HeaderClient = "Varve-Relayed-Client"
 
 const (
 	methodLeads = "leads-keyspaces"
@@ -192,12 +188,11 @@ func (r *Relayed) request(ctx context.Context, address string) (*http.Request, e
 		r.Reading.Lock()
 		defer r.Reading.Unlock()
 	}
-	request, err := http.NewRequestWithContext(ctx, string(r.From.Method()), "http://"+address, r.Body)
+	request, err := r.Caller.request(ctx, r.From, destination{address: address, otherShard: true}, r.Body)
 	if err != nil {
 		return nil, err
 	}
 	request.ContentLength = int64(r.Size)
-	describeRelayed(request, r.From, r.Caller)
 	if r.Edit != nil {
 		r.Edit(request)
 	}
@@ -270,23 +265,6 @@ func (m *Member) readAt(ctx context.Context, r *Relayed, address string) (*http.
 		return nil, err
 	}
 	return m.shards.others.replicas.RoundTrip(request)
-}
-
-func describeRelayed(request *http.Request, from *fasthttp.RequestCtx, c Caller) {
-	request.URL.Opaque = string(from.URI().PathOriginal())
-	request.URL.RawQuery = string(from.URI().QueryString())
-	request.Host = string(from.Host())
-	h := request.Header
-	for name, value := range from.Request.Header.All() {
-		h.Add(string(name), string(value))
-	}
-	for _, name := range []string{fasthttp.HeaderAuthorization, fasthttp.HeaderConnection, fasthttp.HeaderExpect, fasthttp.HeaderCookie} {
-		h.Del(name)
-	}
-	h.Set(HeaderUser, c.User)
-	h.Set(HeaderScopes, strconv.FormatUint(uint64(c.Scopes), 10))
-	h.Set(HeaderClient, from.RemoteAddr().String())
-	h.Set(c.TenantHeader, c.Tenant)
 }
 
 // patientConn holds back the error of a write. A node may refuse a request before it has read the body,

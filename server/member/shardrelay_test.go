@@ -16,7 +16,7 @@ func TestSeveralShardsGetOneRequestTogether(t *testing.T) {
 	if err := from.Request.Header.Read(bufio.NewReader(strings.NewReader(head))); err != nil {
 		t.Fatal(err)
 	}
-	r := Relayed{From: &from, Caller: Caller{TenantHeader: "Tenant"}, Reading: new(sync.Mutex)}
+	r := Relayed{From: &from, Reading: new(sync.Mutex)}
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {

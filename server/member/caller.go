@@ -1,0 +1,198 @@
+package member
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/tenant"
+)
+
+// A request to another node is built anew, and never copied. It has the client's method, its path and query
+// as they were sent, the headers of clientHeaders, and what this node knows of the caller.
+
+// HeaderTenant names the tenant of a request, as Mimir, Loki and Grafana send it.
+const HeaderTenant = "X-Scope-OrgID"
+
+// Only nodes send these headers, and only ReadCaller reads them.
+const (
+	headerUser   = "Varve-Passed-User"
+	headerScopes = "Varve-Passed-Scopes" // A node's own request has none.
+	headerEvery  = "Varve-Passed-Every-Tenant"
+	headerHops   = "Varve-Passed-Hops" // Release 0.3.0 does not count.
+	// The client's address has one name within a shard, and another between shards.
+	headerSender = "Varve-Passed-Sender"
+	headerClient = "Varve-Relayed-Client"
+)
+
+// hopsMax is how often a request may be passed on: to its shard, to the leader there, and after two elections.
+const hopsMax = 4
+
+// ErrHops means that a request has gone from node to node too often.
+var ErrHops = fmt.Errorf("the request was passed from node to node more than %d times: try again", hopsMax)
+
+// clientHeaders are all the headers of a client that reach another node. A handler that reads another one
+// must add it here.
+var clientHeaders = canonical(
+	fasthttp.HeaderAccept, fasthttp.HeaderAcceptEncoding, fasthttp.HeaderContentType, fasthttp.HeaderContentEncoding,
+	fasthttp.HeaderUserAgent, fasthttp.HeaderLastEventID,
+	fasthttp.HeaderOrigin, fasthttp.HeaderAccessControlRequestMethod, fasthttp.HeaderAccessControlRequestHeaders,
+	fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch, fasthttp.HeaderIfRange, fasthttp.HeaderRange, "Varve-TTL",
+	"X-Prometheus-Remote-Write-Version", "X-Prometheus-Use-Start-Timestamps", "X-Varve-Accept-Partial",
+	remotewrite.HeaderImport, forward.HeaderForwardedBy,
+	"X-Grafana-User", "X-Dashboard-Uid", "X-Panel-Id", "X-Datasource-Uid", "X-Rule-Uid", "X-Rule-Name", "X-Rule-Folder",
+)
+
+func canonical(names ...string) map[string]string {
+	set := make(map[string]string, len(names))
+	for _, name := range names {
+		name = http.CanonicalHeaderKey(name)
+		set[name] = name
+	}
+	return set
+}
+
+// Caller is who sends a request, as its first node found out.
+type Caller struct {
+	User   string
+	Scopes uint32
+	// Tenant is empty only if a node of release 0.3.0 has left it out.
+	Tenant string
+	// Every says that Tenant stands for all tenants, and is not the name of one.
+	Every bool
+	// Own says that a node asks for itself. It has no user, and Tenant is the default one.
+	Own bool
+
+	// Hops is how often the request has been passed on.
+	Hops int
+	// Address is the client's. If it is empty, the request's connection is the client's.
+	Address string
+	// Relayed says that the request comes from a node of another shard.
+	Relayed bool
+}
+
+// describe gives add the headers with which another node gets the request of from.
+func (c *Caller) describe(from *fasthttp.RequestCtx, addressHeader string, add func(name, value string)) {
+	for name, value := range from.Request.Header.All() { // Trailers are not among them.
+		if allowed, ok := clientHeaders[string(name)]; ok {
+			add(allowed, string(value))
+		} else if c.Hops > 0 && string(name) == door.HeaderSlots {
+			add(door.HeaderSlots, string(value))
+		}
+	}
+	c.introduce(add)
+	if c.Own {
+		return
+	}
+	address := c.Address
+	if address == "" {
+		address = from.RemoteAddr().String()
+	}
+	add(addressHeader, address)
+}
+
+// introduce gives add the headers that ReadCaller demands.
+func (c *Caller) introduce(add func(name, value string)) {
+	add(headerUser, c.User)
+	add(HeaderTenant, c.Tenant)
+	add(headerHops, strconv.Itoa(c.Hops+1))
+	if !c.Own {
+		add(headerScopes, strconv.FormatUint(uint64(c.Scopes), 10))
+	}
+	if c.Every {
+		add(headerEvery, "1")
+	}
+}
+
+// itself is the caller of a node's own requests.
+func itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
+
+// request returns the request of from, for the node at an address.
+func (c *Caller) request(ctx context.Context, from *fasthttp.RequestCtx, to destination, body io.Reader) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+to.address, body)
+	if err != nil {
+		return nil, err
+	}
+	// A path that is normalized could be that of another route.
+	request.URL.Opaque = string(from.URI().PathOriginal())
+	request.URL.RawQuery = string(from.URI().QueryString())
+	addressHeader := headerSender
+	if to.otherShard {
+		addressHeader = headerClient
+	}
+	c.describe(from, addressHeader, request.Header.Add)
+	if request.UserAgent() == "" {
+		request.Header.Set(fasthttp.HeaderUserAgent, "") // Else net/http names itself.
+	}
+	return request, nil
+}
+
+// destination is a node that gets a request.
+type destination struct {
+	address    string
+	otherShard bool
+}
+
+// ReadCaller returns the caller of a request that another node has sent. After an error the request must be refused.
+//
+// Releases up to 0.3.0 copy a client's headers, and a client can make them leave theirs out by announcing
+// them as trailers. They send no headers with their own requests, and no tenant with reads of topics.
+func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
+	for name := range h.Trailers() {
+		if bytes.HasPrefix(bytes.ToLower(name), []byte("varve-")) || bytes.EqualFold(name, []byte(HeaderTenant)) {
+			return c, fmt.Errorf("the header %s cannot be a trailer", name)
+		}
+	}
+	read := func(name string) (value string, there bool) {
+		values := h.PeekAll(name)
+		if len(values) > 1 {
+			err = fmt.Errorf("the request has the header %s %d times", name, len(values))
+		}
+		if len(values) != 1 {
+			return "", false
+		}
+		return string(values[0]), true
+	}
+	user, hasUser := read(headerUser)
+	scopes, hasScopes := read(headerScopes)
+	hops, hasHops := read(headerHops)
+	c.Tenant, _ = read(HeaderTenant)
+	_, c.Every = read(headerEvery)
+	c.Address, c.Relayed = read(headerClient)
+	if !c.Relayed {
+		c.Address, _ = read(headerSender)
+	}
+	if err != nil {
+		return c, err
+	}
+	c.User = user
+	c.Own = !hasScopes
+	c.Hops = 1
+	if count, err := strconv.ParseUint(hops, 10, 8); err == nil {
+		c.Hops = max(int(count), 1)
+	}
+	bits, err := strconv.ParseUint(scopes, 10, 32)
+	c.Scopes = uint32(bits)
+	switch older := !hasHops && c.Address == ""; {
+	case c.Hops > hopsMax:
+		return c, ErrHops
+	case c.Own && older && !hasUser && c.Tenant == "":
+		c.Tenant = tenant.Default
+	case !hasUser:
+		return c, errors.New("the request names no user")
+	case c.Own && (c.Address != "" || user != "" || c.Tenant != tenant.Default), hasScopes && err != nil:
+		return c, errors.New("the request names no scopes")
+	case c.Tenant == "" && !older:
+		return c, errors.New("the request names no tenant")
+	}
+	return c, nil
+}

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/tenant"
+)
+
+// passedKey is the user value under which a request that another node has sent has its *passed.
+type passedKey struct{}
+
+// passed is what another node says of a request. A request from another shard enters this shard
+// as a client's does, but is identified.
+type passed struct {
+	member.Caller
+	err error // why it cannot be believed
+}
+
+// passedOf returns nil for the request of a client.
+func passedOf(ctx *fasthttp.RequestCtx) *passed {
+	p, _ := ctx.UserValue(passedKey{}).(*passed)
+	return p
+}
+
+// forwarded reports whether another node of this shard has sent the request.
+func forwarded(ctx *fasthttp.RequestCtx) bool {
+	p := passedOf(ctx)
+	return p != nil && !p.Relayed
+}
+
+// handlePassed serves a request that another node has sent on: that one has found out who asks.
+func (f *front) handlePassed(ctx *fasthttp.RequestCtx) {
+	p := new(passed)
+	p.Caller, p.err = member.ReadCaller(&ctx.Request.Header)
+	if p.Relayed {
+		address, _ := netip.ParseAddrPort(p.Address) // Clients without an IP address count as one.
+		ctx.SetRemoteAddr(net.TCPAddrFromAddrPort(address))
+	}
+	ctx.SetUserValue(passedKey{}, p)
+	f.handle(ctx)
+}
+
+// ownPaths are the routes that nodes call for themselves.
+var ownPaths = []string{"/api/v1/write", "/api/v1/admin/tsdb/flush", "/kv/docs", "/kv/hot"}
+
+// distrust refuses a request of another node whose headers cannot be believed. It returns nil for all others.
+func (a *access) distrust(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
+	switch p := passedOf(ctx); {
+	case p == nil:
+		return nil
+	case errors.Is(p.err, member.ErrHops):
+		return &refusal{fasthttp.StatusServiceUnavailable, kindUnavailable, p.err.Error()}
+	case p.err != nil:
+		return a.denyPassed(p.err.Error())
+	case p.Own && !slices.Contains(ownPaths, r.Path):
+		return a.denyPassed("the request names no user")
+	case p.Tenant == "" && !r.Shared: // A shared route has only the default tenant.
+		return a.denyPassed("the request names no tenant")
+	}
+	return nil
+}
+
+func (a *access) denyPassed(why string) *refusal {
+	return a.deny(deniedPassed, "another node has passed this request on, and "+why)
+}
+
+// adopt takes over what the first node of a request found out. It checks that against the route again,
+// since a node of an earlier release may have admitted the request to another one.
+func (a *access) adopt(ctx *fasthttp.RequestCtx, p *passed, r *door.Route) *refusal {
+	c := &caller{
+		identity: &auth.Identity{Name: p.User, Scopes: auth.Scope(p.Scopes)},
+		name:     cmp.Or(p.Tenant, tenant.Default),
+		several:  strings.Contains(p.Tenant, tenant.Separator) || p.Every,
+	}
+	ctx.SetUserValue(callerKey{}, c)
+	switch scope := scopeOf(r.Needs); {
+	case !p.Own && !c.identity.May(scope):
+		return a.lacks(c.identity, scope)
+	case r.Shared && c.name != tenant.Default, c.several && !r.AcrossTenants:
+		return a.denyTenant(c.identity, c.name)
+	}
+	if known := a.tenants.Load(); known != nil {
+		c.tenant, _ = known.Find(c.name)
+	}
+	return nil
+}
+
+// forwardedCaller describes the caller of a request to another node.
+func forwardedCaller(ctx *fasthttp.RequestCtx) member.Caller {
+	who := member.Caller{Tenant: tenant.Default}
+	if p := passedOf(ctx); p != nil {
+		who.Own = p.Own
+		who.Hops = p.Hops
+		who.Address = p.Address
+	}
+	if c := callerOf(ctx); c != nil {
+		who.User = c.identity.Name
+		who.Scopes = uint32(c.identity.Scopes)
+		who.Tenant = c.name
+		who.Every = c.several && c.name == tenant.All
+	}
+	return who
+}

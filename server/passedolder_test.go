@@ -1,0 +1,108 @@
+package server
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/query/watch"
+	"github.com/varve-db/varve/server/config"
+)
+
+// TestWhatANodeBelievesOfAnother has the headers that nodes of this release and of 0.3.0 send.
+func TestWhatANodeBelievesOfAnother(t *testing.T) {
+	tell := func(ctx *fasthttp.RequestCtx) {
+		ctx.SetBodyString(fmt.Sprintf("%q for %s", callerOf(ctx).identity.Name, callerOf(ctx).name))
+	}
+	n := openNode(t, nil, fakeParts(
+		door.Route{Methods: get, Path: "/tenant", Needs: door.Read, Handle: tell},
+		door.Route{Methods: get, Path: "/node", Needs: door.Read, Shared: true, Handle: tell},
+		door.Route{Methods: get, Path: "/admin", Needs: door.Admin, Handle: tell},
+		door.Route{Methods: get, Path: "/kv/hot", Needs: door.Read, Shared: true, Handle: tell},
+	)).serve().awaitReady()
+	const (
+		user   = "Varve-Passed-User: ann\n"
+		scopes = "Varve-Passed-Scopes: 2\n"
+		team   = "X-Scope-OrgID: team\n"
+		sender = "Varve-Passed-Sender: 192.0.2.1:1\n"
+		hop    = "Varve-Passed-Hops: 1\n"
+		own    = "Varve-Passed-User:\nX-Scope-OrgID: anonymous\n" + hop
+	)
+	for _, c := range []struct{ what, path, headers, want string }{
+		{"a client's request", "/tenant", user + scopes + team + sender + hop, `200 "ann" for team`},
+		{"the same from 0.3.0", "/tenant", user + scopes + team + sender, `200 "ann" for team`},
+		{"the same with a harmless trailer", "/tenant", user + scopes + team + sender + "Trailer: Digest\n", `200 "ann" for team`},
+		{"a node's own request", "/kv/hot", own, `200 "" for anonymous`},
+		{"the same from 0.3.0", "/kv/hot", "", `200 "" for anonymous`},
+		{"a read of a topic from 0.3.0", "/node", user + scopes, `200 "ann" for anonymous`},
+		{"the tenant as a trailer", "/tenant", user + scopes + sender + "Trailer: x-scope-orgid\n", "cannot be a trailer"},
+		{"the client's own scopes", "/tenant", user + scopes + team + sender + "Trailer: Digest, Varve-Passed-Scopes\n", "cannot be a trailer"},
+		{"no tenant", "/tenant", user + scopes, "names no tenant"},
+		{"no tenant at a shared route", "/node", user + scopes + hop, "names no tenant"},
+		{"no user", "/tenant", scopes + team + sender, "names no user"},
+		{"no scopes", "/tenant", user + team + sender, "names no scopes"},
+		{"nothing", "/tenant", "", "names no user"},
+		{"an own request for a client's route", "/admin", own, "names no user"},
+		{"two users", "/tenant", user + user + scopes + team, "2 times"},
+		{"a route that needs more", "/admin", user + scopes + team + sender, "needs the scope admin"},
+		{"a tenant at a shared route", "/node", user + scopes + team + sender, "may not name the tenant team"},
+		{"the last hop", "/tenant", user + scopes + team + "Varve-Passed-Hops: 4\n", "200 "},
+		{"one more", "/tenant", user + scopes + team + "Varve-Passed-Hops: 5\n", "more than 4 times"},
+	} {
+		var ctx fasthttp.RequestCtx
+		ctx.Init(new(fasthttp.Request), nil, nil)
+		text := strings.ReplaceAll("GET "+c.path+" HTTP/1.1\nHost: node\n"+c.headers+"\n", "\n", "\r\n")
+		if err := ctx.Request.Read(bufio.NewReader(strings.NewReader(text))); err != nil {
+			t.Fatal(err)
+		}
+		n.front.handlePassed(&ctx)
+		if got := fmt.Sprint(ctx.Response.StatusCode(), " ", string(ctx.Response.Body())); !strings.Contains(got, c.want) {
+			t.Errorf("%s: %s, want %s", c.what, got, c.want)
+		}
+	}
+}
+
+func TestTheLeaderLearnsThatAFollowersClientHasLeft(t *testing.T) {
+	cluster := startCluster(t, func(string, *config.Config, *Options) {})
+	cluster.nodes[0].answered(201, "PUT", "/kv/v1/s/k", "v") // The cluster is complete.
+	began, left := make(chan struct{}), make(chan struct{})
+	clients := watch.New(watch.Options{})
+	var follower *testNode
+	for _, n := range cluster.nodes {
+		m := n.Member()
+		if !m.Leads(join.GroupSamples) {
+			follower = n
+		}
+		wait := func(ctx *fasthttp.RequestCtx) {
+			defer clients.Conn(ctx.Conn(), func() { close(left) })()
+			close(began)
+			select {
+			case <-left:
+			case <-t.Context().Done():
+			}
+		}
+		handle := (&clustered{Member: m}).lead(join.GroupSamples, wait)
+		n.front.routes.Store(newTable([]door.Route{{Methods: post, Path: "/wait", Needs: door.Read, Runs: door.Here, Handle: handle}}, notFound))
+	}
+	conn, err := net.Dial("tcp", follower.Address())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "POST /wait HTTP/1.1\r\nHost: varve\r\nContent-Length: 2\r\n\r\n{}")
+	for i, event := range []chan struct{}{began, left} {
+		select {
+		case <-event:
+			conn.Close()
+		case <-time.After(time.Minute):
+			t.Fatal("the leader's handler ", []string{"has not begun", "goes on"}[i])
+		}
+	}
+}
