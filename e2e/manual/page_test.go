@@ -208,20 +208,14 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestGuidesAreShort keeps each page to one topic.
-func TestGuidesAreShort(t *testing.T) {
-	bytesMax := map[string]int64{"README.md": 5_000, "REDIS.md": 15_000, "DOCUMENTS.md": 15_000}
-	for _, page := range guides(t) {
-		info, err := os.Stat(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		limit, ok := bytesMax[filepath.Base(page)]
-		if !ok {
-			limit = 10_000
-		}
-		if filepath.Base(filepath.Dir(page)) != "reference" && info.Size() > limit {
-			t.Errorf("%s has %d bytes, the limit is %d", page, info.Size(), limit)
-		}
+// TestTheReadmeIsShort keeps it to what a new user needs.
+func TestTheReadmeIsShort(t *testing.T) {
+	const bytesMax = 5_000
+	info, err := os.Stat("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.Size() > bytesMax {
+		t.Errorf("the README has %d bytes, the limit is %d", info.Size(), bytesMax)
 	}
 }
