@@ -25,6 +25,8 @@ type Decoder struct {
 	names   names
 	json    transcoder
 
+	followed *Options // the last result of Options.Current
+
 	dst     *series.Batch
 	budget  int // bytes that the request may still take
 	request uint64
@@ -66,7 +68,7 @@ type scope struct {
 // NewDecoder returns a Decoder.
 func NewDecoder(o Options) *Decoder {
 	o = o.withDefaults()
-	return &Decoder{options: o, escape: o.Strategy.ShouldEscape(), names: newNames(o.Strategy)}
+	return &Decoder{options: o, escape: o.Strategy.ShouldEscape(), names: newNames(o)}
 }
 
 // MemoryBytes returns about how much memory d keeps for reuse.
@@ -105,6 +107,7 @@ func (d *Decoder) charge(n int) error {
 // which should be empty. Data points that cannot be stored are counted in
 // dst.Refused.
 func (d *Decoder) Decode(dst *series.Batch, body []byte) error {
+	d.follow()
 	d.dst, d.rejected, d.accepted = dst, 0, d.accepted[:0]
 	d.budget = min(d.options.MemoryBytesMax, growthFixed+growth*len(body)+d.ExtraBytes)
 	d.request++

@@ -47,13 +47,14 @@ type metric struct {
 	layout layout  // of its last usual point
 }
 
-func newNames(strategy otlptranslator.TranslationStrategyOption) names {
+func newNames(o Options) names {
+	strategy := o.Strategy
 	return names{
 		metricNamer: otlptranslator.NewMetricNamer("", strategy),
 		labelNamer: otlptranslator.LabelNamer{
 			UTF8Allowed:                 !strategy.ShouldEscape(),
-			UnderscoreLabelSanitization: true, //nolint:staticcheck // it is Prometheus's default
-			PreserveMultipleUnderscores: true,
+			UnderscoreLabelSanitization: !o.KeepLeadingUnderscore, //nolint:staticcheck // it is Prometheus's default
+			PreserveMultipleUnderscores: !o.CollapseUnderscores,
 		},
 		unitNamer: otlptranslator.UnitNamer{UTF8Allowed: !strategy.ShouldEscape()},
 		labels:    map[string]name{},

@@ -18,6 +18,9 @@ type Options struct {
 
 	// Strategy says how names are made; default UnderscoreEscapingWithSuffixes.
 	Strategy otlptranslator.TranslationStrategyOption
+	// KeepLeadingUnderscore leaves a label such as _a as it is, where it would become key_a.
+	// CollapseUnderscores makes one underscore of several in a label's name.
+	KeepLeadingUnderscore, CollapseUnderscores bool
 	// Promote lists the resource attributes that become labels of every series of
 	// the resource; PromoteAll takes all but those in Ignore.
 	Promote    []string
@@ -43,6 +46,10 @@ type Options struct {
 
 	// Deltas adds up what senders send as differences; nil refuses it.
 	Deltas *Deltas
+
+	// Current, if set, is asked before each request. Its result replaces all options but
+	// LabelRules, MemoryBytesMax and Deltas. It returns the same pointer until they change.
+	Current func() *Options
 }
 
 func (o Options) withDefaults() Options {

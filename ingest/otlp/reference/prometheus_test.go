@@ -75,7 +75,7 @@ func prometheus(m pmetric.Metrics, o otlp.Options) []string {
 		}),
 		KeepIdentifyingResourceAttributes: o.KeepIdentifying, ConvertHistogramsToNHCB: o.CustomBuckets,
 		PromoteScopeMetadata: o.ScopeLabels, EnableTypeAndUnitLabels: o.TypeAndUnitLabels, DisableTargetInfo: o.NoTargetInfo,
-		LabelNameUnderscoreSanitization: true, LabelNamePreserveMultipleUnderscores: true,
+		LabelNameUnderscoreSanitization: !o.KeepLeadingUnderscore, LabelNamePreserveMultipleUnderscores: !o.CollapseUnderscores,
 	})
 	return inOrder(append(r.lines, r.metadata...))
 }
@@ -98,16 +98,21 @@ var settings = map[string]otlp.Options{
 	"without suffixes": {Strategy: otlptranslator.UnderscoreEscapingWithoutSuffixes, PromoteAll: true, Ignore: []string{"host.name"}},
 	"no translation":   {Strategy: otlptranslator.NoTranslation, ScopeLabels: true, KeepIdentifying: true},
 	"all labels":       {PromoteAll: true, ScopeLabels: true, TypeAndUnitLabels: true, CustomBuckets: true},
+	"leading":          {KeepLeadingUnderscore: true, PromoteAll: true, ScopeLabels: true},
+	"collapsed":        {CollapseUnderscores: true, PromoteAll: true, ScopeLabels: true},
 	"no target":        {NoTargetInfo: true, TypeAndUnitLabels: true, Strategy: otlptranslator.NoTranslation},
 }
 
 func TestAsPrometheus(t *testing.T) {
 	const seed = 7
 	t.Logf("seed %d", seed)
+	var current *otlp.Options // One decoder follows all settings, as through reloads.
+	following := otlp.NewDecoder(otlp.Options{Current: func() *otlp.Options { return current }})
 	for name, o := range settings {
 		t.Run(name, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			d := otlp.NewDecoder(o)
+			current = &o
 			points := 0
 			for range 100 {
 				m := randomMetrics(r)
@@ -122,7 +127,7 @@ func TestAsPrometheus(t *testing.T) {
 				}
 				want := prometheus(m, o)
 				for kind, decode := range map[string]func(*series.Batch) error{
-					"protobuf": func(b *series.Batch) error { return d.Decode(b, body) },
+					"protobuf": func(b *series.Batch) error { return following.Decode(b, body) },
 					"JSON":     func(b *series.Batch) error { return d.DecodeJSON(b, inJSON) },
 				} {
 					var b series.Batch
@@ -150,13 +155,13 @@ func randomMetrics(r *rand.Rand) pmetric.Metrics {
 	m := pmetric.NewMetrics()
 	for range 1 + r.IntN(2) {
 		rm := m.ResourceMetrics().AppendEmpty()
-		randomAttributes(r, rm.Resource().Attributes(), "service.name", "service.namespace", "service.instance.id", "host.name", "os type", "job", "a.b", "a_b")
+		randomAttributes(r, rm.Resource().Attributes(), "service.name", "service.namespace", "service.instance.id", "host.name", "os type", "job", "a.b", "a_b", "_c", "a..b")
 		for range 1 + r.IntN(2) {
 			sm := rm.ScopeMetrics().AppendEmpty()
 			sm.SetSchemaUrl(pick(r, "", "https://schema"))
 			sm.Scope().SetName(pick(r, "", "lib"))
 			sm.Scope().SetVersion(pick(r, "", "v1"))
-			randomAttributes(r, sm.Scope().Attributes(), "x.y", "a.b")
+			randomAttributes(r, sm.Scope().Attributes(), "x.y", "a.b", "_z")
 			for range 1 + r.IntN(4) {
 				randomMetric(r, sm.Metrics().AppendEmpty())
 			}
