@@ -67,6 +67,8 @@ type conn struct {
 	client   *resp.Client
 	last     []byte        // the reply that receive has read
 	stream   *bufio.Reader // replaces client from SYNC or PSYNC on
+
+	expiryCommand string // empty until fetch has chosen it
 }
 
 func (s Server) dial(ctx context.Context) (*conn, error) {

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -25,15 +26,21 @@ type fetched struct {
 	payload []byte // nil for an absent key
 	expires int64
 	offset  int64 // of that moment in the replication stream
+	replica bool  // the source is one
 	refusal error
 }
 
 // fetch reads each key in a transaction of its own, since a cluster allows no other.
 func (c *conn) fetch(keys []key, withOffset bool) ([]fetched, error) {
+	if c.expiryCommand == "" {
+		if err := c.chooseExpiryCommand(); err != nil {
+			return nil, err
+		}
+	}
 	var requests []byte
 	var commands [][]string
 	for _, k := range keys {
-		commands = [][]string{{"SELECT", strconv.Itoa(k.database)}, {"MULTI"}, {"TIME"}, {"PTTL", k.name}, {"DUMP", k.name}}
+		commands = [][]string{{"SELECT", strconv.Itoa(k.database)}, {"MULTI"}, {"TIME"}, {c.expiryCommand, k.name}, {"DUMP", k.name}}
 		if withOffset {
 			commands = append(commands, []string{"ROLE"})
 		}
@@ -56,14 +63,30 @@ func (c *conn) fetch(keys []key, withOffset bool) ([]fetched, error) {
 			}
 			f.refusal = cmp.Or(f.refusal, err)
 		}
-		if left := reply.number(2); left >= 0 {
-			f.expires = reply.millis() + left
+		f.expires = max(reply.number(2), 0)
+		if c.expiryCommand == "PTTL" && reply.number(2) >= 0 {
+			f.expires += reply.millis()
 		}
 		f.payload = bytes.Clone(reply.text(3))
 		f.offset = offsetInRole(reply[min(4, len(reply)):])
+		f.replica = string(reply.text(4)) == "slave"
 		all = append(all, f)
 	}
 	return all, nil
+}
+
+// chooseExpiryCommand prefers PEXPIRETIME, since TIME and PTTL may read the clock in different milliseconds.
+func (c *conn) chooseExpiryCommand() error {
+	_, err := c.do("PEXPIRETIME", "")
+	switch {
+	case err != nil && !refused(err):
+		return err
+	case err == nil || strings.HasPrefix(err.Error(), "MOVED"):
+		c.expiryCommand = "PEXPIRETIME"
+	default:
+		c.expiryCommand = "PTTL"
+	}
+	return nil
 }
 
 // offsetInRole reads the reply of ROLE.
@@ -81,7 +104,10 @@ func (m *importer) copyFetched(ctx context.Context, f fetched, again bool) error
 	case f.refusal != nil:
 		m.loseKey(f.key, "the source refused to give the key: "+f.refusal.Error())
 	case f.payload == nil && again:
-		m.doubts.reset(f.key, 0)
+		if f.replica {
+			k.expires = hidden
+		}
+		m.doubts.reset(f.key, k.expires)
 		m.target.use(f.key.database)
 		k.unlink()
 	case f.payload == nil:

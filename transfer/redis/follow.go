@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -47,9 +48,16 @@ type follower struct {
 	input         []byte // received and not yet replayed
 	replay        replay
 
-	goal   int64 // the source's offset when it was last asked
-	inStep bool  // it was, once
+	goal   int64  // the source's offset when it was last asked
+	inStep bool   // it was, once
+	marks  []mark // of the last lateAfter, oldest first
 	ending ending
+}
+
+// mark says that the source ran the commands behind an offset after a time.
+type mark struct {
+	at     time.Time
+	offset int64
 }
 
 // ending is step 4.
@@ -197,6 +205,7 @@ func (f *follower) acknowledge() error {
 }
 
 func (f *follower) exchangeOffsets() error {
+	asked := f.View.Now()
 	role, err := f.control.do("ROLE")
 	if err != nil {
 		return linkError(err)
@@ -205,7 +214,18 @@ func (f *follower) exchangeOffsets() error {
 		return linkError(errors.New("it has lost its own master"))
 	}
 	f.goal = offsetInRole(role)
+	f.marks = append(f.marks, mark{asked, f.goal})
 	return f.acknowledge()
+}
+
+// lateUntil returns the offset up to which commands may be older than lateAfter.
+func (f *follower) lateUntil() int64 {
+	now := f.View.Now()
+	f.marks = slices.DeleteFunc(f.marks, func(m mark) bool { return now.Sub(m.at) > lateAfter })
+	if len(f.marks) == 0 {
+		return math.MaxInt64
+	}
+	return f.marks[0].offset
 }
 
 func (f *follower) hasAll(offset int64) bool {

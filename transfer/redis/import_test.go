@@ -158,17 +158,17 @@ func TestParseServer(t *testing.T) {
 // The commands of each script run at the time 100.
 func TestLateCommandsRaiseDoubts(t *testing.T) {
 	for script, want := range map[string]int{
-		"set a 1 pxat 200;incr a":                               0,
-		"set a 1 pxat 50;del a;incr a":                          0,
-		"set a 1 pxat 50;set a 2;incr a":                        0,
-		"set a 1 pxat 50;persist a":                             1,
-		"pexpireat a 50;rpush a x;lmove a b left left":          2,
-		"msetex 2 a 1 b 2 pxat 50;append b x":                   1,
-		"pexpireat a 200;move a 1":                              2,
-		"pexpireat a 50;swapdb 0 1;incr a":                      0,
-		"hpexpireat h 50 fields 1 f;hset h g 1;hdel h f":        0,
-		"hsetex h pxat 50 fields 1 f v;hpersist h fields 1 f":   1,
-		"restore a 50 payload absttl;xgroup setid a g 1;incr b": 1,
+		"set a 1 pxat 200;incr a":                             0,
+		"set a 1 pxat 50;del a;incr a":                        0,
+		"set a 1 pxat 50;set a 2;incr a":                      0,
+		"set a 1 pxat 50;persist a":                           1,
+		"pexpireat a 50;rpush a x;lmove a b left left":        2,
+		"msetex 2 a 1 b 2 pxat 50;append b x":                 1,
+		"pexpireat a 200;move a 1":                            2,
+		"pexpireat a 50;swapdb 0 1;incr a":                    0,
+		"hpexpireat h 50 fields 1 f;hset h g 1;hdel h f":      0,
+		"hsetex h pxat 50 fields 1 f v;hpersist h fields 1 f": 1,
+		"pexpireat a 50;xgroup setid a g 1;incr b":            1,
 	} {
 		f := follower{importer: &importer{target: &target{databases: 2}, doubts: newDoubts(2)}}
 		for text := range bytes.SplitSeq([]byte(script), []byte(";")) {

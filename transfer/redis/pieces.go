@@ -130,9 +130,10 @@ func (m *importer) loseKey(k key, reason string) {
 }
 
 func (k *keyCopy) expire() {
-	if k.again {
+	if k.again || k.Replace && k.doubts != nil { // later commands must not meet the target's own value
 		k.unlink()
-	} else {
+	}
+	if !k.again {
 		k.report.Expired++
 	}
 }

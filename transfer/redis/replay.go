@@ -6,9 +6,16 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/model/memory"
+)
+
+// lateAfter is the lag from which a lifetime that arrives as a duration is copied instead.
+const (
+	lateAfter    = 2 * time.Second
+	durationNote = "the source sends lifetimes as durations, as Redis before 7 does, so a key may live up to 2 s longer"
 )
 
 // replay is what a follower knows of the replication stream.
@@ -43,7 +50,7 @@ func (f *follower) replayInput(ctx context.Context) error {
 		}
 		f.input = f.input[size:]
 		offset := f.received - int64(len(f.input))
-		if err := f.take(&command{name: string(bytes.ToLower(args[0])), args: args, database: p.database}, offset); err != nil {
+		if err := f.take(&command{name: string(bytes.ToLower(args[0])), args: args, database: p.database, offset: offset}); err != nil {
 			return err
 		}
 		if !p.inTransaction {
@@ -72,7 +79,7 @@ func (f *follower) applyRepairs(ctx context.Context) error {
 	return nil
 }
 
-func (f *follower) take(c *command, offset int64) error {
+func (f *follower) take(c *command) error {
 	p := &f.replay
 	switch c.name {
 	case "ping":
@@ -91,7 +98,7 @@ func (f *follower) take(c *command, offset int64) error {
 		if p.shared && (c.name == "flushall" || c.name == "flushdb" || c.name == "swapdb") {
 			return fmt.Errorf("the source ran %s, which would also hit keys that the target has from elsewhere", strings.ToUpper(c.name))
 		}
-		p.lastWrite = offset
+		p.lastWrite = c.offset
 		f.admit(c)
 	}
 	return f.target.flushIfFull()
@@ -150,6 +157,7 @@ func (f *follower) settle() error {
 	if err := f.target.flush(); err != nil {
 		return err
 	}
+	late := f.lateUntil()
 	for p := &f.replay; len(p.unjudged) > 0; p.unjudged = p.unjudged[1:] {
 		c := p.unjudged[0]
 		keys, err := f.keysOf(c)
@@ -164,9 +172,45 @@ func (f *follower) settle() error {
 				f.warn(fmt.Sprintf("the target refused %.32s, so its keys are copied again: %s", strings.ToUpper(c.name), reason))
 			}
 		}
+		if c.refusal == nil {
+			c.uncertain = f.isUncertain(c, late)
+		}
 		f.doubts.judge(c, keys, p.sentAfter, f.target.now)
 	}
-	return nil
+	return f.checkHashes()
+}
+
+// isUncertain finds the commands of old servers whose result depends on when they run.
+func (f *follower) isUncertain(c *command, lateUntil int64) bool {
+	switch {
+	case c.runsScript():
+		f.warn("the source sends scripts instead of their writes: the keys that a script declares are copied again, " +
+			"but other keys that it writes may differ")
+		return true
+	case c.setsDuration():
+		f.warn(durationNote)
+		return c.offset <= lateUntil
+	}
+	return false
+}
+
+// checkHashes doubts the unchecked hashes whose expiry time at the target is not the source's.
+func (f *follower) checkHashes() error {
+	d, t := f.doubts, f.target
+	if len(d.unchecked) == 0 {
+		return nil
+	}
+	for k := range d.unchecked {
+		t.use(k.database)
+		t.queue(func(error) {
+			if reply, _ := resp.Scalars(t.conn.last); scalars(reply).number(0) != d.expiry(k) {
+				d.doubt([]key{k})
+			}
+		}, []byte("PEXPIRETIME"), []byte(k.name))
+		_ = t.flushIfFull() // the last flush returns the error
+	}
+	clear(d.unchecked)
+	return t.flush()
 }
 
 // keysOf asks the source about a command that Varve does not know.
@@ -176,7 +220,7 @@ func (f *follower) keysOf(c *command) (keys []key, err error) {
 	if known != nil {
 		names = known.Keys(nil, c.args)
 	}
-	if len(names) == 0 && c.refusal != nil {
+	if len(names) == 0 && (c.refusal != nil || c.runsScript()) {
 		question := append([][]byte{[]byte("COMMAND"), []byte("GETKEYS")}, c.args...)
 		if _, err = f.control.Write(resp.AppendRequest(nil, question...)); err == nil {
 			names, err = f.control.receive()
