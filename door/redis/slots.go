@@ -225,19 +225,32 @@ func (c *session) admitKeys(cmd *command, args [][]byte) (refusal string) {
 	return refusal
 }
 
-// sortRefusal refuses patterns, which name keys of any slot.
+// sortRefusal refuses patterns that may name keys outside the slot of the sorted key.
 func sortRefusal(args [][]byte) string {
+	const denied = " option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+	slot := placement.KeySlot(args[1])
 	for i := 2; i+1 < len(args); i++ {
-		switch {
-		case is(args[i], "get"):
-			return "ERR GET option of SORT denied in Cluster mode."
-		case is(args[i], "by") && bytes.IndexByte(args[i+1], '*') >= 0:
-			return "ERR BY option of SORT denied in Cluster mode."
-		case is(args[i], "by"), is(args[i], "store"):
+		switch pattern := args[i+1]; {
+		case is(args[i], "get") && string(pattern) != "#" && !staysInSlot(pattern, slot):
+			return "ERR GET" + denied
+		case is(args[i], "by") && bytes.IndexByte(pattern, '*') >= 0 && !staysInSlot(pattern, slot):
+			return "ERR BY" + denied
+		case is(args[i], "get"), is(args[i], "by"), is(args[i], "store"):
 			i++
 		}
 	}
 	return ""
+}
+
+// staysInSlot reports whether all keys of a pattern are in a slot. A hash tag has to end before the first wildcard.
+func staysInSlot(pattern []byte, slot placement.Slot) bool {
+	if wildcard := bytes.IndexAny(pattern, `*?[\`); wildcard >= 0 {
+		pattern = pattern[:wildcard]
+		if _, tag, _ := bytes.Cut(pattern, []byte("{")); bytes.IndexByte(tag, '}') <= 0 {
+			return false
+		}
+	}
+	return placement.KeySlot(pattern) == slot
 }
 
 // flushRefusal keeps a flush from the keys of a move: this shard may have the only copy of some.
