@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -39,6 +40,8 @@ const (
 	taken      verdict = iota
 	again              // Nothing of it was stored, and it is sent again.
 	unsure             // It may have been stored, and is sent again.
+	limited            // The receiver has a limit on the rate.
+	standby            // The receiver has elected another replica of the sender's HA pair.
 	disordered         // It has a sample that is out of order, duplicate or too old.
 	tooLarge
 	refused
@@ -49,12 +52,31 @@ type outcome struct {
 	verdict verdict
 	err     error
 	wait    time.Duration // by Retry-After
-	// written is what a receiver of remote write 2.0 says that it has stored.
-	written [kinds]uint64
+	status  int
+	// written is what a receiver of remote write 2.0 says that it has stored, if confirmed is set.
+	written   [kinds]uint64
+	confirmed bool
+	// keeps says that the receiver is of a kind that stores the valid samples of a refused request.
+	keeps bool
+	// A request is disordered because it is aged, or overtaken by newer samples, or else has other values than the stored ones.
+	aged, overtaken bool
 }
 
-// disorder matches how Prometheus, Mimir, Cortex, Thanos and Varve refuse a sample for its time.
-var disorder = regexp.MustCompile(`(?i)out.of.(order|bounds)|duplicate.sample|duplicate.timestamp|too.old|too.far`)
+// repeats reports whether the request is sent again.
+func (o *outcome) repeats() bool { return o.verdict == again || o.verdict == unsure }
+
+// These match how Prometheus, Mimir, Cortex, Thanos and Varve refuse a sample for its time.
+var (
+	agedText      = regexp.MustCompile(`(?i)out.of.bounds|too.old|too.far`)
+	overtakenText = regexp.MustCompile(`(?i)out.of.order`)
+	duplicateText = regexp.MustCompile(`(?i)duplicate.(sample|timestamp)`)
+)
+
+// seriesText matches a series that a refusal quotes. Its name may be prometheus_tsdb_too_old_samples_total.
+var seriesText = regexp.MustCompile(`\S*\{[^}\n]*`)
+
+// keepsText matches the refusals of Mimir, Cortex and Varve, which store the rest of the request. So does Thanos, which responds 409.
+var keepsText = regexp.MustCompile(`err-mimir-|timestamp (is )?too old|series=\{|^refused \d`)
 
 // notTLS matches how Go, nginx and Apache refuse plain HTTP at a port of TLS, with the status 400.
 var notTLS = regexp.MustCompile(`HTTP request (to an|was sent to) HTTPS|plain HTTP to an SSL`)
@@ -125,6 +147,9 @@ func (c *client) post(ctx context.Context, tenant series.TenantID, body []byte, 
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%s did not respond within remote_timeout (%s)", withoutSecrets(c.url()), c.config.RemoteTimeout)
 	}
+	if failed := new(net.OpError); errors.As(err, &failed) && failed.Op == "dial" {
+		return outcome{verdict: again, err: err}
+	}
 	if err != nil {
 		return outcome{verdict: unsure, err: err}
 	}
@@ -156,11 +181,11 @@ func (c *client) setHeaders(h http.Header, tenant series.TenantID, attempt int) 
 
 // judge retries what a wrong address, a wrong protocol or an expired login causes: no sample is at fault.
 func (c *client) judge(response *http.Response, text []byte) (o outcome) {
-	confirmed := false
+	o.status = response.StatusCode
 	for k, name := range writtenHeaders {
 		if value := response.Header.Get(name); value != "" && c.second() {
 			o.written[k], _ = strconv.ParseUint(value, 10, 64)
-			confirmed = true
+			o.confirmed = true
 		}
 	}
 	code := response.StatusCode
@@ -168,9 +193,9 @@ func (c *client) judge(response *http.Response, text []byte) (o outcome) {
 	case response.Request != nil && response.Request.Method != http.MethodPost:
 		to := withoutSecrets(response.Request.URL)
 		return outcome{verdict: again, err: fmt.Errorf("the url redirects to %s, which drops the samples", to)}
-	case code/100 == 2 && !confirmed && strings.HasPrefix(http.DetectContentType(text), "text/html"):
+	case code/100 == 2 && !o.confirmed && strings.HasPrefix(http.DetectContentType(text), "text/html"):
 		return outcome{verdict: again, err: fmt.Errorf("the url responds %s with an HTML page, so it is no receiver", response.Status)}
-	case code/100 == 2 && c.second() && !confirmed:
+	case code/100 == 2 && c.second() && !o.confirmed:
 		return outcome{verdict: again, err: errors.New("the receiver did not confirm remote write 2.0: remove protobuf_message")}
 	case code/100 == 2:
 		return o
@@ -184,10 +209,10 @@ func (c *client) judge(response *http.Response, text []byte) (o outcome) {
 		o.err = fmt.Errorf("the login was refused: %w", o.err)
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnsupportedMediaType, http.StatusRequestTimeout:
 		o.verdict = again
+	case http.StatusServiceUnavailable: // If it has stored them all the same, a refusal of the next try leaves a needless gap.
+		o.verdict = again
 	case http.StatusTooManyRequests:
-		if o.verdict = refused; c.config.QueueConfig.RetryOnRateLimit {
-			o.verdict = again
-		}
+		o.verdict = limited
 	case http.StatusRequestEntityTooLarge:
 		o.verdict = tooLarge
 	default:
@@ -196,11 +221,24 @@ func (c *client) judge(response *http.Response, text []byte) (o outcome) {
 		} else if notTLS.Match(text) {
 			o.verdict = again
 			o.err = fmt.Errorf("the url has to begin with https://: %w", o.err)
-		} else if code == http.StatusConflict || disorder.Match(text) {
-			o.verdict = disordered
+		} else {
+			o.readRefusal(text)
 		}
 	}
 	return o
+}
+
+// readRefusal notes what the status and the text of a refusal tell.
+func (o *outcome) readRefusal(text []byte) {
+	conflict := o.status == http.StatusConflict
+	o.keeps = conflict || keepsText.Match(text) || o.written != [kinds]uint64{}
+	text = seriesText.ReplaceAll(text, nil)
+	duplicate := duplicateText.Match(text)
+	o.aged = agedText.Match(text)
+	o.overtaken = !o.aged && !duplicate && (conflict || overtakenText.Match(text))
+	if o.aged || o.overtaken || duplicate {
+		o.verdict = disordered
+	}
 }
 
 func retryAfter(header string, now time.Time) time.Duration {

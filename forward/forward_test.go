@@ -40,7 +40,6 @@ func TestWhatIsSent(t *testing.T) {
 			for tenant := range series.TenantID(3) {
 				b := series.Batch{Metadata: []series.Metadata{{Metric: "hits", Type: model.MetricTypeCounter, Help: "Hits."}}}
 				b.AddSeries(labels.FromStrings("__name__", "hits_total", "own", "inner"))
-				b.AddSample(now-1, 0, 1)
 				b.AddSample(now+1, now-6, minusZero)
 				b.AddEncodedExemplar(now+1, 2.5, series.AppendLabels(nil, labels.FromStrings("trace", "t1")))
 				b.AddSeries(labels.FromStrings("__name__", "secret"))
@@ -51,7 +50,7 @@ func TestWhatIsSent(t *testing.T) {
 			}
 			time.Sleep(time.Minute + settled)
 			want := samples{}
-			dropped := uint64(6)
+			dropped := uint64(4)
 			for _, tenant := range []string{"", "team-a"} {
 				want[tenant+`{__name__="hits_total", copy="x", own="inner", site="x"}`] = []forwardtest.Sample{{Time: now + 1, Bits: 1 << 63}}
 				if protocol == protocol2 {
@@ -67,7 +66,7 @@ func TestWhatIsSent(t *testing.T) {
 			}
 			families, err := n.registry.Gather()
 			n.must(err)
-			n.contains(families, "prometheus_remote_storage_samples_total", "before_first_configuration")
+			n.contains(families, "prometheus_remote_storage_samples_total", "dropped_series")
 		})
 	}
 }
@@ -116,6 +115,7 @@ func TestResponses(t *testing.T) {
 				n.contains(s.Problems, c.shown)
 				if c.lost {
 					clear(want)
+					n.contains(s.Problems, "lacks samples written from 2000-01-01T00:00:00Z to 2000-01-01T00:00:00Z (up to 2, ")
 				} else if s.State != StateFailing || s.Delay != 30 || s.QueuedBytes == 0 {
 					t.Errorf("%+v", s)
 				}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -115,8 +116,9 @@ type Forwarder struct {
 	options    Options
 	log        Log
 	rows       kv.Store
-	holding    holding    // see hold.go
-	abstention abstention // see watch.go
+	holding    holding      // see hold.go
+	abstention abstention   // see watch.go
+	history    atomic.Int64 // see history.go
 
 	mu           sync.Mutex
 	settings     *Settings               // replaced, never changed

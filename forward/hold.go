@@ -35,6 +35,10 @@ const (
 	causeRow      = "the stored state of the destination was damaged"
 	causeRemoved  = "the destination was removed from the configuration"
 	causeDamage   = "records of the log are damaged"
+	causeSeveral  = "several gaps lie in this time"
+	causeHistory  = "their timestamps lie over two hours before the destination was first configured"
+	causeAge      = "they grew older than sample_age_limit"
+	causeRepeat   = "the destination refused a repeated request, and did not show that it has them"
 )
 
 // holding is what this node has given up of the queues.
@@ -52,17 +56,19 @@ type trend struct {
 	bytes  uint64 // the lowest size while it is spared, and else the last one
 	at     int64  // when it had that size
 	cursor wal.Place
-	gap    Gap // the last one
+	gap    Gap // the last one that has shortened the queue
 }
 
 // next returns the trend after a look at a queue. One that shrinks by a gap is not drained.
 func (t trend) next(r row, bytes, bound uint64, now int64) trend {
 	n := trend{bytes: bytes, at: now, cursor: r.Cursor}
-	if len(r.Gaps) > 0 {
-		n.gap = r.Gaps[len(r.Gaps)-1]
+	for _, g := range r.Gaps {
+		if g.Samples == 0 && g.Cause != causeSeveral {
+			n.gap = g
+		}
 	}
 	switch {
-	case t.at == 0, bytes > bound && bytes < t.bytes && n.cursor != t.cursor && n.gap == t.gap:
+	case t.at == 0, bytes > bound && bytes < t.bytes && n.cursor != t.cursor && (n.gap == t.gap || n.gap == Gap{}):
 		n.spared = true
 	case t.spared && now-t.at < sparedFor.Milliseconds():
 		return t

@@ -17,12 +17,16 @@ const (
 	droppedAsHistogram
 	droppedAsHistory
 	droppedByDamage
+	droppedAsRewritten
+	droppedAsStandby
+	droppedAsLone
 	reasons
 )
 
 // reasonNames are the values of the label reason. The first three are Prometheus's.
 var reasonNames = [reasons]string{
 	"dropped_series", "too_old", "nhcb_in_rw1_not_supported", "send_native_histograms_off", "before_first_configuration", "damaged",
+	"repeated_write", "ha_standby", "no_sample",
 }
 
 // byKind counts samples, histograms and exemplars.
@@ -39,6 +43,7 @@ type counts struct {
 	sent, failed, retried           byKind
 	dropped                         [kinds][reasons]atomic.Uint64
 	bytes, metadata, metadataFailed atomic.Uint64
+	unconfirmed                     atomic.Uint64 // those failed samples and histograms that the receiver may have
 	lanes                           atomic.Int64
 	seconds                         prometheus.Histogram
 }
@@ -57,7 +62,13 @@ func (c *counts) drop(n *[kinds][reasons]uint64) {
 	}
 }
 
-func (c *counts) totals() (sent, refused, dropped uint64) {
+// droppedAs counts samples and histograms.
+func (c *counts) droppedAs(why reason) uint64 {
+	return c.dropped[kindFloat][why].Load() + c.dropped[kindHistogram][why].Load()
+}
+
+func (c *counts) totals() (sent, refused, unconfirmed, dropped uint64) {
+	unconfirmed = c.unconfirmed.Load() // first, because it grows after failed
 	for k := range kindExemplar {
 		sent += c.sent[k].Load()
 		refused += c.failed[k].Load()
@@ -65,7 +76,7 @@ func (c *counts) totals() (sent, refused, dropped uint64) {
 			dropped += c.dropped[k][why].Load()
 		}
 	}
-	return sent, refused, dropped
+	return sent, refused - unconfirmed, unconfirmed, dropped
 }
 
 // collector exports the destinations that this node sends to. What means the same as in Prometheus has

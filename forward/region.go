@@ -186,7 +186,7 @@ func (t *table) matches(s *known, selector []*labels.Matcher) bool {
 func (s *sender) post(ctx context.Context, items []item, body []byte, digest string, attempt int) outcome {
 	tenant := items[0].series.tenant
 	if s.peer() == "" {
-		return s.client.post(ctx, tenant, body, attempt)
+		return s.round.check(items, s.client.post(ctx, tenant, body, attempt))
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(s.config.RemoteTimeout))
 	defer cancel()
@@ -199,7 +199,7 @@ func (s *sender) post(ctx context.Context, items []item, body []byte, digest str
 	case r.Reason == "":
 		return outcome{}
 	}
-	o := outcome{verdict: refused, err: errors.New(r.Reason), written: s.round.count(items)}
+	o := outcome{verdict: refused, err: errors.New(r.Reason), written: s.round.count(items), confirmed: true}
 	for k, n := range [kinds]uint64{r.Samples, r.Histograms, r.Exemplars} {
 		o.written[k] -= min(o.written[k], n)
 	}

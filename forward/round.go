@@ -31,13 +31,13 @@ type item struct {
 	// exemplar is one more than the index of its first one in round.exemplars; 0: it has none.
 	exemplar uint32
 	kind     kind
+	order    order
 }
 
-type exemplar struct {
-	labels series.Span // in round.bytes
+// logged says when a record was written.
+type logged struct {
+	record uint32
 	time   int64
-	value  float64
-	next   uint32 // as item.exemplar
 }
 
 // round is the stretch of the log that a sender has read and not sent. It lies within one epoch.
@@ -61,7 +61,12 @@ type round struct {
 	histograms []series.Span // encoded, in bytes
 	exemplars  []exemplar
 	bytes      []byte
-	sorted     []item // by lane
+	sorted     []item   // by lane
+	logged     []logged // the records that have items
+
+	// These outlast the round and its epoch.
+	writes  writes
+	waiting waiting
 }
 
 func (r *round) open(s *Settings, d Destination, o *Options, c *counts) {
@@ -78,22 +83,35 @@ func (r *round) reset() {
 	r.histograms = r.histograms[:0]
 	r.exemplars = r.exemplars[:0]
 	r.bytes = r.bytes[:0]
+	r.logged = r.logged[:0]
 	r.oldest = 0
 	r.newest = 0
 }
 
 // rewind puts an empty round behind a row's cursor. References hold within an epoch, so it reads the
-// registrations from the epoch's start.
+// registrations from the epoch's start, and for the order of later items also the samples.
 func (r *round) rewind(log Log, at *row) error {
 	r.reset()
 	r.table.reset()
 	r.read = at.Cursor
 	r.seen = wal.Place{}
 	r.time = at.Time
+	r.writes = writes{}
+	r.waiting = waiting{}
+	counted := r.counts
+	r.counts = new(counts)
+	defer func() {
+		r.counts = counted
+		r.writes.restore(at.Writes)
+	}()
 	return log.Read(wal.Place{Epoch: at.Cursor.Epoch}, at.Cursor, func(e wal.Entry) bool {
 		if r.wanted(e.Record) {
 			_ = r.record.Decode(e.Record) // The reader that passed it has stored the gap.
 			r.table.register(&r.record)
+			if r.destination.peer() == "" && !r.skips(at.Since) {
+				r.addRecord(r.floor(at))
+				r.reset()
+			}
 		}
 		return true
 	})
@@ -128,11 +146,13 @@ func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 		}
 		r.time = max(r.time, loggedAt(r.record.Header))
 		r.table.register(&r.record) // also of a skipped record: later ones use its references
-		since := to.Since
-		if r.destination.peer() != "" {
-			since = math.MinInt64
+		if !skipped {
+			old := r.counts.droppedAs(droppedAsHistory)
+			damaged = !r.addRecord(r.floor(to)) || damaged
+			if r.counts.droppedAs(droppedAsHistory) > old {
+				r.addHistoryGap(to, now)
+			}
 		}
-		damaged = !skipped && !r.addRecord(since) || damaged
 		if r.oldest == 0 && len(r.items) > 0 {
 			r.oldest = min(r.time, now)
 		}
@@ -182,12 +202,17 @@ func (r *round) addRecord(since int64) (whole bool) {
 			ordered = r.add(item{series: s, time: h.Timestamp, value: uint64(len(r.histograms)), kind: kindHistogram}) && ordered
 			r.histograms = append(r.histograms, series.Span{Start: at, End: len(r.bytes)})
 		}
-		if r.destination.config.SendExemplars {
+		if r.destination.config.SendExemplars && row.Exemplars.Len() > 0 {
 			r.addExemplars(s, row.Exemplars, since)
 		}
 	}
 	if !ordered { // A record has its floats before its histograms, and a sender may have had no order.
 		slices.SortStableFunc(r.items[first:], func(a, b item) int { return cmp.Compare(a.time, b.time) })
+	}
+	if items := r.items[first:]; len(items) > 0 && r.destination.peer() == "" {
+		r.logged = append(r.logged, logged{r.table.records, loggedAt(r.record.Header)})
+		r.markOrder(items)
+		r.releaseExemplars(items)
 	}
 	r.counts.drop(&dropped)
 	return whole
@@ -220,40 +245,31 @@ func (r *round) add(it item) (ordered bool) {
 	return ordered
 }
 
-// addExemplars hangs exemplars on the last item of their series in the record: Prometheus refuses a
-// series of remote write 2.0 that has no sample.
-func (r *round) addExemplars(s *known, span series.Span, since int64) {
-	b := &r.record.Batch
-	for i := span.End - 1; i >= span.Start; i-- {
-		x := &b.Exemplars[i]
-		if x.Timestamp < since {
-			continue
-		}
-		if s.record != r.table.records {
-			r.add(item{series: s, time: x.Timestamp, kind: kindExemplar})
-		}
-		it := &r.items[s.last]
-		at := len(r.bytes)
-		r.bytes = append(r.bytes, b.ExemplarLabels(i)...)
-		r.exemplars = append(r.exemplars, exemplar{series.Span{Start: at, End: len(r.bytes)}, x.Timestamp, x.Value, it.exemplar})
-		it.exemplar = uint32(len(r.exemplars))
-	}
-}
-
-// lanes divides the items by tenant, and then by the hash of their labels. Each lane keeps the order of
+// lanes divides the items by their audience, and then by the hash of their labels. Each lane keeps the order of
 // the log. The result depends only on the items and on b.
 func (r *round) lanes(b bounds) [][]item {
 	type share struct{ items, first, lanes int }
-	shares := map[series.TenantID]*share{}
+	// No request mixes these.
+	type audience struct {
+		tenant  series.TenantID
+		replica uint32
+		behind  bool
+	}
+	shares := map[audience]*share{}
 	var order []*share
 	var last *share
-	var lastTenant series.TenantID
+	var lastAudience audience
 	shareOf := func(it *item) *share {
-		if last == nil || it.series.tenant != lastTenant {
-			lastTenant = it.series.tenant
-			if last = shares[lastTenant]; last == nil {
+		a := audience{it.series.tenant, it.series.replica, it.order != inOrder}
+		if !b.Apart {
+			it.order = inOrder
+			a = audience{tenant: a.tenant}
+		}
+		if last == nil || a != lastAudience {
+			lastAudience = a
+			if last = shares[a]; last == nil {
 				last = new(share)
-				shares[lastTenant] = last
+				shares[a] = last
 				order = append(order, last)
 			}
 		}

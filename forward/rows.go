@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -21,12 +22,19 @@ const (
 	causeBytesMax = 160
 )
 
+// lossesApart is the least time between two gaps of one cause that are counted.
+const lossesApart = time.Minute
+
 // row is how far a destination has got. Times are Unix milliseconds.
 type row struct {
 	// Origin is that of the store's history. A row of another one was restored.
 	Origin uint64 `json:"origin,omitempty"`
-	// Since is when the destination was first configured. It gets no older sample.
+	// Since is when the destination was first configured. It gets no older sample of a record from before that.
 	Since int64 `json:"since"`
+	// History is the highest timestamp that a takeover has copied; 0: there was none.
+	History int64 `json:"history,omitempty"`
+	// Writes has the fingerprints of the last records up to the cursor (order.go).
+	Writes []byte `json:"writes,omitempty"`
 	// Cursor is the last entry that needs no sending any more, and Time when the last such record was logged.
 	Cursor wal.Place `json:"cursor"`
 	Time   int64     `json:"time"`
@@ -49,6 +57,8 @@ type bounds struct {
 	End     wal.Place `json:"end"`
 	Lanes   int       `json:"lanes"`   // at most, for each tenant
 	PerSend int       `json:"perSend"` // samples in a request
+	// Apart gives each HA replica, and the items that are not in order, requests of their own.
+	Apart bool `json:"apart,omitempty"`
 }
 
 // mapPassed is how far a destination has got through the maps of shards.
@@ -70,6 +80,22 @@ type Gap struct {
 	To    int64  `json:"to"`
 	Found int64  `json:"found"`
 	Cause string `json:"cause"`
+	// Samples is how many are missing at most, and Oldest and Newest bound their timestamps. All are 0 if
+	// the samples were not read.
+	Samples uint64 `json:"samples,omitempty"`
+	Oldest  int64  `json:"oldest,omitempty"`
+	Newest  int64  `json:"newest,omitempty"`
+}
+
+// join returns the gap that covers both, with the cause of g.
+func (g Gap) join(other Gap) Gap {
+	both := Gap{From: min(g.From, other.From), To: max(g.To, other.To), Found: max(g.Found, other.Found), Cause: g.Cause}
+	if g.Samples > 0 && other.Samples > 0 {
+		both.Samples = g.Samples + other.Samples
+		both.Oldest = min(g.Oldest, other.Oldest)
+		both.Newest = max(g.Newest, other.Newest)
+	}
+	return both
 }
 
 // addGap extends the last gap if the new one touches it. Beyond gapsMax the two oldest become one.
@@ -85,9 +111,28 @@ func (r *row) addGap(g Gap) {
 	} else {
 		gaps = append(gaps, g)
 	}
+	r.setGaps(gaps)
+}
+
+// addLoss adds a gap whose samples are counted. It joins one of the same cause that lies within lossesApart, and
+// becomes the last. It reports whether the gap is a new one, and whether the gaps cover more time than before.
+func (r *row) addLoss(g Gap) (fresh, wider bool) {
+	gaps := slices.Clone(r.Gaps)
+	apart := lossesApart.Milliseconds()
+	at := slices.IndexFunc(gaps, func(old Gap) bool { return old.Cause == g.Cause && old.To+apart >= g.From && g.To+apart >= old.From })
+	wider = at < 0 || g.From < gaps[at].From || g.To > gaps[at].To
+	if at >= 0 {
+		g = g.join(gaps[at])
+		gaps = slices.Delete(gaps, at, at+1)
+	}
+	r.setGaps(append(gaps, g))
+	return at < 0, wider
+}
+
+func (r *row) setGaps(gaps []Gap) {
 	if len(gaps) > gapsMax {
-		gaps[1].From = gaps[0].From
-		gaps[1].Cause = "several gaps lie in this time"
+		gaps[1] = gaps[1].join(gaps[0])
+		gaps[1].Cause = causeSeveral
 		gaps = gaps[1:]
 	}
 	r.Gaps = gaps

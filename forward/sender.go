@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -23,7 +24,7 @@ const (
 	failurePause = time.Second
 	// acknowledgeAfter is how long the end of a round waits to be stored with the next round.
 	acknowledgeAfter = time.Second
-	// redescribeEvery is how often the sender to a region looks for metadata that came after its samples.
+	// redescribeEvery is how often a sender of remote write 2.0 looks for metadata that came after its samples.
 	redescribeEvery = 10 * time.Second
 	// roundItemsMax bounds the memory of a round, whatever the settings say.
 	roundItemsMax = 1 << 20
@@ -37,12 +38,16 @@ type sender struct {
 	events *slog.Logger
 	client *client
 
+	// rowMu guards row, stored and unstored while lanes run.
+	rowMu sync.Mutex
 	// row is ahead of the stored one, whose cursor is at stored.
 	row    row
 	stored wal.Place
 	// unstored is when row got something that has to be stored; 0: it has nothing.
 	unstored int64
 	round    round
+	budget   budget
+	throttle throttle
 	// described is when the metadata was last sent.
 	described int64
 	// mark says that all before the map of a revision lies up to a place.
@@ -55,6 +60,8 @@ type sender struct {
 func newSender(f *Forwarder, settings *Settings, d Destination, state *destination) *sender {
 	s := &sender{Forwarder: f, Destination: d, state: state, events: f.options.Log.With("destination", d.Name), described: f.now()}
 	s.round.open(settings, d, &f.options, &state.counts)
+	s.budget.width = 1
+	s.throttle.turn = make(chan struct{}, 1)
 	return s
 }
 
@@ -77,6 +84,7 @@ func (s *sender) run(ctx context.Context) {
 			break
 		}
 	}
+	s.noteHistory()
 	if s.unstored != 0 && s.options.Cluster == nil { // A member has lost the lead, or its log ends.
 		if err := s.store(); err != nil {
 			s.events.Warn("the last round will be sent again", "error", err)
@@ -103,7 +111,8 @@ func (s *sender) follow(ctx context.Context) (err error) {
 		if _, err := s.fill(stored.End, math.MaxInt); err != nil {
 			return err
 		}
-		if err := s.send(ctx, *stored, true); err != nil {
+		s.budget.grant()
+		if err := s.send(ctx, *stored, true, true); err != nil {
 			return err
 		}
 	}
@@ -204,9 +213,8 @@ func (s *sender) step(ctx context.Context) (busy bool, err error) {
 	}
 	s.markMap()
 	queue := &s.config.QueueConfig
-	most := min(min(queue.MaxShards, roundItemsMax)*min(queue.MaxSamplesPerSend, roundItemsMax), roundItemsMax)
 	looked := s.now()
-	if busy, err = s.fill(s.log.End(), most); err != nil {
+	if busy, err = s.fill(s.log.End(), s.roundItems()); err != nil {
 		return false, err
 	}
 	now := s.now()
@@ -215,12 +223,12 @@ func (s *sender) step(ctx context.Context) (busy bool, err error) {
 	s.state.succeed()
 	whole := !busy
 	if n > 0 && (busy || n >= queue.Capacity || now-s.round.oldest >= time.Duration(queue.BatchSendDeadline).Milliseconds()) {
-		b := bounds{End: s.round.read, Lanes: queue.MaxShards, PerSend: queue.MaxSamplesPerSend}
+		b := bounds{End: s.round.read, Lanes: queue.MaxShards, PerSend: queue.MaxSamplesPerSend, Apart: s.peer() == ""}
 		s.row.Round = &b
 		if err := s.store(); err != nil {
 			return false, err
 		}
-		if err := s.send(ctx, b, false); err != nil {
+		if err := s.send(ctx, b, busy, false); err != nil {
 			return false, err
 		}
 		busy = true
@@ -250,6 +258,7 @@ func (s *sender) fill(end wal.Place, most int) (stopped bool, err error) {
 		if stopped = len(r.items) > 0 && e.Epoch != r.read.Epoch; stopped {
 			return false
 		}
+		s.noteHistory()
 		if stopped = !r.take(e, &s.row, most, s.now()); stopped {
 			return false
 		}
@@ -286,13 +295,17 @@ func (s *sender) touch() {
 	}
 }
 
-// send delivers the round, and moves the cursor behind it.
-func (s *sender) send(ctx context.Context, b bounds, repeated bool) error {
+// send delivers the round, and moves the cursor behind it. Full says that more waits in the log.
+func (s *sender) send(ctx context.Context, b bounds, full, repeated bool) error {
 	s.state.advance(&s.row, s.round.oldest, len(s.round.items))
 	s.state.reach(s.round.oldest - 1)
-	if err := s.deliverRound(ctx, b, repeated); err != nil {
+	lanes := s.round.lanes(b)
+	s.beginRound(lanes, b, full)
+	if err := s.deliverRound(ctx, lanes, b, repeated); err != nil {
 		return err
 	}
+	s.endRound()
+	s.row.Writes = s.round.writes.encode()
 	s.state.noteSent(s.round.newest)
 	s.round.reset()
 	s.row.Round = nil

@@ -37,16 +37,18 @@ type Status struct {
 	// Shard is left to the caller.
 	Shard int    `json:"shard,omitempty"`
 	State string `json:"state"`
-	// Since is the time of the oldest sample that it gets.
+	// Since is when it was first configured.
 	Since int64 `json:"since"`
 	// Delay is how long the oldest unsent sample has waited.
 	Delay       float64 `json:"delaySeconds"`
 	QueuedBytes uint64  `json:"queuedBytes"`
 	BytesMax    uint64  `json:"queueBytesMax"`
 	// These count samples and histograms since the node's start. Dropped ones were not to be sent.
-	Sent    uint64 `json:"sent"`
-	Refused uint64 `json:"refused"`
-	Dropped uint64 `json:"dropped"`
+	// Unconfirmed ones were in a refused request of which the receiver may have kept a part.
+	Sent        uint64 `json:"sent"`
+	Refused     uint64 `json:"refused"`
+	Unconfirmed uint64 `json:"unconfirmed"`
+	Dropped     uint64 `json:"dropped"`
 	// LastError is why it was last held up, and LastRefusal why the receiver last refused samples for good.
 	LastError   *Event `json:"lastError,omitempty"`
 	LastRefusal *Event `json:"lastRefusal,omitempty"`
@@ -121,6 +123,13 @@ func (d *destination) succeed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failing = 0
+}
+
+// failedFor returns how long the destination has been failing.
+func (d *destination) failedFor(now int64) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Duration(now-cmp.Or(d.failing, now)) * time.Millisecond
 }
 
 // fail and refuse report whether the log should get the error.
@@ -207,7 +216,7 @@ func (d *destination) describe(s *Status, log Log, now int64) bool {
 	s.pending = d.pending
 	s.newest = cmp.Or(d.newest, d.row.Time)
 	s.known = max(d.grown, s.newest)
-	s.Sent, s.Refused, s.Dropped = d.counts.totals()
+	s.Sent, s.Refused, s.Unconfirmed, s.Dropped = d.counts.totals()
 	s.Problems = s.problems(d.failing, now)
 	return d.active
 }
@@ -221,7 +230,12 @@ func (s *Status) problems(failing, now int64) []string {
 		add("fails since %s: %s", timeText(failing), s.LastError.Text)
 	}
 	if n := len(s.Gaps); n > 0 && now-s.Gaps[n-1].Found < gapShown.Milliseconds() && s.Region == "" { // A region closes its gaps.
-		add("lacks samples written from %s to %s: %s", timeText(s.Gaps[n-1].From), timeText(s.Gaps[n-1].To), s.Gaps[n-1].Cause)
+		g := s.Gaps[n-1]
+		counted := ""
+		if g.Samples > 0 {
+			counted = fmt.Sprintf(" (up to %d, with timestamps from %s to %s)", g.Samples, timeText(g.Oldest), timeText(g.Newest))
+		}
+		add("lacks samples written from %s to %s%s: %s", timeText(g.From), timeText(g.To), counted, g.Cause)
 	}
 	if s.QueuedBytes > s.BytesMax/5*4 {
 		add("has filled %d %% of forward.max-queue-bytes", s.QueuedBytes*100/max(s.BytesMax, 1))

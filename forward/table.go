@@ -2,6 +2,7 @@ package forward
 
 import (
 	"encoding/binary"
+	"math"
 	"strings"
 
 	"github.com/prometheus/common/model"
@@ -21,6 +22,12 @@ const (
 	word       = 4
 )
 
+// Mimir and Cortex judge a request by these labels of its first series, and discard that of a standby whole.
+const (
+	clusterLabel = "cluster"
+	replicaLabel = "__replica__"
+)
+
 // known is a series of the epoch, after external labels and relabelling.
 type known struct {
 	// The labels lie in table.chunks. For remote write 1.0 they are the fields of a TimeSeries. For 2.0
@@ -28,6 +35,10 @@ type known struct {
 	chunk, at, size uint32
 	hash            uint32
 	tenant          series.TenantID
+	// replica numbers the sender of an HA pair that its labels name; 0: they name none.
+	replica uint32
+	// newest is the highest timestamp of its items.
+	newest int64
 	// record is the last one with an item of the series, and last that item's index.
 	record, last        uint32
 	registered, dropped bool
@@ -43,6 +54,8 @@ type table struct {
 	pages   []*[index.PageRefs]known
 	chunks  [][]byte
 	records uint32 // that were registered; it never falls
+	// replicas has the numbers of known.replica, by the values of clusterLabel and replicaLabel.
+	replicas map[[2]string]uint32
 
 	symbols      []string
 	numbers      map[string]uint32
@@ -76,6 +89,7 @@ func (t *table) open(s *Settings, d Destination, o *Options) {
 func (t *table) reset() {
 	t.pages = nil
 	t.chunks = nil
+	t.replicas = map[[2]string]uint32{}
 	t.symbols = []string{""}
 	t.numbers = map[string]uint32{"": 0}
 	t.described = map[metric]uint32{}
@@ -109,13 +123,26 @@ func (t *table) register(record *wal.Record) {
 			t.pages[page] = new([index.PageRefs]known)
 		}
 		s := &t.pages[page][g.Ref%index.PageRefs]
-		*s = known{tenant: record.Tenant, registered: true}
+		*s = known{tenant: record.Tenant, newest: math.MinInt64, registered: true}
 		ls := t.relabel(g.Labels)
 		if s.dropped = g.Aside || len(ls) == 0; !s.dropped {
 			s.hash = uint32(xxh3.Hash(ls))
+			s.replica = t.replica(ls)
 			t.encode(s, ls)
 		}
 	}
+}
+
+func (t *table) replica(ls series.Labels) uint32 {
+	replica := ls.Get(replicaLabel)
+	if len(replica) == 0 {
+		return 0
+	}
+	key := [2]string{string(ls.Get(clusterLabel)), string(replica)}
+	if t.replicas[key] == 0 {
+		t.replicas[key] = uint32(len(t.replicas)) + 1
+	}
+	return t.replicas[key]
 }
 
 // relabel adds the external labels that a series lacks, and applies the rules. A dropped series has no labels.

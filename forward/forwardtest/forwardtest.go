@@ -6,6 +6,7 @@
 package forwardtest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -32,6 +33,13 @@ type Sample struct {
 // Receiver stores samples by tenant and labels, as in `team-a{__name__="up"}`. One sample that is out of
 // order rolls back a request of 1.0, and is left out of one of 2.0.
 type Receiver struct {
+	// These are set before the first request. With Keeps, a request of 1.0 is not rolled back either.
+	Keeps bool
+	// Refuses returns why a sample is refused, or "". It may be nil.
+	Refuses func(name string, s Sample) string
+	// Intercepts gets the series of each sample of a request, and reports whether it has responded. It may be nil.
+	Intercepts func(w http.ResponseWriter, names []string) bool
+
 	mu      sync.Mutex
 	samples map[string][]Sample
 	notes   []string
@@ -63,16 +71,28 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	written, late := r.store(q.Header.Get("X-Scope-OrgID"), all, notes, second)
+	if r.Intercepts != nil {
+		var names []string
+		for _, s := range all {
+			names = append(names, slices.Repeat([]string{s.name}, len(s.samples))...)
+		}
+		if r.Intercepts(w, names) {
+			return
+		}
+	}
+	written, refusal := r.store(q.Header.Get("X-Scope-OrgID"), all, notes, second || r.Keeps)
+	if second && slices.ContainsFunc(all, func(s sent) bool { return len(s.samples) == 0 }) {
+		refusal = cmp.Or(refusal, "TimeSeries must contain at least one sample or histogram")
+	}
 	if second {
 		w.Header().Set("X-Prometheus-Remote-Write-Samples-Written", strconv.Itoa(written))
 	}
-	if late {
-		http.Error(w, "out of order sample", http.StatusBadRequest)
+	if refusal != "" {
+		http.Error(w, refusal, http.StatusBadRequest)
 	}
 }
 
-func (r *Receiver) store(tenant string, all []sent, notes []string, partly bool) (written int, late bool) {
+func (r *Receiver) store(tenant string, all []sent, notes []string, partly bool) (written int, refusal string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := map[string][]Sample{}
@@ -84,8 +104,14 @@ func (r *Receiver) store(tenant string, all []sent, notes []string, partly bool)
 			have = slices.Clip(before)
 		}
 		for _, sample := range s.samples {
+			if r.Refuses != nil {
+				if why := r.Refuses(name, sample); why != "" {
+					refusal = cmp.Or(refusal, why)
+					continue
+				}
+			}
 			if n := len(before); n > 0 && sample.Time <= before[n-1].Time && sample != before[n-1] {
-				late = true
+				refusal = cmp.Or(refusal, "out of order sample")
 				continue
 			}
 			written++
@@ -95,15 +121,15 @@ func (r *Receiver) store(tenant string, all []sent, notes []string, partly bool)
 		}
 		next[name] = have
 	}
-	if late && !partly {
-		return 0, true
+	if refusal != "" && !partly {
+		return 0, refusal
 	}
 	if r.samples == nil {
 		r.samples = map[string][]Sample{}
 	}
 	maps.Copy(r.samples, next)
 	r.notes = append(r.notes, notes...)
-	return written, late
+	return written, refusal
 }
 
 // Samples returns what is stored.
