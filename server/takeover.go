@@ -88,6 +88,7 @@ type historyStore struct{ *base }
 
 func (h historyStore) Append(ctx context.Context, b *series.Batch) (series.Outcome, error) {
 	b.Source = h.localSource() // It lacks region.label, so another region may have the same series.
+	h.forwarder.ExpectHistory(b)
 	return h.db.Append(ctx, series.DefaultTenant, b)
 }
 
