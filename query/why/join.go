@@ -95,7 +95,12 @@ func (s *search) join(ctx context.Context, n *parser.BinaryExpr, c scope) {
 	if max(left.series, right.series) > setsMax {
 		f.Text = fmt.Sprintf("Among the first %d series of each side of %s, none has a partner.", setsMax, code(n.Op.String()))
 	}
-	differing := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return overlap(left.sets, right.sets, name) })
+	differing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return s.ended(ctx) || overlap(left.sets, right.sets, name)
+	})
+	if s.ended(ctx) {
+		return
+	}
 	for _, name := range differing[:min(len(differing), listedMax)] {
 		f.Text += difference(name, valuesOf(left.sets, name), valuesOf(right.sets, name))
 	}
@@ -113,12 +118,16 @@ func (s *search) join(ctx context.Context, n *parser.BinaryExpr, c scope) {
 
 // matchedLabels returns the names by which an operator pairs these series.
 func matchedLabels(m *parser.VectorMatching, sets []labels.Labels) []string {
-	if m.On {
-		return m.MatchingLabels
-	}
 	names := map[string]bool{}
 	for _, set := range sets {
 		set.Range(func(l labels.Label) { names[l.Name] = true })
+	}
+	if m.On { // A name that no series has, or that is repeated, tells none apart.
+		return slices.DeleteFunc(slices.Clone(m.MatchingLabels), func(name string) bool {
+			known := names[name]
+			delete(names, name)
+			return !known
+		})
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(name string) bool {
 		return name == model.MetricNameLabel || slices.Contains(m.MatchingLabels, name)

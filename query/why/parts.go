@@ -56,6 +56,9 @@ func (c scope) lift(function, text string) string {
 
 // count probes how many series a part has at each step.
 func (s *search) count(ctx context.Context, e parser.Expr, c scope) result {
+	if s.ended(ctx) {
+		return result{}
+	}
 	text := e.String()
 	if e.Type() == parser.ValueTypeMatrix {
 		text = "last_over_time(" + text + ")"
@@ -77,7 +80,7 @@ func (s *search) descend(ctx context.Context, c scope, operands ...*parser.Expr)
 
 // explain adds the findings of a part that is empty.
 func (s *search) explain(ctx context.Context, place *parser.Expr, c scope) {
-	if s.err != nil || len(s.findings) == findingsMax {
+	if s.ended(ctx) {
 		return
 	}
 	switch n := (*place).(type) {

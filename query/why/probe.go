@@ -26,6 +26,8 @@ const (
 	setsMax = 10_000
 )
 
+const errTimeout = promql.ErrQueryTimeout("the search")
+
 // prober asks the engine and the index.
 type prober struct {
 	group    *query.Group
@@ -65,7 +67,7 @@ func (p *prober) spend(ctx context.Context) error {
 	p.spent++
 	switch {
 	case ctx.Err() != nil:
-		p.cut = promql.ErrQueryTimeout("the search")
+		p.cut = errTimeout
 	case p.spent > probesMax:
 		p.cut = &query.LimitError{Limit: "probes", Max: probesMax}
 	default:

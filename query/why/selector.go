@@ -54,6 +54,9 @@ func (s *search) selector(ctx context.Context, n *parser.VectorSelector, c scope
 	others := slices.Delete(slices.Clone(ms), first, first+1)
 	blamed := false
 	for _, m := range others {
+		if s.ended(ctx) {
+			return
+		}
 		if !s.exists(ctx, always, ms[first], m) {
 			e.blame(ctx, m)
 			blamed = true
@@ -224,6 +227,9 @@ func (e *emptySelector) missingLabel(ctx context.Context, m *labels.Matcher) {
 // be left out.
 func (e *emptySelector) apart(ctx context.Context, ms []*labels.Matcher) {
 	for i := len(ms) - 1; i >= 0 && len(ms) > 2; i-- {
+		if e.ended(ctx) {
+			return
+		}
 		rest := slices.Delete(slices.Clone(ms), i, i+1)
 		if !e.exists(ctx, always, slices.Concat(e.base, rest)...) {
 			ms = rest
@@ -235,6 +241,9 @@ func (e *emptySelector) apart(ctx context.Context, ms []*labels.Matcher) {
 	texts := make([]string, len(ms))
 	var edits []edit
 	for i, m := range ms {
+		if e.ended(ctx) {
+			return
+		}
 		texts[i] = code(m.String())
 		edits = append(edits, e.remove(m)...)
 	}

@@ -203,6 +203,15 @@ func (s *search) run(ctx context.Context, text string) {
 	s.explain(ctx, &s.root, scope{start: r.Start.UnixMilli(), end: r.End.UnixMilli()})
 }
 
+// ended reports whether the search has failed, has run out of time or has all its findings. A step that takes
+// time by the size of the query asks first.
+func (s *search) ended(ctx context.Context) bool {
+	if s.err == nil && ctx.Err() != nil {
+		s.err = errTimeout
+	}
+	return s.err != nil || len(s.findings) == findingsMax
+}
+
 func (s *search) add(f Finding) {
 	known := slices.ContainsFunc(s.findings, func(other Finding) bool { return other.Text == f.Text })
 	if s.err == nil && !known && len(s.findings) < findingsMax {
