@@ -169,11 +169,14 @@ func (p printer) ratio(num, den parser.Expr) shape {
 	}
 	// A label that tells the part from the whole, as in a{code=~"5.."} / a, would divide each part by itself.
 	above, below := matchersOf(num), matchersOf(den)
-	for _, m := range slices.Concat(above, below) {
-		if !hasMatcher(above, m) || !hasMatcher(below, m) {
-			v.ignored = append(v.ignored, m.Name)
+	for _, sides := range [][2]map[matcherKey]bool{{above, below}, {below, above}} {
+		for m := range sides[0] {
+			if !sides[1][m] {
+				v.ignored = append(v.ignored, m.name)
+			}
 		}
 	}
+	slices.Sort(v.ignored)
 	return shape{views: []*view{v, top, bottom}}
 }
 
@@ -279,15 +282,20 @@ func metricName(s *parser.VectorSelector) string {
 	return ""
 }
 
-func matchersOf(e parser.Expr) (ms []*labels.Matcher) {
-	for _, s := range selectors(e) {
-		ms = append(ms, s.LabelMatchers...)
-	}
-	return ms
+// matcherKey is what makes two matchers equal.
+type matcherKey struct {
+	kind        labels.MatchType
+	name, value string
 }
 
-func hasMatcher(ms []*labels.Matcher, m *labels.Matcher) bool {
-	return slices.ContainsFunc(ms, func(o *labels.Matcher) bool { return o.Type == m.Type && o.Name == m.Name && o.Value == m.Value })
+func matchersOf(e parser.Expr) map[matcherKey]bool {
+	set := map[matcherKey]bool{}
+	for _, s := range selectors(e) {
+		for _, m := range s.LabelMatchers {
+			set[matcherKey{m.Type, m.Name, m.Value}] = true
+		}
+	}
+	return set
 }
 
 func equal(name, value string) *labels.Matcher {

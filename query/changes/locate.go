@@ -23,12 +23,12 @@ type spot struct {
 // locate returns up to n spots that share no rows.
 func (t *table) locate(n int) (spots []spot) {
 	open := t.all()
-	for len(spots) < n && len(open) > 0 {
+	for len(spots) < n && len(open) > 0 && t.ended() == nil {
 		g := t.descend(t.group(open))
 		if !g.significant() {
 			g = t.strongestRow(open)
 		}
-		if !g.significant() {
+		if !g.significant() || t.ended() != nil {
 			break
 		}
 		s := t.widen(g, open)
@@ -68,12 +68,15 @@ func (t *table) group(rows []int32) group {
 
 // split groups rows by their values of a column. It returns nil if they have only one.
 func (t *table) split(rows []int32, c *column) (parts []group) {
-	if c.constant(rows) {
+	if t.ended() != nil || c.constant(rows) {
 		return nil
 	}
 	sorted := slices.Clone(rows)
 	slices.SortFunc(sorted, func(a, b int32) int { return cmp.Or(cmp.Compare(c.of[a], c.of[b]), cmp.Compare(a, b)) })
 	for len(sorted) > 0 {
+		if t.ended() != nil {
+			return nil
+		}
 		n := 1
 		for n < len(sorted) && c.of[sorted[n]] == c.of[sorted[0]] {
 			n++
@@ -122,7 +125,7 @@ func byStrength(a, b group) int {
 
 // strongestRow finds a change of one series that is lost in every sum. There are many rows, so it asks for more certainty.
 func (t *table) strongestRow(rows []int32) (best group) {
-	for i := range rows {
+	for i := 0; i < len(rows) && t.ended() == nil; i++ {
 		g := t.group(rows[i : i+1 : i+1])
 		if g.z >= 1.5*zMin && !(g.presence() && t.churns) && byStrength(g, best) > 0 {
 			best = g
@@ -173,6 +176,9 @@ func (c change) follows(leader change) bool {
 func (t *table) widen(g group, open []int32) spot {
 	s := spot{group: g, by: t.describe(g, open)}
 	for i, c := range slices.Backward(s.by) {
+		if t.ended() != nil {
+			return s
+		}
 		parent := t.group(selectRows(open, slices.Delete(slices.Clone(s.by), i, i+1), g.rows[0]))
 		siblings := t.split(parent.rows, c)
 		if siblings != nil && parent.significant() && !standsApart(g, siblings, parent.change) {

@@ -102,6 +102,9 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 			found = append(found, f)
 		}
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	for _, f := range found {
 		if err := s.complete(ctx, f); err != nil {
 			return err

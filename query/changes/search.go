@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -193,8 +194,13 @@ func (s *search) chooseScope(ctx context.Context) error {
 		jobs = jobs[:jobsMax]
 		s.note("The expression has more than %d jobs, and only the first were searched. Name a job to search another.", jobsMax)
 	}
+	common := matchersOf(all[0])
+	for _, other := range all[1:] {
+		theirs := matchersOf(other)
+		maps.DeleteFunc(common, func(m matcherKey, _ bool) bool { return !theirs[m] })
+	}
 	for _, m := range all[0].LabelMatchers {
-		everywhere := !slices.ContainsFunc(all, func(o *parser.VectorSelector) bool { return !hasMatcher(o.LabelMatchers, m) })
+		everywhere := common[matcherKey{m.Type, m.Name, m.Value}]
 		if everywhere && (m.Name == "cluster" || m.Name == "namespace" || m.Name == "instance" || m.Name == "job" && len(jobs) == 0) {
 			s.scope = append(s.scope, m)
 		}
@@ -246,15 +252,17 @@ func (s *search) scanAll(ctx context.Context) (candidates []candidate, _ error) 
 		err := s.scan(early, name, names, func(v *view, t *table) {
 			empty = len(t.rows) == 0
 			s.report.Series += len(t.rows)
-			candidates = append(candidates, s.candidates(v, t)...)
+			if found := s.candidates(v, t); early.Err() == nil {
+				candidates = append(candidates, found...)
+			}
 		})
 		switch {
+		case early.Err() != nil:
+			late.add(name)
 		case err == nil && empty:
 			sparse.add(name)
 		case err == nil:
 			s.report.Searched++
-		case early.Err() != nil:
-			late.add(name)
 		case skippable(err):
 			large.add(name)
 			limit = err

@@ -29,6 +29,8 @@ type table struct {
 	// transient marks the rows that begin or end; churns tells whether that is routine in the baseline.
 	transient []bool
 	churns    bool
+	// ended fails once the search is over. The table then finds nothing more, and its user has to ask too.
+	ended func() error
 }
 
 // column is a label that has several values.
@@ -40,8 +42,8 @@ type column struct {
 }
 
 // newTable merges the rows that have the same labels.
-func newTable(rows []row, v *view, g grid) *table {
-	t := &table{rows: mergeRows(rows), ratio: v.ratio}
+func newTable(rows []row, v *view, g grid, ended func() error) *table {
+	t := &table{rows: mergeRows(rows), ratio: v.ratio, ended: ended}
 	t.scratch = line{values: make([]float64, g.points), weight: make([]float64, g.points), seen: make([]bool, g.points)}
 	first := slices.Index(t.sum(t.all()).seen, true)
 	t.periods = newPeriods(max(first, 0), g.before)
@@ -51,7 +53,7 @@ func newTable(rows []row, v *view, g grid) *table {
 	var squares, sparse float64
 	var turns turnover
 	active := false
-	for i := range t.rows {
+	for i := 0; i < len(t.rows) && ended() == nil; i++ {
 		l := t.sum([]int32{int32(i)})
 		t.transient[i] = !l.seen[min(t.first+1, g.points-1)] || !l.seen[g.points-1]
 		turns.add(l.seen, t.periods)
@@ -121,7 +123,7 @@ func (t *table) indexLabels() {
 		if labelled < len(t.rows) {
 			index[""] = 0
 		}
-		if len(index) == 1 {
+		if len(index) == 1 || t.ended() != nil {
 			continue
 		}
 		c := column{name: name, values: slices.Sorted(maps.Keys(index)), of: make([]int32, len(t.rows)), sizes: make([]int, len(index))}

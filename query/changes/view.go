@@ -77,14 +77,17 @@ func (s *search) read(ctx context.Context, v *view) (t *table, native bool, err 
 			ignored = append(ignored, name)
 		}
 	}
-	if slices.ContainsFunc(ignored, func(name string) bool { return sides[name] > 0 }) {
+	slices.Sort(ignored)
+	ignored = slices.DeleteFunc(slices.Compact(ignored), func(name string) bool { return sides[name] == 0 })
+	if len(ignored) > 0 {
 		builder := labels.NewBuilder(labels.EmptyLabels())
 		for i := range rows {
 			builder.Reset(rows[i].labels)
 			rows[i].labels = builder.Del(ignored...).Labels()
 		}
 	}
-	return newTable(rows, v, s.grid), native, nil
+	t = newTable(rows, v, s.grid, ctx.Err)
+	return t, native, ctx.Err()
 }
 
 // row converts a series. Of the buckets of a classic histogram it takes only the last, and the one that ends at bound.
