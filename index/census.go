@@ -23,6 +23,8 @@ type Census struct {
 	// Run calls work with 0, 1, 2 and so on, on so many goroutines as it likes, at
 	// most parts, and returns when all have ended.
 	Run func(parts int, work func(worker int)) error
+	// Ended is that of PrepareUntil. Census returns its error.
+	Ended func() error
 }
 
 // CensusGroup is the series with equal values of a census's labels.
@@ -38,7 +40,10 @@ type CensusGroup struct {
 func (t *Table) Census(c Census) ([]CensusGroup, error) {
 	s := t.snapshot()
 	defer s.close()
-	found, possible := s.search(c.Tenant, Prepare(c.Matchers))
+	found, possible := s.search(c.Tenant, PrepareUntil(c.Ended, c.Matchers))
+	if !possible && c.Ended != nil {
+		return nil, c.Ended()
+	}
 	if !possible {
 		return nil, nil
 	}

@@ -74,7 +74,7 @@ func (s *snapshot) firstSeries(q LabelQuery, size int) *firstSeries {
 	l := least[Ref]{size: size, compare: s.comparer()}
 	switch {
 	case kept == nil || kept.size < size || kept.at.series > s.start.series || s.start.series-kept.at.series > offeredMax:
-		if found, possible := s.search(q.Tenant, Prepare(q.Matchers)); possible {
+		if found, possible := s.search(q.Tenant, PrepareUntil(q.Ended, q.Matchers)); possible {
 			found.each(func(candidates []Ref) {
 				for _, ref := range candidates {
 					if e := s.entry(ref); found.has(e) && found.accepts(s.labels(e)) {
@@ -82,6 +82,8 @@ func (s *snapshot) firstSeries(q LabelQuery, size int) *firstSeries {
 					}
 				}
 			})
+		} else if q.Ended != nil && q.Ended() != nil {
+			return &firstSeries{size: size} // It is not kept.
 		}
 	case kept.at.series == s.start.series:
 		return kept

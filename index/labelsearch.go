@@ -20,13 +20,15 @@ type LabelQuery struct {
 	InRange func(refs []Ref, marked []bool)
 	// Limit is how many of the first results are wanted; 0 means all.
 	Limit int
+	// Ended is that of PrepareUntil.
+	Ended func() error
 }
 
 // SearchNames returns the label names of the selected series, sorted.
 func (t *Table) SearchNames(q LabelQuery) []string {
 	snapshot := t.snapshot()
 	defer snapshot.close()
-	s, possible := snapshot.search(q.Tenant, Prepare(q.Matchers))
+	s, possible := snapshot.search(q.Tenant, PrepareUntil(q.Ended, q.Matchers))
 	if !possible {
 		return nil
 	}
@@ -47,7 +49,7 @@ func (t *Table) SearchNames(q LabelQuery) []string {
 func (t *Table) SearchValues(q LabelQuery, name string) []string {
 	snapshot := t.snapshot()
 	defer snapshot.close()
-	s, possible := snapshot.search(q.Tenant, Prepare(q.Matchers))
+	s, possible := snapshot.search(q.Tenant, PrepareUntil(q.Ended, q.Matchers))
 	pairs := s.pairsOf(name)
 	if !possible || len(pairs) == 0 {
 		return nil

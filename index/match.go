@@ -3,6 +3,7 @@ package index
 import (
 	"math/bits"
 	"slices"
+	"strings"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -17,6 +18,8 @@ type Matcher struct {
 	Empty bool
 	// Any says that it accepts every non-empty value.
 	Any bool
+	// Ended is not nil among many matchers. It fails once their request has ended.
+	Ended func() error
 }
 
 // Prepare classifies matchers. Those that accept everything are left out.
@@ -71,9 +74,14 @@ const conditionSetMin = 8
 // their references stay theirs; one seen earlier may belong to another series, of
 // another tenant, by the time that it is looked up.
 func (t *Table) Match(tenant series.TenantID, ms []*labels.Matcher, since uint32, dst []Ref) []Ref {
+	return t.MatchPrepared(tenant, Prepare(ms), since, dst)
+}
+
+// MatchPrepared is Match for prepared matchers. It appends nothing once they have ended.
+func (t *Table) MatchPrepared(tenant series.TenantID, ms []Matcher, since uint32, dst []Ref) []Ref {
 	snapshot := t.snapshot()
 	defer snapshot.close()
-	s, possible := snapshot.search(tenant, Prepare(ms))
+	s, possible := snapshot.search(tenant, ms)
 	if !possible {
 		return dst
 	}
@@ -146,8 +154,17 @@ type search struct {
 // search evaluates matchers; possible is false when no series can satisfy them.
 func (s *snapshot) search(tenant series.TenantID, ms []Matcher) (found search, possible bool) {
 	found = search{snapshot: s, tenant: tenant, conditions: make([]condition, 0, len(ms)), base: -1}
-	for _, m := range ms {
-		c, possible := s.evaluate(m)
+	many := len(ms) > matchersFew
+	if many {
+		ms = slices.SortedStableFunc(slices.Values(ms), func(a, b Matcher) int { return strings.Compare(a.Name, b.Name) })
+	}
+	for len(ms) > 0 {
+		n := 1
+		for many && n < len(ms) && ms[n].Name == ms[0].Name {
+			n++
+		}
+		c, possible := s.evaluateAll(ms[:n])
+		ms = ms[n:]
 		if !possible {
 			return found, false
 		}
@@ -250,6 +267,11 @@ func (s *snapshot) evaluate(m Matcher) (c condition, possible bool) {
 	default:
 		c.ids = s.testPairs(m)
 	}
+	return s.complete(c)
+}
+
+// complete fills in what follows from the ids of a condition.
+func (s *snapshot) complete(c condition) (_ condition, possible bool) {
 	c.total = s.countPostings(c.ids)
 	if len(c.ids) >= conditionSetMin {
 		c.set = make([]uint64, len(s.pairs)/64+1)

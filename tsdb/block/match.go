@@ -50,6 +50,9 @@ func (r *Reader) Match(ms []index.Matcher) (found *roaring.Bitmap, pending []ind
 			pending = append(pending, matcher)
 			continue
 		}
+		if err := matcher.Err(); err != nil {
+			return nil, nil, err
+		}
 		if err := m.apply(matcher); err != nil {
 			return nil, nil, err
 		}

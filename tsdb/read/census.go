@@ -114,7 +114,7 @@ func (n *census) ofMemory(epochs []*view.Epoch) ([]index.CensusGroup, error) {
 	defer n.close()
 	var readers workersOf[censusReader]
 	return n.q.storage.Series.Census(index.Census{
-		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run,
+		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run, Ended: n.ctx.Err,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			return readers.at(worker, func() *censusReader { return n.reader(epochs) }).memory(refs, present)
 		},

@@ -79,7 +79,7 @@ func (n *census) ofMixed(readers []int, epochs []*view.Epoch) (groups []index.Ce
 // match finds the series of the generations, and returns the most that one has. It returns
 // 0 after an error, which the listing meets again and reports.
 func (m *mixedCensus) match(readers []int) (largest uint64) {
-	prepared, text := index.Prepare(m.Matchers), index.MatchersText(m.Matchers)
+	prepared, text := index.PrepareUntil(m.ctx.Err, m.Matchers), index.MatchersText(m.Matchers)
 	for _, i := range readers {
 		r := &m.q.readers[i]
 		if kept := r.Selected(text); kept != nil && len(kept.Ordinals) < m.q.storage.CensusSeriesMin {
@@ -103,7 +103,7 @@ func (m *mixedCensus) match(readers []int) (largest uint64) {
 func (m *mixedCensus) countMemory(epochs []*view.Epoch) (groups []index.CensusGroup, points int64, err error) {
 	var workers workersOf[mixedWorker]
 	groups, err = m.q.storage.Series.Census(index.Census{
-		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run,
+		Tenant: m.q.tenant, Matchers: m.Matchers, Ended: m.ctx.Err, Names: m.Names, Run: m.Run,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			w := workers.at(worker, func() *mixedWorker {
 				r := m.reader(epochs)

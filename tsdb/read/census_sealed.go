@@ -42,7 +42,7 @@ type sealedTally struct {
 
 func (n *census) ofSealed(number int) (_ []index.CensusGroup, ok bool, err error) {
 	s := &sealedCensus{census: n, number: number, reader: &n.q.readers[number]}
-	found, pending, err := s.reader.Match(index.Prepare(n.Matchers))
+	found, pending, err := s.reader.Match(index.PrepareUntil(n.ctx.Err, n.Matchers))
 	if err != nil {
 		return nil, true, s.tolerate(err)
 	}

@@ -26,7 +26,7 @@ func (q *Querier) LabelValues(ctx context.Context, name string, hints *storage.L
 
 // searchLabels merges the sorted answers of the memory and of each generation in the range.
 func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hints *storage.LabelHints, ms []*labels.Matcher) ([]string, annotations.Annotations, error) {
-	query.Matchers, query.Text = index.Prepare(ms), index.MatchersText(ms)
+	query.Matchers, query.Text = index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	if hints != nil {
 		query.Limit = max(hints.Limit, 0)
 	}
@@ -50,7 +50,10 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 			}
 			all.push(found)
 		}
-		all.push(from.memoryLabels(query, ms))
+		all.push(from.memoryLabels(ctx, query, ms))
+		if err := ctx.Err(); err != nil {
+			return nil, nil, err
+		}
 	}
 	return slices.Clone(all.sorted()), q.Warnings(), nil
 }
@@ -69,13 +72,14 @@ func (q *Querier) selectedNames(ctx context.Context, ms []*labels.Matcher) ([]st
 }
 
 // memoryLabels answers a query from the series in memory.
-func (q *Querier) memoryLabels(query block.LabelQuery, ms []*labels.Matcher) []string {
+func (q *Querier) memoryLabels(ctx context.Context, query block.LabelQuery, ms []*labels.Matcher) []string {
 	epochs, table := q.memory(q.mint, q.maxt), q.storage.Series
 	if len(epochs) == 0 {
 		return nil
 	}
 	search := q.memoryQuery(epochs, q.mint, q.maxt, ms)
 	search.Limit = query.Limit
+	search.Ended = ctx.Err
 	if len(ms) == 0 {
 		search.InRange = nil
 	}

@@ -21,6 +21,7 @@ func (b *selectionBuilder) selectMemory(mint, maxt int64, ms []*labels.Matcher, 
 	if b.want.limit > 0 && len(epochs) > 0 {
 		query := b.q.memoryQuery(epochs, mint, maxt, ms)
 		query.Limit = b.want.limit
+		query.Ended = b.ctx.Err
 		if b.lasts != nil {
 			query.InRange = b.lastingOnly(query.InRange)
 		}
@@ -28,7 +29,7 @@ func (b *selectionBuilder) selectMemory(mint, maxt int64, ms []*labels.Matcher, 
 			return b.addSorted(refs)
 		}
 	}
-	return b.addMemory(b.q.matching(epochs, mint, maxt, ms), text)
+	return b.addMemory(b.q.matching(epochs, mint, maxt, index.PrepareUntil(b.ctx.Err, ms)), text)
 }
 
 // memoryQuery asks for the series that satisfy ms and may have samples in [mint, maxt] of epochs.
@@ -116,11 +117,11 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 
 // matching returns the series that satisfy ms and may have samples in [mint, maxt] of
 // epochs.
-func (q *Querier) matching(epochs []*view.Epoch, mint, maxt int64, ms []*labels.Matcher) []index.Ref {
+func (q *Querier) matching(epochs []*view.Epoch, mint, maxt int64, ms []index.Matcher) []index.Ref {
 	if len(epochs) == 0 {
 		return nil
 	}
-	return overlapping(epochs, q.storage.Series.Match(q.tenant, ms, uint32(epochs[0].ID), nil), mint, maxt)
+	return overlapping(epochs, q.storage.Series.MatchPrepared(q.tenant, ms, uint32(epochs[0].ID), nil), mint, maxt)
 }
 
 // overlapping returns those of refs that may have samples in [mint, maxt] of epochs, in

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -26,8 +27,11 @@ type listing struct {
 // selectFirst is selectSeries for a listing. Each place gives its own first series, so the
 // answer does not depend on where the samples lie.
 func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, want listing) (*selection, error) {
+	if err := ctx.Err(); err != nil { // A request may have many selectors.
+		return nil, err
+	}
 	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), want: want, lasts: q.lasting(mint, maxt)}
-	prepared, text := index.Prepare(ms), index.MatchersText(ms)
+	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	for i := range q.readers {
 		if !slices.ContainsFunc(q.readers[i].flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint }) {
 			continue
@@ -41,7 +45,7 @@ func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*label
 		}
 		b.endList()
 	}
-	if err := b.selectMemory(mint, maxt, ms, text); err != nil {
+	if err := cmp.Or(b.selectMemory(mint, maxt, ms, text), ctx.Err()); err != nil {
 		return nil, err
 	}
 	b.endList()

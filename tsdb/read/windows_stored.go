@@ -113,7 +113,7 @@ func (q *Querier) selectStored(ctx context.Context, list []*view.Generation, ms 
 		}
 	}
 	b := selectionBuilder{q: &Querier{storage: q.storage, readers: s.readers}, ctx: ctx, budget: s.budget}
-	prepared, text := index.Prepare(ms), index.MatchersText(ms)
+	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	for i := range s.readers {
 		if err := ctx.Err(); err != nil {
 			return nil, err
