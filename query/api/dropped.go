@@ -42,18 +42,21 @@ type relabelStep struct {
 }
 
 // stepsOf applies rules one by one. Those after a drop have no output.
-func stepsOf(rules []*relabel.Config, discovered labels.Labels) []relabelStep {
+func stepsOf(ctx context.Context, rules []*relabel.Config, discovered labels.Labels) ([]relabelStep, error) {
 	steps := make([]relabelStep, len(rules))
 	builder := labels.NewBuilder(discovered)
 	keep := true
 	for i, rule := range rules {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		keep = keep && relabel.ProcessBuilder(builder, rule)
 		steps[i] = relabelStep{Rule: rule, Keep: keep}
 		if keep {
 			steps[i].Output = builder.Labels()
 		}
 	}
-	return steps
+	return steps, nil
 }
 
 // relabelSteps shows what each rule of a job makes of a label set.
@@ -72,7 +75,7 @@ func (a *API) relabelSteps(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	_, budget, leave, err := a.deps.Engine.Admit(ctx, 0)
+	ctx, budget, leave, err := a.deps.Engine.Admit(ctx, 0)
 	if err != nil {
 		return answer{}, err
 	}
@@ -81,7 +84,11 @@ func (a *API) relabelSteps(ctx context.Context, c *call) (answer, error) {
 	if err := budget.Hold(int64(copies * len(job.Rules) * len(c.params.get("labels")))); err != nil {
 		return answer{}, err
 	}
-	data, err := marshalled(map[string]any{"steps": stepsOf(job.Rules, discovered)})
+	steps, err := stepsOf(ctx, job.Rules, discovered)
+	if err != nil {
+		return answer{}, err
+	}
+	data, err := marshalled(map[string]any{"steps": steps})
 	return answer{data: data}, err
 }
 
@@ -133,7 +140,7 @@ func (a *API) droppedTargets(ctx context.Context, c *call) (answer, error) {
 	case len(words) > searchWordsMax:
 		return answer{}, invalidParam("search", fmt.Errorf("it has at most %d words", searchWordsMax))
 	}
-	_, _, leave, err := a.deps.Engine.Admit(ctx, 0)
+	ctx, _, leave, err := a.deps.Engine.Admit(ctx, 0)
 	if err != nil {
 		return answer{}, err
 	}
@@ -141,6 +148,9 @@ func (a *API) droppedTargets(ctx context.Context, c *call) (answer, error) {
 	found, byRule := job.Find(words, max(rule, 0), cmp.Or(limit, droppedListed))
 	targets := make([]droppedTarget, len(found))
 	for i, discovered := range found {
+		if err := ctx.Err(); err != nil {
+			return answer{}, err
+		}
 		targets[i] = describeDropped(job.Rules, discovered)
 	}
 	data, err := marshalled(map[string]any{

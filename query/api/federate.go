@@ -119,6 +119,9 @@ func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]
 	var samples promql.Vector
 	var iterator chunkenc.Iterator
 	for set.Next() {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		iterator = set.At().Iterator(iterator)
 		window.Reset(iterator)
 		sample, ok := last(window, maxt)

@@ -12,8 +12,15 @@ func (a *API) formatQuery(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	timeout, _ := c.params.timeout() // Prometheus ignores the parameter here, so a wrong one is no error.
+	ctx, cancel := context.WithTimeout(ctx, a.deps.Engine.Timeout(timeout))
+	defer cancel()
+	formatted, err := layOut(expr, ctx.Err)
+	if err != nil {
+		return answer{}, err
+	}
 	return answer{data: text(func(dst []byte) []byte {
-		return appendString(dst, expr.Pretty(0), escapeHTML)
+		return appendString(dst, formatted, escapeHTML)
 	})}, nil
 }
 
