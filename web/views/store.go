@@ -44,13 +44,7 @@ func (s *Store) List(tenant series.TenantID) ([]Entry, error) {
 	var damage error
 	prefix := rowKey(tenant, "")
 	err := kv.Walk(s.rows, prefix, keyspace.PrefixEnd(prefix), func(_ []byte, err error) { damage = err }, func(key, value []byte) bool {
-		v, err := decode(key, value)
-		entry := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author}
-		if err != nil {
-			entry.Version = damagedVersion
-			entry.Error = err.Error()
-		}
-		list = append(list, entry)
+		list = append(list, summarize(key, value))
 		return true
 	})
 	if err = cmp.Or(err, damage); err != nil {
@@ -87,14 +81,9 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 	if err := checkName(v.Name); err != nil {
 		return View{}, err
 	}
-	err := s.edit(ctx, e, func(present uint64, others []Entry, batch *kv.Batch) error {
-		for _, other := range others {
-			if other.Name == v.Name {
-				return fmt.Errorf("%w: %q", ErrTaken, v.Name)
-			}
-		}
-		if present == 0 && len(others) >= PerTenantMax {
-			return fmt.Errorf("%w: a tenant may have %d, so delete one first", ErrTooMany, PerTenantMax)
+	err := s.edit(ctx, e, func(present uint64, batch *kv.Batch) error {
+		if err := s.checkRoom(e, v.Name, present); err != nil {
+			return err
 		}
 		v.Author = e.Author
 		v.Changed = s.now().UTC().Truncate(time.Millisecond)
@@ -115,9 +104,55 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 	return v, err
 }
 
+// checkRoom returns an error if an edit takes the name of another view, or makes one view too many.
+func (s *Store) checkRoom(e Edit, name string, present uint64) error {
+	if name != e.Name {
+		other, err := s.version(e.Tenant, name)
+		if err != nil {
+			return err
+		}
+		if other != 0 {
+			return fmt.Errorf("%w: %q", ErrTaken, name)
+		}
+	}
+	if present != 0 {
+		return nil
+	}
+	prefix := rowKey(e.Tenant, "")
+	keys, err := s.rows.Scan(prefix, keyspace.PrefixEnd(prefix))
+	if err != nil {
+		return fmt.Errorf("count the views: %w", err)
+	}
+	defer keys.Close()
+	count := 0
+	for ok := keys.SeekGE(prefix); ok; ok = keys.Next() {
+		count++
+	}
+	if err := keys.Err(); err != nil {
+		return fmt.Errorf("count the views: %w", err)
+	}
+	if count >= PerTenantMax {
+		return fmt.Errorf("%w: a tenant may have %d, so delete one first", ErrTooMany, PerTenantMax)
+	}
+	return nil
+}
+
+// version returns the version that a list shows, or 0 if there is no such view.
+func (s *Store) version(tenant series.TenantID, name string) (uint64, error) {
+	key := rowKey(tenant, name)
+	value, err := s.rows.Get(key)
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("read view %q: %w", name, err)
+	}
+	return summarize(key, value).Version, nil
+}
+
 // Delete removes a view durably.
 func (s *Store) Delete(ctx context.Context, e Edit) error {
-	return s.edit(ctx, e, func(present uint64, _ []Entry, batch *kv.Batch) error {
+	return s.edit(ctx, e, func(present uint64, batch *kv.Batch) error {
 		if present == 0 {
 			return ErrNotFound
 		}
@@ -130,7 +165,7 @@ func (s *Store) Delete(ctx context.Context, e Edit) error {
 //
 // It first has a batch confirmed that changes nothing. Batches are applied in order, so the rows then
 // show the outcome of every earlier edit, also of one that timed out or that another leader made.
-func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, others []Entry, batch *kv.Batch) error) error {
+func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, batch *kv.Batch) error) error {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -142,18 +177,9 @@ func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, ot
 	if err := s.rows.Apply(&probe, kv.Sync); err != nil {
 		return fmt.Errorf("confirm earlier edits of views: %w", err)
 	}
-	all, err := s.List(e.Tenant)
+	present, err := s.version(e.Tenant, e.Name)
 	if err != nil {
 		return err
-	}
-	var present uint64
-	others := all[:0]
-	for _, entry := range all {
-		if entry.Name == e.Name {
-			present = entry.Version
-		} else {
-			others = append(others, entry)
-		}
 	}
 	if !e.Expects(present) {
 		if present == 0 {
@@ -161,7 +187,7 @@ func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, ot
 		}
 		return fmt.Errorf("%w: it is %d", ErrVersion, present)
 	}
-	if err := change(present, others, &batch); err != nil {
+	if err := change(present, &batch); err != nil {
 		return err
 	}
 	if err := s.rows.Apply(&batch, kv.Sync); err != nil {

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -134,6 +135,25 @@ func decode(key, value []byte) (v View, err error) {
 	}
 	v.Name = name
 	return v, nil
+}
+
+// summarize reads what a list shows, and decodes no panel. It relies on the order of View's fields, and on
+// the backslash that JSON puts before each quote within a text. A row of another form is decoded whole.
+func summarize(key, value []byte) Entry {
+	const afterPanels, inPanel = `],"version":`, `"queries":[`
+	if at := bytes.LastIndex(value, []byte(afterPanels)); at > 0 && value[0] == format && len(key) > prefixBytes {
+		e := Entry{Name: string(key[prefixBytes:]), Panels: bytes.Count(value[:at], []byte(inPanel))}
+		if json.Unmarshal(append([]byte("{"), value[at+len("],"):]...), &e) == nil && e.Panels > 0 && e.Version > 0 {
+			return e
+		}
+	}
+	v, err := decode(key, value)
+	e := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author}
+	if err != nil {
+		e.Version = damagedVersion
+		e.Error = err.Error()
+	}
+	return e
 }
 
 // CheckRow returns an error if a row of keyspace.Views is damaged.
