@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/door/documents"
 	"github.com/varve-db/varve/model/document"
+	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -33,6 +34,7 @@ func (v *values) documentsPart(context.Context) (part, error) {
 	h := documents.New(store, documents.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes, Gathered: gathered,
+		Watch: watch.New(watch.Options{}).Conn,
 	})
 	return part{
 		name: "documents", routes: h.Routes(), cancel: h.Cancel, close: infallible(h.Close),

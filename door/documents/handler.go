@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,8 @@ type Options struct {
 	WriteWait time.Duration
 	// MayRead reports whether the caller of a write may see stored values; nil: all may.
 	MayRead func(*fasthttp.RequestCtx) bool
+	// Watch calls gone when the client of a read has left, until stop is called. It may be nil.
+	Watch func(conn net.Conn, gone func()) (stop func())
 	// Gather sends a GET to the other nodes of a cluster, unless request came from one of
 	// them. It returns their answers by name, with nil for a node that gave none. It may be nil.
 	Gather func(request *fasthttp.RequestCtx, uri string) map[string][]byte
@@ -86,6 +89,9 @@ func New(store *document.Store, o Options) *Handler {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o.Database, o.Timeout = cmp.Or(o.Database, "default"), cmp.Or(o.Timeout, 2*time.Minute)
+	if o.Watch == nil {
+		o.Watch = func(net.Conn, func()) func() { return func() {} }
+	}
 	o.WriteWait = cmp.Or(o.WriteWait, o.Timeout)
 	h := &Handler{store: store, options: o, memory: o.Memory.Use("documents")}
 	h.queryPlaces, h.streamPlaces = make(chan struct{}, queriesMax), make(chan struct{}, streamsMax)
@@ -97,7 +103,7 @@ func New(store *document.Store, o Options) *Handler {
 // parameters in the URL, and the handler those in the body.
 func (h *Handler) Routes() []door.Route {
 	const base = "/kv/docs/{collection}"
-	read := func(methods, path string, serve func(*call) error, parameters string) door.Route {
+	route := func(methods, path string, serve func(*call) error, parameters string) door.Route {
 		accepts := strict.Parameters(parameters)
 		if strings.HasSuffix(path, "{id}") {
 			accepts = accepts.WithConditions()
@@ -108,8 +114,11 @@ func (h *Handler) Routes() []door.Route {
 		r := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Shared: true, Accepts: accepts, Over: h.shardOf}
 		return r.On(methods, path, h.handler(serve, accepts.Names()))
 	}
+	read := func(methods, path string, serve func(*call) error, parameters string) door.Route {
+		return route(methods, path, whileClientStays(serve), parameters)
+	}
 	write := func(methods, path string, serve func(*call) error, parameters string) door.Route {
-		r := read(methods, path, serve, parameters)
+		r := route(methods, path, serve, parameters)
 		r.Accepts = r.Accepts.ChangingFields()
 		r.Needs = door.Write
 		return r.At(door.AtLeader)
@@ -139,7 +148,7 @@ func (h *Handler) Routes() []door.Route {
 		write("POST", base+"/_import", (*call).importDocuments, "format mode delimiter decimal types fields charset exact"),
 		read("GET", base+"/_import", (*call).importProgress, "").At(door.AtLeader),
 		read("GET POST", base+"/_export", (*call).export, queryParameters+" format fields delimiter canonical exact"),
-		read("GET", base+"/{id}", (*call).get, "projection exact"),
+		route("GET", base+"/{id}", (*call).get, "projection exact"),
 		write("PUT", base+"/{id}", (*call).put, ""),
 		write("PATCH", base+"/{id}", (*call).patch, "arrayFilters upsert projection"),
 		write("DELETE", base+"/{id}", (*call).remove, ""),
@@ -190,6 +199,17 @@ func (h *Handler) handler(serve func(*call) error, known []string) fasthttp.Requ
 		if err != nil {
 			c.fail(err, nil)
 		}
+	}
+}
+
+// whileClientStays ends a read when its client leaves. A write goes on, so that it is not left half done.
+func whileClientStays(serve func(*call) error) func(*call) error {
+	return func(c *call) error {
+		ctx, cancel := context.WithCancel(c.ctx)
+		defer cancel()
+		defer c.options.Watch(c.http.Conn(), cancel)()
+		c.ctx = ctx
+		return serve(c)
 	}
 }
 

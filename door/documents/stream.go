@@ -106,6 +106,7 @@ func (r *results) Read(p []byte) (int, error) {
 	if r.sent == len(r.piece) && r.err == nil {
 		ctx, cancel := context.WithTimeout(r.h.life, r.h.options.Timeout)
 		defer cancel()
+		defer r.h.options.Watch(r.conn, cancel)()
 		r.piece, r.sent = r.piece[:0], 0
 		if r.fill(ctx); r.err != nil && r.err != io.EOF {
 			r.h.options.Logger.Warn("response truncated", "documents", r.documents, "error", r.err)

@@ -27,7 +27,8 @@ func (c *call) watch() error {
 	options := document.WatchOptions{
 		After: cmp.Or(string(c.http.Request.Header.Peek("Last-Event-ID")), p.text("after")), StartAfter: true, Lookup: p.flag("lookup"),
 	}
-	filter, err := match.CompileIn(p.document("filter"), expr.Scope{Now: c.options.Now(), Interrupted: c.life.Err})
+	ended := c.ctx.Err // of the request, and then of the stream
+	filter, err := match.CompileIn(p.document("filter"), expr.Scope{Now: c.options.Now(), Interrupted: func() error { return ended() }})
 	if err = cmp.Or(p.err, err); err != nil {
 		return err
 	}
@@ -36,6 +37,7 @@ func (c *call) watch() error {
 		return err
 	}
 	return c.options.Streams.Serve(c.http, func(ctx context.Context, out *sse.Stream) error {
+		ended = ctx.Err
 		err := follow(ctx, changes, filter, out)
 		if value.AsError(err) == nil {
 			return err
