@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/mongo/wire"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
@@ -74,7 +75,15 @@ func (r *request) run(ctx context.Context) error {
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer r.connection.watch(func() { cancel(errKilled) })()
+		if r.command.needs&door.Read != 0 && !r.connection.forwarded {
+			return r.readWhilePermitted(ctx)
+		}
 	}
+	return r.runAnywhere(ctx)
+}
+
+// runAnywhere runs a command at the leader, or here if the node is alone.
+func (r *request) runAnywhere(ctx context.Context) error {
 	if r.server.clustered() {
 		return r.runAtLeader(ctx)
 	}
