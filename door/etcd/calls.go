@@ -75,7 +75,8 @@ func (s *Server) clientStream(service any, stream grpc.ServerStream, info *grpc.
 	}
 	leaderless := func() (bool, error) { return s.lacksLeader(stream.Context()), nil }
 	return s.guard(stream.Context(), info.FullMethod, begun, leaderless, func(ctx context.Context) error {
-		return handler(service, serverStream{stream, s, func() context.Context { return ctx }})
+		permitted := func() error { return s.admit(ctx, info.FullMethod, nil, begun) }
+		return handler(service, clientStream{serverStream{stream, s, func() context.Context { return ctx }}, permitted})
 	})
 }
 
@@ -91,6 +92,9 @@ func (s *Server) guard(ctx context.Context, method string, begun time.Time, chec
 	defer guarding.Wait()
 	defer end(nil)
 	err := call(ctx)
+	if err == nil { // The right may have been lost since the last check.
+		err = s.admit(ctx, method, nil, begun)
+	}
 	return cmp.Or(context.Cause(ctx), err)
 }
 
@@ -178,6 +182,20 @@ func (s serverStream) Context() context.Context { return s.context() }
 func (s serverStream) SendMsg(response any) error {
 	s.server.sign(response)
 	return s.ServerStream.SendMsg(response)
+}
+
+// clientStream is a stream that checks its caller's rights before each response.
+type clientStream struct {
+	serverStream
+	permitted func() error
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s clientStream) SendMsg(response any) error {
+	if err := s.permitted(); err != nil {
+		return err
+	}
+	return s.serverStream.SendMsg(response)
 }
 
 // requestsAhead lets a client send while the server waits for it to read.
