@@ -138,6 +138,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		refuse(ctx, r, why)
 		return
 	}
+	users := f.access.gate.InForce()
 	if method != fasthttp.MethodOptions { // browsers ask what they may without credentials
 		if why := f.access.admit(ctx, r); why != nil {
 			f.access.refused.denied(ctx, r, why)
@@ -160,7 +161,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		return
 	}
 	if r.Admit == nil || r.Admit(ctx) {
-		r.Handle(ctx)
+		f.access.handleWhilePermitted(ctx, r, users)
 	}
 }
 

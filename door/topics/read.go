@@ -6,11 +6,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/pubsub"
@@ -18,6 +20,8 @@ import (
 
 const (
 	waitMillisMax = 60_000
+	// permitEvery is how often a long poll checks the rights of its client.
+	permitEvery = time.Second
 	// pollConsumer stands for the long polls that name no consumer.
 	pollConsumer = "http"
 	eventStream  = "text/event-stream"
@@ -70,7 +74,7 @@ func (h *Handler) read(r *request) error {
 		return fmt.Errorf("%w: %d long polls wait, which is the limit", pubsub.ErrUnavailable, h.options.PollsMax)
 	}
 	if h.options.Relay != nil {
-		if relayed, err := h.relay(r); relayed {
+		if relayed, err := h.relay(r, wanted.wait); relayed {
 			return err
 		}
 	}
@@ -116,7 +120,7 @@ type pollAnswer struct {
 func (h *Handler) poll(r *request, wanted reading) error {
 	ctx, cancel := context.WithTimeout(h.life, wanted.wait)
 	defer cancel()
-	defer h.options.Watch(r.Conn(), cancel)()
+	defer h.watchPoll(r, wanted.wait, cancel)()
 	batch, err := h.broker.Next(ctx, &wanted.Subscription)
 	if err != nil {
 		return err
@@ -132,6 +136,30 @@ func (h *Handler) poll(r *request, wanted reading) error {
 		io.Closer
 	}{bytes.NewReader(body), batch}, len(body))
 	return err
+}
+
+// watchPoll calls end when the client of a poll leaves or loses a right, until stop is called.
+func (h *Handler) watchPoll(r *request, wait time.Duration, end func()) (stop func()) {
+	unwatch := h.options.Watch(r.Conn(), end)
+	if h.options.Permit == nil || wait <= permitEvery {
+		return unwatch
+	}
+	permitted := h.options.Permit(r.RequestCtx)
+	ctx, cancel := context.WithCancel(context.Background())
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for sleep.For(ctx, permitEvery) {
+			if permitted() != nil {
+				end()
+				return
+			}
+		}
+	})
+	return func() {
+		unwatch()
+		cancel()
+		checking.Wait()
+	}
 }
 
 func (h *Handler) deliver(batch *pubsub.Batch) []messageAnswer {

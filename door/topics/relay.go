@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -13,9 +14,9 @@ import (
 
 // relay has the leader answer a read, and reports false if this node leads. The leader learns
 // at once when the client leaves or this node stops.
-func (h *Handler) relay(r *request) (relayed bool, err error) {
+func (h *Handler) relay(r *request, wait time.Duration) (relayed bool, err error) {
 	ctx, cancel := context.WithCancel(h.life)
-	stop := h.options.Watch(r.Conn(), cancel)
+	stop := h.watchPoll(r, wait, cancel)
 	response, err := h.options.Relay(ctx, r.RequestCtx)
 	if stop(); response == nil {
 		cancel()

@@ -21,6 +21,10 @@ var ErrUnavailable = errors.New("no stream of events can be opened")
 // writeMax is how long a client may take to read what is sent.
 const writeMax = 30 * time.Second
 
+// permitsInHeartbeat is how often an idle stream checks its client's rights. A changed file of users is
+// read only once it has been at rest for a second, so one check in a heartbeat may miss it.
+const permitsInHeartbeat = 4
+
 // Options tunes Streams; the zero value works.
 type Options struct {
 	// StreamsMax bounds the open streams; the default is 10,000.
@@ -29,8 +33,8 @@ type Options struct {
 	Heartbeat time.Duration
 	// Alive is asked at each heartbeat, if set. An error ends the stream.
 	Alive func(context.Context) error
-	// Permit is called with each request, if set. Its result is asked at each heartbeat whether
-	// the client may still read. An error ends the stream.
+	// Permit is called with each request, if set. Its result is asked whether the client may still read: before
+	// each event, and several times in a heartbeat. Two goroutines may ask at once. An error ends the stream.
 	Permit func(*fasthttp.RequestCtx) func() error
 }
 
@@ -148,15 +152,18 @@ func (s *Streams) run(out *Stream, stopping <-chan struct{}, send func(context.C
 }
 
 func (s *Streams) beat(ctx context.Context, out *Stream) {
-	ticker := time.NewTicker(s.options.Heartbeat)
+	ticker := time.NewTicker(s.options.Heartbeat / permitsInHeartbeat)
 	defer ticker.Stop()
-	for {
+	for tick := 1; ; tick++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
 		err := out.permitted()
+		if err == nil && tick%permitsInHeartbeat != 0 {
+			continue
+		}
 		if err == nil && s.options.Alive != nil {
 			err = s.options.Alive(ctx)
 		}
@@ -188,8 +195,15 @@ type Event struct {
 	Data     []byte
 }
 
-// Send adds an event to the buffer.
+// Send adds an event to the buffer. It fails if the client may not read any more.
 func (s *Stream) Send(e Event) error {
+	if err := s.permitted(); err != nil {
+		return err
+	}
+	return s.send(e)
+}
+
+func (s *Stream) send(e Event) error {
 	text := make([]byte, 0, len(e.ID)+len(e.Name)+len(e.Data)+32)
 	if e.ID != "" {
 		text = append(append(append(text, "id: "...), e.ID...), '\n')
@@ -228,7 +242,7 @@ func (s *Stream) extend() {
 
 func (s *Stream) fail(err error) {
 	data, _ := json.Marshal(map[string]string{"status": "error", "errorType": "unavailable", "error": err.Error()})
-	if s.Send(Event{Name: "error", Data: data}) == nil {
+	if s.send(Event{Name: "error", Data: data}) == nil {
 		_ = s.Flush() // the stream ends either way
 	}
 }

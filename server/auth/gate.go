@@ -60,6 +60,7 @@ type Gate struct {
 	changed   func()
 	passwords *passwords
 	current   atomic.Pointer[state]
+	followers followers
 
 	looked atomic.Int64     // when files were looked at last, in nanoseconds
 	mu     sync.Mutex       // held while files are read
@@ -117,6 +118,7 @@ func (g *Gate) Reload() error {
 	if g.path == "" {
 		return nil
 	}
+	defer g.tellFollowers(g.current.Load())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.reloadLocked()
@@ -230,6 +232,7 @@ func (g *Gate) refresh() {
 	if now-last < int64(lookEvery) || !g.looked.CompareAndSwap(last, now) {
 		return
 	}
+	defer g.tellFollowers(g.current.Load())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	seen := stampsOf(slices.Collect(maps.Keys(g.stamps)))
@@ -292,6 +295,15 @@ func (g *Gate) Identify(authorization []byte, from netip.Addr) (*Identity, error
 	if s.limiter != nil && !s.limiter.AllowN(g.now(), 1) {
 		return nobody, errRate
 	}
+	return g.identify(s, authorization, from)
+}
+
+// Reidentify is Identify for a request that has been admitted before, so the rate limit does not apply.
+func (g *Gate) Reidentify(authorization []byte, from netip.Addr) (*Identity, error) {
+	return g.identify(g.current.Load(), authorization, from)
+}
+
+func (g *Gate) identify(s *state, authorization []byte, from netip.Addr) (*Identity, error) {
 	if !s.closed() {
 		return anybody, nil
 	}

@@ -31,6 +31,9 @@ func (g *Gate) NeedsLogin() bool { return g.current.Load().closed() }
 // Revision identifies one reading of the configuration. It can be compared.
 type Revision struct{ state *state }
 
+// InForce is Revision without a look at the files.
+func (g *Gate) InForce() Revision { return Revision{g.current.Load()} }
+
 // Revision reads the files again if they have changed, and returns what is in force.
 func (g *Gate) Revision() Revision {
 	g.refresh()

@@ -21,6 +21,8 @@ import (
 const (
 	// termCheck is how often a term looks for its own failure, and for changed users.
 	termCheck = 250 * time.Millisecond
+	// reauthenticateMax is how long a reload waits for the check of all clients, which a slow command can hold up.
+	reauthenticateMax = 2 * time.Second
 	// beginPause follows an attempt to begin a term that the log did not take.
 	beginPause = 25 * time.Millisecond
 	// followerCheckpoint is the interval of checkpoints without a term. It bounds the log
@@ -110,6 +112,7 @@ func (s *Service) runTerms(ctx context.Context) {
 func (s *Service) watchTerm(ctx context.Context, t *Term, users auth.Revision) {
 	check := time.NewTicker(termCheck)
 	defer check.Stop()
+	defer s.followUsers(t, users)()
 	var resume func()
 	for v := s.own.View(); ctx.Err() == nil && t.goesOn(); v = s.own.View() {
 		switch {
@@ -124,10 +127,32 @@ func (s *Service) watchTerm(ctx context.Context, t *Term, users auth.Revision) {
 		case <-v.Changed:
 		case <-check.C:
 		}
-		if now := s.options.Gate.Revision(); now != users {
-			users = now
+		s.options.Gate.Revision() // reads the web configuration again if it has changed
+	}
+}
+
+// followUsers closes the connections that lose a right as a part of each reload. So a blocked or subscribed
+// client gets nothing that is written after the reload. The term began with the users of a revision.
+func (s *Service) followUsers(t *Term, users auth.Revision) (stop func()) {
+	var checks sync.WaitGroup
+	check := func() {
+		done := make(chan struct{})
+		checks.Go(func() {
+			defer close(done)
 			t.Server.Reauthenticate()
+		})
+		select {
+		case <-done:
+		case <-time.After(reauthenticateMax):
 		}
+	}
+	unfollow := s.options.Gate.Follow(check)
+	if s.options.Gate.Revision() != users {
+		check()
+	}
+	return func() {
+		unfollow()
+		checks.Wait()
 	}
 }
 
