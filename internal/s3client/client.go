@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -83,26 +85,63 @@ func NoObject(err error) bool { return code(err) == minio.NoSuchKey }
 // NoBucket reports whether err says that a bucket does not exist.
 func NoBucket(err error) bool { return code(err) == minio.NoSuchBucket }
 
+// Archived reports whether err says that an object has to be thawed before it can be read.
+func Archived(err error) bool { return code(err) == "InvalidObjectState" }
+
 // Object is an entry of a listing.
 type Object struct {
 	Name    string
 	Size    int64 // bytes
 	Changed time.Time
+	// Cold means that its storage class may need a thaw. Only a request for its content tells.
+	Cold bool
 }
 
-// List returns all objects whose names begin with prefix.
+// warmClasses are the storage classes that are known to be readable at once.
+var warmClasses = []string{
+	"", "STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "GLACIER_IR", "EXPRESS_ONEZONE", "NEARLINE", "COLDLINE",
+}
+
+// List returns all objects whose names begin with prefix. After a failed page it goes on behind the last
+// object, and counts its attempts anew.
 func (c *Client) List(ctx context.Context, bucket, prefix string) (list []Object, err error) {
-	err = c.repeat(ctx, func() error {
-		list = nil
-		for info := range c.core.ListObjectsIter(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-			if info.Err != nil {
-				return info.Err
+	for done := false; !done && err == nil; {
+		err = c.repeat(ctx, func() (err error) {
+			if !sorted(list) {
+				list = nil // Such a server cannot go on behind a name.
 			}
-			list = append(list, Object{info.Key, info.Size, info.LastModified})
-		}
-		return ctx.Err() // the library ends a listing silently then
-	})
+			before := len(list)
+			list, err = c.listRest(ctx, bucket, prefix, list)
+			done = err == nil
+			if !done && len(list) > before && sorted(list) && transient(err) && c.pause(ctx, 1) {
+				return nil
+			}
+			return err
+		})
+	}
 	return list, err
+}
+
+func sorted(list []Object) bool {
+	return slices.IsSortedFunc(list, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// listRest appends the objects behind the last one of a list.
+func (c *Client) listRest(ctx context.Context, bucket, prefix string, list []Object) ([]Object, error) {
+	o := minio.ListObjectsOptions{Prefix: prefix, Recursive: true}
+	if len(list) > 0 {
+		o.StartAfter = list[len(list)-1].Name
+	}
+	for info := range c.core.ListObjectsIter(ctx, bucket, o) {
+		if info.Err != nil {
+			return list, info.Err
+		}
+		if info.Key > o.StartAfter { // A server may ignore the parameter.
+			cold := !slices.Contains(warmClasses, strings.ToUpper(info.StorageClass))
+			list = append(list, Object{info.Key, info.Size, info.LastModified, cold})
+		}
+	}
+	return list, ctx.Err() // the library ends a listing silently then
 }
 
 // Remove deletes an object. One that does not exist is no error.
