@@ -74,6 +74,16 @@ func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return body, b.wrap("download", name, err)
 }
 
+// Probe asks for the first byte of an object.
+func (b *Bucket) Probe(ctx context.Context, name string) error {
+	body, err := b.client.Download(ctx, b.name, b.key(name), 0, 1)
+	if err != nil {
+		return b.wrap("download", name, err)
+	}
+	_, _ = io.CopyN(io.Discard, body, 2) // so that the connection is used again
+	return body.Close()
+}
+
 // List lists objects.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	under := b.prefix
@@ -86,7 +96,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	}
 	var list []Object
 	for _, o := range found {
-		list = append(list, Object{strings.TrimPrefix(o.Name, under), o.Size, o.Changed})
+		list = append(list, Object{strings.TrimPrefix(o.Name, under), o.Size, o.Changed, o.Cold})
 	}
 	return list, nil
 }
@@ -102,6 +112,8 @@ func (b *Bucket) wrap(verb, name string, err error) error {
 	}
 	if s3client.NoObject(err) {
 		err = ErrNotFound
+	} else if s3client.Archived(err) {
+		err = fmt.Errorf("%w (InvalidObjectState)", ErrArchived)
 	}
 	return fmt.Errorf("%s s3://%s/%s: %w", verb, b.name, b.key(name), err)
 }

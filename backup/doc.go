@@ -14,6 +14,9 @@
 // upload got. In a cluster with several shards a node of each uploads its files,
 // and one manifest names them all (parts.go).
 //
+// A bucket may lose or archive objects later. The next backup uploads those again that it
+// needs, and a survey names the backups that stay broken (survey.go).
+//
 // Above: server, which takes the snapshot that is copied and opens what is
 // restored. Below: internal/s3client.
 // Concurrency: a Repository may be used by several goroutines. Backups into one

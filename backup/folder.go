@@ -108,7 +108,7 @@ func (f *Folder) List(ctx context.Context, prefix string) ([]Object, error) {
 		if err != nil {
 			return ignoreMissing(err) // it was renamed or removed meanwhile
 		}
-		list = append(list, Object{name, info.Size(), info.ModTime()})
+		list = append(list, Object{Name: name, Size: info.Size(), Changed: info.ModTime()})
 		return nil
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -55,6 +56,8 @@ type JobOptions struct {
 //  4. It locks the repository, and looks again whether the backup is still due. So no two nodes
 //     make the same one, and a change of the leader interrupts nothing.
 //  5. It saves, and prunes under a lock of its own.
+//
+// Each node surveys the repository when the list of backups has changed, and else about once an hour.
 type Job struct {
 	options JobOptions
 	started time.Time
@@ -72,6 +75,11 @@ type Job struct {
 	newest, good Summary
 	unreadable   error // why the last look failed
 	failed       error // why the last attempt failed
+
+	broken     []Entry   // by the last survey
+	surveyed   []string  // the names that it has seen
+	surveyAt   time.Time // when the next is due
+	unsurveyed error     // why the last one failed
 }
 
 // Summary describes a backup.
@@ -90,13 +98,33 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 	Removed  []string `json:"removed,omitempty"`
 	Freed    int64    `json:"freedBytes,omitempty"`
+	// Broken are the backups in the repository that cannot be restored.
+	Broken []Entry `json:"broken,omitempty"`
+}
+
+// NoteSurvey adds what a survey after the backup has found, and warns of it and of files that were uploaded again.
+func (r *Result) NoteSurvey(entries []Entry, err error) {
+	if r.MendedFiles > 0 {
+		r.Warnings = append(r.Warnings, "the repository had lost or archived "+readable.Counted(r.MendedFiles, "file")+
+			", which this backup has uploaded again: check the bucket's lifecycle rules")
+	}
+	if err != nil {
+		r.Warnings = append(r.Warnings, "the backups were not compared with their files: "+err.Error())
+	}
+	if r.Broken = Broken(entries); len(r.Broken) > 0 {
+		r.Warnings = append(r.Warnings, DescribeBroken(r.Broken))
+	}
 }
 
 const (
 	lookEveryMax = time.Minute
+	surveyEvery  = time.Hour
+	surveyRest   = 50              // times as long as a survey has taken lie before the next of the same backups
 	turnMax      = 2 * time.Minute // that a node leaves to the one before it
 	retryMax     = 30 * time.Minute
 	lockLifeMin  = 30 * time.Second
+	// surveyBrokenEvery replaces surveyEvery while a backup is broken, so that a repair soon ends the alert.
+	surveyBrokenEvery = 10 * time.Minute
 	// JobParallel is how many files a server copies at a time. Each takes a part's memory.
 	JobParallel = 2
 )
@@ -119,7 +147,13 @@ func (j *Job) Run(ctx context.Context) {
 	var notBefore time.Time
 	for {
 		wait := min(turn, lookEveryMax)
-		err := j.inRepository(func(in Repository) error { return j.look(ctx, in) })
+		err := j.inRepository(func(in Repository) error {
+			names, err := j.lookAt(ctx, in)
+			if err == nil && j.surveyIsDue(names) {
+				_, _ = j.Survey(ctx, in) // The status has its error. A backup may succeed all the same.
+			}
+			return err
+		})
 		j.noteLook(ctx, err)
 		at, scheduled := j.myTurn(turn)
 		if at.Before(notBefore) {
@@ -193,6 +227,7 @@ func (j *Job) backup(ctx context.Context, take Take, scheduled bool) (result Res
 		j.options.Log.Info("backup made", "backup", result.Name, "bytes", result.Bytes, "copied_bytes", result.CopiedBytes)
 		j.noteLook(ctx, j.look(ctx, in))
 		pruneErr = j.prune(ctx, in, &result)
+		result.NoteSurvey(j.Survey(ctx, in))
 		return nil
 	})
 	if ctx.Err() != nil || errors.Is(err, errNotDue) || errors.Is(err, ErrBusy) {
@@ -262,7 +297,7 @@ func (j *Job) prune(ctx context.Context, in Repository, result *Result) error {
 	if err != nil {
 		result.Warnings = append(result.Warnings, "older backups were not all removed: "+err.Error())
 	}
-	if errors.Is(err, ErrBusy) { // the next backup prunes
+	if errors.Is(err, ErrBusy) || errors.Is(err, ErrHeldBack) { // the next backup prunes, or the survey reports it
 		return nil
 	}
 	return err
@@ -283,25 +318,76 @@ func (j *Job) inRepository(use func(Repository) error) error {
 	return errors.Join(use(in), done())
 }
 
-// look finds the newest backup of this source, and the newest without warnings.
+// Survey is the function Survey for the job's repository. The status then has what it has found.
+func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
+	began := j.options.Now()
+	entries, err := Survey(ctx, in)
+	now := j.options.Now()
+	broken := Broken(entries)
+	j.mu.Lock()
+	if err == nil {
+		if len(broken) > len(j.broken) {
+			j.options.Log.Error("backups cannot be restored", "err", DescribeBroken(broken))
+		}
+		j.broken = broken
+		rest := surveyEvery
+		if len(broken) > 0 {
+			rest = surveyBrokenEvery
+		}
+		j.surveyAt = now.Add(max(rest, surveyRest*now.Sub(began)))
+		j.surveyed = nil
+		for _, e := range entries {
+			j.surveyed = append(j.surveyed, e.Name)
+		}
+	}
+	if ctx.Err() == nil {
+		j.unsurveyed = err
+	}
+	j.mu.Unlock()
+	if err == nil {
+		j.noteLook(ctx, j.look(ctx, in))
+	}
+	return entries, err
+}
+
+func (j *Job) surveyIsDue(names []string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return !slices.Equal(names, j.surveyed) || !j.options.Now().Before(j.surveyAt) || j.unsurveyed != nil
+}
+
+// look finds the newest backup of this source, and the newest that is whole and has no warnings.
 func (j *Job) look(ctx context.Context, in Repository) error {
+	_, err := j.lookAt(ctx, in)
+	return err
+}
+
+// lookAt is look, and returns the names of all backups.
+func (j *Job) lookAt(ctx context.Context, in Repository) ([]string, error) {
 	j.looking.Lock()
 	defer j.looking.Unlock()
 	names, err := Names(ctx, in)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var newest, good Summary
 	read := map[string]Summary{}
+	manifests := manifestReader{in: in}
+	broken := map[string]bool{}
+	j.mu.Lock()
+	for _, e := range j.broken {
+		broken[e.Name] = true
+	}
+	j.mu.Unlock()
 	for _, name := range slices.Backward(names) {
 		s, known := j.read[name]
 		if !known {
-			m, err := Load(ctx, in, name)
-			if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotFound) {
-				continue
-			}
+			m, _, err := manifests.load(ctx, name)
 			if err != nil {
-				return err
+				return nil, err
+			}
+			if m == nil {
+				continue
 			}
 			s = Summary{m.Name, m.Taken, m.Bytes(), m.Node, m.Warnings, m.Source}
 		}
@@ -312,7 +398,7 @@ func (j *Job) look(ctx context.Context, in Repository) error {
 		if newest.Name == "" {
 			newest = s
 		}
-		if len(s.Warnings) == 0 {
+		if len(s.Warnings) == 0 && !broken[name] {
 			good = s
 			break
 		}
@@ -325,7 +411,7 @@ func (j *Job) look(ctx context.Context, in Repository) error {
 	}
 	j.newest = newest
 	j.good = good
-	return nil
+	return names, nil
 }
 
 func (j *Job) noteLook(ctx context.Context, err error) {

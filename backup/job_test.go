@@ -48,7 +48,7 @@ func (m *memory) Put(ctx context.Context, name string, content io.Reader, size i
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.objects[name] = Object{name, size, time.Now()}
+	m.objects[name] = Object{Name: name, Size: size, Changed: time.Now()}
 	m.content[name] = text
 	return nil
 }

@@ -159,10 +159,10 @@ func (l Lock) check(ctx context.Context, in Repository) (wait bool, err error) {
 	return wait, nil
 }
 
-// readLock returns the zero lock, which has expired, for one that is gone or is no lock.
+// readLock returns the zero lock, which has expired, for one that is gone, is archived or is no lock.
 func readLock(ctx context.Context, in Repository, name string) (lock lockObject, err error) {
 	content, err := in.Get(ctx, name)
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrArchived) {
 		return lock, nil
 	}
 	if err != nil {

@@ -88,12 +88,19 @@ func decodeManifest(text []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if m.Format < 1 || m.Format > manifestFormat {
-		return nil, fmt.Errorf("the backup has format %d, this version reads up to %d", m.Format, manifestFormat)
+		return nil, formatError(m.Format)
 	}
 	if err := checkFiles(m.Files); err != nil {
 		return nil, err
 	}
 	return m, nil
+}
+
+// formatError is the format of a manifest that this version cannot read.
+type formatError int
+
+func (e formatError) Error() string {
+	return fmt.Sprintf("the backup has format %d, this version reads up to %d", int(e), manifestFormat)
 }
 
 func checkFiles(files []File) error {

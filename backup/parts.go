@@ -37,7 +37,7 @@ func SaveParts(ctx context.Context, shards *Shards, to Repository, o Options) (R
 		all.Go(func() { uploads[i], failures[i] = p.Upload(ctx) })
 	}
 	all.Wait()
-	held, err := heldObjects(ctx, to)
+	held, err := listHoldings(ctx, to)
 	if err != nil {
 		return Report{}, err
 	}
@@ -54,6 +54,7 @@ func SaveParts(ctx context.Context, shards *Shards, to Repository, o Options) (R
 			whole.Files = append(whole.Files, f)
 		}
 		whole.CopiedFiles += uploads[i].CopiedFiles
+		whole.MendedFiles += uploads[i].MendedFiles
 		whole.CopiedBytes += uploads[i].CopiedBytes
 	}
 	if err := errors.Join(failures...); err != nil {
@@ -67,7 +68,7 @@ func SaveParts(ctx context.Context, shards *Shards, to Repository, o Options) (R
 }
 
 // checkPart returns nil if what another node has uploaded is among the objects that this one sees.
-func (u Uploaded) checkPart(held map[string]int64) error {
+func (u Uploaded) checkPart(held *holdings) error {
 	if len(u.Files) == 0 {
 		return errors.New("it has uploaded no file")
 	}

@@ -1,17 +1,20 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
 
 // Keep says which backups Prune leaves. A backup stays if any rule keeps it; the
-// newest always does, and so does the newest without warnings. Damaged ones stay too, and do not count.
+// newest always does, and so does the newest good one: whole, and without warnings. Those whose
+// manifests cannot be read stay too, and do not count.
 type Keep struct {
-	Last   int           // so many of the newest, and so many of the newest without warnings
+	Last   int           // so many of the newest, and so many of the newest good ones
 	Within time.Duration // and those taken within this time
 	// Source, if set, leaves all backups of other sources alone, and those dated in the future. So a
 	// server that has lost its data does not prune the backups of that data.
@@ -22,67 +25,95 @@ type Keep struct {
 // backup that is being made has not named its objects yet.
 const orphanAge = 24 * time.Hour
 
+// ErrHeldBack means that Prune has removed no object because a manifest is archived. It has done all else.
+var ErrHeldBack = errors.New("no file is removed while a manifest is archived")
+
 // Prune removes old backups, and the objects that none of the others names. It
-// returns the names of the backups and how many bytes of objects went. While there is
-// a damaged backup any object may be one of its own: none goes, and the error says so.
+// returns the names of the backups and how many bytes of objects went. While a manifest
+// cannot be read any object may be one of its own: none goes, and the error says so.
 func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone []string, freed int64, err error) {
 	names, err := Names(ctx, in)
 	if err != nil {
 		return nil, 0, err
 	}
-	used := map[string]bool{}
-	var damaged error
-	age := 0     // in backups that can be read
-	goodAge := 0 // in those without warnings
+	held, err := listHoldings(ctx, in)
+	if err != nil {
+		return nil, 0, fmt.Errorf("prune: %w", err)
+	}
+	p := pruning{keep: keep, now: now, held: held, used: map[string]bool{}}
+	manifests := manifestReader{in: in}
 	for _, name := range slices.Backward(names) {
-		m, err := Load(ctx, in, name)
-		if errors.Is(err, ErrCorrupt) {
-			damaged = errors.Join(damaged, fmt.Errorf("prune: %w (no file is removed until %s is put back from a copy, or deleted)",
-				err, backupsPrefix+name+nameSuffix))
-			continue
-		}
-		if err != nil {
+		if err := p.judge(ctx, &manifests, name); err != nil {
 			return nil, 0, fmt.Errorf("prune: %w", err)
 		}
-		stays := keep.Source != "" && (m.Source != keep.Source || m.Taken.Sub(now) > skewMax)
-		if !stays {
-			age++
-			good := len(m.Warnings) == 0
-			if good {
-				goodAge++
-			}
-			last := max(keep.Last, 1)
-			stays = age <= last || good && goodAge <= last || now.Sub(m.Taken) <= keep.Within
-		}
-		if stays {
-			for _, f := range m.Files {
-				used[f.object()] = true
-			}
-			continue
-		}
-		gone = append(gone, name)
 	}
+	gone = p.gone
 	slices.Reverse(gone)
 	for i, name := range gone {
 		if err := in.Remove(ctx, backupsPrefix+name+nameSuffix); err != nil {
 			return gone[:i], 0, fmt.Errorf("prune: %w", err)
 		}
 	}
-	if damaged != nil {
-		return gone, 0, damaged
+	if err := cmp.Or(p.unreadable, p.archived); err != nil {
+		return gone, 0, err
 	}
-	objects, err := in.List(ctx, objectsPrefix)
-	if err != nil {
-		return gone, 0, fmt.Errorf("prune: %w", err)
-	}
-	for _, o := range objects {
-		if used[o.Name] || now.Sub(o.Changed) < orphanAge {
+	for _, name := range slices.Sorted(maps.Keys(held.objects)) {
+		o := held.objects[name]
+		if p.used[name] || now.Sub(o.Changed) < orphanAge {
 			continue
 		}
-		if err := in.Remove(ctx, o.Name); err != nil {
+		if err := in.Remove(ctx, name); err != nil {
 			return gone, freed, fmt.Errorf("prune: %w", err)
 		}
 		freed += o.Size
 	}
 	return gone, freed, nil
+}
+
+// pruning judges backups from the newest to the oldest.
+type pruning struct {
+	keep Keep
+	now  time.Time
+	held *holdings
+
+	age, goodAge         int // in backups that can be read, and in good ones
+	used                 map[string]bool
+	gone                 []string
+	unreadable, archived error // why no object may go
+}
+
+func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) error {
+	m, unreadable, err := from.load(ctx, name)
+	switch path := backupsPrefix + name + nameSuffix; {
+	case errors.Is(unreadable, ErrArchived):
+		p.archived = fmt.Errorf("%w: thaw or delete %s", ErrHeldBack, path)
+	case unreadable != nil:
+		p.unreadable = errors.Join(p.unreadable,
+			fmt.Errorf("prune: %w (no file is removed until %s is put back from a copy, or deleted)", unreadable, path))
+	}
+	if m == nil {
+		return err
+	}
+	stays := p.keep.Source != "" && (m.Source != p.keep.Source || m.Taken.Sub(p.now) > skewMax)
+	if !stays {
+		lacks, err := p.held.lacks(ctx, m)
+		if err != nil {
+			return err
+		}
+		p.age++
+		good := len(m.Warnings) == 0 && lacks == ""
+		if good {
+			p.goodAge++
+		}
+		last := max(p.keep.Last, 1)
+		stays = p.age <= last || good && p.goodAge <= last || p.now.Sub(m.Taken) <= p.keep.Within
+	}
+	if !stays {
+		p.gone = append(p.gone, name)
+		return nil
+	}
+	for _, f := range m.Files {
+		p.used[f.object()] = true
+	}
+	return nil
 }

@@ -20,11 +20,19 @@ type Repository interface {
 	Remove(ctx context.Context, name string) error
 }
 
+// Prober is a Repository that may archive objects.
+type Prober interface {
+	// Probe fails as Get would, and reads next to nothing. The object must not be empty.
+	Probe(ctx context.Context, name string) error
+}
+
 // Object describes what a Repository holds.
 type Object struct {
 	Name    string
 	Size    int64 // bytes
 	Changed time.Time
+	// Cold means that the object may be archived. The repository then is a Prober.
+	Cold bool
 }
 
 var (
@@ -32,4 +40,6 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrCorrupt means that what was read is not what was written.
 	ErrCorrupt = errors.New("corrupt")
+	// ErrArchived means that an object lies in a storage class from which it cannot be read at once.
+	ErrArchived = errors.New("archived: it has to be thawed before it can be read")
 )

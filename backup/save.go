@@ -54,6 +54,8 @@ type Report struct {
 	CopiedBytes int64  `json:"copiedBytes"`
 	// Shards is how many the backup has, if it is of a cluster with several.
 	Shards int `json:"shards,omitempty"`
+	// MendedFiles are those of CopiedFiles that the repository had lost or archived.
+	MendedFiles int `json:"mendedFiles,omitempty"`
 }
 
 // Save copies the files of from, which must not change meanwhile, into a new
@@ -66,7 +68,7 @@ func Save(ctx context.Context, from fs.FS, to Repository, o Options) (Report, er
 		return Report{}, err
 	}
 	// Somebody may have removed what was there at the start.
-	held, err := heldObjects(ctx, to)
+	held, err := listHoldings(ctx, to)
 	if err == nil {
 		err = uploaded.check(held)
 	}
@@ -89,6 +91,7 @@ type Uploaded struct {
 	Files       []File `json:"files"`
 	CopiedFiles int    `json:"copiedFiles"` // the rest was there
 	CopiedBytes int64  `json:"copiedBytes"`
+	MendedFiles int    `json:"mendedFiles,omitempty"`
 }
 
 // Upload is Save without the manifest.
@@ -97,8 +100,8 @@ func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("list files: %w", err)
 	}
-	s := &saving{copying{options: o.withDefaults(), total: (&Manifest{Files: files}).Bytes()}, from, to, nil, nil}
-	if s.held, err = heldObjects(ctx, to); err != nil {
+	s := &saving{copying: copying{options: o.withDefaults(), total: (&Manifest{Files: files}).Bytes()}, from: from, to: to}
+	if s.held, err = listHoldings(ctx, to); err != nil {
 		return Uploaded{}, err
 	}
 	if s.proven, err = provenObjects(ctx, to); err != nil {
@@ -107,13 +110,13 @@ func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded
 	if err := s.each(ctx, files, func(ctx context.Context, i int) error { return s.save(ctx, &files[i]) }); err != nil {
 		return Uploaded{}, err
 	}
-	return Uploaded{files, int(s.copied.Load()), s.copiedBytes.Load()}, nil
+	return Uploaded{files, int(s.copied.Load()), s.copiedBytes.Load(), int(s.mended.Load())}, nil
 }
 
 // check returns nil if the objects of all files are among those held.
-func (u Uploaded) check(held map[string]int64) error {
+func (u Uploaded) check(held *holdings) error {
 	for _, f := range u.Files {
-		if size, ok := held[f.object()]; f.Size > 0 && (!ok || size != f.Size) {
+		if !held.lists(f) {
 			return fmt.Errorf("check %s: its object %s has gone from the repository: %w", f.Path, f.object(), ErrNotFound)
 		}
 	}
@@ -130,13 +133,15 @@ func (u Uploaded) commit(ctx context.Context, m *Manifest, to Repository) (Repor
 	if err := to.Put(ctx, backupsPrefix+m.Name+nameSuffix, bytes.NewReader(text), int64(len(text))); err != nil {
 		return Report{}, fmt.Errorf("store manifest: %w", err)
 	}
-	return Report{m.Name, len(m.Files), m.Bytes(), u.CopiedFiles, u.CopiedBytes, m.ShardCount()}, nil
+	return Report{m.Name, len(m.Files), m.Bytes(), u.CopiedFiles, u.CopiedBytes, m.ShardCount(), u.MendedFiles}, nil
 }
+
+const nameLayout = "20060102T150405Z"
 
 // nameOf returns the name of a backup: names are in the order in which backups were taken,
 // also within a second, which their first four hexadecimal digits divide.
 func nameOf(taken time.Time, random uint16) string {
-	return fmt.Sprintf("%s-%04x%04x", taken.Format("20060102T150405Z"), int64(taken.Nanosecond())<<16/int64(time.Second), random)
+	return fmt.Sprintf("%s-%04x%04x", taken.Format(nameLayout), int64(taken.Nanosecond())<<16/int64(time.Second), random)
 }
 
 // listFiles returns the files in from by path, their sums not known yet.
@@ -160,27 +165,15 @@ func listFiles(from fs.FS) ([]File, error) {
 	return files, err
 }
 
-// heldObjects returns the sizes of the objects in a repository, by name.
-func heldObjects(ctx context.Context, in Repository) (map[string]int64, error) {
-	objects, err := in.List(ctx, objectsPrefix)
-	if err != nil {
-		return nil, fmt.Errorf("list objects: %w", err)
-	}
-	held := make(map[string]int64, len(objects))
-	for _, o := range objects {
-		held[o.Name] = o.Size
-	}
-	return held, nil
-}
-
 // provenObjects returns the objects of the newest backup, which were read back
-// before it was written; none if that is damaged.
+// before it was written; none if its manifest cannot be read.
 func provenObjects(ctx context.Context, in Repository) (map[string]bool, error) {
-	m, err := Load(ctx, in, Latest)
-	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt) {
-		return nil, nil
+	names, err := Names(ctx, in)
+	if err != nil || len(names) == 0 {
+		return nil, err
 	}
-	if err != nil {
+	m, _, err := (&manifestReader{in: in}).load(ctx, names[len(names)-1])
+	if m == nil {
 		return nil, err
 	}
 	proven := make(map[string]bool, len(m.Files))
@@ -200,7 +193,7 @@ type copying struct {
 }
 
 func (c *copying) report(m *Manifest) Report {
-	return Report{m.Name, len(m.Files), m.Bytes(), int(c.copied.Load()), c.copiedBytes.Load(), m.ShardCount()}
+	return Report{m.Name, len(m.Files), m.Bytes(), int(c.copied.Load()), c.copiedBytes.Load(), m.ShardCount(), 0}
 }
 
 func (c *copying) each(ctx context.Context, files []File, do func(ctx context.Context, i int) error) error {
@@ -224,8 +217,9 @@ type saving struct {
 	copying
 	from   fs.FS
 	to     Repository
-	held   map[string]int64 // sizes of objects, by name
-	proven map[string]bool  // those that need not be read back
+	held   *holdings
+	mended atomic.Int64
+	proven map[string]bool // those that need not be read back
 }
 
 // save finds the sum of a file and uploads it unless it is there.
@@ -257,14 +251,17 @@ func (s *saving) there(ctx context.Context, f File) (bool, error) {
 	if f.Size == 0 {
 		return true, nil
 	}
-	if size, ok := s.held[f.object()]; !ok || size != f.Size {
-		return false, nil
+	if found, err := s.held.find(ctx, f); err != nil || found != available {
+		if found == archived || s.proven[f.object()] {
+			s.mended.Add(1)
+		}
+		return false, err
 	}
 	if s.options.Trust || s.proven[f.object()] {
 		return true, nil
 	}
 	err := readObject(ctx, s.to, f)
-	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotFound) {
+	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrArchived) {
 		return false, nil
 	}
 	return err == nil, err

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,9 +21,11 @@ type Status struct {
 	DoneBytes      int64     `json:"doneBytes,omitempty"`
 	TotalBytes     int64     `json:"totalBytes,omitempty"`
 	Failures       uint64    `json:"failures"`
-	// Error says why the repository cannot be read, or why this node's last attempt failed.
+	// Broken counts the backups in the repository that cannot be restored.
+	Broken int `json:"broken,omitempty"`
+	// Error says why the repository cannot be read or why this node's last attempt failed, and which backups are broken.
 	Error string `json:"error,omitempty"`
-	// Unreadable says that the last look at the repository failed.
+	// Unreadable says that the last look at the repository, or its last survey, failed.
 	Unreadable bool `json:"-"`
 	// Warnings are those of the newest backup.
 	Warnings []string `json:"warnings,omitempty"`
@@ -34,8 +37,9 @@ func (j *Job) Status() (s Status) {
 		return s
 	}
 	j.mu.Lock()
-	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed)
-	unreadable := j.unreadable != nil
+	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed, j.unsurveyed)
+	unreadable := j.unreadable != nil || j.unsurveyed != nil
+	broken := j.broken
 	j.mu.Unlock()
 	now := j.options.Now()
 	s = Status{Next: j.dueAfter(newest), Running: j.running.Load(), Failures: j.failures.Load(), Warnings: newest.Warnings, Unreadable: unreadable}
@@ -52,6 +56,9 @@ func (j *Job) Status() (s Status) {
 	}
 	if err != nil {
 		s.Error = err.Error()
+	}
+	if s.Broken = len(broken); s.Broken > 0 {
+		s.Error = strings.TrimPrefix(s.Error+"; "+DescribeBroken(broken), "; ")
 	}
 	return s
 }
@@ -75,6 +82,8 @@ func (j *Job) Collectors() []prometheus.Collector {
 			}
 			return 0
 		}),
+		gauge("varve_backup_broken", "Backups in backup.to that cannot be restored, because files are missing or archived.",
+			func(s Status) float64 { return float64(s.Broken) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "varve_backup_failures_total", Help: "Backups into backup.to that failed at this node, or whose pruning did.",
 		}, func() float64 { return float64(j.Status().Failures) }),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/commit"
+	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -26,6 +28,7 @@ type backups struct {
 	cluster  *clustered  // nil: the node is alone
 	job      *backup.Job // nil without backup.to, and on further shards
 	loans    *loans
+	clients  *watch.Watch
 	commits  *commit.Service // nil: the node is alone
 	stopping chan struct{}   // closed as soon as the node begins to stop
 }
@@ -34,6 +37,7 @@ var errStopping = errors.New("the node stops")
 
 func backupsPart(on *base, group lead.Group, a *admin) part {
 	b := &backups{settings: on.config.Backup, admin: a, cluster: on.common, stopping: make(chan struct{})}
+	b.clients = watch.New(watch.Options{})
 	b.commits = on.node.health.commits.Load()
 	b.loans = &loans{admin: a, cluster: on.common}
 	b.loans.removeAll(ownPrefix) // of a process that was killed
@@ -81,6 +85,7 @@ func (b *backups) routes() []door.Route {
 	return []door.Route{
 		nodeStatus.On("GET", "/api/v1/status/backup", b.tell).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/backup", b.backUpNow).Accepting("stale damaged"),
+		nodeAdmin.On("GET", "/api/v1/admin/backup/list", b.list),
 		nodeAdmin.On("POST", snapshots, b.lend).Accepting("stale damaged"),
 		nodeAdmin.On("PUT", snapshots+"/{name}", b.loans.renew),
 		nodeAdmin.On("DELETE", snapshots+"/{name}", b.loans.takeBack),
@@ -118,6 +123,9 @@ func (b *backups) lend(ctx *fasthttp.RequestCtx) {
 	}
 	running, end := until(context.Background(), b.stopping, errStopping)
 	defer end()
+	running, cancel := context.WithCancel(running)
+	defer cancel()
+	defer b.clients.Conn(ctx.Conn(), cancel)()
 	if err := b.admin.verify(running); err != nil {
 		comeAgain(ctx, "verify the store: "+err.Error())
 		return
@@ -132,6 +140,37 @@ func (b *backups) tell(ctx *fasthttp.RequestCtx) {
 		Keep     int    `json:"keep"`
 		backup.Status
 	}{b.settings.To, b.settings.Schedule.String(), b.settings.Keep, b.job.Status()})
+}
+
+// listMax bounds a request for the list of backups.
+const listMax = 10 * time.Minute
+
+// list surveys backup.to. It ends when its client leaves.
+func (b *backups) list(ctx *fasthttp.RequestCtx) {
+	if b.settings.To == "" {
+		failAPI(ctx, kindBadData, errNoBackupTo.Error())
+		return
+	}
+	running, end := until(context.Background(), b.stopping, errStopping)
+	defer end()
+	running, cancel := context.WithTimeout(running, listMax)
+	defer cancel()
+	defer b.clients.Conn(ctx.Conn(), cancel)()
+	survey := backup.Survey
+	if b.job != nil {
+		survey = b.job.Survey
+	}
+	var entries []backup.Entry
+	in, done, err := b.settings.Location().Open(false)
+	if err == nil {
+		entries, err = survey(running, in)
+		err = errors.Join(err, done())
+	}
+	if err != nil {
+		comeAgain(ctx, err.Error())
+		return
+	}
+	succeedAPI(ctx, map[string]any{"backups": entries})
 }
 
 // backUpNow answers when the backup is complete. A client that leaves does not end it.

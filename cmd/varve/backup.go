@@ -21,6 +21,7 @@ const backupHelp = `Back up a server, while it goes on, into a folder or an S3 b
 What an earlier backup holds is not sent again.
 
   varve backup                                   the server stores it in its backup.to
+  varve backup --list                            the backups in the server's backup.to
   varve backup --to=/mnt/backups                 this command copies it
   varve backup --to=s3://bucket/varve --keep-last=7 --keep-within=30d
   varve backup --to=/mnt/backups --offline       of a folder that no server uses
@@ -41,7 +42,7 @@ uploads to backup.to, which has to be the same bucket or shared folder on all no
 
 // flagsOfTo mean nothing to a server that makes the backup itself.
 var flagsOfTo = []string{
-	"to", "offline", "list", "verify", "keep-last", "keep-within", "trust-upload", "parallel", "storage.path",
+	"to", "offline", "verify", "keep-last", "keep-within", "trust-upload", "parallel", "storage.path",
 	"s3.endpoint", "s3.region", "s3.insecure", "s3.path-style",
 }
 
@@ -64,6 +65,8 @@ func (f *backupFlags) run(ctx context.Context, _ []string) error {
 	}
 	look := offline.Backups{Repository: f.Repository, Console: f.Console}
 	switch {
+	case f.list && f.Where == "":
+		return f.ListOnServer(ctx)
 	case f.list:
 		return look.List(ctx)
 	case f.verify != "":

@@ -45,7 +45,7 @@ func TestExitCodesAndHelp(t *testing.T) {
 		{[]string{"query", "-1"}, nil, exitUsage, "", "write -- before"},
 		{[]string{"export", "up"}, nil, exitUsage, "", "write --match='up'"},
 		{[]string{"import", "history.jsonl"}, nil, exitUsage, "", "the kinds are prometheus-tsdb remote-read"},
-		{[]string{"backup", "--list"}, nil, exitUsage, "", "--to=/mnt/backups"},
+		{[]string{"backup", "--verify=latest"}, nil, exitUsage, "", "--to=/mnt/backups"},
 		{[]string{"backup", "--keep-last=3"}, nil, exitUsage, "", "with --keep-last, say where"},
 		{[]string{"restore"}, nil, exitUsage, "", "--from=/mnt/backups"},
 		{[]string{"bench"}, nil, exitUsage, "", "say which"},

@@ -138,7 +138,11 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	if errors.Is(err, backup.ErrBusy) {
 		result.Warnings = append(result.Warnings, "older backups were not removed: "+err.Error())
 		err = nil
+	} else if errors.Is(err, backup.ErrHeldBack) {
+		result.Warnings = append(result.Warnings, err.Error())
+		err = nil
 	}
+	result.NoteSurvey(backup.Survey(ctx, to))
 	return errors.Join(err, b.report(struct {
 		backup.Result
 		Stale string `json:"stale,omitempty"`
@@ -225,50 +229,40 @@ type Backups struct {
 	Console
 }
 
-// List names the backups in a repository; its error names those that are damaged.
+// List names the backups in a repository; its error names those that cannot be restored.
 func (b Backups) List(ctx context.Context) (err error) {
 	from, done, err := b.Open(false)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
-	names, err := backup.Names(ctx, from)
+	entries, err := backup.Survey(ctx, from)
 	if err != nil {
 		return err
 	}
-	type line struct {
-		Name  string    `json:"name"`
-		Taken time.Time `json:"taken"`
-		Files int       `json:"files"`
-		Bytes int64     `json:"bytes"`
-		// Warnings say what the backup lacks.
-		Warnings []string `json:"warnings,omitempty"`
-		Shards   int      `json:"shards,omitempty"`
-	}
-	lines := []line{}
+	return b.list(entries)
+}
+
+func (c Console) list(entries []backup.Entry) error {
 	var text strings.Builder
-	var damaged error
-	for _, name := range names {
-		m, err := backup.Load(ctx, from, name)
-		if errors.Is(err, backup.ErrCorrupt) {
-			damaged = errors.Join(damaged, err)
-			continue
+	for _, e := range entries {
+		fmt.Fprintf(&text, "%s  %s  %10s", terminal.Text(e.Name), e.Taken.Format(time.RFC3339), terminal.Bytes(uint64(e.Bytes)))
+		if e.Shards > 0 {
+			fmt.Fprintf(&text, "  %d shards", e.Shards)
 		}
-		if err != nil {
-			return err
-		}
-		l := line{name, m.Taken, len(m.Files), m.Bytes(), m.Warnings, m.ShardCount()}
-		lines = append(lines, l)
-		fmt.Fprintf(&text, "%s  %s  %10s", l.Name, l.Taken.Format(time.RFC3339), terminal.Bytes(uint64(l.Bytes)))
-		if l.Shards > 0 {
-			fmt.Fprintf(&text, "  %d shards", l.Shards)
+		if e.Broken != "" {
+			fmt.Fprintf(&text, "  BROKEN: %s", terminal.Text(e.Broken))
 		}
 		text.WriteByte('\n')
-		for _, warning := range l.Warnings {
+		for _, warning := range e.Warnings {
 			fmt.Fprintf(&text, "  warning: %s\n", terminal.Text(warning))
 		}
 	}
-	return errors.Join(damaged, b.report(lines, text.String()))
+	err := c.report(entries, text.String())
+	if broken := backup.Broken(entries); len(broken) > 0 {
+		err = errors.Join(errors.New(backup.DescribeBroken(broken)), err)
+	}
+	return err
 }
 
 // Verify reads a backup and compares all its checksums.

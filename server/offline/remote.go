@@ -21,7 +21,10 @@ import (
 
 const (
 	backupRoute = "/api/v1/admin/backup"
-	loansRoute  = backupRoute + "/snapshots"
+	listRoute   = backupRoute + "/list"
+	// replyBytesMax has room for a list of 100,000 backups.
+	replyBytesMax = 32 << 20
+	loansRoute    = backupRoute + "/snapshots"
 	// renewEvery is well within the five minutes after which a server takes its snapshot back.
 	renewEvery = 30 * time.Second
 	returnMax  = 30 * time.Second
@@ -40,6 +43,16 @@ func (b Backup) runOnServer(ctx context.Context) error {
 		return fmt.Errorf("back up: %w", err)
 	}
 	return b.report(result, describe(result, len(result.Removed) > 0))
+}
+
+// ListOnServer has the server list the backups in its backup.to.
+func (b Backup) ListOnServer(ctx context.Context) error {
+	var list struct{ Backups []backup.Entry }
+	err := b.ask(ctx, http.MethodGet, listRoute, &list)
+	if err != nil {
+		return fmt.Errorf("list the backups: %w. Without a server, or with an older one, name the place: --to=/mnt/backups", err)
+	}
+	return b.list(list.Backups)
 }
 
 // borrowSnapshot has the server lend a snapshot, and renews the loan until the snapshot is released.
@@ -166,7 +179,7 @@ func (b Backup) ask(ctx context.Context, method, route string, data any) error {
 		Error string
 		Data  any
 	}{Data: data}
-	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&reply)
+	err = json.NewDecoder(io.LimitReader(response.Body, replyBytesMax)).Decode(&reply)
 	switch {
 	case response.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s returned %w", at, errNoRoute)
