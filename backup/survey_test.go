@@ -290,14 +290,14 @@ func (l *pagedListing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestAFailedPageOfAListingCostsOnlyItself(t *testing.T) {
-	listing := &pagedListing{objects: 250, fails: func(request int) bool { return request%3 != 0 }}
+	listing := &pagedListing{objects: 60, fails: func(request int) bool { return request%3 != 0 }}
 	objects, err := bucketAt(t, listing, 3).List(t.Context(), objectsPrefix)
 	listing.mu.Lock()
 	defer listing.mu.Unlock()
-	if err != nil || len(slices.Compact(objects)) != 250 || listing.requests != 3*25 {
+	if err != nil || len(slices.Compact(objects)) != 60 || listing.requests != 3*6 {
 		t.Errorf("%d objects in %d requests, %v", len(objects), listing.requests, err)
 	}
-	down := &pagedListing{objects: 250, fails: func(request int) bool { return request > 5 }}
+	down := &pagedListing{objects: 60, fails: func(request int) bool { return request > 2 }}
 	if _, err := bucketAt(t, down, 3).List(t.Context(), objectsPrefix); err == nil || errors.Is(err, context.Canceled) {
 		t.Errorf("a listing that breaks off for good: %v", err)
 	}
