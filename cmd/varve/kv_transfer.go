@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -91,7 +92,7 @@ func (p *program) reportImport(counts keys.Counts) error {
 func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		c.Waiting = p.sayWaiting
-		count, missing, err := c.Export(ctx, optional(args, 0), p.stdout)
+		count, missing, err := c.Export(ctx, optional(args, 0), p.forJSON(p.stdout))
 		fmt.Fprintf(p.stderr, "%s exported\n", keyCount(count))
 		if err == nil && count+missing.Omitted == 0 {
 			p.sayIfNoKeyspace(ctx, c)
@@ -124,4 +125,12 @@ func keyCount(n int) string {
 		return "1 key"
 	}
 	return fmt.Sprintf("%d keys", n)
+}
+
+// forJSON returns the writer for lines of a server's JSON. It escapes them if standard output is a terminal.
+func (p *program) forJSON(out io.Writer) io.Writer {
+	if p.screen.Terminal {
+		return &terminal.JSONWriter{To: out}
+	}
+	return out
 }
