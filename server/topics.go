@@ -29,7 +29,7 @@ func (v *values) topicsPart(context.Context) (part, error) {
 	})
 	h := topics.New(broker, v.streams, topics.Options{
 		MessageBytesMax: int(v.base.config.Topics.MessageBytesMax), Memory: memory,
-		Relay: v.base.common.relayToLeader(), OldNodes: v.base.common.hasOldNodes, Permit: v.base.node.access.permitStream,
+		Relay: v.base.common.relayToLeader(), OldNodes: v.base.common.hasOldNodes,
 		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Log: v.base.node.log, Registerer: v.base.node.registry,
 	})
 	admit := func(ctx *fasthttp.RequestCtx) bool {

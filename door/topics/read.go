@@ -6,13 +6,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/pubsub"
@@ -20,8 +18,6 @@ import (
 
 const (
 	waitMillisMax = 60_000
-	// permitEvery is how often a long poll checks the rights of its client.
-	permitEvery = time.Second
 	// pollConsumer stands for the long polls that name no consumer.
 	pollConsumer = "http"
 	eventStream  = "text/event-stream"
@@ -139,26 +135,16 @@ func (h *Handler) poll(r *request, wanted reading) error {
 }
 
 // watchPoll calls end when the client of a poll leaves or loses a right, until stop is called.
+// So the poll takes no message from other consumers.
 func (h *Handler) watchPoll(r *request, wait time.Duration, end func()) (stop func()) {
 	unwatch := h.options.Watch(r.Conn(), end)
-	if h.options.Permit == nil || wait <= permitEvery {
+	if wait == 0 {
 		return unwatch
 	}
-	permitted := h.options.Permit(r.RequestCtx)
-	ctx, cancel := context.WithCancel(context.Background())
-	var checking sync.WaitGroup
-	checking.Go(func() {
-		for sleep.For(ctx, permitEvery) {
-			if permitted() != nil {
-				end()
-				return
-			}
-		}
-	})
+	unguard := h.streams.Guard(r.RequestCtx, end)
 	return func() {
 		unwatch()
-		cancel()
-		checking.Wait()
+		unguard()
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // ErrUnavailable means that no stream was opened: there are too many, or the server stops.
@@ -95,6 +97,29 @@ func (s *Streams) Serve(request *fasthttp.RequestCtx, send func(context.Context,
 	request.Response.ImmediateHeaderFlush = true
 	request.SetConnectionClose()
 	return nil
+}
+
+// Guard calls end if the client of a long poll loses its right before stop is called. The poll is no stream.
+// Whoever responds has to check the right once more.
+func (s *Streams) Guard(request *fasthttp.RequestCtx, end func()) (stop func()) {
+	if s.options.Permit == nil {
+		return func() {}
+	}
+	permitted := s.options.Permit(request)
+	ctx, cancel := context.WithCancel(context.Background())
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for sleep.For(ctx, s.options.Heartbeat/permitsInHeartbeat) {
+			if permitted() != nil {
+				end()
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		checking.Wait()
+	}
 }
 
 func (s *Streams) enter() error {
