@@ -23,6 +23,8 @@ type Entry struct {
 	Shards   int      `json:"shards,omitempty"`
 	// Broken says why it cannot be restored. If its manifest cannot be read, only Name and Taken are known.
 	Broken string `json:"broken,omitempty"`
+	// Unreadable is the error of reading its manifest.
+	Unreadable error `json:"-"`
 }
 
 // Survey lists the backups, the oldest first, and compares each manifest with the objects that the
@@ -48,7 +50,7 @@ func Survey(ctx context.Context, in Repository) ([]Entry, error) {
 		case unreadable != nil:
 			second, _, _ := strings.Cut(name, "-")
 			taken, _ := time.Parse(nameLayout, second) // zero for a name that somebody has changed
-			entries = append(entries, Entry{Name: name, Taken: taken, Broken: unreadable.Error()})
+			entries = append(entries, Entry{Name: name, Taken: taken, Broken: unreadable.Error(), Unreadable: unreadable})
 		case m != nil:
 			e := Entry{Name: name, Taken: m.Taken, Files: len(m.Files), Bytes: m.Bytes(), Warnings: m.Warnings, Shards: m.ShardCount()}
 			if e.Broken, err = held.lacks(ctx, m); err != nil {

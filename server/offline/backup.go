@@ -259,8 +259,12 @@ func (c Console) list(entries []backup.Entry) error {
 		}
 	}
 	err := c.report(entries, text.String())
-	if broken := backup.Broken(entries); len(broken) > 0 {
-		err = errors.Join(errors.New(backup.DescribeBroken(broken)), err)
+	broken := backup.Broken(entries)
+	if len(broken) > 0 {
+		err = errors.Join(err, fmt.Errorf("%d of the %d backups cannot be restored", len(broken), len(entries)))
+	}
+	for _, e := range broken {
+		err = errors.Join(err, e.Unreadable)
 	}
 	return err
 }
