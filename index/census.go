@@ -23,8 +23,6 @@ type Census struct {
 	// Run calls work with 0, 1, 2 and so on, on so many goroutines as it likes, at
 	// most parts, and returns when all have ended.
 	Run func(parts int, work func(worker int)) error
-	// Ended is that of PrepareUntil. Census returns its error.
-	Ended func() error
 }
 
 // CensusGroup is the series with equal values of a census's labels.
@@ -37,12 +35,15 @@ type CensusGroup struct {
 // Census counts the live series that satisfy the matchers and are present, by the
 // values of labels. The groups come in no order. No label set is put together but
 // those of the result.
-func (t *Table) Census(c Census) ([]CensusGroup, error) {
+func (t *Table) Census(c Census) ([]CensusGroup, error) { return t.CensusUntil(nil, c) }
+
+// CensusUntil is Census with the ended of PrepareUntil, whose error it returns.
+func (t *Table) CensusUntil(ended func() error, c Census) ([]CensusGroup, error) {
 	s := t.snapshot()
 	defer s.close()
-	found, possible := s.search(c.Tenant, PrepareUntil(c.Ended, c.Matchers))
-	if !possible && c.Ended != nil {
-		return nil, c.Ended()
+	found, possible := s.search(c.Tenant, PrepareUntil(ended, c.Matchers))
+	if !possible && ended != nil {
+		return nil, ended()
 	}
 	if !possible {
 		return nil, nil

@@ -65,7 +65,7 @@ func TestManyMatchersEndWithTheirRequest(t *testing.T) {
 	if refs, _ := table.First(q); len(refs)+len(table.SearchNames(q))+len(table.SearchValues(q, "job")) > 0 {
 		t.Error("a search has gone on")
 	}
-	if _, err := table.Census(Census{Matchers: q.Matchers, Ended: q.Ended}); err == nil {
+	if _, err := table.CensusUntil(q.Ended, Census{Matchers: q.Matchers}); err == nil {
 		t.Error("a census that has ended counts as empty")
 	}
 	q.Ended = nil

@@ -113,8 +113,8 @@ func (w *workersOf[T]) at(worker int, make func() *T) *T {
 func (n *census) ofMemory(epochs []*view.Epoch) ([]index.CensusGroup, error) {
 	defer n.close()
 	var readers workersOf[censusReader]
-	return n.q.storage.Series.Census(index.Census{
-		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run, Ended: n.ctx.Err,
+	return n.q.storage.Series.CensusUntil(n.ctx.Err, index.Census{
+		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			return readers.at(worker, func() *censusReader { return n.reader(epochs) }).memory(refs, present)
 		},

@@ -102,8 +102,8 @@ func (m *mixedCensus) match(readers []int) (largest uint64) {
 // countMemory counts the decided series, and collects the others.
 func (m *mixedCensus) countMemory(epochs []*view.Epoch) (groups []index.CensusGroup, points int64, err error) {
 	var workers workersOf[mixedWorker]
-	groups, err = m.q.storage.Series.Census(index.Census{
-		Tenant: m.q.tenant, Matchers: m.Matchers, Ended: m.ctx.Err, Names: m.Names, Run: m.Run,
+	groups, err = m.q.storage.Series.CensusUntil(m.ctx.Err, index.Census{
+		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			w := workers.at(worker, func() *mixedWorker {
 				r := m.reader(epochs)
