@@ -34,6 +34,16 @@ const (
 	formatVersion = formatDocuments
 )
 
+// formatCauses says what raises a store to each format.
+var formatCauses = [formatVersion + 1]string{
+	formatShards:    "the cluster has shards",
+	formatKeys:      "keys are placed on shards, or a transaction spans shards",
+	formatRegions:   "the cluster has a region or a keyspace with copies, or uses a feature of a later format",
+	formatViews:     "a view was saved",
+	formatExtended:  "a hash field expires, a string has more than 64 MiB, or the folder is new and serves Redis clients",
+	formatDocuments: "a collection has a collation, a hidden index, a long _id or index entry, or a schema that is off or has a new operator",
+}
+
 // formatOfKey returns the format that a row needs. The key is not empty.
 func formatOfKey(key []byte) int {
 	switch string(key) {
@@ -132,6 +142,9 @@ func checkEngineFormat(files vfs.FS, dir string) error {
 	return nil
 }
 
+// FormatIn returns the data format of the store in dir, which may be open. It is 0 if FORMAT is damaged.
+func FormatIn(dir string) int { return statedFormat(vfs.Default, dir) }
+
 // statedFormat returns the number in a folder's FORMAT, or 0 if that is damaged.
 func statedFormat(files vfs.FS, dir string) int {
 	text, err := readSmallFile(files, files.PathJoin(dir, formatFile))
@@ -193,7 +206,14 @@ func (s *Store) raiseFormat(least int) error {
 	}
 	s.copying.Lock() // so that one writes the file at a time
 	defer s.copying.Unlock()
-	return writeFormat(s.files, s.dir, max(least, s.format()))
+	present := s.format()
+	if err := writeFormat(s.files, s.dir, max(least, present)); err != nil {
+		return err
+	}
+	if least > present {
+		s.log.Info("data format raised; releases that lack it cannot open this folder", "from", present, "to", least, "cause", formatCauses[least])
+	}
+	return nil
 }
 
 // writeFormat writes FORMAT durably and whole, or not at all.

@@ -21,7 +21,7 @@ func (c *collection) cutRange(from, to int) {
 		return
 	}
 	relog := db.effects.Muted || c.leavesLittle(from, to) // That needs no format 6.
-	if !relog && db.Extend() != nil || scored && !c.index.Hide(c.wasTrimmed) {
+	if !relog && !db.extended() || scored && !c.index.Hide(c.wasTrimmed) {
 		c.deleteRange(from, to)
 		return
 	}

@@ -79,7 +79,8 @@ type Options struct {
 	repairs repairQueue // of the Set that checkpoints
 	disk    kv.Disk     // takes doubted rows; nil in Digest
 
-	largeElements int // see memory.Options; tests lower it
+	largeElements int  // see memory.Options; tests lower it
+	extended      bool // tests begin as if a command had asked for format 6
 }
 
 func (o Options) withDefaults() Options {
@@ -161,6 +162,7 @@ func open(store kv.Store, o Options) (*Set, error) {
 	}
 	o.disk = store.Disk()
 	s := &Set{options: o, store: store, loaded: make(chan struct{})}
+	s.extension.wanted.Store(o.extended)
 	err := s.inherit()
 	last := s.inherited.log
 	s.options.repairs = make(repairQueue, repairsMax)

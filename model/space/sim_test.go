@@ -54,7 +54,7 @@ func (c *trial) start(id sim.Identity) (sim.Node, error) {
 	n := &simNode{Host: host, end: end}
 	n.running.Go(func() {
 		for sleep.For(ctx, 100*time.Millisecond) {
-			o := Options{Policies: make([]Policy, 2), SegmentBytes: 2 << 10, Counters: &c.counters, largeElements: 1}
+			o := Options{Policies: make([]Policy, 2), SegmentBytes: 2 << 10, Counters: &c.counters, largeElements: 1, extended: true}
 			if c.terms.Load()%2 == 1 {
 				o.Policies = []Policy{dropsEveryKey, dropsEveryKey}
 			}

@@ -142,8 +142,10 @@ func (m *Member) readFleet() {
 	}
 	m.keys.levels.fleet.stored.Store(&stored)
 	m.keys.levels.fleet.used.Store(stored.Used)
-	if _, err := m.store.Get([]byte(keyspace.DocumentsExtendedKey)); err == nil { // from a single node or a backup
-		m.keys.levels.fleet.raise(documentsLevel)
+	for key, needed := range map[string]uint32{keyspace.ExtendedKey: extendedLevel, keyspace.DocumentsExtendedKey: documentsLevel} {
+		if _, err := m.store.Get([]byte(key)); err == nil { // from a single node or a backup
+			m.keys.levels.fleet.raise(needed)
+		}
 	}
 }
 
