@@ -214,6 +214,7 @@ func (c *call) setSchema() error {
 			p.fail(badRequest("schema", `stands for "validator": {"$jsonSchema": ...}; give one of them`))
 		}
 		s.Validator = value.Field("$jsonSchema", value.Document(schema)).Data
+		s.Standard = true
 	}
 	if len(p.values) == 0 {
 		p.require("schema", "write {} to take any document")

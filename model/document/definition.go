@@ -113,7 +113,7 @@ func decodeDefinition(row []byte) (*definition, error) {
 		d.indexes = append(d.indexes, x)
 	}
 	if d.Schema != nil {
-		scope := expr.Scope{Collation: d.collation, Legacy: d.Schema.Dialect == 0}
+		scope := expr.Scope{Collation: d.collation, Legacy: d.Schema.Dialect != dialect}
 		d.validator = sync.OnceValues(func() (*schema.Validator, error) { return schema.CompileIn(d.Schema.Validator, scope) })
 	}
 	return d, nil

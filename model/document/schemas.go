@@ -20,6 +20,8 @@ const (
 	pendingMax     = 16
 	// dialect marks the validators and migrations that follow MongoDB.
 	dialect = 1
+	// dialectStandard marks a validator that follows JSON Schema. 0.3.0 reads it as dialect.
+	dialectStandard = 2
 )
 
 // Schema is one version of the rules for a collection's documents.
@@ -38,6 +40,8 @@ type Schema struct {
 	// Migration is an update pipeline for the documents that exist.
 	Migration []bson.Raw `json:"migration,omitempty" bson:"migration,omitempty"`
 	Time      time.Time  `json:"time" bson:"time"`
+	// Standard tells SetSchema that Validator holds only a $jsonSchema, which follows JSON Schema and not MongoDB.
+	Standard bool `json:"-" bson:"-"`
 	// Dialect is 0 if 0.2.0 has stored the validator, which then keeps its meaning. The store sets it.
 	Dialect uint32 `json:"-" bson:"dialect,omitempty"`
 }
@@ -82,7 +86,7 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 	next := given
 	if next.Version = 1; d.Schema != nil {
 		next.Version = d.Schema.Version + 1
-		if bytes.Equal(next.Validator, d.Schema.Validator) {
+		if !given.Standard && bytes.Equal(next.Validator, d.Schema.Validator) {
 			next.Dialect = d.Schema.Dialect
 		}
 	}
@@ -114,10 +118,13 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
 	s.Time = now.UTC().Truncate(time.Millisecond)
 	s.Dialect = dialect
+	if s.Standard {
+		s.Dialect = dialectStandard
+	}
 	if err := checkDocument(s.Validator, "validator"); err != nil {
 		return nil, err
 	}
-	if _, err := schema.Compile(s.Validator); err != nil || len(s.Migration) == 0 {
+	if _, err := schema.CompileIn(s.Validator, expr.Scope{Legacy: s.Standard}); err != nil || len(s.Migration) == 0 {
 		return nil, err
 	}
 	if _, err := checkedArray(s.Migration, "migration"); err != nil {

@@ -195,7 +195,7 @@ func (w *Writer) validate(before, after bson.Raw, o WriteOptions) (warning, err 
 		return nil, asDamage(err)
 	}
 	fault := validator.Check(after, w.interrupted)
-	if fault == nil {
+	if fault == nil || before != nil && isVerdict(fault) && validator.Tolerates(before, after, w.interrupted) {
 		return nil, nil
 	}
 	wasInvalid := declared.Moderate && before != nil && isVerdict(validator.Check(before, w.interrupted))

@@ -87,6 +87,11 @@ func TestExtended(t *testing.T) {
 		"{'a':{'$regex':'^a+$'},'$jsonSchema':{'properties':{'pattern':{'pattern':'a','format':'email'}}}}": false,
 		"{'$set':{'a':{'$dateToString':{'date':'$a','format':'%Y'}}}}":                                      false,
 
+		"{'$set':{'pattern':'*.txt','regex':'(','a':{'$literal':{'$sin':1}}}}":  false,
+		"{'pattern':'*.txt','$jsonSchema':{'enum':[{'pattern':'*.txt'}]}}":      false,
+		"{'$expr':{'$regexMatch':{'input':'$a','regex':'a(?=b)'}}}":             true,
+		"{'$expr':{'$regexFind':{'input':'$a','regex':{'$literal':'a(?=b)'}}}}": true,
+
 		"{'a':{'$regularExpression':{'pattern':'a++','options':''}}}":          true,
 		`{'$jsonSchema':{'properties':{'a':{'pattern':'\\h'}}}}`:               true,
 		"{'$jsonSchema':{'patternProperties':{'(?!a)':{}}}}":                   true,

@@ -16,19 +16,22 @@ var laterOperators = strings.Fields(`$setField $unsetField $zip $firstN $lastN $
 var laterParameters = map[string]string{"$dateFromString": "format", "$dateToParts": "iso8601", "$dateFromParts": "isoWeekYear"}
 
 // Extended reports whether a validator, a filter or a stage of a migration uses something that
-// nodes before format 7 cannot compile. It goes by names, so a literal can make it true as well.
-// It takes a $jsonSchema at the top as a validator's.
+// nodes before format 7 cannot compile. It takes a $jsonSchema at the top as a validator's.
 func Extended(doc []byte) bool {
 	for name, v := range value.Fields(doc) {
 		if name == "$jsonSchema" {
-			name = ""
-		}
-		if extended(name, v, "") {
+			if _, err := new(Validator).compileSchema(v, compileRE2); err != nil {
+				return true
+			}
+		} else if extended(name, v, "") {
 			return true
 		}
 	}
 	return false
 }
+
+// regexOperand stands for the name of the field regex of $regexMatch and its relatives.
+const regexOperand = "$regex"
 
 // extended judges one field. options are those of a regular expression beside it.
 func extended(name string, v value.Value, options string) bool {
@@ -39,17 +42,16 @@ func extended(name string, v value.Value, options string) bool {
 		source, own := v.Regex()
 		return !value.IsRE2(source, own+options)
 	case v.Type == value.TypeString:
-		return (name == "$regex" || name == "regex" || name == "pattern") && !value.IsRE2(value.Text(v), options)
-	case v.Type != value.TypeDocument && v.Type != value.TypeArray:
+		return name == regexOperand && !value.IsRE2(value.Text(v), options)
+	case v.Type != value.TypeDocument && v.Type != value.TypeArray, name == "$literal":
 		return false
 	}
 	options = value.Text(value.Get(v.Data, "$options")) + value.Text(value.Get(v.Data, "options"))
 	for inner, field := range value.Fields(v.Data) {
-		if inner == "$literal" && name == "regex" {
-			inner = name
+		if inner == "regex" && strings.HasPrefix(name, regexOperand) || inner == "$literal" && name == regexOperand {
+			inner = regexOperand
 		}
-		if inner != "" && inner == laterParameters[name] || name == "patternProperties" && !value.IsRE2(inner, "") ||
-			extended(inner, field, options) {
+		if inner != "" && inner == laterParameters[name] || extended(inner, field, options) {
 			return true
 		}
 	}

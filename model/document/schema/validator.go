@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 
@@ -46,8 +45,9 @@ type Validator struct {
 	clauses func() *clause
 
 	mu          sync.Mutex
-	steps       int          // that the running check may still take
-	interrupted func() error // of the running check
+	steps       int             // that the running check may still take
+	interrupted func() error    // of the running check
+	kept        map[string]bool // the strings that an update leaves alone, while Tolerates runs
 }
 
 // tooCostly is the panic that leaves the library, which has no other way out.
@@ -67,6 +67,7 @@ func (v *Validator) step() {
 func Compile(validator bson.Raw) (*Validator, error) { return CompileIn(validator, expr.Scope{}) }
 
 // CompileIn is Compile with a scope. $jsonSchema ignores its collation, as in MongoDB.
+// Under scope.Legacy, $jsonSchema has the meaning of JSON Schema and not that of MongoDB.
 func CompileIn(validator bson.Raw, scope expr.Scope) (*Validator, error) {
 	if len(validator) > BytesMax {
 		return nil, value.Errorf(value.BadValue, "validator", "it has %d bytes, the limit is %d", len(validator), BytesMax)
@@ -83,7 +84,7 @@ func CompileIn(validator bson.Raw, scope expr.Scope) (*Validator, error) {
 	for name, part := range value.Fields(validator) {
 		if name != "$jsonSchema" {
 			rest.Add(name, part)
-		} else if v.schema, err = v.compileSchema(part); err != nil {
+		} else if v.schema, err = v.compileSchema(part, v.patternsOf(part)); err != nil {
 			return nil, value.Errorf(value.FailedToParse, "validator.$jsonSchema", "%s", describe(err))
 		} else if !scope.Legacy {
 			v.shape, _ = shape.Compile(part, "") // nil in another dialect
@@ -98,7 +99,7 @@ func CompileIn(validator bson.Raw, scope expr.Scope) (*Validator, error) {
 }
 
 // compileSchema obeys $schema. Without it, it takes draft 2020-12, or else draft 4 as MongoDB does.
-func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error) {
+func (v *Validator) compileSchema(source value.Value, patterns jsonschema.RegexpEngine) (*jsonschema.Schema, error) {
 	if source.Type != value.TypeDocument {
 		return nil, errors.New("it must be a document")
 	}
@@ -107,9 +108,7 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 		c := jsonschema.NewCompiler()
 		c.DefaultDraft(draft)
 		c.UseLoader(noLoader{})
-		c.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) {
-			return v.compilePattern(text, value.Get(source.Data, "$schema").Type != value.TypeMissing)
-		})
+		c.UseRegexpEngine(patterns)
 		c.AssertFormat()
 		c.AssertVocabs()
 		c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "varve:///bson", Compile: v.compileTypes})
@@ -125,37 +124,6 @@ func (v *Validator) compileSchema(source value.Value) (*jsonschema.Schema, error
 		}
 	}
 	return nil, first
-}
-
-// pattern is a regular expression as MongoDB reads it. The library uses its pointer as the key of a map.
-type pattern struct {
-	source string
-	match  func(text string) bool
-}
-
-// String implements jsonschema.Regexp.
-func (p *pattern) String() string { return p.source }
-
-// MatchString implements jsonschema.Regexp.
-func (p *pattern) MatchString(text string) bool { return p.match(text) }
-
-// compilePattern gives a schema that names its dialect Go's meaning of a pattern, if there is one.
-func (v *Validator) compilePattern(source string, named bool) (jsonschema.Regexp, error) {
-	plain := value.IsRE2(source, "")
-	if named && plain {
-		return regexp.Compile(source)
-	}
-	compiled, err := v.scope.CompilePattern(source, "", "")
-	if err != nil && plain { // stored schemas may have patterns beyond the limits of filters
-		return regexp.Compile(value.TranslatePattern(source))
-	}
-	return &pattern{source, func(text string) bool {
-		found, err := compiled.MatchText(text, v.interrupted)
-		if err != nil {
-			panic(tooCostly{err})
-		}
-		return found
-	}}, err
 }
 
 type noLoader struct{}
@@ -212,16 +180,16 @@ func (v *Validator) checkSchemaLocked(doc bson.Raw) error {
 		return nil
 	}
 	if v.shape == nil {
-		return v.validateLocked(doc)
+		return v.validateLocked(toJSON(value.Document(doc)), len(doc))
 	}
 	if matches, err := v.shape.Match(doc, v.interrupted); matches || err != nil {
 		return err
 	}
-	return cmp.Or(v.validateLocked(doc), errors.New("it does not match $jsonSchema"))
+	return cmp.Or(v.validateLocked(toJSON(value.Document(doc)), len(doc)), errors.New("it does not match $jsonSchema"))
 }
 
-func (v *Validator) validateLocked(doc bson.Raw) (err error) {
-	limit := stepsBase + stepsPerByte*len(doc)
+func (v *Validator) validateLocked(doc any, size int) (err error) {
+	limit := stepsBase + stepsPerByte*size
 	defer func() {
 		r := recover()
 		if costly, ok := r.(tooCostly); ok {
@@ -231,7 +199,7 @@ func (v *Validator) validateLocked(doc bson.Raw) (err error) {
 		}
 	}()
 	v.steps = limit
-	return v.schema.Validate(toJSON(value.Document(doc)))
+	return v.schema.Validate(doc)
 }
 
 // describe puts the first faults into one line.

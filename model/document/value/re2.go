@@ -45,6 +45,16 @@ var pcreSpellings = map[string]spelling{
 // TranslatePattern gives a valid expression of RE2 the meaning that it has in MongoDB's PCRE.
 func TranslatePattern(source string) string { return rewrite(source, false, pcreSpellings) }
 
+var multilineFlag = regexp.MustCompile(`\(\?[a-zA-Z^-]*m[a-zA-Z-]*[:)]`)
+
+// StrictEnd makes $ match only at the very end of a text, unless the expression has the flag m.
+func StrictEnd(source string) string {
+	if multilineFlag.MatchString(source) {
+		return source
+	}
+	return rewrite(source, false, map[string]spelling{`$`: {`\z`, `$`}})
+}
+
 // rewrite replaces spellings. With extended it removes the white space and comments of the option x.
 func rewrite(source string, extended bool, spellings map[string]spelling) string {
 	var out strings.Builder
