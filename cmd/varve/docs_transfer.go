@@ -49,6 +49,7 @@ type documentsReport struct {
 	StoppedAt int64 `json:"stopped_at_line"`
 	Columns   []struct{ Name, Type string }
 	Notes     []string
+	Marks     int64 `json:"marks_removed"`
 }
 
 func (p *program) docsImportCommand() *cobra.Command {
@@ -102,6 +103,9 @@ func (p *program) reportDocuments(r documentsReport, refusal error) error {
 	}
 	for _, note := range r.Notes {
 		p.say("note: %s", note)
+	}
+	if r.Marks > 0 {
+		p.say("note: the ' that marks text for spreadsheets was removed from %s; --exact keeps it", readable.Counted(r.Marks, "cell"))
 	}
 	for _, f := range r.Warnings[:min(len(r.Warnings), kvRefusalsShown)] {
 		p.say("warning: line %d: %s", f.Line, f.Error)

@@ -31,6 +31,8 @@ type importReport struct {
 	Failed   int64   `json:"failed"`
 	Errors   []fault `json:"errors,omitempty"`
 	Warnings []fault `json:"warnings,omitempty"`
+	// MarksRemoved counts the names of columns, and the cells of stored rows, that have lost the ' of an export.
+	MarksRemoved int64 `json:"marks_removed,omitempty"`
 	// StoppedAt is the first line that may not be stored, if the import ended early.
 	StoppedAt int64         `json:"stopped_at_line,omitempty"`
 	Columns   []bulk.Column `json:"columns,omitempty"`
@@ -46,6 +48,7 @@ type importer struct {
 
 	docs  []bson.Raw
 	lines []int64
+	marks []int64 // that each of docs has lost; 0 once it is refused
 	bytes int
 }
 
@@ -132,7 +135,9 @@ func unreadableFile(err error) error {
 }
 
 func (im *importer) run(stored func()) error {
+	im.report.MarksRemoved = im.reader.Unmarked()
 	for {
+		unmarked := im.reader.Unmarked()
 		doc, line, err := im.reader.Next()
 		if err == nil {
 			err = checkStorable(value.Document(doc))
@@ -141,6 +146,7 @@ func (im *importer) run(stored func()) error {
 		ended = ended || errors.Is(err, io.EOF)
 		if err == nil {
 			im.docs, im.lines, im.bytes = append(im.docs, doc), append(im.lines, line), im.bytes+len(doc)
+			im.marks = append(im.marks, im.reader.Unmarked()-unmarked)
 		} else if !ended {
 			im.refuse(line, err)
 		}
@@ -187,6 +193,10 @@ func (im *importer) flush() (err error) {
 	if err != nil {
 		im.report.StoppedAt = im.lines[min(done, len(im.lines)-1)]
 	}
+	for _, marks := range im.marks[:done] {
+		im.report.MarksRemoved += marks
+	}
+	im.marks = im.marks[:0]
 	im.docs, im.lines, im.bytes = im.docs[:0], im.lines[:0], 0
 	return err
 }
@@ -197,6 +207,7 @@ func (im *importer) add(ctx context.Context) (int, error) {
 	im.report.Inserted += int64(result.Inserted)
 	for _, e := range result.Errors {
 		im.refuse(im.lines[e.Index], e.Err)
+		im.marks[e.Index] = 0
 	}
 	for _, e := range result.Warnings {
 		im.warn(im.lines[e.Index], e.Err)
@@ -221,6 +232,7 @@ func (im *importer) replace(ctx context.Context) (int, error) {
 		switch r := results[done]; {
 		case r.Err != nil:
 			im.refuse(im.lines[done], r.Err)
+			im.marks[done] = 0
 		case r.Matched > 0:
 			im.report.Replaced++
 		case r.UpsertedID.Type != 0:

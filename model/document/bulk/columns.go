@@ -63,6 +63,7 @@ func (r *tableReader) declareColumns() error {
 		if plain, marked := csvtext.Unmark(name); marked && !r.options.Exact && r.options.Fields == nil {
 			r.notes.add("the column %.80s is named %.80s; exact=true keeps the '", name, plain)
 			name = plain
+			r.notes.unmarkedCells++
 		}
 		if err := r.shape.insert(name, i); err != nil {
 			return err

@@ -203,7 +203,9 @@ func (r *tableReader) document(next row) (bson.Raw, error) {
 		var err error
 		switch {
 		case i < len(r.columns) && r.columns[i] != nil:
+			before := r.columns[i].changes[unmarked].n
 			values[i], err = r.columns[i].parse(cell, next.line, i < len(next.quoted) && next.quoted[i])
+			r.notes.unmarkedCells += r.columns[i].changes[unmarked].n - before
 		case strings.TrimSpace(cell) != "":
 			err = malformed("cell %d, %.40q, has no name in the header; name its column, or put cells with %q in quotes", i+1, cell, r.options.Delimiter)
 		}

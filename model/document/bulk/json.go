@@ -20,6 +20,8 @@ type jsonReader struct {
 
 func (*jsonReader) Columns() []Column { return nil }
 
+func (*jsonReader) Unmarked() int64 { return 0 }
+
 func (*jsonReader) Notes() []string { return nil }
 
 func (r *jsonReader) Next() (bson.Raw, int64, error) {

@@ -37,9 +37,10 @@ func (t *tally) count(line int64, cell string) {
 
 // notes is what a reader has assumed or left out, apart from the tallies of its columns.
 type notes struct {
-	list      []string
-	omitted   int
-	shortRows tally
+	list          []string
+	omitted       int
+	shortRows     tally
+	unmarkedCells int64
 }
 
 func (n *notes) add(format string, args ...any) {
@@ -78,6 +79,8 @@ func (r *tableReader) Notes() []string {
 	}
 	return all
 }
+
+func (r *tableReader) Unmarked() int64 { return r.notes.unmarkedCells }
 
 func (c *Column) explain(kind int) string {
 	switch kind {

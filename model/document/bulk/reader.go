@@ -55,6 +55,8 @@ type Reader interface {
 	Columns() []Column
 	// Notes tell what the reader has assumed or left out.
 	Notes() []string
+	// Unmarked counts the cells so far, names of columns included, that have lost the ' of an export.
+	Unmarked() int64
 }
 
 // FatalError means that the rest of the file cannot be read.
