@@ -60,7 +60,8 @@ rounded and have units. --format=table has every label and digit, as a pipe gets
 In CSV a label that a spreadsheet would take for a formula has a ' in front of it,
 unless --exact is given.
 
-A result that is incomplete or approximate is printed with a warning, and the exit code is 1.
+A result that is incomplete or approximate is printed with a warning. The exit code is
+then 1, unless the server has all samples and only chose downsampled windows for speed.
 
 `
 
