@@ -236,6 +236,9 @@ func (p *placer) want(ctx context.Context) error {
 // Map implements keys.Placer.
 func (p *placer) Map() *placement.Map { return p.Shards().Newest() }
 
+// MayPlace implements keys.Placer.
+func (p *placer) MayPlace() error { return p.UseFleet() }
+
 // Count implements keys.Placer.
 func (p *placer) Count(space record.Keyspace, key []byte) {
 	if p.values.hot.tracker.Due() {

@@ -27,6 +27,8 @@ import (
 type Placer interface {
 	// Map returns the newest map that this node knows.
 	Map() *placement.Map
+	// MayPlace precedes a policy that names a shard. It fails while a node does not know that field.
+	MayPlace() error
 	// Settle returns once the shards of a keyspace have its policy, and the map says where it is to lie.
 	Settle(ctx context.Context, space record.Keyspace) error
 	// Clear removes the keys of a keyspace on all shards.
@@ -257,6 +259,17 @@ func (h *Handler) checkPlace(space record.Keyspace, p policy.Policy) error {
 		return conflict("%s lies on other shards: export and delete it before it gets engine memory", space.Name())
 	case p.Watch && (len(present.Parts) > 1 || present.Wanted == placement.All):
 		return conflict("%s is split: declare it on one shard, and add watch once it lies there", space.Name())
+	}
+	return nil
+}
+
+// checkVersions refuses a policy whose shard an older node would not see.
+func (h *Handler) checkVersions(p policy.Policy) error {
+	if p.Shard == 0 || h.options.Cluster.Placer == nil {
+		return nil
+	}
+	if err := h.options.Cluster.Placer.MayPlace(); err != nil {
+		return door.Unavailable("a policy cannot have shard yet: %v", err)
 	}
 	return nil
 }

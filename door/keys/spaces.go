@@ -140,6 +140,9 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 		return err
 	}
 	force, err := forced(ctx.QueryArgs())
+	if err == nil {
+		err = h.checkVersions(p)
+	}
 	if err != nil {
 		return err
 	}
