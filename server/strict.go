@@ -8,10 +8,14 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/strict"
 )
 
-// understand refuses a request of which the handler would ignore a part. It allocates nothing
-// for a request that passes.
+var errNoBody = errors.New("this request reads no body: leave it out, and put parameters into the URL")
+
+// understand finds the parts of a request that the handler would ignore. It refuses the request if
+// that could lose or expose data, and else warns in the response. It allocates nothing for a
+// request without such parts.
 func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
 	rule := r.Accepts
 	if r.AcceptsBy != nil {
@@ -20,33 +24,63 @@ func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
 	if ctx.IsOptions() || r.Foreign && !rule.Conditional() {
 		return nil
 	}
-	if err := rule.CheckHeaders(&ctx.Request.Header); err != nil || r.Foreign {
+	if err := tolerate(ctx, r, rule.CheckHeaders(&ctx.Request.Header)); err != nil || r.Foreign {
 		return err
 	}
-	if (r.BodyBytesMax == door.Bodyless || !rule.ReadsBody(&ctx.Request.Header)) && hasBody(ctx) {
-		return errors.New("this request reads no body: leave it out, and put parameters into the URL")
+	if r.BodyBytesMax == door.Bodyless || !rule.ReadsBody(&ctx.Request.Header) {
+		fault := dropBody(ctx)
+		if !ctx.Response.ConnectionClose() { // A request whose body is not read to its end goes no further.
+			fault = tolerate(ctx, r, fault)
+		}
+		if fault != nil {
+			return fault
+		}
 	}
-	return rule.CheckQuery(ctx.QueryArgs())
+	return tolerate(ctx, r, rule.CheckQuery(ctx.QueryArgs()))
 }
 
-// hasBody reports whether the body says more than the {} that some clients always send.
-func hasBody(ctx *fasthttp.RequestCtx) bool {
-	const chunked, emptyBytesMax = -1, 64
+// tolerate turns a fault into a warning if it is harmless, as all faults of a read are.
+func tolerate(ctx *fasthttp.RequestCtx, r *door.Route, fault error) error {
+	if fault == nil {
+		return nil
+	}
+	if _, harmless := errors.AsType[strict.Harmless](fault); !harmless && changes(ctx, r) {
+		return fault
+	}
+	strict.WarnIgnored(&ctx.Response.Header, fault)
+	return nil
+}
+
+// dropBody removes a body that no handler reads. It returns an error if the body says more than the
+// {} that some clients always send. It closes the connection if it cannot read the whole body.
+func dropBody(ctx *fasthttp.RequestCtx) error {
+	const chunked, emptyBytesMax, droppedBytesMax = -1, 64, 64 << 10
 	if length := ctx.Request.Header.ContentLength(); length <= 0 && length != chunked {
-		return false
+		return nil
 	}
 	if stream := ctx.RequestBodyStream(); stream != nil {
 		start, err := io.ReadAll(io.LimitReader(stream, emptyBytesMax+1))
-		if err != nil || len(start) > emptyBytesMax {
-			ctx.SetConnectionClose() // the rest is not read
-			return true
+		if err == nil && len(start) > emptyBytesMax {
+			if _, end := io.CopyN(io.Discard, stream, droppedBytesMax); !errors.Is(end, io.EOF) {
+				err = errNoBody
+			}
+		}
+		if err != nil {
+			ctx.SetConnectionClose()
+			return errNoBody
 		}
 		ctx.Request.SetBodyRaw(start)
 	}
-	body := ctx.Request.Body()
-	if len(body) > emptyBytesMax {
-		return true
+	fault := errNoBody
+	if body := ctx.Request.Body(); len(body) <= emptyBytesMax {
+		switch string(bytes.Join(bytes.Fields(body), nil)) {
+		case "", "{}":
+			fault = nil
+		case "null":
+			fault = strict.NewHarmless(errNoBody)
+		}
 	}
-	body = bytes.Join(bytes.Fields(body), nil)
-	return len(body) > 0 && string(body) != "{}"
+	ctx.Request.SetBodyRaw(nil) // Another node may get the request, and must not wait for the body.
+	ctx.Request.Header.SetContentLength(0)
+	return fault
 }

@@ -62,6 +62,11 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				}
 				own++
 				name := method + " " + path
+				var ctx fasthttp.RequestCtx
+				if ctx.Request.Header.SetMethod(method); !changes(&ctx, r) {
+					wantWarnings(t, r, method, path)
+					continue
+				}
 				misspelt := n.do(method, path+"?limt=1", "")
 				misspelt.want(t, name, 400, `unknown parameter \"limt\"`)
 				misspelt.want(t, name, 400, strings.Join(rule.Names(), ", "))
@@ -75,7 +80,7 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				if method != http.MethodGet {
 					n.do(method, path, "", "If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT").want(t, name, 400, "If-Unmodified-Since")
 				}
-				if method != http.MethodGet && !slices.Contains(rule.Names(), "ttl") {
+				if method != http.MethodGet && method != http.MethodDelete && !slices.Contains(rule.Names(), "ttl") {
 					n.do(method, path, "", "Varve-TTL", "1s").want(t, name, 400, "single key takes Varve-TTL")
 				}
 				if !readsBody.MatchString(method + " " + pattern) {
@@ -90,6 +95,57 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 	if own < 80 {
 		t.Errorf("only %d requests are of Varve's own", own)
 	}
+}
+
+// wantWarnings checks a read without its handler, which may stream or refuse by itself.
+func wantWarnings(t *testing.T, r *door.Route, method, path string) {
+	t.Helper()
+	var ctx fasthttp.RequestCtx
+	ctx.Request.Header.SetMethod(method)
+	ctx.Request.SetRequestURI(path + "?limt=1")
+	ctx.Request.Header.Set("If-None-Match", "")
+	err := understand(&ctx, r)
+	warning := string(ctx.Response.Header.Peek("Varve-Warning"))
+	if err != nil || !strings.Contains(warning, `unknown parameter "limt"`) || !strings.Contains(warning, "If-None-Match is empty") {
+		t.Errorf("%s %s: %v, and the warning %q", method, path, err, warning)
+	}
+}
+
+func TestHarmlessRequestsAreServedWithAWarning(t *testing.T) {
+	n := startFull(t, t.TempDir(), nil)
+	n.do("POST", "/kv/docs/c", `{"_id":1}`).want(t, "insert", 201, "")
+	const emptyTTL = `{"operations":[{"op":"put","key":"k","value":"x","ttl":""%s},{"op":"delete","key":"j","ttl":""%[1]s}]}`
+	for _, c := range []struct {
+		method, path, body string
+		code               int
+		says               string
+		headers            []string
+	}{
+		{"PUT", "/kv/v1/s/k?ttl=", "x", 201, "empty ttl", nil},
+		{"PUT", "/kv/v1/s/k", "x", 204, "empty ttl counts as none; the content type", []string{"Varve-TTL", "", "Content-Type", "a/b"}},
+		{"PUT", "/kv/v1/s/k?ttl=1h&ttl=1h", "x", 204, "given twice", nil},
+		{"POST", "/kv/v1/s", fmt.Sprintf(emptyTTL, ""), 200, "empty ttl", nil},
+		{"POST", "/kv/txn", fmt.Sprintf(emptyTTL, `,"space":"s"`), 200, "empty ttl", nil},
+		{"POST", "/kv/v1/s", `{"operations":[{"op":"delete","key":"j","content_type":"a/b"}]}`, 200, "only put has", nil},
+		{"GET", "/kv/v1/s/k?t=123", "", 200, `unknown parameter "t"`, nil},
+		{"GET", "/kv/v1/s/k?%0D%0A%C3%A9=1", "", 200, `unknown parameter "\r\n?"`, nil},
+		{"GET", "/kv/v1/s/k", "", 200, "If-None-Match is empty", []string{"If-None-Match", ""}},
+		{"GET", "/kv/v1/s/k", strings.Repeat("a", 20<<10), 200, "reads no body", nil},
+		{"GET", "/kv/v1/s/k", strings.Repeat("a", 65<<10), 400, "", nil},
+		{"GET", "/kv/v1/s?limit=1&limit=2", "", 200, "given twice", nil},
+		{"GET", "/kv/docs/c/1", "", 200, "If-Match is empty", []string{"If-Match", ""}},
+		{"GET", "/kv/docs/c/_info?t=1", "", 200, `unknown parameter "t"`, nil},
+		{"GET", "/api/v1/status/disk?t=1", "", 200, `unknown parameter "t"`, nil},
+		{"POST", "/api/v1/query_explain", "query=up&t=1", 200, `"t"`, []string{"Content-Type", "application/x-www-form-urlencoded"}},
+		{"DELETE", "/kv/v1/s/j", "", 204, "Varve-TTL", []string{"Varve-TTL", "1s"}},
+		{"DELETE", "/kv/v1/s/k", "null", 204, "reads no body", nil},
+	} {
+		a := n.do(c.method, c.path, c.body, c.headers...)
+		if warning := a.header.Get("Varve-Warning"); a.code != c.code || !strings.Contains(warning, c.says) {
+			t.Errorf("%s %s: %d %.200s, with the warning %q", c.method, c.path, a.code, a.body, warning)
+		}
+	}
+	n.get("/kv/v1/s/k").want(t, "deleted", 404, "")
 }
 
 func TestOtherProductsKeepTheirRules(t *testing.T) {
@@ -149,8 +205,6 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"PUT", "/kv/v1/s/k", "le", "cannot be resumed", []string{"Content-Range", "bytes 3-4/5"}},
 		{"PUT", "/kv/v1/s/k?TTL=1s", "x", "the parameters are ttl", nil},
 		{"PUT", "/kv/v1/s/k?ttl=1s&ttl=1h", "x", "given twice", nil},
-		{"PUT", "/kv/v1/s/k?ttl=", "x", "no time to live", nil},
-		{"PUT", "/kv/v1/s/k", "x", "no time to live", []string{"Varve-TTL", ""}},
 		{"PUT", "/kv/v1/s/k?ttl=1h", "x", "different times to live", []string{"Varve-TTL", "1s"}},
 		{"POST", "/kv/v1/s", batch(`"if_match":"\"x\"","if_match":null`), "given twice", nil},
 		{"POST", "/kv/txn", batch(`"space":"s","if_match":"\"x\"","If_Match":null`), "given twice", nil},
@@ -161,13 +215,10 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"DELETE", "/kv/docs/c?_type=old", "", "unknown parameter", nil},
 		{"POST", "/kv/docs/c/_delete?_id.x=2", `{"filter":{}}`, "unknown parameter", nil},
 		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "the parameters are w", nil},
-		{"GET", "/kv/v1/s?reverse=true", "", "prefix, after, limit, values", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":""`), "operation 0: if_match is empty", nil},
-		{"POST", "/kv/v1/s", batch(`"ttl":""`), "no time to live", nil},
 		{"POST", "/kv/v1/s", batch(`"ttl":30`), "ttl takes a string", nil},
 		{"POST", "/kv/v1/s", batch(`"ifmatch":"*"`), "operations (with op, key, key64, value", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":"*"`), "give each put a ttl", []string{"Varve-TTL", "1s"}},
-		{"POST", "/kv/v1/s", `{"operations":[{"op":"delete","key":"k","content_type":"a/b"}]}`, "only put has", nil},
 		{"POST", "/kv/txn", batch(`"space":"s","if_match":""`), "if_match is empty", nil},
 		{"POST", "/kv/txn", `{"operations":[{"op":"get","space":"s","key":"k","if_none_match":" "}]}`, "if_none_match is empty", nil},
 		{"POST", "/kv/txn", batch(`"keyspace":"s"`), "space, prefix", nil},
@@ -175,7 +226,6 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"POST", "/kv/topics/t/batch", `{"messages":[{"body":"x"}]}`, "the fields are data, data64", nil},
 		{"POST", "/kv/topics/t/groups/g/ack", `{"id":"1-0"}`, "the fields are ids", nil},
 		{"POST", "/kv/docs/c/_delete", `{"filtre":{}}`, "the parameters are filter", nil},
-		{"POST", "/api/v1/query_explain", "query=up&exectue=true", "execute", form},
 		{"POST", "/api/v1/admin/deletions/preview", "match[]=up&strat=1", "start", form},
 		{"POST", "/api/v1/admin/retention/dry_run", `[{match: up, keep: 1d, tenent: a}]`, "tenent", nil},
 		{"DELETE", "/api/v1/admin/cluster/nodes/n3", "keep_voters=true", "into the URL", form},

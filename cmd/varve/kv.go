@@ -93,6 +93,11 @@ func setQuorums(cmd *cobra.Command, c *keys.Client) error {
 	return nil
 }
 
+func givenEmpty(cmd *cobra.Command, name string) bool {
+	flag := cmd.Flags().Lookup(name)
+	return flag != nil && flag.Changed && flag.Value.String() == ""
+}
+
 // newKVCommand returns a command whose first argument, if it has one, is a keyspace, a collection
 // or a topic. run gets the others. In use, optional arguments stand in brackets.
 func newKVCommand(use, summary, help string, run func(ctx context.Context, c *keys.Client, args []string) error) *cobra.Command {
@@ -100,10 +105,11 @@ func newKVCommand(use, summary, help string, run func(ctx context.Context, c *ke
 	var reach connect.Options
 	var cmd *cobra.Command
 	cmd = newCommand(use, summary, help, func(ctx context.Context, args []string) error {
-		for _, name := range []string{"if-match", "ttl"} { // an unset variable must not lift a condition or a lifetime
-			if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
-				return fmt.Errorf("%w: --%s is empty: give a value, or leave it out", errUsage, name)
-			}
+		if givenEmpty(cmd, "if-match") { // an unset variable must not lift a condition
+			return fmt.Errorf("%w: --if-match is empty: give a value, or leave it out", errUsage)
+		}
+		if givenEmpty(cmd, "ttl") {
+			fmt.Fprintln(cmd.ErrOrStderr(), "varve: warning: --ttl is empty, and counts as left out")
 		}
 		_, wanted, _ := strings.Cut(use, " ")
 		most := len(strings.Fields(wanted))

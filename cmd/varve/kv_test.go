@@ -92,6 +92,7 @@ func kvKeys(k keysAt) {
 	k.want(exitUsage, "put config db/../host?# three --if-match=", "--if-match is empty")
 	k.want(exitUsage, "delete config db/../host?# --if-match=", "--if-match is empty")
 	k.want(exitOK, "put undeclared k x --content-type=text/csv", "warning: the content type is not stored")
+	k.want(exitOK, "put undeclared k x --ttl=", "warning: --ttl is empty")
 	k.want(exitOK, "put config other x")
 	if value, names := k.want(exitOK, "get config db/../host?#"), k.want(exitOK, "scan config db/"); value != "two" || names != "db/../host?#\n" {
 		k.t.Errorf("got %q and %q", value, names)

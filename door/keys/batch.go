@@ -2,6 +2,7 @@ package keys
 
 import (
 	"encoding/base64"
+	"errors"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -125,6 +126,7 @@ func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 	}
 	batch := record.NewBatch(len(request.Operations))
 	for i, o := range request.Operations {
+		o.dropHarmless(t.request)
 		checked, err := h.operation(o, t)
 		if err == nil {
 			err = batch.Add(checked)
@@ -134,6 +136,20 @@ func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 		}
 	}
 	return batch, nil
+}
+
+var errStrayType = errors.New("only put has a content_type")
+
+// dropHarmless removes the fields that say nothing, and warns of them in the response.
+func (o *operation) dropHarmless(ctx *fasthttp.RequestCtx) {
+	if o.TTL != nil && *o.TTL == "" {
+		o.TTL = nil
+		strict.WarnIgnored(&ctx.Response.Header, errEmptyTTL)
+	}
+	if o.Op != opPut && o.ContentType != "" {
+		o.ContentType = ""
+		strict.WarnIgnored(&ctx.Response.Header, errStrayType)
+	}
 }
 
 func (h *Handler) operation(o operation, t target) (checked record.Operation, err error) {
@@ -190,9 +206,6 @@ func checkContentType(text string) error {
 func (o operation) checkNoValue() error {
 	if o.Value != nil || o.Value64 != nil || o.TTL != nil {
 		return door.BadRequest("only put has a value and a ttl")
-	}
-	if o.ContentType != "" {
-		return door.BadRequest("only put has a content_type")
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/varve-db/varve/model/record"
 )
 
@@ -49,7 +51,7 @@ func FuzzDecodeBatch(f *testing.F) {
 	f.Add([]byte(`{"operations":[{"op":"put","key":"a","value":"1","ttl":"30s","if_match":"*"},{"op":"delete","key64":"AA=="}]}`))
 	f.Add([]byte(`{"operations":[{"op":"check","key":"a","if_none_match":"\"1-1\""}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		batch, err := h.decodeBatch(body, target{space: record.NewKeyspace([]byte("ks"))})
+		batch, err := h.decodeBatch(body, target{space: record.NewKeyspace([]byte("ks")), request: new(fasthttp.RequestCtx)})
 		if err != nil {
 			return
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
@@ -106,7 +107,7 @@ func (h *Handler) RunOnSites(ctx *fasthttp.RequestCtx, r *cells.Request) (*cells
 		ctx.Response.Header.Set(door.HeaderStale, answer.Stale.Round(time.Millisecond).String())
 	}
 	if answer.Warning != "" {
-		ctx.Response.Header.Set(headerWarning, answer.Warning)
+		strict.Warn(&ctx.Response.Header, answer.Warning)
 	}
 	return answer, nil
 }

@@ -70,7 +70,7 @@ func (h *Handler) transaction(ctx *fasthttp.RequestCtx) error {
 		return err
 	}
 	var request txnRequest
-	batch, first, err := h.decodeTransaction(body, &request)
+	batch, first, err := h.decodeTransaction(ctx, body, &request)
 	first.request = ctx
 	if err == nil {
 		err = checkSiteParameters(ctx.QueryArgs(), &first)
@@ -155,7 +155,7 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 }
 
 // decodeTransaction also returns the keyspace of the first operation.
-func (h *Handler) decodeTransaction(body []byte, request *txnRequest) (batch *record.Batch, first target, err error) {
+func (h *Handler) decodeTransaction(ctx *fasthttp.RequestCtx, body []byte, request *txnRequest) (batch *record.Batch, first target, err error) {
 	if err := h.checkItems(body); err != nil {
 		return nil, first, err
 	}
@@ -167,6 +167,7 @@ func (h *Handler) decodeTransaction(body []byte, request *txnRequest) (batch *re
 	}
 	batch = record.NewBatch(len(request.Operations))
 	for i, o := range request.Operations {
+		o.dropHarmless(ctx)
 		t := target{space: record.NewKeyspace([]byte(o.Space))}
 		err := checkName(o.Space)
 		if err == nil {

@@ -243,7 +243,7 @@ func FuzzDecodeTransaction(f *testing.F) {
 	f.Add(transactionBody(`{"op":"scan","space":"a","prefix64":"AA=="}`, `{"op":"put","space":"b","key":"k","value":"v","if_match":"\"1\""}`))
 	h := New(memkv.New(memkv.Options{}), Options{})
 	f.Fuzz(func(t *testing.T, body string) {
-		if _, _, err := h.decodeTransaction([]byte(body), new(txnRequest)); err != nil && refusalOf(err).Status >= 500 {
+		if _, _, err := h.decodeTransaction(new(fasthttp.RequestCtx), []byte(body), new(txnRequest)); err != nil && refusalOf(err).Status >= 500 {
 			t.Errorf("not the client's fault: %v", err)
 		}
 	})

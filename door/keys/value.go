@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 )
@@ -18,10 +19,11 @@ import (
 const (
 	headerTTL     = "Varve-TTL"
 	headerExpires = "Varve-Expires"
-	headerWarning = "Varve-Warning"
 )
 
 var errNoKey = door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such key")
+
+var errEmptyTTL = errors.New("an empty ttl counts as none")
 
 func (h *Handler) get(ctx *fasthttp.RequestCtx, t target) error {
 	wanted, err := headerCondition(ctx)
@@ -173,7 +175,7 @@ func (h *Handler) put(ctx *fasthttp.RequestCtx, t target) error {
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderETag, did.Tag)
 	if !t.keepsTypes() && namesType(ctx.Request.Header.ContentType()) {
-		ctx.Response.Header.Set(headerWarning, typeDropped)
+		strict.Warn(&ctx.Response.Header, typeDropped)
 	}
 	if did.Existed {
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
@@ -213,13 +215,20 @@ const ttlMax = 100 * 365 * 24 * time.Hour
 
 // requestTTL returns the lifetime that a PUT names, or 0. The parameter and the headers must agree.
 func requestTTL(ctx *fasthttp.RequestCtx) (lifetime time.Duration, err error) {
+	parse := func(text []byte) (time.Duration, error) {
+		if len(text) == 0 {
+			strict.WarnIgnored(&ctx.Response.Header, errEmptyTTL)
+			return lifetime, nil
+		}
+		return parseTTL(string(text))
+	}
 	if args := ctx.QueryArgs(); args.Has("ttl") {
-		if lifetime, err = parseTTL(string(args.Peek("ttl"))); err != nil {
+		if lifetime, err = parse(args.Peek("ttl")); err != nil {
 			return 0, err
 		}
 	}
 	for _, text := range ctx.Request.Header.PeekAll(headerTTL) {
-		given, err := parseTTL(string(text))
+		given, err := parse(text)
 		if err != nil {
 			return 0, err
 		}

@@ -72,7 +72,8 @@ func (r Rule) exempt(name string) bool {
 }
 
 // CheckQuery refuses unknown and repeated parameters. It allocates only for an error.
-func (r Rule) CheckQuery(args *fasthttp.Args) error {
+// A parameter that is repeated with the same value is Harmless.
+func (r Rule) CheckQuery(args *fasthttp.Args) (harmless error) {
 	var seen uint64
 	for name, value := range args.All() {
 		start := string(name[:min(len(name), len(staleParameter)+1)]) // it decides, and stays on the stack
@@ -84,11 +85,14 @@ func (r Rule) CheckQuery(args *fasthttp.Args) error {
 			return r.unknown(string(name))
 		}
 		if seen&(1<<i) != 0 && !strings.HasSuffix(r.names[i], "[]") {
-			return repeated(r.names[i])
+			if !bytes.Equal(value, args.Peek(r.names[i])) {
+				return repeated(r.names[i])
+			}
+			harmless = Harmless{repeated(r.names[i])}
 		}
 		seen |= 1 << i
 	}
-	return nil
+	return harmless
 }
 
 // CheckForm is CheckQuery for a route that also takes its parameters in a form.
@@ -135,7 +139,11 @@ func (r Rule) CheckHeaders(h *fasthttp.RequestHeader) error {
 	case len(h.PeekAll(fasthttp.HeaderIfUnmodifiedSince)) > 0:
 		return errors.New("the header If-Unmodified-Since is not supported: use If-Match with an entity tag")
 	case len(h.PeekAll(ttlHeader)) > 0 && !slices.Contains(r.names, "ttl"):
-		return errors.New("only the PUT of a single key takes " + ttlHeader + ": in a batch give each put a ttl, and let documents expire by an index")
+		err := errors.New("only the PUT of a single key takes " + ttlHeader + ": in a batch give each put a ttl, and let documents expire by an index")
+		if h.IsDelete() || len(bytes.Join(h.PeekAll(ttlHeader), nil)) == 0 {
+			return Harmless{err}
+		}
+		return err
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
 )
@@ -12,7 +13,7 @@ import (
 // instant query, or those of a range query if there is a step.
 func (a *API) queryExplain(ctx context.Context, c *call) (answer, error) {
 	if err := explainRule.CheckForm(c.params.values); err != nil {
-		return answer{}, badData(err)
+		strict.WarnIgnored(&c.http.Response.Header, err)
 	}
 	request, err := a.explainRequest(c)
 	if err != nil {

@@ -1,0 +1,34 @@
+package strict
+
+import (
+	"strings"
+
+	"github.com/valyala/fasthttp"
+)
+
+const warningHeader = "Varve-Warning"
+
+// Harmless is a fault of a request that can neither lose nor expose data. The request is served
+// without the faulty part, and its response has a warning.
+type Harmless struct{ error }
+
+// NewHarmless marks a fault as harmless.
+func NewHarmless(fault error) Harmless { return Harmless{fault} }
+
+// Warn adds a text to the header Varve-Warning of a response, unless the header has that text.
+func Warn(h *fasthttp.ResponseHeader, text string) {
+	text = strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, text)
+	if present := string(h.Peek(warningHeader)); present == "" {
+		h.Set(warningHeader, text)
+	} else if !strings.Contains(present, text) {
+		h.Set(warningHeader, present+"; "+text)
+	}
+}
+
+// WarnIgnored says in a response that the request was served in spite of a fault.
+func WarnIgnored(h *fasthttp.ResponseHeader, fault error) { Warn(h, "ignored: "+fault.Error()) }
