@@ -3,9 +3,14 @@ package main
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +19,11 @@ import (
 
 // version and buildDate are set by the release's linker flags.
 var version, buildDate string
+
+// released is the last release. A checkout need not have git's tags, so the source says it.
+//
+//go:embed released.txt
+var released string
 
 func build() server.Build {
 	info, ok := debug.ReadBuildInfo()
@@ -26,10 +36,7 @@ func build() server.Build {
 // describeBuild completes the linker's version and date with what the go command recorded.
 // go install passes no linker flags, but records the version of the module.
 func describeBuild(version, date string, info *debug.BuildInfo) server.Build {
-	if version == "" && info.Main.Version != "(devel)" {
-		version = info.Main.Version
-	}
-	b := server.Build{Version: cmp.Or(version, "development"), BuildDate: date, GoVersion: runtime.Version()}
+	b := server.Build{Version: cmp.Or(version, info.Main.Version), BuildDate: date, GoVersion: runtime.Version()}
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":
@@ -38,7 +45,32 @@ func describeBuild(version, date string, info *debug.BuildInfo) server.Build {
 			b.BuildDate = s.Value
 		}
 	}
+	if m := untagged.FindStringSubmatch(b.Version); m != nil {
+		b.Version = developmentVersion(b.BuildDate, cmp.Or(m[1], m[2]), m[3] != "")
+	}
 	return b
+}
+
+// untagged matches what git describe and the go command say without a tag. It captures the commit,
+// and the mark of uncommitted changes.
+var untagged = regexp.MustCompile(`^(?:|development|\(devel\)|([0-9a-f]{7,64})|v0\.0\.0-\d{14}-([0-9a-f]{12}))([-+]dirty)?$`)
+
+// developmentVersion returns a pre-release of the version after the last release, as contrib/release
+// names its packages. The date and the commit may be unknown.
+func developmentVersion(date, commit string, dirty bool) string {
+	dot := strings.LastIndexByte(released, '.')
+	patch, _ := strconv.Atoi(strings.TrimSpace(released[dot+1:])) // A test checks the file.
+	version := fmt.Sprintf("%s.%d-dev", released[:dot], patch+1)
+	if at, err := time.Parse(time.RFC3339, date); err == nil {
+		version += at.UTC().Format(".20060102150405")
+	}
+	if commit != "" {
+		version += ".g" + commit
+	}
+	if dirty {
+		version += ".dirty"
+	}
+	return version
 }
 
 const versionHelp = `Say which program this is.

@@ -36,7 +36,7 @@ func main() {
 
 // release is one run of this command.
 type release struct {
-	described  string    // the version as git describes it; binaries report it
+	described  string    // what binaries report: the tag, or else version
 	version    string    // the semantic version of files and packages
 	date       time.Time // of every file, so that two runs give the same bytes
 	tags       string
@@ -69,8 +69,15 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 		}
 	}
 	r.date = r.date.UTC().Truncate(time.Second)
-	if r.version, err = semanticVersion(r.described, r.date); err != nil {
+	released, err := lastRelease()
+	if err != nil {
+		return fmt.Errorf("read the last release: %w", err)
+	}
+	if r.version, err = semanticVersion(r.described, r.date, released); err != nil {
 		return err
+	}
+	if strings.TrimPrefix(r.described, "v") != r.version {
+		r.described = r.version
 	}
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
