@@ -29,7 +29,7 @@ func (b *base) begin() error {
 		return err
 	}
 	if empty {
-		return member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent})
+		return errors.Join(member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent}), b.beginFormat())
 	}
 	if !b.config.Scrape.Forward.Agent {
 		return nil

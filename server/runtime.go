@@ -29,6 +29,7 @@ func (n *Node) runtimeInfo() (api.RuntimeInfo, error) {
 		WorkingDirectory: directory, Hostname: host, ReloadConfigSuccess: loaded.ok,
 		GoroutineCount: runtime.NumGoroutine(), MaxProcs: runtime.GOMAXPROCS(0), MemoryLimit: debug.SetMemoryLimit(-1),
 		GOGC: os.Getenv("GOGC"), GODEBUG: os.Getenv("GODEBUG"), StorageRetention: retentionText(n.Config().Retention),
+		DataFormat: n.dataFormat(),
 	}, nil
 }
 

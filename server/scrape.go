@@ -39,6 +39,8 @@ func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scrape
 		LabelRules: labelRules(b.config), Label: b.regionLabel(), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
 		Log: n.log, Registerer: n.registry, Group: group, Recovered: b.db.Recovered, HTTP: n.options.clientOptions(),
 		Refused: n.access.refused.scraped,
+		// Targets and firewalls recognize a scrape by the first name.
+		UserAgent: "Prometheus/" + api.PrometheusVersion + " Varve/" + n.options.Build.Version,
 		Numbers: func() scrape.Numbers {
 			numbers, _ := b.db.Recognize(series.DefaultTenant).(scrape.Numbers)
 			return numbers

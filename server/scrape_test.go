@@ -16,7 +16,10 @@ import (
 // TestScrapingFromTheFile runs a node whose file scrapes, relabels, and changes
 // while the node runs.
 func TestScrapingFromTheFile(t *testing.T) {
-	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if agent := r.UserAgent(); !strings.HasPrefix(agent, "Prometheus/3.") || !strings.Contains(agent, " Varve/") {
+			t.Errorf("the User-Agent of a scrape is %q", agent)
+		}
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		_, _ = w.Write([]byte("# HELP a_total About a.\n# TYPE a_total counter\na_total{pod=\"p1\"} 1\ngo_threads 5\na_total{pod=\"p1\"} 2\n"))
 	}))

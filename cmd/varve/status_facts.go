@@ -41,6 +41,7 @@ func (f *fact) server(ctx context.Context) {
 	var run struct {
 		StartTime, ServerTime time.Time
 		ReloadConfigSuccess   bool
+		DataFormat            int
 	}
 	if !f.read(ctx, "the version", "status/buildinfo", &built) || !f.read(ctx, "the uptime", "status/runtimeinfo", &run) {
 		return
@@ -50,6 +51,9 @@ func (f *fact) server(ctx context.Context) {
 		return
 	}
 	f.add(healthOK, "Varve %s at %s, up for %s", built.VarveVersion, f.client.Server, age(run.ServerTime.Sub(run.StartTime).Seconds()))
+	if run.DataFormat > 0 {
+		f.add(healthOK, "Its folder has data format %d", run.DataFormat)
+	}
 	if !run.ReloadConfigSuccess {
 		f.add(healthWarning, "The last reload of the configuration failed; the log says why")
 	}

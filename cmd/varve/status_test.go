@@ -13,7 +13,7 @@ import (
 // quietServer has the data of a server without trouble, by the last word of each route.
 var quietServer = map[string]string{
 	"buildinfo":   `{"varveVersion":"1.2"}`,
-	"runtimeinfo": `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true}`,
+	"runtimeinfo": `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true,"dataFormat":6}`,
 	"rules":       `{"groups":[{"rules":[{"type":"alerting","health":"ok"}]}]}`,
 	"alerts":      "404",
 	"targets":     `{"activeTargets":[{"health":"up"}]}`,
@@ -45,7 +45,7 @@ func statusUser(t *testing.T, changes ...string) user {
 }
 
 func TestStatus(t *testing.T) {
-	statusUser(t).want(exitOK, "status", "up for 3 d", "alerts ok", "1 of 1 target up", "1,235 samples per second",
+	statusUser(t).want(exitOK, "status", "up for 3 d", "data format 6", "alerts ok", "1 of 1 target up", "1,235 samples per second",
 		"disk ok 1 KiB used, 2 KiB free. It lasts.", "2 h old", "cluster off")
 	const firing = `{"groups":[{"rules":[{"alerts":[{"state":"firing","labels":{"alertname":"Down","job":"a"}},{"state":"pending"}]}]}]}`
 	for _, c := range []struct {

@@ -2,6 +2,7 @@ package scrape
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ const packedMax = 8 << 20
 // trustedRatio bounds the room that is made for a page on its own word, in times its gzipped size.
 const trustedRatio = 64
 
-func newFetcher(s *jobSettings, target *scrape.Target, timeout time.Duration) *fetcher {
+func newFetcher(s *jobSettings, target *scrape.Target, timeout time.Duration, agent string) *fetcher {
 	f := &fetcher{timeout: timeout, limit: int64(s.config.BodySizeLimit)}
 	if f.limit <= 0 {
 		f.limit = math.MaxInt64
@@ -134,7 +135,7 @@ func newFetcher(s *jobSettings, target *scrape.Target, timeout time.Duration) *f
 		encoding = "gzip"
 	}
 	f.request.Header = http.Header{
-		"Accept": {s.accept}, "Accept-Encoding": {encoding}, "User-Agent": {scrape.UserAgent},
+		"Accept": {s.accept}, "Accept-Encoding": {encoding}, "User-Agent": {cmp.Or(agent, scrape.UserAgent)},
 		"X-Prometheus-Scrape-Timeout-Seconds": {strconv.FormatFloat(timeout.Seconds(), 'f', -1, 64)},
 	}
 	return f

@@ -47,7 +47,7 @@ func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
 	l := &loop{
 		job: j, scraper: j.session.scraper, metrics: j.session.metrics, target: target, cache: kept,
 		interval:    duration(model.ScrapeIntervalLabel),
-		fetcher:     newFetcher(j.settings, target, duration(model.ScrapeTimeoutLabel)),
+		fetcher:     newFetcher(j.settings, target, duration(model.ScrapeTimeoutLabel), j.session.scraper.options.UserAgent),
 		sampleLimit: int(j.settings.config.SampleLimit),
 		stop:        make(chan struct{}), stopped: make(chan struct{}),
 	}

@@ -68,6 +68,8 @@ type Options struct {
 	// Refused is told what a stored scrape lost. The target is its URL without parameters. It may be nil.
 	Refused func(job, target string, lost series.Refusals)
 
+	// UserAgent is sent to targets. The default is that of Prometheus's library, which has no version.
+	UserAgent string
 	// HTTP changes the clients for targets, for example how they dial.
 	HTTP []commonconfig.HTTPClientOption
 

@@ -25,13 +25,13 @@ type BuildInfo struct {
 // application is how clients tell this server from others with the same API.
 const application = "Varve"
 
-// apiVersion is the release of Prometheus whose API this is.
-const apiVersion = "3.16.0"
+// PrometheusVersion is the release of Prometheus whose API this is.
+const PrometheusVersion = "3.16.0"
 
 func (a *API) buildInfo(context.Context, *call) (answer, error) {
 	b := a.options.Build
 	if b.Version == "" {
-		b.Version = apiVersion
+		b.Version = PrometheusVersion
 	}
 	return answer{data: text(func(dst []byte) []byte {
 		o := openObject(dst)
@@ -61,6 +61,7 @@ type RuntimeInfo struct {
 	MemoryLimit                           int64 // GOMEMLIMIT
 	GOGC, GODEBUG                         string
 	StorageRetention                      string
+	DataFormat                            int // of this node's folder; 0 if it is not known
 }
 
 func (a *API) runtimeInfo(_ context.Context, c *call) (answer, error) {
@@ -89,6 +90,9 @@ func (a *API) runtimeInfo(_ context.Context, c *call) (answer, error) {
 		o.text("GOGC", info.GOGC)
 		o.text("GODEBUG", info.GODEBUG)
 		o.text("storageRetention", info.StorageRetention)
+		if info.DataFormat > 0 {
+			o.int("dataFormat", int64(info.DataFormat))
+		}
 		return o.close()
 	})}, nil
 }
