@@ -47,9 +47,14 @@ type importer struct {
 	report importReport
 
 	docs  []bson.Raw
-	lines []int64
-	marks []int64 // that each of docs has lost; 0 once it is refused
+	rows  []importedRow
 	bytes int
+}
+
+// importedRow says where a document of a batch comes from.
+type importedRow struct {
+	line  int64
+	marks int64 // that its cells have lost; 0 once it is refused
 }
 
 func (c *call) importProgress() error {
@@ -145,8 +150,8 @@ func (im *importer) run(stored func()) error {
 		_, ended := errors.AsType[*bulk.FatalError](err)
 		ended = ended || errors.Is(err, io.EOF)
 		if err == nil {
-			im.docs, im.lines, im.bytes = append(im.docs, doc), append(im.lines, line), im.bytes+len(doc)
-			im.marks = append(im.marks, im.reader.Unmarked()-unmarked)
+			im.docs, im.bytes = append(im.docs, doc), im.bytes+len(doc)
+			im.rows = append(im.rows, importedRow{line, im.reader.Unmarked() - unmarked})
 		} else if !ended {
 			im.refuse(line, err)
 		}
@@ -191,13 +196,12 @@ func (im *importer) flush() (err error) {
 		done, err = im.add(ctx)
 	}
 	if err != nil {
-		im.report.StoppedAt = im.lines[min(done, len(im.lines)-1)]
+		im.report.StoppedAt = im.rows[min(done, len(im.rows)-1)].line
 	}
-	for _, marks := range im.marks[:done] {
-		im.report.MarksRemoved += marks
+	for _, row := range im.rows[:done] {
+		im.report.MarksRemoved += row.marks
 	}
-	im.marks = im.marks[:0]
-	im.docs, im.lines, im.bytes = im.docs[:0], im.lines[:0], 0
+	im.docs, im.rows, im.bytes = im.docs[:0], im.rows[:0], 0
 	return err
 }
 
@@ -206,11 +210,11 @@ func (im *importer) add(ctx context.Context) (int, error) {
 	result, err := im.store.Insert(ctx, im.name, im.docs, document.WriteOptions{Unordered: true})
 	im.report.Inserted += int64(result.Inserted)
 	for _, e := range result.Errors {
-		im.refuse(im.lines[e.Index], e.Err)
-		im.marks[e.Index] = 0
+		im.refuse(im.rows[e.Index].line, e.Err)
+		im.rows[e.Index].marks = 0
 	}
 	for _, e := range result.Warnings {
-		im.warn(im.lines[e.Index], e.Err)
+		im.warn(im.rows[e.Index].line, e.Err)
 	}
 	return result.Inserted + len(result.Errors), err
 }
@@ -231,8 +235,8 @@ func (im *importer) replace(ctx context.Context) (int, error) {
 	for ; done < len(results); done++ {
 		switch r := results[done]; {
 		case r.Err != nil:
-			im.refuse(im.lines[done], r.Err)
-			im.marks[done] = 0
+			im.refuse(im.rows[done].line, r.Err)
+			im.rows[done].marks = 0
 		case r.Matched > 0:
 			im.report.Replaced++
 		case r.UpsertedID.Type != 0:
@@ -241,7 +245,7 @@ func (im *importer) replace(ctx context.Context) (int, error) {
 			return done, err
 		}
 		if warning := results[done].Warning; warning != nil {
-			im.warn(im.lines[done], warning)
+			im.warn(im.rows[done].line, warning)
 		}
 	}
 	return done, err
