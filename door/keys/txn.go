@@ -155,7 +155,8 @@ func (h *Handler) admit(ctx *fasthttp.RequestCtx, batch *record.Batch) error {
 }
 
 // decodeTransaction also returns the keyspace of the first operation.
-func (h *Handler) decodeTransaction(ctx *fasthttp.RequestCtx, body []byte, request *txnRequest) (batch *record.Batch, first target, err error) {
+func (h *Handler) decodeTransaction(ctx *fasthttp.RequestCtx, body []byte, request *txnRequest) (*record.Batch, target, error) {
+	var first target
 	if err := h.checkItems(body); err != nil {
 		return nil, first, err
 	}
@@ -165,7 +166,7 @@ func (h *Handler) decodeTransaction(ctx *fasthttp.RequestCtx, body []byte, reque
 	if err := h.checkOperations(len(request.Operations)); err != nil {
 		return nil, first, err
 	}
-	batch = record.NewBatch(len(request.Operations))
+	batch := record.NewBatch(len(request.Operations))
 	for i, o := range request.Operations {
 		o.dropHarmless(ctx)
 		t := target{space: record.NewKeyspace([]byte(o.Space))}

@@ -211,7 +211,8 @@ func (s *Store) raiseFormat(least int) error {
 		return err
 	}
 	if least > present {
-		s.log.Info("data format raised; releases that lack it cannot open this folder", "from", present, "to", least, "cause", formatCauses[least])
+		s.log.Info("data format raised; releases that lack it cannot open this folder",
+			"from", present, "to", least, "cause", formatCauses[least])
 	}
 	return nil
 }
