@@ -11,8 +11,8 @@ info:
     Everything is served at the root, under /prometheus, and under the route prefix.
     Endpoints with GET accept HEAD too. Those that allow cross-origin requests accept OPTIONS.
     Queries and deletions of series take the parameters of POST in the address or in a form.
-    Varve's own endpoints return 400 for unknown parameters and fields, for empty conditions and for
-    Content-Range. All take stale, and any parameter that begins with _.
+    Varve's own endpoints refuse a write with unknown parameters or fields, empty conditions or
+    Content-Range. A read names what it ignores in Varve-Warning. All take stale, and any parameter that begins with _.
 servers: [{url: http://127.0.0.1:7480}]
 security: [{}, {basic: []}, {bearer: []}]
 tags:
