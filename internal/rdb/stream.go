@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"fmt"
 	"slices"
 )
 
@@ -26,7 +27,9 @@ func (r *Reader) readStream() (s StreamState) {
 	for range in.counted {
 		count += r.readEntries()
 	}
-	in.require(in.length() == uint64(count), "a stream has a wrong length")
+	if stored := in.length(); stored != uint64(count) { // old servers miscounted, and later ones keep the count
+		r.remark(fmt.Sprintf("%s claims %d entries and has %d, which are taken", r.subject("stream"), stored, count))
+	}
 	s.Last = in.id()
 	s.Added = count
 	if r.encoding >= countedStream {

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -34,6 +35,7 @@ func (r *Reader) Elements(visit func(*Element) bool) (state StreamState) {
 		return state
 	}
 	r.unread = false
+	defer r.nameKey()
 	r.visit = visit
 	r.element = Element{Fields: r.element.Fields[:0]}
 	if r.Type == Stream {
@@ -63,6 +65,21 @@ func (r *Reader) Elements(visit func(*Element) bool) (state StreamState) {
 		}
 	}
 	return state
+}
+
+// subject names the record in a message. A payload has no key.
+func (r *Reader) subject(noun string) string {
+	if r.in.source == nil {
+		return "a " + noun
+	}
+	return fmt.Sprintf("the %s %.64q", noun, r.Key)
+}
+
+// nameKey adds the key to an error in its value.
+func (r *Reader) nameKey() {
+	if err := r.in.err; r.in.source != nil && (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnsupported)) {
+		r.in.err = fmt.Errorf("%w, in %s", err, r.subject("key"))
+	}
 }
 
 // FieldsExpire reports whether the record is a hash whose encoding has expiry times of fields.
