@@ -5,8 +5,8 @@
 name: varve-cluster
 
 x-node: &node
-  build: .
   image: varve
+  pull_policy: never # n1 builds it; several builds of one tag would collide
   restart: unless-stopped
   stop_grace_period: 1m
   environment:
@@ -33,6 +33,7 @@ services:
 
   n1:
     <<: *node
+    build: .
     hostname: n1
     ports: ["127.0.0.1:7480:7480"]
     volumes: ["n1-data:/data", "secret:/secret:ro"]

@@ -5,8 +5,8 @@
 name: varve-regions
 
 x-node: &node
-  build: .
   image: varve
+  pull_policy: never # eu builds it; several builds of one tag would collide
   restart: unless-stopped
   stop_grace_period: 1m
   depends_on:
@@ -28,6 +28,7 @@ services:
 
   eu:
     <<: *node
+    build: .
     hostname: eu
     environment: {<<: *link, VARVE_REGION_NAME: eu}
     ports: ["127.0.0.1:7480:7480"]
