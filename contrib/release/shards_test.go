@@ -52,11 +52,11 @@ func (f finder) Get(_ context.Context, name string, _ meta.GetOptions, _ ...stri
 	return &unstructured.Unstructured{Object: fields}, err
 }
 
-// ofType returns the objects of one type by their keys.
+// ofType returns the objects of one type by their keys, without the copy that Helm deletes before an upgrade.
 func ofType[T any](o objects) map[string]*T {
 	found := map[string]*T{}
 	for key, object := range o {
-		if typed, ok := object.(*T); ok {
+		if typed, ok := object.(*T); ok && !strings.HasSuffix(key, "-trial") {
 			found[key] = typed
 		}
 	}

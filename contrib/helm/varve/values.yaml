@@ -9,9 +9,13 @@ image:
   # Push the image to a registry of yours and name it here (docs/operating/KUBERNETES.md).
   repository: varve
   tag: "" # default: the chart's appVersion
+  digest: "" # such as sha256:0123...; it decides which image runs, whatever the tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 fullnameOverride: ""
+# An upgrade first has Kubernetes check a copy of a StatefulSet without pods, so that an invalid
+# value applies nothing. Turn it off if a policy or a quota refuses the copy.
+upgradeTrial: true
 
 # The configuration file, as a map: Varve's settings and the sections of a prometheus.yml.
 # The pods reload it within about two minutes. Only a setting that follows no reload restarts
@@ -112,7 +116,7 @@ serviceAccount:
 
 persistence:
   enabled: true # false loses the data with the pod
-  size: 20Gi
+  size: 20Gi # to raise it later: docs/operating/KUBERNETES.md#enlarge-the-volumes
   storageClass: "" # default: the cluster's default class
 
 service:

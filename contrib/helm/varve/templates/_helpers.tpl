@@ -26,7 +26,21 @@ varve-shard: {{ last . | quote }}
 {{- end -}}
 
 {{- define "varve.image" -}}
-{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- $image := .Values.image -}}
+{{- if regexMatch "@.*:" $image.repository -}}
+{{- fail "image.repository has a digest: put the part behind @ into image.digest" -}}
+{{- else if $image.digest -}}
+{{- $image.repository }}{{ with $image.tag }}:{{ . }}{{ end }}@{{ $image.digest -}}
+{{- else -}}
+{{- printf "%s:%s" $image.repository ($image.tag | default .Chart.AppVersion) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The bytes of a quantity. Kubernetes rewrites one, such as 1.5Gi to 1536Mi. */}}
+{{- define "varve.bytes" -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- $factors := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x400 "Mi" 0x100000 "Gi" 0x40000000 "Ti" 0x10000000000 "Pi" 0x4000000000000 -}}
+{{- mulf (trimSuffix $unit (toString .)) (get $factors $unit | default 1) | ceil | int64 -}}
 {{- end -}}
 
 {{- define "varve.labels" -}}

@@ -1,0 +1,61 @@
+{{- /*
+Helm applies the objects of an upgrade one by one, and goes on after one that Kubernetes refuses.
+The pods would then reload the ConfigMap of a failed upgrade. So this file finds refusals first.
+*/}}
+{{- $name := include "varve.name" . }}
+
+{{- /* 1. The claim template of a StatefulSet cannot change. */}}
+{{- $want := .Values.persistence }}
+{{- range $shard := untilStep 1 (include "varve.shards" . | add1 | int) 1 }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "varve.shardName" (list $ $shard)) }}
+{{- $claim := dig "spec" "volumeClaimTemplates" list . | first | default dict }}
+{{- $size := dig "spec" "resources" "requests" "storage" "" $claim }}
+{{- $class := dig "spec" "storageClassName" "" $claim }}
+{{- $refusal := printf "cannot change in the StatefulSet %s, so nothing was applied. Set it back" .metadata.name }}
+{{- if ne (empty $claim) (not $want.enabled) }}
+{{- fail (printf "persistence.enabled %s to %t, or restore a backup into a new release" $refusal (not (empty $claim))) }}
+{{- else if not $claim }}
+{{- else if ne $class ($want.storageClass | default "") }}
+{{- fail (printf "persistence.storageClass %s to %q, or restore a backup into a new release" $refusal $class) }}
+{{- else if ne (include "varve.bytes" $size) (include "varve.bytes" $want.size) }}
+{{- fail (printf "persistence.size %s to %s, or follow docs/operating/KUBERNETES.md#enlarge-the-volumes" $refusal $size) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* 2. The ports of a Service have to be valid and differ. A copy is no way to try one: it could get a load balancer. */}}
+{{- range splitList "\n---\n" (include (print .Template.BasePath "/services.yaml") .) }}
+{{- $service := fromYaml . }}
+{{- $taken := dict }}
+{{- range $service.spec.ports }}
+{{- $port := printf "%d/%s" (int .port) (.protocol | default "TCP") }}
+{{- if or (lt (int .port) 1) (gt (int .port) 65535) }}
+{{- fail (printf "the port %s of the Service %s is %d, and has to be from 1 to 65535" .name $service.metadata.name (int .port)) }}
+{{- else if hasKey $taken $port }}
+{{- fail (printf "the ports %s and %s of the Service %s are both %s" (get $taken $port) .name $service.metadata.name $port) }}
+{{- end }}
+{{- $_ := set $taken $port .name }}
+{{- end }}
+{{- end }}
+
+{{- /* 3. A ConfigMap holds 1 MiB. */}}
+{{- $bytes := (include (print .Template.BasePath "/configmap.yaml") . | fromYaml).data | values | join "" | len }}
+{{- if gt $bytes 1048576 }}
+{{- fail (printf "config and rules have %d bytes, and a ConfigMap holds 1048576: move rules to ruleConfigMaps" $bytes) }}
+{{- end }}
+
+{{- /* 4. Kubernetes judges a copy of a StatefulSet, without pods and with the other objects' annotations. helm template renders no copy. */}}
+{{- if and (ne (toString .Values.upgradeTrial) "false") (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+{{- $set := index (splitList "\n---\n" (include (print .Template.BasePath "/statefulset.yaml") .)) 1 | fromYaml }}
+{{- $annotations := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
+{{- range list .Values.service .Values.serviceAccount (.Values.region | default dict).service }}
+{{- $annotations = merge $annotations (omit ((. | default dict).annotations | default dict) "helm.sh/resource-policy") }}
+{{- end }}
+{{- $_ := set $set.metadata "name" (printf "%s-trial" $name) }}
+{{- $_ = set $set.metadata "annotations" $annotations }}
+{{- $_ = set $set.spec "replicas" 0 }}
+{{- $_ = set $set.spec.selector.matchLabels "varve-trial" "true" }}
+{{- $_ = set $set.spec.template.metadata.labels "varve-trial" "true" }}
+---
+{{ toYaml $set }}
+{{- end }}
