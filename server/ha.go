@@ -110,14 +110,18 @@ type haStatus struct {
 	FailoverSeconds float64       `json:"failoverSeconds"`
 	Pairs           []ha.Pair     `json:"pairs"`
 	Unpaired        []ha.Unpaired `json:"unpaired"`
+	Problems        []string      `json:"problems"` // those of all pairs
 	Warnings        []string      `json:"warnings,omitempty"`
 }
 
 func (p pairing) tell(ctx *fasthttp.RequestCtx) {
 	c := p.base.config.Ingest.HA
-	s := haStatus{c.ReplicaLabel, c.PairLabels.List(), c.Failover.Seconds(), []ha.Pair{}, []ha.Unpaired{}, nil}
+	s := haStatus{c.ReplicaLabel, c.PairLabels.List(), c.Failover.Seconds(), []ha.Pair{}, []ha.Unpaired{}, []string{}, nil}
 	if p.on() {
 		s.Pairs, s.Warnings = p.Pairs(ctx, forwardedCaller(ctx).Tenant)
+	}
+	for _, pair := range s.Pairs {
+		s.Problems = append(s.Problems, pair.Problems...)
 	}
 	if id := tenantOf(ctx); id != tenant.None {
 		err := p.base.reads.run(ctx, id, func(samples storage.Queryable) error {

@@ -4,35 +4,50 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/tenant"
 )
 
 const (
 	// replicasMax bounds the replicas that a home knows of a pair. The one that is silent longest makes room.
-	replicasMax = 8
+	replicasMax = 64
 	// heldBytes is about what a buffered request takes beside its body.
 	heldBytes = 256
-	// lagMax is the number of Failovers for which a buffer waits for an elected replica that lags.
+	// lagMax is the number of Failovers for which a buffer waits for the elected replica.
 	lagMax = 10
 )
 
 // replica is one sender of a pair.
 type replica struct {
+	health
+	number uint16 // stands for its name in the tracks, and is not 0
 	heard  time.Time
-	buffer []held // in the order of arrival
+	buffer []*held // in the order of arrival
 	bytes  int64
 }
 
-// held is a request of a standby.
+// held is a request of a standby, or one of the elected replica that was not stored in full.
 type held struct {
 	head
+	owner   *tenant.Tenant
 	arrived time.Time
 	snappy  []byte
+	// open has the samples that may fill a hole. Only the fill changes it, and its length under Tracker.mu.
+	open     []remotewrite.Stamp
+	trimmed  bool // It was stored, but for the samples before a border.
+	released bool
 }
 
-func (h *held) bytes() int64 { return int64(cap(h.snappy) + len(h.Pair) + len(h.Replica) + heldBytes) }
+func (h *held) bytes() int64 {
+	return int64(cap(h.snappy) + len(h.Pair) + len(h.Replica) + heldBytes + stampBytes*cap(h.open))
+}
+
+func (h *held) request() *request { return &request{head: h.head, tenant: h.owner, snappy: h.snappy} }
 
 func (t *Tracker) replicaLocked(p *pair, name string) *replica {
 	if r := p.replicas[name]; r != nil {
@@ -47,100 +62,155 @@ func (t *Tracker) replicaLocked(p *pair, name string) *replica {
 		}
 		t.forgetReplicaLocked(p, oldest)
 	}
-	p.replicas[name] = new(replica)
+	p.numbered = p.numbered%math.MaxUint16 + 1
+	p.replicas[name] = &replica{number: p.numbered, health: health{window: t.options.Now()}}
 	return p.replicas[name]
 }
 
 func (t *Tracker) forgetReplicaLocked(p *pair, name string) {
 	for r := p.replicas[name]; len(r.buffer) > 0; {
+		t.metrics.overflow.Add(float64(len(r.buffer[0].open)))
 		t.popLocked(r)
 	}
 	delete(p.replicas, name)
 }
 
 func (t *Tracker) popLocked(r *replica) {
-	n := r.buffer[0].bytes()
-	r.buffer[0] = held{}
+	t.releaseLocked(r, r.buffer[0])
+	r.buffer[0] = nil
 	r.buffer = r.buffer[1:]
+}
+
+// releaseLocked gives back the memory of a request that leaves its buffer.
+func (t *Tracker) releaseLocked(r *replica, h *held) {
+	h.released = true
+	t.giveLocked(r, h.bytes())
+}
+
+func (t *Tracker) giveLocked(r *replica, n int64) {
 	r.bytes -= n
 	t.buffered -= n
 	t.options.Memory.Give(n)
 }
 
+// shortenLocked keeps the first n open stamps of a request.
+func (t *Tracker) shortenLocked(r *replica, h *held, n int) {
+	h.open = h.open[:n]
+	if n > 0 {
+		return
+	}
+	if !h.released {
+		t.giveLocked(r, int64(stampBytes*cap(h.open)))
+	}
+	h.open = nil
+}
+
 // hold buffers the request of a standby. It fails as the elected replica's requests do: the buffer would
 // not outlast an outage, and the standby's own queue does.
 func (t *Tracker) hold(p *pair, q *request) error {
-	w := t.workers.Get().(*worker)
-	h := held{head: q.head, snappy: bytes.Clone(w.compressed(q))}
-	t.putWorker(w)
+	t.mu.Lock()
+	r, refusal := t.replicaLocked(p, q.Replica), p.refusal
+	r.heard = t.options.Now()
+	t.mu.Unlock()
+	if refusal != nil {
+		return fmt.Errorf("the elected replica of the HA pair %s is refused: %w", p.Pair, refusal)
+	}
+	h, err := t.newHeld(p, q, r.number)
+	if err != nil {
+		return err
+	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h.arrived = t.options.Now()
-	r := t.replicaLocked(p, q.Replica)
-	r.heard = h.arrived
-	if p.refusal != nil {
-		return fmt.Errorf("the elected replica of the HA pair %s is refused: %w", p.Pair, p.refusal)
-	}
-	full := func() bool { return t.buffered+h.bytes() > t.options.BufferBytesMax }
-	if full() && p.stored.IsZero() { // After an outage the standby may be alone, and sends its backlog.
+	// After an outage the standby may be alone, and sends its backlog.
+	if t.buffered+h.bytes() > t.options.BufferBytesMax && p.stored.IsZero() {
 		return failure{ingest.ErrOverloaded, fmt.Errorf("the buffer of HA pairs is full, and the elected replica of %s has yet to write", p.Pair)}
 	}
+	r = t.replicaLocked(p, q.Replica)
+	t.heardLocked(p, r, q)
+	r.offered += q.Samples + q.Histograms
 	t.metrics.standby.Add(float64(q.Samples + q.Histograms))
-	for full() && len(r.buffer) > 0 {
+	t.pushLocked(r, h)
+	return nil
+}
+
+// newHeld copies a request, and finds its samples that may fill a hole. Sender is 0 for the elected replica.
+func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
+	w := t.workers.Get().(*worker)
+	defer t.putWorker(w)
+	h := &held{head: q.head, owner: q.tenant, arrived: t.options.Now(), snappy: bytes.Clone(w.compressed(q)), trimmed: sender == 0}
+	plain, err := t.unpack(w, q)
+	if err != nil {
+		return nil, failure{ingest.ErrUnreadable, err}
+	}
+	w.stamps = w.stamper.Append(w.stamps[:0], q.Version, plain)
+	open, untracked := t.noteOffered(p.tracks, w.stamps, sender)
+	t.metrics.overflow.Add(float64(untracked))
+	if len(open) > 0 {
+		h.open = slices.Clone(open)
+	}
+	return h, nil
+}
+
+// pushLocked appends a request to a buffer. The replica's oldest requests make room.
+func (t *Tracker) pushLocked(r *replica, h *held) {
+	full := func() bool { return t.buffered+h.bytes() > t.options.BufferBytesMax }
+	for full() && len(r.buffer) > 0 && (!h.trimmed || r.buffer[0].trimmed) {
 		t.metrics.overflow.Add(float64(r.buffer[0].Samples + r.buffer[0].Histograms))
 		t.popLocked(r)
 	}
 	if full() {
-		t.metrics.overflow.Add(float64(q.Samples + q.Histograms))
-		return nil
+		t.metrics.overflow.Add(float64(h.Samples + h.Histograms))
+		return
 	}
 	r.buffer = append(r.buffer, h)
 	r.bytes += h.bytes()
 	t.buffered += h.bytes()
 	t.options.Memory.Add(h.bytes())
-	return nil
 }
 
-// expireLocked drops the requests that came more than Failover before the elected replica's last success.
-// At a switch the buffer thus covers at least twice that time, however long the switch has taken.
-// Newest is the highest timestamp of that success. Requests that it has not passed stay longer, because a
-// replica may die while it catches up after an outage.
-func (t *Tracker) expireLocked(p *pair, newest int64) {
+// bufferExpired reports whether a switch would no longer need a request: it came more than Failover before the elected
+// replica's last success. At a switch the buffer thus covers at least twice that time, however long the switch has
+// taken. Requests that the elected replica's newest timestamp has not passed stay longer, because a replica may die
+// while it catches up after an outage.
+func (t *Tracker) bufferExpired(p *pair, h *held, newest int64) bool {
 	failover := t.options.Failover
-	expired := func(h *held) bool {
-		age := p.stored.Sub(h.arrived)
-		passed := min(h.Newest, h.arrived.UnixMilli())+failover.Milliseconds() < newest
-		return age > failover && passed || age > lagMax*failover
-	}
+	age := p.stored.Sub(h.arrived)
+	passed := min(h.Newest, h.arrived.UnixMilli())+failover.Milliseconds() < newest
+	return age > failover && passed || age > lagMax*failover
+}
+
+// expireLocked drops the standbys' oldest requests, if they have expired and fill no hole.
+func (t *Tracker) expireLocked(p *pair, newest int64) {
 	for name, r := range p.replicas {
 		if name == p.row.Replica {
 			continue
 		}
-		for len(r.buffer) > 0 && expired(&r.buffer[0]) {
+		for len(r.buffer) > 0 && len(r.buffer[0].open) == 0 && t.bufferExpired(p, r.buffer[0], newest) {
 			t.popLocked(r)
 		}
-		if p.stored.Sub(r.heard) > max(forgetAfter, failover) {
+		if len(r.buffer) == 0 && p.stored.Sub(r.heard) > max(forgetAfter, t.options.Failover) {
 			t.forgetReplicaLocked(p, name)
 		}
 	}
 }
 
 // replay stores the buffer of the replica that has been elected, under the pair's turn. After an error
-// its next request goes on with the rest.
-func (t *Tracker) replay(ctx context.Context, p *pair, present *request) error {
+// its next request goes on with the rest. A request that was trimmed stays for the fill.
+func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 	for {
 		t.mu.Lock()
-		r := t.replicaLocked(p, present.Replica)
-		if len(r.buffer) == 0 {
+		r := t.replicaLocked(p, name)
+		i := slices.IndexFunc(r.buffer, func(h *held) bool { return !h.trimmed })
+		if i < 0 {
 			t.mu.Unlock()
 			return nil
 		}
-		h := r.buffer[0]
+		h := r.buffer[i]
 		p.reach(h.Newest, t.options.Now())
 		t.mu.Unlock()
 
-		outcome, err := t.store(ctx, &request{head: h.head, tenant: present.tenant, snappy: h.snappy}, p.seam, true)
+		outcome, trimmed, err := t.storeElected(ctx, p, h.request(), p.seam, true)
 		if temporary(err) {
 			return err
 		}
@@ -150,7 +220,22 @@ func (t *Tracker) replay(ctx context.Context, p *pair, present *request) error {
 		}
 		t.metrics.replayed.Add(float64(outcome.Samples + outcome.Histograms))
 		t.mu.Lock()
-		t.popLocked(r)
+		h.trimmed = true
+		if i := slices.Index(r.buffer, h); i >= 0 && (!trimmed || len(h.open) == 0) {
+			t.releaseLocked(r, h)
+			r.buffer = slices.Delete(r.buffer, i, i+1)
+		}
 		t.mu.Unlock()
 	}
+}
+
+// holdTrimmed keeps a request of the elected replica for the fill, which looks closer than a border does.
+func (t *Tracker) holdTrimmed(p *pair, q *request) error {
+	h, err := t.newHeld(p, q, 0)
+	if err == nil && len(h.open) > 0 {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.pushLocked(t.replicaLocked(p, q.Replica), h)
+	}
+	return err
 }

@@ -131,6 +131,7 @@ var classes = map[string]error{
 
 // sendHome has the pair's home serve a request.
 func (t *Tracker) sendHome(ctx context.Context, r *request) (ingest.Receipt, error) {
+	r.Proven = t.proven(r.key())
 	for until := time.Now().Add(otherMapWait); ; {
 		shard, now, here := t.home(r.key())
 		if here {

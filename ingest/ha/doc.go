@@ -1,9 +1,10 @@
 // Package ha stores the samples of one replica of each HA pair of Prometheus servers, without the
 // replica label.
 //
-// Promise: a series has the samples of one replica at a time, and a sample of the next replica lies at
-// least 5 s after the last one of the replica before. The standby's recent requests wait in memory and
-// fill the time until a switch. Only what the elected replica sends is durable when it is acknowledged.
+// Promise: a series has the samples of one replica at a time. Samples of two replicas lie at least 5 s
+// apart, unless their values are in order or one is a stale marker. The standby's recent requests wait in
+// memory. They fill the time until a switch, and the holes that the elected replica leaves.
+// Only what the elected replica sends is durable when it is acknowledged.
 //
 // A pair has one home, which elects and buffers: the leader of the shard that owns the hash of tenant
 // and pair. The first shard keeps a row for each pair, and changes it only from the state that the
@@ -12,6 +13,8 @@
 // Above: server. Below: ingest, ingest/remotewrite, cluster/call and kv.
 // Concurrency: all methods may be called together. The order of locks is a pair's turn, a seam's lock or
 // the turn of the rows, and Tracker.mu. All but the last are channels, as their holders wait for other nodes.
+// The mutexes of tracks and rosters are leaves.
 // Read tracker.go first, then elect.go, buffer.go, store.go and seam.go. rows.go has the stored state,
-// and calls.go what nodes ask each other.
+// and calls.go what nodes ask each other. tracks.go notices holes, fill.go and holes.go fill them, health.go
+// compares the replicas, and senders.go tells a sender's cluster label from an exporter's.
 package ha

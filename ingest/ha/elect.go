@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/ingest"
@@ -18,6 +19,8 @@ const (
 	aheadMax = time.Hour
 	// sweepEvery is the interval at which a home frees memory and renews rows.
 	sweepEvery = time.Second
+	// A switch waits drainWait for the requests of a replica that lags, and looks every drainPause.
+	drainWait, drainPause = turnWait / 2, 5 * time.Millisecond
 )
 
 // pair is what a home knows of a pair. Tracker.mu guards all fields. Those from tenure to wanted change
@@ -35,19 +38,22 @@ type pair struct {
 
 	renewed  time.Time
 	replicas map[string]*replica
+	numbered uint16 // the last number that a replica got
+	tracks   *tracks
 
 	// These are of the elected replica.
-	newest  int64     // timestamp that it may have stored
-	heard   time.Time // when its last request ended, or its time to write began
-	stored  time.Time // when its last request succeeded here; zero: none has
-	active  int       // requests under way
-	refusal error     // of its last request
+	newest  int64           // timestamp that it may have stored
+	heard   time.Time       // when its last request ended, or its time to write began
+	stored  time.Time       // when its last request succeeded here; zero: none has
+	active  int             // requests under way
+	refusal error           // of its last request
+	flight  *sync.WaitGroup // has the requests that began since the last fill
 }
 
 // serve takes a request at the pair's home.
 //
 //  1. Read the row, if this node has not read it in this term and under this map.
-//  2. Elect the sender if no replica is elected, or the elected one is silent. The row gets the end of
+//  2. Elect the sender if no replica is elected, or the elected one is silent or lags. The row gets the end of
 //     that one's samples before the new one stores any, so the next home draws the same seam.
 //  3. Buffer the request of a standby.
 //  4. Store what the elected replica has in its buffer, in order. Its other requests wait for the turn.
@@ -58,7 +64,7 @@ func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt in
 	if err := takeTurn(ctx, p.turn, "the switch of the HA pair "+r.Pair); err != nil {
 		return receipt, err
 	}
-	if err = t.elect(ctx, p, r.Replica, now); err != nil || p.row.Replica != r.Replica {
+	if err = t.elect(ctx, p, r, now); err != nil || p.row.Replica != r.Replica {
 		defer func() { <-p.turn }()
 		if errors.Is(err, errTooManyPairs) {
 			return r.refuse(ReasonTooManyPairs, fmt.Sprintf("the tenant has %d HA pairs, which is the limit", PairsMax)), nil
@@ -71,13 +77,17 @@ func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt in
 		}
 		return receipt, err
 	}
-	t.begin(p, r)
+	defer t.begin(p, r).Done()
 	seam := p.seam
 	defer func() { t.end(p, seam, r.Newest, err) }()
-	err = t.replay(ctx, p, r)
+	err = t.replay(ctx, p, r.Replica)
 	<-p.turn
+	trimmed := false
 	if err == nil {
-		receipt.Outcome, err = t.store(ctx, r, seam, false)
+		receipt.Outcome, trimmed, err = t.storeElected(ctx, p, r, seam, false)
+	}
+	if err == nil && trimmed {
+		err = t.holdTrimmed(p, r)
 	}
 	return receipt, err
 }
@@ -88,6 +98,8 @@ func (t *Tracker) enter(k key) *pair {
 	p := t.pairs[k]
 	if p == nil {
 		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, newest: math.MinInt64}
+		p.tracks = &tracks{since: t.options.Now().UnixMilli()}
+		p.flight = new(sync.WaitGroup)
 		t.pairs[k] = p
 	}
 	p.users++
@@ -105,7 +117,7 @@ func (t *Tracker) leave(p *pair) {
 }
 
 // elect takes steps 1 and 2 under the pair's turn.
-func (t *Tracker) elect(ctx context.Context, p *pair, sender string, now tenure) error {
+func (t *Tracker) elect(ctx context.Context, p *pair, r *request, now tenure) error {
 	if p.tenure != now {
 		stored, err := t.askRow(ctx, change{key: p.key})
 		if err != nil {
@@ -113,11 +125,13 @@ func (t *Tracker) elect(ctx context.Context, p *pair, sender string, now tenure)
 		}
 		t.adopt(p, stored, now)
 	}
+	sender := r.Replica
+	outrun := t.outrun(ctx, p, sender)
 	t.mu.Lock()
 	at := t.options.Now()
 	silent := p.active == 0 && at.Sub(p.heard) >= t.options.Failover
-	if p.wanted == nil && p.row.Replica != sender && (p.row.Replica == "" || silent) {
-		p.wanted = &row{Replica: sender, Previous: p.row.Replica, Since: at.UnixMilli(), Last: p.newest}
+	if p.wanted == nil && p.row.Replica != sender && (p.row.Replica == "" || silent || outrun) {
+		p.wanted = &row{Replica: sender, Previous: p.row.Replica, Since: at.UnixMilli(), Last: p.newest, Proven: r.Proven || p.row.Proven}
 		if p.row.Replica != "" {
 			p.wanted.Switches = p.row.Switches + 1
 		}
@@ -134,6 +148,22 @@ func (t *Tracker) elect(ctx context.Context, p *pair, sender string, now tenure)
 	return err
 }
 
+// outrun reports whether the elected replica lags behind the sender. It waits for that replica's requests to end,
+// so that the seam finds their samples. The turn keeps further ones from beginning.
+func (t *Tracker) outrun(ctx context.Context, p *pair, sender string) bool {
+	for waited := time.Duration(0); ; waited += drainPause {
+		t.mu.Lock()
+		outrun, active := t.outrunLocked(p, sender), p.active
+		t.mu.Unlock()
+		if !outrun || active == 0 {
+			return outrun
+		}
+		if waited >= drainWait || !sleep.For(ctx, drainPause) {
+			return false
+		}
+	}
+}
+
 // adopt takes over the stored row.
 func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 	t.mu.Lock()
@@ -142,8 +172,13 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 	own := p.wanted != nil && stored.same(*p.wanted)
 	changed := !stored.same(p.row)
 	if own && stored.Previous != "" {
+		cause := "silence"
+		if at.Sub(p.heard) < t.options.Failover {
+			cause = "lag"
+		}
 		t.metrics.switches.Inc()
-		t.options.Log.Info("HA pair switched", "tenant", p.Tenant, "pair", p.Pair, "elected", stored.Replica, "previous", stored.Previous)
+		t.options.Log.Info("HA pair switched", "tenant", p.Tenant, "pair", p.Pair,
+			"elected", stored.Replica, "previous", stored.Previous, "cause", cause)
 	}
 	if changed || p.tenure.term != now.term { // The elected replica gets the whole time to reach this node.
 		p.heard = at
@@ -152,12 +187,12 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 		p.wanted = nil
 	}
 	if stored.Replica != "" && !own { // Another home may have stored its samples until now, by a clock that is ahead.
-		p.newest = max(p.newest, stored.Last, at.Add(t.options.Failover).UnixMilli())
+		p.newest = max(p.newest, stored.Last, stored.Filled, at.Add(t.options.Failover).UnixMilli())
 	}
 	if p.wanted != nil {
 		p.wanted.Last = p.newest
 	}
-	if changed {
+	if changed || stored.Filled > p.row.Filled {
 		p.seam.free(t)
 		p.seam = newSeam(stored)
 	}
@@ -167,13 +202,16 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 }
 
 // begin notes a request of the elected replica. Its samples count even if it fails: some may be stored.
-func (t *Tracker) begin(p *pair, r *request) {
+// The caller leaves the returned group when the request has ended.
+func (t *Tracker) begin(p *pair, r *request) *sync.WaitGroup {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.options.Now()
 	p.active++
-	t.replicaLocked(p, r.Replica).heard = now
+	t.heardLocked(p, t.replicaLocked(p, r.Replica), r)
 	p.reach(r.Newest, now)
+	p.flight.Add(1)
+	return p.flight
 }
 
 func (p *pair) reach(timestamp int64, now time.Time) {
@@ -198,9 +236,16 @@ func (t *Tracker) end(p *pair, used *seam, newest int64, err error) {
 	t.expireLocked(p, newest)
 }
 
-// Run frees what this node holds for pairs that are gone or have another home, and renews the rows of
-// the others, until ctx ends.
+// Run frees what this node holds for pairs that are gone or have another home. It renews the rows of
+// the others and fills their holes, until ctx ends.
 func (t *Tracker) Run(ctx context.Context) error {
+	var filling sync.WaitGroup
+	defer filling.Wait()
+	filling.Go(func() {
+		for sleep.For(ctx, sweepEvery) {
+			t.fill(ctx)
+		}
+	})
 	for sleep.For(ctx, sweepEvery) {
 		for _, c := range t.sweep() {
 			// After a failure the next of many renewals comes before the row expires.
@@ -218,6 +263,7 @@ func (t *Tracker) sweep() (due []change) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.options.Now()
+	t.sweepRostersLocked(now)
 	for _, p := range t.pairs {
 		_, _, here := t.home(p.key)
 		idle := now.Sub(p.used)
@@ -255,5 +301,8 @@ func (t *Tracker) forgetLocked(p *pair) {
 		t.forgetReplicaLocked(p, name)
 	}
 	p.seam.free(t)
+	p.tracks.mu.Lock()
+	t.remove(&p.tracks.series, func(*track) bool { return true })
+	p.tracks.mu.Unlock()
 	delete(t.pairs, p.key)
 }

@@ -304,8 +304,8 @@ func TestTheBufferIsBounded(t *testing.T) {
 	n.send("b", 44, 204)
 	n.send("a", 45, 202)
 	n.send("b", 76, 204)
-	if account.Held() != 0 {
-		t.Errorf("old requests hold %d bytes", account.Held())
+	if n.fill(t.Context()); n.buffered != 0 {
+		t.Errorf("old requests hold %d bytes", n.buffered)
 	}
 	n.send("a", 80, 202)
 	n.send("a", 110, 204)

@@ -3,7 +3,7 @@ package ha
 import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
-	switches, standby, overflow, replayed, overlapping prometheus.Counter
+	switches, standby, overflow, replayed, overlapping, filled prometheus.Counter
 }
 
 func newMetrics(t *Tracker) *metrics {
@@ -23,9 +23,10 @@ func newMetrics(t *Tracker) *metrics {
 	m := &metrics{
 		switches:    counter("switches_total", "Switches of an HA pair to another replica."),
 		standby:     counter("standby_samples_total", "Samples accepted from replicas that are not elected."),
-		overflow:    counter("overflow_samples_total", "Samples of standbys that the full buffer dropped early."),
+		overflow:    counter("overflow_samples_total", "Samples of standbys that the buffer dropped early, or had no memory to compare."),
 		replayed:    counter("replayed_samples_total", "Samples taken from the buffer after a switch."),
-		overlapping: counter("overlapping_samples_total", "Samples dropped after a switch because the previous replica covers their time."),
+		overlapping: counter("overlapping_samples_total", "Samples of elected replicas left out because another replica covers their time."),
+		filled:      counter("filled_samples_total", "Samples taken from the buffer to fill what the elected replica skipped."),
 	}
 	gauge("pairs", "HA pairs for which this node elects.", func() (n int64) {
 		for _, p := range t.pairs {
@@ -36,6 +37,19 @@ func newMetrics(t *Tracker) *metrics {
 		return n
 	})
 	gauge("buffer_bytes", "Memory for the requests of standbys.", func() int64 { return t.buffered })
+	gauge("series_bytes", "Memory for finding the holes in the series of HA pairs.", t.tracked.Load)
+	gauge("lag_seconds", "How far the slowest replica that writes is behind the newest one of its pair.", func() (most int64) {
+		t.eachWriterLocked(func(r *replica) { most = max(most, int64(r.lag.Seconds())) })
+		return most
+	})
+	gauge("foreign_senders", "Standbys that send series which the elected replica of their pair does not send.", func() (n int64) {
+		t.eachWriterLocked(func(r *replica) {
+			if !r.foreign.IsZero() {
+				n++
+			}
+		})
+		return n
+	})
 	if t.options.Registerer != nil {
 		t.options.Registerer.MustRegister(all...)
 	}

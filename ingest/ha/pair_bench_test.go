@@ -60,12 +60,12 @@ func BenchmarkPairCostsAtMostTwoSenders(b *testing.B) {
 			pair := newNode(b, func(o *Options) { o.ReplicaLabel = "prometheus_replica" })
 			plain.version = version
 			pair.version = version
-			elected, second := kubelet("prometheus-k8s-0"), scrape(pair, kubelet("prometheus-k8s-1"))
+			elected, standby := kubelet("prometheus-k8s-0"), kubelet("prometheus-k8s-1")
 			var took [3]int64 // in the fastest round, which other load disturbs least
 			round := func() {
 				plain.passed.Add(scrapeMillis)
 				pair.passed.Add(scrapeMillis)
-				first := scrape(pair, elected)
+				first, second := scrape(pair, elected), scrape(pair, standby)
 				runtime.GC()
 				for i, n := range []*node{plain, pair, pair} {
 					before := spent()
@@ -74,10 +74,13 @@ func BenchmarkPairCostsAtMostTwoSenders(b *testing.B) {
 							b.Fatal(r)
 						}
 					}
+					if i == 2 {
+						pair.fill(b.Context())
+					}
 					took[i] = min(took[i], spent()-before)
 				}
 			}
-			for range 2 {
+			for range 4 {
 				round()
 			}
 			took = [3]int64{math.MaxInt64, math.MaxInt64, math.MaxInt64}

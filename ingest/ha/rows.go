@@ -29,11 +29,17 @@ type row struct {
 	Switches int64  `json:"switches"`
 	Last     int64  `json:"last"` // No earlier replica has a later sample.
 	Renewed  int64  `json:"renewed"`
+	// Filled bounds the samples that a standby has added after the elected replica's last one of a series.
+	Filled int64 `json:"filled,omitempty"`
+	// Proven says that the pair's cluster label is certainly a sender's.
+	Proven bool `json:"proven,omitempty"`
 }
 
-// same reports whether two rows are of one election.
+// same reports whether two rows are of one election. A first shard of release 0.3.0 drops Filled and Proven.
 func (r row) same(other row) bool {
 	r.Renewed = other.Renewed
+	r.Filled = other.Filled
+	r.Proven = other.Proven
 	return r == other
 }
 
@@ -92,11 +98,13 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	}
 	var b kv.Batch
 	if stored.Replica == "" {
-		if err := t.makeRoom(c.Tenant, &b); err != nil {
+		if err := t.makeRoom(c.Tenant, t.proofOf(c.Pair, *c.To), &b); err != nil {
 			return stored, err
 		}
 	}
+	filled := max(stored.Filled, c.To.Filled)
 	stored = *c.To
+	stored.Filled = filled
 	stored.Renewed = t.options.Now().UnixMilli()
 	value, _ := json.Marshal(stored) // No field can fail.
 	b.Set(k, value)
@@ -106,13 +114,14 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	return stored, t.options.Rows.Apply(&b, kv.Sync)
 }
 
-// makeRoom has b remove the expired rows of a tenant, and fails if too many remain for a new one.
-func (t *Tracker) makeRoom(tenant string, b *kv.Batch) error {
+// makeRoom has b remove the expired rows of a tenant, and fails if too many remain for a new one. Only rows
+// with as good a proof count, so pairs that an exporter's label may have made lock no sender out.
+func (t *Tracker) makeRoom(tenant string, least proof, b *kv.Batch) error {
 	live := 0
-	err := t.eachRow(tenant, func(k []byte, _ key, r row) {
+	err := t.eachRow(tenant, func(k []byte, pair key, r row) {
 		if t.expired(r) {
 			b.Delete(k)
-		} else {
+		} else if t.proofOf(pair.Pair, r) >= least {
 			live++
 		}
 	})
@@ -120,6 +129,16 @@ func (t *Tracker) makeRoom(tenant string, b *kv.Batch) error {
 		return errTooManyPairs
 	}
 	return err
+}
+
+func (t *Tracker) proofOf(pair string, r row) proof {
+	switch _, clustered := cutCluster(pair); {
+	case !clustered || !t.defaultLabels():
+		return proofBare
+	case r.Proven:
+		return proofUp
+	}
+	return proofWeak
 }
 
 func (t *Tracker) expired(r row) bool {

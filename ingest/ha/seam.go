@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/series"
 )
 
@@ -25,6 +26,7 @@ const (
 
 // seam is the border between the samples of the elected replica and those of the one before it. The
 // elected replica's sample at time t is kept only if its series has no stored sample in (t - 5 s, last].
+// A stale marker is kept if there is none in [t, last].
 type seam struct {
 	last  int64 // No earlier replica has a later sample.
 	floor int64 // Samples up to here are not read.
@@ -44,13 +46,20 @@ type ends struct {
 	newest map[uint64]int64
 }
 
-// newSeam returns nil for a pair that has never switched.
+// newSeam returns nil for a pair that has stored the samples of one replica only.
 func newSeam(r row) *seam {
-	if r.Previous == "" || r.Last == math.MinInt64 {
+	last, since := r.Last, max(r.Since, r.Filled)
+	if r.Previous == "" {
+		last = math.MinInt64
+	}
+	if r.Filled != 0 {
+		last = max(last, r.Filled)
+	}
+	if last == math.MinInt64 {
 		return nil
 	}
 	return &seam{
-		last: r.Last, floor: min(r.Last, r.Since) - lookBackMax.Milliseconds(), until: time.UnixMilli(r.Since).Add(lookBackMax),
+		last: last, floor: min(last, since) - lookBackMax.Milliseconds(), until: time.UnixMilli(since).Add(lookBackMax),
 		lock: make(chan struct{}, 1),
 	}
 }
@@ -80,42 +89,109 @@ func (s *seam) freeIfIdle(t *Tracker, now time.Time) {
 	}
 }
 
-// trim takes the samples and histograms before the seam out of b, and counts them in dropped. Exemplars
-// stay: both replicas give them the same timestamps.
-func (t *Tracker) trim(ctx context.Context, s *seam, id series.TenantID, b *series.Batch, dropped *series.Outcome) error {
-	if err := takeTurn(ctx, s.lock, "the stored samples of an HA pair"); err != nil {
-		return err
+// border is where the elected replica may go on in a series: the first timestamps for its samples and for its
+// stale markers. A marker has no value that could be out of order, so it needs no margin.
+type border struct{ sample, marker int64 }
+
+var noBorder = border{math.MinInt64, math.MinInt64}
+
+func (b border) admits(at int64, stale bool) bool { return at >= b.sample || stale && at >= b.marker }
+
+// trimming is the sieve for the elected replica. It takes out the samples before the seam, and those that meet
+// filled ones. Exemplars stay: both replicas give them the same timestamps.
+type trimming struct {
+	*Tracker
+	tracks  *tracks
+	seam    *seam // nil: the request does not overlap it
+	tenant  series.TenantID
+	stamps  []remotewrite.Stamp // of the samples that are left
+	trimmed bool
+}
+
+// storeElected stores a request of the elected replica, and reports whether it has taken samples out. Those count
+// as stored.
+func (t *Tracker) storeElected(ctx context.Context, p *pair, r *request, s *seam, acknowledged bool) (series.Outcome, bool, error) {
+	w := t.workers.Get().(*worker)
+	defer t.putWorker(w)
+	if !s.overlaps(r.Oldest) || !t.options.Now().Before(s.until) {
+		s = nil
 	}
-	defer func() {
-		s.used = t.options.Now()
-		<-s.lock
-	}()
-	var builder labels.ScratchBuilder
-	kept := 0
-	for i := range b.Rows {
-		first := int64(math.MinInt64) // of the timestamps that are kept
-		if oldest := oldestOf(b, b.Rows[i]); s.overlaps(oldest) {
-			if ls, stored := t.options.Storage.Stored(b.Labels(i)); stored {
-				decoded, err := ls.Decode(&builder)
-				if err != nil {
-					return err
-				}
-				if first, err = t.firstKept(ctx, s, id, decoded, oldest); err != nil {
-					return tryAgain("read the stored samples of an HA pair after its switch: %w", err)
-				}
-			}
+	sieve := &trimming{Tracker: t, tracks: p.tracks, seam: s, tenant: r.tenant.ID, stamps: w.stamps}
+	outcome, err := t.store(ctx, r, sieve, acknowledged)
+	w.stamps = sieve.stamps
+	if err == nil {
+		t.noteStored(p.tracks, sieve.stamps)
+	}
+	return outcome, sieve.trimmed, err
+}
+
+func (g *trimming) inspect(w *worker, r *request, plain []byte) bool {
+	g.stamps = w.stamper.Append(g.stamps[:0], r.Version, plain)
+	return g.seam != nil || g.tracks.meetsFilled(g.stamps, g.options.Now())
+}
+
+func (g *trimming) sift(ctx context.Context, w *worker, dropped *series.Outcome) error {
+	if s := g.seam; s != nil {
+		if err := takeTurn(ctx, s.lock, "the stored samples of an HA pair"); err != nil {
+			return err
 		}
-		row := cutBefore(b, b.Rows[i], first)
-		dropped.Samples += b.Rows[i].Samples.Len() - row.Samples.Len()
-		dropped.Histograms += b.Rows[i].Histograms.Len() - row.Histograms.Len()
-		if row.Samples.Len()+row.Histograms.Len()+row.Exemplars.Len() > 0 {
+		defer func() {
+			s.used = g.options.Now()
+			<-s.lock
+		}()
+	}
+	var builder labels.ScratchBuilder
+	b, kept, now := &w.batch, 0, g.options.Now()
+	g.stamps = g.stamps[:0]
+	for i, before := range b.Rows {
+		seam, err := g.seamOf(ctx, b, i, &builder)
+		if err != nil {
+			return err
+		}
+		filled := g.tracks.firstFree(w.hashes[i])
+		row := keepSamples(b, before, func(s sample) bool {
+			keep := seam.admits(s.at, s.stale()) && (filled.admits(s.at, s.stale()) || !watchable(s.at, now))
+			if keep {
+				g.stamps = append(g.stamps, remotewrite.Stamp{Series: w.hashes[i], At: s.at, Stale: s.stale()})
+			}
+			return keep
+		})
+		dropped.Samples += before.Samples.Len() - row.Samples.Len()
+		dropped.Histograms += before.Histograms.Len() - row.Histograms.Len()
+		if !isEmpty(row) {
 			b.Rows[kept] = row
 			kept++
 		}
 	}
 	b.Rows = b.Rows[:kept]
-	t.metrics.overlapping.Add(float64(dropped.Samples + dropped.Histograms))
+	g.trimmed = dropped.Samples+dropped.Histograms > 0
+	g.metrics.overlapping.Add(float64(dropped.Samples + dropped.Histograms))
 	return nil
+}
+
+// seamOf returns the seam in the series of row i.
+func (g *trimming) seamOf(ctx context.Context, b *series.Batch, i int, builder *labels.ScratchBuilder) (border, error) {
+	oldest := oldestOf(b, b.Rows[i])
+	if !g.seam.overlaps(oldest) {
+		return noBorder, nil
+	}
+	ls, stored := g.options.Storage.Stored(b.Labels(i))
+	if !stored {
+		return noBorder, nil
+	}
+	decoded, err := ls.Decode(builder)
+	if err != nil {
+		return noBorder, err
+	}
+	first, err := g.firstKept(ctx, g.seam, g.tenant, decoded, oldest)
+	if err != nil {
+		return noBorder, tryAgain("read the stored samples of an HA pair after its switch: %w", err)
+	}
+	return first, nil
+}
+
+func isEmpty(row series.Row) bool {
+	return row.Samples.Len()+row.Histograms.Len()+row.Exemplars.Len() == 0
 }
 
 func oldestOf(b *series.Batch, row series.Row) int64 {
@@ -129,11 +205,11 @@ func oldestOf(b *series.Batch, row series.Row) int64 {
 	return oldest
 }
 
-// cutBefore returns a row of b without its samples and histograms before first.
-func cutBefore(b *series.Batch, row series.Row, first int64) series.Row {
+// keepSamples returns a row of b with those of its samples and histograms that keep accepts.
+func keepSamples(b *series.Batch, row series.Row, keep func(sample) bool) series.Row {
 	end := row.Samples.Start
 	for i := row.Samples.Start; i < row.Samples.End; i++ {
-		if b.Timestamps[i] >= first {
+		if keep(sample{at: b.Timestamps[i], value: b.Values[i]}) {
 			b.Timestamps[end] = b.Timestamps[i]
 			b.Values[end] = b.Values[i]
 			if len(b.Starts) > 0 {
@@ -145,7 +221,7 @@ func cutBefore(b *series.Batch, row series.Row, first int64) series.Row {
 	row.Samples.End = end
 	end = row.Histograms.Start
 	for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
-		if h.Timestamp >= first {
+		if keep(sampleOf(h)) {
 			b.Histograms[end] = h
 			end++
 		}
@@ -154,8 +230,8 @@ func cutBefore(b *series.Batch, row series.Row, first int64) series.Row {
 	return row
 }
 
-// firstKept returns the first timestamp that the seam lets a stored series have, from oldest on.
-func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls labels.Labels, oldest int64) (int64, error) {
+// firstKept returns the border that the seam draws in a stored series, from oldest on.
+func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls labels.Labels, oldest int64) (border, error) {
 	name := ""
 	for _, label := range t.options.PairLabels {
 		name += ls.Get(label) + "\xff"
@@ -179,14 +255,14 @@ func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls
 		t.options.Memory.Add(grown)
 		s.bytes.Add(grown)
 		if err != nil {
-			return 0, err
+			return noBorder, err
 		}
 		e.from = from
 	}
 	if newest, found := e.newest[hash]; found {
-		return newest + marginMillis, nil
+		return border{newest + marginMillis, newest + 1}, nil
 	}
-	return math.MinInt64, nil
+	return noBorder, nil
 }
 
 // selector matches all series that have the pair's labels as ls has them.
@@ -228,4 +304,11 @@ func (e *ends) read(ctx context.Context, all storage.Queryable, from int64, matc
 		}
 	}
 	return set.Err()
+}
+
+func (w *worker) hashRows() {
+	w.hashes = w.hashes[:0]
+	for i := range w.batch.Rows {
+		w.hashes = append(w.hashes, w.stamper.Hash(w.batch.Labels(i)))
+	}
 }

@@ -25,6 +25,8 @@ type Pair struct {
 	// Replicas are those that have written to the present home in the last minutes.
 	Replicas []Replica `json:"replicas"`
 	Refusal  string    `json:"refusal,omitempty"` // why the elected replica's last request failed
+	// Problems name the replicas that lag, and the senders that are no replicas of the elected one.
+	Problems []string `json:"problems,omitempty"`
 }
 
 // Replica is the status of one sender of a pair.
@@ -32,6 +34,10 @@ type Replica struct {
 	Name          string    `json:"name"`
 	LastWrite     time.Time `json:"lastWrite"`
 	BufferedBytes int64     `json:"bufferedBytes"`
+	// LagSeconds is how far its samples were behind those of the newest replica, at its last write.
+	LagSeconds float64 `json:"lagSeconds"`
+	// Foreign says that it sends series which the elected replica does not send.
+	Foreign bool `json:"foreign,omitempty"`
 }
 
 // statusWait bounds how long the status waits for a shard.
@@ -40,8 +46,6 @@ const statusWait = 5 * time.Second
 // Pairs returns the pairs of a tenant, and a warning for each shard that has not responded. Until a
 // cluster has grown, only its leader knows them.
 func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, statusWait)
-	defer cancel()
 	shards := []placement.Number{placement.First}
 	if d := t.options.Shards.Directory; d != nil {
 		shards = slices.Compact(append(shards, d.Newest().Working()...))
@@ -49,13 +53,7 @@ func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warning
 	lists, errs := make([][]Pair, len(shards)), make([]error, len(shards))
 	var asking sync.WaitGroup
 	for i, shard := range shards {
-		asking.Go(func() {
-			if t.leads(shard) {
-				lists[i], errs[i] = t.known(tenant)
-			} else {
-				lists[i], errs[i] = call.JSON[[]Pair](t.call(ctx, shard, call.Request{Method: methodStatus, Body: []byte(tenant)}))
-			}
-		})
+		asking.Go(func() { lists[i], errs[i] = t.pairsAt(ctx, shard, tenant) })
 	}
 	asking.Wait()
 	byLabels := map[string]Pair{}
@@ -70,6 +68,16 @@ func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warning
 	all = slices.AppendSeq([]Pair{}, maps.Values(byLabels))
 	slices.SortFunc(all, func(a, b Pair) int { return cmp.Compare(a.Labels, b.Labels) })
 	return all, warnings
+}
+
+// pairsAt returns the pairs of a tenant that the leader of a shard knows.
+func (t *Tracker) pairsAt(ctx context.Context, shard placement.Number, tenant string) ([]Pair, error) {
+	if t.leads(shard) {
+		return t.known(tenant)
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	return call.JSON[[]Pair](t.call(ctx, shard, call.Request{Method: methodStatus, Body: []byte(tenant)}))
 }
 
 // known returns the pairs of a tenant whose rows this node has, and then those whose home it is.
@@ -90,7 +98,9 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 		}
 		one := newPair(k, p.row)
 		for _, name := range slices.Sorted(maps.Keys(p.replicas)) {
-			one.Replicas = append(one.Replicas, Replica{name, p.replicas[name].heard.UTC(), p.replicas[name].bytes})
+			r := p.replicas[name]
+			one.Replicas = append(one.Replicas, Replica{name, r.heard.UTC(), r.bytes, r.lag.Seconds(), !r.foreign.IsZero()})
+			one.Problems = append(one.Problems, t.problemsLocked(p, name)...)
 		}
 		if p.refusal != nil {
 			one.Refusal = p.refusal.Error()

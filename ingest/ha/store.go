@@ -38,10 +38,14 @@ type worker struct {
 	sent, plain, packed []byte
 	decoder             remotewrite.Decoder
 	batch               series.Batch
+	stamper             remotewrite.Stamper
+	stamps              []remotewrite.Stamp
+	hashes              []uint64 // Stamp.Series of the rows of a batch that is sifted
 }
 
 func (w *worker) memoryBytes() int {
-	return cap(w.sent) + cap(w.plain) + cap(w.packed) + w.decoder.MemoryBytes() + w.batch.MemoryBytes()
+	return cap(w.sent) + cap(w.plain) + cap(w.packed) + w.decoder.MemoryBytes() + w.batch.MemoryBytes() +
+		w.stamper.MemoryBytes() + stampBytes*cap(w.stamps) + 8*cap(w.hashes)
 }
 
 func (t *Tracker) putWorker(w *worker) {
@@ -79,9 +83,17 @@ func (t *Tracker) unpack(w *worker, r *request) (plain []byte, err error) {
 	return w.plain, nil
 }
 
-// store stores r as a request without a replica label would be stored, but for the samples before a seam,
-// which may be nil. Those count as stored. A request that is acknowledged already is never too fast.
-func (t *Tracker) store(ctx context.Context, r *request, s *seam, acknowledged bool) (outcome series.Outcome, err error) {
+// sieve decides which samples of a request are stored.
+type sieve interface {
+	// inspect gets the body without the replica label, and reports whether sift has to see its batch.
+	inspect(w *worker, r *request, plain []byte) bool
+	// sift takes samples out of w's batch. Those that it counts in dropped count as stored.
+	sift(ctx context.Context, w *worker, dropped *series.Outcome) error
+}
+
+// store stores r as a request without a replica label would be stored, but for the samples that a sieve
+// takes out, which may be nil. A request that is acknowledged already is never too fast.
+func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged bool) (outcome series.Outcome, err error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
 	plain, err := t.unpack(w, r)
@@ -90,7 +102,7 @@ func (t *Tracker) store(ctx context.Context, r *request, s *seam, acknowledged b
 	}
 	to, id := &t.options.Storage, r.tenant.ID
 	defer t.charge(len(plain))()
-	overlaps := s.overlaps(r.Oldest) && t.options.Now().Before(s.until)
+	overlaps := s != nil && s.inspect(w, r, plain)
 	labelled := to.Label.Name != "" && r.Replica != ""
 	if acknowledged {
 		ctx = ingest.WithBegun(ctx)
@@ -111,13 +123,16 @@ func (t *Tracker) store(ctx context.Context, r *request, s *seam, acknowledged b
 	if err != nil {
 		return outcome, failure{ingest.ErrUnreadable, err}
 	}
+	if overlaps {
+		w.hashRows()
+	}
 	if labelled {
 		w.addLabel(to.Label)
 	}
 	defer t.charge(w.batch.MemoryBytes())()
 	outcome.Refused = w.batch.Refused
 	if overlaps {
-		if err := t.trim(ctx, s, id, &w.batch, &outcome); err != nil {
+		if err := s.sift(ctx, w, &outcome); err != nil {
 			return series.Outcome{}, err
 		}
 	}

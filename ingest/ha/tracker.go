@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -30,8 +31,9 @@ const (
 
 	// nameBytesMax bounds the labels of a pair and the name of a replica together.
 	nameBytesMax = 2048
-	// A request is divided into at most groupsMax groups. They repeat at most sharedBytesMax of symbols.
-	groupsMax, sharedBytesMax = 2*PairsMax + 1, 1 << 30
+	// A request is divided into at most groupsMax groups. At most mergedMax remain when those of exporters have
+	// joined their senders. These repeat at most sharedBytesMax of symbols.
+	groupsMax, mergedMax, sharedBytesMax = 1 << 14, 2*PairsMax + 1, 1 << 30
 	// groupsAtOnce is how many groups of a request are under way together, and may share an fsync.
 	groupsAtOnce = 16
 	// keptBytesMax bounds the memory that a request keeps for the next one.
@@ -44,7 +46,7 @@ type Options struct {
 	ReplicaLabel string
 	PairLabels   []string      // sorted
 	Failover     time.Duration // how long the elected replica may be silent
-	// BufferBytesMax bounds the requests of all standbys.
+	// BufferBytesMax bounds the requests of all standbys. The tracks of all series may take as much again.
 	BufferBytesMax int64
 	Memory         *memory.Account // is charged for what the Tracker holds; may be nil
 
@@ -69,9 +71,11 @@ type Tracker struct {
 	workers  sync.Pool
 	rowsTurn chan struct{}
 	metrics  *metrics
+	tracked  atomic.Int64 // the bytes of all tracks
 
 	mu       sync.Mutex
-	pairs    map[key]*pair // whose home this node is
+	pairs    map[key]*pair      // whose home this node is
+	rosters  map[string]*roster // by tenant
 	buffered int64
 }
 
@@ -80,7 +84,7 @@ type key struct{ Tenant, Pair string }
 
 // New returns a Tracker. Run must follow.
 func New(o Options) *Tracker {
-	t := &Tracker{options: o, pairs: map[key]*pair{}, rowsTurn: make(chan struct{}, 1)}
+	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*roster{}, rowsTurn: make(chan struct{}, 1)}
 	t.labels = o.ReplicaLabel + " " + strings.Join(o.PairLabels, ",")
 	t.dividers.New = func() any { return remotewrite.NewDivider(o.ReplicaLabel, o.PairLabels) }
 	t.workers.New = func() any { return new(worker) }
@@ -102,6 +106,7 @@ type request struct {
 type head struct {
 	remotewrite.Group
 	Version int
+	Proven  bool `json:",omitempty"` // see row
 }
 
 // Write takes a request that has series of pairs, and leaves any other to the caller.
@@ -112,7 +117,13 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	if err == nil && !slices.ContainsFunc(groups, ofPair) {
 		return sum, false, nil
 	}
-	if err == nil && len(groups) > 1 && int64(len(groups))*int64(d.SharedBytes()) > sharedBytesMax {
+	sent := len(groups)
+	if err == nil && t.defaultLabels() {
+		if groups, err = t.attribute(ctx, owner.Name, d, groups); err != nil {
+			return sum, true, err
+		}
+	}
+	if len(groups) > mergedMax || len(groups) > 1 && int64(len(groups))*int64(d.SharedBytes()) > sharedBytesMax {
 		err = remotewrite.ErrTooManyGroups
 	}
 	if err != nil {
@@ -120,9 +131,9 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	}
 	write := func(i int, snappy []byte) (ingest.Receipt, error) {
 		extract := func(dst []byte) []byte { return d.Extract(dst, i) }
-		return t.writeGroup(ctx, &request{head{groups[i], body.Version}, owner, snappy, extract})
+		return t.writeGroup(ctx, &request{head{Group: groups[i], Version: body.Version}, owner, snappy, extract})
 	}
-	if len(groups) == 1 {
+	if sent == 1 {
 		sum, err = write(0, body.Snappy)
 	} else {
 		sum, err = writeAll(len(groups), func(i int) (ingest.Receipt, error) { return write(i, nil) })

@@ -30,6 +30,7 @@ type Divider struct {
 	fields  []field
 	groups  []Group
 	byKey   map[string]int
+	named   groupNames
 	key     []byte
 
 	values, before [][]byte // by names: of the series at hand, and of the last one that was looked up
@@ -60,7 +61,7 @@ func NewDivider(replicaLabel string, pairLabels []string) *Divider {
 // MemoryBytes returns how much memory d keeps for reuse.
 func (d *Divider) MemoryBytes() int {
 	const fieldBytes, groupBytes = 24, 256
-	return fieldBytes*cap(d.fields) + groupBytes*cap(d.groups) + cap(d.roles) + cap(d.key) + d.symbols.MemoryBytes()
+	return fieldBytes*cap(d.fields) + groupBytes*cap(d.groups) + cap(d.roles) + cap(d.key) + d.symbols.MemoryBytes() + d.named.bytes
 }
 
 // Forget lets go of the last request.
@@ -350,18 +351,23 @@ func (d *Divider) find() int {
 	if i, ok := d.byKey[string(d.key)]; ok {
 		return i
 	}
-	d.byKey[string(d.key)] = len(d.groups)
-	g := Group{Replica: string(d.values[0]), Oldest: math.MaxInt64, Newest: math.MinInt64}
+	name := d.name()
+	d.byKey[name.key] = len(d.groups)
+	d.groups = append(d.groups, Group{Pair: name.pair, Replica: name.replica, Oldest: math.MaxInt64, Newest: math.MinInt64})
+	return len(d.groups) - 1
+}
+
+// pairName returns the pair that values name, in PromQL's notation.
+func (d *Divider) pairName() (pair string) {
 	for i, value := range d.values {
 		if i > 0 && len(value) > 0 {
-			g.Pair += ", " + d.names[i] + "=" + strconv.Quote(string(value))
+			pair += ", " + d.names[i] + "=" + strconv.Quote(string(value))
 		}
 	}
-	if g.Pair != "" {
-		g.Pair = "{" + g.Pair[len(", "):] + "}"
+	if pair != "" {
+		pair = "{" + pair[len(", "):] + "}"
 	}
-	d.groups = append(d.groups, g)
-	return len(d.groups) - 1
+	return pair
 }
 
 // SharedBytes returns about how many bytes Extract repeats for each group: the symbols of version 2.

@@ -25,9 +25,10 @@ func (h *HA) settings() []Setting {
 			Help: "Label that tells the replicas of an HA pair of Prometheus servers apart, such as prometheus_replica or __replica__. " +
 				"One replica is stored, without this label. Empty: all are stored as they come."},
 		{Name: "ha.pair-labels", Default: "cluster,prometheus", value: &h.PairLabels,
-			Help: "Labels whose values name an HA pair. A series needs at least one of them to belong to a pair."},
+			Help: "Labels whose values name an HA pair. A series needs at least one of them to belong to a pair. " +
+				"With the default, an exporter's own cluster label makes no pair."},
 		{Name: "ha.failover", Default: "30s", value: durationValue{&h.Failover},
-			Help: "How long the elected replica may be silent before another one is elected."},
+			Help: "How long the elected replica may be silent, or lag by as much, before another one is elected."},
 	}
 }
 
