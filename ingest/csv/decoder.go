@@ -35,6 +35,12 @@ type Options struct {
 	// Decimal is the decimal separator, . or , and allows the others, spaces and
 	// apostrophes between thousands. Default: a point, and no thousands separator.
 	Decimal byte
+	// Units allows numbers with a unit, a percent sign or a currency, which become numbers of their base unit.
+	Units bool
+	// Annotated reads InfluxDB's annotated CSV, and ignores Columns. AsLabels are the headers of its
+	// columns that are labels whatever they hold.
+	Annotated bool
+	AsLabels  []string
 	// Skip is how many rows are above the data. By default the first row is left out if
 	// it has names where values should be.
 	Skip int
@@ -53,12 +59,24 @@ type Options struct {
 
 // Decoder decodes the rows of one table after another. Begin makes it ready.
 type Decoder struct {
-	o     Options
-	rows  int // that were taken
-	cells splitter
+	// Strings counts the values of annotated CSV that were skipped because they are strings.
+	Strings int
+
+	table      annotated
+	nameColumn int                // that of the label __name__, or -1; it is set with units
+	units      map[unitKey]string // the base unit of each metric's first value
+	o          Options
+	rows       int // that were taken
+	cells      splitter
 
 	labels  []label
 	samples []sample
+}
+
+// unitKey names a metric: by its column, and by its row's label __name__ if there is one.
+type unitKey struct {
+	column int
+	name   string
 }
 
 type label struct{ name, value []byte }
@@ -78,6 +96,8 @@ func (d *Decoder) Begin(o Options) {
 	}
 	d.o, d.rows = o, 0
 	d.cells.delimiter = o.Delimiter
+	d.table = annotated{}
+	d.units = nil
 }
 
 // Line decodes one row. A row without values is nothing.
@@ -89,6 +109,9 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	cells, err := d.cells.split(line)
 	if err != nil {
 		return err
+	}
+	if d.o.Annotated {
+		return d.annotatedLine(dst, cells)
 	}
 	if d.rows == 1 && d.named(cells) {
 		return nil
@@ -110,7 +133,7 @@ func (d *Decoder) named(cells [][]byte) bool {
 		}
 		var ok bool
 		if c.Kind == Metric {
-			_, ok = number(cells[i], d.o.Decimal)
+			_, _, ok = d.o.value(c, cells[i])
 		} else {
 			_, ok = c.moment.parse(cells[i], d.o.Zone)
 		}
@@ -142,9 +165,9 @@ func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 			}
 		case Missing(cells[i]):
 		case c.Kind == Metric:
-			v, ok := number(cells[i], d.o.Decimal)
-			if !ok {
-				return 0, fmt.Errorf("%w: column %d: %q is no number", ErrMalformed, i+1, clip(cells[i]))
+			v, err := d.measure(cells, i)
+			if err != nil {
+				return 0, err
 			}
 			d.samples = append(d.samples, sample{i, v})
 		default:
@@ -157,6 +180,64 @@ func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 		}
 	}
 	return d.moment(moments[:seen])
+}
+
+// value reads a cell of a metric, and returns its base unit.
+func (o *Options) value(c Column, cell []byte) (v float64, unit string, ok bool) {
+	if v, ok = number(cell, o.Decimal); ok || !o.Units {
+		return v, "", ok
+	}
+	q, ok := quantityOf(cell, c.Name)
+	if !ok {
+		return 0, "", false
+	}
+	v, ok = q.value(o.Decimal)
+	return v, q.unit, ok
+}
+
+// measure reads the value in a column. All values of a metric must have one base unit.
+func (d *Decoder) measure(cells [][]byte, column int) (float64, error) {
+	c := d.o.Columns[column]
+	v, unit, ok := d.o.value(c, cells[column])
+	if !ok {
+		return 0, fmt.Errorf("%w: column %d: %q is no number", ErrMalformed, column+1, clip(cells[column]))
+	}
+	if !d.o.Units || unit == "" && unitless(v) {
+		return v, nil
+	}
+	var want string
+	if c.unit != nil {
+		want = *c.unit
+	} else {
+		want = d.firstUnit(cells, column, unit)
+	}
+	if unit != want {
+		return 0, fmt.Errorf("%w: column %d: %q has %s, and other values have %s",
+			ErrMalformed, column+1, clip(cells[column]), unitText(unit), unitText(want))
+	}
+	return v, nil
+}
+
+// unitless reports whether a value is the same in all units.
+func unitless(v float64) bool { return v == 0 || math.IsNaN(v) || math.IsInf(v, 0) }
+
+// firstUnit returns the base unit of a metric's first value, which may be the one at hand.
+func (d *Decoder) firstUnit(cells [][]byte, column int, unit string) string {
+	key := unitKey{column: column}
+	if d.units == nil {
+		d.units = map[unitKey]string{}
+		d.nameColumn = slices.IndexFunc(d.o.Columns, func(c Column) bool { return c.Kind == Label && c.Name == series.MetricName })
+	}
+	if d.nameColumn >= 0 && d.nameColumn < len(cells) {
+		key.name = string(clip(cells[d.nameColumn]))
+	}
+	if first, known := d.units[key]; known {
+		return first
+	}
+	if len(d.units) < columnsMax {
+		d.units[key] = unit
+	}
+	return unit
 }
 
 func (d *Decoder) unmark(cell []byte) []byte {
@@ -211,6 +292,9 @@ func (d *Decoder) emit(dst *series.Batch, at int64) error {
 		dst.BeginLabels()
 		if !given {
 			d.addLabel(dst, []byte(series.MetricName), []byte(d.o.Columns[s.column].Name))
+		}
+		for _, l := range d.o.Columns[s.column].labels {
+			d.addLabel(dst, []byte(l.Name), []byte(l.Value))
 		}
 		for _, l := range d.labels {
 			d.addLabel(dst, l.name, l.value)

@@ -8,4 +8,5 @@
 // Above: ingest and transfer. Below: series, series/decimal, encoding/csv for quotes.
 // Concurrency: a Decoder belongs to one goroutine at a time.
 // Read format.go first, then decoder.go; survey.go and guess.go look at unknown files.
+// quantity.go reads units, header.go Grafana's headers, and annotated.go InfluxDB's exports.
 package csv

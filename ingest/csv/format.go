@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
 )
 
 // ErrFormat means that a format cannot be understood.
@@ -26,14 +28,29 @@ const (
 type Column struct {
 	Kind Kind
 	Name string
+	// Whole says that Survey found only whole numbers in a metric's column. They may be names.
+	Whole bool
 
-	moment notation // of times
+	moment notation       // of times
+	labels []labels.Label // of a metric whose header is a series
+	unit   *string        // the base unit of a metric; nil: that of its first value
 }
+
+// Series returns the column's name, with the labels that a metric has of its own.
+func (c Column) Series() string {
+	if c.labels == nil {
+		return c.Name
+	}
+	return seriesText(c.Name, c.labels)
+}
+
+// seriesKind is how a format names a metric with labels, as in 2:series:up{job="node"}.
+const seriesKind = "series"
 
 // columnsMax bounds the columns of a row, as VictoriaMetrics does.
 const columnsMax = 64 << 10
 
-var kindNames = map[string]Kind{"metric": Metric, "label": Label, "time": Time}
+var kindNames = map[string]Kind{"metric": Metric, "label": Label, "time": Time, seriesKind: Metric}
 
 // ParseFormat reads a list of <column>:<kind>:<name>, separated by commas. Columns
 // count from 1.
@@ -61,6 +78,10 @@ func ParseFormat(text string) ([]Column, error) {
 			return nil, fmt.Errorf("%w: %q is neither metric, label nor time", ErrFormat, parts[1])
 		case c.Name == "":
 			return nil, fmt.Errorf("%w: %q needs a name at its end", ErrFormat, entry)
+		case parts[1] == seriesKind:
+			if c.Name, c.labels, _ = parseSeries(c.Name); c.Name == "" {
+				return nil, fmt.Errorf(`%w: %q must end with a series, such as up{job="node"}`, ErrFormat, entry)
+			}
 		case c.Kind == Time:
 			if c.moment, err = parseNotation(c.Name); err != nil {
 				return nil, err
@@ -90,6 +111,10 @@ func entries(text string) []string {
 	var all []string
 	begin := 0
 	for i := 0; i < len(text); i++ {
+		if text[i] == '"' && strings.HasPrefix(strings.TrimLeft(text[begin:], "0123456789"), ":"+seriesKind+":") {
+			quoted, _ := strconv.QuotedPrefix(text[i:]) // ParseFormat reports what does not end.
+			i += max(len(quoted)-1, 0)
+		}
 		if text[i] != ',' {
 			continue
 		}
@@ -109,7 +134,9 @@ func entries(text string) []string {
 func FormatText(columns []Column) string {
 	var all []string
 	for i, c := range columns {
-		if c.Kind != Ignored {
+		if c.labels != nil {
+			all = append(all, fmt.Sprintf("%d:%s:%s", i+1, seriesKind, c.Series()))
+		} else if c.Kind != Ignored {
 			all = append(all, fmt.Sprintf("%d:%s:%s", i+1, c.Kind, c.Name))
 		}
 	}

@@ -3,16 +3,19 @@ package csv
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/prometheus/common/model"
 	"golang.org/x/text/unicode/norm"
 )
 
@@ -22,6 +25,8 @@ var (
 	ErrUnknown = errors.New("the columns cannot be detected")
 	// ErrEncoding means that a text is not in UTF-8.
 	ErrEncoding = errors.New("the text is not in UTF-8")
+	// ErrUnits means that the values of a column cannot be converted to one unit.
+	ErrUnits = errors.New("a column has values in different units")
 )
 
 // Hints are what is known of a file already. The zero value knows nothing.
@@ -30,6 +35,8 @@ type Hints struct {
 	Decimal   byte
 	Dates     Dates
 	Zone      *time.Location // default UTC
+	AsLabels  []string       // the headers or numbers of columns that are labels whatever they hold
+	Metric    string         // the name of series whose headers have only labels; default value
 }
 
 // Guess is what Survey made of a file.
@@ -53,7 +60,7 @@ func (g *Guess) Meaning(column int) string {
 			read = t.Format(time.RFC3339)
 		}
 	case Metric:
-		if v, ok := number([]byte(text), g.Decimal); ok {
+		if v, _, ok := g.value(c, []byte(text)); ok {
 			read = float(v)
 		}
 	}
@@ -79,13 +86,21 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 	if err != nil && err != io.EOF {
 		return Guess{}, err
 	}
-	g := Guess{Options: Options{Delimiter: h.Delimiter, Decimal: h.Decimal, Zone: h.Zone}}
+	g := Guess{Options: Options{Delimiter: h.Delimiter, Decimal: h.Decimal, Zone: h.Zone, AsLabels: h.AsLabels}}
 	shape := shapeOf(head, err == io.EOF, &g)
 	if shape == nil {
 		return g, fmt.Errorf("%w: no row has a time and something else; times are written as 2024-01-31 15:04:05, for example", ErrUnknown)
 	}
+	if g.Annotated {
+		err := g.surveyAnnotated(func(see func(int, [][]byte)) error { return g.visit(in, see) })
+		return g, err
+	}
+	g.Units = true
 	columns := make([]survey, shape.width)
 	for i := range columns {
+		if shape.names != nil {
+			columns[i].header = string(shape.names[i])
+		}
 		for _, c := range append(layouts(), numbers()...) {
 			if h.Dates == "" || c.order == "" || c.order == h.Dates {
 				columns[i].moments = append(columns[i].moments, c)
@@ -99,7 +114,8 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 	}); err != nil {
 		return g, err
 	}
-	return g, g.decide(columns, shape.names)
+	err = g.decide(columns, shape.names, h.Metric)
+	return g, err
 }
 
 // visit reads the rows below those to skip.
@@ -182,12 +198,29 @@ func shapeOf(head []byte, whole bool, g *Guess) *shape {
 		try = []byte{g.Delimiter}
 	}
 	for _, d := range try {
+		if annotatedWith(rows, d) {
+			g.Delimiter = d
+			g.Annotated = true
+			return &shape{}
+		}
+	}
+	for _, d := range try {
 		if s := shapeWith(rows, d, g); s != nil {
 			g.Delimiter = d
 			return s
 		}
 	}
 	return nil
+}
+
+// annotatedWith reports whether one of the first rows is of InfluxDB's annotated CSV.
+func annotatedWith(rows [][]byte, delimiter byte) bool {
+	const titleRowsMax = 8
+	cells := splitter{delimiter: delimiter}
+	return slices.ContainsFunc(rows[:min(len(rows), titleRowsMax)], func(row []byte) bool {
+		got, err := cells.split(row)
+		return err == nil && len(got) > 1 && isAnnotated(got)
+	})
 }
 
 func shapeWith(rows [][]byte, delimiter byte, g *Guess) *shape {
@@ -208,6 +241,9 @@ func shapeWith(rows [][]byte, delimiter byte, g *Guess) *shape {
 	most := 0
 	for i, row := range rows {
 		got, err := cells.split(row)
+		if (err != nil || len(got) != s.width) && s.names == nil && bytes.IndexByte(row, '{') >= 0 {
+			got, err = splitHeader(row, delimiter), nil
+		}
 		if err != nil || len(got) != s.width {
 			continue
 		}
@@ -244,7 +280,7 @@ var identifiers = regexp.MustCompile(`(?i)(^|[ _.-])(id|nr|no|number|code|serial
 var counters = regexp.MustCompile(`(?i)^(#|row|index|line|record|no\.?|nr\.?)$`)
 
 // decide says what each column is.
-func (g *Guess) decide(columns []survey, names [][]byte) error {
+func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 	g.Columns = make([]Column, len(columns))
 	for _, c := range names {
 		g.Headers = append(g.Headers, string(c))
@@ -259,20 +295,21 @@ func (g *Guess) decide(columns []survey, names [][]byte) error {
 	metrics, named := 0, -1
 	var numeric []*survey
 	for i := range columns {
-		s, header := &columns[i], ""
-		if names != nil {
-			header = string(names[i])
-		}
-		if g.Columns[i].Kind != Ignored || s.cells == 0 || s.numbers > 0 && counters.MatchString(header) {
+		s := &columns[i]
+		wanted := slices.Contains(g.AsLabels, s.header) || slices.Contains(g.AsLabels, itoa(i+1))
+		if g.Columns[i].Kind != Ignored || s.cells == 0 || s.numbers > 0 && counters.MatchString(s.header) && !wanted {
 			continue
 		}
-		c := Column{Kind: Label, Name: nameOf(header, i, used)}
-		if s.isNumber() && !identifiers.MatchString(header) {
-			c.Kind = Metric
+		c := Column{Kind: Label}
+		if s.isNumber() && !identifiers.MatchString(s.header) && !wanted {
+			c = metricColumn(s, i, metric)
 			metrics++
 			numeric = append(numeric, s)
-		} else if metricNames.MatchString(header) && named < 0 {
+		} else if metricNames.MatchString(s.header) && named < 0 {
 			named = i
+		}
+		if c.Name == "" {
+			c.Name = nameOf(s.header, i, used)
 		}
 		g.Columns[i] = c
 	}
@@ -280,9 +317,42 @@ func (g *Guess) decide(columns []survey, names [][]byte) error {
 		return fmt.Errorf("%w: none has numbers", ErrUnknown)
 	}
 	if metrics == 1 && named >= 0 {
-		g.Columns[named].Name = "__name__"
+		g.Columns[named].Name = "__name__" // Each metric may have its own unit.
+	} else if err := g.findUnits(columns); err != nil {
+		return err
 	}
 	return g.findDecimal(numeric)
+}
+
+// metricColumn returns the column of some numbers. It has a name if its header is a series.
+func metricColumn(s *survey, column int, metric string) Column {
+	c := Column{Kind: Metric, Whole: !s.fractions && s.known.cells == 0}
+	name, own, ok := parseSeries(s.header)
+	if !ok {
+		return c
+	}
+	c.Name = cmp.Or(name, metric, "value")
+	if !model.LegacyValidation.IsValidMetricName(c.Name) {
+		c.Name = nameOf(c.Name, column, map[string]bool{})
+	}
+	c.labels = own
+	c.Whole = false
+	return c
+}
+
+// findUnits finds the base unit of each metric.
+func (g *Guess) findUnits(columns []survey) error {
+	for i := range g.Columns {
+		if g.Columns[i].Kind != Metric {
+			continue
+		}
+		unit, err := columns[i].baseUnit()
+		if err != nil {
+			return fmt.Errorf("column %d: %w", i+1, err)
+		}
+		g.Columns[i].unit = &unit
+	}
+	return nil
 }
 
 // findTimes finds the column of times, or the two that have days and times of day.

@@ -20,11 +20,14 @@ func blank(cells [][]byte) bool {
 // missing are the words that programs put where there is no value.
 var missing = map[string]bool{"": true, "-": true, "--": true, "null": true, "none": true, "n/a": true, "na": true, "#n/a": true, "#nv": true}
 
+// undefined is Grafana's word for that.
+const undefined = "undefined"
+
 // Missing reports whether a cell says that there is no value.
 func Missing(cell []byte) bool {
 	const longest = 4
 	cell = bytes.TrimSpace(cell)
-	return len(cell) <= longest && missing[strings.ToLower(string(cell))]
+	return string(cell) == undefined || len(cell) <= longest && missing[strings.ToLower(string(cell))]
 }
 
 // number reads a cell with the given decimal separator; 0 means a point, and nothing

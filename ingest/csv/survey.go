@@ -1,6 +1,9 @@
 package csv
 
 import (
+	"cmp"
+	"fmt"
+	"math"
 	"time"
 )
 
@@ -8,6 +11,7 @@ import (
 type survey struct {
 	cells   int // that are not missing
 	example string
+	header  string
 
 	moments []candidate // that fit all cells but the odd ones
 	odd     int         // cells that are no times
@@ -18,6 +22,25 @@ type survey struct {
 	// What numbers say of the decimal separator.
 	points, commas int
 	either         *Ambiguity // the first number that has another value with the other separator
+
+	fractions             bool       // Some number is not whole.
+	plain, known, foreign unitSurvey // numbers without a unit, with a known one, and with another word after them
+}
+
+// unitSurvey is what some numbers say of their base unit.
+type unitSurvey struct {
+	cells        int
+	unit         string // of the first one
+	first, other string // the first one, and the first with another unit, each with its line
+}
+
+func (u *unitSurvey) add(line int, cell []byte, unit string) {
+	if u.cells++; u.cells == 1 {
+		u.unit = unit
+		u.first = quote(string(clip(cell))) + " in line " + itoa(line)
+	} else if unit != u.unit && u.other == "" {
+		u.other = quote(string(clip(cell))) + " in line " + itoa(line)
+	}
 }
 
 // Ambiguity is a cell that has two meanings, where no other cell of its column says which.
@@ -54,6 +77,17 @@ const oddShare = 3
 func (s *survey) addNumber(line int, cell []byte) {
 	point, isPoint := number(cell, '.')
 	comma, isComma := number(cell, ',')
+	var q quantity
+	if !isPoint && !isComma {
+		var ok bool
+		if q, ok = quantityOf(cell, s.header); ok {
+			point, isPoint = q.value('.')
+			comma, isComma = q.value(',')
+		}
+	}
+	if isPoint || isComma {
+		s.addUnit(line, cell, q, cmp.Or(point, comma))
+	}
 	switch {
 	case !isPoint && !isComma:
 		s.texts++
@@ -67,6 +101,33 @@ func (s *survey) addNumber(line int, cell []byte) {
 	}
 	s.numbers++
 }
+
+func (s *survey) addUnit(line int, cell []byte, q quantity, v float64) {
+	s.fractions = s.fractions || v != math.Trunc(v)
+	switch {
+	case q.foreign:
+		s.foreign.add(line, cell, q.unit)
+	case q.unit != "":
+		s.known.add(line, cell, q.unit)
+	case !unitless(v):
+		s.plain.add(line, cell, "")
+	}
+}
+
+// baseUnit returns the unit of a column of numbers, or an error if it has several.
+func (s *survey) baseUnit() (string, error) {
+	u, other := s.known, s.plain.first
+	if s.inForeignUnit() {
+		u, other = s.foreign, cmp.Or(s.known.first, s.plain.first)
+	}
+	if other = cmp.Or(u.other, other); u.cells > 0 && other != "" {
+		return "", fmt.Errorf("%w: %s and %s", ErrUnits, u.first, other)
+	}
+	return u.unit, nil
+}
+
+// inForeignUnit reports whether a column measures in a unit that is not known. 12 Main Street does not.
+func (s *survey) inForeignUnit() bool { return s.fractions && s.foreign.cells*oddShare > s.numbers }
 
 func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 	var left []candidate
@@ -96,7 +157,14 @@ func (s *survey) isTime(clock bool) bool {
 }
 
 // isNumber reports whether the column has values.
-func (s *survey) isNumber() bool { return s.numbers > 0 && s.texts*(oddShare-1) <= s.numbers }
+func (s *survey) isNumber() bool {
+	numbers, texts := s.numbers, s.texts
+	if !s.inForeignUnit() {
+		numbers -= s.foreign.cells
+		texts += s.foreign.cells
+	}
+	return numbers > 0 && texts*(oddShare-1) <= numbers
+}
 
 // settled returns the ambiguity that is left of the column's times.
 func (s *survey) settled() error {

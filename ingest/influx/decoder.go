@@ -38,6 +38,9 @@ type Options struct {
 // Decoder decodes lines one after another and keeps its memory for the next one.
 // The zero value decodes with the zero Options.
 type Decoder struct {
+	// Strings counts the fields that were skipped because they are strings.
+	Strings int
+
 	options  Options
 	given    []tag // of the options
 	database tag   // of the options
@@ -154,6 +157,7 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 			if n = stringEnd(b); n < 0 {
 				return nil, fmt.Errorf("%w: the string of field %q does not end", ErrMalformed, clip(name))
 			}
+			d.Strings++
 		} else {
 			for n = 0; n < len(b) && b[n] != ',' && b[n] != ' '; {
 				n++
