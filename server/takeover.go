@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
@@ -16,6 +18,7 @@ import (
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tsdb"
 )
 
 // Takeover copies the history that a Prometheus has left into the node. Package transfer implements it.
@@ -23,6 +26,13 @@ type Takeover interface {
 	// Plan finds out what is left to copy, and Run copies it. Own is the node's folder.
 	Plan(ctx context.Context, own string, to destination, log *slog.Logger)
 	Run(ctx context.Context)
+	// Deleted follows each deletion, so that a later copy does not bring the samples back.
+	Deleted() error
+	takeoverProgress
+}
+
+// takeoverProgress says how far a Takeover is.
+type takeoverProgress interface {
 	Status() any
 	Counts() (pending, losses int, waiting bool)
 	// Incomplete returns a warning while history is still arriving.
@@ -35,6 +45,14 @@ type destination = interface {
 	Sync(ctx context.Context) error
 	Room() error
 	Oldest() int64
+	eraser
+}
+
+// eraser is the part of a destination by which a Takeover honours deletions.
+type eraser = interface {
+	Deletions() ([]tsdb.DeletionReport, error)
+	Querier(mint, maxt int64) (storage.Querier, error)
+	Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) error
 }
 
 // takeoverPart runs the node's Takeover. A node without one has the same route and metrics.
@@ -93,6 +111,19 @@ func (h historyStore) Append(ctx context.Context, b *series.Batch) (series.Outco
 }
 
 func (h historyStore) Sync(ctx context.Context) error { return h.db.Flush(ctx) }
+
+func (h historyStore) Deletions() ([]tsdb.DeletionReport, error) {
+	return h.db.Deletions(series.DefaultTenant)
+}
+
+func (h historyStore) Querier(mint, maxt int64) (storage.Querier, error) {
+	return h.db.Querier(series.DefaultTenant, mint, maxt)
+}
+
+func (h historyStore) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) error {
+	_, err := h.delete(ctx, tsdb.Deletion{Tenant: series.DefaultTenant, Selectors: selectors, Min: mint, Max: maxt})
+	return err
+}
 
 // A takeover leaves a twentieth of the disk, up to a bound, free above the reserve for new samples.
 const (
@@ -166,6 +197,9 @@ func (n *Node) standIn(routes []door.Route) {
 					return
 				}
 				r.Handle(ctx)
+				if err := t.Deleted(); err != nil { // The next start reads the node's own list, which has the latest deletions.
+					n.log.Warn("deletion is not yet noted for later takeovers", "err", err)
+				}
 			}
 		}
 	}

@@ -18,14 +18,20 @@ import (
 
 // heldTakeover copies until a test ends it.
 type heldTakeover struct {
-	to   destination
-	done atomic.Bool
+	to        destination
+	done      atomic.Bool
+	deletions atomic.Int64 // that it was told of
 }
 
 func (h *heldTakeover) Plan(_ context.Context, _ string, to destination, _ *slog.Logger) { h.to = to }
 func (h *heldTakeover) Run(context.Context)                                              {}
 func (h *heldTakeover) Status() any                                                      { return "held" }
 func (h *heldTakeover) Counts() (pending, losses int, waiting bool)                      { return 7, 0, true }
+
+func (h *heldTakeover) Deleted() error {
+	h.deletions.Add(1)
+	return nil
+}
 
 func (h *heldTakeover) Incomplete() error {
 	if h.done.Load() {
@@ -56,6 +62,9 @@ func TestNodeDuringATakeover(t *testing.T) {
 	held.done.Store(true)
 	n.get("/api/v1/labels").want(t, "after the end", 200, `"data":[]}`)
 	n.do("POST", deletion, "").want(t, "a deletion after the end", 204, "")
+	if listed, err := held.to.Deletions(); err != nil || len(listed) != 1 || held.deletions.Load() != 1 {
+		t.Errorf("the takeover was told of %d deletions, and finds %v, %v", held.deletions.Load(), listed, err)
+	}
 
 	// The reserve and a twentieth of the disk stay free.
 	for free, fits := range map[int64]bool{116 << 20: true, 115 << 20: false} {

@@ -71,7 +71,8 @@ func daysOf(mint, maxt int64) []Part {
 	for from := mint; from <= maxt; {
 		end := from - mod(from, dayMilliseconds) + dayMilliseconds - 1
 		to := min(end, maxt)
-		parts = append(parts, Part{Name: time.UnixMilli(from).UTC().Format("2006-01-02"), Size: to - from + 1, from: from, to: to})
+		name := time.UnixMilli(from).UTC().Format("2006-01-02")
+		parts = append(parts, Part{Name: name, Size: to - from + 1, from: from, to: to, day: true})
 		from = to + 1
 	}
 	return parts

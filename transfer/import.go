@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/series"
@@ -28,13 +29,28 @@ type Skipper interface {
 	Skipped() []string
 }
 
+// Warner is a Source that may have to warn of what it has read.
+type Warner interface {
+	Warnings() []string
+}
+
 // Part is a piece of a source that is either done or not.
 type Part struct {
 	Name string
 	Size int64 // in a unit of the source; it weighs parts against each other
 
-	index    int   // of what the source has
-	from, to int64 // times in milliseconds, both included, or offsets, half-open
+	index    int           // of what the source has
+	from, to int64         // times in milliseconds, both included, or offsets, half-open
+	day      bool          // from and to are times within a day
+	once     bool          // it cannot be read again
+	done     *atomic.Int64 // how much of Size has been read; nil if nobody asks
+}
+
+// advance says that n of about total things in the part have been read.
+func (p Part) advance(n, total uint64) {
+	if p.done != nil {
+		p.done.Store(int64(float64(p.Size) * float64(min(n, total)) / float64(max(total, 1))))
+	}
 }
 
 // id names a part in a state. One that covers other times, or has grown, is another.
@@ -47,6 +63,12 @@ type Sink interface {
 	// Lost takes note of something that cannot be sent.
 	Lost(l Loss)
 }
+
+// batchSink is a Sink that ignores losses.
+type batchSink func(*series.Batch) error
+
+func (s batchSink) Batch(b *series.Batch) error { return s(b) }
+func (batchSink) Lost(Loss)                     {}
 
 // Loss is something that was left out, as often as n.
 type Loss struct {
@@ -83,18 +105,20 @@ func (o Options) withDefaults() Options {
 type request struct {
 	body                           []byte
 	samples, histograms, exemplars int
+	series                         []uint64 // hashes
 	done                           *sync.WaitGroup
 }
 
 // run is an import under way.
 type run struct {
-	target   *Target
-	queue    chan request
-	cancel   context.CancelCauseFunc
-	ctx      context.Context
-	part     sync.WaitGroup // the requests of the part at hand
-	counts   *counts
-	progress *progress
+	target     *Target
+	queue      chan request
+	cancel     context.CancelCauseFunc
+	ctx        context.Context
+	part       sync.WaitGroup // the requests of the part at hand
+	counts     *counts
+	progress   *progress
+	duplicates *duplicates
 }
 
 // Import reads all of from and sends it. The report says what came of it, also
@@ -125,8 +149,9 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	defer cancel(nil)
 	r := &run{
 		target: to, queue: make(chan request, o.Connections), ctx: inner, cancel: cancel, counts: c,
-		progress: newProgress(o.Progress, o.Now, parts, c),
+		progress: newProgress(o.Progress, o.Now, parts, c), duplicates: newDuplicates(),
 	}
+	defer r.duplicates.ledger.close()
 	var senders sync.WaitGroup
 	for range o.Connections {
 		senders.Go(r.send)
@@ -144,13 +169,16 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 
 // read reads the parts that are not done yet, one after the other.
 func (r *run) read(from Source, parts []Part, s *state) error {
+	var unsettled []string // parts that are done unless their samples conflict
 	for i, p := range parts {
 		r.progress.at(i)
 		if s.isDone(p.id()) {
 			r.counts.skip()
 			continue
 		}
+		p.done = &r.progress.within
 		lostBefore := r.counts.report().LostTotal()
+		watched := r.duplicates.begin(from, parts[i:])
 		err := from.Read(r.ctx, p, r)
 		r.part.Wait()
 		if cause := context.Cause(r.ctx); cause != nil {
@@ -163,12 +191,34 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 		if r.counts.report().LostTotal() > lostBefore {
 			continue // an import that goes on from here must tell it too
 		}
-		if err := s.finish(p.id()); err != nil {
+		if p.once || watched.suspects != nowhere {
+			unsettled = append(unsettled, p.id())
+		} else if err := s.finish(p.id()); err != nil {
 			return err
 		}
 	}
 	r.progress.at(len(parts))
-	return nil
+	return r.settle(unsettled, s)
+}
+
+// settle takes the samples that met out of the counts.
+func (r *run) settle(unsettled []string, s *state) error {
+	involved := r.duplicates.involved()
+	if len(involved) == 0 {
+		return nil
+	}
+	m, err := r.duplicates.settle(r.ctx)
+	if err != nil {
+		return fmt.Errorf("all samples were sent, but the counts may be too high: %w", err)
+	}
+	r.counts.met(m)
+	s.Done = append(s.Done, unsettled...)
+	if m.conflicts > 0 {
+		for _, w := range involved {
+			s.reopen(w.id())
+		}
+	}
+	return s.save()
 }
 
 // Batch implements Sink.
@@ -178,7 +228,7 @@ func (r *run) Batch(b *series.Batch) error {
 	}
 	q := requestOf(b)
 	q.done = &r.part
-	r.counts.read(b)
+	r.duplicates.watch(b)
 	r.part.Add(1)
 	select {
 	case r.queue <- q:

@@ -3,6 +3,7 @@ package transfer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,7 @@ type LineOptions struct {
 	NullIsNaN bool      // null in JSON lines is the usual NaN, not a stale marker
 	Page      CodePage  // in which the file is
 	Table     TableOptions
+	Name      string // of the file in reports; default: its path
 }
 
 // ErrPrecision means a unit of time that the line protocol does not know.
@@ -55,6 +57,8 @@ type lines struct {
 	// open reports whether lines that come may change what was decoded last; nil:
 	// they never do.
 	open func() bool
+	// strings counts the values that are no numbers; nil: the format has none.
+	strings *int
 }
 
 // jsonLines are lines of JSON.
@@ -70,12 +74,15 @@ func (f Format) lines(o LineOptions) (lines, error) {
 	case Exposition, OpenMetrics:
 		var d text.Decoder
 		d.Begin(text.Options{OpenMetrics: f == OpenMetrics, Timestamp: o.Now.UnixMilli()})
-		return lines{d.Line, endOfLine, true, d.Open}, nil
+		return lines{d.Line, endOfLine, true, d.Open, nil}, nil
 	case CSV:
 		var d csv.Decoder
 		o.Table.Now = o.Now.UnixMilli()
+		if o.Table.Unmarked != nil {
+			o.Table.Unmarked.Store(0) // A table may be read again.
+		}
 		d.Begin(o.Table)
-		return lines{d.Line, csv.Split, true, nil}, nil
+		return lines{d.Line, csv.Split, true, nil, &d.Strings}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)
@@ -83,7 +90,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			return lines{}, fmt.Errorf("%w: %w", ErrPrecision, err)
 		}
 		d.Begin(influx.Options{Database: o.Database, Precision: precision, Now: o.Now.UnixMilli()})
-		return lines{d.Line, influx.Split, true, nil}, nil // a string may hold ends of lines
+		return lines{d.Line, influx.Split, true, nil, &d.Strings}, nil // a string may hold ends of lines
 	}
 	return lines{}, fmt.Errorf("unknown format %q", f)
 }
@@ -95,7 +102,9 @@ type lineFile struct {
 	format  Format
 	options LineOptions
 	whole   bool  // it can only be read from its start to its end
+	once    bool  // it is a pipe
 	bytes   int64 // of a part
+	strings *int  // of the last reading
 }
 
 // OpenLines reads a file of lines, however it was saved or compressed: see intake; -
@@ -116,6 +125,7 @@ func OpenLines(path string, stdin io.Reader, format Format, o LineOptions) (Sour
 	}
 	if !info.Mode().IsRegular() { // a pipe can be read once
 		f.whole = true
+		f.once = true
 		return f, nil
 	}
 	file, err := os.Open(path)
@@ -136,7 +146,15 @@ func OpenLines(path string, stdin io.Reader, format Format, o LineOptions) (Sour
 func texts() *intake.Opener { return &intake.Opener{WindowBytesMax: 512 << 20} }
 
 // Name implements Source.
-func (l *lineFile) Name() string { return l.path }
+func (l *lineFile) Name() string { return cmp.Or(l.options.Name, l.path) }
+
+// Skipped implements Skipper.
+func (l *lineFile) Skipped() []string {
+	if l.strings == nil || *l.strings == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%d values of string fields, because a sample is a number", *l.strings)}
+}
 
 // Close implements Source.
 func (l *lineFile) Close() error { return nil }
@@ -146,14 +164,14 @@ const filePartBytes = 64 << 20
 // Parts implements Source.
 func (l *lineFile) Parts(context.Context) ([]Part, error) {
 	if l.path == "-" {
-		return []Part{{Name: "all", Size: 1}}, nil
+		return []Part{{Name: "all", Size: 1, once: true}}, nil
 	}
 	info, err := os.Stat(l.path)
 	if err != nil {
 		return nil, err
 	}
 	if l.whole {
-		return []Part{{Name: "all", Size: info.Size()}}, nil
+		return []Part{{Name: "all", Size: info.Size(), once: l.once}}, nil
 	}
 	var parts []Part
 	for from := int64(0); from < info.Size(); from += l.bytes {
@@ -169,6 +187,7 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 	if err != nil {
 		return err
 	}
+	l.strings = how.strings
 	if l.path == "-" {
 		return how.readText(ctx, l.stdin, l.options.Page, to)
 	}

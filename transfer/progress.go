@@ -16,6 +16,7 @@ type progress struct {
 	counts *counts
 	total  int64
 	part   atomic.Int64 // the one at hand
+	within atomic.Int64 // how much of its size is done
 	began  time.Time
 }
 
@@ -28,7 +29,10 @@ func newProgress(to io.Writer, now func() time.Time, parts []Part, c *counts) *p
 }
 
 // at says which part comes next.
-func (p *progress) at(part int) { p.part.Store(int64(part)) }
+func (p *progress) at(part int) {
+	p.within.Store(0)
+	p.part.Store(int64(part))
+}
 
 // start shows the line twice a second until the function that it returns is
 // called.
@@ -63,7 +67,7 @@ const barWidth = 24
 func (p *progress) line() string {
 	r := p.counts.report()
 	at := int(p.part.Load())
-	var done int64
+	done := p.within.Load()
 	for _, one := range p.parts[:at] {
 		done += one.Size
 	}

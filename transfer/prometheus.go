@@ -35,6 +35,10 @@ type prometheusTSDB struct {
 	replica []string // the labels that tell replicas apart
 	skipped []string // blocks that other blocks replace, with the reason
 	head    int64    // from when on the head may have what no block has
+	replay  int64    // from when on the samples in the log count, unless they came late
+	hidden  hidden
+	spare   map[string]int // samples of replicas that were not needed, by the id of their part
+	joined  string         // the first series that external labels have made of two
 }
 
 // OpenPrometheus opens a Prometheus's data folder, or a snapshot of it, without
@@ -44,7 +48,7 @@ type prometheusTSDB struct {
 // folder of one that runs.
 //
 // The folder may also be a copy of a bucket of Thanos or Mimir. Blocks that differ only in
-// replicaLabels are replicas, of which one is read for each stretch of time.
+// replicaLabels are replicas, which are joined: see prometheusreplicas.go.
 func OpenPrometheus(folder, temporary string, f Filter, replicaLabels ...string) (Source, error) {
 	p, err := openPrometheus(folder, temporary, f, readOrigin)
 	if err != nil {
@@ -65,7 +69,7 @@ func openPrometheus(folder, temporary string, f Filter, origins func(string) (or
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", folder, err)
 	}
-	p := &prometheusTSDB{folder: folder, filter: f, sandbox: sandbox, head: math.MinInt64}
+	p := &prometheusTSDB{folder: folder, filter: f, sandbox: sandbox, head: math.MinInt64, replay: math.MinInt64, spare: map[string]int{}}
 	if err = p.openBlocks(origins); err != nil {
 		_ = p.Close()
 		return nil, fmt.Errorf("open the blocks of %s: %w", folder, err)
@@ -76,19 +80,9 @@ func openPrometheus(folder, temporary string, f Filter, origins func(string) (or
 	}
 	for _, b := range p.blocks {
 		p.pieces = append(p.pieces, piece{block: b, span: b.span})
-		// Blocks of late samples, and of some series, say nothing of where the log begins.
-		if c := b.Meta().Compaction; !c.FromOutOfOrder() && !c.FromStaleSeries() && !c.FromSelectedSeries() {
-			p.head = max(p.head, b.Meta().MaxTime)
-		}
 	}
-	late, err := folderBytes(filepath.Join(folder, wlog.WblDirName))
-	if err != nil {
-		_ = p.Close()
-		return nil, err
-	}
-	if late > 0 || len(p.damaged) > 0 {
-		// Late samples may be of any time, and the log may have some of a damaged block.
-		p.head = math.MinInt64
+	if err := p.boundHead(); err != nil {
+		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
 }
@@ -102,6 +96,7 @@ func (p *prometheusTSDB) openBlocks(origins func(string) (origin, error)) error 
 		return err
 	}
 	failed := map[string]error{}
+	bucket := false
 	for _, e := range entries {
 		if _, err := ulid.ParseStrict(e.Name()); err != nil || !e.IsDir() {
 			continue
@@ -109,6 +104,7 @@ func (p *prometheusTSDB) openBlocks(origins func(string) (origin, error)) error 
 		path := filepath.Join(p.folder, e.Name())
 		b := &block{name: e.Name()}
 		b.origin, err = origins(path)
+		bucket = bucket || b.uploaded
 		switch {
 		case err != nil:
 		case b.deleted:
@@ -132,9 +128,36 @@ func (p *prometheusTSDB) openBlocks(origins func(string) (origin, error)) error 
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		if _, err := os.Stat(filepath.Join(p.folder, name, "meta.json")); bucket && errors.Is(err, fs.ErrNotExist) {
+			p.skipped = append(p.skipped, "block "+name+" has no meta.json, so its upload was not finished")
+			continue
+		}
+		p.replay = max(p.replay, deletedUntil(filepath.Join(p.folder, name)))
 		p.damaged = append(p.damaged, Loss{Reason: "damaged " + name, N: 1, Example: "the block cannot be opened: " + failed[name].Error()})
 	}
-	return nil
+	if bucket { // There a block may have only some series of its parents, and marks say what is replaced.
+		return nil
+	}
+	return p.closeReplaced()
+}
+
+// closeReplaced leaves out the blocks that a compaction has replaced, and that Prometheus had not removed when it stopped.
+func (p *prometheusTSDB) closeReplaced() (err error) {
+	replaced := map[ulid.ULID]bool{}
+	for _, b := range p.blocks {
+		for _, parent := range b.Meta().Compaction.Parents {
+			replaced[parent.ULID] = true
+		}
+	}
+	p.blocks = slices.DeleteFunc(p.blocks, func(b *block) bool {
+		if !replaced[b.Meta().ULID] {
+			return false
+		}
+		p.skipped = append(p.skipped, "block "+b.name+" was replaced by a compaction")
+		err = errors.Join(err, b.Close())
+		return true
+	})
+	return err
 }
 
 // Name implements Source.
@@ -147,7 +170,25 @@ func (p *prometheusTSDB) Name() string {
 }
 
 // Skipped implements Skipper.
-func (p *prometheusTSDB) Skipped() []string { return p.skipped }
+func (p *prometheusTSDB) Skipped() []string {
+	spare := 0
+	for _, n := range p.spare {
+		spare += n
+	}
+	if spare == 0 {
+		return p.skipped
+	}
+	return append(slices.Clone(p.skipped), fmt.Sprintf("%d samples, because another replica has the same series at those times", spare))
+}
+
+// Warnings implements Warner.
+func (p *prometheusTSDB) Warnings() []string {
+	if p.joined == "" {
+		return nil
+	}
+	return []string{"two series of a block differ only in a label that the block also has as an external label. " +
+		"They have become one series, as in Thanos, and their samples are mixed; the first is " + p.joined}
+}
 
 // Close implements Source.
 func (p *prometheusTSDB) Close() error {
@@ -173,12 +214,13 @@ func (p *prometheusTSDB) Parts(context.Context) ([]Part, error) {
 		parts = append(parts, Part{Name: "damaged blocks", Size: 1, index: partDamaged})
 	}
 	for i, piece := range p.pieces {
-		b := piece.block
-		meta := b.Meta()
 		days := daysOf(max(piece.from, mint), min(piece.to-1, maxt))
 		for _, d := range days {
-			d.Name = meta.ULID.String() + "/" + d.Name
-			d.Size = b.Size() * (d.to - d.from + 1) / max(meta.MaxTime-meta.MinTime, 1)
+			d.Name = piece.block.Meta().ULID.String() + "/" + d.Name
+			d.Size = 0
+			for _, b := range append([]*block{piece.block}, piece.others...) {
+				d.Size += b.Size() * (d.to - d.from + 1) / max(b.to-b.from, 1)
+			}
 			d.index = i
 			parts = append(parts, d)
 		}
@@ -228,52 +270,17 @@ func (p *prometheusTSDB) Read(ctx context.Context, part Part, to Sink) error {
 		return nil
 	}
 	piece := p.pieces[part.index]
-	taken, err := piece.taken(ctx, part)
-	if err != nil {
-		return err
+	if piece.stretches != nil {
+		return p.readReplicas(ctx, piece.stretches, part, to)
 	}
 	q, err := tsdb.NewBlockQuerier(piece.block.Block, part.from, part.to)
 	if err != nil {
 		return err
 	}
 	defer q.Close()
-	return p.readQuerier(ctx, q, part, to, view{piece.block.labels, taken})
-}
-
-// readHead reads what is not in a block yet. It opens a folder that has the head
-// alone: beside blocks, samples of the log are left out that are older than the end
-// of the last one, whatever that one holds.
-func (p *prometheusTSDB) readHead(ctx context.Context, part Part, to Sink) (err error) {
-	alone, err := p.headAlone()
-	if err != nil {
-		return err
-	}
-	db, q, err := p.openHead(alone, part)
-	if err != nil {
-		mended, failure := mendLogs(alone, to)
-		if failure != nil || !mended {
-			return errors.Join(err, failure)
-		}
-		if db, q, err = p.openHead(alone, part); err != nil {
-			return err
-		}
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	defer q.Close()
-	return p.readQuerier(ctx, q, part, to, view{})
-}
-
-// openHead opens the folder that headAlone made.
-func (p *prometheusTSDB) openHead(alone string, part Part) (*tsdb.DBReadOnly, storage.Querier, error) {
-	db, err := tsdb.OpenDBReadOnly(alone, p.sandbox, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return nil, nil, err
-	}
-	q, err := db.Querier(part.from, part.to)
-	if err != nil {
-		return nil, nil, errors.Join(err, db.Close())
-	}
-	return db, q, nil
+	v := view{external: piece.block.labels, series: piece.block.Meta().Stats.NumSeries}
+	v.watchTwins(ctx, q)
+	return p.readQuerier(ctx, q, part, to, v)
 }
 
 // headAlone makes a folder that refers to the files of the head, one by one: the
@@ -336,36 +343,81 @@ var everything = []*labels.Matcher{{Type: labels.MatchEqual}}
 // readQuerier reads the samples of a part. What is damaged is counted, and what comes
 // after it is read.
 func (p *prometheusTSDB) readQuerier(ctx context.Context, q storage.Querier, part Part, to Sink, v view) error {
+	name, _, _ := strings.Cut(part.Name, "/")
+	r := p.newReader(part, to, v)
+	for i, selector := range r.selectors {
+		set := q.Select(ctx, false, nil, selector...)
+		for set.Next() {
+			ls, wanted := r.begin(i, set.At().Labels())
+			if !wanted {
+				continue
+			}
+			r.it = set.At().Iterator(r.it)
+			it := r.it
+			if deleted := p.hidden.times(ls); len(deleted) > 0 {
+				it = &tsdb.DeletedIterator{Iter: it, Intervals: deleted}
+			}
+			if err := r.samples(ctx, name, ls, it); err != nil {
+				return err
+			}
+		}
+		r.ended(name, set)
+	}
+	return r.pack.flush()
+}
+
+// seriesReader packs the series of one part.
+type seriesReader struct {
+	from      *prometheusTSDB
+	part      Part
+	view      view
+	selectors [][]*labels.Matcher
+	pack      *packer
+	it        chunkenc.Iterator // for reuse
+	begun     uint64            // series
+}
+
+func (p *prometheusTSDB) newReader(part Part, to Sink, v view) *seriesReader {
 	selectors := p.filter.Selectors
 	if len(selectors) == 0 {
 		selectors = [][]*labels.Matcher{everything}
 	}
-	name, _, _ := strings.Cut(part.Name, "/")
-	damage := func(err error) { to.Lost(Loss{Reason: "damaged " + name, N: 1, Example: err.Error()}) }
-	pack := &packer{to: to}
-	var it chunkenc.Iterator
-	for _, selector := range v.selectors(selectors) {
-		set := q.Select(ctx, false, nil, selector...)
-		for set.Next() {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			ls, wanted := v.show(set.At().Labels())
-			if !wanted {
-				continue
-			}
-			it = set.At().Iterator(it)
-			err := pack.samples(ls, it, part.from, part.to)
-			if err != nil && ctx.Err() != nil {
-				return err
-			}
-			if err != nil {
-				damage(fmt.Errorf("%s: %w", set.At().Labels(), err))
-			}
-		}
-		if err := errors.Join(append(set.Warnings().AsErrors(), set.Err())...); err != nil {
-			damage(err)
-		}
+	return &seriesReader{from: p, part: part, view: v, selectors: v.selectors(selectors), pack: &packer{to: to}}
+}
+
+// begin returns the labels to store of a series that a selector has found, and false if an earlier selector has found it too.
+func (r *seriesReader) begin(selector int, own labels.Labels) (labels.Labels, bool) {
+	if selector > 0 && (Filter{Selectors: r.selectors[:selector]}).wants(own) {
+		return own, false
 	}
-	return pack.flush()
+	r.part.advance(r.begun, r.view.series)
+	r.begun++
+	ls := r.view.show(own)
+	if r.view.isTwin(ls) && r.from.joined == "" {
+		r.from.joined = ls.String()
+	}
+	return ls, true
+}
+
+// samples packs a series of a block. It returns an error only if ctx has ended.
+func (r *seriesReader) samples(ctx context.Context, block string, ls labels.Labels, it chunkenc.Iterator) error {
+	err := r.pack.samples(ls, it, r.part.from, r.part.to)
+	if ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	if err != nil {
+		r.damage(block, fmt.Errorf("%s: %w", ls, err))
+	}
+	return nil
+}
+
+// ended reports why the series of a block have ended early.
+func (r *seriesReader) ended(block string, set storage.SeriesSet) {
+	if err := errors.Join(append(set.Warnings().AsErrors(), set.Err())...); err != nil {
+		r.damage(block, err)
+	}
+}
+
+func (r *seriesReader) damage(block string, err error) {
+	r.pack.to.Lost(Loss{Reason: "damaged " + block, N: 1, Example: err.Error()})
 }

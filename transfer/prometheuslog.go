@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/prometheus/prometheus/tsdb/record"
+	"github.com/prometheus/prometheus/tsdb/tombstones"
 	"github.com/prometheus/prometheus/tsdb/wlog"
 	"github.com/prometheus/prometheus/util/compression"
 
@@ -25,47 +27,80 @@ type logReader struct {
 	decoder   record.Decoder
 	pack      *packer
 	filter    Filter
+	hidden    hidden
 	known     map[chunks.HeadSeriesRef]labels.Labels
 	series    []record.RefSeries
 	exemplars []record.RefExemplar
 	metadata  []record.RefMetadata
 }
 
-// readLog reads the last checkpoint and what comes after it. It tells what of the log
-// is damaged, also of what readHead reads.
+// readLog reads the exemplars and the metadata. It tells what of the log is damaged, also of what readHead reads.
 func (p *prometheusTSDB) readLog(ctx context.Context, part Part, to Sink) error {
-	folder := filepath.Join(p.folder, "wal")
-	r := &logReader{
-		decoder: record.NewDecoder(nil, slog.New(slog.DiscardHandler)), pack: &packer{to: to}, filter: p.filter,
-		known: map[chunks.HeadSeriesRef]labels.Labels{},
-	}
-	first := -1
-	if checkpoint, number, err := wlog.LastCheckpoint(folder); err == nil {
-		first = number + 1
-		if err := r.readSegments(ctx, checkpoint, -1, part); err != nil {
-			return err
-		}
-	}
-	if err := r.readSegments(ctx, folder, first, part); err != nil {
+	r := p.newLogReader(to)
+	part.from = max(part.from, p.replay) // Prometheus drops older exemplars, whose series may have been deleted.
+	if err := r.walk(ctx, filepath.Join(p.folder, "wal"), part, func(b []byte) error { return r.take(b, part) }); err != nil {
 		return err
 	}
 	return r.pack.flush()
 }
 
+// logStones adds the tombstones in the log. It leaves damage to readLog.
+func (p *prometheusTSDB) logStones(ctx context.Context, to stones) error {
+	r := p.newLogReader(batchSink(func(*series.Batch) error { return nil }))
+	return r.walk(ctx, filepath.Join(p.folder, "wal"), Part{}, func(b []byte) error {
+		switch r.decoder.Type(b) {
+		case record.Series:
+			return r.take(b, Part{})
+		case record.Tombstones:
+			list, err := r.decoder.Tombstones(b, nil)
+			for _, s := range list {
+				// A tombstone without bounds says that the series has moved into a block.
+				moved := len(s.Intervals) == 1 && s.Intervals[0] == tombstones.Interval{Mint: math.MinInt64, Maxt: math.MaxInt64}
+				if ls, known := r.known[chunks.HeadSeriesRef(s.Ref)]; known && !moved {
+					to.add(ls, s.Intervals)
+				}
+			}
+			return err
+		}
+		return nil
+	})
+}
+
+func (p *prometheusTSDB) newLogReader(to Sink) *logReader {
+	return &logReader{
+		decoder: record.NewDecoder(nil, slog.New(slog.DiscardHandler)), pack: &packer{to: to}, filter: p.filter, hidden: p.hidden,
+		known: map[chunks.HeadSeriesRef]labels.Labels{},
+	}
+}
+
+// walk hands the records of the last checkpoint, and those after it, to take.
+func (r *logReader) walk(ctx context.Context, folder string, part Part, take func([]byte) error) error {
+	first := -1
+	if checkpoint, number, err := wlog.LastCheckpoint(folder); err == nil {
+		first = number + 1
+		if err := r.readSegments(ctx, checkpoint, -1, Part{}, take); err != nil {
+			return err
+		}
+	}
+	return r.readSegments(ctx, folder, first, part, take)
+}
+
 // readSegments reads a log from a segment on. Of one that is damaged it leaves out
 // what comes after the damage.
-func (r *logReader) readSegments(ctx context.Context, folder string, first int, part Part) error {
+func (r *logReader) readSegments(ctx context.Context, folder string, first int, part Part, take func([]byte) error) error {
 	begin, end, err := wlog.Segments(folder)
 	if err != nil {
 		return err
 	}
-	for i := max(begin, first, 0); i <= end; i++ {
+	begin = max(begin, first, 0)
+	for i := begin; i <= end; i++ {
+		part.advance(uint64(i-begin), uint64(end-begin+1))
 		path := wlog.SegmentName(folder, i)
 		err := recordsOf(path, func(b []byte) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			return r.take(b, part)
+			return take(b)
 		})
 		if err != nil && ctx.Err() != nil {
 			return err
@@ -175,7 +210,7 @@ func (r *logReader) take(b []byte, part Part) (err error) {
 // exemplar packs an exemplar of a series that is wanted.
 func (r *logReader) exemplar(e record.RefExemplar, part Part) error {
 	ls, known := r.known[e.Ref]
-	if !known || e.T < part.from || e.T > part.to || !r.filter.wants(ls) {
+	if !known || e.T < part.from || e.T > part.to || !r.filter.wants(ls) || within(r.hidden.times(ls), e.T) {
 		return nil
 	}
 	if reason, _ := r.pack.begin(ls); reason != "" {

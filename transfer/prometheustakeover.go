@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/series"
@@ -27,6 +28,7 @@ type Destination = interface {
 	Room() error
 	// Oldest returns the time in milliseconds before which samples have expired.
 	Oldest() int64
+	Eraser
 }
 
 // The files of a Takeover in the node's folder.
@@ -41,7 +43,7 @@ const crashesMax = 3
 
 // Takeover copies the data folder of a Prometheus into the node that has replaced it, the newest data
 // first. It changes nothing in that folder. Each start copies the parts that no earlier one has finished,
-// so it also finds what Prometheus wrote if it ran in between.
+// so it also finds what Prometheus wrote if it ran in between. What was deleted on either side stays deleted.
 type Takeover struct {
 	folder string
 	pause  time.Duration // after a failure, and while there is no room
@@ -51,8 +53,11 @@ type Takeover struct {
 	to  Destination
 	log *slog.Logger
 
-	mu     sync.Mutex
-	status TakeoverStatus
+	fileMu sync.Mutex // guards the file of deletions
+
+	mu      sync.Mutex
+	status  TakeoverStatus
+	percent func() int // with what has been read of the part at hand
 }
 
 // TakeoverStatus says how far a Takeover is.
@@ -185,15 +190,21 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 	parts = slices.DeleteFunc(parts, func(p Part) bool { return p.index == partDamaged || p.to < oldest })
 	slices.SortStableFunc(parts, func(x, y Part) int { return cmp.Compare(y.to, x.to) })
 	s := t.loadState()
-	for {
-		next, found := t.show(parts, s, from.damaged)
-		if !found || !copying {
-			return nil
-		}
+	if from.hidden, err = t.deletions(s); err != nil {
+		return err
+	}
+	if _, found := t.show(parts, s, from.damaged); !found || !copying {
+		return nil
+	}
+	if err := t.repeatDeletions(ctx, from, parts, s); err != nil {
+		return fmt.Errorf("repeat Prometheus's deletions: %w", err)
+	}
+	for next, found := t.show(parts, s, from.damaged); found; next, found = t.show(parts, s, from.damaged) {
 		if err := t.copyPart(ctx, from, next, s); err != nil {
 			return fmt.Errorf("copy %s: %w", next.Name, err)
 		}
 	}
+	return nil
 }
 
 // loadState starts anew if the state is unreadable, as after a power failure: copying twice does no harm.
@@ -236,7 +247,9 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 			next = pending[0]
 			status.State = "copying"
 			status.Pending = len(pending)
-			status.Percent = int(100 * (total - left) / max(total, 1))
+			next.done = &atomic.Int64{}
+			t.percent = func() int { return int(min(99, 100*(total-left+next.done.Load())/max(total, 1))) }
+			status.Percent = t.percent()
 			status.Part = next.Name
 		}
 	})
@@ -244,7 +257,7 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 }
 
 // copyPart copies a part, and marks it as done once its samples are durable.
-func (t *Takeover) copyPart(ctx context.Context, from Source, p Part, s *state) error {
+func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, s *state) error {
 	s.Begun[p.id()]++
 	if err := s.save(); err != nil {
 		return err
@@ -262,6 +275,10 @@ func (t *Takeover) copyPart(ctx context.Context, from Source, p Part, s *state) 
 		return errors.Join(err, s.save())
 	}
 	s.Lost = sink.counts.report().Lost
+	// A state without Newest may have newer parts than this one, unless this is the head or the first part.
+	if s.Newest != 0 || p.index == partHead || len(s.Done) == 0 {
+		s.Newest = max(s.Newest, sink.newest, max(from.replay, 1)-1)
+	}
 	return s.finish(p.id())
 }
 
@@ -271,6 +288,7 @@ type takeoverSink struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	counts   *counts
+	newest   int64 // time
 }
 
 // Lost implements Sink.
@@ -285,6 +303,15 @@ func (k *takeoverSink) Batch(b *series.Batch) error {
 			return err
 		}
 	}
+	for _, at := range b.Timestamps {
+		k.newest = max(k.newest, at)
+	}
+	for i := range b.Histograms {
+		k.newest = max(k.newest, b.Histograms[i].Timestamp)
+	}
+	for i := range b.Exemplars {
+		k.newest = max(k.newest, b.Exemplars[i].Timestamp)
+	}
 	outcome, err := t.to.Append(k.ctx, b)
 	if err != nil {
 		k.cancel(err)
@@ -298,6 +325,7 @@ func (k *takeoverSink) Batch(b *series.Batch) error {
 	t.update(func(s *TakeoverStatus) {
 		s.State = "copying"
 		s.Error = ""
+		s.Percent = t.percent()
 		s.Samples += outcome.Samples + outcome.Histograms
 	})
 	return nil

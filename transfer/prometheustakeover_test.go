@@ -16,14 +16,15 @@ import (
 
 // volatile is a Destination that keeps only what was synced.
 type volatile struct {
+	Eraser
 	durable, unsynced collected
 	appends           int
 	oldest            int64
 	before            func(step string) error // of each call; may be nil
 }
 
-func newVolatile() *volatile {
-	return &volatile{durable: collected{}, unsynced: collected{}, oldest: math.MinInt64}
+func newVolatile(t *testing.T) *volatile {
+	return &volatile{Eraser: newStored(t), durable: collected{}, unsynced: collected{}, oldest: math.MinInt64}
 }
 
 func (v *volatile) step(name string) error {
@@ -66,7 +67,7 @@ func planned(t *testing.T, folder, own string, to Destination) *Takeover {
 func TestTakeoverResumesThroughStopsAndFailures(t *testing.T) {
 	folder := newFolder(t)
 	own := t.TempDir()
-	to := newVolatile()
+	to := newVolatile(t)
 	starts := 0
 	waited := map[string]bool{}
 	for k := planned(t, folder, own, to); k.Incomplete() != nil; k = planned(t, folder, own, to) {
@@ -107,7 +108,7 @@ func TestTakeoverResumesThroughStopsAndFailures(t *testing.T) {
 func TestTakeoverTellsWhatItLeavesOut(t *testing.T) {
 	folder := t.TempDir()
 	own := t.TempDir()
-	to := newVolatile()
+	to := newVolatile(t)
 	for _, empty := range []string{folder, filepath.Join(folder, "missing")} {
 		if k := planned(t, empty, own, to); k.snapshot().State != "none" || k.Incomplete() != nil {
 			t.Errorf("without data: %+v", k.Status())

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -25,6 +24,7 @@ type origin struct {
 	span
 	labels      labels.Labels // that all series get
 	tenant      string        // of Mimir
+	uploaded    bool          // by Thanos or Mimir
 	deleted     bool
 	downsampled bool
 }
@@ -37,11 +37,13 @@ type block struct {
 	replica string // the replica labels, which chooseReplicas has taken out of labels
 }
 
-// piece is a stretch of a block that is read. It adds the series that the blocks of preferred replicas lack.
+// piece is a time that is read from a block.
 type piece struct {
 	span
-	block     *block
-	preferred []*block
+	block *block
+	// With replicas, the other blocks of that time and all stretches of the source.
+	others    []*block
+	stretches []stretch
 }
 
 const tenantLabel = "__org_id__"
@@ -54,7 +56,7 @@ func readOrigin(folder string) (o origin, err error) {
 	const mark = "deletion-mark.json"
 	for _, path := range []string{filepath.Join(folder, mark), filepath.Join(folder, "..", "markers", filepath.Base(folder)+"-"+mark)} {
 		if _, err := os.Stat(path); err == nil {
-			return origin{deleted: true}, nil // Its other files may be gone.
+			return origin{uploaded: true, deleted: true}, nil // Its other files may be gone.
 		}
 	}
 	text, err := os.ReadFile(filepath.Join(folder, "meta.json"))
@@ -64,6 +66,7 @@ func readOrigin(folder string) (o origin, err error) {
 	var meta struct {
 		MinTime, MaxTime int64
 		Thanos           struct {
+			Source     string
 			Labels     map[string]string
 			Downsample struct{ Resolution int64 }
 		}
@@ -74,7 +77,7 @@ func readOrigin(folder string) (o origin, err error) {
 	external := labels.NewBuilder(labels.FromMap(meta.Thanos.Labels)).Del(internalLabels...).Labels()
 	return origin{
 		span: span{meta.MinTime, meta.MaxTime}, labels: external, tenant: meta.Thanos.Labels[tenantLabel],
-		downsampled: meta.Thanos.Downsample.Resolution > 0,
+		downsampled: meta.Thanos.Downsample.Resolution > 0, uploaded: meta.Thanos.Source != "" || meta.Thanos.Labels != nil,
 	}, nil
 }
 
@@ -132,105 +135,45 @@ func (p *prometheusTSDB) judgeCoarse(b *block, raw []*block) {
 		p.skipped = append(p.skipped, "block "+b.name+" is downsampled")
 		return
 	}
-	day := func(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339) }
-	text := fmt.Sprintf("the block is downsampled, and raw blocks of %s lack samples between %s and %s", b.labels, day(from), day(to))
+	text := fmt.Sprintf("the block is downsampled, and raw blocks of %s lack samples between %s and %s", b.labels, timeText(from), timeText(to))
 	p.damaged = append(p.damaged, Loss{Reason: "downsampled " + b.name, N: 1, Example: text})
 }
 
-const (
-	// seam is the time after a change of replicas that is left out. Two scrapes that close together
-	// may have their values in the other order than their timestamps, which looks like a counter's reset.
-	seam = int64(5 * time.Second / time.Millisecond)
-	// denser is the factor by which another replica needs more samples per second to replace the present one.
-	denser = 1.01
-)
+func timeText(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339Nano) }
 
-// piecesOf cuts the blocks of one source's replicas wherever one begins or ends, and ranks the replicas of each stretch.
+// piecesOf returns the pieces of one source's replicas.
 func piecesOf(blocks []*block) (all []piece) {
-	var cuts []int64
-	for _, b := range blocks {
-		cuts = append(cuts, b.from, b.to)
-	}
-	slices.Sort(cuts)
-	cuts = slices.Compact(cuts)
-	last := map[*block]int{} // the index in all of a block's latest piece
-	var present *block       // of the first replica in the stretch before; nil after a gap
-	var resume int64
-	for i := 1; i < len(cuts); i++ {
-		ranked := rank(blocks, span{cuts[i-1], cuts[i]}, present)
-		if len(ranked) == 0 {
-			present = nil
-			continue
-		}
-		if present != nil && present.replica != ranked[0].replica {
-			resume = cuts[i-1] + seam
-		}
-		present = ranked[0]
-		stretch := span{cuts[i-1], cuts[i]}
-		if resume != 0 {
-			stretch.from = max(stretch.from, resume)
-		}
-		if stretch.from >= stretch.to {
-			continue
-		}
-		for _, b := range ranked {
-			preferred := ranked[:slices.IndexFunc(ranked, func(other *block) bool { return other.replica == b.replica })]
-			if j, ok := last[b]; ok && all[j].to == stretch.from && slices.Equal(all[j].preferred, preferred) {
-				all[j].to = stretch.to
-				continue
-			}
-			last[b] = len(all)
-			all = append(all, piece{stretch, b, preferred})
-		}
+	stretches := stretchesOf(blocks)
+	for _, s := range stretches {
+		all = append(all, piece{span: s.span, block: s.ranked[0], others: s.ranked[1:], stretches: stretches})
 	}
 	return all
 }
 
-// rank returns the blocks that cover a stretch, those of the replica with the most samples per second first.
-func rank(blocks []*block, stretch span, present *block) (ranked []*block) {
-	density := map[string]float64{}
-	for _, b := range blocks {
-		if b.from <= stretch.from && b.to >= stretch.to {
-			ranked = append(ranked, b)
-			density[b.replica] = max(density[b.replica], float64(b.Meta().Stats.NumSamples)/float64(b.to-b.from))
-		}
-	}
-	if present != nil {
-		density[present.replica] *= denser
-	}
-	slices.SortStableFunc(ranked, func(x, y *block) int {
-		return cmp.Or(cmp.Compare(density[y.replica], density[x.replica]), cmp.Compare(x.replica, y.replica))
-	})
-	return ranked
-}
-
-// taken returns the hashes of the series that preferred replicas have around a part. The other series are
-// read from this block, since receivers that share the series of a hash ring look like replicas too.
-func (p piece) taken(ctx context.Context, part Part) (map[uint64]bool, error) {
-	const margin = int64(5 * time.Minute / time.Millisecond) // A short part may lie between two chunks.
-	hints := &storage.SelectHints{Start: part.from - margin, End: part.to + margin, Func: "series"}
-	hashes := map[uint64]bool{}
-	for _, b := range p.preferred {
-		q, err := tsdb.NewBlockQuerier(b.Block, hints.Start, hints.End)
-		if err != nil {
-			return nil, err
-		}
-		set := q.Select(ctx, false, hints, everything...)
-		for set.Next() {
-			hashes[set.At().Labels().Hash()] = true
-		}
-		// The block's own part reports damage, and this block then supplies the series behind it.
-		if err := errors.Join(ctx.Err(), q.Close()); err != nil {
-			return nil, err
-		}
-	}
-	return hashes, nil
-}
-
 // view is how the series of a block are seen. The zero value shows them as they are.
 type view struct {
-	external labels.Labels // They replace a series' own, as in Thanos, which stay as exported_NAME.
-	taken    map[uint64]bool
+	external labels.Labels   // They replace a series' own, as in Thanos, which stay as exported_NAME.
+	series   uint64          // how many the block has
+	shown    map[uint64]bool // their hashes; nil if no two series can look alike
+}
+
+// watchTwins makes isTwin work for a block in which series have an external label of their own.
+func (v *view) watchTwins(ctx context.Context, q storage.Querier) {
+	v.external.Range(func(l labels.Label) {
+		if values, _, err := q.LabelValues(ctx, l.Name, nil); v.shown == nil && (err != nil || len(values) > 0) {
+			v.shown = map[uint64]bool{}
+		}
+	})
+}
+
+// isTwin reports whether another series was shown with the same labels.
+func (v view) isTwin(shown labels.Labels) bool {
+	if v.shown == nil {
+		return false
+	}
+	before := len(v.shown)
+	v.shown[shown.Hash()] = true
+	return len(v.shown) == before
 }
 
 // selectors returns those that the external labels satisfy, less their matchers on these labels.
@@ -255,13 +198,10 @@ func (v view) selectors(all [][]*labels.Matcher) (left [][]*labels.Matcher) {
 	return left
 }
 
-// show returns the labels of a series, and whether it is read from this block.
-func (v view) show(ls labels.Labels) (labels.Labels, bool) {
-	if len(v.taken) > 0 && v.taken[ls.Hash()] {
-		return ls, false
-	}
+// show returns the labels that a series is stored with.
+func (v view) show(ls labels.Labels) labels.Labels {
 	if v.external.IsEmpty() {
-		return ls, true
+		return ls
 	}
 	all := labels.NewBuilder(ls)
 	v.external.Range(func(l labels.Label) {
@@ -274,5 +214,5 @@ func (v view) show(ls labels.Labels) (labels.Labels, bool) {
 		}
 		all.Set(l.Name, l.Value)
 	})
-	return all.Labels(), true
+	return all.Labels()
 }

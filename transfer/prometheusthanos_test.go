@@ -1,7 +1,9 @@
 package transfer
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -51,7 +53,7 @@ func (u upload) write(t *testing.T, bucket string) string {
 				samples = append(samples, chunks.GenerateSamples(int(start+at), 1)...)
 			}
 		}
-		list = append(list, storage.NewListSeries(labels.FromStrings("__name__", name), samples))
+		list = append(list, storage.NewListSeries(labels.FromStrings(strings.Split("__name__,"+name, ",")...), samples))
 	}
 	folder, err := tsdb.CreateBlock(list, bucket, 0, slog.New(slog.DiscardHandler))
 	noError(t, err)
@@ -187,8 +189,65 @@ func TestAnExternalLabelJoinsNoSeries(t *testing.T) {
 		`{cluster="eu", exported_cluster="in1"}`: {"cluster", "in1"},
 		`{cluster="eu", exported_cluster="x", exported_exported_cluster="in2"}`: {"cluster", "in2", "exported_cluster", "x"},
 	} {
-		if got, _ := v.show(labels.FromStrings(own...)); got.String() != want {
+		if got := v.show(labels.FromStrings(own...)); got.String() != want {
 			t.Errorf("%q became %s, want %s", own, got, want)
 		}
+	}
+}
+
+func TestReplicasFillEachOthersGaps(t *testing.T) {
+	const whole = 2 * hour / scrapeEvery
+	for name, c := range map[string]struct {
+		first, second upload
+		want, spare   int
+	}{
+		"a resized hash ring": {upload{gap: span{hour, 2 * hour}}, upload{gap: span{0, hour}}, whole, 0},
+		"a single sample":     {upload{gap: span{hour, hour + 1}}, upload{from: hour, to: hour + 1}, whole, 0},
+		"a missed scrape":     {upload{gap: span{hour, hour + 1}}, upload{offset: 4000, gap: span{0, hour / 2}}, whole, whole*3/4 - 1},
+		"a restart":           {upload{gap: span{hour, hour + 5*minute}}, upload{offset: 9000, gap: span{0, hour / 2}}, whole + 1, whole*3/4 - 21},
+		"equal replicas":      {upload{}, upload{}, whole, whole},
+	} {
+		bucket := t.TempDir()
+		for i, u := range []upload{c.first, c.second} {
+			u.to = cmp.Or(u.to, 2*hour)
+			u.metrics = "moved"
+			u.external = fmt.Sprint("replica=", i)
+			u.write(t, bucket)
+		}
+		got, skipped := readBucket(t, bucket, Filter{}, "replica")
+		times := slices.Sorted(slices.Values(got.times["moved{}"]))
+		if len(times) != c.want || len(skipped) != min(c.spare, 1) || c.spare > 0 && !strings.HasPrefix(skipped[0], fmt.Sprint(c.spare, " samples")) {
+			t.Errorf("%s: %d samples, and skipped are %q; want %d and %d", name, len(times), skipped, c.want, c.spare)
+		}
+		for i := 1; i < len(times); i++ {
+			if step := times[i] - times[i-1]; step < seam || step >= 2*scrapeEvery {
+				t.Errorf("%s: samples are %d ms apart", name, step)
+			}
+		}
+	}
+}
+
+func TestAnAbortedUploadIsSkipped(t *testing.T) {
+	bucket := t.TempDir()
+	upload{to: hour, metrics: "up"}.write(t, bucket)
+	noError(t, os.Remove(filepath.Join(upload{to: hour, metrics: "aborted"}.write(t, bucket), "meta.json")))
+	got, skipped := readBucket(t, bucket, Filter{})
+	got.wantSeries(t, "up{}")
+	if len(got.lost) > 0 || len(skipped) != 1 || !strings.Contains(skipped[0], "upload was not finished") {
+		t.Errorf("skipped %q, lost %q", skipped, got.lost)
+	}
+}
+
+func TestSeriesThatAnExternalLabelJoinsGetAWarning(t *testing.T) {
+	bucket := t.TempDir()
+	upload{to: hour, metrics: "up up,cluster,eu alone,cluster,eu", external: "cluster=eu replica=0"}.write(t, bucket)
+	for _, replica := range [][]string{nil, {"replica"}} {
+		s, err := OpenPrometheus(bucket, t.TempDir(), Filter{}, replica...)
+		noError(t, err)
+		all(t, s)
+		if got := s.(Warner).Warnings(); len(got) != 1 || !strings.Contains(got[0], `{__name__="up", cluster="eu"`) {
+			t.Errorf("with the replica labels %q: %q", replica, got)
+		}
+		noError(t, s.Close())
 	}
 }

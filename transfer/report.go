@@ -8,10 +8,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/zeebo/xxh3"
-
-	"github.com/varve-db/varve/series"
 )
 
 // Report says what an import did.
@@ -20,7 +16,9 @@ type Report struct {
 	Parts, Skipped                 int // read, and done by an import before
 	Series                         int // distinct ones; see SeriesMore
 	SeriesMore                     bool
-	Samples, Histograms, Exemplars int // that the server confirmed
+	Samples, Histograms, Exemplars int  // that the server confirmed; one for each series and time
+	SamplesMore                    bool `json:",omitempty"` // Samples and Histograms are lower bounds.
+	Repeated                       int  `json:",omitempty"` // samples that the source had once more, with the same value
 	Lost                           []Loss
 	Requests, Retries              int
 	Bytes                          int64 // sent
@@ -45,7 +43,14 @@ func (r Report) WriteText(w io.Writer) error {
 	if r.SeriesMore {
 		more = "more than "
 	}
-	fmt.Fprintf(&s, "%s\n  series      %s%d\n  samples     %d\n", r.Source, more, r.Series, r.Samples)
+	least := ""
+	if r.SamplesMore {
+		least = "at least "
+	}
+	fmt.Fprintf(&s, "%s\n  series      %s%d\n  samples     %s%d\n", r.Source, more, r.Series, least, r.Samples)
+	if r.Repeated > 0 {
+		fmt.Fprintf(&s, "  repeated    %d, with the same series, time and value\n", r.Repeated)
+	}
 	fmt.Fprintf(&s, "  histograms  %d\n  exemplars   %d\n", r.Histograms, r.Exemplars)
 	fmt.Fprintf(&s, "  parts       %d", r.Parts)
 	if r.Skipped > 0 {
@@ -73,9 +78,10 @@ const seriesMax = 4 << 20
 
 // counts is a report in the making.
 type counts struct {
-	mu     sync.Mutex
-	r      Report
-	series map[uint64]struct{}
+	mu      sync.Mutex
+	r       Report
+	series  map[uint64]struct{}
+	refused bool // The server has refused something.
 }
 
 func newCounts(source, target string) *counts {
@@ -88,19 +94,6 @@ func (c *counts) report() Report {
 	r := c.r
 	r.Series, r.Lost = len(c.series), slices.Clone(c.r.Lost)
 	return r
-}
-
-// read takes note of the series of a batch.
-func (c *counts) read(b *series.Batch) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := range b.Rows {
-		if len(c.series) >= seriesMax {
-			c.r.SeriesMore = true
-			break
-		}
-		c.series[xxh3.Hash(b.Labels(i))] = struct{}{}
-	}
 }
 
 func (c *counts) skip() {
@@ -145,6 +138,29 @@ func (c *counts) wrote(q request, written [3]int, text string) {
 	c.r.Samples += written[0]
 	c.r.Histograms += written[1]
 	c.r.Exemplars += written[2]
+	c.refused = c.refused || missing > 0
+	if written == [3]int{} {
+		return
+	}
+	for _, key := range q.series {
+		if len(c.series) >= seriesMax {
+			c.r.SeriesMore = true
+			break
+		}
+		c.series[key] = struct{}{}
+	}
+}
+
+// met takes the samples that met another one out of those that the server confirmed.
+func (c *counts) met(m meetings) {
+	const rule = "only the greatest value of a series and millisecond is kept: "
+	c.lose(Loss{Reason: "conflicting_values", N: m.conflicts, Example: rule + m.example})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.r.Samples = max(c.r.Samples-m.samples, 0)
+	c.r.Histograms = max(c.r.Histograms-m.histograms, 0)
+	c.r.Repeated = m.samples + m.histograms - m.conflicts
+	c.r.SamplesMore = c.refused && m.samples+m.histograms > 0 // The server does not say which samples it has refused.
 }
 
 func (c *counts) lose(l Loss) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/snappy"
+	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/series"
@@ -32,6 +33,9 @@ type Target struct {
 func requestOf(b *series.Batch) request {
 	q := request{body: remotewrite.AppendV2(nil, b), samples: len(b.Timestamps), histograms: len(b.Histograms), exemplars: len(b.Exemplars)}
 	q.body = snappy.Encode(nil, q.body)
+	for i := range b.Rows {
+		q.series = append(q.series, xxh3.Hash(b.Labels(i)))
+	}
 	return q
 }
 

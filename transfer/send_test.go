@@ -114,7 +114,7 @@ func TestWhatIsRefusedIsReported(t *testing.T) {
 	if err := report.WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"samples     2\n", "lost        1 (too_old): the sample's time is long ago", "lost        1 (refused): something went wrong", "series      4\n"} {
+	for _, want := range []string{"samples     2\n", "lost        1 (too_old): the sample's time is long ago", "lost        1 (refused): something went wrong", "series      2\n"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is not in\n%s", want, text.String())
 		}

@@ -7,6 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strconv"
+
+	"github.com/zeebo/xxh3"
 )
 
 // state is what an import has done, kept in a file.
@@ -21,6 +24,10 @@ type state struct {
 	Lost []Loss `json:"lost,omitempty"`
 	// Begun counts, by the id of a part, the attempts of a Takeover that the end of the process cut short.
 	Begun map[string]int `json:"begun,omitempty"`
+	// Newest is the latest time that a Takeover has copied; 0: unknown.
+	Newest int64 `json:"newest,omitempty"`
+	// Compared is the content of the folder whose tombstones a Takeover has last repeated: see contentOf.
+	Compared string `json:"compared,omitempty"`
 }
 
 // loadState reads a state, or begins one; without a path nothing is kept.
@@ -52,6 +59,20 @@ func (s *state) isDone(part string) bool { return slices.Contains(s.Done, part) 
 func (s *state) finish(part string) error {
 	s.Done = append(s.Done, part)
 	return s.save()
+}
+
+// reopen takes note that a part has to be read again.
+func (s *state) reopen(part string) {
+	s.Done = slices.DeleteFunc(s.Done, func(id string) bool { return id == part })
+}
+
+// contentOf returns a text that changes whenever a part does.
+func contentOf(parts []Part) string {
+	var sum uint64
+	for _, p := range parts {
+		sum += xxh3.HashString(p.id())
+	}
+	return strconv.FormatUint(sum, 16)
 }
 
 func (s *state) save() error {

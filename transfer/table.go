@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -28,8 +29,38 @@ type (
 // Errors of tables.
 var (
 	ErrTableEncoding = csv.ErrEncoding
+	ErrTableUnits    = csv.ErrUnits
 	ErrTableUnknown  = csv.ErrUnknown
 )
+
+// AnnotatedTable is the format of InfluxDB's annotated CSV.
+const AnnotatedTable = csv.AnnotatedFormat
+
+// Spool returns the path of a file that can be read several times. For - and for a pipe,
+// that is a temporary copy, which remove removes.
+func Spool(path string, stdin io.Reader) (_ string, remove func(), err error) {
+	remove = func() {}
+	if path != "-" {
+		if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() {
+			return path, remove, err
+		}
+		pipe, err := os.Open(path)
+		if err != nil {
+			return "", remove, err
+		}
+		defer func() { _ = pipe.Close() }() // It was only read.
+		stdin = pipe
+	}
+	file, err := os.CreateTemp("", "varve-import-")
+	if err == nil {
+		remove = func() { _ = os.Remove(file.Name()) } // The system clears its temporary folder too.
+		_, err = io.Copy(file, stdin)
+		if err = errors.Join(err, file.Close()); err == nil {
+			return file.Name(), remove, nil
+		}
+	}
+	return "", remove, fmt.Errorf("copy %s to TMPDIR, to check its rows before the import: %w", path, err)
+}
 
 // ParseTableFormat reads what the columns of a table are.
 func ParseTableFormat(text string) ([]TableColumn, error) { return csv.ParseFormat(text) }
