@@ -87,7 +87,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.precision, "precision", "ns", "unit of times in the line protocol")
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
-	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; one is read for each time")
+	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; the replicas become one series")
 	i.bindSending(set)
 	return cmd
 }
@@ -154,6 +154,9 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	if skipper, ok := from.(transfer.Skipper); ok {
 		report.Omitted = skipper.Skipped()
 	}
+	if warner, ok := from.(transfer.Warner); ok {
+		report.Warnings = append(report.Warnings, warner.Warnings()...)
+	}
 	write := func(w io.Writer) error { return writeAsText(w, report.WriteText) }
 	if i.json {
 		write = func(w io.Writer) error { return writeJSON(w, report) }
@@ -162,7 +165,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 		return err
 	}
 	if n := report.LostTotal(); n > 0 {
-		return fmt.Errorf("%w: %d were lost", errLost, n)
+		return fmt.Errorf("%w: the report counts %d as lost", errLost, n)
 	}
 	return nil
 }

@@ -2,11 +2,15 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"text/tabwriter"
@@ -28,7 +32,11 @@ What the columns are is found out from the whole file, and shown before anything
 imported. --format says it instead: a list of column:kind:name. Kinds are metric, label
 and time; the label __name__ names the metric of its row. Times are unix_s, unix_ms,
 unix_us, unix_ns, rfc3339, or custom: with 2 January 2006, 15:04:05 as the file would
-write it, such as custom:02.01.2006 15:04.
+write it, such as custom:02.01.2006 15:04. The kind series is a metric with labels, as
+in 2:series:up{job="node"}. --format=influx reads InfluxDB's annotated CSV.
+
+Numbers may have a unit, a percent sign or a currency. Rows that give one series several
+values for one time stop the import: --label names the column that tells them apart.
 
 `
 
@@ -39,8 +47,16 @@ type tableImporter struct {
 
 	format, delimiter, decimal, dates string
 	zone, encoding                    string
-	skip                              int
+	table                             tableFlags
 	yes, dryRun, exact                bool
+}
+
+// tableFlags say what the rows and columns of a table are.
+type tableFlags struct {
+	skip         int
+	metric       string
+	asLabels     []string
+	keepGreatest bool
 }
 
 // importCSVCommand copies tables into a server.
@@ -73,10 +89,13 @@ func (t *tableImporter) command() *cobra.Command {
 	set.StringVar(&t.dates, "dates", "", "order of dates such as 01/02/2024: dmy or mdy")
 	set.StringVar(&t.zone, "zone", "UTC", "zone of times that name none, such as Europe/Berlin, or local")
 	set.StringVar(&t.encoding, "encoding", "utf-8", "encoding of the files, such as windows-1252")
-	set.IntVar(&t.skip, "skip", 0, "with --format: rows above the data")
+	set.IntVar(&t.table.skip, "skip", 0, "with --format: rows above the data")
 	set.BoolVar(&t.yes, "yes", false, "import without a question")
 	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
 	set.BoolVar(&t.exact, "exact", false, "keep the ' that an export puts before a label such as =1+1")
+	set.StringArrayVar(&t.table.asLabels, "label", nil, "header or number of a column that is a label, though it has numbers")
+	set.StringVar(&t.table.metric, "metric", "", "name of series whose headers have only labels (default: the file's name)")
+	set.BoolVar(&t.table.keepGreatest, "keep-greatest", false, "import the greatest of several values for one series and time")
 	t.bindSending(set)
 	return cmd
 }
@@ -92,7 +111,11 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	tables, err := t.tables(args, page, hints)
+	tables, remove, err := t.tables(args, page, hints)
+	defer remove()
+	if err == nil {
+		err = t.check(ctx, tables)
+	}
 	if err != nil || t.dryRun {
 		return err
 	}
@@ -105,18 +128,15 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 		}
 	}
 	var all []error
-	for n, path := range args {
-		var unmarked atomic.Int64
-		if !t.exact {
-			tables[n].Unmarked = &unmarked
-		}
-		from, err := transfer.OpenLines(path, t.stdin, transfer.CSV, transfer.LineOptions{Now: t.now, Table: tables[n], Page: page})
+	for _, one := range tables {
+		from, err := one.open()
 		if err != nil {
 			return err
 		}
 		err = t.send(ctx, from, false)
-		if count := unmarked.Load(); count > 0 {
-			fmt.Fprintf(t.stdout, "%s: %d labels are stored without the ' that marks text for spreadsheets; --exact keeps it\n", path, count)
+		if count := one.unmarked.Load(); count > 0 {
+			fmt.Fprintf(t.stdout, "%s: %d labels are stored without the ' that marks text for spreadsheets; --exact keeps it\n",
+				one.options.Name, count)
 		}
 		if err != nil && !errors.Is(err, errLost) {
 			return err
@@ -126,34 +146,147 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 	return errors.Join(all...)
 }
 
-// tables returns how each file is to be read; what was found out is shown.
-func (t *tableImporter) tables(paths []string, page transfer.CodePage, hints transfer.TableHints) ([]transfer.TableOptions, error) {
-	var all []transfer.TableOptions
-	for _, path := range paths {
-		if t.format != "" {
-			columns, err := transfer.ParseTableFormat(t.format)
-			if err != nil {
-				return nil, fmt.Errorf("%w: --format: %w", errUsage, err)
-			}
-			all = append(all, transfer.TableOptions{Columns: columns, Delimiter: hints.Delimiter, Decimal: hints.Decimal, Skip: t.skip, Zone: hints.Zone})
-			continue
+// importedTable is a file and how it is read.
+type importedTable struct {
+	path     string // of a pipe's copy, if the pipe is read before the import
+	stdin    io.Reader
+	options  transfer.LineOptions
+	whole    []string // the headers, or else the numbers, of the metrics that have only whole numbers
+	unmarked atomic.Int64
+}
+
+func (i *importedTable) open() (transfer.Source, error) {
+	return transfer.OpenLines(i.path, i.stdin, transfer.CSV, i.options)
+}
+
+// tables returns how each file is to be read; what was found out is shown. Remove removes the copies of pipes.
+func (t *tableImporter) tables(names []string, page transfer.CodePage, hints transfer.TableHints) (
+	all []*importedTable, remove func(), err error,
+) {
+	var copies []func()
+	remove = func() {
+		for _, one := range copies {
+			one()
 		}
-		if path == "-" {
-			return nil, fmt.Errorf("%w: stdin needs --format: it cannot be read twice", errUsage)
+	}
+	said, err := t.said(hints)
+	if err != nil {
+		return nil, remove, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	for _, name := range names {
+		if name == "-" && t.format == "" {
+			return nil, remove, fmt.Errorf("%w: stdin needs --format", errUsage)
 		}
-		guess, err := transfer.SurveyTable(path, page, hints)
-		if fix := remedy(err); fix != "" {
-			return nil, fmt.Errorf("%w: %s: %w: %s", errUsage, path, err, fix)
+		table := &importedTable{path: name, stdin: t.stdin, options: transfer.LineOptions{Now: t.now, Table: said, Page: page, Name: name}}
+		if t.format == "" || !t.table.keepGreatest {
+			var removeCopy func()
+			table.path, removeCopy, err = transfer.Spool(name, t.stdin)
+			copies = append(copies, removeCopy)
+		}
+		if err == nil && t.format == "" {
+			err = t.survey(table, hints)
 		}
 		if err != nil {
-			return nil, err
+			return nil, remove, err
 		}
-		if err := t.show(path, guess); err != nil {
-			return nil, err
+		if !t.exact {
+			table.options.Table.Unmarked = &table.unmarked
 		}
-		all = append(all, guess.Options)
+		all = append(all, table)
 	}
-	return all, nil
+	return all, remove, nil
+}
+
+// said returns what --format and the flags beside it say.
+func (t *tableImporter) said(hints transfer.TableHints) (o transfer.TableOptions, err error) {
+	o = transfer.TableOptions{Delimiter: hints.Delimiter, Decimal: hints.Decimal, Skip: t.table.skip, Zone: hints.Zone}
+	o.AsLabels = t.table.asLabels
+	o.Annotated = t.format == transfer.AnnotatedTable
+	if o.Annotated || t.format == "" {
+		return o, nil
+	}
+	if len(t.table.asLabels) > 0 || t.table.metric != "" {
+		return o, errors.New("--format names the labels and the metrics, so it excludes --label and --metric")
+	}
+	o.Units = true
+	if o.Columns, err = transfer.ParseTableFormat(t.format); err != nil {
+		return o, fmt.Errorf("--format: %w", err)
+	}
+	return o, nil
+}
+
+// survey finds out how a file is to be read, and shows it.
+func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) error {
+	name := table.options.Name
+	// Grafana calls a file "Panel title-data-2024-01-31 10_45_00.csv".
+	title, _, _ := strings.Cut(strings.TrimSuffix(filepath.Base(name), filepath.Ext(name)), "-data-")
+	hints.Metric = cmp.Or(t.table.metric, title)
+	hints.AsLabels = t.table.asLabels
+	guess, err := transfer.SurveyTable(table.path, table.options.Page, hints)
+	if fix := remedy(err); fix != "" {
+		return fmt.Errorf("%w: %s: %w: %s", errUsage, name, err, fix)
+	}
+	if err != nil {
+		return err
+	}
+	var found []string
+	for i, c := range guess.Columns {
+		column := strconv.Itoa(i + 1)
+		if !guess.Annotated && c.Kind.String() == "label" {
+			found = append(found, column)
+		}
+		if i < len(guess.Headers) {
+			column = cmp.Or(guess.Headers[i], column)
+		}
+		if c.Kind.String() == "label" {
+			found = append(found, column)
+		} else if c.Whole || guess.Annotated && column == "result" {
+			table.whole = append(table.whole, column)
+		}
+	}
+	for _, label := range t.table.asLabels {
+		if !slices.Contains(found, label) {
+			return fmt.Errorf("%w: --label: %s has no column %q that can be a label; its headers are %q", errUsage, name, label, guess.Headers)
+		}
+	}
+	table.options.Table = guess.Options
+	return t.show(name, guess)
+}
+
+// check reads all files, and stops the import before any sample is sent if rows meet in one series and time.
+func (t *tableImporter) check(ctx context.Context, tables []*importedTable) error {
+	if t.table.keepGreatest {
+		return nil
+	}
+	var sources []transfer.Source
+	var flags []string
+	for _, table := range tables {
+		from, err := table.open()
+		if err != nil {
+			return err
+		}
+		if from, err = transfer.DropLabels(from, t.labels.drop); err != nil {
+			return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
+		}
+		sources = append(sources, from)
+		for _, column := range table.whole {
+			if flag := "--label=" + word(column); !slices.Contains(flags, flag) {
+				flags = append(flags, flag)
+			}
+		}
+	}
+	err := transfer.CheckConflicts(ctx, sources)
+	if !errors.Is(err, transfer.ErrConflict) {
+		return err
+	}
+	how := "--label=HEADER"
+	if t.format != "" && t.format != transfer.AnnotatedTable {
+		how = "--format"
+	} else if len(flags) > 0 {
+		how = strings.Join(flags[:min(len(flags), 5)], " or ")
+	}
+	return fmt.Errorf("%w: nothing was imported: %w. If a column tells the rows apart, make it a label with %s. "+
+		"Otherwise correct the rows, or add --keep-greatest", errUsage, err, how)
 }
 
 // remedy says which flag settles what a file leaves open; nothing where none does.
@@ -166,6 +299,8 @@ func remedy(err error) string {
 		return "say --decimal=. or --decimal=,"
 	case errors.Is(err, transfer.ErrTableEncoding):
 		return "say --encoding=windows-1252 for files of Western European Windows, or another code page"
+	case errors.Is(err, transfer.ErrTableUnits):
+		return "export the values without units (in Grafana, turn off Formatted data), or say --label for a column of names"
 	case errors.Is(err, transfer.ErrTableUnknown):
 		return "say --format, see varve import csv --help"
 	}
@@ -214,7 +349,7 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 		if i < len(g.Headers) {
 			header = oneLine(g.Headers[i])
 		}
-		name := c.Name
+		name := c.Series()
 		if c.Kind.String() == "time" {
 			name = ""
 		}
@@ -228,6 +363,15 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 		delimiter = "tab"
 	}
 	command := fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s --decimal=%c --skip=%d", word(path), word(transfer.TableFormat(g.Columns)), word(delimiter), g.Decimal, g.Skip)
+	if g.Annotated {
+		command = fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s", word(path), transfer.AnnotatedTable, word(delimiter))
+		for _, label := range t.table.asLabels {
+			command += " --label=" + word(label)
+		}
+	}
+	if t.table.keepGreatest {
+		command += " --keep-greatest"
+	}
 	if t.zone != "UTC" {
 		command += " --zone=" + word(t.zone)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -61,7 +62,7 @@ func TestImportCSV(t *testing.T) {
 		"said by flags": func() (string, error) { return importTable(t, nil, append(said, url)...) },
 	} {
 		out, err := call()
-		if !errors.Is(err, errLost) || !strings.Contains(out, "samples     20\n") || !strings.Contains(out, `line 5: malformed row: column 4: "?" is no number`) {
+		if !errors.Is(err, errLost) || !strings.Contains(out, "samples     3\n  repeated    17,") || !strings.Contains(out, `line 5: malformed row: column 4: "?" is no number`) {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}
 	}
@@ -123,5 +124,43 @@ func TestALabelThatLooksLikeAFormulaSurvivesCSV(t *testing.T) {
 	run("import", "csv", path, format+"kept", "--exact")
 	if got := run("query", "plain or kept", "--format=csv", "--exact"); !strings.Contains(got, ",plain,=1+1,") || !strings.Contains(got, ",kept,'=1+1,") {
 		t.Errorf("stored is %s", got)
+	}
+}
+
+func TestImportCSVStopsAtRowsThatMeet(t *testing.T) {
+	address := serveVarve(t)
+	at := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
+	write := func(name, table string) string {
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, []byte(strings.ReplaceAll(table, "@", at)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	const header = "time,host,status,requests\n"
+	both := write("a.csv", header+"@,web1,200,950\n@,web1,500,7\n")
+	for _, c := range []struct {
+		args []string
+		err  error
+		want string
+	}{
+		{[]string{both}, errUsage, "--label=status or --label=requests"},
+		{[]string{both, "--dry-run"}, errUsage, "2 of the values would be lost"},
+		{[]string{both, "--format=1:time:rfc3339,4:metric:requests"}, errUsage, "has the values 7 and 950"},
+		{[]string{both, "--label=status", "--drop-label=status"}, errUsage, "has the values 7 and 950"},
+		{[]string{write("b.csv", header+"@,web1,200,950\n"), write("c.csv", header+"@,web1,200,951\n")}, errUsage, "950 and 951"},
+		{[]string{both, "--label=state"}, errUsage, `no column "state"`},
+		{[]string{both, "--label=status"}, nil, "samples     2\n"},
+		{[]string{both, "--keep-greatest"}, errLost, "lost        2 (conflicting_values)"},
+		{[]string{write("Free memory-data-2024-01-31 10_45_00.csv", `"Time","{job=""node""}"`+"\n@,1.5 KiB\n")}, nil, `Free_memory{job="node"}`},
+		{[]string{write("flux.csv", ",result,table,_time,_value,_field\n,,0,@,1,f\n,,1,@,x,g\n"), "--format=influx"}, nil, "skipped     1 values"},
+	} {
+		out, err := importTable(t, nil, append(c.args, "--yes", "--url="+address)...)
+		if !errors.Is(err, c.err) || !strings.Contains(out+fmt.Sprint(err), c.want) {
+			t.Errorf("%q: %v, want %q\n%s", c.args, err, c.want, out)
+		}
+		if errors.Is(c.err, errUsage) && strings.Contains(answerOf(t, address, "/api/v1/series?match[]=requests"), "web1") {
+			t.Fatalf("%q has stored samples", c.args)
+		}
 	}
 }

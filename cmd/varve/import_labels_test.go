@@ -112,7 +112,8 @@ func TestImportStoresBothReplicasOfAPair(t *testing.T) {
 	if got := answerOf(t, url, "/api/v1/series?match[]=m"); strings.Count(got, "replica") != 2 {
 		t.Errorf("stored %s", got)
 	}
-	if out, err := importInto(t, page, "text", "-", "--url="+url, "--drop-label=replica"); err != nil || strings.Contains(out, advice) {
+	if out, err := importInto(t, page, "text", "-", "--url="+url, "--drop-label=replica"); !errors.Is(err, errLost) ||
+		strings.Contains(out, advice) || !strings.Contains(out, "has the values 1 and 2") {
 		t.Errorf("without the label: %s, %v", out, err)
 	}
 }
