@@ -19,6 +19,9 @@ const (
 	pieceBytesMax    = 256 << 10
 )
 
+// noSuchKey is the target's reply to a piece whose key is gone.
+const noSuchKey = "ERR no such key"
+
 type key struct {
 	database int
 	name     string
@@ -119,7 +122,22 @@ func (k *keyCopy) run(ctx context.Context, from *rdb.Reader) error {
 	if k.created && (k.refusal != nil || from.Err() != nil) {
 		k.unlink()
 	}
+	if k.refusal != nil && k.refusal.Error() == noSuchKey {
+		k.explainAbsence()
+	}
 	return cmp.Or(k.target.flushIfFull(), interruption(ctx))
+}
+
+// explainAbsence handles a key that left the target between two of its pieces.
+func (k *keyCopy) explainAbsence() {
+	switch {
+	case k.isPast(k.expires):
+		k.expire()
+	case k.doubts != nil && k.doubts.fields(k.key).anyPast(k.target.now):
+		k.doubts.doubt([]key{k.key})
+	default:
+		k.loseKey(k.key, "the key was removed in the target, or its first fields expired, while its pieces arrived")
+	}
 }
 
 func (m *importer) isPast(expires int64) bool { return expires != 0 && expires <= m.target.now }
@@ -248,8 +266,7 @@ func (k *keyCopy) answered(refusal error, last bool) {
 		k.loseKey(k.key, "the target keeps its own key of that name (--replace overwrites it)")
 	case strings.HasPrefix(refusal.Error(), "MOVED"):
 		k.loseKey(k.key, "another shard of the target has the slot")
-	case refusal.Error() == "ERR no such key":
-		k.loseKey(k.key, "the key expired or was removed in the target while its pieces arrived")
+	case refusal.Error() == noSuchKey: // run finds the cause, with the target's time behind this reply
 	default:
 		k.loseKey(k.key, refusal.Error())
 	}

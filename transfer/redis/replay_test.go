@@ -2,6 +2,7 @@ package redis
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -103,4 +104,38 @@ func TestExpiredKeyReplacesTheTargetsOwn(t *testing.T) {
 	f := startFollower(t, o)
 	must(t, readFile(strings.NewReader(string(longFile(t))), func(file *rdb.Reader) error { return f.copyRecords(t.Context(), file) }))
 	c.Expect(":0", "EXISTS", "expired")
+}
+
+func TestKeyThatExpiresBetweenItsPiecesIsNotLost(t *testing.T) {
+	o, c := startTarget(t)
+	for _, expiring := range []string{"key", "fields", "nothing"} {
+		f := startFollower(t, o)
+		k := &keyCopy{importer: f.importer, key: key{0, "h"}}
+		past := f.target.now + 1 // the copy takes it for the future
+		if expiring == "key" {
+			k.expires = past
+		}
+		k.sent = func() {
+			time.Sleep(2 * time.Millisecond)
+			c.Do("DEL", "h")
+		}
+		elements := make([]*rdb.Element, 2*pieceElementsMax)
+		for i := range elements {
+			elements[i] = &rdb.Element{Name: []byte(strconv.Itoa(i))}
+		}
+		hash := &rdb.Value{Type: rdb.Hash, Len: len(elements), Elements: slices.Values(elements)}
+		if expiring == "fields" {
+			elements[0].Expires = past
+			hash.Earliest = past
+		}
+		var value rdb.Reader
+		if !value.OpenPayload(rdb.AppendPayload(nil, hash, nil), 1<<20) || !value.Next() {
+			t.Fatal(value.Err())
+		}
+		must(t, k.run(t.Context(), &value))
+		got := map[string]int64{"key": f.report.Expired, "fields": int64(len(f.doubts.keys)), "nothing": f.report.LostTotal()}
+		if got[expiring] != 1 || got["key"]+got["fields"]+got["nothing"] != 1 {
+			t.Errorf("%s expired: %v", expiring, got)
+		}
+	}
 }
