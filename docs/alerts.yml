@@ -199,6 +199,20 @@ groups:
         annotations:
           summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
           action: Give the node more memory, or lower ha.failover.
+      - alert: VarveHAReplicaLags
+        expr: varve_ha_lag_seconds > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica of an HA pair sends old samples, so it could not take over
+          action: /api/v1/status/ha names the replica. Look at its remote write queue and its clock.
+      - alert: VarveHASendersDiffer
+        expr: varve_ha_foreign_senders > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Senders share an HA pair but send different series, which are stored late
+          action: /api/v1/status/ha names the senders. Tell them apart by a label in ha.pair-labels, or look at the elected replica's targets.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
       - alert: VarveTakeoverWaits
