@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: A node cannot read the repository of backups, so it makes none and does not know the last one
           action: The Storage page and the log of that node say why. Check `backup.to` and the keys for S3.
+      - alert: VarveBackupsBroken
+        expr: varve_backup_broken > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A stored backup cannot be restored, because its files are missing or archived
+          action: '`varve backup --list` marks it. Check the lifecycle rules of the bucket; see BACKUP.'
       - alert: VarveBackupsFail
         expr: increase(varve_backup_failures_total[1h]) > 0
         labels: {severity: info}

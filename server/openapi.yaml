@@ -659,6 +659,16 @@ paths:
         '200': {description: 'The backup is complete. Its name and size, with warnings if data is missing from it.'}
         '400': {description: The server has no backup.to.}
         '503': {description: 'A backup is running; or the node stops, cannot catch up, or has damaged data.'}
+  /api/v1/admin/backup/list:
+    get:
+      tags: [admin]
+      summary: Lists the backups in backup.to, and marks those that cannot be restored
+      x-example: 'curl http://127.0.0.1:7480/api/v1/admin/backup/list'
+      x-answer: 400
+      responses:
+        '200': {description: 'The backups, the oldest first. The field broken says why one cannot be restored.'}
+        '400': {description: The server has no backup.to.}
+        '503': {description: The repository cannot be read.}
   /api/v1/admin/backup/snapshots:
     post:
       tags: [admin]
