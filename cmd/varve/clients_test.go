@@ -166,6 +166,11 @@ func TestClientsOfAServer(t *testing.T) {
 		u.typing("v").want(exitOK, "kv put config k")
 		u.want(exitOK, "kv scan confgi", `no such keyspace "confgi" (did you mean config?)`)
 		u.atTerminal().want(exitOK, "kv spaces", "KEYSPACE ENGINE KEYS SIZE POLICY config disk 1 2 B", "watch_bytes=64MiB")
+		u.typing("v\u202e").want(exitOK, "kv put marks k\u009b")
+		for _, line := range []string{"kv scan marks --values", "kv export marks"} {
+			u.atTerminal().want(exitOK, line, `"key":"k\u009b","value":"v\u202e"`)
+			u.want(exitOK, line, "\"key\":\"k\u009b\",\"value\":\"v\u202e\"")
+		}
 	})
 }
 
