@@ -81,10 +81,14 @@ type relayFunc func(context.Context, *member.Relayed) (*http.Response, error)
 
 func (r *relay) to(ctx *fasthttp.RequestCtx, shard placement.Number, by relayFunc) {
 	life := r.requests
-	if ctx.QueryArgs().Has("wait") && ctx.IsGet() {
+	polls := ctx.QueryArgs().Has("wait") && ctx.IsGet()
+	if polls {
 		life = r.polls
 	}
 	life, cancel := context.WithCancel(life)
+	if polls {
+		defer r.streams.Guard(ctx, cancel)()
+	}
 	response, err := r.send(life, cancel, &member.Relayed{Shard: shard, From: ctx, Caller: forwardedCaller(ctx)}, by)
 	if err != nil {
 		cancel()

@@ -111,7 +111,7 @@ func TestAWithdrawnRightEndsWaitingRequestsAtEachKindOfNode(t *testing.T) {
 			write(http.MethodPut, fmt.Sprint("/kv/topics/t/groups/g", i), "")
 		}
 		f.talk(1, "6379", []byte("AUTH "+writerToken+"\r\nDEL list\r\n"))
-		wantEnded = f.waitEverywhere(1, 2)
+		wantEnded = f.waitEverywhere(1, 2, 3)
 		grant("write")
 		wantEnded()
 	})
