@@ -41,7 +41,7 @@ func (e *Engine) columnar(ctx context.Context, from Columnar, r Request, query p
 	}
 	kept := e.results.of(v) // before there is a view
 	preparing := v.timers.GetTimer(stats.QueryPreparationTime).Start()
-	err := v.open()
+	err := v.open(ctx)
 	preparing.Stop()
 	if err != nil {
 		return nil, err

@@ -250,7 +250,8 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 	}
 	var lacks annotations.Annotations
 	if ok { // before the evaluation, which replaces the subqueries in the statement
-		if err := e.annotateReference(columns, r, query, budget, &lacks); err != nil {
+		var err error
+		if lacks, err = e.annotateReference(ctx, columns, r, query, budget); err != nil {
 			return nil, err
 		}
 	}

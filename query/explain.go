@@ -67,7 +67,7 @@ func (e *Engine) explain(ctx context.Context, from storage.Queryable, r Request,
 	columns, ok := from.(Columnar)
 	v := &evaluation{engine: e, from: columns, request: r, statement: statement, budget: budget, grid: gridOf(statement)}
 	if ok {
-		if err := v.open(); err != nil {
+		if err := v.open(ctx); err != nil {
 			return err
 		}
 		defer v.view.Close()

@@ -15,7 +15,7 @@ import (
 // selectiveWindows is storage with windows that tells the coverage of some series.
 type selectiveWindows interface {
 	exec.Windowed
-	CoverageOf(ms []*labels.Matcher) []plan.Coverage
+	CoverageOf(ctx context.Context, ms []*labels.Matcher) []plan.Coverage
 }
 
 // SamplesGone adds to gone the asked times of which series that satisfy ms have only
@@ -35,7 +35,11 @@ func SamplesGone(ctx context.Context, from storage.Queryable, asked plan.Source,
 	if !ok {
 		return nil
 	}
-	parts := slices.DeleteFunc(windows.CoverageOf(ms), func(c plan.Coverage) bool { return c.Raw || goneUntil(c) <= max(asked.Min, c.Min) })
+	parts := windows.CoverageOf(ctx, ms)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	parts = slices.DeleteFunc(parts, func(c plan.Coverage) bool { return c.Raw || goneUntil(c) <= max(asked.Min, c.Min) })
 	// Series may begin and end at any time, so the parts before their first and after their
 	// last lack nothing. Those in between are not searched: there may be years of them.
 	for _, end := range []func() int{func() int { return 0 }, func() int { return len(parts) - 1 }} {

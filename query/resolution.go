@@ -18,7 +18,7 @@ import (
 
 // open makes the view that the evaluation reads. Where storage keeps windows, steps
 // may look back by two of them more.
-func (v *evaluation) open() (err error) {
+func (v *evaluation) open(ctx context.Context) (err error) {
 	mint, maxt := promql.FindMinMaxTime(v.statement)
 	if v.view, err = v.from.Columns(mint, maxt); err != nil {
 		return err
@@ -42,10 +42,8 @@ func (v *evaluation) open() (err error) {
 	}
 	v.windows = v.view.(exec.Windowed)
 	v.coverage = v.windows.Coverage()
-	if selective, ok := v.view.(interface {
-		CoverageOf(ms []*labels.Matcher) []plan.Coverage
-	}); ok {
-		v.coverageOf = selective.CoverageOf
+	if selective, ok := v.view.(selectiveWindows); ok {
+		v.coverageOf = func(ms []*labels.Matcher) []plan.Coverage { return selective.CoverageOf(ctx, ms) }
 	}
 	return nil
 }
@@ -95,20 +93,22 @@ func annotateResolutions(notes *annotations.Annotations, tree *plan.Tree) {
 
 // annotateReference adds to an answer of Prometheus's engine what it lacks: the
 // engine reads samples alone.
-func (e *Engine) annotateReference(columns Columnar, r Request, query promql.Query, budget *Budget, notes *annotations.Annotations) error {
+func (e *Engine) annotateReference(ctx context.Context, columns Columnar, r Request, query promql.Query, budget *Budget) (
+	notes annotations.Annotations, _ error,
+) {
 	statement, ok := query.Statement().(*parser.EvalStmt)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	v := &evaluation{engine: e, from: columns, request: r, statement: statement, budget: budget, grid: gridOf(statement)}
-	if err := v.open(); err != nil {
-		return err
+	if err := v.open(ctx); err != nil {
+		return nil, err
 	}
 	defer v.view.Close()
 	if len(v.coverage) > 0 {
-		annotateResolutions(notes, v.plan(v.unwatched(), "it reads samples"))
+		annotateResolutions(&notes, v.plan(v.unwatched(), "it reads samples"))
 	}
-	return nil
+	return notes, nil
 }
 
 // resolutions names what the selectors of a plan read, in their order: the windows,

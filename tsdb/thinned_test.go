@@ -202,6 +202,9 @@ func (a *aging) has(selector, want string) {
 	a.must(err)
 	defer q.Close()
 	ms := a.selector(selector)
+	ended, end := context.WithCancel(a.t.Context())
+	end()
+	q.CoverageUntil(ended, ms) // What it leaves undecided must not be kept.
 	var got []string
 	for _, c := range q.Coverage(ms...) {
 		if c.Raw {
@@ -258,6 +261,21 @@ func TestNoResolutionIsWhole(t *testing.T) {
 		a.has("billing", "raw=1440")
 		a.has(`{__name__=~".+"}`, "partial[1h0m0s]")
 		a.expire()
+	}
+}
+
+func TestCoverageComparesNoSeriesForARequestThatHasEnded(t *testing.T) {
+	a := newAging(t, time.Hour)
+	a.fill("g", "billing")
+	a.keep("raw billing 0h", "raw all 72h")
+	a.expire()
+	q, err := a.db.Querier(series.DefaultTenant, a.day, a.day+dayMillis-1)
+	a.must(err)
+	defer q.Close()
+	ended, end := context.WithCancel(t.Context())
+	end()
+	if ms := a.selector("billing"); q.CoverageUntil(ended, ms)[0].Raw || !q.Coverage(ms...)[0].Raw {
+		t.Errorf("%+v, and then %+v", q.CoverageUntil(ended, ms), q.Coverage(ms...))
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 type windowed interface {
 	exec.Querier
 	exec.Windowed
-	CoverageOf(ms []*labels.Matcher) []plan.Coverage
+	CoverageOf(ctx context.Context, ms []*labels.Matcher) []plan.Coverage
 }
 
 type view struct {
@@ -79,14 +79,14 @@ func gather[S any](
 }
 
 // Coverage implements exec.Windowed.
-func (all views) Coverage() []plan.Coverage { return all.CoverageOf(nil) }
+func (all views) Coverage() []plan.Coverage { return all.CoverageOf(context.Background(), nil) }
 
 // CoverageOf is Coverage for the series that satisfy ms.
-func (all views) CoverageOf(ms []*labels.Matcher) []plan.Coverage {
+func (all views) CoverageOf(ctx context.Context, ms []*labels.Matcher) []plan.Coverage {
 	var lists [][]plan.Coverage
 	for _, v := range all {
 		if chooses(ms, v.tenant) {
-			lists = append(lists, v.CoverageOf(storedMatchers(ms)))
+			lists = append(lists, v.CoverageOf(ctx, storedMatchers(ms)))
 		}
 	}
 	return merge.Coverage(lists)

@@ -93,7 +93,7 @@ func (q *Querier) extent(ms []*labels.Matcher) (extent, error) {
 		}
 		own, err := q.ownShares(h)
 		for _, s := range own {
-			list = append(list, extent{s.CoverageOf(ms), s.Earliest()})
+			list = append(list, extent{s.CoverageOf(ctx, ms), s.Earliest()})
 		}
 		return list, err
 	})
@@ -117,8 +117,8 @@ func (q *Querier) Coverage() []plan.Coverage {
 	return e.Coverage
 }
 
-// CoverageOf is Coverage for the series that satisfy ms.
-func (q *Querier) CoverageOf(ms []*labels.Matcher) []plan.Coverage {
+// CoverageOf is Coverage for the series that satisfy ms. It ends with the views.
+func (q *Querier) CoverageOf(_ context.Context, ms []*labels.Matcher) []plan.Coverage {
 	if all := q.Coverage(); len(ms) == 0 || !slices.ContainsFunc(all, func(c plan.Coverage) bool { return !c.Raw }) {
 		return slices.Clone(all)
 	}
@@ -179,7 +179,7 @@ func (q *Querier) SelectWindows(ctx context.Context, read exec.WindowRead, ms []
 		return nil, err
 	}
 	s := merge.Windows(parts, read, merge.Fallback{
-		Coverage: func() ([]plan.Coverage, error) { return q.CoverageOf(ms), context.Cause(q.views.ctx) },
+		Coverage: func() ([]plan.Coverage, error) { return q.CoverageOf(ctx, ms), context.Cause(q.views.ctx) },
 		Samples:  func(mint, maxt int64) (exec.Selection, error) { return q.Select(charge.part(ctx), mint, maxt, ms) },
 		Warn:     q.views.warn,
 	})

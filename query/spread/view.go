@@ -34,7 +34,7 @@ type Storage interface {
 type windowed interface {
 	exec.Querier
 	exec.Windowed
-	CoverageOf(ms []*labels.Matcher) []plan.Coverage
+	CoverageOf(ctx context.Context, ms []*labels.Matcher) []plan.Coverage
 	Earliest() int64
 }
 

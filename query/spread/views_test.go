@@ -84,7 +84,7 @@ type evenQuerier struct {
 	maxt int64
 }
 
-func (evenQuerier) CoverageOf([]*labels.Matcher) []plan.Coverage { return nil }
+func (evenQuerier) CoverageOf(context.Context, []*labels.Matcher) []plan.Coverage { return nil }
 func (evenQuerier) Earliest() int64                              { return math.MinInt64 }
 func (evenQuerier) Close() error                                 { return nil }
 func (q evenQuerier) Warnings() annotations.Annotations          { return q.r.warnings }

@@ -12,11 +12,11 @@ import (
 )
 
 // Coverage implements exec.Windowed.
-func (q querier) Coverage() []plan.Coverage { return q.CoverageOf(nil) }
+func (q querier) Coverage() []plan.Coverage { return q.CoverageOf(context.Background(), nil) }
 
 // CoverageOf is Coverage for the series that satisfy ms.
-func (q querier) CoverageOf(ms []*labels.Matcher) []plan.Coverage {
-	parts := q.Querier.Coverage(ms...)
+func (q querier) CoverageOf(ctx context.Context, ms []*labels.Matcher) []plan.Coverage {
+	parts := q.CoverageUntil(ctx, ms)
 	out := make([]plan.Coverage, len(parts))
 	for i, part := range parts {
 		out[i] = plan.Coverage{Min: part.Min, Max: part.Max, Raw: part.Raw, RawFrom: part.RawFrom, Incomplete: len(part.Partial) > 0}

@@ -2,6 +2,7 @@ package read
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -33,12 +34,17 @@ type Coverage struct {
 // asked for, in order of time: none if there are no windows and no samples have expired. It
 // speaks of the series that satisfy ms. Where it cannot tell cheaply it says that something is
 // not whole: without matchers, and of the samples of a day that has none.
-func (q *Querier) Coverage(ms ...*labels.Matcher) (parts []Coverage) {
+func (q *Querier) Coverage(ms ...*labels.Matcher) []Coverage {
+	return q.CoverageUntil(context.Background(), ms)
+}
+
+// CoverageUntil is Coverage that stops comparing series when ctx ends. What it has not compared counts as not whole.
+func (q *Querier) CoverageUntil(ctx context.Context, ms []*labels.Matcher) (parts []Coverage) {
 	if len(q.view.Derived) == 0 && q.expiry.Last <= q.asked {
 		return nil
 	}
 	s := survey{
-		q: q, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{},
+		q: q, ctx: ctx, ms: ms, expiries: map[time.Duration]*lifetime.Expiry{},
 		gaps: map[[2]*lifetime.Expiry]lifetime.Gaps{}, longer: map[string]*lifetime.Expiry{}, questions: map[[2]*lifetime.Expiry]string{},
 	}
 	for _, d := range q.days() {
@@ -64,6 +70,7 @@ func (q *Querier) day(start int64) *view.Day {
 // survey is one call of Coverage. The width of samples is 0.
 type survey struct {
 	q         *Querier
+	ctx       context.Context
 	ms        []*labels.Matcher
 	expiries  map[time.Duration]*lifetime.Expiry
 	gaps      map[[2]*lifetime.Expiry]lifetime.Gaps
@@ -191,9 +198,9 @@ func (s *survey) exceeds(d *view.Day, o offer, other *view.Generation) bool {
 	var exceeds bool
 	var err error
 	if c := newComparison(s.q.storage, d, o.base); other == nil {
-		exceeds, err = c.exceedsSamples(s.ms, o.expiry)
+		exceeds, err = c.exceedsSamples(s.ctx, s.ms, o.expiry)
 	} else {
-		exceeds, err = c.exceedsWindows(other, s.ms, o.expiry)
+		exceeds, err = c.exceedsWindows(s.ctx, other, s.ms, o.expiry)
 	}
 	return exceeds || err != nil
 }

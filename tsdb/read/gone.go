@@ -113,8 +113,8 @@ func (c *comparison) whole() WindowRange {
 
 // firstGone finds the first series that satisfies ms and wanted, and of which samples are gone.
 // It returns the ends of the windows that know of those; none if there is no such series.
-func (c *comparison) firstGone(ms []*labels.Matcher, wanted func(labels.Labels) bool) (ends []int64, err error) {
-	err = c.eachGone(context.Background(), ms, wanted, func(_ *window.Windows, gone []int64) bool {
+func (c *comparison) firstGone(ctx context.Context, ms []*labels.Matcher, wanted func(labels.Labels) bool) (ends []int64, err error) {
+	err = c.eachGone(ctx, ms, wanted, func(_ *window.Windows, gone []int64) bool {
 		ends = gone
 		return false
 	})
@@ -150,24 +150,27 @@ func (c *comparison) eachGone(ctx context.Context, ms []*labels.Matcher, wanted 
 
 // exceedsSamples reports whether samples are gone of a series that satisfies ms, and whose
 // windows have not expired by e.
-func (c *comparison) exceedsSamples(ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
+func (c *comparison) exceedsSamples(ctx context.Context, ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
 	hidden := c.hiddenText(e)
 	return cached(c, "samples "+hidden+index.MatchersText(ms), func() (bool, int, error) {
+		if err := ctx.Err(); err != nil {
+			return false, 0, err
+		}
 		v, err := c.countSeries(ms)
 		if err != nil || v == noneGone || v == someGone && hidden == "" {
 			return v == someGone, 0, err
 		}
-		ends, err := c.firstGone(ms, func(ls labels.Labels) bool { return oldestBy(e, ls) < c.base.End() })
+		ends, err := c.firstGone(ctx, ms, func(ls labels.Labels) bool { return oldestBy(e, ls) < c.base.End() })
 		return len(ends) > 0, 0, err
 	})
 }
 
 // exceedsWindows reports whether the base knows of more samples than other does, of a series
 // that satisfies ms and whose windows have not expired by e.
-func (c *comparison) exceedsWindows(other *view.Generation, ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
+func (c *comparison) exceedsWindows(ctx context.Context, other *view.Generation, ms []*labels.Matcher, e *lifetime.Expiry) (bool, error) {
 	question := fmt.Sprint("windows ", other.ID.Generation, " ", c.hiddenText(e), index.MatchersText(ms))
 	return cached(c, question, func() (bool, int, error) {
-		ctx, q := context.Background(), c.querier()
+		q := c.querier()
 		defer func() { c.damaged = c.damaged || len(q.Warnings()) > 0 }()
 		pair := &lateWindows{WindowSet: &WindowSet{}}
 		for _, g := range []*view.Generation{other, c.base} {

@@ -1,7 +1,6 @@
 package read
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -109,7 +108,7 @@ func (s *survey) pairsIn(g *view.Generation, own, other *lifetime.Expiry) (pairs
 		return pairs, nil
 	}
 	r := block.NewReader(s.q.storage.Rows, g.Generation).With(facts)
-	selected, err := satisfying(r, index.Prepare(s.ms), nil)
+	selected, err := satisfying(r, index.PrepareUntil(s.ctx.Err, s.ms), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +150,7 @@ func (s *survey) question(own, other *lifetime.Expiry) string {
 // pairsInMemory is pairsIn for the day's samples that wait to be flushed.
 func (s *survey) pairsInMemory(d *view.Day, own, other *lifetime.Expiry) (pairs []cutoffPair, err error) {
 	q := s.q.within(&view.View{Epochs: s.q.view.Epochs}, span{d.Start, d.End - 1}, lifetime.Never())
-	selected, err := q.selectSeries(context.Background(), q.mint, q.maxt, s.ms)
+	selected, err := q.selectSeries(s.ctx, q.mint, q.maxt, s.ms)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"context"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -98,7 +99,7 @@ func (c *comparison) closed(ls labels.Labels) (ClosedWindows, error) {
 		ls.Range(func(l labels.Label) {
 			ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 		})
-		ends, err := c.firstGone(ms, func(other labels.Labels) bool { return labels.Equal(ls, other) })
+		ends, err := c.firstGone(context.Background(), ms, func(other labels.Labels) bool { return labels.Equal(ls, other) })
 		width := c.base.ID.WindowWidth().Milliseconds()
 		for _, end := range ends {
 			if n := len(closed); n > 0 && closed[n-1].max == end-width {
