@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/varve-db/varve/internal/strict"
@@ -19,11 +20,17 @@ func (a *API) queryExplain(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, a.deps.Engine.Timeout(request.Timeout))
+	defer cancel()
 	x, err := a.deps.Engine.Explain(ctx, c.from.Queryable, request)
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}
-	data := text(func(dst []byte) []byte { return appendExplanation(dst, x) })
+	texts, err := planTexts(x.Plan.Root, ctx.Err)
+	if err != nil {
+		return answer{}, err
+	}
+	data := text(func(dst []byte) []byte { return appendExplanation(dst, x, texts) })
 	return answer{data: data, warnings: x.Warnings, query: request.Query}, nil
 }
 
@@ -52,9 +59,32 @@ func (a *API) explainRequest(c *call) (request query.Request, err error) {
 	return request, queryOptions(c, &request)
 }
 
-func appendExplanation(dst []byte, x *query.Explanation) []byte {
+// planTextBytesMax bounds the expressions of an explanation, which grow by the query's depth times its length.
+const planTextBytesMax = 16 << 20
+
+// planTexts prints the expression of each node.
+func planTexts(root *plan.Node, ended func() error) (texts map[*plan.Node]string, err error) {
+	texts = map[*plan.Node]string{}
+	bytes := 0
+	root.Walk(func(n *plan.Node) bool {
+		if err == nil {
+			err = ended()
+		}
+		if err != nil {
+			return false
+		}
+		texts[n] = n.Expr.String()
+		if bytes += len(texts[n]); bytes > planTextBytesMax {
+			err = badData(fmt.Errorf("the query is too long and too deep to be explained: its plan exceeds %d MiB", planTextBytesMax>>20))
+		}
+		return true
+	})
+	return texts, err
+}
+
+func appendExplanation(dst []byte, x *query.Explanation, texts map[*plan.Node]string) []byte {
 	o := openObject(dst)
-	o.text("expr", x.Plan.Root.Expr.String())
+	o.text("expr", texts[x.Plan.Root])
 	o.text("executor", executorOf(x.Plan.Root))
 	o.name("rules")
 	o.dst = append(o.dst, '[')
@@ -77,7 +107,7 @@ func appendExplanation(dst []byte, x *query.Explanation) []byte {
 		o.dst = appendShards(o.dst, x.Shards)
 	}
 	o.name("plan")
-	o.dst = appendPlan(o.dst, x, x.Plan.Root)
+	o.dst = appendPlan(o.dst, x, texts, x.Plan.Root)
 	return o.close()
 }
 
@@ -113,10 +143,10 @@ func executorOf(root *plan.Node) string {
 	return executor
 }
 
-func appendPlan(dst []byte, x *query.Explanation, n *plan.Node) []byte {
+func appendPlan(dst []byte, x *query.Explanation, texts map[*plan.Node]string, n *plan.Node) []byte {
 	o := openObject(dst)
 	o.text("operator", string(n.Kind))
-	o.text("expr", n.Expr.String())
+	o.text("expr", texts[n])
 	o.text("executor", string(n.Executor))
 	if n.Why != "" {
 		o.text("reason", n.Why)
@@ -144,7 +174,7 @@ func appendPlan(dst []byte, x *query.Explanation, n *plan.Node) []byte {
 		o.dst = appendSelector(o.dst, x, n)
 	}
 	o.cost(x.Costs, n)
-	o.children(n, func(dst []byte, child *plan.Node) []byte { return appendPlan(dst, x, child) })
+	o.children(n, func(dst []byte, child *plan.Node) []byte { return appendPlan(dst, x, texts, child) })
 	return o.close()
 }
 

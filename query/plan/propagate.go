@@ -19,6 +19,9 @@ import (
 //     because of a series that is no longer there; any series may be a histogram.
 //   - Fill values stand for partners that are missing.
 func propagate(t *Tree) (lines []string) {
+	if t.tooLargeToPropagate() {
+		return nil
+	}
 	t.Root.Walk(func(n *Node) bool {
 		e, ok := n.Expr.(*parser.BinaryExpr)
 		if n.Executor != Columnar {
@@ -38,6 +41,26 @@ func propagate(t *Tree) (lines []string) {
 		return true
 	})
 	return lines
+}
+
+// Propagation takes time by the square of a query's matchers, and cannot be interrupted. It changes no result.
+const (
+	propagatedMatchersMax = 256
+	propagatedBytesMax    = 64 << 10
+)
+
+func (t *Tree) tooLargeToPropagate() bool {
+	matchers, bytes := 0, 0
+	t.Root.Walk(func(n *Node) bool {
+		if n.Selector != nil {
+			for _, m := range n.Selector.Vector.LabelMatchers {
+				matchers++
+				bytes += len(m.Name) + len(m.Value)
+			}
+		}
+		return true
+	})
+	return matchers > propagatedMatchersMax || bytes > propagatedBytesMax
 }
 
 // directions says which sides of an operation may lose series without a partner.
