@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
 )
@@ -160,8 +161,14 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		refuse(ctx, r, &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()})
 		return
 	}
+	warnings := string(ctx.Response.Header.Peek(strict.WarningHeader))
 	if r.Admit == nil || r.Admit(ctx) {
 		f.access.handleWhilePermitted(ctx, r, users)
+	}
+	if warnings != "" { // The response may be that of another node, which has not seen the ignored parts.
+		for warning := range strings.SplitSeq(warnings, "; ") {
+			strict.Warn(&ctx.Response.Header, warning)
+		}
 	}
 }
 

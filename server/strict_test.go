@@ -148,6 +148,19 @@ func TestHarmlessRequestsAreServedWithAWarning(t *testing.T) {
 	n.get("/kv/v1/s/k").want(t, "deleted", 404, "")
 }
 
+func TestAFollowerKeepsItsWarnings(t *testing.T) {
+	for _, n := range startCluster(t, func(string, *config.Config, *Options) {}).nodes {
+		eventually(t, "a deletion", func() string {
+			a := n.do("DELETE", "/kv/v1/s/k", "null", "Varve-TTL", "1s")
+			warning := a.header.Get("Varve-Warning")
+			if a.code != 204 || strings.Count(warning, "reads no body") != 1 || strings.Count(warning, "Varve-TTL") != 1 {
+				return fmt.Sprint(a.code, " ", warning)
+			}
+			return ""
+		})
+	}
+}
+
 func TestOtherProductsKeepTheirRules(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnablePprof = true })
 	for _, path := range []string{"/api/v1/query?query=1&dedup=true", "/graph?g0.expr=up", "/-/ready?probe=1", "/config/v1/rules?subtype=mimir"} {

@@ -6,7 +6,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-const warningHeader = "Varve-Warning"
+// WarningHeader tells a client what a response that succeeded has left out.
+const WarningHeader = "Varve-Warning"
 
 // Harmless is a fault of a request that can neither lose nor expose data. The request is served
 // without the faulty part, and its response has a warning.
@@ -23,10 +24,10 @@ func Warn(h *fasthttp.ResponseHeader, text string) {
 		}
 		return r
 	}, text)
-	if present := string(h.Peek(warningHeader)); present == "" {
-		h.Set(warningHeader, text)
+	if present := string(h.Peek(WarningHeader)); present == "" {
+		h.Set(WarningHeader, text)
 	} else if !strings.Contains(present, text) {
-		h.Set(warningHeader, present+"; "+text)
+		h.Set(WarningHeader, present+"; "+text)
 	}
 }
 
