@@ -92,10 +92,11 @@ func (n *counting) number() {
 	}
 	n.notes, n.values = make([]pairNote, len(n.search.pairs)), make([]pairID, 1)
 	for i, name := range n.Names {
-		if slices.Contains(n.Names[:i], name) {
+		pairs := n.search.pairsOf(name)
+		if len(pairs) == 0 || slices.Contains(n.Names[:i], name) {
 			continue
 		}
-		for _, id := range n.search.pairsOf(name) {
+		for _, id := range pairs {
 			if int(id) < len(n.notes) { // else it came after the snapshot
 				n.notes[id].value = uint32(len(n.values))
 				n.values = append(n.values, id)

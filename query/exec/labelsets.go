@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"slices"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -30,6 +31,9 @@ func stringAt(text string, at int) (from, to int) {
 	return at + 4, at + 4 + int(text[at+1]) + int(text[at+2])<<8 + int(text[at+3])<<16
 }
 
+// namesWalkedMax is up to how many names are compared one by one. A query may list tens of thousands.
+const namesWalkedMax = 32
+
 // appendPicked appends the labels of ls that have one of the sorted names, or all others if keep is false.
 func appendPicked(dst []byte, ls labels.Labels, names []string, keep bool) []byte {
 	text, at := encoded(ls), 0
@@ -37,6 +41,10 @@ func appendPicked(dst []byte, ls labels.Labels, names []string, keep bool) []byt
 		from, to := stringAt(text, at)
 		name := text[from:to]
 		named := false
+		if len(names) > namesWalkedMax {
+			before, _ := slices.BinarySearch(names, name)
+			names = names[before:]
+		}
 		// The first bytes mostly decide.
 		for len(names) > 0 && !named && (names[0] == "" || name[0] >= names[0][0]) {
 			named = name == names[0]

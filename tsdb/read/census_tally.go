@@ -3,6 +3,7 @@ package read
 import (
 	"context"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/view"
 )
+
+// namesWalkedMax is up to how many names are compared one by one. A query may list tens of thousands.
+const namesWalkedMax = 32
 
 // census is a census being taken.
 type census struct {
@@ -169,6 +173,9 @@ func (t *labelTally) take(ls series.Labels) {
 		name, _, after, ok := rest.CutPair()
 		if !ok {
 			break
+		}
+		if len(names) > namesWalkedMax {
+			names = names[sort.Search(len(names), func(i int) bool { return names[i] >= string(name) }):]
 		}
 		for len(names) > 0 && names[0] < string(name) {
 			names = names[1:]
