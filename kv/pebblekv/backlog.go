@@ -19,5 +19,6 @@ type backlog struct {
 func (s *Store) Backlogged() bool {
 	b := &s.events.backlog
 	flushed := b.flushed.Load()
-	return b.flushing.Load() > flushed && s.events.commitBytes.Load()-flushed > backlogBytes
+	most := uint64(s.space.scaled(backlogBytes))
+	return b.flushing.Load() > flushed && s.events.commitBytes.Load()-flushed > most
 }

@@ -371,10 +371,10 @@ func TestSizes(t *testing.T) {
 		}
 	}
 	disk := newQuota(40 << 30)
-	if s := newSpace(testDir, Options{FS: disk}.withDefaults()); s.reserve != 24<<20+2<<30 {
-		t.Errorf("reserve of a 40 GiB disk: %d", s.reserve)
+	if s := newSpace(testDir, Options{FS: disk}.withDefaults()); s.reserve.Load() != 24<<20+2<<30 {
+		t.Errorf("reserve of a 40 GiB disk: %d", s.reserve.Load())
 	}
-	if s := newSpace(testDir, Options{FS: vfs.NewMem()}.withDefaults()); s.reserve != 512<<20 {
-		t.Errorf("reserve of an unknown disk: %d", s.reserve)
+	if s := newSpace(testDir, Options{FS: vfs.NewMem()}.withDefaults()); s.reserve.Load() != 512<<20 {
+		t.Errorf("reserve of an unknown disk: %d", s.reserve.Load())
 	}
 }

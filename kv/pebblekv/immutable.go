@@ -152,6 +152,9 @@ func (d *directReader) close() {
 // else could on a replica, which only applies what its leader decided.
 func (s *Store) markDeletedValues(batch *kv.Batch) {
 	for _, op := range batch.Ops() {
+		if op.Kind == kv.OpDeleteRange {
+			s.reclaimer.markLog(op.Key, op.Value)
+		}
 		if op.Kind != kv.OpDeleteRange || !largeValue(op.Key) || bytes.Compare(op.Key, op.Value) >= 0 {
 			continue
 		}

@@ -114,7 +114,7 @@ var stateRows = []plainRow{
 			return -1
 		}},
 	{"reserve_bytes", "Free bytes below which writes are refused.", prometheus.GaugeValue,
-		func(s *Store, _ *pebble.Metrics) float64 { return float64(max(s.space.reserve, 0)) }},
+		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.Reserve()) }},
 }
 
 func writtenBytes(m *pebble.Metrics) uint64 {

@@ -46,7 +46,8 @@ func openLocked(dir string, options Options, lock *pebble.Lock) (*Store, error) 
 	s.gets.prepare(options.cacheBytes())
 	s.space = newSpace(dir, options)
 	s.events = newEvents(options)
-	s.files = tableFiles{logFiles{vfs.OnDiskFull(options.FS, s.space.diskFull), dir, s.events.logFailed}, &s.damage}
+	sparing := sparingFiles{vfs.OnDiskFull(options.FS, s.space.diskFull), s.space}
+	s.files = tableFiles{logFiles{sparing, dir, s.events.logFailed}, &s.damage}
 	if !options.ReadOnly {
 		if err := s.prepare(formatted); err != nil {
 			return nil, fmt.Errorf("open store in %s: %w", dir, err)
@@ -87,6 +88,7 @@ func (s *Store) openEngine() (err error) {
 		}
 	}()
 	p := s.options.pebbleOptions()
+	s.space.shrink(p)
 	p.FS, p.Lock = s.files, s.lock
 	p.Logger, p.EventListener = s.events, s.events.listener()
 	s.cache = pebble.NewCache(s.options.cacheBytes())

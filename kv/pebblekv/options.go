@@ -32,7 +32,8 @@ type Options struct {
 
 	// Reserve is how many bytes of disk stay free: below it Apply returns
 	// kv.ErrFull. 0 means three memtables and 5 % of the disk (8 GiB at most),
-	// at least 512 MiB; a negative value turns the check off.
+	// at least 512 MiB, and less on a small or nearly full disk: see reserve.go.
+	// A negative value turns the check off.
 	Reserve int64
 	// FreeBytes tells the free bytes of the disk; the default asks FS.
 	FreeBytes func() (uint64, error)

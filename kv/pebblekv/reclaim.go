@@ -2,6 +2,7 @@ package pebblekv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // What is deleted takes space until compactions have brought the deletion down to it, and
@@ -28,6 +32,9 @@ import (
 //  3. compacts where at least a quarter of the bytes is garbage, table by table; where
 //     less is, the engine weighs by itself when that is worth it. On a disk that is still
 //     full that follows too.
+//
+// The flushed part of the samples' log is as large as the chunks that replace it. On a small or
+// full disk the reclaimer compacts that span at once.
 const (
 	reclaimEvery = 2 * time.Second
 	// garbageBytesMin is how much garbage is worth a look if the disk is not full.
@@ -44,6 +51,8 @@ type reclaimer struct {
 	deleted atomic.Bool // something was, since the last flush for it
 	end     context.CancelFunc
 	done    sync.WaitGroup
+	log     atomic.Pointer[pebble.KeyRange] // the deleted span of the samples' log, until it is compacted
+	stepMin int64                           // Marks must lie closer than the ends of tables. 0 means garbageStepBytes.
 
 	mu    sync.Mutex
 	marks []garbageMark
@@ -63,7 +72,7 @@ func (s *Store) Garbage(key []byte, size int) { s.reclaimer.mark(key, int64(size
 func (r *reclaimer) mark(key []byte, size int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.step = max(r.step, garbageStepBytes)
+	r.step = max(r.step, cmp.Or(r.stepMin, garbageStepBytes))
 	r.last = append(r.last[:0], key...)
 	if r.since += size; r.since < r.step {
 		return
@@ -80,6 +89,13 @@ func (r *reclaimer) mark(key []byte, size int64) {
 	}
 	clear(r.marks[len(kept):])
 	r.marks = kept
+}
+
+// markLog notes a deleted range if it is of the samples' log. Each such range includes the one before.
+func (r *reclaimer) markLog(lower, upper []byte) {
+	if len(lower) > 0 && lower[0] == keyspace.WriteAhead && bytes.Compare(lower, upper) < 0 {
+		r.log.Store(&pebble.KeyRange{Start: bytes.Clone(lower), End: bytes.Clone(upper)})
+	}
 }
 
 // take returns the marks in the order of their keys, if they stand for at least so many
@@ -113,6 +129,7 @@ func (r *reclaimer) putBack(marks []garbageMark) {
 func (r *reclaimer) start(s *Store) {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.end = cancel
+	r.stepMin = s.space.scaled(garbageStepBytes)
 	r.done.Go(func() {
 		ticker := time.NewTicker(reclaimEvery)
 		defer ticker.Stop()
@@ -143,9 +160,15 @@ func (s *Store) reclaim(ctx context.Context) error {
 		return err
 	}
 	defer s.leave()
+	s.space.followDisk()
 	s.space.ensureBallast()
 	full := s.Room() >= kv.Reserved
-	atLeast := int64(garbageBytesMin)
+	if span := s.reclaimer.log.Load(); span != nil && (full || s.space.small()) {
+		if err := s.compactLog(ctx, span); err != nil {
+			return err
+		}
+	}
+	atLeast := s.space.scaled(garbageBytesMin)
 	if full {
 		atLeast = 0
 	}
@@ -166,6 +189,15 @@ func (s *Store) reclaim(ctx context.Context) error {
 		s.reclaimer.putBack(marks)
 	}
 	return err
+}
+
+// compactLog frees the deleted span of the samples' log. It tries once, so that it cannot hold up the other steps.
+func (s *Store) compactLog(ctx context.Context, span *pebble.KeyRange) error {
+	s.reclaimer.log.CompareAndSwap(span, nil)
+	if err := s.free(ctx, nil, nil, false); err != nil {
+		return err
+	}
+	return s.db.Compact(ctx, span.Start, span.End, false)
 }
 
 // free takes the steps above. The logs are those of before.

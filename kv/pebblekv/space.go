@@ -24,9 +24,11 @@ const (
 	ballastBytesMax = 64 << 20
 	ballastBytesMin = 1 << 20
 
-	reserveBytesMin   = 512 << 20
-	reserveShareMax   = 8 << 30
 	freeFigureMaxAge  = time.Second
+	figuresPerReserve = 16 // The disk is asked again once this fraction of the reserve was written.
+	// A batch takes space in the log and again in a table, while the batches before it still wait
+	// for their tables. So it needs a multiple of its size above the floor.
+	spacePerBatch     = 4
 	floorPerReserve   = 4 // the floor is this fraction of the reserve
 	reliefBytesMin    = 16 << 20
 	startBytesMin     = 2 << 20
@@ -42,13 +44,18 @@ const (
 // space watches the free space of the disk. Its files are those below the
 // ballast, so that removing it cannot wait for itself.
 type space struct {
-	dir     string
-	files   vfs.FS
-	log     *slog.Logger
-	now     func() time.Time
-	ask     func() (uint64, error)
-	reserve int64 // writes stop below this; negative: no check
-	floor   int64 // everything that takes space stops below this
+	dir   string
+	files vfs.FS
+	log   *slog.Logger
+	now   func() time.Time
+	ask   func() (uint64, error)
+
+	reserve     atomic.Int64 // writes stop below this; negative: no check
+	automatic   bool         // the reserve follows the disk
+	suited      time.Time    // when it did so last
+	suitedFirst int64        // the reserve that suited the disk at the start
+	memtable    int64        // bytes
+	flying      atomic.Int64 // bytes of the batches that are on their way into the log
 
 	refused, fullEvents atomic.Uint64
 	format              atomic.Int32 // The FORMAT of dir says at least this.
@@ -69,17 +76,34 @@ func newSpace(dir string, options Options) *space {
 			return usage.AvailBytes, err
 		}
 	}
-	s.reserve = options.Reserve
-	if s.reserve == 0 {
-		share := int64(0)
-		if usage, err := s.files.GetDiskUsage(dir); err == nil {
-			share = int64(min(usage.TotalBytes/20, reserveShareMax))
-		}
-		s.reserve = max(3*memtableBytes+share, reserveBytesMin)
+	s.automatic = options.Reserve == 0
+	s.suited = s.now()
+	s.suitedFirst = reserveBytesUsual
+	if options.Reserve >= 0 {
+		s.suitedFirst = s.suitedReserve()
 	}
-	s.floor = s.reserve / floorPerReserve
+	s.memtable = min(s.suitedFirst/reservePerMemtable, memtableBytes)
+	s.reserve.Store(options.Reserve)
+	if s.automatic {
+		s.reserve.Store(s.suitedFirst)
+	}
 	return s
 }
+
+// floor is where tables stop.
+func (s *space) floor() int64 { return s.reserve.Load() / floorPerReserve }
+
+// relief is where deletions stop. Under an automatic reserve it lies below the floor, so that
+// tables leave room for deletions.
+func (s *space) relief() int64 {
+	if s.automatic {
+		return min(s.floor()/2, reliefBytesMin)
+	}
+	return min(s.floor(), reliefBytesMin)
+}
+
+// last is where all batches, and the engine's flushes and compactions, stop.
+func (s *space) last() int64 { return s.relief() / 4 }
 
 // left returns the free bytes, at most a second old, less what was written
 // since; ok is false when the disk does not tell.
@@ -87,11 +111,16 @@ func (s *space) left(writing int64) (free int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	if age := now.Sub(s.asked); s.asked.IsZero() || age >= freeFigureMaxAge || age < 0 {
+	if age := now.Sub(s.asked); s.asked.IsZero() || age >= freeFigureMaxAge || age < 0 || s.written > s.figureBytesMax() {
 		s.askLocked(now)
 	}
 	s.written += writing
 	return s.free - s.written, s.known
+}
+
+// figureBytesMax is how much may be written before the disk is asked again.
+func (s *space) figureBytesMax() int64 {
+	return max(s.reserve.Load(), reserveBytesMin) / figuresPerReserve
 }
 
 func (s *space) askLocked(now time.Time) {
@@ -107,22 +136,21 @@ func (s *space) askLocked(now time.Time) {
 // goes through as long as the log can still be written: whoever else fills the disk must
 // not keep it from being freed. So does one that uses the reserve.
 func (s *space) admit(size int64, batch *kv.Batch) error {
-	relief := min(s.floor, reliefBytesMin)
 	switch {
 	case batch.UsesReserve() && size <= urgentBytesMax:
-		return s.check(size, relief/4)
+		return s.check(size, s.last())
 	case batch.UsesReserve(), batch.Relieves():
-		return s.check(size, relief)
+		return s.check(size, s.relief())
 	}
-	return s.check(size, s.reserve)
+	return s.check(size, max(s.reserve.Load(), s.floor()+(spacePerBatch-1)*size+spacePerBatch*max(s.flying.Load()-size, 0)))
 }
 
 // admitTable lets a table through down to the floor: tables carry what the log
 // already holds, and let the log be dropped.
-func (s *space) admitTable(size int64) error { return s.check(size, s.floor) }
+func (s *space) admitTable(size int64) error { return s.check(size, s.floor()) }
 
 func (s *space) check(size, limit int64) error {
-	if s.reserve < 0 {
+	if s.reserve.Load() < 0 {
 		return nil
 	}
 	free, known := s.left(size)
@@ -130,25 +158,32 @@ func (s *space) check(size, limit int64) error {
 		return nil
 	}
 	s.refused.Add(1)
-	return fmt.Errorf("%d bytes free, %d kept in reserve: %w", max(free, 0), limit, kv.ErrFull)
+	return fmt.Errorf("%d bytes free, %d needed (see storage.disk-reserve): %w", max(free+size, 0), limit+size, kv.ErrFull)
 }
 
 // Room implements kv.Disk.
 func (s *Store) Room() kv.Room { return s.space.room() }
 
 // Reserve returns the free bytes below which writes are refused; 0 if there is no such bound.
-func (s *Store) Reserve() int64 { return max(s.space.reserve, 0) }
+func (s *Store) Reserve() int64 { return max(s.space.reserve.Load(), 0) }
+
+// Needs returns the free bytes, and how many the store needs to have a given room or more.
+func (s *Store) Needs(room kv.Room) (free, needed int64) {
+	free, _ = s.space.left(0)
+	limits := [...]int64{kv.Plenty: s.Reserve(), kv.Reserved: s.space.floor(), kv.Low: s.space.relief(), kv.Stuck: 0}
+	return max(free, 0), limits[room]
+}
 
 func (s *space) room() kv.Room {
-	if s.reserve < 0 {
+	if s.reserve.Load() < 0 {
 		return kv.Plenty
 	}
 	switch free, known := s.left(0); {
-	case !known || free >= s.reserve:
+	case !known || free >= s.reserve.Load():
 		return kv.Plenty
-	case free >= s.floor:
+	case free >= s.floor():
 		return kv.Reserved
-	case free >= reliefBytesMin:
+	case free >= s.relief():
 		return kv.Low
 	}
 	return kv.Stuck
@@ -204,7 +239,10 @@ func (s *space) ensureBallast() {
 	}
 	free, known := s.left(0)
 	size := min(free/100, ballastBytesMax)
-	if !known || size < ballastBytesMin || free < max(s.reserve, 0)+2*size {
+	if s.automatic {
+		size = max(size, startBytesMin)
+	}
+	if !known || size < ballastBytesMin || free < max(s.reserve.Load(), 0)+2*size {
 		return
 	}
 	if err := s.createBallast(path, size); err != nil {

@@ -44,7 +44,7 @@ func (s *Storage) settings() []Setting {
 			value: boolValue{&s.LogCompression}},
 		{Name: "storage.memory", Default: "auto", Help: "Memory that the node sizes its buffers, caches and garbage collector for. auto is what the machine or the container allows.",
 			value: autoSizeValue{&s.Memory}},
-		{Name: "storage.disk-reserve", Default: "auto", Help: "Free disk space below which writes get 503. Reads and retention continue.",
+		{Name: "storage.disk-reserve", Default: "auto", Help: "Free disk space below which writes get 503. Reads and retention continue. auto is about 5 % of the disk, 512MiB to 8GiB, and less on a small or nearly full disk.",
 			value: autoSizeValue{&s.DiskReserve}},
 		{Name: "storage.partition-width", Default: "1d", Help: "Time window of one partition, 2h to 31d: a divisor of a day, or whole days. Retention drops whole partitions. It is fixed when the folder is made.",
 			value: durationValue{&s.PartitionWidth}},
