@@ -64,6 +64,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		Name: "varve_tsdb_flush_seconds", Help: "Time that flushing an epoch took.", Buckets: prometheus.ExponentialBuckets(0.01, 3, 9),
 	})
 	m.collectors = append(m.collectors, m.flushSeconds)
+	m.addPrometheusNames()
 	return m
 }
 
