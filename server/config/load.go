@@ -69,7 +69,7 @@ func Load(from Sources) (Config, error) {
 				return Config{}, err
 			}
 		}
-		if err = c.readDestinations(text); err != nil {
+		if err = errors.Join(c.readDestinations(text), c.adoptOTLP(text, file, flags, env)); err != nil {
 			return Config{}, err
 		}
 	}

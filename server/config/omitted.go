@@ -62,8 +62,6 @@ func (o *omissions) with(path string, found []Omission) *omissions {
 // Discoveries returns the kinds of service discovery in this build.
 func Discoveries() []string { return discoveries.Linked() }
 
-const noOTLPSetting = "Varve's OTLP receiver has no such setting"
-
 // foreignSections are the keys of Prometheus's file that Varve leaves out, each with
 // the reason.
 var foreignSections = map[string]string{
@@ -77,16 +75,6 @@ var foreignSections = map[string]string{
 	"global.query_max_series":       "use query.max-series",
 	"global.query_max_samples_read": "use query.max-samples",
 	"global.query_max_duration":     "use query.timeout",
-
-	"otlp.translation_strategy":                     "use otlp.translation-strategy",
-	"otlp.promote_resource_attributes":              "use otlp.promote-resource-attributes",
-	"otlp.promote_all_resource_attributes":          "use otlp.promote-resource-attributes with *",
-	"otlp.promote_scope_metadata":                   "use otlp.promote-scope",
-	"otlp.convert_histograms_to_nhcb":               "use otlp.convert-histograms-to-nhcb",
-	"otlp.ignore_resource_attributes":               noOTLPSetting,
-	"otlp.keep_identifying_resource_attributes":     noOTLPSetting,
-	"otlp.label_name_underscore_sanitization":       noOTLPSetting,
-	"otlp.label_name_preserve_multiple_underscores": noOTLPSetting,
 }
 
 // prune returns a document of readDocument without the parts that are left out, and

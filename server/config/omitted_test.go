@@ -51,7 +51,7 @@ func TestPrometheusFileIsAcceptedAndOmissionsAreNamed(t *testing.T) {
 	}
 	want := []string{
 		"4 global.query_log_file", "8 alerting.alertmanagers[0]", "14 mixed", "16 merged", "19 remote_read",
-		"22 storage.tsdb", "24 runtime", "25 tracing", "27 otlp.promote_resource_attributes",
+		"22 storage.tsdb", "24 runtime", "25 tracing",
 	}
 	if !slices.Equal(got, want) {
 		t.Fatalf("got %q, want %q", got, want)
@@ -60,7 +60,8 @@ func TestPrometheusFileIsAcceptedAndOmissionsAreNamed(t *testing.T) {
 		t.Error(got)
 	}
 	jobs := c.Scrape.Jobs
-	if jobs.EvaluationInterval() != 15*time.Second || jobs.RuleQueryOffset() != time.Minute || c.Storage.Path != "/x" || !c.OTLP.ScopeLabels {
+	if jobs.EvaluationInterval() != 15*time.Second || jobs.RuleQueryOffset() != time.Minute || c.Storage.Path != "/x" || !c.OTLP.ScopeLabels ||
+		c.OTLP.Promote != "service.name" {
 		t.Errorf("the rest is not in force:\n%s", c.YAML())
 	}
 	shown := c.YAML()

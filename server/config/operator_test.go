@@ -25,7 +25,7 @@ func TestOperatorConfiguration(t *testing.T) {
 			tagged++
 		}
 	}
-	want := []string{"global.query_log_file", "runtime", "storage.tsdb", "storage.exemplars", "otlp.promote_resource_attributes"}
+	want := []string{"global.query_log_file", "runtime", "storage.tsdb", "storage.exemplars"}
 	if jobs := c.Scrape.Jobs; !slices.Equal(sections, want) || tagged != wantTagged || len(jobs.JobNames()) != 14 || len(jobs.RuleFiles()) != 2 {
 		t.Errorf("jobs %q, left out %v", jobs.JobNames(), c.Omitted())
 	}

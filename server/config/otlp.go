@@ -8,12 +8,15 @@ import (
 
 // OTLP says how OpenTelemetry's metrics become series.
 type OTLP struct {
-	Strategy      string
-	Promote       string // names with commas between them; "*": all
-	ScopeLabels   bool
-	CustomBuckets bool
-	ConvertDeltas bool
-	GRPCListen    string // empty: off
+	Strategy                                string
+	Promote                                 string // names with commas between them; "*": all
+	Ignore                                  string // names with commas between them
+	KeepIdentifying                         bool
+	SanitizeUnderscore, PreserveUnderscores bool
+	ScopeLabels                             bool
+	CustomBuckets                           bool
+	ConvertDeltas                           bool
+	GRPCListen                              string // empty: off
 }
 
 func (o *OTLP) settings() []Setting {
@@ -24,13 +27,21 @@ func (o *OTLP) settings() []Setting {
 	return []Setting{
 		{Name: "otlp.grpc-listen", Default: "", Help: "Address for OTLP over gRPC, such as 127.0.0.1:4317. Empty: off.",
 			value: textValue{&o.GRPCListen}},
-		{Name: "otlp.translation-strategy", Default: strategies[0], Help: "How OpenTelemetry's names become those of metrics and labels, as Prometheus's setting of that name.",
+		{Name: "otlp.translation-strategy", Default: strategies[0], Live: true, Help: "How OpenTelemetry's names become those of metrics and labels, as Prometheus's setting of that name.",
 			value: choiceValue{&o.Strategy, strategies}},
-		{Name: "otlp.promote-resource-attributes", Default: "", Help: "Resource attributes that become labels of every series, with commas between them; * promotes all. The others are labels of target_info.",
+		{Name: "otlp.promote-resource-attributes", Default: "", Live: true, Help: "Resource attributes that become labels of every series, with commas between them; * promotes all. The others are labels of target_info.",
 			value: textValue{&o.Promote}},
-		{Name: "otlp.promote-scope", Default: "false", Help: "Make the instrumentation scope's name, version and attributes labels otel_scope_*.",
+		{Name: "otlp.ignore-resource-attributes", Default: "", Live: true, value: textValue{&o.Ignore},
+			Help: "Resource attributes that * does not promote, with commas between them."},
+		{Name: "otlp.keep-identifying-resource-attributes", Default: "false", Live: true, value: boolValue{&o.KeepIdentifying},
+			Help: "Keep service.name, service.namespace and service.instance.id as labels of target_info, beside job and instance."},
+		{Name: "otlp.label-name-underscore-sanitization", Default: "true", Live: true, value: boolValue{&o.SanitizeUnderscore},
+			Help: "Put key in front of a label name that begins with one underscore, if the strategy escapes names."},
+		{Name: "otlp.label-name-preserve-multiple-underscores", Default: "true", Live: true, value: boolValue{&o.PreserveUnderscores},
+			Help: "Keep consecutive underscores in a label name, if the strategy escapes names."},
+		{Name: "otlp.promote-scope", Default: "false", Live: true, Help: "Make the instrumentation scope's name, version and attributes labels otel_scope_*.",
 			value: boolValue{&o.ScopeLabels}},
-		{Name: "otlp.convert-histograms-to-nhcb", Default: "false", Help: "Store explicit histograms as native histograms with custom buckets.",
+		{Name: "otlp.convert-histograms-to-nhcb", Default: "false", Live: true, Help: "Store explicit histograms as native histograms with custom buckets.",
 			value: boolValue{&o.CustomBuckets}},
 		{Name: "otlp.convert-deltas", Default: "false", Help: "Add up what senders report as differences; without it those points are refused. The sums are in memory: they begin again at a restart, with a later start timestamp.",
 			value: boolValue{&o.ConvertDeltas}},

@@ -21,6 +21,8 @@ type Prometheus struct {
 	Agent  bool
 	// RemoteWrite and OTLP say which receivers are open.
 	RemoteWrite, OTLP bool
+	// These features change PromQL.
+	DelayedNameRemoval, UseStartTimestamps, FillModifiers, UnquotedUTF8Names bool
 	// Version asks for the version instead of a node.
 	Version bool
 
@@ -102,7 +104,8 @@ var prometheusReasons = map[string]string{
 }
 
 // standingFeatures are Prometheus's features that Varve has without a flag.
-var standingFeatures = strings.Fields("exemplar-storage native-histograms ooo-native-histograms promql-experimental-functions")
+var standingFeatures = strings.Fields(`exemplar-storage native-histograms ooo-native-histograms
+	promql-experimental-functions promql-duration-expr promql-extended-range-selectors promql-per-step-stats`)
 
 // ParsePrometheus reads Prometheus's flags. It returns pflag.ErrHelp when help was asked for.
 func ParsePrometheus(args []string) (*Prometheus, error) {
@@ -202,6 +205,14 @@ func (p *Prometheus) enable(feature string, at Omission) {
 		p.settings["otlp.convert-deltas"] = placed{"true", at}
 	case "auto-reload-config":
 		p.settings[autoReloadSetting] = placed{"true", at}
+	case "promql-delayed-name-removal":
+		p.DelayedNameRemoval = true
+	case "use-start-timestamps":
+		p.UseStartTimestamps = true
+	case "promql-binop-fill-modifiers":
+		p.FillModifiers = true
+	case "promql-unquoted-utf8-names":
+		p.UnquotedUTF8Names = true
 	case "st-storage":
 		p.settings["scrape.start-timestamps"] = placed{"true", at}
 	default:
@@ -239,7 +250,7 @@ func (p *Prometheus) Load(from Sources) (Config, error) {
 			continue
 		}
 		if at := wanted[name].at; at.Name != "" {
-			at.Reason = "Varve's own setting " + name + " is set, and wins"
+			at.Reason = ownSettingWins(name)
 			omitted = append(omitted, at)
 		}
 		delete(wanted, name)

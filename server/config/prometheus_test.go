@@ -47,6 +47,7 @@ func TestPrometheusFlagsAndFile(t *testing.T) {
 			file: "otlp: {promote_resource_attributes: [a, b]}\nruntime: {log_level: warn, gogc: 75}",
 			want: "otlp.promote-resource-attributes=a,b log.level=warn", omitted: "runtime",
 		},
+		{line: "--enable-feature=promql-duration-expr,promql-extended-range-selectors,promql-per-step-stats,promql-binop-fill-modifiers"},
 		{
 			line: "--no-storage.tsdb.wal-compression --enable-feature=exemplar-storage,old-ui,otlp-deltatocumulative",
 			want: "otlp.convert-deltas=true", omitted: "--storage.tsdb.wal-compression --enable-feature=old-ui",

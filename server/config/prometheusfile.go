@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/util/runtime"
@@ -21,14 +20,10 @@ const (
 
 // prometheusKeys are the settings that keys of Prometheus's file set under varve prometheus.
 var prometheusKeys = map[string]string{
-	retentionKey + ".time":             retentionSetting,
-	retentionKey + ".size":             sizeSetting,
-	retentionKey + ".percentage":       percentage,
-	"runtime.log_level":                "log.level",
-	"otlp.translation_strategy":        "otlp.translation-strategy",
-	"otlp.promote_resource_attributes": "otlp.promote-resource-attributes",
-	"otlp.promote_scope_metadata":      "otlp.promote-scope",
-	"otlp.convert_histograms_to_nhcb":  "otlp.convert-histograms-to-nhcb",
+	retentionKey + ".time":       retentionSetting,
+	retentionKey + ".size":       sizeSetting,
+	retentionKey + ".percentage": percentage,
+	"runtime.log_level":          "log.level",
 }
 
 // dividedFile is a configuration file, divided into what Load reads and what it would leave out.
@@ -78,10 +73,8 @@ func (f *dividedFile) cut(path string, mapping *yaml.Node, prefix string) (err e
 			err = errors.Join(err, f.cut(path, value, v.at.Name+"."))
 			return v.at.Name == retentionKey
 		case !emptyNode(value):
-			if value.Kind == yaml.SequenceNode {
-				var list []string
-				err = errors.Join(err, atLines(path, value.Decode(&list)))
-				v.text = strings.Join(list, ",")
+			if value.Kind != yaml.ScalarNode {
+				err = errors.Join(err, v.refuse(errors.New("it must have one value")))
 			}
 			f.settings[setting] = v
 		}

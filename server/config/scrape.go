@@ -62,7 +62,7 @@ func (s *Scrape) validate(c *Config) error {
 }
 
 func (s *Scrape) keys() []string {
-	return slices.AppendSeq(append(scrape.Keys(), relabel.Key), maps.Keys(foreignSections))
+	return slices.AppendSeq(slices.Concat(scrape.Keys(), otlpKeyNames(), []string{relabel.Key}), maps.Keys(foreignSections))
 }
 
 func (s *Scrape) read(path string, document []byte) error {
