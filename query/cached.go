@@ -74,7 +74,8 @@ func (r *results) key(changes cache.Changes, v *evaluation) string {
 		starts = *v.request.UseStartTimestamps
 	}
 	var b strings.Builder
-	for _, n := range []int64{int64(r.source(changes)), v.grid.Step, v.grid.Start % v.grid.Step, v.statement.LookbackDelta.Milliseconds()} {
+	lookback := v.statement.LookbackDelta.Milliseconds()
+	for _, n := range []int64{int64(r.source(changes)), v.grid.Step, v.grid.Start % v.grid.Step, lookback, v.subqueryStep()} {
 		b.WriteString(strconv.FormatInt(n, 36))
 		b.WriteByte(' ')
 	}

@@ -99,6 +99,7 @@ type evaluation struct {
 	points    exec.Points // of the result
 	referred  atomic.Bool // parts were left to Prometheus's engine
 
+	defaultStep int64 // see subqueryStep
 	// coverageOf is the coverage of some series; nil if it is not known.
 	coverageOf func(ms []*labels.Matcher) []plan.Coverage
 }
@@ -140,6 +141,15 @@ func gridOf(s *parser.EvalStmt) exec.Grid {
 	return grid
 }
 
+// subqueryStep returns the step of subqueries that name none, in milliseconds. It stays the same
+// during a reload, so that a kept result matches its key.
+func (v *evaluation) subqueryStep() int64 {
+	if v.defaultStep == 0 {
+		v.defaultStep = v.engine.options.SubqueryStep().Milliseconds()
+	}
+	return v.defaultStep
+}
+
 // newExecution returns the evaluation of a part, which counts for the query.
 func (v *evaluation) newExecution() *exec.Query {
 	q := v.unwatched()
@@ -151,13 +161,14 @@ func (v *evaluation) newExecution() *exec.Query {
 // unwatched returns an evaluation that counts for nothing.
 func (v *evaluation) unwatched() *exec.Query {
 	e, r, s, budget := v.engine, v.request, v.statement, v.budget
+	step := v.subqueryStep()
 	q := &exec.Query{
 		From:            v.view,
 		Windows:         exec.Windows{From: v.windows, Coverage: v.coverage, Coarsest: e.coarsest(r), CoverageOf: v.coverageOf, Partial: v.partial},
 		Lookback:        s.LookbackDelta.Milliseconds(),
 		DelayedNames:    e.options.DelayedNameRemoval,
 		StartTimestamps: e.options.UseStartTimestamps,
-		SubqueryStep:    func(int64) int64 { return e.options.SubqueryStep.Milliseconds() },
+		SubqueryStep:    func(int64) int64 { return step },
 		SamplesMax:      int64(max(e.options.SamplesMax, 0)),
 		Memory:          budget.memory,
 		Extra:           e.slots,

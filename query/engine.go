@@ -49,7 +49,7 @@ func New(options Options) *Engine {
 	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.pushed = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
-	e.metrics = newMetrics(o.Registerer, e.gate)
+	e.metrics = newMetrics(o.Registerer, e.gate, max(o.ConcurrentMax, 1))
 	if e.memory = o.MemoryUse; e.memory == nil {
 		e.memory = o.Memory.Use("queries")
 	}
@@ -62,7 +62,7 @@ func New(options Options) *Engine {
 		MaxSamples:               unlimited(o.SamplesMax),
 		Timeout:                  o.Timeout,
 		LookbackDelta:            o.Lookback,
-		NoStepSubqueryIntervalFn: func(int64) int64 { return o.SubqueryStep.Milliseconds() },
+		NoStepSubqueryIntervalFn: func(int64) int64 { return o.SubqueryStep().Milliseconds() },
 		EnableAtModifier:         true,
 		EnableNegativeOffset:     true,
 		EnablePerStepStats:       !o.NoPerStepStats,

@@ -22,7 +22,7 @@ type metrics struct {
 	killed       prometheus.Counter
 }
 
-func newMetrics(registerer prometheus.Registerer, g *gate) *metrics {
+func newMetrics(registerer prometheus.Registerer, g *gate, slots int) *metrics {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
@@ -55,6 +55,12 @@ func newMetrics(registerer prometheus.Registerer, g *gate) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "varve_query_active", Help: "Queries that hold a slot.",
 			}, func() float64 { return float64(g.running()) }),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "prometheus_engine_queries", Help: "Queries that hold a slot or wait for one.",
+			}, func() float64 { return float64(g.running()) + float64(g.waiting.Load()) }),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "prometheus_engine_queries_concurrent_max", Help: "Queries that may run at once.",
+			}, func() float64 { return float64(slots) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "varve_query_queue_length", Help: "Queries that wait for a slot.",
 			}, func() float64 { return float64(g.waiting.Load()) }))

@@ -20,8 +20,9 @@ type Options struct {
 	// Coarsest bounds the windows that are read in place of samples; default
 	// plan.Auto.
 	Coarsest plan.Coarsest
-	// SubqueryStep is the step of subqueries that name none; default 1 minute.
-	SubqueryStep time.Duration
+	// SubqueryStep returns the step of subqueries that name none; default 1 minute.
+	// Its result may change from query to query.
+	SubqueryStep func() time.Duration
 
 	// ConcurrentMax queries run together (default 20, at least one), QueueMax
 	// more wait (default 500, none when below zero), each for at most QueueWait
@@ -85,7 +86,6 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	orDefault(&o.Timeout, 2*time.Minute)
 	orDefault(&o.Lookback, 5*time.Minute)
-	orDefault(&o.SubqueryStep, time.Minute)
 	orDefault(&o.ConcurrentMax, 20)
 	orDefault(&o.QueueMax, 500)
 	orDefault(&o.QueueWait, 30*time.Second)
@@ -96,6 +96,9 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.TextMax, 256<<10)
 	orDefault(&o.DepthMax, 1000)
 	orDefault(&o.CacheCostMin, time.Millisecond)
+	if o.SubqueryStep == nil {
+		o.SubqueryStep = func() time.Duration { return time.Minute }
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}

@@ -31,7 +31,7 @@ func (e *Engine) subquerySteps(node parser.Node, span int64) (most int64) {
 			span = 0
 		}
 		span += n.Range.Milliseconds()
-		most = span/max(cmp.Or(n.Step, e.options.SubqueryStep).Milliseconds(), 1) + 1
+		most = span/max(cmp.Or(n.Step, e.options.SubqueryStep()).Milliseconds(), 1) + 1
 	}
 	for child := range parser.ChildrenIter(node) {
 		most = max(most, e.subquerySteps(child, span))

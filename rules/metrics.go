@@ -10,6 +10,7 @@ import (
 	promrules "github.com/prometheus/prometheus/rules"
 
 	"github.com/varve-db/varve/rules/status"
+	"github.com/varve-db/varve/series"
 )
 
 type metrics struct {
@@ -24,6 +25,9 @@ type groupMetric struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func(*snapshot) float64
+	// prometheus is the same metric under Prometheus's name and labels; nil if Prometheus lacks it.
+	// Only the default tenant's groups have it.
+	prometheus *prometheus.Desc
 }
 
 func newMetrics(registerer prometheus.Registerer) *metrics {
@@ -31,9 +35,12 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		return promauto.With(registerer).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	group := func(name, help string, value func(*snapshot) float64) groupMetric {
-		m := groupMetric{prometheus.NewDesc(name, help, []string{"tenant", "rule_group"}, nil), prometheus.GaugeValue, value}
+		m := groupMetric{prometheus.NewDesc(name, help, []string{"tenant", "rule_group"}, nil), prometheus.GaugeValue, value, nil}
 		if strings.HasSuffix(name, "_total") {
 			m.kind = prometheus.CounterValue
+		}
+		if name != "varve_rules_evaluations_missed_total" {
+			m.prometheus = prometheus.NewDesc(strings.Replace(name, "varve_rules_", "prometheus_rule_", 1), help, []string{"rule_group"}, nil)
 		}
 		return m
 	}
@@ -69,6 +76,9 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	to <- m.alerts
 	for _, g := range m.groups {
 		to <- g.desc
+		if g.prometheus != nil {
+			to <- g.prometheus
+		}
 	}
 }
 
@@ -102,6 +112,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 			seen[key] = true
 			for _, g := range m.groups {
 				to <- prometheus.MustNewConstMetric(g.desc, g.kind, g.value(s), name, key)
+				if g.prometheus != nil && t.id == series.DefaultTenant {
+					to <- prometheus.MustNewConstMetric(g.prometheus, g.kind, g.value(s), key)
+				}
 			}
 		}
 		for state, n := range alerts {

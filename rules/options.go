@@ -48,6 +48,8 @@ type Settings struct {
 	// Files are the patterns of the default tenant's rule files.
 	Files  []string
 	Parser definition.Parser
+	// ExpectEmptyFolders spares the warning about a pattern whose folder exists and is empty.
+	ExpectEmptyFolders bool
 	// Interval (default 1 minute) and QueryOffset are for groups that name none.
 	Interval, QueryOffset time.Duration
 	ExternalLabels        map[string]string

@@ -57,6 +57,9 @@ func (r *Ruler) Apply(s Settings) error {
 		files[f.Path] = loaded
 	}
 	for _, pattern := range definition.Unmatched(s.Files) {
+		if s.ExpectEmptyFolders && definition.EmptyFolder(pattern) {
+			continue
+		}
 		r.env.Log.Warn("no rule file matches a pattern of rule_files", "pattern", pattern)
 	}
 	r.files = files

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -184,7 +185,7 @@ func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share shari
 	if b.known, err = openTenants(ctx, b.node, c, b.store, share); err != nil {
 		return err
 	}
-	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log}
+	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log, EpochBytesMax: b.store.BufferBytesMax()}
 	if b.common != nil {
 		o.MapVersion = func() uint64 { return b.common.Shards().Logged().Version }
 	} else {
@@ -340,7 +341,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Width: c.Storage.PartitionWidth, Retention: c.Retention.Time, AheadMax: c.Storage.FutureBound,
 		EpochAgeMax:   c.Storage.EpochAge,
 		CompressLog:   c.Storage.LogCompression,
-		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), epochBytesMax),
+		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), cmp.Or(o.EpochBytesMax, epochBytesMax)),
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
 		Journal: c.Cluster.Region.Name != "",
 	})
@@ -364,13 +365,22 @@ func ingestOptions(b *base, pairs pairing) ingest.Options {
 
 // queryLimits are the options that the engines of users and of rules have in common.
 func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options {
-	return query.Options{
+	o := query.Options{
+		SubqueryStep: func() time.Duration { return n.config.Load().Scrape.Jobs.EvaluationInterval() },
+
 		Timeout: c.Query.Timeout, Lookback: c.Query.LookbackDelta, Coarsest: c.Query.Coarsest,
 		ConcurrentMax: c.Query.ConcurrencyMax, QueueMax: orNone(c.Query.QueueMax), QueueWait: c.Query.QueueWait,
 		Memory: shared, SamplesMax: samplesMax(c.Query.SamplesMax, n.resources.Memory), PointsMax: c.Query.PointsMax,
 		SeriesMax: int64(orNone(c.Query.SeriesMax)), BytesMax: int64(orNone(int(min(c.Query.BytesMax, math.MaxInt)))),
 		Logger: n.log,
 	}
+	if p := n.options.Prometheus; p != nil {
+		o.DelayedNameRemoval = p.DelayedNameRemoval
+		o.UseStartTimestamps = p.UseStartTimestamps
+		o.FillModifiers = p.FillModifiers
+		o.UnquotedUTF8Names = p.UnquotedUTF8Names
+	}
+	return o
 }
 
 // newQueryAPI completes deps with the engine and with what the node knows of itself.

@@ -77,6 +77,26 @@ func (m *metrics) observe(route string, code int, took time.Duration) {
 	m.seconds.WithLabelValues(route).Observe(took.Seconds())
 }
 
+// reloadGauges report whether the node's files are in force, also under Prometheus's names.
+func reloadGauges(last func() *loaded) []prometheus.Collector {
+	gauge := func(name, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+	}
+	const help = "1 if the last reading of the configuration and the rule files succeeded, else 0."
+	succeeded := func() float64 {
+		if last().ok {
+			return 1
+		}
+		return 0
+	}
+	return []prometheus.Collector{
+		gauge("varve_server_last_reload_successful", help, succeeded),
+		gauge("prometheus_config_last_reload_successful", help, succeeded),
+		gauge("prometheus_config_last_reload_success_timestamp_seconds", "Time of the start or of the last successful reload.",
+			func() float64 { return float64(last().at.UnixMilli()) / 1000 }),
+	}
+}
+
 // newRegistry returns a registry with the collectors of the process and the
 // node's static facts.
 func newRegistry(build Build, r Resources) *prometheus.Registry {

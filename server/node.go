@@ -140,6 +140,7 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
+	n.registry.MustRegister(reloadGauges(n.loaded.Load)...)
 	pages, err := web.Load()
 	if err != nil {
 		return nil, err

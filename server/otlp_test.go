@@ -20,8 +20,8 @@ func TestOTLPOptions(t *testing.T) {
 		{config.OTLP{Promote: "service.version, k8s.pod.name,"}, []string{"service.version", "k8s.pod.name"}, false, false},
 		{config.OTLP{Promote: "*", ConvertDeltas: true}, nil, true, true},
 	} {
-		o := otlpOptions(n, c.config)
-		if !slices.Equal(o.Promote, c.promote) || o.PromoteAll != c.all || (o.Deltas != nil) != c.deltas {
+		o := otlpTranslation(&config.Config{OTLP: c.config})
+		if !slices.Equal(o.Promote, c.promote) || o.PromoteAll != c.all || (otlpOptions(n, c.config).Deltas != nil) != c.deltas {
 			t.Errorf("%+v: %+v", c.config, o)
 		}
 	}

@@ -65,7 +65,7 @@ type diskOverview struct {
 }
 
 func overviewRoute(b *base, kept *keeping, ruler *ruling) door.Route {
-	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.engine.Load}, reads: b.reads, local: ruler.localTenant}
+	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
 	o := &overview{base: b, keeping: kept, from: from, turn: make(chan struct{}, 1)}
 	return nodeStatus.On("GET", "/api/v1/status/overview", func(request *fasthttp.RequestCtx) {
 		ctx, cancel := context.WithTimeout(context.Background(), overviewMax)

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -80,8 +83,8 @@ func (r *room) attempt(ctx context.Context) (*pebblekv.Store, error) {
 		case o := <-result:
 			return o.store, o.err
 		case <-time.After(roomEvery):
-			if free, err := pebblekv.FreeBytes(r.path); err == nil && free < roomBytesMin {
-				r.tell(fmt.Errorf("%d bytes free: %w", free, kv.ErrFull))
+			if free, err := pebblekv.FreeBytes(r.path); err == nil && free < r.replayBytes() {
+				r.tell(fmt.Errorf("%s is free, and replaying the log needs up to %s", roughSize(int64(free)), roughSize(int64(r.replayBytes()))))
 			}
 			continue
 		case <-ctx.Done():
@@ -102,11 +105,23 @@ func (r *room) attempt(ctx context.Context) (*pebblekv.Store, error) {
 	return nil, errQuit
 }
 
-// roomBytesMin is what a start may need for the rows of its log.
-const roomBytesMin = 64 << 20
+// replaySpareBytes is what the store keeps free while it writes the rows of its log into tables.
+const replaySpareBytes = 4 << 20
+
+// replayBytes returns what a start may need for the rows of its log.
+func (r *room) replayBytes() uint64 {
+	sum := uint64(replaySpareBytes)
+	entries, _ := os.ReadDir(filepath.Join(r.path, config.StoreFolder)) // A new store has no log.
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && strings.HasSuffix(entry.Name(), ".log") {
+			sum += uint64(info.Size())
+		}
+	}
+	return sum
+}
 
 func (r *room) tell(err error) {
-	r.node.health.set(phaseFull)
+	r.node.health.set(phase{name: phaseFull.name + ": " + err.Error()})
 	if time.Since(r.told) >= roomTellEvery {
 		r.told = time.Now()
 		r.node.log.Error("no disk space to open the store: free some, and the node goes on by itself", "storage", r.path, "err", err)
@@ -129,7 +144,7 @@ func (r *room) wait(ctx context.Context, err error) error {
 // cannot be written to: the database writes a few rows when it starts.
 func needsRoom(store *pebblekv.Store) error {
 	if store.Room() == kv.Stuck {
-		return fmt.Errorf("start on a full disk: %w", kv.ErrFull)
+		return lack(store, kv.Low)
 	}
 	if store.Room() == kv.Plenty {
 		return nil
@@ -139,10 +154,20 @@ func needsRoom(store *pebblekv.Store) error {
 		return err
 	}
 	if !it.SeekGE(nil) && it.Err() == nil {
-		err = fmt.Errorf("start with a new folder: %w", kv.ErrFull)
+		err = lack(store, kv.Plenty)
 	}
 	return errors.Join(err, it.Close())
 }
+
+// lack says how much space the store needs to have a given room.
+func lack(store *pebblekv.Store, wanted kv.Room) error {
+	const setting = "storage.disk-reserve"
+	free, needed := store.Needs(wanted)
+	return fmt.Errorf("%w: %s is free, and the start needs %s. Free space, or lower %s (%s), which is %s",
+		kv.ErrFull, roughSize(free), roughSize(needed), config.EnvName(setting), setting, roughSize(store.Reserve()))
+}
+
+func roughSize(bytes int64) string { return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20)) }
 
 func lacksRoom(err error) bool {
 	return errors.Is(err, kv.ErrFull) || platform.Is(err, syscall.ENOSPC) || platform.Is(err, syscall.EDQUOT)

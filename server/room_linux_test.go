@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -116,4 +117,32 @@ func shrink(t *testing.T, name string, size int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestSmallDisk has a node with the default reserve fill a small disk, and recover from that.
+func TestSmallDisk(t *testing.T) {
+	onSmallDisk(t, "40m", func(folder string) {
+		configure := func(c *config.Config, o *Options) {
+			c.Storage.Path = filepath.Join(folder, "data")
+			o.Log = slog.New(slog.NewTextHandler(os.Stderr, nil)) // the process may end
+			c.SelfScrape.Interval = 0
+		}
+		n := openNode(t, configure, nil).serve().awaitReady()
+		random, value := rand.NewChaCha8([32]byte{}), make([]byte, 256<<10)
+		count := 0
+		for ; ; count++ {
+			_, _ = random.Read(value)
+			if a := n.do("PUT", fmt.Sprintf("/kv/v1/a/%d", count), string(value)); a.code != 201 {
+				a.want(t, "a write on the full disk", 503, "disk space reserve")
+				break
+			}
+		}
+		n.stop()
+		n = openNode(t, configure, nil).serve().awaitReady()
+		for i := range count {
+			n.do("DELETE", fmt.Sprintf("/kv/v1/a/%d", i), "").want(t, "delete", 204, "")
+		}
+		await(t, func() bool { return n.do("PUT", "/kv/v1/a/new", string(value)).code == 201 })
+		n.stop()
+	})
 }

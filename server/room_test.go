@@ -49,3 +49,26 @@ func TestWaitForRoom(t *testing.T) {
 		t.Errorf("another error: %v", err)
 	}
 }
+
+func TestARefusedStartNamesTheFigures(t *testing.T) {
+	n := openNode(t, nil, nil)
+	defer n.Close()
+	r := &room{node: n.Node, path: "data", open: func() (*pebblekv.Store, error) {
+		free := func() (uint64, error) { return 448 << 20, nil }
+		return pebblekv.Open("data", pebblekv.Options{FS: vfs.NewMem(), Reserve: 600 << 20, FreeBytes: free})
+	}}
+	ended := make(chan error, 1)
+	go func() {
+		_, err := r.enter(t.Context())
+		ended <- err
+	}()
+	await(t, func() bool { return strings.Contains(n.log.String(), "no disk space") })
+	const want = "448.0 MiB is free, and the start needs 600.0 MiB. Free space, or lower VARVE_STORAGE_DISK_RESERVE"
+	if log, ready := n.log.String(), n.health.obstacle().Error(); !strings.Contains(log, want) || !strings.Contains(ready, want) {
+		t.Errorf("the log: %s\nreadiness: %s", log, ready)
+	}
+	n.Quit()
+	if err := <-ended; !errors.Is(err, errQuit) {
+		t.Error(err)
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -41,7 +40,7 @@ type ruling struct {
 	memory *memory.Budget
 	slots  int
 	first  bool // the node is alone or of the first shard
-	engine atomic.Pointer[query.Engine]
+	engine *query.Engine
 
 	sentByPeer func(tenant string, rule uint64, alert labels.Labels) bool // may be nil
 }
@@ -52,14 +51,17 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
 	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard(), sentByPeer: s.sentByPeer()}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
-	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.engine.Load}, s.reads, s.appender(), r.localTenant, s.localSource}
+	r.engine = r.newEngine(c)
+	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
-	_ = r.apply(c) // a broken file does not stop the start; the ruler logs and reports it
+	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
+		n.loaded.Store(&loaded{n.started, false})
+	}
 	return r
 }
 
@@ -71,21 +73,24 @@ func (r *ruling) part() part {
 	return p
 }
 
-// apply reads the rule files. The engine is made anew, because evaluation_interval is also the
-// step of subqueries that name none.
-func (r *ruling) apply(c config.Config) error {
-	jobs := c.Scrape.Jobs
+func (r *ruling) newEngine(c config.Config) *query.Engine {
 	options := queryLimits(r.node, c, r.memory)
-	options.ConcurrentMax, options.SubqueryStep = 2*r.slots, jobs.EvaluationInterval()
+	options.ConcurrentMax = 2 * r.slots
 	options.ParsedMax, options.ParsedBytesMax, options.LedgerMax = parsedRulesMax, parsedRuleBytesMax, -1
 	options.MemoryUse = r.memory.Use("rules").Prefer()
-	engine := query.New(options)
-	r.engine.Store(engine)
+	return query.New(options)
+}
+
+func (r *ruling) queries() *query.Engine { return r.engine }
+
+// apply reads the rule files.
+func (r *ruling) apply(c config.Config) error {
+	jobs := c.Scrape.Jobs
 	err := r.Apply(rules.Settings{
-		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: engine.Parse, Names: jobs.NameValidation()},
+		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: r.engine.Parse, Names: jobs.NameValidation()},
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
-		SentElsewhere: r.sentByPeer,
+		SentElsewhere: r.sentByPeer, ExpectEmptyFolders: r.node.options.Prometheus != nil,
 	})
 	if err != nil {
 		return fmt.Errorf("these rule files are not loaded, and the other files are in force: %w", err)

@@ -29,7 +29,7 @@ type Rules struct {
 
 // NewRules returns db with an engine of default limits. Subqueries without a step use step.
 func NewRules(db *tsdb.DB, step time.Duration) Rules {
-	engine := query.New(query.Options{SubqueryStep: step})
+	engine := query.New(query.Options{SubqueryStep: func() time.Duration { return step }})
 	return Rules{DB: db, Engine: func() *query.Engine { return engine }}
 }
 
