@@ -21,56 +21,72 @@ import (
 )
 
 // difference is an intended one.
-type difference struct{ when, prometheus, varve string }
+type difference struct{ when, prometheus, varve, why string }
 
 // differences is the whole list. The comment above an entry names the code that allows for it.
 var differences = []difference{
 	// amendments.stopped, restore and newManager
 	{"a restart or a new leader", "Alerts begin anew. `for` is restored in part, and the first two evaluations write no `ALERTS`.",
-		"Alerts go on with their start, `for` and `keep_firing_for`, for an outage up to `rules.alert.for-outage-tolerance`. After a longer one they are resolved or begin anew."},
+		"Alerts go on with their start, `for` and `keep_firing_for`, for an outage up to `rules.alert.for-outage-tolerance`. After a longer one they are resolved or begin anew.",
+		"A restart must not silence an alert for its whole `for`."},
 	// amendments.release and survey
 	{"an alert would begin to fire just after a start", "It fires, also on old samples or on the gap.",
-		"It stays pending while a series of its input has no sample since the start, at most `rules.alert.warm-up`."},
+		"It stays pending while a series of its input has no sample since the start, at most `rules.alert.warm-up`.",
+		"The gap that the restart left must wake nobody."},
 	{"a pending alert after a restart", "It may begin anew.",
-		"It fires on time once its input is newer than the start. Until then the outage does not count towards `for`."},
+		"It fires on time once its input is newer than the start. Until then the outage does not count towards `for`.",
+		"A long `for` must not begin again at each rollout."},
 	{"an alert that its query does not return after a restart", "It expires at the Alertmanager.",
-		"It stays until its input is back, at most `rules.alert.warm-up`, and is then resolved. It is not sent if it has expired."},
+		"It stays until its input is back, at most `rules.alert.warm-up`, and is then resolved. It is not sent if it has expired.",
+		"A query that lacks its input says nothing about the alert."},
 	// amendments.update
 	{"a rule moves, or its file or group is renamed", "Its alerts begin anew, and its series get stale markers.",
-		"Alerts and series go on. The alerts are sent again at once."},
-	{"rules with one name and equal labels change places", "Alerts stay with the position.", "Alerts stay with the expression."},
+		"Alerts and series go on. The alerts are sent again at once.",
+		"The Operator renames a file when its PrometheusRule is made anew. That must not resolve an alert."},
+	{"rules with one name and equal labels change places", "Alerts stay with the position.", "Alerts stay with the expression.",
+		"An alert must not pass to another rule."},
 	// amendments.remove and repeatedResolutions
 	{"an alerting rule is removed", "Its alerts expire at the Alertmanager.",
-		"They are resolved after two intervals, or at the next start. The resolution is repeated for 15 minutes."},
+		"They are resolved after two intervals, or at the next start. The resolution is repeated for 15 minutes.",
+		"The receiver learns of the end without waiting for the expiry."},
 	// lastGoodLoader
-	{"a reload with a broken rule file", "It fails, and no rule changes.", "It fails, and the other rule files take effect."},
-	{"a reload changes an external label", "`$externalLabels` changes only in groups that were edited too.", "It changes in all groups."},
+	{"a reload with a broken rule file", "It fails, and no rule changes.", "It fails, and the other rule files take effect.",
+		"One team's mistake must not hold up the rules of the others."},
+	{"a reload changes an external label", "`$externalLabels` changes only in groups that were edited too.", "It changes in all groups.",
+		"Otherwise a group's alerts would depend on when it was last edited."},
 	// outages
 	{"the embedded Alertmanager restarts", "Alertmanager forgets its alerts.",
-		"It keeps them, and firing ones get their lifetime anew. One that has expired meanwhile is not notified alone until its rule sends it."},
-	{"an alert is sent again after its end was notified", "Alertmanager may merge it with the old one for up to 30 minutes, which keeps the older start.", "The embedded Alertmanager has dropped the old one."},
+		"It keeps them, and firing ones get their lifetime anew. One that has expired meanwhile is not notified alone until its rule sends it.",
+		"Only with the embedded Alertmanager. A restart must not repeat notifications."},
+	{"an alert is sent again after its end was notified", "Alertmanager may merge it with the old one for up to 30 minutes, which keeps the older start.", "The embedded Alertmanager has dropped the old one.",
+		"Only with the embedded Alertmanager. The new alert has its own start."},
 	// firstScrapes
 	{"the first scrape after a restart has a duplicate or older timestamp", "The sample is refused.",
-		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker."},
+		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker.",
+		"Only the storage knows the series' newest sample then, and it answers after the scrape is counted. No other sample differs."},
 	// prometheus.handOver
 	{"a shard gets its first slots or loses its last", "There are no shards.",
-		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, without stale markers."},
+		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, without stale markers.",
+		"Only in a cluster with shards."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
-		"Windows are added. Results may differ by a relative 1e-12."},
+		"Windows are added. Results may differ by a relative 1e-12.",
+		"Reading windows makes long ranges fast. `query.max-source-resolution=raw` reads samples."},
 	// compareQuery
-	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The response warns that the others are approximate."},
+	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The response warns that the others are approximate.",
+		"The same."},
 	// expiredCount
-	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted."},
+	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted.",
+		"Only with a policy."},
 }
 
 var rewrite = flag.Bool("rewrite", false, "write the table of docs/metrics/DIFFERENCES.md anew")
 
 func TestDifferencesAreDocumented(t *testing.T) {
 	const page, begin, end = "../../docs/metrics/DIFFERENCES.md", "<!-- differences: generated -->\n", "<!-- differences: end -->"
-	want := "| When | Prometheus | Varve |\n|---|---|---|\n"
+	want := "| When | Prometheus | Varve | Why it stays |\n|---|---|---|---|\n"
 	for _, d := range differences {
-		want += fmt.Sprintf("| %s | %s | %s |\n", d.when, d.prometheus, d.varve)
+		want += fmt.Sprintf("| %s | %s | %s | %s |\n", d.when, d.prometheus, d.varve, d.why)
 	}
 	text, err := os.ReadFile(page)
 	if err != nil {

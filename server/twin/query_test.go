@@ -25,6 +25,8 @@ var longQueries = []struct {
 	{"absent_over_time(fresh[%s])", false},
 	{"quantile_over_time(0.9, temp[%s])", false},
 	{"max_over_time(up[%s]) + on (instance, zone) group_left up", false},
+	{"count_over_time(vector(1)[10m:]) + scalar(absent_over_time(nothing[%s]))", false},
+	{"max_over_time(temp[5m:] offset %s)", false},
 	{"avg_over_time(temp[%s])", true},
 	{"sum_over_time(temp[%s])", true},
 	{"increase(errors_total[%s])", true},

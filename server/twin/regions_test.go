@@ -13,7 +13,7 @@ import (
 const farHost = "127.0.0.100"
 
 func (v *varve) addRegion() {
-	v.w.writeFile("far.yml", v.w.settings.sections)
+	v.w.writeFile("far.yml", "global: {evaluation_interval: "+beat.String()+"}\n"+v.w.settings.sections)
 	v.far = []*node{{name: "far", host: farHost}}
 }
 
