@@ -31,6 +31,8 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	if err != nil {
 		return fmt.Errorf("apply batch: %w", err)
 	}
+	s.space.flying.Add(size)
+	defer s.space.flying.Add(-size)
 	if err := s.space.admit(size, batch); err != nil {
 		return fmt.Errorf("apply batch: %w", err)
 	}
