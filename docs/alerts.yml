@@ -181,8 +181,9 @@ groups:
           summary: Many requests are denied for who sends them
           action: A sender has an old password or token, or somebody tries some; `admin call` in the log has addresses of those to administration.
       - alert: VarveReloadFailed
-        expr: increase(varve_server_reloads_total{outcome="failure"}[1h]) > 0
-        labels: {severity: info}
+        expr: varve_server_last_reload_successful == 0
+        for: 5m
+        labels: {severity: warning}
         annotations:
           summary: The configuration or a rule file has a mistake; its old version stays in force
           action: The log names the line.
