@@ -54,6 +54,36 @@ func TestPairOfPrometheusServers(t *testing.T) {
 	})
 }
 
+// TestPairOfPrometheusServersFillsAShortStop restarts the elected server within the failover.
+// VARVE_HA_STOP_SECONDS says for how long it is away.
+func TestPairOfPrometheusServersFillsAShortStop(t *testing.T) {
+	if os.Getenv("VARVE_HA_STOP_SECONDS") == "" {
+		t.Skip("VARVE_HA_STOP_SECONDS is not set")
+	}
+	pace := pairPace{interval: 5 * time.Second, deadline: time.Second, failover: time.Minute}
+	n := newNode(t, "--ha.replica-label=prometheus_replica", "--ha.failover="+pace.failover.String())
+	replicas := startPair(t, pace, n, n)
+	scrapeOn := func() (elected string) {
+		since := time.Now()
+		wait(t, "both replicas write", func() bool {
+			_, written := n.pairStatus()
+			return written["a"].After(since) && written["b"].After(since)
+		})
+		time.Sleep(6 * pace.interval)
+		elected, _ = n.pairStatus()
+		return elected
+	}
+	elected := scrapeOn()
+	r := replicas[elected]
+	r.Kill()
+	time.Sleep(time.Duration(processtest.Number(t, "VARVE_HA_STOP_SECONDS", 0)) * time.Second)
+	r.Process = processtest.Start(t, mustFind(t, "prometheus"), r.arguments...)
+	if now := scrapeOn(); now != elected {
+		t.Fatalf("%s is elected in place of %s", now, elected)
+	}
+	checkPair(t, pace, n)
+}
+
 // addShard grows the cluster, and returns a node of the second shard.
 func (c *cluster) addShard() (last *node) {
 	for i := range 3 {
@@ -146,7 +176,8 @@ func (e endpoint) pairStatus() (elected string, written map[string]time.Time) {
 	return elected, written
 }
 
-func failPair(t *testing.T, pace pairPace, first, second *node) {
+// startPair starts two replicas that write to a node each.
+func startPair(t *testing.T, pace pairPace, first, second *node) map[string]*replica {
 	// The counters are a day old, and a scrape reads them 5 to 200 ms after it has begun.
 	born := time.Now().Add(-24 * time.Hour)
 	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -158,7 +189,11 @@ func failPair(t *testing.T, pace pairPace, first, second *node) {
 	}))
 	t.Cleanup(target.Close)
 	address := target.Listener.Addr().String()
-	replicas := map[string]*replica{"a": startReplica(t, "a", pace, first, address), "b": startReplica(t, "b", pace, second, address)}
+	return map[string]*replica{"a": startReplica(t, "a", pace, first, address), "b": startReplica(t, "b", pace, second, address)}
+}
+
+func failPair(t *testing.T, pace pairPace, first, second *node) {
+	replicas := startPair(t, pace, first, second)
 	settle := func(until time.Time) (elected string) {
 		since := time.Now()
 		wait(t, "both replicas write", func() bool {
@@ -216,7 +251,7 @@ func checkPair(t *testing.T, pace pairPace, n *node) {
 		}
 	}
 	share := gaps * pace.interval.Seconds() / seconds
-	t.Logf("%d failures: the longest gap is %.1f s, and %.3f of one server's samples are stored", 2*pace.rounds, longest, share)
+	t.Logf("%d switches: the longest gap is %.1f s, and %.3f of one server's samples are stored", 2*pace.rounds, longest, share)
 	// At a short interval each switch skips several scrapes, and a loaded machine misses some.
 	allowed, least := pace.interval+6*time.Second, 0.98
 	if pace.interval < 5*time.Second {

@@ -204,6 +204,21 @@ func TestAPairOverShardsAndHomes(t *testing.T) {
 	})
 }
 
+func TestAStandbyFillsOverShards(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, file: "ha: {replica-label: prometheus_replica}"}, func(f *fleet) {
+		f.share(false)
+		var home placement.Set
+		home.Add(placement.NewHasher(pairTenant).Text([]byte(`{prometheus="k8s"}`)))
+		f.give(home, 2, false)
+		p := newPair(f, 1, 2, 2)
+		p.expect(p.run(3, "a", "b"), 204, 202)
+		p.expect(p.run(8, "b"), 202)
+		p.expect(p.run(5, "a", "b"), 204, 202)
+		f.contains("the status", p.status(1), `"switches":0`, `"lagSeconds":0`, `"problems":[]`)
+		p.check(1, 4.5)
+	})
+}
+
 func TestAHomeWithoutPairsSaysSo(t *testing.T) {
 	flags := map[int][]string{1: {"--ha.replica-label=prometheus_replica"}}
 	withFleet(t, layout{shards: []int{1, 1}, flagsOf: flags}, func(f *fleet) {
