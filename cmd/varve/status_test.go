@@ -12,6 +12,7 @@ import (
 
 // quietServer has the data of a server without trouble, by the last word of each route.
 var quietServer = map[string]string{
+	"ha":          `{"pairs":[]}`,
 	"buildinfo":   `{"varveVersion":"1.2"}`,
 	"runtimeinfo": `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true,"dataFormat":6}`,
 	"rules":       `{"groups":[{"rules":[{"type":"alerting","health":"ok"}]}]}`,
@@ -75,6 +76,8 @@ func TestStatus(t *testing.T) {
 		{[]string{"cluster", `{"complete":true,"copies":[{"keyspace":"a","state":"degraded","fails":"writes"}]}`}, exitDegraded, "writes of a fail"},
 		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"down"}]}`}, exitDegraded, "regions PROBLEM This is eu; 0 of 1 peer up"},
 		{[]string{"forward", `{"destinations":[{"state":"failing"}]}`}, exitDegraded, "forward PROBLEM"},
+		{[]string{"ha", `{"pairs":[{"problems":["b sends y"],"replicas":[{"foreign":true}]}]}`}, exitDegraded, "of each other. - b sends y"},
+		{[]string{"ha", `{"pairs":[{"problems":["a is behind"]},{}]}`}, exitOK, "ha warning 2 pairs. A replica lags. - a is behind"},
 		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
 		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
 	} {
