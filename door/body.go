@@ -9,6 +9,8 @@ import (
 	"io"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // Body reads the body of a request as it was sent. It fails if the body is shorter than announced:
@@ -85,7 +87,12 @@ func (r *limitedReader) Read(p []byte) (int, error) {
 }
 
 // Unreadable refuses a request whose body cannot be read or decoded.
-func Unreadable(err error) *Refusal { return BadRequest("the body cannot be read: %v", err) }
+func Unreadable(err error) *Refusal {
+	if _, tooLarge := errors.AsType[*memory.TooLargeError](err); tooLarge || errors.Is(err, memory.ErrBusy) {
+		return RefusalFor(err)
+	}
+	return BadRequest("the body cannot be read: %v", err)
+}
 
 // EncodeJSON returns v as one line. It leaves <, > and & as they are: a response is no web page.
 func EncodeJSON(v any) ([]byte, error) {

@@ -49,7 +49,7 @@ type Draft struct {
 // Parse checks the text of a group for a namespace.
 func (r *Ruler) Parse(namespace string, content []byte) (Draft, error) {
 	var g definition.Group
-	text, err := intake.Whole(content)
+	text, err := intake.WholeWithin(content, definition.SentBytesMax)
 	if err == nil {
 		g, err = r.settings.Load().Parser.Group(namespace, text)
 	}

@@ -42,7 +42,7 @@ func (c *call) openBody() (*intake.Text, *door.Body, error) {
 			"the content encoding %.40q is not gzip or zstd", encoding)
 	}
 	sent := door.OpenBody(c.http)
-	text, err := c.opener.Open(sent)
+	text, err := c.opener.OpenCharged(sent, c.account)
 	if err != nil {
 		return nil, nil, door.Unreadable(err)
 	}

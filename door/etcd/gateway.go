@@ -194,7 +194,7 @@ func (g *gateway) readBody(ctx context.Context, e *exchange, method string) (err
 		return err
 	}
 	_ = http.NewResponseController(e.client).SetReadDeadline(time.Time{}) // only writers of tests have no deadlines
-	text, err := g.opener.Open(bytes.NewReader(body))
+	text, err := g.opener.OpenCharged(bytes.NewReader(body), g.options.RequestMemory.Lasting())
 	if err != nil {
 		return unreadable(err)
 	}
@@ -235,6 +235,9 @@ func (g *gateway) readAll(ctx context.Context, e *exchange, from io.Reader, most
 }
 
 func unreadable(err error) error {
+	if _, tooLarge := errors.AsType[*memory.TooLargeError](err); tooLarge || errors.Is(err, memory.ErrBusy) {
+		return err
+	}
 	return status.Errorf(codes.InvalidArgument, "read the request: %v", err)
 }
 

@@ -58,7 +58,7 @@ func (h *Handler) decode(r *request, limit int, into any) error {
 	if err != nil {
 		return err
 	}
-	text, err := h.texts.Open(bytes.NewReader(body))
+	text, err := h.texts.OpenCharged(bytes.NewReader(body), r.held)
 	if err != nil {
 		return door.Unreadable(err)
 	}

@@ -6,7 +6,7 @@
 // are looked at. Memory is bounded whatever the text's length. Nothing is guessed
 // that a text could also mean: a mark that is recognized cannot begin a text.
 //
-// Above: every door and file of text. Below: the decompressors and golang.org/x/text.
+// Above: every door and file of text. Below: the decompressors, internal/memory and golang.org/x/text.
 // Concurrency: an Opener serves any number of goroutines, a Text belongs to one.
-// Read text.go first, then ends.go; unpack.go undoes compression.
+// Read text.go first, then ends.go; unpack.go undoes compression, and window.go charges what zstd takes.
 package intake

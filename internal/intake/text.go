@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // startBytes is how far a text is looked ahead into.
@@ -41,16 +43,19 @@ type Text struct {
 
 // Open looks at the first bytes of r and returns the text that it holds. The caller
 // closes it, which leaves r open.
-func (o *Opener) Open(r io.Reader) (*Text, error) {
+func (o *Opener) Open(r io.Reader) (*Text, error) { return o.OpenCharged(r, nil) }
+
+// OpenCharged is Open for the body of a request: see UnpackCharged.
+func (o *Opener) OpenCharged(r io.Reader, account *memory.Account) (*Text, error) {
 	t := &Text{}
-	if err := o.open(t, r); err != nil {
+	if err := o.open(t, r, account); err != nil {
 		t.Close()
 		return nil, err
 	}
 	return t, nil
 }
 
-func (o *Opener) open(t *Text, r io.Reader) error {
+func (o *Opener) open(t *Text, r io.Reader, account *memory.Account) error {
 	t.src = o.lookAhead(t, r)
 	for layers := 0; ; layers++ {
 		start, err := t.src.Peek(10)
@@ -64,7 +69,7 @@ func (o *Opener) open(t *Text, r io.Reader) error {
 		if layers == layersMax {
 			return fmt.Errorf("%w: it is compressed more than %d times", ErrForeign, layersMax)
 		}
-		in, giveBack, err := o.Unpack(from, t.src)
+		in, giveBack, err := o.UnpackCharged(from, t.src, account)
 		if err != nil {
 			return err
 		}
@@ -170,19 +175,22 @@ var separators = strings.NewReplacer("\u2028\n", "\n", "\u2029\n", "\n", "\u0085
 
 // Whole returns the text that a file of settings holds. Every carriage return in it
 // is the end of a line or a part of one.
-func Whole(content []byte) ([]byte, error) {
+func Whole(content []byte) ([]byte, error) { return WholeWithin(content, fileBytesMax) }
+
+// WholeWithin is Whole for a text that may unpack to bytesMax.
+func WholeWithin(content []byte, bytesMax int) ([]byte, error) {
 	var o Opener
 	t, err := o.Open(bytes.NewReader(content))
 	if err != nil {
 		return nil, err
 	}
 	defer t.Close()
-	text, err := io.ReadAll(io.LimitReader(t, fileBytesMax+1))
+	text, err := io.ReadAll(io.LimitReader(t, int64(bytesMax)+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(text) > fileBytesMax {
-		return nil, fmt.Errorf("the file has more than %d MiB", fileBytesMax>>20)
+	if len(text) > bytesMax {
+		return nil, fmt.Errorf("the file has more than %.4g MiB", float64(bytesMax)/(1<<20))
 	}
 	out := text[:0]
 	for i, c := range text {

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/snappy"
-	"github.com/klauspost/compress/zstd"
+	"github.com/klauspost/compress/zlib"
+
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // Compression is a format of compressed streams.
@@ -20,12 +23,13 @@ const (
 	Gzip Compression = iota
 	Zstd
 	SnappyFrames
+	Deflate      // in zlib's wrapping, as HTTP and gRPC mean it
 	compressions // how many there are
 )
 
 // String is the format's name.
 func (c Compression) String() string {
-	return [compressions]string{Gzip: "gzip", Zstd: "zstd", SnappyFrames: "snappy"}[c]
+	return [compressions]string{Gzip: "gzip", Zstd: "zstd", SnappyFrames: "snappy", Deflate: "deflate"}[c]
 }
 
 // windowBytesMax bounds what one zstd stream takes; the strongest usual level
@@ -38,8 +42,16 @@ type Opener struct {
 	// WindowBytesMax bounds the memory of a zstd stream; default 32 MiB.
 	WindowBytesMax uint64
 
-	unpackers [compressions]sync.Pool // of resettable
-	starts    sync.Pool               // of *bufio.Reader
+	unpackers   [compressions]sync.Pool // of resettable
+	starts      sync.Pool               // of *bufio.Reader
+	windowBytes atomic.Int64            // charged for the open streams
+}
+
+func (o *Opener) windowMax() uint64 {
+	if o.WindowBytesMax == 0 {
+		return windowBytesMax
+	}
+	return o.WindowBytesMax
 }
 
 // resettable is a decompressor that can be used for one stream after another.
@@ -54,6 +66,14 @@ type snappyStream struct{ *snappy.Reader }
 func (s snappyStream) Reset(r io.Reader) error {
 	s.Reader.Reset(r)
 	return nil
+}
+
+// zlibStream is a resettable of deflate.
+type zlibStream struct{ io.Reader }
+
+func (z *zlibStream) Reset(r io.Reader) (err error) {
+	z.Reader, err = zlib.NewReader(r)
+	return err
 }
 
 // unpacker names the compression in the errors of a decompressor.
@@ -73,6 +93,12 @@ func (u unpacker) Read(p []byte) (int, error) {
 // Unpack returns r without its compression. The caller hands back what it has
 // read from by calling the function.
 func (o *Opener) Unpack(c Compression, r io.Reader) (io.Reader, func(), error) {
+	return o.UnpackCharged(c, r, nil)
+}
+
+// UnpackCharged is Unpack that charges the window of zstd to account. Reading fails with an error of
+// package memory if there is no room for it.
+func (o *Opener) UnpackCharged(c Compression, r io.Reader, account *memory.Account) (io.Reader, func(), error) {
 	u, ok := o.unpackers[c].Get().(resettable)
 	if !ok {
 		var err error
@@ -80,9 +106,11 @@ func (o *Opener) Unpack(c Compression, r io.Reader) (io.Reader, func(), error) {
 			return nil, nil, fmt.Errorf("set up %s: %w", c, err)
 		}
 	}
+	z, windowed := u.(*zstdStream)
 	giveBack := func() {
 		// A reader that is kept must not keep the stream.
-		if err := u.Reset(bytes.NewReader(nil)); err == nil || errors.Is(err, io.EOF) {
+		err := u.Reset(bytes.NewReader(nil))
+		if (err == nil || errors.Is(err, io.EOF)) && (!windowed || z.window <= keptWindowBytesMax) {
 			o.unpackers[c].Put(u)
 		}
 	}
@@ -93,6 +121,9 @@ func (o *Opener) Unpack(c Compression, r io.Reader) (io.Reader, func(), error) {
 		}
 		return nil, nil, fmt.Errorf("unpack %s: %w", c, err)
 	}
+	if windowed {
+		z.account = account
+	}
 	return unpacker{u, c}, giveBack, nil
 }
 
@@ -102,10 +133,8 @@ func (o *Opener) newUnpacker(c Compression) (resettable, error) {
 		return new(gzip.Reader), nil
 	case SnappyFrames:
 		return snappyStream{snappy.NewReader(nil)}, nil
+	case Deflate:
+		return new(zlibStream), nil
 	}
-	window := o.WindowBytesMax
-	if window == 0 {
-		window = windowBytesMax
-	}
-	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(window))
+	return newZstdStream(o)
 }

@@ -155,6 +155,14 @@ func (a *Account) Give(n int64) {
 	}
 }
 
+// Use returns the kind of work that a belongs to.
+func (a *Account) Use() *Use {
+	if a == nil {
+		return nil
+	}
+	return a.use
+}
+
 // Held returns how many bytes are charged.
 func (a *Account) Held() int64 {
 	if a == nil {

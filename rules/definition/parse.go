@@ -123,7 +123,7 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 		EvaluationDelay   *model.Duration `yaml:"evaluation_delay"`
 		Groups            yaml.Node       `yaml:"groups"`
 	}
-	text, err := intake.Whole(content)
+	text, err := intake.WholeWithin(content, SentBytesMax)
 	if err != nil {
 		return sent.RuleGroup, err
 	}
@@ -151,6 +151,9 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 
 // GroupBytesMax bounds the text of a single group.
 const GroupBytesMax = 1 << 20
+
+// SentBytesMax bounds what a compressed group unpacks to. Its line ends may be longer than those of its text.
+const SentBytesMax = 4 * GroupBytesMax
 
 // sharedBytesMax bounds the labels of a group times its rules, as each rule gets a copy.
 const sharedBytesMax = 16 << 20
