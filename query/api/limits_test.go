@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/query"
 )
@@ -212,6 +213,21 @@ func TestBadInput(t *testing.T) {
 		s.ask(t, "GET", path, nil).failed(t, 400, "bad_data")
 	}
 	s.ask(t, "GET", overRange+"start=0&end=11000&step=1", nil).results(t, "matrix", 2)
+}
+
+func TestFormsInGzipUnpackToLittle(t *testing.T) {
+	deps := depsOfTestStorage(t)
+	for _, tcp := range []bool{true, false} {
+		s := serve(t, deps, Options{}, tcp)
+		for spaces, want := range map[int]int{100_000: 200, 500_000: 400} {
+			form := "--x\r\nContent-Disposition: form-data; name=\"query\"\r\n\r\nup" + strings.Repeat(" ", spaces) + "\r\n--x--\r\n"
+			got := s.do(t, "POST", "/api/v1/query", string(fasthttp.AppendGzipBytes(nil, []byte(form))),
+				"Content-Type", "multipart/form-data; boundary=x", "Content-Encoding", "gzip")
+			if got.code != want {
+				t.Errorf("%d spaces: %d %.200s", spaces, got.code, got.body)
+			}
+		}
+	}
 }
 
 func TestLargeForms(t *testing.T) {

@@ -77,7 +77,14 @@ func (p *params) addForm(rc *fasthttp.RequestCtx, bodyMax int) error {
 		}
 		p.values, p.malformed = url.ParseQuery(string(body))
 	case kind == "multipart/form-data":
+		if len(rc.Request.Header.ContentEncoding()) > 0 { // fasthttp unpacks gzip, and a form is not charged
+			const fixed, ratio = 256 << 10, 16
+			bodyMax = min(bodyMax, fixed+ratio*max(rc.Request.Header.ContentLength(), 0))
+		}
 		form, err := rc.MultipartFormWithLimit(bodyMax)
+		if errors.Is(err, fasthttp.ErrBodyTooLarge) {
+			return tooLarge(bodyMax)
+		}
 		if err != nil {
 			return err
 		}
