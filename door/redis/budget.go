@@ -92,6 +92,7 @@ func outOfMemory(what string, err error) string {
 type heldMemory struct {
 	nameBytes int // of watched keys, subscriptions and tracked prefixes
 
+	restore       restoring
 	output, state charge
 	done          <-chan struct{} // ends a wait
 	// refusable says that the running command may get an error in place of its reply.
@@ -293,7 +294,7 @@ func (c *session) settleMemory() {
 
 func (c *session) releaseMemory() {
 	c.held.endWait()
-	for _, held := range []*charge{&c.held.output, &c.held.state, &c.link.inputHeld, &c.link.sendingHeld} {
+	for _, held := range []*charge{&c.held.output, &c.held.state, &c.held.restore.held, &c.link.inputHeld, &c.link.sendingHeld} {
 		c.server.clients.memory.release(held)
 	}
 }

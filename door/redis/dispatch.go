@@ -39,6 +39,8 @@ func (c *session) process(mayWait bool) {
 	s.counters.traffic.total.outputBytes += int64(len(c.out.Buf))
 	l.sending, c.out.Buf = c.out.Buf, l.sending
 	l.sendingHeld, c.held.output = c.held.output, l.sendingHeld
+	l.sendingHeld += c.held.restore.held
+	c.held.restore.held = 0
 	l.ticket, c.out.ticket = c.out.ticket, space.Ticket{}
 }
 
@@ -70,8 +72,10 @@ func (c *session) runRequests(mayWait bool) (more bool) {
 		if refusal == "" && c.pausedFor(cmd) && !c.passesPause(cmd, l.parser.Args) {
 			c.about.paused = true
 			break
-		} else if c.waitsFor(cmd) {
-			if l.rounds = 0; !mayWait {
+		}
+		c.held.restore.measured = false
+		if unpacks := cmd.Name == "restore" && refusal == "" && c.unpacksMuch(cmd, l.parser.Args); unpacks || c.waitsFor(cmd) {
+			if l.rounds = 0; !mayWait || unpacks && !c.measureUnlocked(l.parser.Args[3]) {
 				return true
 			}
 			c.awaitKeys(cmd)
@@ -325,6 +329,9 @@ func (c *session) execute(cmd *command, args [][]byte) memory.Outcome {
 		}
 	}
 	call.Args, call.Reply, call.Stamp, call.CanBlock, call.Retry = args, c.reply, set.Stamp(), !c.nested, c.blocked != nil
+	if cmd.Name == "restore" {
+		call.Payload = c.takeMeasure(args[3])
+	}
 	call.NoTouch = c.about.noTouch
 	call.InScript = c == c.server.scripts.run.session
 	outcome := db.Exec(cmd.data, call)

@@ -1,14 +1,17 @@
 package redis
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/varve-db/varve/door/redis/script"
+	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/rdb"
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/model/memory/glob"
@@ -219,18 +222,37 @@ func (c *session) functionDump([][]byte) {
 	c.reply.Bulk(rdb.FunctionPayload(c.server.scripts.libraries.sources()))
 }
 
-func parseDump(payload []byte) (sources [][]byte, ok bool) {
+// parseDump returns the sources of a payload, or the reply to one that it refuses. It charges what it unpacks to held.
+func (m *sharedMemory) parseDump(payload []byte, held *charge) (sources [][]byte, problem string) {
+	const wrong = "ERR DUMP payload version or checksum are wrong"
 	var in rdb.Reader
-	if !in.OpenPayload(payload, 2*libraryBytesMax) {
-		return parseOlderDump(payload)
+	if !in.OpenPayload(payload, math.MaxInt64) {
+		if sources, ok := parseOlderDump(payload); ok {
+			return sources, ""
+		}
+		return nil, wrong
 	}
+	in.BeforeUnpacking(func(buffers, _ int64) error {
+		if in.Unpacked() > libraryBytesMax {
+			problem = fmt.Sprintf("ERR the limit is %d libraries with %d MiB of source", librariesMax, libraryBytesMax>>20)
+			return rdb.ErrUnsupported
+		}
+		err := m.resize(held, int(buffers+in.Unpacked()), (*budget.Account).Overdraw)
+		if err != nil {
+			problem = outOfMemory("what the payload unpacks to", err)
+		}
+		return err
+	})
 	for in.Next() {
 		if in.Type != rdb.Function || len(sources) == 2*librariesMax {
-			return nil, false
+			return nil, wrong
 		}
 		sources = append(sources, slices.Clone(in.Text))
 	}
-	return sources, in.Err() == nil
+	if in.Err() != nil {
+		return nil, cmp.Or(problem, wrong)
+	}
+	return sources, ""
 }
 
 // parseOlderDump reads what earlier versions gave:
@@ -252,13 +274,16 @@ func (c *session) functionRestore(args [][]byte) {
 			base = libraries{}
 		}
 	}
-	switch sources, ok := parseDump(args[2]); {
+	var held charge
+	m := &c.server.clients.memory
+	defer m.release(&held)
+	switch sources, refusal := m.parseDump(args[2], &held); {
 	case len(args) > 4:
 		c.failSubcommand(args)
 	case policy != "append" && policy != "replace" && policy != "flush":
 		c.reply.Error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
-	case !ok:
-		c.reply.Error("ERR DUMP payload version or checksum are wrong")
+	case refusal != "":
+		c.reply.Error(refusal)
 	default:
 		_, problem := c.server.scripts.install(base, sources, policy == "replace")
 		c.okUnless(problem)

@@ -34,9 +34,11 @@ type input struct {
 	sum    uint64        // of those
 	err    error
 
-	bytesMax int64 // bounds unpacked, and the sizes of all elements
-	unpacked int64
-	packed   []byte
+	bytesMax        int64 // bounds unpacked, and the sizes of all elements
+	unpacked        int64
+	packed          []byte
+	buffers         int64                           // bytes that were allocated to unpack strings
+	beforeUnpacking func(buffers, size int64) error // may be nil
 }
 
 func (in *input) fail(kind error, format string, args ...any) {
@@ -189,6 +191,14 @@ func (in *input) compressedText(dst []byte) []byte {
 	in.checkTotal(in.unpacked)
 	if !in.require(size/gainMax <= packedSize, "a compressed string is too short") {
 		return dst
+	}
+	if size > cap(dst) {
+		in.buffers += int64(size - cap(dst))
+	}
+	if in.beforeUnpacking != nil {
+		if in.err = in.beforeUnpacking(in.buffers, int64(size)); in.err != nil {
+			return dst
+		}
 	}
 	dst = slices.Grow(dst, size)[:size]
 	in.require(unpackLZF(dst, in.packed), "a compressed string is malformed")

@@ -67,6 +67,13 @@ func (r *Reader) OpenPayload(payload []byte, bytesMax int64) bool {
 	return r.version <= versionMax && checksum(0, payload[:end+2]) == binary.LittleEndian.Uint64(payload[end+2:])
 }
 
+// BeforeUnpacking has r call allow before it unpacks a compressed string of a size. Buffers is what
+// r holds for such strings with this one. An error of allow becomes that of r. It follows OpenPayload.
+func (r *Reader) BeforeUnpacking(allow func(buffers, size int64) error) { r.in.beforeUnpacking = allow }
+
+// Unpacked returns about how many bytes the payload has stood for so far.
+func (r *Reader) Unpacked() int64 { return max(r.in.unpacked, r.elementBytes) }
+
 // Next reads a record, but not the elements of a collection. It returns false at the end, where
 // it verifies the checksum, and after an error.
 func (r *Reader) Next() bool {

@@ -91,6 +91,7 @@ func restore(r *request) {
 	r.failIf(e.exists() && !o.replace, "BUSYKEY Target key name already exists.")
 	expires := r.integer(2)
 	r.failIf(expires < 0, "ERR Invalid TTL value, must be >= 0")
+	r.checkMeasure(&e)
 	value, c := r.decodeDump(r.args[3])
 	if expires != 0 {
 		expires = r.positiveExpiry(2, o.unit)
@@ -123,6 +124,7 @@ func restore(r *request) {
 func (r *request) restorePiece(e *entry) {
 	r.failIf(r.integer(2) != 0, "ERR RESTORE with APPEND keeps the key's expiry, so its TTL has to be 0")
 	r.failIf(!e.exists(), errNoKey)
+	r.checkMeasure(&entry{})
 	text, piece := r.decodePayload(r.args[3], nil)
 	c := r.db.collection(e)
 	r.failIf((c == nil) != (piece == nil) || c != nil && c.kind != piece.kind, errWrongType)
