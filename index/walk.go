@@ -100,6 +100,7 @@ func (w *Walk) MatchSymbols(refs []uint32, symbols *series.Symbols) (number uint
 			return 0
 		}
 		symbols.Pairs[value] = pair
+		symbols.PairBytesMax = max(symbols.PairBytesMax, int(symbols.Places[name].Length+symbols.Places[value].Length))
 	}
 	e.see(w.epoch)
 	w.last, w.spelling = ref, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/klauspost/compress/snappy"
@@ -93,77 +94,123 @@ func (h *Handler) readBody(ctx *fasthttp.RequestCtx, buf *[]byte, expected int) 
 // cutShort reports whether a body of n bytes is less than was announced.
 func cutShort(ctx *fasthttp.RequestCtx, n int) bool { return n < ctx.Request.Header.ContentLength() }
 
-// decodedBytes returns how long body is without its compression, or limit when
-// it does not say.
-func decodedBytes(body []byte, e encoding, limit int) (int, error) {
+// usualRatio is how many times larger a body mostly is without its compression.
+const usualRatio = 8
+
+// packedBlock describes a body that is unpacked in one piece.
+func (h *Handler) packedBlock(body []byte, e encoding) (wholeBody, error) {
+	p := wholeBody{bytes: body, unpack: unpackSnappy}
 	var n uint64
 	if e == zstandard {
-		var h zstd.Header
-		if err := h.Decode(body); err != nil {
-			return 0, bad("decompress the body as zstd: %w", err)
+		var header zstd.Header
+		if err := header.Decode(body); err != nil {
+			return p, bad("decompress the body as zstd: %w", err)
 		}
-		if !h.HasFCS {
-			return limit, nil
+		p.unpack = h.unpack.zstd
+		if !header.HasFCS {
+			p.size = usualRatio * len(body)
+			p.guess = true
+			return p, nil
 		}
-		n = h.FrameContentSize
+		n = header.FrameContentSize
 	} else {
 		length, err := snappy.DecodedLen(body)
 		if err != nil {
-			return 0, bad("decompress the body as snappy: %w", err)
+			return p, bad("decompress the body as snappy: %w", err)
 		}
 		// No byte of snappy stands for more than 64/3.
 		const growth, fixed = 22, 64
 		if n = uint64(length); n > growth*uint64(len(body))+fixed {
-			return 0, bad("decompress the body as snappy: %d bytes cannot become %d", len(body), n)
+			return p, bad("decompress the body as snappy: %d bytes cannot become %d", len(body), n)
 		}
 	}
-	if n > uint64(limit) {
-		return 0, bad("the body has %d bytes without its compression, the limit is %d", n, limit)
+	if limit := h.options.DecodedBytesMax; n > uint64(limit) {
+		return p, tooLarge("the body has %d bytes without its compression, the limit is %d (ingest.max-decoded-bytes)", n, limit)
 	}
-	return int(n), nil
+	p.size = int(n)
+	return p, nil
 }
 
-// decompressor undoes compression within a limit.
+func unpackSnappy(c *claim, buf, body []byte) ([]byte, error) {
+	out, err := snappy.Decode(emptyBuffer(buf, c.body)[:c.body], body)
+	if err != nil {
+		return buf, bad("decompress the body as snappy: %w", err)
+	}
+	return out, nil
+}
+
+// emptyBuffer returns buf, or a new buffer if that has less capacity than n.
+func emptyBuffer(buf []byte, n int) []byte {
+	if cap(buf) < n {
+		return make([]byte, 0, n+min(n/8, 1<<20)) // the next body may be a little longer
+	}
+	return buf[:0]
+}
+
+// decompressor undoes zstd. The output is its window, so a window takes no memory of its own.
 type decompressor struct {
-	sized   func() (*zstd.Decoder, error) // never exceeds the capacity it is given
-	unsized func() (*zstd.Decoder, error) // never exceeds the limit
+	open func() (*zstd.Decoder, error) // the decoder never exceeds the capacity it is given
 }
 
 func newDecompressor(limit int) decompressor {
-	open := func(sized bool) func() (*zstd.Decoder, error) {
-		return sync.OnceValues(func() (*zstd.Decoder, error) {
-			return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(uint64(limit)),
-				zstd.WithDecodeAllCapLimit(sized))
-		})
-	}
-	return decompressor{sized: open(true), unsized: open(false)}
+	return decompressor{sync.OnceValues(func() (*zstd.Decoder, error) {
+		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(uint64(max(limit, zstdWindowBytes))),
+			zstd.WithDecodeAllCapLimit(true))
+	})}
 }
 
-// decompress returns body without its compression in buf, whose capacity it may
-// replace; size is what decodedBytes said.
-func (d *decompressor) decompress(buf, body []byte, e encoding, size int) ([]byte, error) {
-	if e == snappyBlock {
-		out, err := snappy.Decode(slices.Grow(buf[:0], size)[:size], body)
-		if err != nil {
-			return buf, bad("decompress the body as snappy: %w", err)
-		}
-		return out, nil
-	}
-	open := d.unsized
-	var h zstd.Header
-	if h.Decode(body) == nil && h.HasFCS {
-		open = d.sized
-		buf = slices.Grow(buf[:0], size)
-	}
-	decoder, err := open()
+// zstdWindowBytes is the window that a frame may name, however short bodies have to be.
+const zstdWindowBytes = 32 << 20
+
+// zstd implements wholeBody.unpack.
+func (d *decompressor) zstd(c *claim, buf, body []byte) ([]byte, error) {
+	decoder, err := d.open()
 	if err != nil {
 		return buf, fmt.Errorf("set up zstd: %w", err)
 	}
-	out, err := decoder.DecodeAll(body, buf[:0])
-	if err != nil {
-		return buf, bad("decompress the body as zstd: %w", err)
+	for {
+		buf = emptyBuffer(buf, c.body)
+		out, err := decoder.DecodeAll(body, buf)
+		if outOfCapacity(err) {
+			if err := c.widen(); err != nil {
+				return buf, err
+			}
+			continue
+		}
+		if err != nil {
+			return buf, bad("decompress the body as zstd: %w", err)
+		}
+		for err == nil && len(out) > c.body { // the buffer had more capacity
+			err = c.widen()
+		}
+		return out, err
 	}
-	return out, nil
+}
+
+// outOfCapacity reports whether zstd has failed because its output was full. Within a block it has no sentinel for that.
+func outOfCapacity(err error) bool {
+	return errors.Is(err, zstd.ErrDecoderSizeExceeded) || err != nil && strings.Contains(err.Error(), "output bigger than max block size")
+}
+
+// readUnpacked implements wholeBody.unpack for a body that r unpacks.
+func readUnpacked(c *claim, buf []byte, r io.Reader) ([]byte, error) {
+	buf = emptyBuffer(buf, c.body+1) // the last byte shows that there is more
+	for {
+		n, err := r.Read(buf[len(buf) : c.body+1])
+		buf = buf[:len(buf)+n]
+		if len(buf) > c.body {
+			if err := c.widen(); err != nil {
+				return buf, err
+			}
+			buf = append(emptyBuffer(buf, c.body+1), buf...)
+		}
+		if err == io.EOF {
+			return buf, nil
+		}
+		if err != nil {
+			return buf, unreadable(err)
+		}
+	}
 }
 
 // isZstd reports whether body starts as a zstd frame does. A queue that an

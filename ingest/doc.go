@@ -6,7 +6,7 @@
 // exemplar of the request is stored. A reply of 400 (409 where that says something
 // else to senders: senders.go) says how much was refused and why, and that sending the
 // request again is pointless; 429 and 5xx mean that it must be sent again, which is
-// harmless. Bytes in flight and requests waiting
+// harmless. Bytes in flight, what a body unpacks to and requests waiting
 // are bounded; beyond the bounds requests are answered 503 with Retry-After. Only the standby of an
 // HA pair gets 202, which promises nothing (offer.go).
 //
@@ -23,6 +23,7 @@
 // of a full disk; the storage is an Appender.
 // Concurrency: a Handler serves any number of requests at once. No lock is held
 // while another is taken or while anything waits.
-// Read handler.go first, then reply.go, senders.go, stream.go, body.go and gate.go. parts.go is for shards,
+// Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go.
+// parts.go is for shards,
 // receive.go for regions, and lost.go tells server what was refused.
 package ingest

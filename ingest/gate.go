@@ -13,7 +13,10 @@ import (
 // gate bounds the bytes of the requests that are past it. Those that do not fit
 // wait in a bounded queue, first come, first served, and not for ever.
 type gate struct {
-	limit      int64
+	limit int64
+	// reserve lets small requests pass beside large ones: those of an eighth of it skip the
+	// queue, and may exceed the limit by it. The others may take half of it, so that they get on too.
+	reserve    int64
 	waitingMax int
 	waitMax    time.Duration
 	after      func(time.Duration) <-chan time.Time
@@ -36,7 +39,7 @@ type waiter struct {
 func (g *gate) pass(ctx context.Context, n int64) (int64, error) {
 	n = min(n, g.limit)
 	g.mu.Lock()
-	if len(g.waiting) == 0 && g.used+n <= g.limit {
+	if len(g.waiting) == 0 && g.fitsLocked(n) || n <= g.reserve/8 && g.used+n <= g.limit+g.reserve {
 		g.useLocked(n)
 		g.mu.Unlock()
 		return n, nil
@@ -57,6 +60,31 @@ func (g *gate) pass(ctx context.Context, n int64) (int64, error) {
 	case <-g.after(g.waitMax):
 		return g.giveUp(w, fmt.Errorf("%w: waited %v", ErrOverloaded, g.waitMax))
 	}
+}
+
+func (g *gate) fitsLocked(n int64) bool { return g.used+n <= g.limit+g.reserve/2 }
+
+// try is pass without waiting.
+func (g *gate) try(n int64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	free := len(g.waiting) == 0 && g.fitsLocked(n)
+	if free {
+		g.useLocked(n)
+	}
+	return free
+}
+
+// stretch is resize within a quarter above the limit, so that a request that has passed a full
+// gate can mostly end. It reports whether there was room.
+func (g *gate) stretch(held, wanted int64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	free := g.used == held || g.used+wanted-held <= g.limit+g.limit/4
+	if free {
+		g.useLocked(wanted - held)
+	}
+	return free
 }
 
 // giveUp takes w out of the queue, unless it was let through meanwhile.
@@ -98,7 +126,7 @@ func (g *gate) useLocked(n int64) {
 
 func (g *gate) admitLocked() {
 	n := 0
-	for ; n < len(g.waiting) && g.used+g.waiting[n].bytes <= g.limit; n++ {
+	for ; n < len(g.waiting) && g.fitsLocked(g.waiting[n].bytes); n++ {
 		g.useLocked(g.waiting[n].bytes)
 		close(g.waiting[n].passed)
 	}

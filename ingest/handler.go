@@ -2,7 +2,7 @@ package ingest
 
 import (
 	"context"
-	"errors"
+	"runtime"
 	"sync"
 	"time"
 
@@ -32,6 +32,7 @@ type Handler struct {
 	options    Options
 	received   *gate        // compressed bodies; a request passes it before decoded
 	decoded    *gate        // uncompressed bodies, then batches
+	large      *gate        // in place of decoded, for one large request at a time; see claim.go
 	parts      *gate        // what other nodes send here; see parts.go
 	unpack     decompressor // of bodies read whole
 	unpackers  unpackers    // of bodies read as streams
@@ -40,10 +41,13 @@ type Handler struct {
 	metrics    *metrics
 	complaints *complaints
 	arrivals   arrivals
+
+	requestBytesMax int64 // bounds the unpacked body and the batch of one request together
 }
 
 // worker is what decoding one request needs.
 type worker struct {
+	claim   claim
 	batch   series.Batch
 	decoder remotewrite.Decoder
 	influx  influx.Decoder
@@ -59,7 +63,8 @@ func (w *worker) memoryBytes() int {
 // New returns a Handler that stores through appender.
 func New(appender Appender, options Options) *Handler {
 	o := options.withDefaults()
-	shared := o.Memory.Use("writes").Lasting()
+	use := o.Memory.Use("writes")
+	shared := use.Lasting()
 	newGate := func(limit int64) *gate {
 		return &gate{limit: limit, waitingMax: o.WaitingMax, waitMax: o.WaitMax, after: o.After, shared: shared}
 	}
@@ -68,21 +73,38 @@ func New(appender Appender, options Options) *Handler {
 		options:    o,
 		received:   newGate(max(o.InFlightBytesMax/2, int64(o.BodyBytesMax))),
 		decoded:    newGate(o.InFlightBytesMax),
+		large:      newGate(1),
 		parts:      newGate(o.InFlightBytesMax / 2),
 		unpack:     newDecompressor(o.DecodedBytesMax),
 		complaints: &complaints{log: o.Logger, now: o.Now, last: map[string]time.Time{}},
+		unpackers:  unpackers{account: shared},
+
+		requestBytesMax: requestBytesMax(use),
 	}
-	settings := o.OTLP
-	settings.LabelRules, settings.MemoryBytesMax = o.LabelRules, o.BatchBytesMax
+	h.received.reserve = h.received.limit / 8
 	h.buffers.New = func() any { return new([]byte) }
 	h.workers.New = func() any {
-		w := &worker{otlp: otlp.NewDecoder(settings)}
-		w.decoder.MemoryBytesMax = o.BatchBytesMax
-		w.lines.Rules = o.LabelRules
+		w := &worker{claim: claim{handler: h}}
+		h.renew(w)
 		return w
 	}
-	h.metrics = newMetrics(o.Registerer, h.received, h.decoded, h.parts)
+	h.metrics = newMetrics(o.Registerer, h.received, h.decoded, h.large, h.parts)
 	return h
+}
+
+// renew gives w an empty batch and new decoders, which hold no memory.
+func (h *Handler) renew(w *worker) {
+	o := &h.options
+	settings := o.OTLP
+	settings.LabelRules = o.LabelRules
+	settings.MemoryBytesMax = o.BatchBytesMax
+	*w = worker{claim: w.claim, otlp: otlp.NewDecoder(settings)}
+	w.otlp.ExtraBytes = sharedBytesMax
+	w.otlp.Allowance.Ask = w.ask
+	w.decoder.MemoryBytesMax = o.BatchBytesMax
+	w.decoder.ExtraBytes = sharedBytesMax
+	w.decoder.Allowance.Ask = w.ask
+	w.lines.Rules = o.LabelRules
 }
 
 // Handle serves a remote write request.
@@ -112,9 +134,7 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 	}
 	w := h.workers.Get().(*worker)
 	defer h.putWorker(w)
-	taken, err := h.fill(ctx, w, p, e, a)
-	defer func() { h.decoded.leave(taken) }()
-	if err != nil {
+	if err := h.fill(ctx, w, p, e, a); err != nil {
 		return p, err
 	}
 	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
@@ -137,67 +157,52 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, b *series.Batch, a *account) e
 	return nil
 }
 
-// fill reads, decompresses and decodes the body into w's batch. It returns the
-// bytes that the request holds of the gate decoded, also with an error. A request that
-// Forward takes is added to a, and leaves the batch empty.
-func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding, a *account) (taken int64, err error) {
+// fill reads, decompresses and decodes the body into w's batch. A request that Forward takes is
+// added to a, and leaves the batch empty.
+func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding, a *account) error {
 	expected, err := declaredBytes(ctx, h.options.BodyBytesMax)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	raw := h.buffers.Get().(*[]byte)
 	defer h.putBuffer(raw)
 	body, held, err := h.readBody(ctx, raw, expected)
 	defer func() { h.received.leave(held) }()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	held = h.received.resize(held, int64(len(body)))
 	if e == zstandard && !isZstd(body) {
 		e = snappyBlock
 	}
-	size, err := decodedBytes(body, e, h.options.DecodedBytesMax)
+	sent, err := h.packedBlock(body, e)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if taken, err = h.decoded.pass(ctx, int64(size)); err != nil {
-		return 0, err
-	}
-	start := h.options.Now()
-	plain := h.buffers.Get().(*[]byte)
-	defer h.putBuffer(plain)
-	if *plain, err = h.unpack.decompress(*plain, body, e, size); err != nil {
-		return taken, err
-	}
-	whole := Body{Version: int(p-version1) + 1, Plain: *plain}
-	if e == snappyBlock {
-		whole.Snappy = body
-	}
-	if took, err := h.offer(ctx, whole, a); took {
-		return taken, err
-	}
-	err = h.decode(ctx, w, p, *plain)
-	if p == version2 && errors.Is(err, remotewrite.ErrTooLarge) {
-		extra, full := h.decoded.pass(ctx, min(sharedBytesMax, h.decoded.limit-taken))
-		if full != nil {
-			return taken, full
+	return h.decodeWhole(ctx, w, sent, func(plain []byte) error {
+		whole := Body{Version: int(p-version1) + 1, Plain: plain, Ask: w.decoder.Allowance.Ask}
+		if e == snappyBlock {
+			whole.Snappy = body
 		}
-		taken += extra
-		w.batch.Reset()
-		w.decoder.ExtraBytes = int(extra)
-		err = h.decode(ctx, w, p, *plain)
-		w.decoder.ExtraBytes = 0
-	}
-	if err != nil {
-		return taken, rejection{fasthttp.StatusBadRequest, err}
-	}
-	h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
-	return h.decoded.resize(taken, int64(w.batch.MemoryBytes())), nil
+		if took, err := h.offer(ctx, whole, a); took {
+			return err
+		}
+		if err := h.decode(ctx, w, p, plain); err != nil {
+			return undecodable(err, remotewrite.ErrTooLarge)
+		}
+		h.decodedInto(w, &w.decoder.Allowance)
+		return nil
+	})
 }
 
-// sharedBytesMax is how much more than others a request of version 2 or of OTLP may
-// become: it names a long label once, and each of its series has it. Room is made for
-// that first.
+// decodedInto ends the decoding of a whole body: from here on the request holds only its batch.
+func (h *Handler) decodedInto(w *worker, taken *series.Allowance) {
+	h.metrics.decodeSeconds.Observe(h.options.Now().Sub(w.claim.entered).Seconds())
+	w.claim.resize(int64(max(w.batch.MemoryBytes(), taken.Used())))
+}
+
+// sharedBytesMax is how much more than a multiple of its length a request may become: version 2
+// and OTLP name a long label once, and each of their series has it.
 const sharedBytesMax = 64 << 20
 
 // decode decodes a request of remote write into w's batch.
@@ -218,6 +223,12 @@ func (h *Handler) putBuffer(b *[]byte) {
 
 func (h *Handler) putWorker(w *worker) {
 	w.batch.Reset()
+	if c := &w.claim; c.gate == h.large && c.held > h.requestBytesMax/2 {
+		h.renew(w)
+		runtime.GC() // or the next large request finds the memory of this one still in use
+	}
+	w.claim.leave()
+	w.claim.await = nil
 	if w.memoryBytes() <= 2*h.options.RetainedBytesMax {
 		h.workers.Put(w)
 	}

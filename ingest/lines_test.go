@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -142,7 +143,7 @@ func TestEmptyLinesCostNothing(t *testing.T) {
 		return errors.New("no")
 	}}
 	var a account
-	if _, err := decodeLines(f, &series.Batch{}, &lines, &a); err != nil || !lines.done() {
+	if _, err := decodeLines(f, &worker{claim: claim{held: math.MaxInt64}}, &lines, &a); err != nil || !lines.done() {
 		t.Fatal(err)
 	}
 	if want := []string{"a", "b"}; !slices.Equal(decoded, want) || !strings.Contains(fmt.Sprint(a.lines.first), "line 1003") {

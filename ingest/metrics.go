@@ -14,7 +14,7 @@ type metrics struct {
 	decodeSeconds prometheus.Histogram
 }
 
-func newMetrics(reg prometheus.Registerer, received, decoded, parts *gate) *metrics {
+func newMetrics(reg prometheus.Registerer, received, decoded, large, parts *gate) *metrics {
 	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "varve_ingest_" + name, Help: help}, labels)
 	}
@@ -46,7 +46,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded, parts *gate) *metr
 			gauge("in_flight_bytes", "Bytes of uncompressed bodies and batches in flight.", func() float64 {
 				used, _ := decoded.load()
 				ofParts, _ := parts.load()
-				return float64(used + ofParts)
+				ofLarge, _ := large.load()
+				return float64(used + ofLarge + ofParts)
 			}),
 			gauge("received_bytes", "Bytes of compressed bodies in flight.", func() float64 {
 				used, _ := received.load()
@@ -56,7 +57,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded, parts *gate) *metr
 				_, first := received.load()
 				_, second := decoded.load()
 				_, third := parts.load()
-				return float64(first + second + third)
+				_, fourth := large.load()
+				return float64(first + second + third + fourth)
 			}))
 	}
 	return m

@@ -16,6 +16,9 @@ type Body struct {
 	Version int    // 1 or 2
 	Plain   []byte // without compression
 	Snappy  []byte // as it was sent; nil if that was another compression
+	// Ask makes room for what reading Plain takes, as series.Allowance.Ask does. After its error Forward
+	// returns that error, and must have stored nothing.
+	Ask func(total int) (room int, err error)
 }
 
 // Amounts counts what a request has.

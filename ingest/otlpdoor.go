@@ -1,20 +1,17 @@
 package ingest
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
-	"errors"
-	"io"
-	"math"
 	"mime"
+	"slices"
 	"unicode/utf8"
 
-	"github.com/klauspost/compress/snappy"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/internal/inflate"
+	"github.com/varve-db/varve/internal/intake"
 )
 
 const jsonType = "application/json"
@@ -82,174 +79,121 @@ func otlpCode(status int) int {
 
 // storeOTLP reads, decodes and stores a request.
 func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) error {
-	buf := h.buffers.Get().(*[]byte)
-	defer h.putBuffer(buf)
-	held, err := h.readWhole(ctx, asJSON, buf)
-	defer func() { h.received.leave(held) }()
-	if err != nil {
-		return err
-	}
-	if asJSON && !utf8.Valid(*buf) { // the decoder would store other letters
-		return bad("the JSON is not in UTF-8")
-	}
-	taken, err := h.decoded.pass(ctx, int64(len(*buf)))
-	if err != nil {
-		return err
-	}
-	defer func() { h.decoded.leave(taken) }()
 	w := h.workers.Get().(*worker)
 	defer h.putWorker(w)
-	start := h.options.Now()
-	if h.options.OTLP.Deltas != nil { // which are kept by tenant; else one is made by what is stored
-		w.otlp.Tenant = h.options.Tenant(ctx)
+	if err := h.fillOTLP(ctx, w, asJSON); err != nil {
+		return err
 	}
-	decode := w.otlp.Decode
-	if asJSON {
-		decode = w.otlp.DecodeJSON
-	}
-	if err = decode(&w.batch, *buf); errors.Is(err, otlp.ErrTooLarge) {
-		extra, full := h.decoded.pass(ctx, min(sharedBytesMax, h.decoded.limit-taken))
-		if full != nil {
-			return full
-		}
-		taken += extra
-		w.batch.Reset()
-		w.otlp.ExtraBytes = int(extra)
-		err = decode(&w.batch, *buf)
-		w.otlp.ExtraBytes = 0
-	}
-	if err != nil {
-		return rejection{fasthttp.StatusBadRequest, err}
-	}
-	h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
-	taken = h.decoded.resize(taken, int64(w.batch.MemoryBytes()))
 	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
-	err = h.store(ctx, &w.batch, a)
+	err := h.store(ctx, &w.batch, a)
 	a.points = w.otlp.Rejected(a.byStorage)
 	return err
 }
 
-// usualRatio is how many times larger a body mostly is without its compression.
-const usualRatio = 8
-
-// readWhole reads into buf a body that can only be decoded as a whole, without
-// its compression. It returns the bytes that it holds of the gate received, also
-// with an error.
-func (h *Handler) readWhole(ctx *fasthttp.RequestCtx, asJSON bool, buf *[]byte) (held int64, err error) {
-	announced := ctx.Request.Header.ContentLength()
-	if limit := h.options.otlpBodyBytesMax(); announced > limit {
-		return 0, tooLarge("the body has %d bytes, the limit is %d", announced, limit)
-	}
-	body := sentBody(ctx)
-	if !asJSON && announced > 0 && announced < heldAtFirst && isEncoding(&ctx.Request.Header, "gzip") {
-		return h.readGzip(ctx, body, buf)
-	}
-	if bytes.EqualFold(ctx.Request.Header.ContentEncoding(), []byte("snappy")) {
-		seen := bufio.NewReader(body)
-		start, err := seen.Peek(len(snappyFrames))
-		if err != nil && err != io.EOF {
-			return 0, unreadable(err)
-		}
-		if string(start) != snappyFrames {
-			return h.readBlock(ctx, seen, buf)
-		}
-		body = seen
-	}
-	r, giveBack, err := h.unpackers.openWhole(ctx, body)
-	if err != nil {
-		return 0, err
-	}
-	defer giveBack()
-	expected := max(announced, firstReadBytes)
-	if len(ctx.Request.Header.ContentEncoding()) > 0 {
-		expected *= usualRatio
-	}
-	if held, err = h.received.pass(ctx, int64(min(expected, heldAtFirst)+1)); err != nil {
-		return 0, err
-	}
-	return h.readUnpacked(ctx, r, buf, held)
-}
-
-// readUnpacked ends readWhole: r has the body without its compression.
-func (h *Handler) readUnpacked(ctx *fasthttp.RequestCtx, r io.Reader, buf *[]byte, held int64) (_ int64, err error) {
-	*buf, held, err = h.read(ctx, r, *buf, held, h.options.DecodedBytesMax)
-	if err == errLong {
-		err = tooLarge("the body has more than %d bytes without its compression", h.options.DecodedBytesMax)
-	}
-	return held, err
-}
-
-// trustedRatio bounds the room that is made for a body on its own word, in times its size.
-const trustedRatio = 64
-
-// readGzip is readWhole for a small body in gzip, which is unpacked faster in one piece. What
-// inflate declines is unpacked as a stream.
-func (h *Handler) readGzip(ctx *fasthttp.RequestCtx, body io.Reader, buf *[]byte) (held int64, err error) {
+// fillOTLP reads, decompresses and decodes the body into w's batch.
+func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool) error {
 	raw := h.buffers.Get().(*[]byte)
 	defer h.putBuffer(raw)
-	if held, err = h.received.pass(ctx, int64(ctx.Request.Header.ContentLength())+1); err != nil {
+	held, err := h.readOTLP(ctx, raw)
+	defer func() { h.received.leave(held) }()
+	if err != nil {
+		return err
+	}
+	held = h.received.resize(held, int64(len(*raw)))
+	sent, err := h.packedOTLP(ctx, *raw, asJSON)
+	if err != nil {
+		return err
+	}
+	return h.decodeWhole(ctx, w, sent, func(plain []byte) error {
+		if asJSON && !utf8.Valid(plain) { // the decoder would store other letters
+			return bad("the JSON is not in UTF-8")
+		}
+		if h.options.OTLP.Deltas != nil { // which are kept by tenant; else one is made by what is stored
+			w.otlp.Tenant = h.options.Tenant(ctx)
+			w.claim.await = func() error { // a second decoding would find its own deltas added already
+				_, err := h.large.pass(ctx, 1)
+				return err
+			}
+		}
+		decode := w.otlp.Decode
+		if asJSON {
+			decode = w.otlp.DecodeJSON
+		}
+		if err := decode(&w.batch, plain); err != nil {
+			return undecodable(err, otlp.ErrTooLarge)
+		}
+		h.decodedInto(w, &w.otlp.Allowance)
+		return nil
+	})
+}
+
+// readOTLP reads the body as it is sent into buf. It returns the bytes that it holds of the gate
+// received, also with an error.
+func (h *Handler) readOTLP(ctx *fasthttp.RequestCtx, buf *[]byte) (held int64, err error) {
+	if _, _, err := compressionOf(ctx); err != nil {
 		return 0, err
 	}
-	if *raw, held, err = h.read(ctx, body, *raw, held, h.options.otlpBodyBytesMax()); err != nil {
-		if err == errLong {
-			err = tooLarge("the body has more than %d bytes", h.options.otlpBodyBytesMax())
-		}
-		return held, err
+	expected := ctx.Request.Header.ContentLength()
+	if limit := h.options.otlpBodyBytesMax(); expected > limit {
+		return 0, tooLarge("the body has %d bytes, the limit is %d", expected, limit)
 	}
-	size := int64(math.MaxInt64)
-	if n := len(*raw); n >= 4 {
-		size = int64(binary.LittleEndian.Uint32((*raw)[n-4:])) // gzip ends with it
+	if expected < 0 {
+		expected = firstReadBytes
 	}
-	if size <= min(trustedRatio*int64(len(*raw)), h.received.limit-held) {
-		more, err := h.received.pass(ctx, size)
-		if err != nil {
-			return held, err
-		}
-		held += more
-		if plain, ok := inflate.Gzip(*buf, *raw, h.options.DecodedBytesMax); ok {
-			*buf = plain
-			return held, nil
-		}
+	expected = min(expected, heldAtFirst) + 1 // the last one sees the end
+	if held, err = h.received.pass(ctx, int64(expected)); err != nil {
+		return 0, err
 	}
-	r, giveBack, err := h.unpackers.open(ctx, bytes.NewReader(*raw))
-	if err != nil {
-		return held, err
+	limit := max(h.options.DecodedBytesMax, ctx.Request.Header.ContentLength())
+	*buf, held, err = h.read(ctx, sentBody(ctx), slices.Grow((*buf)[:0], expected), held, limit)
+	if err == errLong {
+		err = tooLarge("the body has more than %d bytes (ingest.max-decoded-bytes)", limit)
 	}
-	defer giveBack()
-	return h.readUnpacked(ctx, r, buf, held)
+	return held, err
 }
 
 // snappyFrames is how snappy's framing format begins. Collectors of OpenTelemetry
 // sent it under the name of snappy, and send blocks since 2025.
 const snappyFrames = "\xff\x06\x00\x00sNaPpY"
 
-// readBlock is readWhole for a body in snappy's block format.
-func (h *Handler) readBlock(ctx *fasthttp.RequestCtx, body io.Reader, buf *[]byte) (held int64, err error) {
-	raw := h.buffers.Get().(*[]byte)
-	defer h.putBuffer(raw)
-	if held, err = h.received.pass(ctx, firstReadBytes); err != nil {
-		return 0, err
+// packedOTLP describes a body of OTLP, which is text where it is JSON.
+func (h *Handler) packedOTLP(ctx *fasthttp.RequestCtx, body []byte, asJSON bool) (wholeBody, error) {
+	from, compressed, _ := compressionOf(ctx) // readOTLP has checked it
+	switch {
+	case isEncoding(&ctx.Request.Header, "snappy") && !bytes.HasPrefix(body, []byte(snappyFrames)):
+		return h.packedBlock(body, snappyBlock)
+	case !asJSON && !compressed && len(body) > h.options.DecodedBytesMax:
+		return wholeBody{}, tooLarge("the body has more than %d bytes (ingest.max-decoded-bytes)", h.options.DecodedBytesMax)
+	case !asJSON && !compressed:
+		return wholeBody{bytes: body, size: len(body)}, nil
+	case !asJSON && from == intake.Zstd && len(body) > 0:
+		return h.packedBlock(body, zstandard)
 	}
-	*raw, held, err = h.read(ctx, body, *raw, held, h.options.otlpBodyBytesMax())
-	if err == errLong {
-		err = tooLarge("the body has more than %d bytes", h.options.otlpBodyBytesMax())
+	p := wholeBody{bytes: body, size: len(body), guess: true}
+	gzipped := compressed && from == intake.Gzip && len(body) >= 4
+	if gzipped {
+		const ratioMax = 1032
+		size := int64(binary.LittleEndian.Uint32(body[len(body)-4:])) // gzip ends with it
+		p.size = int(min(size, ratioMax*int64(len(body)), int64(h.options.DecodedBytesMax)))
+	} else if compressed {
+		p.size *= usualRatio
 	}
-	if err != nil {
-		return held, err
-	}
-	if n, err := snappy.DecodedLen(*raw); err == nil && n > h.options.DecodedBytesMax {
-		return held, tooLarge("the body has %d bytes without its compression, the limit is %d", n, h.options.DecodedBytesMax)
-	}
-	size, err := decodedBytes(*raw, snappyBlock, h.options.DecodedBytesMax)
-	if err != nil {
-		return held, err
-	}
-	if more := min(int64(size), h.received.limit-held); more > 0 { // who has all that there is may go on
-		if more, err = h.received.pass(ctx, more); err != nil {
-			return held, err
+	p.unpack = func(c *claim, buf, body []byte) ([]byte, error) {
+		if gzipped && !asJSON { // It is faster in one piece. What inflate declines is unpacked as a stream.
+			buf = emptyBuffer(buf, c.body+inflateSlackBytes)
+			if plain, ok := inflate.Gzip(buf, body, c.body+inflateSlackBytes); ok && len(plain) <= c.body {
+				return plain, nil
+			}
 		}
-		held += more
+		r, giveBack, err := h.unpackers.openWhole(ctx, bytes.NewReader(body))
+		if err != nil {
+			return buf, err
+		}
+		defer giveBack()
+		return readUnpacked(c, buf, r)
 	}
-	*buf, err = h.unpack.decompress(*buf, *raw, snappyBlock, size)
-	return held, err
+	return p, nil
 }
+
+// inflateSlackBytes is enough for what package inflate wants behind its output.
+const inflateSlackBytes = 1 << 10

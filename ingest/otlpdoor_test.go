@@ -26,7 +26,7 @@ const otlpRequest = `{"resourceMetrics":[{"resource":{"attributes":[{"key":"serv
 var otlpProtobuf = []byte("\x0a\x1d\x12\x1b\x12\x19\x0a\x01g\x2a\x14\x0a\x12\x19\x40\x42\x0f\x00\x00\x00\x00\x00\x21\x00\x00\x00\x00\x00\x00\xf0\x3f")
 
 // TestBodiesGrowWithinWhatMayBeInFlight has bodies that are a thousand times as large
-// without their compression: what they grow by waits like any other bytes.
+// without their compression: what they grow by waits for other large requests.
 func TestBodiesGrowWithinWhatMayBeInFlight(t *testing.T) {
 	const size = 16 << 20
 	over := make(chan time.Time)
@@ -39,15 +39,15 @@ func TestBodiesGrowWithinWhatMayBeInFlight(t *testing.T) {
 	if resp := write(); resp.StatusCode() != 200 {
 		t.Errorf("alone: %v", resp)
 	}
-	held, err := d.handler.received.pass(t.Context(), 4<<20)
+	held, err := d.handler.large.pass(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if resp := write(); resp.StatusCode() != 503 {
 		t.Errorf("beside others: %v", resp)
 	}
-	d.handler.received.leave(held)
-	if used, _ := d.handler.received.load(); used != 0 {
+	d.handler.large.leave(held)
+	if used, _ := d.handler.large.load(); used != 0 {
 		t.Errorf("%d bytes are held at the end", used)
 	}
 }

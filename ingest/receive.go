@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/series"
@@ -18,39 +19,33 @@ var ErrTooLarge = errors.New("the request is too large")
 func (h *Handler) Receive(
 	ctx context.Context, body []byte, recognize func() series.Known, store func(*series.Batch) (series.Outcome, error),
 ) (outcome series.Outcome, err error) {
-	size, err := decodedBytes(body, snappyBlock, math.MaxInt)
-	if size > h.options.DecodedBytesMax {
-		err = remotewrite.ErrTooLarge
-	}
+	sent, err := h.packedBlock(body, snappyBlock)
 	if err != nil {
-		return outcome, unfit(err)
-	}
-	taken, err := h.decoded.pass(ctx, int64(size))
-	if err != nil {
-		return outcome, err
-	}
-	defer func() { h.decoded.leave(taken) }()
-	plain := h.buffers.Get().(*[]byte)
-	defer h.putBuffer(plain)
-	if *plain, err = h.unpack.decompress(*plain, body, snappyBlock, size); err != nil {
 		return outcome, unfit(err)
 	}
 	w := h.workers.Get().(*worker)
 	defer h.putWorker(w)
-	w.batch.Recognize(recognize())
-	if err := w.decoder.V2(&w.batch, *plain, h.options.LabelRules); err != nil {
+	err = h.decodeWhole(ctx, w, sent, func(plain []byte) error {
+		w.batch.Recognize(recognize())
+		return undecodable(w.decoder.V2(&w.batch, plain, h.options.LabelRules), remotewrite.ErrTooLarge)
+	})
+	if err != nil {
 		return outcome, unfit(err)
 	}
-	taken = h.decoded.resize(taken, int64(size+w.batch.MemoryBytes()))
+	w.claim.resize(int64(max(w.batch.MemoryBytes(), w.decoder.Allowance.Used())))
 	outcome.Refused = w.batch.Refused
 	stored, err := store(&w.batch)
 	outcome.Merge(stored)
 	return outcome, err
 }
 
-// unfit marks the error of a body as ErrTooLarge or ErrUnreadable.
+// unfit marks the error of a body as ErrTooLarge or ErrUnreadable. Other errors stay as they are.
 func unfit(err error) error {
-	if errors.Is(err, remotewrite.ErrTooLarge) {
+	r, refused := errors.AsType[rejection](err)
+	if !refused {
+		return err
+	}
+	if r.status == fasthttp.StatusRequestEntityTooLarge {
 		return fmt.Errorf("%w: %w", ErrTooLarge, err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreadable, err)

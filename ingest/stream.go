@@ -107,19 +107,19 @@ const batchGrowth = 8
 
 // storePiece decodes and stores the lines that were read.
 func (h *Handler) storePiece(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, lines *lineReader, a *account) error {
-	taken, err := h.decoded.pass(ctx, batchGrowth*int64(len(lines.buf)))
+	err := w.claim.enter(ctx, min(batchGrowth*int64(len(lines.buf)), h.requestBytesMax))
 	if err != nil {
 		return err
 	}
-	defer func() { h.decoded.leave(taken) }()
+	defer w.claim.leave()
 	for more := true; more; {
 		start := h.options.Now()
-		more, err = decodeLines(f, &w.batch, lines, a)
+		more, err = decodeLines(f, w, lines, a)
 		if err != nil {
 			return unreadable(err)
 		}
 		h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
-		taken = h.decoded.resize(taken, int64(w.batch.MemoryBytes()))
+		w.claim.resize(int64(w.batch.MemoryBytes()))
 		if err := h.store(ctx, &w.batch, a); err != nil {
 			return err
 		}
@@ -135,9 +135,10 @@ func (h *Handler) storePiece(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, 
 // openPiecesMax is how many pieces are read on for what a format holds open.
 const openPiecesMax = 2
 
-// decodeLines fills b with lines until it is large or no line is left that was
-// read. It reports whether there are more lines.
-func decodeLines(f lineFormat, b *series.Batch, lines *lineReader, a *account) (more bool, err error) {
+// decodeLines fills w's batch with lines until it is large, its claim cannot grow, or no line is left
+// that was read. It reports whether there are more lines.
+func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more bool, err error) {
+	b := &w.batch
 	for pieces := 1; ; {
 		if !f.rows {
 			lines.skipEmpty()
@@ -149,7 +150,7 @@ func decodeLines(f lineFormat, b *series.Batch, lines *lineReader, a *account) (
 				a.lines.add(number, err)
 				lines.untake(line, number)
 			}
-			if b.MemoryBytes() > pieceBatchBytes && !f.open() {
+			if size := int64(b.MemoryBytes()); (size > pieceBatchBytes || size > w.claim.held && !w.claim.stretch(size)) && !f.open() {
 				return true, nil
 			}
 		case f.open() && !lines.done() && pieces < openPiecesMax && b.MemoryBytes() <= pieceBatchBytes:

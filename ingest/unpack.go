@@ -3,6 +3,7 @@ package ingest
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -10,29 +11,40 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/memory"
 )
 
 // unpackers undo the compression of bodies that are read as streams. They are
 // kept for reuse.
-type unpackers struct{ intake.Opener }
+type unpackers struct {
+	intake.Opener
+	account *memory.Account // is charged for the windows of zstd
+}
 
 // compressions are the values of Content-Encoding that stand for one.
 var compressions = map[string]intake.Compression{
 	"gzip": intake.Gzip, "x-gzip": intake.Gzip, "zstd": intake.Zstd, "snappy": intake.SnappyFrames, "x-snappy-framed": intake.SnappyFrames,
+	"deflate": intake.Deflate,
+}
+
+// compressionOf returns the compression that a request's header names, if it names one.
+func compressionOf(ctx *fasthttp.RequestCtx) (from intake.Compression, compressed bool, err error) {
+	name := strings.ToLower(strings.TrimSpace(string(ctx.Request.Header.ContentEncoding())))
+	from, compressed = compressions[name]
+	if !compressed && name != "" && name != "identity" {
+		err = unsupported("content encoding %q is not supported; gzip, deflate, zstd and snappy's framing format are", name)
+	}
+	return from, compressed, err
 }
 
 // open returns body, which is that of a request, without the compression that its
 // header names. The caller hands back what it has read of by calling the function.
 func (u *unpackers) open(ctx *fasthttp.RequestCtx, body io.Reader) (io.Reader, func(), error) {
-	name := strings.ToLower(strings.TrimSpace(string(ctx.Request.Header.ContentEncoding())))
-	if name == "" || name == "identity" {
-		return body, func() {}, nil
+	from, compressed, err := compressionOf(ctx)
+	if !compressed {
+		return body, func() {}, err
 	}
-	from, known := compressions[name]
-	if !known {
-		return nil, nil, unsupported("content encoding %q is not supported; gzip, zstd and snappy's framing format are", name)
-	}
-	r, giveBack, err := u.Unpack(from, body)
+	r, giveBack, err := u.UnpackCharged(from, body, u.account)
 	if err != nil {
 		return nil, nil, unreadable(err)
 	}
@@ -46,7 +58,7 @@ func (u *unpackers) openText(ctx *fasthttp.RequestCtx, body io.Reader) (text io.
 	if err != nil {
 		return nil, false, nil, err
 	}
-	t, err := u.Open(r)
+	t, err := u.OpenCharged(r, u.account)
 	if err != nil {
 		leave()
 		return nil, false, nil, unreadable(err)
@@ -96,6 +108,12 @@ func (a *announced) Read(p []byte) (int, error) {
 func unreadable(err error) error {
 	if network, ok := errors.AsType[net.Error](err); ok && network.Timeout() {
 		return rejection{fasthttp.StatusServiceUnavailable, errors.New("the body did not arrive in time, send it again")}
+	}
+	if errors.Is(err, memory.ErrBusy) {
+		return fmt.Errorf("%w: %w", ErrOverloaded, err)
+	}
+	if _, beyond := errors.AsType[*memory.TooLargeError](err); beyond {
+		return tooLarge("%w", err)
 	}
 	return bad("read the body: %w", err)
 }

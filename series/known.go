@@ -59,6 +59,8 @@ type Symbols struct {
 	// Pairs is for whoever recognizes series by them: what is known of the labels
 	// that had a symbol as their value.
 	Pairs []SymbolPair
+	// PairBytesMax is the length of the longest label that was ever among Pairs.
+	PairBytesMax int
 }
 
 // Place is where in a request's body a string is.

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -32,6 +34,9 @@ type Storage struct {
 
 // spelledBytesMax is how much more than others a request of version 2 may become, as in ingest.
 const spelledBytesMax = 64 << 20
+
+// batchBytesMax bounds a batch on any node, as in ingest.
+const batchBytesMax = 512 << 20
 
 // worker is the memory for one request.
 type worker struct {
@@ -114,14 +119,10 @@ func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged b
 	if !overlaps && !labelled { // A batch that knows series holds up a flush, so it must not wait for a read.
 		w.batch.Recognize(to.Recognize(id))
 	}
-	if r.Version == 2 {
-		w.decoder.ExtraBytes = spelledBytesMax
-		err = w.decoder.V2(&w.batch, plain, to.LabelRules)
-	} else {
-		err = w.decoder.V1(&w.batch, plain, to.LabelRules)
-	}
+	held, err := t.decode(w, r.Version, plain, acknowledged)
+	defer t.options.Memory.Give(int64(held))
 	if err != nil {
-		return outcome, failure{ingest.ErrUnreadable, err}
+		return outcome, err
 	}
 	if overlaps {
 		w.hashRows()
@@ -129,7 +130,7 @@ func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged b
 	if labelled {
 		w.addLabel(to.Label)
 	}
-	defer t.charge(w.batch.MemoryBytes())()
+	defer t.charge(max(w.batch.MemoryBytes()-held, 0))()
 	outcome.Refused = w.batch.Refused
 	if overlaps {
 		if err := s.sift(ctx, w, &outcome); err != nil {
@@ -145,6 +146,36 @@ func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged b
 	}
 	outcome.Merge(stored)
 	return outcome, nil
+}
+
+// usualBatchBytes is what a batch may take however short memory is.
+const usualBatchBytes = 4 << 20
+
+// decode fills w's batch, and returns what it has charged, also with an error. It does not wait for memory.
+func (t *Tracker) decode(w *worker, version int, plain []byte, acknowledged bool) (held int, err error) {
+	account, d := t.options.Memory, &w.decoder
+	// Overdraw has to grant this much on an idle node, beside the copies of the body.
+	d.MemoryBytesMax = int(min(max(account.Use().Limit()-int64(len(plain))/2*3, usualBatchBytes), batchBytesMax))
+	d.ExtraBytes = spelledBytesMax
+	d.Allowance.Ask = func(total int) (int, error) {
+		more := total + total/4 - held
+		if acknowledged || total <= usualBatchBytes {
+			account.Add(int64(more))
+		} else if account.Overdraw(int64(more)) != nil {
+			return 0, tryAgain("%w", memory.ErrBusy)
+		}
+		held += more
+		return held, nil
+	}
+	if version == 2 {
+		err = d.V2(&w.batch, plain, t.options.Storage.LabelRules)
+	} else {
+		err = d.V1(&w.batch, plain, t.options.Storage.LabelRules)
+	}
+	if err != nil && !errors.Is(err, memory.ErrBusy) {
+		err = failure{ingest.ErrUnreadable, err}
+	}
+	return held, err
 }
 
 // addLabel gives a label to each row of the batch that lacks it.

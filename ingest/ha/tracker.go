@@ -113,7 +113,11 @@ type head struct {
 func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.Body) (sum ingest.Receipt, took bool, err error) {
 	d := t.dividers.Get().(*remotewrite.Divider)
 	defer t.putDivider(d)
+	d.Allowance().Ask = body.Ask
 	groups, err := d.Divide(body.Version, body.Plain, groupsMax)
+	if err := d.Allowance().Err(); err != nil {
+		return sum, true, err
+	}
 	if err == nil && !slices.ContainsFunc(groups, ofPair) {
 		return sum, false, nil
 	}
@@ -145,6 +149,7 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 func (t *Tracker) HasPairs(body ingest.Body) bool {
 	d := t.dividers.Get().(*remotewrite.Divider)
 	defer t.putDivider(d)
+	d.Allowance().Ask = body.Ask
 	groups, err := d.Divide(body.Version, body.Plain, groupsMax)
 	return errors.Is(err, remotewrite.ErrTooManyGroups) || slices.ContainsFunc(groups, ofPair)
 }
@@ -152,6 +157,7 @@ func (t *Tracker) HasPairs(body ingest.Body) bool {
 func ofPair(g remotewrite.Group) bool { return g.Replica != "" }
 
 func (t *Tracker) putDivider(d *remotewrite.Divider) {
+	d.Allowance().Ask = nil
 	if d.Forget(); d.MemoryBytes() <= keptBytesMax {
 		t.dividers.Put(d)
 	}

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -16,9 +17,10 @@ import (
 type Decoder struct {
 	// Tenant keeps the deltas of tenants apart. Set it before a request.
 	Tenant series.TenantID
-	// ExtraBytes are what a request may take beside a multiple of its length, by who
-	// has made room for them.
+	// ExtraBytes are what a request may take beside a multiple of its length.
 	ExtraBytes int
+	// Allowance is charged for the request at hand. The caller may set its Ask.
+	Allowance series.Allowance
 
 	options Options
 	escape  bool // names lose what is not a letter, a digit or an underscore
@@ -28,7 +30,6 @@ type Decoder struct {
 	followed *Options // the last result of Options.Current
 
 	dst     *series.Batch
-	budget  int // bytes that the request may still take
 	request uint64
 
 	resource resource
@@ -40,10 +41,9 @@ type Decoder struct {
 	rejected int // data points of the request
 	accepted []accepted
 
-	text     []byte  // of values that are not strings in the body
-	own      []label // of the point's attributes
-	set      []label // of the point's series
-	setBytes int
+	text []byte  // of values that are not strings in the body
+	own  []label // of the point's attributes
+	set  []label // of the point's series
 }
 
 // resource is what a ResourceMetrics message says of all its series.
@@ -95,21 +95,51 @@ const (
 	metadataBytes  = int(unsafe.Sizeof(series.Metadata{}))
 )
 
-// charge takes n bytes from the request's budget.
-func (d *Decoder) charge(n int) error {
-	if d.budget -= n; d.budget < 0 {
-		return fmt.Errorf("%w than its size allows", ErrTooLarge)
+// What reading one message takes beside the batch. Short messages are not charged.
+const (
+	messageBytesFree = 4 << 10
+	listItemsFree    = 1 << 10
+	// listItemBytes is for the largest item, in a list that is being copied to grow.
+	listItemBytes = 2 * int(unsafe.Sizeof(exemplar{}))
+	// textGrowth is for a byte that is a bucket's count, or is part of a name that is translated.
+	textGrowth = 16
+	// treeGrowth is for a byte of an array or a map, which become Go values and then JSON.
+	treeGrowth = 64
+)
+
+// charge takes n bytes from the request's allowance.
+func (d *Decoder) charge(n int) error { return d.Allowance.Charge(n) }
+
+// chargeMessage charges the lists and names that are made of a point, a resource or a scope.
+func (d *Decoder) chargeMessage(m []byte) error {
+	if len(m) <= messageBytesFree {
+		return nil
 	}
-	return nil
+	size := textGrowth * len(m)
+	for f := (fields{rest: m}); size <= d.options.MemoryBytesMax && f.next(); {
+		size += listItemBytes
+	}
+	return d.Allowance.Scratch(size)
 }
 
 // Decode decodes body, an ExportMetricsServiceRequest in protobuf, into dst,
 // which should be empty. Data points that cannot be stored are counted in
 // dst.Refused.
 func (d *Decoder) Decode(dst *series.Batch, body []byte) error {
+	d.begin(len(body))
+	return d.end(d.readRequest(dst, body))
+}
+
+func (d *Decoder) begin(bodyBytes int) {
 	d.follow()
+	d.Allowance.Begin(min(d.options.MemoryBytesMax, growthFixed+growth*bodyBytes+d.ExtraBytes), ErrTooLarge)
+}
+
+// end prefers the error of the allowance: a reader may have taken it for a malformed field.
+func (d *Decoder) end(err error) error { return cmp.Or(d.Allowance.Err(), err) }
+
+func (d *Decoder) readRequest(dst *series.Batch, body []byte) error {
 	d.dst, d.rejected, d.accepted = dst, 0, d.accepted[:0]
-	d.budget = min(d.options.MemoryBytesMax, growthFixed+growth*len(body)+d.ExtraBytes)
 	d.request++
 	f := fields{rest: body}
 	for f.next() {
@@ -163,6 +193,9 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 
 // attributes appends the attributes of message m, which are its field number.
 func (d *Decoder) attributes(m []byte, number uint32, list *[]attribute) error {
+	if err := d.chargeMessage(m); err != nil {
+		return err
+	}
 	f := fields{rest: m}
 	for f.next() {
 		if f.FieldNum != number {
@@ -171,6 +204,11 @@ func (d *Decoder) attributes(m []byte, number uint32, list *[]attribute) error {
 		a, err := d.attribute(f.message())
 		if err != nil {
 			return malformed("attributes", err)
+		}
+		if len(*list) >= listItemsFree { // many short messages may add to one list
+			if err := d.Allowance.Scratch(listItemBytes * len(*list)); err != nil {
+				return err
+			}
 		}
 		*list = append(*list, a)
 	}

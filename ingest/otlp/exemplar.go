@@ -61,7 +61,7 @@ func (d *Decoder) storeExemplar(e *exemplar) error {
 	if err := d.attributes(e.message, 7, &p.attributes); err != nil {
 		return err
 	}
-	if err := d.charge(len(e.message)); err != nil {
+	if err := d.charge(len(e.message) + 3*(len(e.traceID)+len(e.spanID))); err != nil {
 		return err
 	}
 	runes := 0

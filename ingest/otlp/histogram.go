@@ -155,6 +155,11 @@ func (d *Decoder) storeNative(k kind) error {
 		d.dst.Refused.Add(reason, 0, 1, len(p.exemplars), func() (string, string) { return d.rowText(), detail })
 		return nil
 	}
+	if sum := h.Float; sum != nil { // it has the buckets of all deltas so far
+		if err := d.charge(sum.Size()); err != nil {
+			return err
+		}
+	}
 	d.dst.AddHistogram(h)
 	return d.complete(p.exemplars)
 }

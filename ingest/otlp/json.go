@@ -1,7 +1,7 @@
 package otlp
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -19,10 +19,35 @@ import (
 // DecodeJSON is Decode for a body in protobuf's JSON, as OTLP defines it: IDs are
 // in hexadecimal, integers of 64 bits may be strings, enumerations are numbers.
 func (d *Decoder) DecodeJSON(dst *series.Batch, body []byte) error {
-	if err := d.json.run(body); err != nil {
-		return malformed("JSON", err)
+	d.begin(len(body))
+	if err := d.json.run(&chargedJSON{rest: body, decoder: d}); err != nil {
+		return d.end(malformed("JSON", err))
 	}
-	return d.Decode(dst, d.json.out)
+	return d.end(d.readRequest(dst, d.json.out))
+}
+
+// chargedJSON hands a body to the transcoder in short pieces, and charges what it has made of those before.
+type chargedJSON struct {
+	rest    []byte
+	decoder *Decoder
+	out     int // bytes of protobuf that are charged
+}
+
+func (c *chargedJSON) Read(p []byte) (int, error) {
+	// Package json enlarges p to hold a whole token, and the transcoder copies that.
+	const pieceBytes, tokenCopies = 32 << 10, 6
+	d := c.decoder
+	out := len(d.json.out)
+	if err := cmp.Or(d.charge(out-c.out), d.Allowance.Scratch(tokenCopies*len(p))); err != nil {
+		return 0, err
+	}
+	c.out = out
+	if len(c.rest) == 0 {
+		return 0, io.EOF
+	}
+	n := copy(p[:min(len(p), pieceBytes)], c.rest)
+	c.rest = c.rest[n:]
+	return n, nil
 }
 
 // transcoder writes JSON as protobuf.
@@ -121,14 +146,17 @@ func requestMessage() *message {
 // jsonDepthMax bounds how deep objects and arrays lie in each other.
 const jsonDepthMax = 200
 
+// skippedDepthMax is the same for unknown members. Package json takes memory for each level.
+const skippedDepthMax = 10_000
+
 var errTrailing = errors.New("something follows the object")
 
 // run writes the object in body to t.out.
-func (t *transcoder) run(body []byte) error {
+func (t *transcoder) run(body io.Reader) error {
 	if t.request == nil {
 		t.request = requestMessage()
 	}
-	t.from = json.NewDecoder(bytes.NewReader(body))
+	t.from = json.NewDecoder(body)
 	t.from.UseNumber()
 	t.out, t.depth = t.out[:0], 0
 	defer func() { t.from = nil }()
@@ -220,6 +248,9 @@ func (t *transcoder) skip(token json.Token) error {
 		}
 		if depth == 0 {
 			return nil
+		}
+		if depth > skippedDepthMax {
+			return errTooDeep
 		}
 		var err error
 		if token, err = t.from.Token(); err != nil {

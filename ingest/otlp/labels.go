@@ -86,9 +86,9 @@ func (d *Decoder) combine(attributes []attribute, base []baseLabel) error {
 	for ; i < len(base); i++ {
 		d.set = append(d.set, base[i].label)
 	}
-	d.setBytes = 0
+	d.point.setBytes = 0
 	for _, l := range d.set {
-		d.setBytes += len(l.name) + len(l.value) + 2
+		d.point.setBytes += len(l.name) + len(l.value) + 2
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (d *Decoder) insertOwn(l label) {
 	if d.escape && at > 0 && bytes.Equal(d.own[at-1].name, l.name) {
 		if same := &d.own[at-1]; len(same.value) == 0 {
 			same.value = l.value
-		} else {
+		} else if d.charge(len(same.value)+len(l.value)) == nil { // the next charge has the error too
 			from := len(d.text)
 			d.text = append(append(append(d.text, same.value...), ';'), l.value...)
 			same.value = d.text[from:len(d.text):cap(d.text)]
@@ -139,7 +139,7 @@ func (d *Decoder) insertOwn(l label) {
 // name, one more label. When they break a rule, the contents are counted as
 // refused and row returns false.
 func (d *Decoder) row(metric []byte, extra label, c contents) (bool, error) {
-	size := rowBytes + d.setBytes + len(metric) + len(extra.name) + len(extra.value)
+	size := rowBytes + d.point.setBytes + len(metric) + len(extra.name) + len(extra.value)
 	size += c.samples*sampleBytes + c.histograms*histogramBytes + c.exemplars*exemplarBytes
 	if err := d.charge(size); err != nil {
 		return false, err

@@ -49,6 +49,11 @@ func (d *Decoder) readMetric(m []byte) error {
 	if err != nil {
 		return malformed("a metric's data", err)
 	}
+	if size := len(called) + len(unit) + len(help); size > messageBytesFree {
+		if err := d.Allowance.Scratch(textGrowth * size); err != nil {
+			return err
+		}
+	}
 	d.deltas = temporality == temporalityDelta
 	d.metric = d.names.metric(kind, called, unit, help)
 	if reason, detail := d.unfit(kind, temporality); reason != "" {
@@ -184,7 +189,7 @@ func (d *Decoder) describe() error {
 		return nil
 	}
 	d.metric.described = d.request
-	if err := d.charge(metadataBytes + len(d.metric.meta.Help)); err != nil {
+	if err := d.charge(metadataBytes + len(d.metric.meta.Metric) + len(d.metric.meta.Unit) + len(d.metric.meta.Help)); err != nil {
 		return err
 	}
 	d.dst.Metadata = append(d.dst.Metadata, d.metric.meta)
@@ -225,6 +230,9 @@ func (d *Decoder) points(data []byte, k kind) error {
 
 // onePoint decodes a data point and stores what it says.
 func (d *Decoder) onePoint(m []byte, k kind) error {
+	if err := d.chargeMessage(m); err != nil {
+		return err
+	}
 	p := &d.point
 	p.reset()
 	d.text = d.text[:d.scope.textBytes]
@@ -244,7 +252,7 @@ func (d *Decoder) onePoint(m []byte, k kind) error {
 	}
 	d.resource.saw(p.nanoseconds)
 	if err := d.combine(p.attributes, d.scope.metric); err != nil {
-		d.refuse(reasonOf(err), 1, k, fmt.Errorf("metric %q: %w", d.metric.name, err))
+		d.refuse(reasonOf(err), 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, err))
 		return nil
 	}
 	switch {

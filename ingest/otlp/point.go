@@ -28,6 +28,7 @@ type point struct {
 	zeroUpTo    float64
 	positive    buckets
 	negative    buckets
+	setBytes    int // of the labels that combine has made for it
 }
 
 // quantile is a ValueAtQuantile.
@@ -158,7 +159,7 @@ func (f *fields) broken(what string) error {
 func (d *Decoder) storeNumber(k kind) error {
 	p := &d.point
 	if !p.hasValue && !p.noValue() {
-		d.refuse(ReasonNoValue, 1, k, fmt.Errorf("metric %q: %w", d.metric.name, errNoValue))
+		d.refuse(ReasonNoValue, 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, errNoValue))
 		return nil
 	}
 	if k != kindCounter && !d.deltas {

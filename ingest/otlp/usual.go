@@ -122,10 +122,10 @@ func (d *Decoder) usualNumber(m []byte, k kind) bool {
 		size += 1 + len(value)
 	}
 	f.row = append(row, f.text[done:]...)
-	if size > d.budget || len(f.row) > rules.BytesMax {
+	if size > d.Allowance.Left() || len(f.row) > rules.BytesMax {
 		return false
 	}
-	d.budget -= size
+	_ = d.Allowance.Charge(size) // so much is left
 	if k != kindCounter {
 		p.start = 0
 	}

@@ -121,7 +121,7 @@ func TestUsualPointsDecodeAsAllOthers(t *testing.T) {
 				t.Fatalf("options %d, round %d: error %v, want %v", i, round, err, wantErr)
 			}
 			if err == nil && (!same(&got, &want) || !slices.Equal(got.Metadata, want.Metadata) || len(got.Exemplars) != len(want.Exemplars) ||
-				fast.budget != general.budget || fast.rejected != general.rejected || !slices.Equal(fast.accepted, general.accepted)) {
+				fast.Allowance.Used() != general.Allowance.Used() || fast.rejected != general.rejected || !slices.Equal(fast.accepted, general.accepted)) {
 				t.Fatalf("options %d, round %d: got\n%q\n%s\nwant\n%q\n%s", i, round, lines(&got), got.Refused.String(), lines(&want), want.Refused.String())
 			}
 		}

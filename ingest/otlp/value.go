@@ -60,6 +60,11 @@ func (d *Decoder) valueText(m []byte) ([]byte, error) {
 		case valueDouble:
 			d.text = appendDouble(d.text, f.float())
 		case valueArray, valueMap:
+			if tree := f.message(); len(tree) > messageBytesFree {
+				if err := d.Allowance.Scratch(treeGrowth * len(tree)); err != nil {
+					return nil, err
+				}
+			}
 			raw, err := rawField(&f, 0)
 			if err != nil {
 				return nil, err

@@ -33,7 +33,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	_ = stream.SetWriteDeadline(deadline(s.options.WriteTimeout)) // HTTP/2 has deadlines.
 	h := w.Header()
 	h.Set("Content-Type", grpcType)
-	h.Set("Grpc-Accept-Encoding", "gzip,zstd,snappy")
+	h.Set("Grpc-Accept-Encoding", "gzip,deflate,zstd,snappy")
 	if failure != nil {
 		failure.write(h)
 		return

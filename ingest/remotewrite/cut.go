@@ -50,13 +50,22 @@ func (*Cutter) SymbolBytes(body []byte) (n int) {
 	return n
 }
 
+// Nobody makes room for what a Cutter decodes, so it takes no field and no batch above these sizes.
+const (
+	cutFieldBytesMax = 64 << 10
+	cutBytesMax      = 16 << 20
+)
+
 // Cut calls each for every field body[start:end] of a request of version 1 or 2 that has something to
 // store. Metadata without a series has the slot placement.Slots. It counts samples and histograms.
 //
-// Cut gives up at whatever the Decoder would refuse or fail on, at a time that Begin excludes, and at
-// an unusual outline. The caller then forgets the fields and decodes the request.
+// Cut gives up at whatever the Decoder would refuse or fail on, at a time that Begin excludes, at an
+// unusual outline, and at a request that unpacks to much. The caller then forgets the fields and
+// decodes the request.
 func (c *Cutter) Cut(version int, body []byte, each func(slot placement.Slot, start, end int)) (samples int, ok bool) {
 	defer func() { c.decoder.symbols.Body = nil }()
+	d := &c.decoder
+	d.MemoryBytesMax = cutBytesMax
 	start, ok := c.open(version, body)
 	for ok && start < len(body) {
 		t := body[start]
@@ -66,9 +75,12 @@ func (c *Cutter) Cut(version int, body []byte, each func(slot placement.Slot, st
 			return 0, false
 		case version == 1 && t == 1<<3|wireBytes && c.usualV1(body[:end], from),
 			version == 2 && t == 5<<3|wireBytes && c.usualV2(body[:end], from):
+			if d.charge(contents{samples: 1}.bytes()+len(c.set.text)) != nil {
+				return 0, false
+			}
 			c.samples++
 			each(c.usualSlot(), start, end)
-		case !c.decodeField(version, body[:end], start, from):
+		case end-from > cutFieldBytesMax, !c.decodeField(version, body[:end], start, from):
 			return 0, false
 		case len(c.scratch.Rows) > 0:
 			each(c.hasher.Encoded(c.scratch.Labels(0)), start, end)
@@ -121,6 +133,7 @@ func (c *Cutter) decodeField(version int, b []byte, start, from int) bool {
 // judged them and the size of their request, so none apply here.
 func (c *Cutter) DecodePart(version int, dst *series.Batch, body []byte) error {
 	const unlimited = math.MaxInt32
+	c.decoder.MemoryBytesMax = 0
 	c.decoder.ExtraBytes = 1 << 30
 	defer func() {
 		c.decoder.ExtraBytes = 0

@@ -17,12 +17,14 @@ type Decoder struct {
 	// MemoryBytesMax bounds what a batch takes; 0 means 512 MiB. Below it, the
 	// bound is a multiple of the body's length that honest requests stay under.
 	MemoryBytesMax int
-	// ExtraBytes are added to that multiple, by who has made room for them.
+	// ExtraBytes are added to that multiple.
 	ExtraBytes int
+	// Allowance is charged for the request at hand. The caller may set its Ask.
+	Allowance series.Allowance
 
 	dst     *series.Batch
 	rules   series.LabelRules
-	budget  int  // bytes that the request may still take
+	spelled int  // bytes that were charged for the labels of rows of version 2
 	discard bool // the series at hand was refused: check it, keep nothing
 
 	ahead      lookahead
@@ -88,17 +90,13 @@ func (d *Decoder) begin(dst *series.Batch, body []byte, rules series.LabelRules,
 	if limit == 0 {
 		limit = 512 << 20
 	}
-	d.budget = min(limit, growthFixed+growth*len(body)+d.ExtraBytes)
+	d.spelled = 0
+	d.Allowance.Begin(min(limit, growthFixed+growth*len(body)+d.ExtraBytes), ErrTooLarge)
 	return nil
 }
 
-// charge takes n bytes from the request's budget.
-func (d *Decoder) charge(n int) error {
-	if d.budget -= n; d.budget < 0 {
-		return fmt.Errorf("%w than its size allows", ErrTooLarge)
-	}
-	return nil
-}
+// charge takes n bytes from the request's allowance.
+func (d *Decoder) charge(n int) error { return d.Allowance.Charge(n) }
 
 // contents counts what one series brings.
 type contents struct{ samples, histograms, exemplars int }

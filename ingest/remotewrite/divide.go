@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"math"
 	"strconv"
+	"unsafe"
+
+	"github.com/varve-db/varve/series"
 )
 
 // Group is the series of a request that one replica of one HA pair has sent. The group without a
@@ -64,6 +67,12 @@ func (d *Divider) MemoryBytes() int {
 	return fieldBytes*cap(d.fields) + groupBytes*cap(d.groups) + cap(d.roles) + cap(d.key) + d.symbols.MemoryBytes() + d.named.bytes
 }
 
+// fieldCharge is what a Divider takes for a field of the request.
+const fieldCharge = int(unsafe.Sizeof(field{}))
+
+// Allowance is charged for the tables of a Divide. The caller may set its Ask.
+func (d *Divider) Allowance() *series.Allowance { return &d.symbols.Allowance }
+
 // Forget lets go of the last request.
 func (d *Divider) Forget() {
 	d.body = nil
@@ -77,7 +86,7 @@ func (d *Divider) Forget() {
 
 // Divide returns the groups of a request of version 1 or 2. They and body are in use until the next
 // call. It returns none for some of the bodies that the Decoder fails on, and for no others. It fails
-// if there are more than groupsMax.
+// if there are more than groupsMax, or with the error of its Allowance.
 func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, error) {
 	d.Forget()
 	d.version = version
@@ -85,8 +94,9 @@ func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, erro
 	d.fields = d.fields[:0]
 	d.groups = d.groups[:0]
 	d.group = -1
+	d.Allowance().Begin(math.MaxInt, ErrTooLarge)
 	if uint64(len(body)) > math.MaxUint32 || version == 2 && !d.readRoles() {
-		return nil, nil
+		return nil, d.Allowance().Err()
 	}
 	seriesTag := of(1, wireBytes)
 	if version == 2 {
@@ -96,6 +106,9 @@ func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, erro
 		t, at := readTag(body, i)
 		if at < 0 {
 			return nil, nil
+		}
+		if err := d.Allowance().Charge(fieldCharge); err != nil {
+			return nil, err
 		}
 		if t == seriesTag {
 			if end := d.repeats(i, at); end > 0 {
@@ -116,7 +129,7 @@ func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, erro
 		}
 		switch {
 		case i < 0:
-			return nil, nil
+			return nil, d.Allowance().Err()
 		case t == seriesTag, version == 1 && t.field() == 3, version == 1 && t.field() == 1:
 			f.end = uint32(i)
 			d.add(f)
@@ -131,7 +144,6 @@ func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, erro
 
 // readRoles finds the symbols that are among names.
 func (d *Divider) readRoles() bool {
-	d.symbols.budget = math.MaxInt
 	if _, err := d.symbols.readSymbols(d.body); err != nil {
 		return false
 	}

@@ -2,6 +2,7 @@ package remotewrite
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"sync"
 )
@@ -62,6 +63,7 @@ func (d *Divider) appendIrregular(dst []byte, f field) []byte {
 	defer irregulars.Put(r)
 	r.packed = r.packed[:0]
 	r.rest = r.rest[:0]
+	r.decoder.Allowance.Begin(math.MaxInt, ErrTooLarge) // Divide has made room for the references
 	refs, _ := r.decoder.collectRefs(d.body[:f.end], int(f.from), func(other []byte) { r.rest = append(r.rest, other...) })
 	for label := range slices.Chunk(refs, 2) {
 		if d.roles[label[0]] != 1 {

@@ -164,15 +164,15 @@ func (d *Decoder) addMetadata(metric []byte, kind model.MetricType, help, unit [
 			return nil
 		}
 	}
+	if err := d.charge(metadataBytes + len(metric) + len(help) + len(unit)); err != nil {
+		return err
+	}
 	m := series.Metadata{Metric: d.strings.of(metric), Type: kind, Unit: d.strings.of(unit), Help: d.strings.of(help)}
 	if reason, detail := m.Fault(); reason != "" {
 		d.dst.Refused.Add(reason, 0, 0, 0, func() (string, string) {
 			return strings.ToValidUTF8(m.Metric, "\uFFFD"), detail
 		})
 		return nil
-	}
-	if err := d.charge(metadataBytes + len(metric) + len(help) + len(unit)); err != nil {
-		return err
 	}
 	d.dst.Metadata = append(list, m)
 	return nil

@@ -76,11 +76,18 @@ const (
 	tagHistogramV1 = 4<<3 | wireBytes
 )
 
+// labelFramingBytes is how much longer a short label is in a request than in a batch.
+const labelFramingBytes = 4
+
 // seriesV1 decodes the TimeSeries message b[i:]. Fields may come in any order:
 // the first pass collects the labels and counts the rest, the second decodes it.
 func (d *Decoder) seriesV1(b []byte, i int) error {
 	d.dst.BeginLabels()
+	from := i
 	i, labels := d.usualLabels(b, i)
+	if err := d.Allowance.Charge(i - from - labels*labelFramingBytes); err != nil {
+		return err
+	}
 	if s, ok := loneSample(b, i); ok {
 		return d.loneSample(labels, s)
 	}
@@ -97,6 +104,9 @@ func (d *Decoder) seriesV1(b []byte, i int) error {
 			from, to := span(b, at)
 			if to < 0 {
 				return malformed(start, "a label cut short")
+			}
+			if err := d.charge(to - from); err != nil {
+				return err
 			}
 			if labels++; !d.labelV1(b[:to], from, labels <= d.rules.LabelsMax) {
 				return malformed(start, "a broken label")
@@ -330,6 +340,9 @@ func sampleOf(b []byte, i int, hasStart bool) (s sample, ok bool) {
 // exemplarV1 decodes the Exemplar message b[i:]: labels are field 1, the value
 // is field 2 and the timestamp 3.
 func (d *Decoder) exemplarV1(b []byte, i int) error {
+	if err := d.charge(len(b) - i); err != nil {
+		return err
+	}
 	d.dst.BeginLabels()
 	labels := 0
 	var value float64

@@ -1,6 +1,8 @@
 package remotewrite
 
 import (
+	"cmp"
+
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/series"
@@ -11,6 +13,11 @@ func (d *Decoder) V2(dst *series.Batch, body []byte, rules series.LabelRules) er
 	if err := d.begin(dst, body, rules, growthV2); err != nil {
 		return err
 	}
+	err := d.readV2(dst, body)
+	return cmp.Or(d.Allowance.Err(), err) // references without room look broken to their reader
+}
+
+func (d *Decoder) readV2(dst *series.Batch, body []byte) error {
 	first, err := d.readSymbols(body)
 	if err != nil || first < 0 {
 		return err
@@ -41,11 +48,48 @@ func (d *Decoder) V2(dst *series.Batch, body []byte, rules series.LabelRules) er
 			return err
 		}
 	}
+	if err := d.chargeKnown(body, first); err != nil {
+		return err
+	}
 	if repeater != nil {
 		repeater.Remember()
 	}
 	return nil
 }
+
+// knownLabelBytesMax is how long the labels of a request's known series may be without a charge.
+const knownLabelBytesMax = 64 << 20
+
+// chargeKnown charges the labels of known series if they may be very long. They are not in the batch,
+// but relabelling, shards and late samples spell them out for each row.
+func (d *Decoder) chargeKnown(body []byte, first int) error {
+	if int64(d.symbols.PairBytesMax)*int64(len(body)-first)/2 <= knownLabelBytesMax { // two bytes refer to a label
+		return nil
+	}
+	size := -d.spelled
+	for i := first; i < len(body); {
+		t, at := readTag(body, i)
+		i = skip(body, at, t)
+		if t != of(5, wireBytes) {
+			continue
+		}
+		from, to := span(body, at)
+		refs, _ := d.collectRefs(body[:to], from, func([]byte) {}) // V2 has checked them
+		for _, ref := range refs[:min(len(refs), 2*d.rules.LabelsMax)] {
+			size += int(d.symbols.Places[ref].Length) + 1
+		}
+		if size > knownLabelBytesMax { // it is charged in steps, so that the sum cannot overflow
+			if err := d.charge(size - knownLabelBytesMax); err != nil {
+				return err
+			}
+			size = knownLabelBytesMax
+		}
+	}
+	return nil
+}
+
+// symbolsAtOnce is how many symbols are charged together.
+const symbolsAtOnce = 1024
 
 // readSymbols collects the symbols, checks the outline of the request, and
 // returns where the first series is, or -1. Symbols may follow series.
@@ -73,6 +117,11 @@ func (d *Decoder) readSymbols(body []byte) (first int, err error) {
 				names++
 				d.nameSymbol = uint32(len(d.symbols.Places))
 			}
+			if len(d.symbols.Places)%symbolsAtOnce == symbolsAtOnce-1 {
+				if err := d.charge(symbolsAtOnce * symbolBytes); err != nil {
+					return 0, err
+				}
+			}
 			d.symbols.Places = append(d.symbols.Places, series.Place{At: uint32(from), Length: uint32(to - from)})
 			i = to
 			continue
@@ -99,7 +148,7 @@ func (d *Decoder) readSymbols(body []byte) (first int, err error) {
 	case len(symbols) == 0 && first < 0 && len(body) > 0:
 		return 0, malformed(0, "no field of io.prometheus.write.v2.Request; is it another message?")
 	}
-	return first, d.charge(len(symbols) * symbolBytes)
+	return first, d.charge(len(symbols) % symbolsAtOnce * symbolBytes)
 }
 
 // The tags of io.prometheus.write.v2.TimeSeries.
@@ -158,6 +207,14 @@ func (d *Decoder) seriesV2(b []byte, i, startOfSeries int) error {
 	return d.rowV2(b, first, startOfSeries, c, m)
 }
 
+// roomForRefs charges for n more label references if there are very many. After false the
+// allowance has the error.
+func (d *Decoder) roomForRefs(n int) bool {
+	const refBytes, unchargedMax = 8, 16 << 10 // a list that grows is there twice
+	n += len(d.refs)
+	return n <= unchargedMax || d.Allowance.Scratch(refBytes*n) == nil
+}
+
 // rowV2 makes a row of a series that was walked once; b[first:] is where its
 // first sample, histogram or exemplar is.
 func (d *Decoder) rowV2(b []byte, first, start int, c contents, m metadataRefs) error {
@@ -168,7 +225,8 @@ func (d *Decoder) rowV2(b []byte, first, start int, c contents, m metadataRefs) 
 	if int(m.help) >= len(d.symbols.Places) || int(m.unit) >= len(d.symbols.Places) {
 		return malformed(start, "metadata that refers to no symbol, in the series")
 	}
-	if err := d.charge(size + c.bytes()); err != nil {
+	d.spelled += size
+	if err := d.charge(c.bytes()); err != nil {
 		return err
 	}
 	if c.none() {
@@ -191,12 +249,15 @@ func (d *Decoder) rowV2(b []byte, first, start int, c contents, m metadataRefs) 
 // refs and returns the offset after it, or -1.
 func (d *Decoder) readRefs(b []byte, i int, t tag) int {
 	if t.wire() == wireVarint {
+		if !d.roomForRefs(1) {
+			return -1
+		}
 		v, end := uvarint(b, i)
 		d.refs = append(d.refs, uint32(v))
 		return end
 	}
 	i, end := span(b, i)
-	if end < 0 {
+	if end < 0 || !d.roomForRefs(end-i) {
 		return -1
 	}
 	refs := d.refs
@@ -245,7 +306,7 @@ func (d *Decoder) metricSymbol() uint32 {
 }
 
 // addLabels makes refs the pending label set. It returns the symbol of the
-// metric's name (0 when unsure) and the bytes that the labels take; labels
+// metric's name (0 when unsure) and the bytes that it has charged; labels
 // beyond the limit are checked and not collected.
 func (d *Decoder) addLabels(at int) (metric uint32, size int, err error) {
 	d.dst.BeginLabels()
@@ -265,9 +326,11 @@ func (d *Decoder) addLabels(at int) (metric uint32, size int, err error) {
 			metric = value
 		}
 		n, v := symbols[name], symbols[value]
-		if size += int(n.Length) + int(v.Length) + 2; size > d.budget {
-			return 0, 0, d.charge(size)
+		pair := int(n.Length) + int(v.Length) + 2
+		if err := d.Allowance.Charge(pair); err != nil {
+			return 0, 0, err
 		}
+		size += pair
 		d.dst.AddLabel(whole[n.At:n.At+n.Length], whole[v.At:v.At+v.Length])
 	}
 	return metric, size, nil
@@ -356,11 +419,7 @@ func (d *Decoder) exemplarV2(b []byte, i int) error {
 			return malformed(start, "a broken exemplar")
 		}
 	}
-	_, size, err := d.addLabels(begin)
-	if err != nil {
-		return err
-	}
-	if err := d.charge(size); err != nil {
+	if _, _, err := d.addLabels(begin); err != nil {
 		return err
 	}
 	d.addExemplar(len(d.refs)/2, timestamp, value)
