@@ -14,6 +14,8 @@
 // In a request, <<3:a#,>> stands for a0,a1,a2, and a count may end in K or M. @ is the number of
 // the client. Requests on one connection are separated by " ;; ".
 //
+// packed_test.go has the requests that are small as they are sent, and large once they are unpacked.
+//
 // The tests have the build tag e2e, and need Linux.
 //
 //	VARVE_BINARY       the server; without it one is built
