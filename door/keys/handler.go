@@ -284,7 +284,7 @@ func readText(ctx *fasthttp.RequestCtx, limit int, held *memory.Account) ([]byte
 	if err != nil || !needsDecoding(body) {
 		return body, err
 	}
-	text, err := new(intake.Opener).Open(bytes.NewReader(body))
+	text, err := new(intake.Opener).OpenCharged(bytes.NewReader(body), held.Use().Lasting())
 	if err != nil {
 		return nil, door.Unreadable(err)
 	}

@@ -107,7 +107,7 @@ type placedOperation struct {
 
 func (h *Handler) operationsIn(body []byte) []placedOperation {
 	if needsDecoding(body) {
-		text, err := new(intake.Opener).Open(bytes.NewReader(body))
+		text, err := new(intake.Opener).OpenCharged(bytes.NewReader(body), h.memory.Lasting())
 		if err != nil {
 			return nil
 		}
