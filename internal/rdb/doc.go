@@ -1,8 +1,8 @@
 // Package rdb reads and writes the files and DUMP payloads of Redis and Valkey.
 //
 // Promise: a Reader takes any bytes. It allocates only for bytes that have arrived, and holds one
-// element or packed node at a time, or the groups of one stream. A Writer chooses the oldest
-// encoding that can carry a value.
+// element or packed node at a time, or the groups of one stream, beside the templates of hashes.
+// A Writer chooses the oldest encoding that can carry a value.
 //
 // Above: model/memory, door/redis and transfer/redis. Below: nothing.
 // Concurrency: a Reader or Writer belongs to one goroutine.

@@ -13,6 +13,7 @@ import (
 //
 // A record is an op with its operands, or an encoding, a key and a value.
 const (
+	opTemplate      = 242
 	opKeyMetadata   = 243 // in Valkey: a slot that is being imported
 	opSlotSizes     = 244
 	opFunction      = 245
@@ -39,6 +40,7 @@ const (
 	plainHash           = 4
 	plainSortedSet      = 5
 	moduleValue         = 7
+	zipmapHash          = 9
 	ziplistList         = 10
 	integerSet          = 11
 	ziplistSortedSet    = 12
@@ -58,15 +60,20 @@ const (
 	producerStream      = 26
 	releasedStream      = 27
 	sparseArray         = 28
+	namedPackedHash     = 29
+	sharedPackedHash    = 30
+	namedPlainHash      = 31
+	sharedPlainHash     = 32
 )
 
-// The versions that introduced what a Writer uses.
+// The versions that introduced what a Writer uses, or a Reader has to tell apart.
 const (
 	versionPlain       = 6
 	versionScores      = 8
 	versionStreams     = 9
 	versionFunctions   = 10 // and the counters of streams
 	versionFieldExpiry = 12
+	versionTemplates   = 15
 	versionValkey      = 80
 	versionMax         = 99
 )

@@ -184,7 +184,8 @@ func TestDamageIsAnError(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{
-		"*2\r\n$6\r\nSELECT": "append-only", "{}": "no RDB file", "": "cut short", "REDIS0015\x20": "type 32 of version 15",
+		"*2\r\n$6\r\nSELECT": "append-only", "{}": "no RDB file", "": "cut short", "REDIS0015\x21": "type 33 of version 15",
+		"REDIS0003\x09": "too old: let Redis or Valkey load", "REDIS0014\x1d": "type 29 of version 14", "VALKEY080\xf2": "type 242",
 		"REDIS0009\x00\x81\x01\x00\x00\x00\x00\x00\x00\x00": "limit is 1 GiB", "REDIS0009\x00\xc3\x01\x80\x10\x00\x00\x00a": "too short",
 	} {
 		if err := skipFile([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {

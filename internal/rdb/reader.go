@@ -36,6 +36,7 @@ type Reader struct {
 	elementBytes int64
 	name, value  []byte // buffers
 	node         node
+	templates    templates
 }
 
 // NewReader reads the header of a file. The Reader leaves in source what follows the file. It
@@ -133,6 +134,10 @@ func (r *Reader) readOp(op byte) bool {
 		r.Text = in.text(r.Text)
 		return true
 	default:
+		if op == opTemplate && r.hasTemplates() {
+			r.readSharedTemplate()
+			return false
+		}
 		r.readKey(op)
 		return true
 	}
@@ -156,8 +161,11 @@ func (r *Reader) readEnd() {
 
 func (r *Reader) readKey(encoding byte) {
 	kind, known := typeOf(encoding)
-	if !known || r.version >= versionValkey && encoding > valkeyExpiringHash {
-		r.in.fail(ErrUnsupported, "type %d of version %d is unknown; those of Redis 8.8 and Valkey 9.1 are the newest", encoding, r.version)
+	if encoding == zipmapHash {
+		r.in.fail(ErrUnsupported, "a hash is a zipmap of Redis before 2.6, which is too old: let Redis or Valkey load the data and save it")
+	}
+	if !known || r.version >= versionValkey && encoding > valkeyExpiringHash || isCompactHash(encoding) && !r.hasTemplates() {
+		r.in.fail(ErrUnsupported, "type %d of version %d is unknown; those of Redis 8.10 and Valkey 9.1 are the newest", encoding, r.version)
 	}
 	r.Type = kind
 	r.encoding = encoding

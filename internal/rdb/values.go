@@ -22,6 +22,8 @@ func typeOf(encoding byte) (t Type, known bool) {
 		return SortedSet, true
 	case plainHash, ziplistHash, listpackHash, valkeyExpiringHash, earlyExpiringPacked, expiringHash, expiringPacked:
 		return Hash, true
+	case namedPackedHash, sharedPackedHash, namedPlainHash, sharedPlainHash:
+		return Hash, true
 	case firstStream, countedStream, activeStream, producerStream, releasedStream:
 		return Stream, true
 	}
@@ -51,6 +53,8 @@ func (r *Reader) Elements(visit func(*Element) bool) (state StreamState) {
 	case expiringPacked:
 		r.in.integer(8) // the earliest expiry
 		r.readNode(listpack)
+	case namedPackedHash, sharedPackedHash, namedPlainHash, sharedPlainHash:
+		r.readCompactHash()
 	case ziplistNodes, listpackNodes:
 		for range r.in.counted {
 			r.readListNode()
@@ -83,7 +87,9 @@ func (r *Reader) nameKey() {
 }
 
 // FieldsExpire reports whether the record is a hash whose encoding has expiry times of fields.
-func (r *Reader) FieldsExpire() bool { return r.Type == Hash && r.encoding >= valkeyExpiringHash }
+func (r *Reader) FieldsExpire() bool {
+	return r.Type == Hash && r.encoding >= valkeyExpiringHash && r.encoding <= expiringPacked
+}
 
 func (r *Reader) emit() {
 	e := &r.element
