@@ -2,6 +2,7 @@ package csv
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -184,7 +185,7 @@ func (g *Guess) surveyAnnotated(rows func(see func(line int, cells [][]byte)) er
 	records := 0
 	err := rows(func(line int, cells [][]byte) {
 		b.Reset()
-		if err := d.annotatedLine(&b, cells); problem == nil && d.table.problem != nil && err != nil {
+		if err := d.annotatedLine(&b, cells); problem == nil && err != nil {
 			problem = fmt.Errorf("line %d: %w", line, err)
 		}
 		if len(b.Rows) > 0 && records == 0 {
@@ -199,8 +200,10 @@ func (g *Guess) surveyAnnotated(rows func(see func(line int, cells [][]byte)) er
 	switch {
 	case err != nil || records > 0:
 		return err
-	case problem != nil:
+	case errors.Is(problem, ErrUnknown):
 		return problem
+	case problem != nil:
+		return fmt.Errorf("%w: %w", ErrUnknown, problem)
 	}
 	return fmt.Errorf("%w: InfluxDB's tables have no row with a time and a number", ErrUnknown)
 }

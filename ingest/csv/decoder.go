@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -41,6 +42,8 @@ type Options struct {
 	// columns that are labels whatever they hold.
 	Annotated bool
 	AsLabels  []string
+	// Width is how many cells a row has; 0: any number. A wider row is an error if a number's comma may have split a cell.
+	Width int
 	// Skip is how many rows are above the data. By default the first row is left out if
 	// it has names where values should be.
 	Skip int
@@ -116,12 +119,18 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	if d.rows == 1 && d.named(cells) {
 		return nil
 	}
+	if d.o.Delimiter == ',' && d.o.Width > 0 && len(cells) > d.o.Width && !blank(cells[d.o.Width:]) && splitNumber.Match(line) {
+		return fmt.Errorf("%w: it has %d columns and other rows %d: a number with a comma needs quotes", ErrMalformed, len(cells), d.o.Width)
+	}
 	at, err := d.read(cells)
 	if err != nil || len(d.samples) == 0 {
 		return err
 	}
 	return d.emit(dst, at)
 }
+
+// splitNumber matches a cell of digits before a cell that begins with one.
+var splitNumber = regexp.MustCompile(`(^|,)[^,0-9]{0,4}[0-9]+,[0-9]`)
 
 // named reports whether cells are the names of columns: where there are values and
 // times below, there is nothing else.

@@ -96,10 +96,12 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		return g, err
 	}
 	g.Units = true
+	g.Width = shape.width
 	columns := make([]survey, shape.width)
 	for i := range columns {
 		if shape.names != nil {
 			columns[i].header = string(shape.names[i])
+			_, _, columns[i].series = parseSeries(columns[i].header)
 		}
 		for _, c := range append(layouts(), numbers()...) {
 			if h.Dates == "" || c.order == "" || c.order == h.Dates {
@@ -305,6 +307,8 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 			c = metricColumn(s, i, metric)
 			metrics++
 			numeric = append(numeric, s)
+		} else if s.series && !wanted {
+			return fmt.Errorf("%w: column %d is a series, but %q is no number", ErrUnknown, i+1, s.example)
 		} else if metricNames.MatchString(s.header) && named < 0 {
 			named = i
 		}

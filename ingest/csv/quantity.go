@@ -80,6 +80,10 @@ func quantityOf(cell []byte, name string) (q quantity, ok bool) {
 	if accounting {
 		cell = cell[1 : len(cell)-1]
 	}
+	if rest, found := bytes.CutSuffix(cell, []byte("-")); found && !accounting { // as SAP writes it
+		accounting = true
+		cell = rest
+	}
 	for _, minus := range []string{"-", "\u2212"} {
 		if rest, found := bytes.CutPrefix(cell, []byte(minus)); found {
 			q.negative = true
@@ -105,8 +109,9 @@ func quantityOf(cell []byte, name string) (q quantity, ok bool) {
 	case currency != nil:
 		q.scale = scale{string(currency), amounts[string(suffix)]}
 		return q, q.factor != 0
-	case accounting || len(suffix) == 0:
-		return q, false
+	case len(suffix) == 0:
+		q.factor = 1
+		return q, accounting
 	case !spaced && unicode.IsLetter(first) && (len(suffix) == 1 || !isKnown): // 5m, 10G and 5xx are names
 		return q, false
 	case string(suffix) == "K" && temperatures.MatchString(name):

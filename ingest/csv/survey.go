@@ -12,6 +12,7 @@ type survey struct {
 	cells   int // that are not missing
 	example string
 	header  string
+	series  bool // The header has labels, so the column must be a metric.
 
 	moments []candidate // that fit all cells but the odd ones
 	odd     int         // cells that are no times
@@ -127,7 +128,9 @@ func (s *survey) baseUnit() (string, error) {
 }
 
 // inForeignUnit reports whether a column measures in a unit that is not known. 12 Main Street does not.
-func (s *survey) inForeignUnit() bool { return s.fractions && s.foreign.cells*oddShare > s.numbers }
+func (s *survey) inForeignUnit() bool {
+	return (s.fractions || s.series) && s.foreign.cells*oddShare > s.numbers
+}
 
 func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 	var left []candidate
