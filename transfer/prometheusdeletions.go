@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +20,8 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
+	"github.com/prometheus/prometheus/tsdb/wlog"
+	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/tsdb"
@@ -185,6 +189,35 @@ func (b *block) addStones(to stones) (err error) {
 	})
 }
 
+// reopenChanged reopens the parts that have changed and kept their size: a block of which a tombstone
+// has grown, and a head whose log has as many pages as before.
+func (p *prometheusTSDB) reopenChanged(parts []Part, s *state) error {
+	versions := map[string]string{}
+	for _, b := range p.blocks {
+		if text, err := os.ReadFile(filepath.Join(b.Dir(), tombstones.TombstonesFilename)); err == nil && b.Meta().Stats.NumTombstones > 0 {
+			versions[b.name] = strconv.FormatUint(xxh3.Hash(text), 16)
+		}
+	}
+	if _, last, err := wlog.Segments(filepath.Join(p.folder, "wal")); err == nil {
+		versions["wal"] = strconv.Itoa(last) // Each start of Prometheus begins a segment.
+	}
+	if maps.Equal(versions, s.Versions) {
+		return nil
+	}
+	for _, part := range parts {
+		name := "wal"
+		if part.index >= 0 {
+			name = p.pieces[part.index].block.name
+		}
+		if before, known := s.Versions[name]; known && before != versions[name] {
+			s.reopen(part.id())
+			s.Compared = ""
+		}
+	}
+	s.Versions = versions
+	return s.save()
+}
+
 // repeatDeletions deletes in the node what Prometheus has deleted since an earlier copy. It does so once for each
 // content of the folder. Prometheus may still have late samples within a tombstone, so the parts of those times are copied again.
 func (t *Takeover) repeatDeletions(ctx context.Context, from *prometheusTSDB, parts []Part, s *state) error {
@@ -192,7 +225,7 @@ func (t *Takeover) repeatDeletions(ctx context.Context, from *prometheusTSDB, pa
 	if s.Compared == content {
 		return nil
 	}
-	if len(s.Done) > 0 {
+	if len(s.Done) > 0 || s.Newest != 0 {
 		all, err := from.stonesOf(ctx, slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return s.isDone(p.id()) }))
 		if err != nil {
 			return err

@@ -351,6 +351,14 @@ func TestSamplesDeletedInPrometheusAfterTheCopyAreDeleted(t *testing.T) {
 	}
 
 	p.start()
+	p.delete("a|b", hour/2, hour) // The tombstones grow, and their file does not.
+	p.stop()
+	to.takeOver(t, p.folder, own)
+	if got := to.contents(t).count("b"); got != 31 {
+		t.Errorf("%d samples of b after a longer deletion", got)
+	}
+
+	p.start()
 	p.delete("other", 0, hour)
 	noError(t, p.db.CleanTombstones())
 	p.stop()

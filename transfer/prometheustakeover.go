@@ -193,6 +193,9 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 	if from.hidden, err = t.deletions(s); err != nil {
 		return err
 	}
+	if err := from.reopenChanged(parts, s); err != nil {
+		return err
+	}
 	if _, found := t.show(parts, s, from.damaged); !found || !copying {
 		return nil
 	}

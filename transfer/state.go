@@ -28,6 +28,8 @@ type state struct {
 	Newest int64 `json:"newest,omitempty"`
 	// Compared is the content of the folder whose tombstones a Takeover has last repeated: see contentOf.
 	Compared string `json:"compared,omitempty"`
+	// Versions tell a Takeover of changes that leave a part's id as it is: see reopenChanged.
+	Versions map[string]string `json:"versions,omitempty"`
 }
 
 // loadState reads a state, or begins one; without a path nothing is kept.
