@@ -15,6 +15,7 @@ type survey struct {
 	series  bool // The header has labels, so the column must be a metric.
 
 	moments []candidate // that fit all cells but the odd ones
+	times   int         // cells that are times
 	odd     int         // cells that are no times
 	unsure  *Ambiguity  // the first cell that is another time in another notation
 
@@ -66,10 +67,15 @@ func (s *survey) add(line int, cell []byte, h *Hints) {
 		s.example = string(clip(cell))
 	}
 	s.addNumber(line, cell)
-	if s.odd <= s.cells/oddShare+1 {
+	if s.odd >= oddRunMax && s.times == 0 {
+		s.odd++
+	} else if s.odd <= s.cells/oddShare+1 {
 		s.addMoment(line, cell, h)
 	}
 }
+
+// oddRunMax is after how many tries without a time a column is no longer tried: each try takes all notations.
+const oddRunMax = 1000
 
 // oddShare is the part of the cells, one of so many, that may be something else than the
 // others, such as a total below the times: those rows are reported and left out.
@@ -152,6 +158,7 @@ func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 		return
 	}
 	s.moments = left
+	s.times++
 }
 
 // isTime reports whether the column has times, of day alone if clock is set.
