@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -87,10 +88,17 @@ type peer struct {
 	folder string
 	starts bool // It stores start timestamps.
 	db     *promtsdb.DB
+	// late has the samples that came late, and whether a deletion has named them since.
+	late map[lateSample]bool
+}
+
+type lateSample struct {
+	name string
+	at   int64
 }
 
 func newPeer(t *testing.T, starts bool) *peer {
-	p := &peer{t: t, folder: t.TempDir(), starts: starts}
+	p := &peer{t: t, folder: t.TempDir(), starts: starts, late: map[lateSample]bool{}}
 	p.start()
 	t.Cleanup(p.stop)
 	return p
@@ -153,6 +161,18 @@ func (p *peer) write(from, to int64, names ...string) {
 
 func (p *peer) delete(name string, from, to int64) {
 	noError(p.t, p.db.Delete(p.t.Context(), dataStart.UnixMilli()+from, dataStart.UnixMilli()+to, named(name)...))
+	for s := range p.late {
+		p.late[s] = p.late[s] || s.name == name && s.at >= from && s.at <= to
+	}
+}
+
+// dropRevived takes the deleted late samples that an import lacks out of Prometheus's answer. After a
+// restart, Prometheus may find such samples again in a file of the head that it has yet to remove.
+func (p *peer) dropRevived(answer, imported collected) {
+	for s, deleted := range p.late {
+		prefix := fmt.Sprintf("{__name__=%q} %d ", s.name, dataStart.UnixMilli()+s.at)
+		maps.DeleteFunc(answer, func(line string, _ bool) bool { return deleted && strings.HasPrefix(line, prefix) && !imported[line] })
+	}
 }
 
 func named(name string) []*labels.Matcher {
@@ -189,6 +209,7 @@ func TestRandomHistoriesOfPrometheus(t *testing.T) {
 			imported := newNode(t)
 			report := mustImport(t, openFolder(t, p.folder, Filter{}), imported.target(), Options{})
 			want := p.answer()
+			p.dropRevived(want, imported.contents(t))
 			taken.contents(t).want(t, "takeover", want)
 			imported.contents(t).want(t, "import", want)
 			if report.Samples+report.Histograms != len(want) || len(status.Lost) > 0 {
@@ -217,7 +238,11 @@ func (p *peer) live(r *rand.Rand) {
 			now += length
 		case step < 6:
 			from := max(0, now-r.Int64N(200)*minute) + r.Int64N(2)*minute/2
-			p.write(from, min(now, from+r.Int64N(12)*minute), name)
+			to := min(now, from+r.Int64N(12)*minute)
+			p.write(from, to, name)
+			for at := from; at < to; at += minute {
+				p.late[lateSample{name, at}] = false
+			}
 		case step < 8:
 			from := r.Int64N(now) * r.Int64N(2)
 			p.delete(name, from, from+r.Int64N(2*now))
