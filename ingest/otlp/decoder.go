@@ -27,8 +27,6 @@ type Decoder struct {
 	names   names
 	json    transcoder
 
-	followed *Options // the last result of Options.Current
-
 	dst     *series.Batch
 	request uint64
 

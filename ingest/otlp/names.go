@@ -19,8 +19,9 @@ type names struct {
 	labels      map[string]name
 	metrics     map[string]*metric
 	bytes       int
-	key         []byte  // of a metric
-	last        *metric // that was asked for
+	key         []byte   // of a metric
+	last        *metric  // that was asked for
+	followed    *Options // the result of Options.Current by which they are made
 }
 
 // namesBytesMax bounds what names keeps; beyond it, it starts anew.

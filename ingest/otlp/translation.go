@@ -7,7 +7,7 @@ func (d *Decoder) follow() {
 		return
 	}
 	current := d.options.Current()
-	if current == d.followed {
+	if current == d.names.followed {
 		return
 	}
 	o, own := *current, d.options
@@ -18,5 +18,5 @@ func (d *Decoder) follow() {
 	d.options = o.withDefaults()
 	d.escape = d.options.Strategy.ShouldEscape()
 	d.names = newNames(d.options)
-	d.followed = current
+	d.names.followed = current
 }
