@@ -99,7 +99,6 @@ type evaluation struct {
 	points    exec.Points // of the result
 	referred  atomic.Bool // parts were left to Prometheus's engine
 
-	defaultStep int64 // see subqueryStep
 	// coverageOf is the coverage of some series; nil if it is not known.
 	coverageOf func(ms []*labels.Matcher) []plan.Coverage
 }
@@ -144,10 +143,10 @@ func gridOf(s *parser.EvalStmt) exec.Grid {
 // subqueryStep returns the step of subqueries that name none, in milliseconds. It stays the same
 // during a reload, so that a kept result matches its key.
 func (v *evaluation) subqueryStep() int64 {
-	if v.defaultStep == 0 {
-		v.defaultStep = v.engine.options.SubqueryStep().Milliseconds()
+	if v.request.subqueryStep == 0 {
+		v.request.subqueryStep = v.engine.options.SubqueryStep().Milliseconds()
 	}
-	return v.defaultStep
+	return v.request.subqueryStep
 }
 
 // newExecution returns the evaluation of a part, which counts for the query.

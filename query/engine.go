@@ -112,6 +112,8 @@ type Request struct {
 
 	running  *running
 	admitted bool // its Group has a slot
+
+	subqueryStep int64 // see evaluation.subqueryStep
 }
 
 // Result is the answer to a Request. Close gives its memory back.

@@ -40,7 +40,8 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			m.kind = prometheus.CounterValue
 		}
 		if name != "varve_rules_evaluations_missed_total" {
-			m.prometheus = prometheus.NewDesc(strings.Replace(name, "varve_rules_", "prometheus_rule_", 1), help, []string{"rule_group"}, nil)
+			theirs := strings.Replace(name, "varve_rules_", "prometheus_rule_", 1)
+			m.prometheus = prometheus.NewDesc(theirs, help, []string{"rule_group"}, nil)
 		}
 		return m
 	}

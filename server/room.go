@@ -84,7 +84,8 @@ func (r *room) attempt(ctx context.Context) (*pebblekv.Store, error) {
 			return o.store, o.err
 		case <-time.After(roomEvery):
 			if free, err := pebblekv.FreeBytes(r.path); err == nil && free < r.replayBytes() {
-				r.tell(fmt.Errorf("%s is free, and replaying the log needs up to %s", roughSize(int64(free)), roughSize(int64(r.replayBytes()))))
+				needed := roughSize(int64(r.replayBytes()))
+				r.tell(fmt.Errorf("%s is free, and replaying the log needs up to %s", roughSize(int64(free)), needed))
 			}
 			continue
 		case <-ctx.Done():
