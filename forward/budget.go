@@ -42,13 +42,13 @@ func (s *sender) roundItems() int {
 	if s.peer() != "" {
 		return min(queue.MaxShards*perSend, roundItemsMax)
 	}
-	most := min(s.budget.width*perSend, roundItemsMax)
+	most := min(s.client.budget.width*perSend, roundItemsMax)
 	return max(most-most/8, perSend) // With an eighth to spare, few lanes need a second request.
 }
 
 // beginRound earns the spare requests of a round.
 func (s *sender) beginRound(lanes [][]item, bounds bounds, full bool) {
-	b := &s.budget
+	b := &s.client.budget
 	queued := uint64(0)
 	if full {
 		queued = s.log.Bytes(s.round.read)
@@ -72,9 +72,9 @@ func (s *sender) beginRound(lanes [][]item, bounds bounds, full bool) {
 
 // endRound sets the width of the next round.
 func (s *sender) endRound() {
-	b := &s.budget
+	b := &s.client.budget
 	took := s.now() - b.began
-	slowed := s.throttle.endRound(s.now(), b.queued, s.config.QueueConfig.RetryOnRateLimit)
+	slowed := s.client.throttle.endRound(s.now(), b.queued, s.config.QueueConfig.RetryOnRateLimit)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {

@@ -93,10 +93,16 @@ type client struct {
 	http     *http.Client
 	base     http.RoundTripper // below the logins of clouds
 	encoders chan *encoder
+	budget   budget
+	throttle throttle
+	// described is when the sender last looked at the metadata.
+	described int64
 }
 
 func newClient(d Destination, o *Options) (*client, error) {
-	c := &client{Destination: d, options: o}
+	c := &client{Destination: d, options: o, described: o.Now().UnixMilli()}
+	c.budget.width = 1
+	c.throttle.turn = make(chan struct{}, 1)
 	c.encoders = make(chan *encoder, min(runtime.GOMAXPROCS(0), encodersMax))
 	for range cap(c.encoders) {
 		c.encoders <- new(encoder)

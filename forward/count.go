@@ -41,9 +41,9 @@ func isNeeded(it item) bool { return it.order != rewritten && it.kind != kindExe
 
 // countTaken counts a request that has lost no sample.
 func (l *lane) countTaken(q *request, o *outcome) {
-	counts := &l.state.counts
+	counts := &l.sender.state.counts
 	counts.bytes.Add(uint64(len(q.body)))
-	all := l.round.count(q.items)
+	all := l.sender.round.count(q.items)
 	if o.verdict == standby {
 		for k, n := range all {
 			counts.dropped[k][droppedAsStandby].Add(n)
@@ -59,14 +59,14 @@ func (l *lane) countTaken(q *request, o *outcome) {
 
 // countRefused counts a request that is given up, and stores its gap. It returns false if that fails.
 func (l *lane) countRefused(q *request, o *outcome) bool {
-	counts := &l.state.counts
+	counts := &l.sender.state.counts
 	counts.bytes.Add(uint64(len(q.body)))
 	if o.verdict == tooLarge {
 		o.written = [kinds]uint64{}
 	}
 	needed := slices.DeleteFunc(slices.Clone(q.items), func(it item) bool { return it.order == rewritten })
-	failed := l.round.count(needed)
-	for k, all := range l.round.count(q.items) {
+	failed := l.sender.round.count(needed)
+	for k, all := range l.sender.round.count(q.items) {
 		missing := all - min(all, o.written[k])
 		failed[k] = min(failed[k], missing)
 		counts.dropped[k][droppedAsRewritten].Add(missing - failed[k])
@@ -74,13 +74,13 @@ func (l *lane) countRefused(q *request, o *outcome) bool {
 	counts.sent.add(o.written)
 	counts.failed.add(failed)
 	lost := samplesOf(failed)
-	if lost == 0 && l.peer() == "" {
+	if lost == 0 && l.sender.peer() == "" {
 		return true
 	}
-	if o.err != nil && l.state.refuse(o.err, l.now()) {
-		l.events.Warn("destination refused samples for good", "samples", lost, "error", o.err)
+	if o.err != nil && l.sender.state.refuse(o.err, l.sender.now()) {
+		l.sender.events.Warn("destination refused samples for good", "samples", lost, "error", o.err)
 	}
-	if l.peer() != "" { // A region accounts for its refusals, and would answer a gap with a copy.
+	if l.sender.peer() != "" { // A region accounts for its refusals, and would answer a gap with a copy.
 		return true
 	}
 	cause := o.cause()
@@ -110,17 +110,17 @@ func (o *outcome) cause() string {
 
 // dropOld takes the items beyond sample_age_limit out of a request, and stores their gap. It returns false if that fails.
 func (l *lane) dropOld(q *request) bool {
-	limit := time.Duration(l.config.QueueConfig.SampleAgeLimit)
+	limit := time.Duration(l.sender.config.QueueConfig.SampleAgeLimit)
 	if limit <= 0 {
 		return true
 	}
-	oldest := l.now() - limit.Milliseconds()
+	oldest := l.sender.now() - limit.Milliseconds()
 	var lost []item
 	q.items = slices.DeleteFunc(q.items, func(it item) bool {
 		if it.time >= oldest {
 			return false
 		}
-		l.state.counts.dropped[it.kind][droppedAsOld].Add(1)
+		l.sender.state.counts.dropped[it.kind][droppedAsOld].Add(1)
 		if isNeeded(it) {
 			lost = append(lost, it)
 		}
@@ -132,7 +132,8 @@ func (l *lane) dropOld(q *request) bool {
 // lose adds the gap of some items, of which the destination lacks up to count. The gap is stored before the lane goes on:
 // once the receiver has later samples, a repeated round cannot find it again. If that fails, lose ends the round.
 func (l *lane) lose(items []item, count uint64, cause string) bool {
-	g := Gap{Found: l.now(), Cause: cause, Samples: count, From: math.MaxInt64, Oldest: math.MaxInt64, Newest: math.MinInt64}
+	g := Gap{Found: l.sender.now(), Cause: cause, Samples: count, From: math.MaxInt64, Oldest: math.MaxInt64, Newest: math.MinInt64}
+	byRecord := func(x logged, record uint32) int { return cmp.Compare(x.record, record) }
 	record := uint32(0)
 	for i := range items {
 		it := &items[i]
@@ -140,22 +141,22 @@ func (l *lane) lose(items []item, count uint64, cause string) bool {
 		g.Newest = max(g.Newest, it.time)
 		if i == 0 || it.record != record {
 			record = it.record
-			at, _ := slices.BinarySearchFunc(l.round.logged, record, func(l logged, n uint32) int { return cmp.Compare(l.record, n) })
-			g.From = min(g.From, l.round.logged[at].time)
-			g.To = max(g.To, l.round.logged[at].time)
+			at, _ := slices.BinarySearchFunc(l.sender.round.logged, record, byRecord)
+			g.From = min(g.From, l.sender.round.logged[at].time)
+			g.To = max(g.To, l.sender.round.logged[at].time)
 		}
 	}
 	l.rowMu.Lock()
 	defer l.rowMu.Unlock()
-	fresh, wider := l.row.addLoss(g)
+	fresh, wider := l.sender.row.addLoss(g)
 	if fresh {
-		l.tellGap()
+		l.sender.tellGap()
 	}
 	if !wider {
-		l.touch()
+		l.sender.touch()
 		return true
 	}
-	err := l.store()
+	err := l.sender.store()
 	if err != nil {
 		l.abort(err)
 	}

@@ -17,9 +17,10 @@ const inquiriesMax = 4
 
 // lane sends its items in order, one request after another.
 type lane struct {
-	*sender
-	items []item
-	abort context.CancelCauseFunc // ends the round
+	sender *sender
+	items  []item
+	abort  context.CancelCauseFunc // ends the round
+	rowMu  *sync.Mutex             // guards the sender's row while lanes run
 	// overtaken has the requests that the receiver seems to have from an earlier try.
 	overtaken [][]item
 }
@@ -45,9 +46,10 @@ func (s *sender) deliverRound(ctx context.Context, lanes [][]item, b bounds, rep
 	s.state.counts.lanes.Store(int64(min(len(lanes), b.Lanes)))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	var rowMu sync.Mutex
 	var first, second []lane // Items that are not in order follow all others.
 	for _, items := range lanes {
-		if l := (lane{sender: s, items: items, abort: cancel}); len(items) > 0 && items[0].order != inOrder {
+		if l := (lane{sender: s, items: items, abort: cancel, rowMu: &rowMu}); len(items) > 0 && items[0].order != inOrder {
 			second = append(second, l)
 		} else {
 			first = append(first, l)
@@ -69,7 +71,9 @@ func (s *sender) deliverRound(ctx context.Context, lanes [][]item, b bounds, rep
 			if !s.log.Has(epoch) {
 				cancel(wal.ErrGone)
 			}
+			rowMu.Lock()
 			s.storeHistory()
+			rowMu.Unlock()
 		}
 	}
 }
@@ -130,7 +134,7 @@ func (l *lane) deliver(ctx context.Context, q *request) bool {
 
 // exchange sends a request until the response is final, or no items are left.
 func (l *lane) exchange(ctx context.Context, q *request) (o outcome, ok bool) {
-	queue := &l.config.QueueConfig
+	queue := &l.sender.config.QueueConfig
 	pause := max(time.Duration(queue.MinBackoff), time.Millisecond)
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		if o = l.try(ctx, q, attempt); !o.repeats() {
@@ -139,8 +143,8 @@ func (l *lane) exchange(ctx context.Context, q *request) (o outcome, ok bool) {
 		if ctx.Err() != nil {
 			break
 		}
-		l.state.counts.retried.add(l.round.count(q.items))
-		l.fail(o.err)
+		l.sender.state.counts.retried.add(l.sender.round.count(q.items))
+		l.sender.fail(o.err)
 		sleep.For(ctx, max(pause, o.wait))
 		pause = max(min(2*pause, time.Duration(queue.MaxBackoff)), time.Millisecond)
 	}
@@ -153,7 +157,7 @@ func (l *lane) try(ctx context.Context, q *request, attempt int) outcome {
 	if !q.probe && !l.dropOld(q) {
 		return outcome{verdict: again, err: context.Cause(ctx)}
 	}
-	kept, digest, changed, err := l.screen(ctx, q.items)
+	kept, digest, changed, err := l.sender.screen(ctx, q.items)
 	if q.items = kept; changed || len(kept) < before {
 		q.body = nil
 	}
@@ -167,9 +171,9 @@ func (l *lane) try(ctx context.Context, q *request, attempt int) outcome {
 		return outcome{}
 	}
 	if q.body == nil {
-		q.body = l.encode(q.items)
+		q.body = l.sender.encode(q.items)
 	}
-	o := l.postPaced(ctx, q.items, q.body, digest, attempt)
+	o := l.sender.postPaced(ctx, q.items, q.body, digest, attempt)
 	if o.verdict == unsure {
 		q.doubt = true
 		q.inquired = false
@@ -186,7 +190,7 @@ func (s *sender) encode(items []item) []byte {
 // inquire finds out whether an earlier try has stored a request. It has to come before the repetition, which a receiver
 // may store in part. The outcome only says whether to try again.
 func (l *lane) inquire(ctx context.Context, q *request, attempt int) outcome {
-	if !q.doubt || q.inquired || q.probe || q.inquiries >= inquiriesMax || l.peer() != "" {
+	if !q.doubt || q.inquired || q.probe || q.inquiries >= inquiriesMax || l.sender.peer() != "" {
 		return outcome{}
 	}
 	asked := q.witness
@@ -198,7 +202,7 @@ func (l *lane) inquire(ctx context.Context, q *request, attempt int) outcome {
 		}
 		asked = q.items[at : at+1]
 	}
-	o := l.postPaced(ctx, asked, l.encode(asked), "", attempt)
+	o := l.sender.postPaced(ctx, asked, l.sender.encode(asked), "", attempt)
 	if o.repeats() {
 		return o
 	}
@@ -217,7 +221,7 @@ func (l *lane) inquire(ctx context.Context, q *request, attempt int) outcome {
 // takeOut counts the witness of a request as sent. Some receivers would refuse it as a duplicate.
 func (l *lane) takeOut(q *request, at int) {
 	q.witness = []item{q.items[at]}
-	l.state.counts.sent.add(l.round.count(q.witness))
+	l.sender.state.counts.sent.add(l.sender.round.count(q.witness))
 	q.witness[0].exemplar = 0
 	q.items = slices.Delete(q.items, at, at+1)
 	q.body = nil
@@ -252,21 +256,21 @@ func (l *lane) confirmOvertaken(ctx context.Context, perSend int) bool {
 			return ok && l.countRefused(&request{items: all, doubt: true}, &outcome{verdict: refused, err: o.err})
 		}
 	}
-	l.state.counts.sent.add(l.round.count(all))
+	l.sender.state.counts.sent.add(l.sender.round.count(all))
 	return true
 }
 
 // halves decides whether the halves of a refused request are sent. That helps if the request was too large, or if
 // the receiver has rolled back valid samples with the others.
 func (l *lane) halves(ctx context.Context, q *request, o *outcome) (halve, ok bool) {
-	if o.verdict == tooLarge && l.peer() != "" {
+	if o.verdict == tooLarge && l.sender.peer() != "" {
 		return true, true
 	}
 	if o.verdict == tooLarge {
-		return l.budget.spendOnSize(len(q.items), l.now()), true
+		return l.sender.client.budget.spendOnSize(len(q.items), l.sender.now()), true
 	}
 	if o.aged && !o.keeps {
-		l.budget.noteAged()
+		l.sender.client.budget.noteAged()
 	}
 	behind := q.items[0].order != inOrder
 	if o.verdict != disordered || o.keeps || behind && (o.overtaken || !slices.ContainsFunc(q.items, isNeeded)) ||
@@ -274,8 +278,8 @@ func (l *lane) halves(ctx context.Context, q *request, o *outcome) (halve, ok bo
 		return false, true
 	}
 	// A sample from before the round may be the one at fault, so it is no witness.
-	if at := witness(q.items, nil, l.budget.since); at >= 0 && !q.half && !o.aged {
-		if !l.budget.spend(1, l.now()) {
+	if at := witness(q.items, nil, l.sender.client.budget.since); at >= 0 && !q.half && !o.aged {
+		if !l.sender.client.budget.spend(1, l.sender.now()) {
 			return false, true
 		}
 		first, ok := l.exchange(ctx, &request{items: q.items[at : at+1], probe: true})
@@ -286,7 +290,7 @@ func (l *lane) halves(ctx context.Context, q *request, o *outcome) (halve, ok bo
 			l.takeOut(q, at)
 		}
 	}
-	return l.budget.spend(2, l.now()), true
+	return l.sender.client.budget.spend(2, l.sender.now()), true
 }
 
 // border returns where a refused request is halved, or 0. That is at the border of two records nearest
@@ -325,15 +329,15 @@ func (r *round) count(items []item) (n [kinds]uint64) {
 // describe sends the metadata of all metrics when metadata_config says so. Remote write 2.0 has it with each
 // series. A request that fails is not repeated before the next interval.
 func (s *sender) describe(ctx context.Context) {
-	if s.second() && s.now()-s.described >= redescribeEvery.Milliseconds() {
-		s.described = s.now()
+	if s.second() && s.now()-s.client.described >= redescribeEvery.Milliseconds() {
+		s.client.described = s.now()
 		s.round.table.redescribe()
 	}
 	c := &s.config.MetadataConfig
-	if !c.Send || s.second() || s.now()-s.described < max(time.Duration(c.SendInterval), time.Second).Milliseconds() {
+	if !c.Send || s.second() || s.now()-s.client.described < max(time.Duration(c.SendInterval), time.Second).Milliseconds() {
 		return
 	}
-	defer func() { s.described = s.now() }()
+	defer func() { s.client.described = s.now() }()
 	var e encoder
 	for _, tenant := range s.options.Tenants() {
 		if !s.round.settings.sends(s.options.TenantName(tenant)) {

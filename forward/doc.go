@@ -22,6 +22,6 @@
 // Above: server. Below: tsdb/wal, cluster/lead, cluster/placement, kv and series. tsdb and
 // cluster/replica implement Log.
 // Concurrency: the methods of a Forwarder may be called together. A sender belongs to one goroutine,
-// and its lanes only read its round. They add gaps under sender.rowMu. All other locks are leaves.
+// and its lanes only read its round. They add gaps under lane.rowMu. All other locks are leaves.
 // Read forwarder.go first, then sender.go, round.go, deliver.go, hold.go and leave.go.
 package forward

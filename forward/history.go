@@ -39,8 +39,6 @@ func (s *sender) noteHistory() bool {
 
 // storeHistory is noteHistory for a round that is held up.
 func (s *sender) storeHistory() {
-	s.rowMu.Lock()
-	defer s.rowMu.Unlock()
 	if s.noteHistory() {
 		_ = s.store() // The next row has it too.
 	}

@@ -129,9 +129,9 @@ func newCollector(f *Forwarder) *collector {
 	gauge(remoteStorage+"shards", "Parallel requests of the last round.",
 		func(_ *Status, n *counts) float64 { return float64(n.lanes.Load()) })
 	gauge(remoteStorage+"queue_highest_sent_timestamp_seconds", "Highest timestamp sent.",
-		func(s *Status, _ *counts) float64 { return float64(s.newest) / 1000 })
+		func(s *Status, _ *counts) float64 { return float64(s.highest.sent) / 1000 })
 	gauge(remoteStorage+"queue_highest_timestamp_seconds", "Time of the newest sample in the queue.",
-		func(s *Status, _ *counts) float64 { return float64(s.known) / 1000 })
+		func(s *Status, _ *counts) float64 { return float64(s.highest.queued) / 1000 })
 	gauge("varve_forward_delay_seconds", "How long the oldest unsent sample has waited.",
 		func(s *Status, _ *counts) float64 { return s.Delay })
 	gauge("varve_forward_queue_bytes", "Bytes of the log that wait to be sent.",
@@ -167,7 +167,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if d == nil { // A reload has just added it.
 			continue
 		}
-		highest = max(highest, s.known)
+		highest = max(highest, s.highest.queued)
 		for _, v := range c.values {
 			to <- prometheus.MustNewConstMetric(v.desc, v.kind, v.read(&s, &d.counts), s.Name, s.URL)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -38,18 +37,12 @@ type sender struct {
 	events *slog.Logger
 	client *client
 
-	// rowMu guards row, stored and unstored while lanes run.
-	rowMu sync.Mutex
 	// row is ahead of the stored one, whose cursor is at stored.
 	row    row
 	stored wal.Place
 	// unstored is when row got something that has to be stored; 0: it has nothing.
 	unstored int64
 	round    round
-	budget   budget
-	throttle throttle
-	// described is when the metadata was last sent.
-	described int64
 	// mark says that all before the map of a revision lies up to a place.
 	mark struct {
 		revision uint64
@@ -58,10 +51,8 @@ type sender struct {
 }
 
 func newSender(f *Forwarder, settings *Settings, d Destination, state *destination) *sender {
-	s := &sender{Forwarder: f, Destination: d, state: state, events: f.options.Log.With("destination", d.Name), described: f.now()}
+	s := &sender{Forwarder: f, Destination: d, state: state, events: f.options.Log.With("destination", d.Name)}
 	s.round.open(settings, d, &f.options, &state.counts)
-	s.budget.width = 1
-	s.throttle.turn = make(chan struct{}, 1)
 	return s
 }
 
@@ -111,7 +102,7 @@ func (s *sender) follow(ctx context.Context) (err error) {
 		if _, err := s.fill(stored.End, math.MaxInt); err != nil {
 			return err
 		}
-		s.budget.grant()
+		s.client.budget.grant()
 		if err := s.send(ctx, *stored, true, true); err != nil {
 			return err
 		}

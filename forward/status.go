@@ -56,8 +56,8 @@ type Status struct {
 	// Problems say in words what needs attention.
 	Problems []string `json:"problems"`
 
-	pending       int
-	newest, known int64 // the highest timestamp sent, and when the log last grew
+	pending int
+	highest struct{ sent, queued int64 } // timestamps; the second is when the log last grew
 }
 
 // Event is something that went wrong.
@@ -214,8 +214,8 @@ func (d *destination) describe(s *Status, log Log, now int64) bool {
 	s.LastError = d.failure
 	s.LastRefusal = d.refusal
 	s.pending = d.pending
-	s.newest = cmp.Or(d.newest, d.row.Time)
-	s.known = max(d.grown, s.newest)
+	s.highest.sent = cmp.Or(d.newest, d.row.Time)
+	s.highest.queued = max(d.grown, s.highest.sent)
 	s.Sent, s.Refused, s.Unconfirmed, s.Dropped = d.counts.totals()
 	s.Problems = s.problems(d.failing, now)
 	return d.active

@@ -42,7 +42,7 @@ type throttle struct {
 
 // postPaced sends a request once, in its turn. A response of 429 gets the verdict again or refused.
 func (s *sender) postPaced(ctx context.Context, items []item, body []byte, digest string, attempt int) outcome {
-	t := &s.throttle
+	t := &s.client.throttle
 	queue := &s.config.QueueConfig
 	share := min(max(float64(len(items))/float64(queue.MaxSamplesPerSend), shareMin), 1)
 	if !t.wait(ctx, share, s.now) {
@@ -57,12 +57,12 @@ func (s *sender) postPaced(ctx context.Context, items []item, body []byte, diges
 		return o
 	}
 	now := s.now()
-	behind := s.budget.full || began-s.round.oldest > (time.Duration(queue.BatchSendDeadline)+time.Second).Milliseconds()
+	behind := s.client.budget.full || began-s.round.oldest > (time.Duration(queue.BatchSendDeadline)+time.Second).Milliseconds()
 	o.verdict = refused
 	if queue.RetryOnRateLimit {
 		o.verdict = again
 		t.slow(began, now, o.wait, time.Duration(queue.MinBackoff), time.Duration(queue.MaxBackoff))
-	} else if samplesOf(o.written) == 0 && t.waits(behind, now) && s.budget.borrow() {
+	} else if samplesOf(o.written) == 0 && t.waits(behind, now) && s.client.budget.borrow() {
 		o.verdict = again
 		o.wait = min(o.wait, patience)
 		t.slow(began, now, o.wait, max(time.Duration(queue.MinBackoff), o.wait/4), spacingMax)
