@@ -216,7 +216,7 @@ func (c *testClock) advance(d time.Duration) { c.nanos.Add(int64(d)) }
 func TestReserveStopsWrites(t *testing.T) {
 	clock := &testClock{}
 	disk := newQuota(14 << 20)
-	o := testOptions(t, disk)
+	o := testOptions(t, sharedDisk{quota: disk})
 	o.Now, o.Reserve = clock.now, 8<<20
 	s := closeAtEnd(t, mustOpen(t, testDir, o))
 	r := rand.New(rand.NewPCG(1, 1))

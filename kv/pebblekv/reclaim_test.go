@@ -76,7 +76,7 @@ func used(t *testing.T, s *Store, atMost uint64) {
 func TestFullDiskHeals(t *testing.T) {
 	clock := &testClock{}
 	disk := newQuota(24 << 20)
-	o := testOptions(t, disk)
+	o := testOptions(t, sharedDisk{quota: disk})
 	o.Now, o.Reserve = clock.now, 8<<20
 	s := closeAtEnd(t, mustOpen(t, testDir, o))
 	n := fill(t, s, clock, 1000)
@@ -101,7 +101,7 @@ func TestFullDiskHeals(t *testing.T) {
 func TestOldLogsFreeSpace(t *testing.T) {
 	clock := &testClock{}
 	disk := newQuota(100 << 20)
-	o := testOptions(t, disk)
+	o := testOptions(t, sharedDisk{quota: disk})
 	o.Now, o.Reserve = clock.now, 8<<20
 	s := mustOpen(t, testDir, o)
 	var flushed <-chan struct{}

@@ -15,7 +15,8 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// sharedDisk is a disk of which other files take all but the quota.
+// sharedDisk is a disk of which other files take all but the quota. Without a total, memtables have
+// their full size, so that no early compaction moves the free space under a test.
 type sharedDisk struct {
 	*quota
 	total uint64

@@ -111,7 +111,7 @@ func (s *space) left(writing int64) (free int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	if age := now.Sub(s.asked); s.asked.IsZero() || age >= freeFigureMaxAge || age < 0 || s.written > s.figureBytesMax() {
+	if age := now.Sub(s.asked); s.asked.IsZero() || age >= freeFigureMaxAge || age < 0 || writing > 0 && s.written > s.figureBytesMax() {
 		s.askLocked(now)
 	}
 	s.written += writing
