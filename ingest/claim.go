@@ -109,8 +109,12 @@ func (w *worker) ask(total int) (room int, err error) {
 	}
 	room = int(min(c.held, most)) - c.body
 	if total > ordinaryBytesMin { // append would copy the batch for each quarter, and leave five times its size as garbage
-		const stride = 2.5
-		w.batch.Enlarge(float64(room)/float64(total), min(stride, float64(most-int64(c.body))/float64(total)))
+		const stride, lastStride = 2.5, 8 // a copy near the limit would double the peak
+		factor := float64(most-int64(c.body)) / float64(total)
+		if factor > lastStride || c.gate != c.handler.large {
+			factor = min(factor, stride)
+		}
+		w.batch.Enlarge(float64(room)/float64(total), factor)
 	}
 	return room, nil
 }

@@ -82,7 +82,8 @@ func (b *Batch) Enlarge(least, most float64) {
 
 func enlarged[T any](list []T, least, most float64) []T {
 	if n := float64(len(list)); n*min(least, most) > float64(cap(list)) {
-		return append(make([]T, 0, int(n*most)+shortPairBytes), list...)
+		const margin = 1.125 // the factors are estimates, and a list that is a little short is copied again
+		return append(make([]T, 0, int(n*most*margin)+shortPairBytes), list...)
 	}
 	return list
 }
