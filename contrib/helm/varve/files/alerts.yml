@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: A node cannot read the repository of backups, so it makes none and does not know the last one
           action: The Storage page and the log of that node say why. Check `backup.to` and the keys for S3.
+      - alert: VarveBackupsBroken
+        expr: varve_backup_broken > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A stored backup cannot be restored, because its files are missing or archived
+          action: '`varve backup --list` marks it. Check the lifecycle rules of the bucket; see BACKUP.'
       - alert: VarveBackupsFail
         expr: increase(varve_backup_failures_total[1h]) > 0
         labels: {severity: info}
@@ -174,8 +181,9 @@ groups:
           summary: Many requests are denied for who sends them
           action: A sender has an old password or token, or somebody tries some; `admin call` in the log has addresses of those to administration.
       - alert: VarveReloadFailed
-        expr: increase(varve_server_reloads_total{outcome="failure"}[1h]) > 0
-        labels: {severity: info}
+        expr: varve_server_last_reload_successful == 0
+        for: 5m
+        labels: {severity: warning}
         annotations:
           summary: The configuration or a rule file has a mistake; its old version stays in force
           action: The log names the line.
@@ -199,6 +207,20 @@ groups:
         annotations:
           summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
           action: Give the node more memory, or lower ha.failover.
+      - alert: VarveHAReplicaLags
+        expr: varve_ha_lag_seconds > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica of an HA pair sends old samples, so it could not take over
+          action: /api/v1/status/ha names the replica. Look at its remote write queue and its clock.
+      - alert: VarveHASendersDiffer
+        expr: varve_ha_foreign_senders > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Senders share an HA pair but send different series, which are stored late
+          action: /api/v1/status/ha names the senders. Tell them apart by a label in ha.pair-labels, or look at the elected replica's targets.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
       - alert: VarveTakeoverWaits
