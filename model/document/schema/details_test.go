@@ -92,6 +92,10 @@ func TestExtended(t *testing.T) {
 		"{'$expr':{'$regexMatch':{'input':'$a','regex':'a(?=b)'}}}":             true,
 		"{'$expr':{'$regexFind':{'input':'$a','regex':{'$literal':'a(?=b)'}}}}": true,
 
+		"{'a':{'$eq':{'$regularExpression':{'pattern':'a++','options':''}}},'b':{'$ne':{'$sin':1}}}": false,
+		"{'$expr':{'$eq':['$a',{'$regularExpression':{'pattern':'a++','options':''}}]}}":             false,
+		"{'$expr':{'$eq':['$a',{'$sin':'$b'}]}}":                                                     true,
+
 		"{'a':{'$regularExpression':{'pattern':'a++','options':''}}}":          true,
 		`{'$jsonSchema':{'properties':{'a':{'pattern':'\\h'}}}}`:               true,
 		"{'$jsonSchema':{'patternProperties':{'(?!a)':{}}}}":                   true,

@@ -38,6 +38,8 @@ func extended(name string, v value.Value, options string) bool {
 	switch {
 	case slices.Contains(laterOperators, name):
 		return true
+	case (name == "$eq" || name == "$ne") && v.Type != value.TypeArray: // In a filter this is a literal.
+		return false
 	case v.Type == value.TypeRegex:
 		source, own := v.Regex()
 		return !value.IsRE2(source, own+options)
@@ -50,6 +52,9 @@ func extended(name string, v value.Value, options string) bool {
 	for inner, field := range value.Fields(v.Data) {
 		if inner == "regex" && strings.HasPrefix(name, regexOperand) || inner == "$literal" && name == regexOperand {
 			inner = regexOperand
+		}
+		if (name == "$eq" || name == "$ne") && field.Type == value.TypeRegex { // It is compared, and never run.
+			continue
 		}
 		if inner != "" && inner == laterParameters[name] || extended(inner, field, options) {
 			return true
