@@ -24,6 +24,8 @@ const (
 	standbyShare = 16
 	// unpairedLook is the interval at which a node looks for stored replica labels.
 	unpairedLook = time.Minute
+	// lastFillMax is how long a node that stops fills the holes of HA pairs.
+	lastFillMax = 10 * time.Second
 )
 
 // pairing connects the HA pairs of senders to a node.
@@ -98,6 +100,11 @@ func (p pairing) part() part {
 	if p.on() {
 		status.AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !p.base.common.routesWrites() }
 		out.earlyJobs = []job{{"HA pairs", p.Run}}
+		out.leave = func() {
+			ctx, cancel := context.WithTimeout(context.Background(), lastFillMax)
+			defer cancel()
+			p.Leave(ctx)
+		}
 	}
 	out.routes = []door.Route{status}
 	return out

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -69,13 +70,14 @@ func (t *Tracker) replicaLocked(p *pair, name string) *replica {
 
 func (t *Tracker) forgetReplicaLocked(p *pair, name string) {
 	for r := p.replicas[name]; len(r.buffer) > 0; {
-		t.metrics.overflow.Add(float64(len(r.buffer[0].open)))
 		t.popLocked(r)
 	}
 	delete(p.replicas, name)
 }
 
+// popLocked drops the oldest request of a buffer.
 func (t *Tracker) popLocked(r *replica) {
+	t.metrics.unfilled.Add(float64(len(r.buffer[0].open)))
 	t.releaseLocked(r, r.buffer[0])
 	r.buffer[0] = nil
 	r.buffer = r.buffer[1:]
@@ -122,6 +124,9 @@ func (t *Tracker) hold(p *pair, q *request) error {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.leaving {
+		return errLeaving
+	}
 	// After an outage the standby may be alone, and sends its backlog.
 	if t.buffered+h.bytes() > t.options.BufferBytesMax && p.stored.IsZero() {
 		return failure{ingest.ErrOverloaded, fmt.Errorf("the buffer of HA pairs is full, and the elected replica of %s has yet to write", p.Pair)}
@@ -144,8 +149,7 @@ func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
 		return nil, failure{ingest.ErrUnreadable, err}
 	}
 	w.stamps = w.stamper.Append(w.stamps[:0], q.Version, plain)
-	open, untracked := t.noteOffered(p.tracks, w.stamps, sender)
-	t.metrics.overflow.Add(float64(untracked))
+	open := t.noteOffered(p.tracks, w.stamps, sender)
 	if len(open) > 0 {
 		h.open = slices.Clone(open)
 	}
@@ -161,6 +165,7 @@ func (t *Tracker) pushLocked(r *replica, h *held) {
 	}
 	if full() {
 		t.metrics.overflow.Add(float64(h.Samples + h.Histograms))
+		t.metrics.unfilled.Add(float64(len(h.open)))
 		return
 	}
 	r.buffer = append(r.buffer, h)
@@ -210,13 +215,16 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 		p.reach(h.Newest, t.options.Now())
 		t.mu.Unlock()
 
-		outcome, trimmed, err := t.storeElected(ctx, p, h.request(), p.seam, true)
+		q := h.request()
+		q.began = p.row.began()
+		outcome, trimmed, err := t.storeElected(ctx, p, q, p.seam, true)
 		if temporary(err) {
 			return err
 		}
 		if err != nil || !outcome.Refused.Empty() {
 			t.options.Log.Warn("buffered samples refused", "tenant", p.Tenant, "pair", p.Pair,
 				"refused", outcome.Refused.String(), "err", err)
+			t.countRefused(outcome, err, h.Samples+h.Histograms)
 		}
 		t.metrics.replayed.Add(float64(outcome.Samples + outcome.Histograms))
 		t.mu.Lock()
@@ -229,12 +237,26 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 	}
 }
 
+// countRefused counts the buffered samples that the storage has refused for good. An error refuses all that were offered.
+func (t *Tracker) countRefused(outcome series.Outcome, err error, offered int) {
+	if err != nil {
+		t.metrics.unfilled.Add(float64(offered))
+		return
+	}
+	for _, one := range outcome.Refused.All() {
+		t.metrics.unfilled.Add(float64(one.Samples + one.Histograms))
+	}
+}
+
 // holdTrimmed keeps a request of the elected replica for the fill, which looks closer than a border does.
 func (t *Tracker) holdTrimmed(p *pair, q *request) error {
 	h, err := t.newHeld(p, q, 0)
 	if err == nil && len(h.open) > 0 {
 		t.mu.Lock()
 		defer t.mu.Unlock()
+		if t.leaving {
+			return errLeaving
+		}
 		t.pushLocked(t.replicaLocked(p, q.Replica), h)
 	}
 	return err

@@ -131,17 +131,13 @@ var classes = map[string]error{
 
 // sendHome has the pair's home serve a request.
 func (t *Tracker) sendHome(ctx context.Context, r *request) (ingest.Receipt, error) {
-	r.Proven = t.proven(r.key())
+	t.describe(r)
 	for until := time.Now().Add(otherMapWait); ; {
 		shard, now, here := t.home(r.key())
 		if here {
 			return t.serve(ctx, r, now)
 		}
-		w := t.workers.Get().(*worker)
-		text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels}) // No field can fail.
-		w.sent = append(append(append(w.sent[:0], text...), '\n'), w.compressed(r)...)
-		got, err := call.JSON[reply](t.call(ctx, shard, call.Request{Method: methodWrite, Version: now.version, Body: w.sent}))
-		t.putWorker(w)
+		got, err := t.tell(ctx, t.call, shard, now, r)
 		if err == nil {
 			return got.receipt()
 		}
@@ -150,6 +146,18 @@ func (t *Tracker) sendHome(ctx context.Context, r *request) (ingest.Receipt, err
 				shard, r.Pair, err.Error())
 		}
 	}
+}
+
+// caller calls the leader of a shard.
+type caller = func(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
+
+// tell sends a request to its home on another node.
+func (t *Tracker) tell(ctx context.Context, leader caller, shard placement.Number, now tenure, r *request) (reply, error) {
+	w := t.workers.Get().(*worker)
+	defer t.putWorker(w)
+	text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels}) // No field can fail.
+	w.sent = append(append(append(w.sent[:0], text...), '\n'), w.compressed(r)...)
+	return call.JSON[reply](leader(ctx, shard, call.Request{Method: methodWrite, Version: now.version, Body: w.sent}))
 }
 
 func (t *Tracker) serveWrite(ctx context.Context, c *call.Call) error {

@@ -11,10 +11,11 @@
 // home has read.
 //
 // Above: server. Below: ingest, ingest/remotewrite, cluster/call and kv.
-// Concurrency: all methods may be called together. The order of locks is a pair's turn, a seam's lock or
+// Concurrency: all methods may be called together. The order of locks is the fill's turn, a pair's turn, a seam's lock or
 // the turn of the rows, and Tracker.mu. All but the last are channels, as their holders wait for other nodes.
 // The mutexes of tracks and rosters are leaves.
 // Read tracker.go first, then elect.go, buffer.go, store.go and seam.go. rows.go has the stored state,
 // and calls.go what nodes ask each other. tracks.go notices holes, fill.go and holes.go fill them, health.go
-// compares the replicas, and senders.go tells a sender's cluster label from an exporter's.
+// compares the replicas, and senders.go tells a sender's labels from an exporter's. arrivals.go keeps a series
+// whole when it changes its pair, and leave.go empties the buffers of a node that stops or is a home no longer.
 package ha

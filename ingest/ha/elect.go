@@ -37,6 +37,7 @@ type pair struct {
 	seam   *seam
 
 	renewed  time.Time
+	proven   bool // a request has said so; the next renewal tells the row
 	replicas map[string]*replica
 	numbered uint16 // the last number that a replica got
 	tracks   *tracks
@@ -79,6 +80,7 @@ func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt in
 	}
 	defer t.begin(p, r).Done()
 	seam := p.seam
+	r.began = p.row.began()
 	defer func() { t.end(p, seam, r.Newest, err) }()
 	err = t.replay(ctx, p, r.Replica)
 	<-p.turn
@@ -132,8 +134,10 @@ func (t *Tracker) elect(ctx context.Context, p *pair, r *request, now tenure) er
 	silent := p.active == 0 && at.Sub(p.heard) >= t.options.Failover
 	if p.wanted == nil && p.row.Replica != sender && (p.row.Replica == "" || silent || outrun) {
 		p.wanted = &row{Replica: sender, Previous: p.row.Replica, Since: at.UnixMilli(), Last: p.newest, Proven: r.Proven || p.row.Proven}
+		p.wanted.Guessed = r.Guessed
 		if p.row.Replica != "" {
 			p.wanted.Switches = p.row.Switches + 1
+			p.wanted.Guessed = p.row.Guessed
 		}
 	}
 	t.mu.Unlock()
@@ -208,6 +212,10 @@ func (t *Tracker) begin(p *pair, r *request) *sync.WaitGroup {
 	defer t.mu.Unlock()
 	now := t.options.Now()
 	p.active++
+	if r.Proven && !p.proven && !p.row.Proven {
+		p.proven = true
+		p.renewed = time.Time{}
+	}
 	t.heardLocked(p, t.replicaLocked(p, r.Replica), r)
 	p.reach(r.Newest, now)
 	p.flight.Add(1)
@@ -278,6 +286,7 @@ func (t *Tracker) sweep() (due []change) {
 		p.seam.freeIfIdle(t, now)
 		if current := p.row; current.Replica != "" && now.Sub(p.renewed) >= renewEvery {
 			p.renewed = now
+			current.Proven = current.Proven || p.proven
 			due = append(due, change{p.key, current, &current})
 		}
 	}

@@ -33,6 +33,7 @@ type round struct {
 	// passed is the time up to which the elected replica has sent what it has, judging by its newest sample.
 	passed int64
 	silent bool // the elected replica is
+	last   bool // The node stops, so all samples are due.
 
 	parts     []*part
 	selection selection
@@ -51,26 +52,39 @@ type part struct {
 	chosen  bool
 }
 
-// fill lets the buffers of all pairs whose home this node is fill the holes in the stored series.
-func (t *Tracker) fill(ctx context.Context) {
+func (t *Tracker) allPairs() []*pair {
 	t.mu.Lock()
-	pairs := slices.Collect(maps.Values(t.pairs))
-	t.mu.Unlock()
-	for _, p := range pairs {
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.pairs))
+}
+
+// fill lets the buffers of all pairs fill the holes in the stored series, here or at their new homes.
+func (t *Tracker) fill(ctx context.Context) {
+	if takeTurn(ctx, t.fillTurn, "the fill") != nil {
+		return
+	}
+	defer func() { <-t.fillTurn }()
+	for _, p := range t.allPairs() {
+		t.passOn(ctx, p)
 		now := t.options.Now()
 		if now.Sub(p.tracks.checked) < min(fillEvery, t.options.Failover) {
 			continue
 		}
 		p.tracks.checked = now
-		for more := true; more && ctx.Err() == nil; {
-			var err error
-			if more, err = t.fillPair(ctx, p); err != nil && ctx.Err() == nil {
-				t.warn(p, "filling an HA pair failed", "err", err)
-			}
-		}
+		t.fillAll(ctx, p)
 		if now.Sub(p.tracks.swept) >= forgetAfter/3 {
 			p.tracks.swept = now
 			t.sweepTracks(p.tracks, now)
+		}
+	}
+}
+
+// fillAll runs rounds until no sample of a pair is due, or one fails.
+func (t *Tracker) fillAll(ctx context.Context, p *pair) {
+	for more := true; more && ctx.Err() == nil; {
+		var err error
+		if more, err = t.fillPair(ctx, p); err != nil && ctx.Err() == nil {
+			t.warn(p, "filling an HA pair failed", "err", err)
 		}
 	}
 }
@@ -102,8 +116,9 @@ func (t *Tracker) fillPair(ctx context.Context, p *pair) (more bool, err error) 
 		defer t.charge(r.samples * offerBytes)()
 		ctx, cancel := context.WithTimeout(ctx, roundWait)
 		defer cancel()
-		r.awaitRequests()
-		err = r.carryOut(ctx)
+		if err = r.awaitRequests(ctx); err == nil {
+			err = r.carryOut(ctx)
+		}
 	}
 	r.finish(err == nil)
 	return more && err == nil, err
@@ -118,7 +133,8 @@ func (t *Tracker) beginRound(p *pair) *round {
 	}
 	p.users++
 	r := &round{Tracker: t, pair: p, row: p.row, now: t.options.Now(), gaps: map[uint64]*gap{}, selection: selection{}}
-	r.silent = p.active == 0 && r.now.Sub(p.heard) >= 2*t.patience()
+	r.last = t.leaving
+	r.silent = r.last || p.active == 0 && r.now.Sub(p.heard) >= 2*t.patience()
 	if elected := p.replicas[p.row.Replica]; elected != nil && p.refusal == nil {
 		r.passed = elected.newest - t.patience().Milliseconds()
 	}
@@ -165,8 +181,9 @@ func (r *round) claimPart(part *part) (open int) {
 		if k == nil || k.covers(s, watched) {
 			continue
 		}
-		due := r.isDue(k, s.At, age, late)
+		due := r.last || r.isDue(k, s.At, age, late)
 		if late && !due { // The series is too slow to tell whether a sample is missing.
+			k.waived = true
 			continue
 		}
 		stamps[open] = s
@@ -210,19 +227,37 @@ func (r *round) claimLocked(part *part, s remotewrite.Stamp, k *track) {
 	all.claims[s.Series] = max(all.claims[s.Series], s.At)
 	all.until = max(all.until, s.At)
 	k.born = false
+	if k.waived && s.At > k.elected.last {
+		k.waived = false
+		r.metrics.unfilled.Inc()
+	}
 	if s.At > k.elected.last+g.interval+r.patience().Milliseconds() && s.At <= r.passed && s.At > r.row.Since && part.standby {
 		g.lacking = true
 		part.lacking++
 	}
 }
 
-// awaitRequests takes step 2.
-func (r *round) awaitRequests() {
+// awaitRequests takes step 2. Only a node that stops gives up, because no later round would wait for these requests.
+func (r *round) awaitRequests(ctx context.Context) error {
 	r.mu.Lock()
 	before := r.pair.flight
 	r.pair.flight = new(sync.WaitGroup)
 	r.mu.Unlock()
-	before.Wait()
+	if !r.last {
+		before.Wait()
+		return nil
+	}
+	ended := make(chan struct{})
+	go func() { // It ends with the requests, which the stop cancels.
+		before.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // carryOut takes steps 3 to 5.
@@ -237,9 +272,11 @@ func (r *round) carryOut(ctx context.Context) error {
 	if err := r.choose(ctx, r.parts[0].owner.ID); err != nil {
 		return fmt.Errorf("read the stored samples: %w", err)
 	}
-	if err := r.record(ctx, r.noteChosen()); err != nil {
+	kept, err := r.record(ctx, r.trailing())
+	if err != nil {
 		return err
 	}
+	r.noteChosen(kept)
 	for _, part := range r.parts {
 		if !part.chosen {
 			continue
@@ -250,19 +287,20 @@ func (r *round) carryOut(ctx context.Context) error {
 		}
 		if err != nil || !outcome.Refused.Empty() {
 			r.warn(r.pair, "buffered samples refused", "refused", outcome.Refused.String(), "err", err)
+			r.countRefused(outcome, err, len(part.open)-part.waiting)
 		}
 		r.metrics.filled.Add(float64(outcome.Samples + outcome.Histograms))
 	}
 	return nil
 }
 
-// record takes step 4.
-func (r *round) record(ctx context.Context, trailing int64) error {
+// record takes step 4, and reports whether the row has kept the time. A first shard of release 0.3.0 drops it.
+func (r *round) record(ctx context.Context, trailing int64) (kept bool, err error) {
 	r.mu.Lock()
 	r.pair.reach(trailing, r.now)
 	r.mu.Unlock()
 	if trailing <= r.pair.tracks.recorded {
-		return nil
+		return true, nil
 	}
 	next := r.row
 	next.Filled = trailing
@@ -270,10 +308,15 @@ func (r *round) record(ctx context.Context, trailing int64) error {
 	if err == nil && !stored.same(r.row) {
 		err = tryAgain("the pair has switched meanwhile")
 	}
-	if err == nil {
-		r.pair.tracks.recorded = trailing
+	if err != nil {
+		return false, err
 	}
-	return err
+	if stored.Filled < trailing {
+		r.warn(r.pair, "the standby's newest samples fill no hole until the first shard is upgraded")
+		return false, nil
+	}
+	r.pair.tracks.recorded = trailing
+	return true, nil
 }
 
 // finish gives up the claims, and frees the requests that are needed no longer.

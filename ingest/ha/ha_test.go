@@ -329,8 +329,8 @@ func TestPairsAreBounded(t *testing.T) {
 		b.AddSample(n.now().UnixMilli(), 0, 1)
 		return b
 	}
-	n.contains(string(n.expect(further("c"), 400).Body()), "refused 1 sample (too_many_pairs)", `{cluster="c"}`)
 	n.contains(string(n.expect(further(strings.Repeat("c", nameBytesMax)), 400).Body()), "label_too_long")
+	n.contains(string(n.expect(further("c"), 400).Body()), "refused 1 sample (too_many_pairs)", `{cluster="c"}`)
 	broken := bytes.Replace(remotewrite.AppendV1(nil, one("xyz", 0)), []byte("xyz"), []byte("xy\xff"), 1)
 	n.contains(n.post(snappy.Encode(nil, broken)).String(), "400", "invalid_utf8")
 	if len(n.pairs) != 1 {
@@ -355,7 +355,8 @@ func TestStoredRow(t *testing.T) {
 	k := []byte("Hanonymous\x00\x01{prometheus=\"p\"}\x00\x01")
 	value, err := n.store.Get(k)
 	n.must(errors.Join(err, CheckRow(k, value)))
-	n.contains(string(value), `{"replica":"b","previous":"a","since":1772366449000,"switches":1,"last":1772366415000,"renewed":1772366449000}`)
+	n.contains(string(value), `{"replica":"b","previous":"a","since":1772366449000,"switches":1,"last":1772366415000,`+
+		`"renewed":1772366449000,"guessed":true}`)
 	if CheckRow(k, value[1:]) == nil || CheckRow(k[:12], value) == nil {
 		t.Error("a damaged row passes")
 	}

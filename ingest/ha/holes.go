@@ -309,15 +309,32 @@ func fills(before *sample, s sample, after *sample, interval int64) bool {
 	return inOrder && farAfter(distance, interval)
 }
 
+// trailing returns the newest chosen sample that lies after the elected replica's last sample of its series.
+func (r *round) trailing() (newest int64) {
+	for _, g := range r.gaps {
+		for _, o := range g.offers {
+			if o.chosen && o.at > g.last {
+				newest = max(newest, o.at)
+			}
+		}
+	}
+	return newest
+}
+
 // noteChosen enters the chosen samples in the tracks, before they are stored: a write that fails may take effect.
-// It returns the newest one that lies after the elected replica's last sample of its series.
-func (r *round) noteChosen() (trailing int64) {
+// It gives up the trailing ones unless the row has recorded them.
+func (r *round) noteChosen(recorded bool) {
 	all := r.pair.tracks
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for hash, g := range r.gaps {
 		k := all.series.find(hash)
-		for _, o := range g.offers {
+		for i := range g.offers {
+			o := &g.offers[i]
+			if o.chosen && o.at > g.last && !recorded {
+				o.chosen = false
+				r.metrics.unfilled.Inc()
+			}
 			if !o.chosen {
 				continue
 			}
@@ -326,10 +343,6 @@ func (r *round) noteChosen() (trailing int64) {
 				k.filled = o.at
 				k.filler = o.sender
 			}
-			if o.at > g.last {
-				trailing = max(trailing, o.at)
-			}
 		}
 	}
-	return trailing
 }

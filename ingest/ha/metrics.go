@@ -3,7 +3,7 @@ package ha
 import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
-	switches, standby, overflow, replayed, overlapping, filled prometheus.Counter
+	switches, standby, overflow, replayed, overlapping, filled, unfilled prometheus.Counter
 }
 
 func newMetrics(t *Tracker) *metrics {
@@ -27,6 +27,7 @@ func newMetrics(t *Tracker) *metrics {
 		replayed:    counter("replayed_samples_total", "Samples taken from the buffer after a switch."),
 		overlapping: counter("overlapping_samples_total", "Samples of elected replicas left out because another replica covers their time."),
 		filled:      counter("filled_samples_total", "Samples taken from the buffer to fill what the elected replica skipped."),
+		unfilled:    counter("unfilled_samples_total", "Acknowledged samples of HA pairs that were dropped although they might have filled a hole."),
 	}
 	gauge("pairs", "HA pairs for which this node elects.", func() (n int64) {
 		for _, p := range t.pairs {

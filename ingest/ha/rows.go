@@ -31,16 +31,26 @@ type row struct {
 	Renewed  int64  `json:"renewed"`
 	// Filled bounds the samples that a standby has added after the elected replica's last one of a series.
 	Filled int64 `json:"filled,omitempty"`
-	// Proven says that the pair's cluster label is certainly a sender's.
-	Proven bool `json:"proven,omitempty"`
+	// Proven says that the pair's labels are certainly a sender's. Guessed says that they were in doubt at first.
+	Proven  bool `json:"proven,omitempty"`
+	Guessed bool `json:"guessed,omitempty"`
 }
 
-// same reports whether two rows are of one election. A first shard of release 0.3.0 drops Filled and Proven.
+// same reports whether two rows are of one election. A first shard of release 0.3.0 drops the last three fields.
 func (r row) same(other row) bool {
 	r.Renewed = other.Renewed
 	r.Filled = other.Filled
 	r.Proven = other.Proven
+	r.Guessed = other.Guessed
 	return r == other
+}
+
+// began returns when the pair was first elected, or 0 after a switch.
+func (r row) began() int64 {
+	if r.Previous != "" {
+		return 0
+	}
+	return r.Since
 }
 
 // change asks for the row of a pair, and first for To in its place if it is From.
@@ -98,13 +108,14 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	}
 	var b kv.Batch
 	if stored.Replica == "" {
-		if err := t.makeRoom(c.Tenant, t.proofOf(c.Pair, *c.To), &b); err != nil {
+		if err := t.makeRoom(c.Tenant, t.rank(c.Pair, *c.To), &b); err != nil {
 			return stored, err
 		}
 	}
-	filled := max(stored.Filled, c.To.Filled)
+	before := stored
 	stored = *c.To
-	stored.Filled = filled
+	stored.Filled = max(before.Filled, stored.Filled)
+	stored.Proven = before.Proven || stored.Proven
 	stored.Renewed = t.options.Now().UnixMilli()
 	value, _ := json.Marshal(stored) // No field can fail.
 	b.Set(k, value)
@@ -115,13 +126,13 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 }
 
 // makeRoom has b remove the expired rows of a tenant, and fails if too many remain for a new one. Only rows
-// with as good a proof count, so pairs that an exporter's label may have made lock no sender out.
-func (t *Tracker) makeRoom(tenant string, least proof, b *kv.Batch) error {
+// of at least its rank count, so pairs that an exporter's label may have made lock no sender out.
+func (t *Tracker) makeRoom(tenant string, least int, b *kv.Batch) error {
 	live := 0
 	err := t.eachRow(tenant, func(k []byte, pair key, r row) {
 		if t.expired(r) {
 			b.Delete(k)
-		} else if t.proofOf(pair.Pair, r) >= least {
+		} else if t.rank(pair.Pair, r) >= least {
 			live++
 		}
 	})
@@ -131,14 +142,20 @@ func (t *Tracker) makeRoom(tenant string, least proof, b *kv.Batch) error {
 	return err
 }
 
-func (t *Tracker) proofOf(pair string, r row) proof {
-	switch _, clustered := cutCluster(pair); {
-	case !clustered || !t.defaultLabels():
-		return proofBare
+// rank is the higher, the less likely it is that an exporter's label has made a pair.
+func (t *Tracker) rank(pair string, r row) int {
+	cluster, prometheus := labelsOf(pair)
+	switch {
+	case cluster == "" && prometheus == "" || !t.defaultLabels():
+		return 4
 	case r.Proven:
-		return proofUp
+		return 3
+	case cluster == "":
+		return 2
+	case prometheus == "":
+		return 1
 	}
-	return proofWeak
+	return 0
 }
 
 func (t *Tracker) expired(r row) bool {

@@ -101,11 +101,12 @@ func (b border) admits(at int64, stale bool) bool { return at >= b.sample || sta
 // filled ones. Exemplars stay: both replicas give them the same timestamps.
 type trimming struct {
 	*Tracker
-	tracks  *tracks
-	seam    *seam // nil: the request does not overlap it
-	tenant  series.TenantID
-	stamps  []remotewrite.Stamp // of the samples that are left
-	trimmed bool
+	tracks   *tracks
+	seam     *seam // nil: the request does not overlap it
+	tenant   series.TenantID
+	stamps   []remotewrite.Stamp // of the samples that are left
+	trimmed  bool
+	arrivals map[uint64]arrival // by Stamp.Series
 }
 
 // storeElected stores a request of the elected replica, and reports whether it has taken samples out. Those count
@@ -127,10 +128,14 @@ func (t *Tracker) storeElected(ctx context.Context, p *pair, r *request, s *seam
 
 func (g *trimming) inspect(w *worker, r *request, plain []byte) bool {
 	g.stamps = w.stamper.Append(g.stamps[:0], r.Version, plain)
-	return g.seam != nil || g.tracks.meetsFilled(g.stamps, g.options.Now())
+	g.findArrivals(r)
+	return g.seam != nil || len(g.arrivals) > 0 || g.tracks.meetsFilled(g.stamps, g.options.Now())
 }
 
 func (g *trimming) sift(ctx context.Context, w *worker, dropped *series.Outcome) error {
+	if err := g.readArrivals(ctx, w); err != nil {
+		return tryAgain("read the stored samples of series that are new to an HA pair: %w", err)
+	}
 	if s := g.seam; s != nil {
 		if err := takeTurn(ctx, s.lock, "the stored samples of an HA pair"); err != nil {
 			return err
@@ -148,6 +153,7 @@ func (g *trimming) sift(ctx context.Context, w *worker, dropped *series.Outcome)
 		if err != nil {
 			return err
 		}
+		seam = g.arrivals[w.hashes[i]].raise(seam)
 		filled := g.tracks.firstFree(w.hashes[i])
 		row := keepSamples(b, before, func(s sample) bool {
 			keep := seam.admits(s.at, s.stale()) && (filled.admits(s.at, s.stale()) || !watchable(s.at, now))

@@ -1,7 +1,9 @@
 package ha
 
 import (
+	"cmp"
 	"context"
+	"iter"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,13 +16,16 @@ import (
 )
 
 const (
-	// rosterEvery is how often a node reads a tenant's pairs, while requests have a cluster label in doubt.
+	// rosterEvery is how often a node reads a tenant's pairs, while requests have labels in doubt.
 	rosterEvery = time.Minute
 	// A roster begins anew above rosterBytesMax of names. It remembers exportedMax values of exporters.
 	rosterBytesMax, exportedMax = 4 << 20, 1 << 16
 	// nameBytes is about what a name takes in a roster beside its text, and exportedBytes a value of an exporter.
 	nameBytes, exportedBytes = 128, 24
 )
+
+// Pair.Basis says why the default pair labels name a sender. An election of release 0.3.0 has none.
+const basisUp, basisGuess = "up", "guess"
 
 // proof says how sure it is that some labels name a sender.
 type proof uint8
@@ -29,58 +34,92 @@ const (
 	proofNone proof = iota
 	proofWeak       // they have an election, or all series of a request had them
 	proofUp         // the series up had them, whose labels no exporter chooses
-	proofBare       // they have no cluster label, so the sender has no such external label
+	proofBare       // up had them without the label in question, so the sender has no such external label
 )
 
-// roster tells a sender's cluster label from an exporter's, for one tenant. Prometheus adds an external
-// label only to series that lack it, so a single series does not show whose label it has.
+// roster tells a sender's cluster and prometheus labels from an exporter's, for one tenant. Prometheus adds an
+// external label only to series that lack it, so a single series does not show whose label it has.
 type roster struct {
-	mu       sync.Mutex
-	used     time.Time
-	read     time.Time        // when the stored pairs were read
-	pairs    map[string]proof // those with a cluster label
-	origins  map[senderName]*origin
+	mu      sync.Mutex
+	used    time.Time
+	read    time.Time // when the stored pairs were read
+	pairs   map[string]standing
+	proven  int // of pairs
+	origins map[senderName]*origin
+	// twins has a pair in the replica's place if one of its replicas has several pairs, so that all its replicas are treated alike.
+	twins    map[senderName]proof
 	exported map[uint64]struct{} // the hashes of the pairs that an exporter's label would make
-	bytes    int64               // of pairs and origins
+	bytes    int64               // of pairs, origins and twins
 	charged  int64
+}
+
+// standing is what a roster knows of a pair.
+type standing struct {
+	proof proof
+	// guessed is a replica of the pair, if nothing but a request with no other labels has made the pair.
+	guessed string
 }
 
 type group = remotewrite.Group
 
-// senderName is what all series of a sender have in common. Senders in several clusters may share it.
-type senderName struct{ rest, replica string }
+// senderName is what the series of a sender have in common if an exporter sets the labels that are anyValue here.
+// A label is as in `cluster="c"`, or empty. Several senders may share a name.
+type senderName struct{ cluster, prometheus, replica string }
+
+// unnamed is the pair for exporters' series whose senders have no label in common.
+const anyValue, unnamed = "*", `{cluster=""}`
 
 // origin has the pairs in which a senderName is known to write.
 type origin struct {
-	proof   proof  // the best of them
-	pair    string // that has this proof
-	several bool   // another one has it too
-	bare    bool   // one has no cluster label
+	proof proof  // the best of them
+	pair  string // that has this proof
+	bare  bool   // one lacks the labels in question
 }
 
-// cutCluster returns what follows the cluster label in the name of a pair, as `prometheus="p"}` or `}`.
-func cutCluster(pair string) (rest string, found bool) {
-	quoted, found := strings.CutPrefix(pair, "{cluster=")
-	if !found {
-		return strings.TrimPrefix(pair, "{"), false
+// labelsOf returns the two labels in the name of a pair.
+func labelsOf(pair string) (cluster, prometheus string) {
+	const prefix = "cluster="
+	all := strings.TrimSuffix(strings.TrimPrefix(pair, "{"), "}")
+	if !strings.HasPrefix(all, prefix) {
+		return "", all
 	}
-	text, _ := strconv.QuotedPrefix(quoted)
-	return strings.TrimPrefix(quoted[len(text):], ", "), len(text) > len(`""`)
+	text, _ := strconv.QuotedPrefix(all[len(prefix):])
+	if len(text) <= len(`""`) {
+		return "", ""
+	}
+	return all[:len(prefix)+len(text)], strings.TrimPrefix(all[len(prefix)+len(text):], ", ")
 }
 
-func nameOf(g group) (name senderName, clustered bool) {
-	rest, clustered := cutCluster(g.Pair)
-	return senderName{rest, g.Replica}, clustered
+// namesOf returns the names that the sender of some series may have, the likeliest first. Bare says for each
+// that the series lack the labels in question.
+func namesOf(pair, replica string) (names [3]senderName, bare [3]bool) {
+	c, p := labelsOf(pair)
+	return [3]senderName{{anyValue, p, replica}, {c, anyValue, replica}, {anyValue, anyValue, replica}}, [3]bool{c == "", p == "", false}
 }
 
-// defaultLabels reports whether the pair labels are those under which a cluster label may be an exporter's.
+// doubts yields the names under which an exporter would have set a label that some series have.
+func doubts(pair, replica string) iter.Seq[senderName] {
+	return func(yield func(senderName) bool) {
+		names, bare := namesOf(pair, replica)
+		bare[2] = bare[0] || bare[1]
+		for i, name := range names {
+			if !bare[i] && !yield(name) {
+				return
+			}
+		}
+	}
+}
+
+func (n senderName) in(pair string) senderName { return senderName{n.cluster, n.prometheus, pair} }
+
+// defaultLabels reports whether the pair labels are those of which each may be an exporter's.
 func (t *Tracker) defaultLabels() bool {
 	names := t.options.PairLabels
 	return len(names) == 2 && names[0] == "cluster" && names[1] == "prometheus"
 }
 
-// attribute has the groups with an exporter's cluster label join the pair of their sender.
-func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.Divider, groups []group) ([]group, error) {
+// attribute has the groups with an exporter's label join the pair of their sender, and reports whether any has.
+func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.Divider, groups []group) ([]group, bool, error) {
 	r, now := t.roster(tenant), t.options.Now()
 	r.mu.Lock()
 	defer func() {
@@ -94,7 +133,7 @@ func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.D
 		r.reset()
 	}
 	if r.learn(groups, nil) {
-		return groups, nil
+		return groups, false, nil
 	}
 	if now.Sub(r.read) >= rosterEvery {
 		known := !r.read.IsZero()
@@ -107,13 +146,13 @@ func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.D
 		if err == nil {
 			r.adopt(stored, now)
 		} else if !known {
-			return nil, tryAgain("the HA pairs of the tenant cannot be read (%s), send the samples again", err.Error())
+			return nil, false, tryAgain("the HA pairs of the tenant cannot be read (%s), send the samples again", err.Error())
 		}
 	}
 	if !r.learn(groups, d.Carrying("up")) && r.settle(groups) {
-		groups = d.Merge()
+		return d.Merge(), true, nil
 	}
-	return groups, nil
+	return groups, false, nil
 }
 
 func (t *Tracker) roster(tenant string) *roster {
@@ -141,138 +180,194 @@ func (t *Tracker) sweepRostersLocked(now time.Time) {
 	}
 }
 
-// proven reports whether the series up has shown that a pair's cluster label is a sender's.
-func (t *Tracker) proven(k key) bool {
-	if _, clustered := cutCluster(k.Pair); !clustered || !t.defaultLabels() {
-		return false
+// describe tells the home of a request what this node knows of its pair.
+func (t *Tracker) describe(q *request) {
+	if !t.defaultLabels() {
+		return
 	}
-	r := t.roster(k.Tenant)
+	r := t.roster(q.tenant.Name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.pairs[k.Pair] == proofUp
+	s := r.pairs[q.Pair]
+	q.Proven = s.proof == proofUp
+	q.Guessed = s.guessed != ""
+	q.Others = len(r.pairs) > 1
+	for name := range doubts(q.Pair, s.guessed) { // Other nodes may send these series to the sender's pair.
+		q.Guests = q.Guests || r.origins[name] != nil && r.origins[name].bare
+	}
 }
 
 func (r *roster) reset() {
-	r.pairs = map[string]proof{}
+	r.pairs = map[string]standing{}
+	r.proven = 0
 	r.origins = map[senderName]*origin{}
+	r.twins = map[senderName]proof{}
 	r.exported = map[uint64]struct{}{}
 	r.read = time.Time{}
 	r.bytes = 0
 }
 
-// adopt makes the stored pairs the ones with a weak proof.
+// adopt makes the stored pairs the ones with a weak proof, unless they have a better one.
 func (r *roster) adopt(stored []Pair, now time.Time) {
-	for pair, p := range r.pairs {
-		if p == proofWeak {
+	for pair, s := range r.pairs {
+		if s.proof == proofWeak {
 			delete(r.pairs, pair)
 			r.bytes -= int64(nameBytes + len(pair))
 		}
 	}
 	for _, p := range stored {
-		r.note(p.Labels, p.Elected, proofWeak)
+		s := standing{proof: proofWeak}
+		switch p.Basis {
+		case basisUp:
+			s.proof = proofUp
+		case basisGuess:
+			s.guessed = p.Elected
+		}
+		r.note(p.Labels, p.Elected, s)
 		if p.Previous != "" {
-			r.note(p.Labels, p.Previous, proofWeak)
+			r.note(p.Labels, p.Previous, s)
 		}
 		for _, replica := range p.Replicas {
-			r.note(p.Labels, replica.Name, proofWeak)
+			r.note(p.Labels, replica.Name, s)
 		}
 	}
 	r.read = now
 }
 
 // note records that a replica writes in a pair.
-func (r *roster) note(pair, replica string, p proof) {
+func (r *roster) note(pair, replica string, s standing) {
 	if len(pair)+len(replica) > nameBytesMax { // It is refused.
 		return
 	}
-	rest, clustered := cutCluster(pair)
-	if before := r.pairs[pair]; clustered && before < p {
-		r.pairs[pair] = p
-		if before == proofNone {
+	if before := r.pairs[pair]; before.proof < s.proof {
+		r.pairs[pair] = standing{s.proof, cmp.Or(before.guessed, s.guessed)}
+		if before.proof == proofNone {
 			r.bytes += int64(nameBytes + len(pair))
 		}
+		if s.proof == proofUp {
+			r.proven++
+		}
 	}
-	o := r.origins[senderName{rest, replica}]
-	if o == nil {
-		o = new(origin)
-		r.origins[senderName{rest, replica}] = o
-		r.bytes += int64(2*nameBytes + 2*len(pair) + len(replica))
+	names, bare := namesOf(pair, replica)
+	for i, name := range names {
+		o, p := r.origins[name], s.proof
+		if o == nil {
+			o = new(origin)
+			r.origins[name] = o
+			r.bytes += int64(nameBytes + len(pair) + len(replica))
+		}
+		if o.bare = o.bare || bare[i] && pair != unnamed; bare[i] && p == proofUp {
+			p = proofBare
+		}
+		if p > o.proof {
+			o.proof = p
+			o.pair = pair
+		} else if p == o.proof && pair != o.pair {
+			r.noteTwin(name.in(pair), p)
+			r.noteTwin(name.in(o.pair), p)
+		}
 	}
-	o.bare = o.bare || !clustered
-	if p > o.proof {
-		*o = origin{proof: p, pair: pair, bare: o.bare}
-	} else if p == o.proof && pair != o.pair {
-		o.several = true
+}
+
+// noteTwin records that a pair has a replica in common with another pair of the same proof.
+func (r *roster) noteTwin(name senderName, p proof) {
+	if r.twins[name] == proofNone {
+		r.bytes += nameBytes
 	}
+	r.twins[name] = max(r.twins[name], p)
 }
 
 // learn notes the groups whose labels are certain, and reports whether all are. Up may be nil.
 func (r *roster) learn(groups []group, up []bool) (certain bool) {
 	certain = true
 	for i, g := range groups {
-		name, clustered := nameOf(g)
-		switch {
-		case !ofPair(g):
-		case !clustered:
-			r.note(g.Pair, g.Replica, proofBare)
-		case r.pairs[g.Pair] == proofUp, up != nil && up[i] && (r.pairs[g.Pair] != proofNone || !r.crowded(name, proofBare)):
-			r.note(g.Pair, g.Replica, proofUp)
-		default:
+		if !ofPair(g) {
+			continue
+		}
+		known := r.pairs[g.Pair].proof
+		if known == proofUp || up != nil && up[i] && (known != proofNone || !r.federated(g, len(groups) > 1)) {
+			r.note(g.Pair, g.Replica, standing{proof: proofUp})
+		} else {
 			certain = false
 		}
 	}
 	return certain
 }
 
-// crowded reports whether the tenant has no room for a further pair, and a sender has a pair with some proof.
-func (r *roster) crowded(name senderName, least proof) bool {
-	return len(r.pairs) >= PairsMax && r.origins[name] != nil && r.origins[name].proof >= least
+// federated reports whether a new pair with an up has to join a known sender. A sender that federates has the up of
+// other servers, with their labels. These leave a tenth of the pairs to senders that write for themselves.
+func (r *roster) federated(g group, mixed bool) bool {
+	_, exported := r.exported[xxhash.Sum64String(g.Pair)]
+	return r.proven >= PairsMax-PairsMax/10 && (mixed || exported) && r.find(g, proofUp) != nil
+}
+
+// find returns a sender with some proof whose exporter could have given a group its labels, or nil.
+func (r *roster) find(g group, least proof) *origin {
+	for name := range doubts(g.Pair, g.Replica) {
+		if o := r.origins[name]; o != nil && o.proof >= least {
+			return o
+		}
+	}
+	return nil
 }
 
 // settle decides the groups in doubt, and reports whether it has moved any to another pair.
 func (r *roster) settle(groups []group) (moved bool) {
 	counts := map[senderName]int{}
 	for _, g := range groups {
-		name, _ := nameOf(g)
-		counts[name]++
-		if r.pairs[g.Pair] == proofWeak {
-			r.note(g.Pair, g.Replica, proofWeak)
+		names, _ := namesOf(g.Pair, g.Replica)
+		for _, name := range names {
+			counts[name]++
+		}
+		if s := r.pairs[g.Pair]; s.proof == proofWeak {
+			r.note(g.Pair, g.Replica, s)
 		}
 	}
-	var last senderName
-	target := ""
+	shared := map[senderName]string{}
 	for i, g := range groups {
-		name, clustered := nameOf(g)
-		if !clustered || r.pairs[g.Pair] != proofNone {
-			continue
+		if target := r.target(g, counts, shared); target != g.Pair {
+			groups[i].Pair = target
+			moved = true
 		}
-		hash, o := xxhash.Sum64String(g.Pair), r.origins[name]
-		_, exported := r.exported[hash]
-		if counts[name] == 1 && !exported && (o == nil || !o.bare) && !r.crowded(name, proofWeak) {
-			r.note(g.Pair, g.Replica, proofWeak)
-			continue
-		}
-		if counts[name] > 1 && len(r.exported) < exportedMax {
-			r.exported[hash] = struct{}{}
-		}
-		if target == "" || name != last {
-			last = name
-			target = o.target(name)
-		}
-		groups[i].Pair = target
-		moved = true
 	}
 	return moved
 }
 
-// target returns the pair for a sender's series with an exporter's label. Senders that cannot be told apart share
-// the pair without a cluster. O may be nil.
-func (o *origin) target(name senderName) string {
-	switch {
-	case o != nil && !o.several:
-		return o.pair
-	case name.rest == "}":
-		return `{cluster=""}`
+// target returns the pair for a group. Counts has the groups of its request by name, and shared spares allocations.
+func (r *roster) target(g group, counts map[senderName]int, shared map[senderName]string) string {
+	if s := r.pairs[g.Pair]; s.proof != proofNone || !ofPair(g) {
+		// A guess ends for all replicas when its sender turns out to have no such label.
+		if o := r.find(group{Pair: g.Pair, Replica: s.guessed}, proofBare); o != nil && s.proof == proofWeak {
+			return o.pair
+		}
+		return g.Pair
 	}
-	return "{" + name.rest
+	hash := xxhash.Sum64String(g.Pair)
+	_, exported := r.exported[hash]
+	var best *origin
+	var name senderName
+	for n := range doubts(g.Pair, g.Replica) {
+		o, mixed := r.origins[n], counts[n] > 1
+		if mixed && !exported && len(r.exported) < exportedMax {
+			r.exported[hash] = struct{}{}
+		}
+		exported = exported || mixed || o != nil && (o.bare || len(r.pairs) >= PairsMax)
+		if best == nil && (o != nil || name.replica == "" || mixed && counts[name] == 1) {
+			best = o
+			name = n
+		}
+	}
+	switch {
+	case !exported:
+		r.note(g.Pair, g.Replica, standing{proofWeak, g.Replica})
+		return g.Pair
+	case best != nil && r.twins[name.in(best.pair)] < best.proof:
+		return best.pair
+	case shared[name] == "": // Senders that cannot be told apart share the pair without the label in question.
+		shared[name] = unnamed
+		if common := strings.Trim(name.cluster+name.prometheus, anyValue); common != "" {
+			shared[name] = "{" + common + "}"
+		}
+	}
+	return shared[name]
 }

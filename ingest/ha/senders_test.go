@@ -87,6 +87,121 @@ func TestExternalClusterLabelsStaySeparatePairs(t *testing.T) {
 	n.contains(n.stored(), `"m", cluster="x", prometheus="p"}:[{at:0 value:98}]`, `"m", cluster="y"`)
 }
 
+// federated has series with the prometheus labels of other servers.
+func (e external) federated(name string, from, to int) *series.Batch {
+	b := new(series.Batch)
+	for i := from; i < to; i++ {
+		external{e.cluster, fmt.Sprint("q", i), e.replica}.add(b, name, e.cluster)
+	}
+	return b
+}
+
+func TestAnExportersPrometheusLabelMakesNoPair(t *testing.T) {
+	for _, a := range []external{{"x", "p", "a"}, {"", "p", "a"}, {"x", "", "a"}} {
+		n := newNode(t, nil)
+		b := external{a.cluster, a.prometheus, "b"}
+		n.expect(a.own("up"), 204)
+		n.expect(b.own("up"), 202)
+		n.expect(a.federated("m", 0, 1200), 204)
+		n.expect(b.federated("m", 0, 1200), 202)
+		n.expect(a.federated("m", 7, 8), 204)
+		n.restart()
+		n.expect(a.federated("m", 1200, 1300), 204)
+		if len(n.pairList()) != 1 || len(n.stored()) != 1301 {
+			t.Errorf("%v: %d series in %.200s", a, len(n.stored()), n.elections())
+		}
+	}
+}
+
+func TestFederatedSeriesAreNotLost(t *testing.T) {
+	n := newNode(t, nil)
+	var rows kv.Batch
+	for i := range 890 { // They spare the test as many elections.
+		k := keyspace.AppendString(tenantPrefix(n.tenant), fmt.Sprintf(`{prometheus="r%d"}`, i))
+		rows.Set(k, fmt.Appendf(nil, `{"replica":"r","renewed":%d,"proven":true}`, start.UnixMilli()))
+	}
+	n.must(n.store.Apply(&rows, kv.Sync))
+	a := external{"", "p", "a"}
+	n.expect(a.federated("m", 0, 1100), 204)
+	n.expect(a.own("up"), 204)
+	n.expect(a.federated("up", 0, 1100), 204)
+	n.restart()
+	n.expect(a.federated("up", 1000, 1200), 204)
+	n.expect(external{"", "new", "a"}.own("up"), 204)
+	n.contains(len(n.stored()), "2302")
+	n.contains(len(n.pairList()), "902")
+}
+
+func TestAGuessEndsWhenItsSenderIsKnown(t *testing.T) {
+	n := newNode(t, nil)
+	a, b := external{"", "p", "a"}, external{"", "p", "b"}
+	n.expect(a.envoy(0, 1), 204)
+	n.expect(b.own("up"), 204)
+	n.expect(a.own("up"), 202)
+	for range 2 {
+		n.expect(a.envoy(0, 1), 202)
+		n.expect(b.envoy(0, 1), 204)
+		n.restart()
+		n.expect(a.own("up"), 202)
+	}
+}
+
+func TestARowLearnsOfItsUp(t *testing.T) {
+	n := newNode(t, nil)
+	a := external{"x", "p", "a"}
+	n.expect(a.own("m"), 204)
+	n.contains(n.pairList(), "Basis:guess")
+	n.expect(a.own("up"), 204)
+	for _, c := range n.sweep() {
+		_, err := n.askRow(t.Context(), c)
+		n.must(err)
+	}
+	n.restart()
+	n.contains(n.pairList(), "Basis:up")
+}
+
+// Another cluster has a replica with the name of a. Both replicas must still meet in one pair.
+func TestReplicasAgreeOnThePairOfAnExportersSeries(t *testing.T) {
+	n := newNode(t, nil)
+	a, b := external{"x", "p", "a"}, external{"x", "p", "b"}
+	n.expect(b.own("up"), 204)
+	n.expect(a.own("up"), 202)
+	n.expect(external{"y", "p", "a"}.own("up"), 204)
+	n.expect(a.envoy(0, 2), 204)
+	n.expect(b.envoy(0, 2), 202)
+}
+
+// A proxy mixes the new cluster w into the requests of v. The pair of w elects the other replica.
+func TestASeriesMovesToAnotherPairWithASeam(t *testing.T) {
+	n := newNode(t, nil)
+	scrape := func(b *series.Batch, name, cluster, replica string, second int) *series.Batch {
+		b.AddSeries(labels.FromStrings(series.MetricName, name, "cluster", cluster, "prometheus", "p", "replica", replica))
+		b.AddSample(start.UnixMilli()+int64(second)*1000, 0, float64(replica[0]))
+		return b
+	}
+	n.during(0, 200, func(s int) {
+		if replica := map[int]string{0: "a", 2: "b"}[s%15]; replica != "" {
+			b := scrape(new(series.Batch), "up", "v", replica, s)
+			if s == 62 { // The queue of b was stuck.
+				scrape(scrape(b, "m", "w", "b", 32), "m", "w", "b", 47)
+			}
+			if s >= 62 {
+				scrape(b, "up", "w", replica, s)
+			}
+			if s != 32 && s != 47 {
+				scrape(b, "m", "w", replica, s)
+			}
+			n.accept(b)
+		}
+	})
+	n.contains(n.elections(), `[{cluster="v", prometheus="p"}a {cluster="w", prometheus="p"}b ]`)
+	var got []int64
+	for _, p := range n.stored()[`{__name__="m", cluster="w", prometheus="p"}`] {
+		got = append(got, p.at/1000)
+	}
+	n.contains(got, "[0 15 30 45 60 77 92 107 122 137 152 167 182 197]")
+}
+
 func TestOtherPairLabelsCountAsTheyAre(t *testing.T) {
 	n := newNode(t, func(o *Options) { o.PairLabels = []string{"cluster"} })
 	n.expect(external{"", "p", "a"}.envoy(0, 2), 204)

@@ -22,6 +22,8 @@ type Pair struct {
 	Since    time.Time `json:"since"` // the last switch, or the first election
 	Previous string    `json:"previous,omitempty"`
 	Switches int64     `json:"switches"`
+	// Basis is "up" if that series has shown that the labels are a sender's, and "guess" if a request had no others.
+	Basis string `json:"basis,omitempty"`
 	// Replicas are those that have written to the present home in the last minutes.
 	Replicas []Replica `json:"replicas"`
 	Refusal  string    `json:"refusal,omitempty"` // why the elected replica's last request failed
@@ -97,6 +99,9 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 			continue
 		}
 		one := newPair(k, p.row)
+		if p.proven {
+			one.Basis = basisUp
+		}
 		for _, name := range slices.Sorted(maps.Keys(p.replicas)) {
 			r := p.replicas[name]
 			one.Replicas = append(one.Replicas, Replica{name, r.heard.UTC(), r.bytes, r.lag.Seconds(), !r.foreign.IsZero()})
@@ -112,7 +117,13 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 
 func newPair(k key, r row) Pair {
 	since := time.UnixMilli(r.Since).UTC()
-	return Pair{Labels: k.Pair, Elected: r.Replica, Since: since, Previous: r.Previous, Switches: r.Switches, Replicas: []Replica{}}
+	p := Pair{Labels: k.Pair, Elected: r.Replica, Since: since, Previous: r.Previous, Switches: r.Switches, Replicas: []Replica{}}
+	if r.Proven {
+		p.Basis = basisUp
+	} else if r.Guessed {
+		p.Basis = basisGuess
+	}
+	return p
 }
 
 // Unpaired is a replica label that is stored, so that each replica has series of its own.

@@ -70,6 +70,7 @@ type Tracker struct {
 	dividers sync.Pool
 	workers  sync.Pool
 	rowsTurn chan struct{}
+	fillTurn chan struct{}
 	metrics  *metrics
 	tracked  atomic.Int64 // the bytes of all tracks
 
@@ -77,6 +78,7 @@ type Tracker struct {
 	pairs    map[key]*pair      // whose home this node is
 	rosters  map[string]*roster // by tenant
 	buffered int64
+	leaving  bool // The buffers take nothing more.
 }
 
 // key names a pair.
@@ -85,6 +87,7 @@ type key struct{ Tenant, Pair string }
 // New returns a Tracker. Run must follow.
 func New(o Options) *Tracker {
 	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*roster{}, rowsTurn: make(chan struct{}, 1)}
+	t.fillTurn = make(chan struct{}, 1)
 	t.labels = o.ReplicaLabel + " " + strings.Join(o.PairLabels, ",")
 	t.dividers.New = func() any { return remotewrite.NewDivider(o.ReplicaLabel, o.PairLabels) }
 	t.workers.New = func() any { return new(worker) }
@@ -100,13 +103,16 @@ type request struct {
 	snappy []byte
 	// extract appends such a body without the label and without compression. If it is nil, snappy is not.
 	extract func(dst []byte) []byte
+	began   int64 // see row
 }
 
 // head is what the home has to know of a request without reading it.
 type head struct {
 	remotewrite.Group
-	Version int
-	Proven  bool `json:",omitempty"` // see row
+	Version         int
+	Proven, Guessed bool `json:",omitempty"` // see row
+	// Guests says that some series may be in another pair at other times. Others says that the tenant has further pairs.
+	Guests, Others bool `json:",omitempty"`
 }
 
 // Write takes a request that has series of pairs, and leaves any other to the caller.
@@ -121,9 +127,9 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	if err == nil && !slices.ContainsFunc(groups, ofPair) {
 		return sum, false, nil
 	}
-	sent := len(groups)
+	sent, guests := len(groups), false
 	if err == nil && t.defaultLabels() {
-		if groups, err = t.attribute(ctx, owner.Name, d, groups); err != nil {
+		if groups, guests, err = t.attribute(ctx, owner.Name, d, groups); err != nil {
 			return sum, true, err
 		}
 	}
@@ -135,7 +141,8 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	}
 	write := func(i int, snappy []byte) (ingest.Receipt, error) {
 		extract := func(dst []byte) []byte { return d.Extract(dst, i) }
-		return t.writeGroup(ctx, &request{head{Group: groups[i], Version: body.Version}, owner, snappy, extract})
+		h := head{Group: groups[i], Version: body.Version, Guests: guests}
+		return t.writeGroup(ctx, &request{head: h, tenant: owner, snappy: snappy, extract: extract})
 	}
 	if sent == 1 {
 		sum, err = write(0, body.Snappy)

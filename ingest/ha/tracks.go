@@ -46,6 +46,7 @@ type track struct {
 	filler, sender   uint16 // the replicas of filled and of standby
 	born             bool   // from is the first sample
 	ended            bool   // elected.last is a stale marker
+	waived           bool   // a standby's sample after elected.last was dropped before it was due
 	used             bool   // as a slot of the table
 }
 
@@ -82,13 +83,15 @@ func leastKnown(a, b int32) int64 {
 	return int64(min(a, b))
 }
 
-// stored notes a sample of the elected replica.
-func (k *track) stored(s remotewrite.Stamp) {
+// stored notes a sample of the elected replica, and reports whether it ends a hole that a waived sample would have filled.
+func (k *track) stored(s remotewrite.Stamp) (unfilled bool) {
 	before := k.elected.last
 	if s.At <= before {
-		return
+		return false
 	}
 	k.elected.advance(s.At)
+	unfilled = k.waived && isHole(s.At-before, k.interval())
+	k.waived = false
 	k.ended = s.Stale
 	switch interval := k.interval(); {
 	case before == 0, isHole(s.At-before, interval):
@@ -102,6 +105,7 @@ func (k *track) stored(s remotewrite.Stamp) {
 	default:
 		k.widest = max(k.widest, k.elected.gap)
 	}
+	return unfilled
 }
 
 // offered notes a sample of a standby. One standby at a time shows the interval.
@@ -172,15 +176,15 @@ func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
 		if !watchable(s.At, now) {
 			continue
 		}
-		if k := t.trackLocked(all, s.Series, now); k != nil {
-			k.stored(s)
+		if k := t.trackLocked(all, s.Series, now); k != nil && k.stored(s) {
+			t.metrics.unfilled.Inc()
 		}
 	}
 }
 
 // noteOffered notes samples that are not stored, and keeps those that may fill a hole. Sender is 0 for the
-// elected replica. It counts the samples of series for which it has no room.
-func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender uint16) (open []remotewrite.Stamp, untracked int) {
+// elected replica. It counts the samples that it cannot compare.
+func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender uint16) (open []remotewrite.Stamp) {
 	now, watched := t.options.Now(), all.since+t.patience().Milliseconds()
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -188,11 +192,13 @@ func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender ui
 	for i, s := range stamps {
 		all.series.warm(stamps, i)
 		if !watchable(s.At, now) {
+			t.metrics.unfilled.Inc()
 			continue
 		}
 		k := t.trackLocked(all, s.Series, now)
 		if k == nil {
-			untracked++
+			t.metrics.overflow.Inc()
+			t.metrics.unfilled.Inc()
 			continue
 		}
 		if sender != 0 {
@@ -202,7 +208,7 @@ func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender ui
 			open = append(open, s)
 		}
 	}
-	return open, untracked
+	return open
 }
 
 // meetsFilled reports whether some samples of the elected replica are too close to filled ones, or older.
@@ -234,6 +240,10 @@ func (t *Tracker) sweepTracks(all *tracks, now time.Time) {
 		if k.interval() == 0 && !k.ended {
 			kept = max(kept, lookBackMax.Milliseconds())
 		}
-		return now.UnixMilli()-all.since-1000*int64(k.touched) > kept
+		gone := now.UnixMilli()-all.since-1000*int64(k.touched) > kept
+		if gone && k.waived {
+			t.metrics.unfilled.Inc()
+		}
+		return gone
 	})
 }

@@ -26,7 +26,7 @@ func (h *HA) settings() []Setting {
 				"One replica is stored, without this label. Empty: all are stored as they come."},
 		{Name: "ha.pair-labels", Default: "cluster,prometheus", value: &h.PairLabels,
 			Help: "Labels whose values name an HA pair. A series needs at least one of them to belong to a pair. " +
-				"With the default, an exporter's own cluster label makes no pair."},
+				"With the default, an exporter's own label of these names makes no pair."},
 		{Name: "ha.failover", Default: "30s", value: durationValue{&h.Failover},
 			Help: "How long the elected replica may be silent, or lag by as much, before another one is elected."},
 	}

@@ -219,6 +219,28 @@ func TestAStandbyFillsOverShards(t *testing.T) {
 	})
 }
 
+// The elected replica is away for less than failover, and the home changes meanwhile.
+func TestABufferOutlastsItsHome(t *testing.T) {
+	const file = "ha: {replica-label: prometheus_replica, failover: 60s}"
+	for name, change := range map[string]func(f *fleet, leader int){
+		"a stop":     func(f *fleet, leader int) { f.stop(leader) },
+		"a handover": func(f *fleet, leader int) { f.member(leader).Abstain("a test") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, layout{shards: []int{3}, file: file}, func(f *fleet) {
+				old := f.leader(1)
+				p := newPair(f, old%3+1)
+				p.expect(p.run(3, "a", "b"), 204, 202)
+				p.expect(p.run(8, "b"), 202)
+				change(f, old)
+				f.await("another leader", func() bool { return f.leader(1) != old })
+				p.expect(p.run(8, "a", "b"), 204, 202)
+				p.check(old%3+1, 7.5)
+			})
+		})
+	}
+}
+
 func TestAHomeWithoutPairsSaysSo(t *testing.T) {
 	flags := map[int][]string{1: {"--ha.replica-label=prometheus_replica"}}
 	withFleet(t, layout{shards: []int{1, 1}, flagsOf: flags}, func(f *fleet) {

@@ -1,0 +1,71 @@
+package ha
+
+import (
+	"context"
+	"slices"
+)
+
+var errLeaving = tryAgain("the node that buffers this HA pair stops, send the samples again")
+
+// Leave stores what the buffers have that the stored series lack, until ctx ends. It is for a node that stops.
+// From then on the node refuses what it would buffer, so that the senders keep it.
+func (t *Tracker) Leave(ctx context.Context) {
+	t.mu.Lock()
+	t.leaving = true
+	t.mu.Unlock()
+	if takeTurn(ctx, t.fillTurn, "the fill") == nil { // It keeps the turn: this fill is the last.
+		for _, p := range t.allPairs() {
+			t.fillAll(ctx, p)
+			t.passOn(ctx, p)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	left := 0
+	for _, p := range t.pairs {
+		for _, r := range p.replicas {
+			for _, h := range r.buffer {
+				left += len(h.open)
+			}
+		}
+	}
+	if left > 0 {
+		t.metrics.unfilled.Add(float64(left))
+		t.options.Log.Warn("the node stops with buffered samples of HA pairs that might have filled holes", "samples", left)
+	}
+}
+
+// passOn sends the requests that may fill holes to the pair's new home, if it has one. What is left after an error
+// waits for the next call. A trimmed request stays, because the new home would store it in full.
+func (t *Tracker) passOn(ctx context.Context, p *pair) {
+	shard, now, here := t.home(p.key)
+	if here || t.options.Shards.Leader == nil {
+		return
+	}
+	var open []*part
+	t.mu.Lock()
+	for _, r := range p.replicas {
+		for _, h := range r.buffer {
+			if len(h.open) > 0 && !h.trimmed {
+				open = append(open, &part{held: h, sender: r})
+			}
+		}
+	}
+	t.mu.Unlock()
+	for _, one := range open {
+		got, err := t.tell(ctx, t.options.Shards.Leader, shard, now, one.request())
+		if err == nil {
+			_, err = got.receipt()
+		}
+		if err != nil {
+			t.warn(p, "the new home of an HA pair has not taken its buffer", "err", err)
+			return
+		}
+		t.mu.Lock()
+		if i := slices.Index(one.sender.buffer, one.held); i >= 0 {
+			t.releaseLocked(one.sender, one.held)
+			one.sender.buffer = slices.Delete(one.sender.buffer, i, i+1)
+		}
+		t.mu.Unlock()
+	}
+}
