@@ -12,14 +12,19 @@ import (
 type arrival struct {
 	own    int64 // the last sample that this pair's elected replica has stored
 	newest int64 // the last stored sample; 0: there is none near the request
+	// resumed is the time up to which a stored sample is taken for one that an earlier home stored for this pair.
+	resumed int64
 }
 
 // raise returns a border that also keeps the elected replica off the other pair's samples.
 func (a arrival) raise(b border) border {
-	if a.newest <= a.own {
+	switch {
+	case a.newest <= a.own:
 		return b
+	case a.newest > a.resumed:
+		b.sample = max(b.sample, a.newest+marginMillis)
 	}
-	return border{max(b.sample, a.newest+marginMillis), max(b.marker, a.newest+1)}
+	return border{max(b.sample, a.newest+1), max(b.marker, a.newest+1)}
 }
 
 // findArrivals finds the series that are new to the pair, or return after a hole, or come as a backlog. Only two kinds
@@ -33,6 +38,10 @@ func (g *trimming) findArrivals(r *request) {
 	late := now.Add(-g.patience()).UnixMilli()
 	g.tracks.mu.Lock()
 	defer g.tracks.mu.Unlock()
+	resumed := g.tracks.resumed + marginMillis
+	if young {
+		resumed = 0
+	}
 	for _, s := range g.stamps {
 		if !watchable(s.At, now) {
 			continue
@@ -45,7 +54,7 @@ func (g *trimming) findArrivals(r *request) {
 			if g.arrivals == nil {
 				g.arrivals = map[uint64]arrival{}
 			}
-			g.arrivals[s.Series] = arrival{own: k.elected.last}
+			g.arrivals[s.Series] = arrival{own: k.elected.last, resumed: resumed}
 		}
 	}
 }
@@ -82,7 +91,9 @@ func (g *trimming) readArrivals(ctx context.Context, w *worker) error {
 	from := max(oldest, now.Add(-lookBackMax).UnixMilli()) - marginMillis
 	err = g.options.Storage.Read(ctx, g.tenant, func(all storage.Queryable) error { return e.read(ctx, all, from, matchers) })
 	for sent, hash := range stored {
-		g.arrivals[sent] = arrival{g.arrivals[sent].own, e.newest[hash]}
+		a := g.arrivals[sent]
+		a.newest = e.newest[hash]
+		g.arrivals[sent] = a
 	}
 	return err
 }

@@ -124,7 +124,7 @@ func (t *Tracker) hold(p *pair, q *request) error {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.leaving {
+	if t.leaving.Load() {
 		return errLeaving
 	}
 	// After an outage the standby may be alone, and sends its backlog.
@@ -254,7 +254,7 @@ func (t *Tracker) holdTrimmed(p *pair, q *request) error {
 	if err == nil && len(h.open) > 0 {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.leaving {
+		if t.leaving.Load() {
 			return errLeaving
 		}
 		t.pushLocked(t.replicaLocked(p, q.Replica), h)

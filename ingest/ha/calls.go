@@ -155,7 +155,7 @@ type caller = func(ctx context.Context, shard placement.Number, r call.Request) 
 func (t *Tracker) tell(ctx context.Context, leader caller, shard placement.Number, now tenure, r *request) (reply, error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
-	text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels}) // No field can fail.
+	text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels()}) // No field can fail.
 	w.sent = append(append(append(w.sent[:0], text...), '\n'), w.compressed(r)...)
 	return call.JSON[reply](leader(ctx, shard, call.Request{Method: methodWrite, Version: now.version, Body: w.sent}))
 }
@@ -166,7 +166,7 @@ func (t *Tracker) serveWrite(ctx context.Context, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	if e.Labels != t.labels {
+	if e.Labels != t.labels() {
 		return errors.New("its leader has another ha.replica-label or other ha.pair-labels: give all nodes the same")
 	}
 	_, now, here := t.home(key{e.Tenant, e.Pair})

@@ -200,6 +200,11 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 		p.seam.free(t)
 		p.seam = newSeam(stored)
 	}
+	if p.tenure != now {
+		p.tracks.mu.Lock()
+		p.tracks.resumed = at.UnixMilli()
+		p.tracks.mu.Unlock()
+	}
 	p.tenure = now
 	p.row = stored
 	p.renewed = time.UnixMilli(stored.Renewed)

@@ -33,7 +33,6 @@ type round struct {
 	// passed is the time up to which the elected replica has sent what it has, judging by its newest sample.
 	passed int64
 	silent bool // the elected replica is
-	last   bool // The node stops, so all samples are due.
 
 	parts     []*part
 	selection selection
@@ -60,10 +59,10 @@ func (t *Tracker) allPairs() []*pair {
 
 // fill lets the buffers of all pairs fill the holes in the stored series, here or at their new homes.
 func (t *Tracker) fill(ctx context.Context) {
-	if takeTurn(ctx, t.fillTurn, "the fill") != nil {
+	if takeTurn(ctx, t.turns.fill, "the fill") != nil {
 		return
 	}
-	defer func() { <-t.fillTurn }()
+	defer func() { <-t.turns.fill }()
 	for _, p := range t.allPairs() {
 		t.passOn(ctx, p)
 		now := t.options.Now()
@@ -133,8 +132,7 @@ func (t *Tracker) beginRound(p *pair) *round {
 	}
 	p.users++
 	r := &round{Tracker: t, pair: p, row: p.row, now: t.options.Now(), gaps: map[uint64]*gap{}, selection: selection{}}
-	r.last = t.leaving
-	r.silent = r.last || p.active == 0 && r.now.Sub(p.heard) >= 2*t.patience()
+	r.silent = r.leaving.Load() || p.active == 0 && r.now.Sub(p.heard) >= 2*t.patience()
 	if elected := p.replicas[p.row.Replica]; elected != nil && p.refusal == nil {
 		r.passed = elected.newest - t.patience().Milliseconds()
 	}
@@ -181,7 +179,7 @@ func (r *round) claimPart(part *part) (open int) {
 		if k == nil || k.covers(s, watched) {
 			continue
 		}
-		due := r.last || r.isDue(k, s.At, age, late)
+		due := r.leaving.Load() || r.isDue(k, s.At, age, late)
 		if late && !due { // The series is too slow to tell whether a sample is missing.
 			k.waived = true
 			continue
@@ -243,7 +241,7 @@ func (r *round) awaitRequests(ctx context.Context) error {
 	before := r.pair.flight
 	r.pair.flight = new(sync.WaitGroup)
 	r.mu.Unlock()
-	if !r.last {
+	if !r.leaving.Load() {
 		before.Wait()
 		return nil
 	}

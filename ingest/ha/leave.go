@@ -10,10 +10,8 @@ var errLeaving = tryAgain("the node that buffers this HA pair stops, send the sa
 // Leave stores what the buffers have that the stored series lack, until ctx ends. It is for a node that stops.
 // From then on the node refuses what it would buffer, so that the senders keep it.
 func (t *Tracker) Leave(ctx context.Context) {
-	t.mu.Lock()
-	t.leaving = true
-	t.mu.Unlock()
-	if takeTurn(ctx, t.fillTurn, "the fill") == nil { // It keeps the turn: this fill is the last.
+	t.leaving.Store(true)
+	if takeTurn(ctx, t.turns.fill, "the fill") == nil { // It keeps the turn: this fill is the last.
 		for _, p := range t.allPairs() {
 			t.fillAll(ctx, p)
 			t.passOn(ctx, p)

@@ -86,10 +86,10 @@ func CheckRow(k, value []byte) error {
 // changeRow carries out a change at the first shard's leader, and returns the row that is stored then.
 // A row that makes no sense counts as none, so the pair elects anew.
 func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err error) {
-	if err := takeTurn(ctx, t.rowsTurn, "the elections of HA pairs"); err != nil {
+	if err := takeTurn(ctx, t.turns.rows, "the elections of HA pairs"); err != nil {
 		return stored, err
 	}
-	defer func() { <-t.rowsTurn }()
+	defer func() { <-t.turns.rows }()
 	term := t.options.Group.View().OwnTerm()
 	if err := t.options.Group.Barrier(ctx); err != nil {
 		return stored, err

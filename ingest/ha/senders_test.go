@@ -202,6 +202,20 @@ func TestASeriesMovesToAnotherPairWithASeam(t *testing.T) {
 	n.contains(got, "[0 15 30 45 60 77 92 107 122 137 152 167 182 197]")
 }
 
+func TestARestartIsNoMove(t *testing.T) {
+	n := newNode(t, nil)
+	n.during(0, 20, func(s int) {
+		if s == 10 {
+			n.restart()
+		}
+		b := add(new(series.Batch), "up", "a", s, 1)
+		b.AddSeries(labels.FromStrings(series.MetricName, "falling", "cluster", "envoy", "prometheus", "p", "replica", "a"))
+		b.AddSample(n.now().UnixMilli(), 0, float64(-s))
+		n.expect(b, 204)
+	})
+	n.contains(len(n.stored()[`{__name__="falling", cluster="envoy", prometheus="p"}`]), "21")
+}
+
 func TestOtherPairLabelsCountAsTheyAre(t *testing.T) {
 	n := newNode(t, func(o *Options) { o.PairLabels = []string{"cluster"} })
 	n.expect(external{"", "p", "a"}.envoy(0, 2), 204)

@@ -66,11 +66,10 @@ type Options struct {
 // Tracker is one node's part in all pairs.
 type Tracker struct {
 	options  Options
-	labels   string // those of the options, as nodes compare them
 	dividers sync.Pool
 	workers  sync.Pool
-	rowsTurn chan struct{}
-	fillTurn chan struct{}
+	turns    struct{ rows, fill chan struct{} }
+	leaving  atomic.Bool // The node stops: the buffers take nothing more, and all their samples are due.
 	metrics  *metrics
 	tracked  atomic.Int64 // the bytes of all tracks
 
@@ -78,7 +77,6 @@ type Tracker struct {
 	pairs    map[key]*pair      // whose home this node is
 	rosters  map[string]*roster // by tenant
 	buffered int64
-	leaving  bool // The buffers take nothing more.
 }
 
 // key names a pair.
@@ -86,13 +84,18 @@ type key struct{ Tenant, Pair string }
 
 // New returns a Tracker. Run must follow.
 func New(o Options) *Tracker {
-	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*roster{}, rowsTurn: make(chan struct{}, 1)}
-	t.fillTurn = make(chan struct{}, 1)
-	t.labels = o.ReplicaLabel + " " + strings.Join(o.PairLabels, ",")
+	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*roster{}}
+	t.turns.rows = make(chan struct{}, 1)
+	t.turns.fill = make(chan struct{}, 1)
 	t.dividers.New = func() any { return remotewrite.NewDivider(o.ReplicaLabel, o.PairLabels) }
 	t.workers.New = func() any { return new(worker) }
 	t.metrics = newMetrics(t)
 	return t
+}
+
+// labels returns those of the options, as nodes compare them.
+func (t *Tracker) labels() string {
+	return t.options.ReplicaLabel + " " + strings.Join(t.options.PairLabels, ",")
 }
 
 // request is one group of a sender's request.

@@ -23,9 +23,10 @@ func farBefore(distance, interval int64) bool { return 5*distance >= 2*interval 
 // tracks is what a home remembers of each series of a pair. It spares the home a read of the stored samples
 // while the elected replica skips nothing.
 type tracks struct {
-	mu     sync.Mutex
-	series table
-	since  int64 // when the home began to watch
+	mu      sync.Mutex
+	series  table
+	since   int64 // when the home began to watch
+	resumed int64 // when its present tenure began
 	// claims has the newest sample of each series that a running fill may store.
 	claims map[uint64]int64
 	until  int64 // No claim and no filled sample is later.
