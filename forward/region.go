@@ -113,11 +113,11 @@ func (d *destination) reach(through int64) {
 func (r *round) skips(since int64) bool {
 	h := &r.record.Header
 	if r.destination.peer() == "" {
-		return h.Source == series.FromPeer
+		return h.Source.Base() == series.FromPeer
 	}
 	// After the first record that counts, a clock that has stepped back loses nothing.
 	early := loggedAt(*h) < since && r.time <= since
-	return early || h.Source != series.FromClient ||
+	return early || h.Source.Base() != series.FromClient ||
 		errors.Is(r.options.Regions.Shares(r.destination.peer(), r.options.TenantName(h.Tenant)), ErrNotShared)
 }
 

@@ -147,6 +147,7 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, b *series.Batch, a *account) e
 	var stored series.Outcome
 	if len(b.Rows) > 0 || len(b.Metadata) > 0 {
 		var err error
+		b.Source = SourceOf(ctx)
 		if stored, err = h.appender.Append(ctx, h.options.Tenant(ctx), b); err != nil {
 			// The request comes again, and with it what the decoder refused.
 			a.add(series.Refusals{}, stored)

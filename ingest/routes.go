@@ -25,9 +25,9 @@ func (h *Handler) Routes() (all []door.Route) {
 	write("POST", h.Influx, rewordInflux1, "/write", "/influx/write")
 	write("POST", h.Influx2, rewordInflux2, "/api/v2/write", "/influx/api/v2/write")
 	write("GET POST", h.InfluxQuery, nil, "/query", "/influx/query")
-	write("POST", h.ImportText, nil, "/api/v1/import/prometheus")
-	write("POST", h.ImportLines, nil, "/api/v1/import")
-	write("POST", h.ImportCSV, nil, "/api/v1/import/csv")
+	write("POST", importing(h.ImportText), nil, "/api/v1/import/prometheus")
+	write("POST", importing(h.ImportLines), nil, "/api/v1/import")
+	write("POST", importing(h.ImportCSV), nil, "/api/v1/import/csv")
 	probe := door.Route{Needs: door.Public, Runs: door.AfterBarrier, Foreign: true}
 	for _, prefix := range []string{"", "/influx"} {
 		all = append(all, probe.On("GET", prefix+"/ping", h.InfluxPing), probe.On("GET", prefix+"/health", h.InfluxHealth))

@@ -11,3 +11,10 @@ const (
 	// FromLocal marks what each region makes for itself, such as the results of rules. Regions do not get it.
 	FromLocal
 )
+
+// History is a flag beside a Source. It marks an import or a takeover. A destination gets no such sample from
+// before its first configuration.
+const History Source = 4
+
+// Base returns a source without the flag History.
+func (s Source) Base() Source { return s &^ History }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -184,7 +185,18 @@ func (r *Router) send(ctx context.Context, version uint64, w *write, p *part) (s
 			return outcome, err
 		}
 	}
-	p.packed = appendPart(p.packed[:0], w.head, p.plain)
+	outcome, err := r.call(ctx, version, w.head, p)
+	// Releases up to 0.3.0 refuse the flag series.History as damage, before they store anything.
+	if h := w.head; err != nil && h.source != h.source.Base() && strings.Contains(err.Error(), errCorrupt.Error()) {
+		h.source = h.source.Base()
+		return r.call(ctx, version, h, p)
+	}
+	return outcome, err
+}
+
+// call sends a part to the leader of its shard.
+func (r *Router) call(ctx context.Context, version uint64, h head, p *part) (series.Outcome, error) {
+	p.packed = appendPart(p.packed[:0], h, p.plain)
 	request := call.Request{Method: methodWrite, Version: version, Body: p.packed}
 	reply, err := call.JSON[receipt](r.options.Caller.Leader(ctx, p.shard, request))
 	return reply.outcome(), err

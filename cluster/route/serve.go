@@ -90,7 +90,7 @@ func (r *Router) serveWrite(ctx context.Context, c call.Request) (any, error) {
 	}
 	end := 2 + int(c.Body[1])
 	h := head{form(c.Body[0] & (1<<sourceShift - 1)), string(c.Body[2:end]), series.Source(c.Body[0] >> sourceShift)}
-	if h.source > series.FromLocal {
+	if h.source.Base() > series.FromLocal {
 		return nil, fmt.Errorf("%w: it has the source %d", errCorrupt, h.source)
 	}
 	outcome, err := r.land(ctx, c.Version, h, c.Body[end:], true)

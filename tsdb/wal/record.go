@@ -33,7 +33,7 @@ var ErrCorrupt = errors.New("corrupt log record")
 //	origin         uvarint  0: the node and incarnation that own the folder
 //	counter        uvarint  of the origin's batches
 //	clock          uvarint  hybrid logical clock: milliseconds << 16 | count
-//	tenant         uvarint
+//	tenant         uvarint  with a needless last byte 0 for series.History; older releases read the same number
 //	registrations  uvarint number, uvarint bytes, then for each:
 //	               varint ref less the last one, labels (length-prefixed)
 //	floats         uvarint number, then samples as appendFloatSample writes them
@@ -74,11 +74,15 @@ type Encoder struct {
 // register lists the rows whose labels it carries.
 func (w *Encoder) Append(dst []byte, h Header, batch *series.Batch, refs []index.Ref, register []int) []byte {
 	flagsAt := len(dst) + 1
-	dst = append(dst, recordVersion, byte(h.Source)<<sourceShift)
+	dst = append(dst, recordVersion, byte(h.Source.Base())<<sourceShift)
 	dst = binary.AppendUvarint(dst, h.Origin)
 	dst = binary.AppendUvarint(dst, h.Counter)
 	dst = binary.AppendUvarint(dst, h.Clock)
 	dst = binary.AppendUvarint(dst, uint64(h.Tenant))
+	if h.Source&series.History != 0 {
+		dst[len(dst)-1] |= 0x80
+		dst = append(dst, 0)
+	}
 
 	var compressed bool
 	if dst, compressed = w.appendRegistrations(dst, batch, refs, register); compressed {
@@ -312,9 +316,13 @@ func (h *Header) read(src []byte) (*reader, error) {
 	r.Take(2)
 	h.Source = series.Source(src[1] >> sourceShift)
 	h.Origin, h.Counter, h.Clock = r.Uvarint(), r.Uvarint(), r.Uvarint()
+	tenantAt := r.At()
 	h.Tenant = series.TenantID(r.Uvarint())
 	if r.Bad() {
 		return nil, fmt.Errorf("%w: %d bytes end within the header", ErrCorrupt, len(src))
+	}
+	if last := r.At() - 1; last > tenantAt && src[last] == 0 {
+		h.Source |= series.History
 	}
 	return r, nil
 }

@@ -293,7 +293,7 @@ func TestRecordRoundTrip(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		b, refs, register := randomRecordBatch(r)
 		h := Header{Origin: r.Uint64(), Counter: r.Uint64() >> r.IntN(64), Clock: r.Uint64(), Tenant: series.TenantID(r.Uint32())}
-		h.Source = series.Source(h.Origin % 3)
+		h.Source = series.Source(h.Origin%3) | series.Source(h.Counter%2)*series.History
 		buffer = w.Append(buffer[:0], h, b, refs, register)
 		if err := rec.Decode(buffer); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
