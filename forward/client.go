@@ -41,7 +41,7 @@ const (
 	again              // Nothing of it was stored, and it is sent again.
 	unsure             // It may have been stored, and is sent again.
 	limited            // The receiver has a limit on the rate.
-	standby            // The receiver has elected another replica of the sender's HA pair.
+	standby            // The receiver may have elected another replica of the sender's HA pair.
 	disordered         // It has a sample that is out of order, duplicate or too old.
 	tooLarge
 	refused

@@ -39,17 +39,16 @@ func samplesOf(n [kinds]uint64) uint64 { return n[kindFloat] + n[kindHistogram] 
 // isNeeded reports whether a destination that does not get an item lacks a sample.
 func isNeeded(it item) bool { return it.order != rewritten && it.kind != kindExemplar }
 
-// countTaken counts a request that has lost no sample.
+// countTaken counts a request that the receiver has accepted.
 func (l *lane) countTaken(q *request, o *outcome) {
 	counts := &l.sender.state.counts
 	counts.bytes.Add(uint64(len(q.body)))
 	all := l.sender.round.count(q.items)
 	if o.verdict == standby {
-		for k, n := range all {
-			counts.dropped[k][droppedAsStandby].Add(n)
-		}
+		l.sender.countStandby(q.items[0].series, all, o.confirmed)
 		return
 	}
+	l.sender.noteStored(q.items[0].series, o.status)
 	if o.confirmed {
 		counts.failed[kindExemplar].Add(all[kindExemplar] - o.written[kindExemplar])
 		all[kindExemplar] = o.written[kindExemplar]

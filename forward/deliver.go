@@ -71,9 +71,6 @@ func (s *sender) deliverRound(ctx context.Context, lanes [][]item, b bounds, rep
 			if !s.log.Has(epoch) {
 				cancel(wal.ErrGone)
 			}
-			rowMu.Lock()
-			s.storeHistory()
-			rowMu.Unlock()
 		}
 	}
 }
@@ -104,7 +101,7 @@ func (l *lane) run(ctx context.Context, perSend int, repeated bool) bool {
 			return false
 		}
 	}
-	return l.confirmOvertaken(ctx, perSend)
+	return l.inferOvertaken(ctx, perSend)
 }
 
 // deliver sends a request until each of its items is counted.
@@ -244,9 +241,9 @@ func (l *lane) passedEnd(ctx context.Context, items []item, start *known) bool {
 	return true
 }
 
-// confirmOvertaken counts the requests that were set aside as sent if the receiver accepts the newest sample of each of their
-// series again. Then the lane's own samples have overtaken them, and not those of another sender.
-func (l *lane) confirmOvertaken(ctx context.Context, perSend int) bool {
+// inferOvertaken counts the requests that were set aside as inferred if the receiver accepts the newest sample of each of their
+// series again. Then the lane's own samples seem to have overtaken them, and not those of another sender. That is no confirmation.
+func (l *lane) inferOvertaken(ctx context.Context, perSend int) bool {
 	if len(l.overtaken) == 0 {
 		return true
 	}
@@ -256,7 +253,7 @@ func (l *lane) confirmOvertaken(ctx context.Context, perSend int) bool {
 			return ok && l.countRefused(&request{items: all, doubt: true}, &outcome{verdict: refused, err: o.err})
 		}
 	}
-	l.sender.state.counts.sent.add(l.sender.round.count(all))
+	l.sender.state.counts.inferred.add(l.sender.round.count(all))
 	return true
 }
 

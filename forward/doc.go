@@ -1,9 +1,9 @@
 // Package forward sends the samples of a log to the destinations of Prometheus's section remote_write.
 // The log is the queue of all destinations, and a row for each says how far it has got.
 //
-// Promise: each sample for a destination is confirmed by it, or queued, or in a stored gap. The samples of
-// a series keep the order of the log, but late ones follow the others of their round. No write waits for
-// this package.
+// Promise: each sample for a destination is confirmed by it, or queued, or in a stored gap. Where its responses leave
+// that open, the sample counts as inferred (deliver.go) or undecided (pairs.go). The samples of a series keep the order
+// of the log, but late ones follow the others of their round. No write waits for this package.
 //
 // A destination works in rounds, one after another:
 //
@@ -17,7 +17,7 @@
 //  6. Store the gap of what stays refused, before the lane goes on (count.go).
 //
 // Another region is a built-in destination (region.go). It gets only records of series.FromClient, and no
-// destination gets those of series.FromPeer.
+// destination gets those of series.FromPeer. Records of series.History are cut at the first configuration (history.go).
 //
 // Above: server. Below: tsdb/wal, cluster/lead, cluster/placement, kv and series. tsdb and
 // cluster/replica implement Log.

@@ -28,6 +28,8 @@ type waiting struct {
 	byHash map[uint32][]waiter // by known.hash, the oldest first
 	count  int
 	swept  int64 // the time of the log when old ones were last dropped
+	// carried is how many came in earlier epochs, and epoch counts the epochs.
+	carried, epoch int
 }
 
 type waiter struct {
@@ -35,6 +37,7 @@ type waiter struct {
 	labels       []byte
 	time, logged int64
 	value        float64
+	epoch        int
 }
 
 // addExemplars hangs exemplars on the last item of their series.
@@ -86,7 +89,7 @@ func (r *round) keepExemplars(s *known, span series.Span, since int64) {
 		if w.byHash == nil {
 			w.byHash = map[uint32][]waiter{}
 		}
-		kept := waiter{r.table.identity(s), slices.Clone(b.ExemplarLabels(i)), x.Timestamp, r.time, x.Value}
+		kept := waiter{r.table.identity(s), slices.Clone(b.ExemplarLabels(i)), x.Timestamp, r.time, x.Value, w.epoch}
 		w.byHash[s.hash] = append(w.byHash[s.hash], kept)
 		w.count++
 	}
@@ -121,12 +124,38 @@ func (r *round) releaseExemplars(items []item) {
 
 func (w *waiting) remove(hash uint32, matches func(waiter) bool) {
 	all := w.byHash[hash]
-	rest := slices.DeleteFunc(all, matches)
+	rest := slices.DeleteFunc(all, func(x waiter) bool {
+		goes := matches(x)
+		if goes && x.epoch != w.epoch {
+			w.carried--
+		}
+		return goes
+	})
 	w.count -= len(all) - len(rest)
 	w.byHash[hash] = rest
 	if len(rest) == 0 {
 		delete(w.byHash, hash)
 	}
+}
+
+func (w *waiting) endEpoch() {
+	w.epoch++
+	w.carried = w.count
+}
+
+// countLostExemplars counts those that waited in the memory of the former sender, and that rewind has not found again.
+func (s *sender) countLostExemplars() error {
+	lost := s.row.Exemplars
+	if lost <= 0 {
+		return nil
+	}
+	s.row.Exemplars = 0
+	if err := s.store(); err != nil {
+		return err
+	}
+	s.state.counts.dropped[kindExemplar][droppedAtRestart].Add(uint64(lost))
+	s.events.Warn("exemplars that waited for a sample were dropped when the sender restarted", "exemplars", lost)
+	return nil
 }
 
 // identity returns a hash of a series that outlasts the epoch. It is for a table of remote write 2.0.

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -116,9 +115,8 @@ type Forwarder struct {
 	options    Options
 	log        Log
 	rows       kv.Store
-	holding    holding      // see hold.go
-	abstention abstention   // see watch.go
-	history    atomic.Int64 // see history.go
+	holding    holding    // see hold.go
+	abstention abstention // see watch.go
 
 	mu           sync.Mutex
 	settings     *Settings               // replaced, never changed

@@ -36,7 +36,8 @@ const (
 	causeRemoved  = "the destination was removed from the configuration"
 	causeDamage   = "records of the log are damaged"
 	causeSeveral  = "several gaps lie in this time"
-	causeHistory  = "their timestamps lie over two hours before the destination was first configured"
+	causeHistory  = "they were imported, and their timestamps lie before the destination was first configured"
+	causeBacklog  = "their timestamps lie over two hours before the destination was first configured"
 	causeAge      = "they grew older than sample_age_limit"
 	causeRepeat   = "the destination refused a repeated request, and did not show that it has them"
 )

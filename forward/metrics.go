@@ -20,13 +20,14 @@ const (
 	droppedAsRewritten
 	droppedAsStandby
 	droppedAsLone
+	droppedAtRestart
 	reasons
 )
 
 // reasonNames are the values of the label reason. The first three are Prometheus's.
 var reasonNames = [reasons]string{
 	"dropped_series", "too_old", "nhcb_in_rw1_not_supported", "send_native_histograms_off", "before_first_configuration", "damaged",
-	"repeated_write", "ha_standby", "no_sample",
+	"repeated_write", "ha_standby", "no_sample", "sender_restarted",
 }
 
 // byKind counts samples, histograms and exemplars.
@@ -41,6 +42,7 @@ func (c *byKind) add(n [kinds]uint64) {
 // counts are those of one destination since the node's start.
 type counts struct {
 	sent, failed, retried           byKind
+	inferred, undecided             byKind // see Uncertain
 	dropped                         [kinds][reasons]atomic.Uint64
 	bytes, metadata, metadataFailed atomic.Uint64
 	unconfirmed                     atomic.Uint64 // those failed samples and histograms that the receiver may have
@@ -67,16 +69,19 @@ func (c *counts) droppedAs(why reason) uint64 {
 	return c.dropped[kindFloat][why].Load() + c.dropped[kindHistogram][why].Load()
 }
 
-func (c *counts) totals() (sent, refused, unconfirmed, dropped uint64) {
-	unconfirmed = c.unconfirmed.Load() // first, because it grows after failed
+func (c *counts) totals() (n Counts) {
+	n.Uncertain.Unconfirmed = c.unconfirmed.Load() // first, because it grows after failed
 	for k := range kindExemplar {
-		sent += c.sent[k].Load()
-		refused += c.failed[k].Load()
+		n.Sent += c.sent[k].Load()
+		n.Uncertain.Inferred += c.inferred[k].Load()
+		n.Uncertain.Undecided += c.undecided[k].Load()
+		n.Refused += c.failed[k].Load()
 		for why := range reasons {
-			dropped += c.dropped[k][why].Load()
+			n.Dropped += c.dropped[k][why].Load()
 		}
 	}
-	return sent, refused - unconfirmed, unconfirmed, dropped
+	n.Refused -= n.Uncertain.Unconfirmed
+	return n
 }
 
 // collector exports the destinations that this node sends to. What means the same as in Prometheus has
@@ -108,30 +113,36 @@ func newCollector(f *Forwarder) *collector {
 	}
 	counter := func(name, help string, of func(*counts) *atomic.Uint64) {
 		read := func(_ *Status, n *counts) float64 { return float64(of(n).Load()) }
-		c.values = append(c.values, perDestination{describe(remoteStorage+name, help), prometheus.CounterValue, read})
+		c.values = append(c.values, perDestination{describe(name, help), prometheus.CounterValue, read})
 	}
 	gauge := func(name, help string, read func(*Status, *counts) float64) {
 		c.values = append(c.values, perDestination{describe(name, help), prometheus.GaugeValue, read})
 	}
 	for k, what := range [kinds]string{"samples", "histograms", "exemplars"} {
-		counter(what+"_total", "Number of "+what+" that the destination took.", func(n *counts) *atomic.Uint64 { return &n.sent[k] })
-		counter(what+"_failed_total", "Number of "+what+" that it refused for good.",
+		counter(remoteStorage+what+"_total", "Number of "+what+" that the destination took.",
+			func(n *counts) *atomic.Uint64 { return &n.sent[k] })
+		counter(remoteStorage+what+"_failed_total", "Number of "+what+" that it refused for good.",
 			func(n *counts) *atomic.Uint64 { return &n.failed[k] })
-		counter(what+"_retried_total", "Number of "+what+" that were sent again.",
+		counter(remoteStorage+what+"_retried_total", "Number of "+what+" that were sent again.",
 			func(n *counts) *atomic.Uint64 { return &n.retried[k] })
+		counter("varve_forward_"+what+"_inferred_total", "Number of "+what+" that it seems to have from a try whose response was lost.",
+			func(n *counts) *atomic.Uint64 { return &n.inferred[k] })
+		counter("varve_forward_"+what+"_undecided_total", "Number of "+what+" of an HA replica that it may have discarded with 202.",
+			func(n *counts) *atomic.Uint64 { return &n.undecided[k] })
 		c.dropped[k] = describe(remoteStorage+what+"_dropped_total", "Number of "+what+" that were not to be sent.", "reason")
 	}
-	counter("bytes_total", "Compressed bytes of samples sent.", func(n *counts) *atomic.Uint64 { return &n.bytes })
-	counter("metadata_total", "Descriptions of metrics sent.", func(n *counts) *atomic.Uint64 { return &n.metadata })
-	counter("metadata_failed_total", "Descriptions of metrics not taken.", func(n *counts) *atomic.Uint64 { return &n.metadataFailed })
+	counter(remoteStorage+"bytes_total", "Compressed bytes of samples sent.", func(n *counts) *atomic.Uint64 { return &n.bytes })
+	counter(remoteStorage+"metadata_total", "Descriptions of metrics sent.", func(n *counts) *atomic.Uint64 { return &n.metadata })
+	counter(remoteStorage+"metadata_failed_total", "Descriptions of metrics not taken.",
+		func(n *counts) *atomic.Uint64 { return &n.metadataFailed })
 	gauge(remoteStorage+"samples_pending", "Samples of the present round.",
-		func(s *Status, _ *counts) float64 { return float64(s.pending) })
+		func(s *Status, _ *counts) float64 { return float64(s.gauges.pending) })
 	gauge(remoteStorage+"shards", "Parallel requests of the last round.",
 		func(_ *Status, n *counts) float64 { return float64(n.lanes.Load()) })
 	gauge(remoteStorage+"queue_highest_sent_timestamp_seconds", "Highest timestamp sent.",
-		func(s *Status, _ *counts) float64 { return float64(s.highest.sent) / 1000 })
+		func(s *Status, _ *counts) float64 { return float64(s.gauges.sent) / 1000 })
 	gauge(remoteStorage+"queue_highest_timestamp_seconds", "Time of the newest sample in the queue.",
-		func(s *Status, _ *counts) float64 { return float64(s.highest.queued) / 1000 })
+		func(s *Status, _ *counts) float64 { return float64(s.gauges.queued) / 1000 })
 	gauge("varve_forward_delay_seconds", "How long the oldest unsent sample has waited.",
 		func(s *Status, _ *counts) float64 { return s.Delay })
 	gauge("varve_forward_queue_bytes", "Bytes of the log that wait to be sent.",
@@ -167,7 +178,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if d == nil { // A reload has just added it.
 			continue
 		}
-		highest = max(highest, s.highest.queued)
+		highest = max(highest, s.gauges.queued)
 		for _, v := range c.values {
 			to <- prometheus.MustNewConstMetric(v.desc, v.kind, v.read(&s, &d.counts), s.Name, s.URL)
 		}

@@ -208,7 +208,7 @@ func TestFiveBadSamples(t *testing.T) {
 			missing := n.accounted(&r.Receiver, want)
 			s := n.status("to")
 			exact := c.metric == "m"
-			if r.requests.Load() > 3*6 || s.Refused > missing || s.Sent+s.Refused+s.Unconfirmed != 10_005 ||
+			if r.requests.Load() > 3*6 || s.Refused > missing || s.Sent+s.Refused+s.Uncertain.Unconfirmed != 10_005 ||
 				(c.keeps || exact) && missing != 5 || exact && (s.Sent != 10_000 || s.Refused != 5 || inGaps(s) != 5) {
 				t.Errorf("%+v: %d requests, %d samples are missing: %+v", c, r.requests.Load(), missing, s)
 			}
@@ -266,7 +266,9 @@ func TestARequestHasOneReplica(t *testing.T) {
 			}
 			time.Sleep(settled)
 			n.expect(&r.Receiver, want)
-			if s := n.status("to"); s.Sent != 30 || s.Dropped != 20 || len(s.Problems) > 0 || r.requests.Load() != 10 {
+			// In the first round, the standby may get its response before the elected replica.
+			if s := n.status("to"); s.Sent != 30 || s.Dropped+s.Uncertain.Undecided != 20 || s.Dropped < 8 ||
+				len(s.Problems) > 0 || r.requests.Load() != 10 {
 				t.Errorf("%d requests: %+v", r.requests.Load(), s)
 			}
 		})
@@ -403,34 +405,7 @@ func TestABacklogFromBeforeTheFirstConfiguration(t *testing.T) {
 		if n.accounted(&r.Receiver, want) != 1 {
 			t.Error("the old sample was sent")
 		}
-		n.contains(n.status("to").Problems, "(up to 1, with timestamps from "+timeText(old), causeHistory)
-	})
-}
-
-func TestATakeoverIsNeitherSentNorAGap(t *testing.T) {
-	withNode(t, func(n *node) {
-		r := n.serve(0)
-		r.down.Store(true)
-		n.configure("to")
-		n.start()
-		want := samples{}
-		n.put(0, series.FromClient, "backlog", nowMillis()-1000, want)
-		time.Sleep(settled)
-		var b series.Batch
-		b.AddSeries(labels.FromStrings("__name__", "history"))
-		b.AddSample(nowMillis()-5*time.Hour.Milliseconds(), 0, 1)
-		b.AddSample(nowMillis()-time.Minute.Milliseconds(), 0, 1)
-		n.forwarder.ExpectHistory(&b)
-		n.append(0, &b)
-		time.Sleep(settled)
-		n.crash()
-		r.down.Store(false)
-		n.start()
-		time.Sleep(settled)
-		n.expect(&r.Receiver, want)
-		if s := n.status("to"); len(s.Problems) > 0 || s.Dropped != 2 {
-			t.Errorf("%+v", s)
-		}
+		n.contains(n.status("to").Problems, "(up to 1, with timestamps from "+timeText(old), causeBacklog)
 	})
 }
 
@@ -473,7 +448,7 @@ func TestExemplarsAndMetadataThatComeAlone(t *testing.T) {
 	})
 }
 
-// A request is repeated after a failure or a restart, and refused. It counts as sent only if the receiver has it.
+// A request is repeated after a failure or a restart, and refused. It is no gap only if the receiver has it.
 func TestARefusedRepetition(t *testing.T) {
 	for _, why := range []string{"stored", "too old", "overtaken", "partly overtaken"} {
 		for _, variant := range []string{"", "keeps", "restart", "keeps restart"} {
@@ -510,7 +485,9 @@ func TestARefusedRepetition(t *testing.T) {
 				r.down.Store(false)
 				time.Sleep(2 * settled)
 				missing := n.accounted(&r.Receiver, want)
-				if s := n.status("to"); (why == "stored") != (len(s.Gaps) == 0) || s.Sent > 80-missing || s.Sent+inGaps(s) != 80 {
+				s := n.status("to")
+				if stored := why == "stored"; stored != (len(s.Gaps) == 0) || stored != (s.Uncertain.Inferred > 0) ||
+					s.Sent > 80-missing || s.Sent+s.Uncertain.Inferred+inGaps(s) != 80 {
 					t.Errorf("%s, %s: %d samples are missing: %+v", why, variant, missing, s)
 				}
 			})
@@ -559,8 +536,8 @@ func TestGapsOfOneCauseAreJoined(t *testing.T) {
 	}
 }
 
-// TestRandomReceivers checks that accepted = confirmed + queued + in gaps, and that the queue drains. VARVE_FORWARD_SEEDS says
-// how many seeds run.
+// TestRandomReceivers checks that accepted = confirmed + inferred + queued + in gaps, and that the queue drains.
+// VARVE_FORWARD_SEEDS says how many seeds run.
 func TestRandomReceivers(t *testing.T) {
 	seeds, err := strconv.ParseUint(os.Getenv("VARVE_FORWARD_SEEDS"), 10, 64)
 	if err != nil {
@@ -622,7 +599,8 @@ func meetRandomReceiver(n *node, seed uint64) {
 	time.Sleep(6 * time.Minute)
 	missing := n.accounted(&r.Receiver, want)
 	s := n.status("to")
-	if !crashes && (s.Sent+inGaps(s) != accepted || s.Sent > accepted-missing || s.Refused+s.Unconfirmed != inGaps(s)) {
+	if !crashes && (s.Sent+s.Uncertain.Inferred+inGaps(s) != accepted || s.Sent > accepted-missing ||
+		s.Refused+s.Uncertain.Unconfirmed != inGaps(s)) {
 		n.t.Errorf("%d samples were accepted, and %d are missing: %+v", accepted, missing, s)
 	}
 	// Prometheus needs at least so many requests.

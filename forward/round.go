@@ -134,6 +134,7 @@ func loggedAt(h wal.Header) int64 { return int64(h.Clock >> 16) }
 func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 	if e.Epoch != r.read.Epoch {
 		r.table.reset()
+		r.waiting.endEpoch()
 	}
 	before := r.time
 	damaged := e.Damage != nil
@@ -150,7 +151,7 @@ func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 			old := r.counts.droppedAs(droppedAsHistory)
 			damaged = !r.addRecord(r.floor(to)) || damaged
 			if r.counts.droppedAs(droppedAsHistory) > old {
-				r.addHistoryGap(to, now)
+				r.noteSkipped(to, now)
 			}
 		}
 		if r.oldest == 0 && len(r.items) > 0 {

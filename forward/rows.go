@@ -31,8 +31,10 @@ type row struct {
 	Origin uint64 `json:"origin,omitempty"`
 	// Since is when the destination was first configured. It gets no older sample of a record from before that.
 	Since int64 `json:"since"`
-	// History is the highest timestamp that a takeover has copied; 0: there was none.
-	History int64 `json:"history,omitempty"`
+	// Skipped covers the samples of imports and takeovers from before Since. They are not sent, and are no loss.
+	Skipped Gap `json:"skipped,omitzero"`
+	// Exemplars is how many exemplars of earlier epochs waited for a sample at the cursor. Another sender cannot find them.
+	Exemplars int `json:"exemplars,omitempty"`
 	// Writes has the fingerprints of the last records up to the cursor (order.go).
 	Writes []byte `json:"writes,omitempty"`
 	// Cursor is the last entry that needs no sending any more, and Time when the last such record was logged.

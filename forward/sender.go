@@ -75,7 +75,6 @@ func (s *sender) run(ctx context.Context) {
 			break
 		}
 	}
-	s.noteHistory()
 	if s.unstored != 0 && s.options.Cluster == nil { // A member has lost the lead, or its log ends.
 		if err := s.store(); err != nil {
 			s.events.Warn("the last round will be sent again", "error", err)
@@ -96,6 +95,9 @@ func (s *sender) follow(ctx context.Context) (err error) {
 		}
 	}
 	if err := s.round.rewind(s.log, &s.row); err != nil {
+		return err
+	}
+	if err := s.countLostExemplars(); err != nil {
 		return err
 	}
 	if stored := s.row.Round; stored != nil {
@@ -245,17 +247,16 @@ func (s *sender) fill(end wal.Place, most int) (stopped bool, err error) {
 		return false, nil
 	}
 	gaps := s.row.Gaps
+	skipped := s.row.Skipped
 	take := func(e wal.Entry) bool {
 		if stopped = len(r.items) > 0 && e.Epoch != r.read.Epoch; stopped {
 			return false
 		}
-		s.noteHistory()
 		if stopped = !r.take(e, &s.row, most, s.now()); stopped {
 			return false
 		}
 		if len(r.items) == 0 {
-			s.row.Cursor = r.read
-			s.row.Time = r.time
+			s.passRound()
 		}
 		if e.Map != nil {
 			s.passMap(e.Map)
@@ -270,6 +271,9 @@ func (s *sender) fill(end wal.Place, most int) (stopped bool, err error) {
 	if err == nil && !stopped {
 		r.seen = end
 	}
+	if s.row.Skipped != skipped {
+		s.touch()
+	}
 	if n := len(s.row.Gaps); n > 0 && (n != len(gaps) || s.row.Gaps[n-1] != gaps[n-1]) {
 		if len(gaps) == 0 || s.row.Gaps[n-1].From != gaps[len(gaps)-1].From {
 			s.tellGap()
@@ -277,6 +281,13 @@ func (s *sender) fill(end wal.Place, most int) (stopped bool, err error) {
 		s.touch()
 	}
 	return stopped, err
+}
+
+// passRound moves the cursor behind all that is read.
+func (s *sender) passRound() {
+	s.row.Cursor = s.round.read
+	s.row.Time = s.round.time
+	s.row.Exemplars = s.round.waiting.carried
 }
 
 // touch has the row stored soon.
@@ -300,8 +311,7 @@ func (s *sender) send(ctx context.Context, b bounds, full, repeated bool) error 
 	s.state.noteSent(s.round.newest)
 	s.round.reset()
 	s.row.Round = nil
-	s.row.Cursor = s.round.read
-	s.row.Time = s.round.time
+	s.passRound()
 	s.touch()
 	s.state.advance(&s.row, 0, 0)
 	s.state.succeed()

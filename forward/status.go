@@ -43,21 +43,39 @@ type Status struct {
 	Delay       float64 `json:"delaySeconds"`
 	QueuedBytes uint64  `json:"queuedBytes"`
 	BytesMax    uint64  `json:"queueBytesMax"`
-	// These count samples and histograms since the node's start. Dropped ones were not to be sent.
-	// Unconfirmed ones were in a refused request of which the receiver may have kept a part.
-	Sent        uint64 `json:"sent"`
-	Refused     uint64 `json:"refused"`
-	Unconfirmed uint64 `json:"unconfirmed"`
-	Dropped     uint64 `json:"dropped"`
+	Counts
 	// LastError is why it was last held up, and LastRefusal why the receiver last refused samples for good.
 	LastError   *Event `json:"lastError,omitempty"`
 	LastRefusal *Event `json:"lastRefusal,omitempty"`
 	Gaps        []Gap  `json:"gaps"`
+	// Skipped covers the history that imports and takeovers have brought from before Since. It is not sent, and is no problem.
+	Skipped Gap `json:"skippedHistory,omitzero"`
 	// Problems say in words what needs attention.
 	Problems []string `json:"problems"`
 
-	pending int
-	highest struct{ sent, queued int64 } // timestamps; the second is when the log last grew
+	gauges struct {
+		pending      int
+		sent, queued int64 // the highest timestamps; the second is when the log last grew
+	}
+}
+
+// Counts say what became of the samples and histograms since the node's start.
+type Counts struct {
+	// Sent ones were confirmed by the receiver. Dropped ones were not to be sent.
+	Sent      uint64    `json:"sent"`
+	Refused   uint64    `json:"refused"`
+	Dropped   uint64    `json:"dropped"`
+	Uncertain Uncertain `json:"uncertain"`
+}
+
+// Uncertain counts the samples and histograms of which the responses leave open whether the receiver has them.
+type Uncertain struct {
+	// Inferred ones were in a repeated request that the receiver refused, and seems to have from an earlier try.
+	Inferred uint64 `json:"inferred"`
+	// Undecided ones were of an HA replica and got 202, from a receiver that may have stored or discarded them.
+	Undecided uint64 `json:"undecided"`
+	// Unconfirmed ones were in a refused request of which the receiver may have kept a part. They lie in a gap.
+	Unconfirmed uint64 `json:"unconfirmed"`
 }
 
 // Event is something that went wrong.
@@ -83,6 +101,7 @@ type destination struct {
 	logged           [2]int64 // when the log last got a failure and a refusal
 	queued           uint64   // bytes at the last look
 	grown            int64    // when they were last seen to grow
+	pairs            pairs
 }
 
 func newDestination(now int64) *destination {
@@ -213,15 +232,16 @@ func (d *destination) describe(s *Status, log Log, now int64) bool {
 	s.Gaps = append([]Gap{}, d.row.Gaps...)
 	s.LastError = d.failure
 	s.LastRefusal = d.refusal
-	s.pending = d.pending
-	s.highest.sent = cmp.Or(d.newest, d.row.Time)
-	s.highest.queued = max(d.grown, s.highest.sent)
-	s.Sent, s.Refused, s.Unconfirmed, s.Dropped = d.counts.totals()
-	s.Problems = s.problems(d.failing, now)
+	s.gauges.pending = d.pending
+	s.gauges.sent = cmp.Or(d.newest, d.row.Time)
+	s.gauges.queued = max(d.grown, s.gauges.sent)
+	s.Skipped = d.row.Skipped
+	s.Counts = d.counts.totals()
+	s.Problems = s.problems(d.failing, d.pairs.unelected, now)
 	return d.active
 }
 
-func (s *Status) problems(failing, now int64) []string {
+func (s *Status) problems(failing int64, unelected Event, now int64) []string {
 	all := []string{}
 	add := func(format string, args ...any) {
 		all = append(all, "forwarding to "+s.Name+" "+fmt.Sprintf(format, args...))
@@ -242,6 +262,9 @@ func (s *Status) problems(failing, now int64) []string {
 	}
 	if r := s.LastRefusal; r != nil && now-r.Time < refusalShown.Milliseconds() {
 		add("had samples refused at %s: %s", timeText(r.Time), r.Text)
+	}
+	if unelected.Text != "" && now-unelected.Time < refusalShown.Milliseconds() {
+		add("may lose all samples %s", unelected.Text)
 	}
 	return all
 }

@@ -56,6 +56,7 @@ type table struct {
 	records uint32 // that were registered; it never falls
 	// replicas has the numbers of known.replica, by the values of clusterLabel and replicaLabel.
 	replicas map[[2]string]uint32
+	senders  [][2]string // the keys of replicas, by their number less one
 
 	symbols      []string
 	numbers      map[string]uint32
@@ -90,6 +91,7 @@ func (t *table) reset() {
 	t.pages = nil
 	t.chunks = nil
 	t.replicas = map[[2]string]uint32{}
+	t.senders = nil
 	t.symbols = []string{""}
 	t.numbers = map[string]uint32{"": 0}
 	t.described = map[metric]uint32{}
@@ -141,6 +143,7 @@ func (t *table) replica(ls series.Labels) uint32 {
 	key := [2]string{string(ls.Get(clusterLabel)), string(replica)}
 	if t.replicas[key] == 0 {
 		t.replicas[key] = uint32(len(t.replicas)) + 1
+		t.senders = append(t.senders, key)
 	}
 	return t.replicas[key]
 }

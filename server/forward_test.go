@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-func TestATakeoverLeavesNoGapInForwarding(t *testing.T) {
+func TestOnlyABacklogLeavesAGapInForwarding(t *testing.T) {
 	var held heldTakeover
 	file := "remote_write: [{name: away, url: 'http://127.0.0.1:1', metadata_config: {send: false}}]"
 	read := func(string) ([]byte, error) { return []byte(file), nil }
@@ -32,4 +33,13 @@ func TestATakeoverLeavesNoGapInForwarding(t *testing.T) {
 	}
 	await(t, func() bool { return strings.Contains(n.get("/api/v1/status/forward").body, `"dropped":2`) })
 	n.get("/api/v1/status/forward").want(t, "the status", 200, `"gaps":[]`)
+
+	old := noon.Add(-4 * time.Hour)
+	n.do("POST", "/api/v1/import/prometheus", fmt.Sprintln("imported 1", old.UnixMilli())).want(t, "an import", 204, "")
+	n.do("POST", "/write", fmt.Sprintln("marked value=1", old.UnixNano()), "X-Varve-Import", "true").want(t, "an import", 204, "")
+	await(t, func() bool { return strings.Contains(n.get("/api/v1/status/forward").body, `"samples":4`) })
+	n.get("/api/v1/status/forward").want(t, "the status", 200, `"gaps":[],"skippedHistory"`)
+
+	n.do("POST", "/write", fmt.Sprintln("backlog value=1", old.UnixNano())).want(t, "a backlog", 204, "")
+	await(t, func() bool { return strings.Contains(n.get("/api/v1/status/forward").body, "lacks samples") })
 }

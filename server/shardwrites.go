@@ -72,7 +72,9 @@ func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 		if !b.common.routesWrites() || relabeler.HasRules() {
 			return series.Outcome{}, false, nil
 		}
-		request := route.Request{Tenant: id, Version: version, Body: body, Rules: rules, Now: b.node.options.Now(), Source: ingest.SourceOf(ctx)}
+		request := route.Request{
+			Tenant: id, Version: version, Body: body, Rules: rules, Now: b.node.options.Now(), Source: ingest.SourceOf(ctx),
+		}
 		stored, took, err := b.common.router.Forward(ctx, request)
 		if errors.Is(err, tenant.ErrTooFast) {
 			err = fmt.Errorf("%w: %w", ingest.ErrThrottled, err)
