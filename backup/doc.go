@@ -2,10 +2,11 @@
 // folder or a bucket, every file once by its content, each backup whole or not
 // there.
 //
-// A repository holds three kinds of objects:
+// A repository holds four kinds of objects:
 //
 //	objects/ab/abcd...        a file, named by the SHA-256 of its content
 //	backups/TIME-ID.json      a backup: which files, of which content
+//	backups/abcd....damaged   a mark: that file was read with the wrong content
 //	locks/HOLDER              a backup or pruning that is running
 //
 // Files of a store never change once written, so that the next backup uploads
@@ -14,7 +15,7 @@
 // upload got. In a cluster with several shards a node of each uploads its files,
 // and one manifest names them all (parts.go).
 //
-// A bucket may lose or archive objects later. The next backup uploads those again that it
+// A bucket may lose, archive or damage objects later. The next backup uploads those again that it
 // needs, and a survey names the backups that stay broken (survey.go).
 //
 // Above: server, which takes the snapshot that is copied and opens what is

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -57,7 +58,7 @@ type JobOptions struct {
 //     make the same one, and a change of the leader interrupts nothing.
 //  5. It saves, and prunes under a lock of its own.
 //
-// Each node surveys the repository when the list of backups has changed, and else about once an hour.
+// Each node surveys the repository when its backups or marks have changed, and else about once an hour.
 type Job struct {
 	options JobOptions
 	started time.Time
@@ -77,9 +78,39 @@ type Job struct {
 	failed       error // why the last attempt failed
 
 	broken     []Entry   // by the last survey
-	surveyed   []string  // the names that it has seen
+	surveyed   catalog   // what it has seen
 	surveyAt   time.Time // when the next is due
 	unsurveyed error     // why the last one failed
+
+	loss loss
+}
+
+// loss notices that all backups of a repository have gone. Pruning never does that: it keeps the newest.
+type loss struct {
+	seen, lost []string // names: at the last look, and before the repository was found empty
+	at         time.Time
+}
+
+// update takes the names of a look, and reports whether the loss is new. A loss ends when one of its backups
+// is back. It outlasts the backup that the schedule makes at once, or nobody would see it.
+func (l *loss) update(names []string, now time.Time) (found bool) {
+	back := slices.ContainsFunc(l.lost, func(name string) bool { return slices.Contains(names, name) })
+	if found = len(names) == 0 && len(l.seen) > 0; found {
+		l.lost, l.at = l.seen, now
+	} else if back || len(names) > 0 && now.Sub(l.at) > lossShown {
+		l.lost = nil
+	}
+	l.seen = names
+	return found
+}
+
+// describe returns "" if nothing is lost.
+func (l *loss) describe() string {
+	if len(l.lost) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the repository has lost its %s: it was empty at %s; check its mount and what deletes from it",
+		readable.Counted(len(l.lost), "backup"), l.at.UTC().Format(time.RFC3339))
 }
 
 // Summary describes a backup.
@@ -105,8 +136,8 @@ type Result struct {
 // NoteSurvey adds what a survey after the backup has found, and warns of it and of files that were uploaded again.
 func (r *Result) NoteSurvey(entries []Entry, err error) {
 	if r.MendedFiles > 0 {
-		r.Warnings = append(r.Warnings, "the repository had lost or archived "+readable.Counted(r.MendedFiles, "file")+
-			", which this backup has uploaded again: check the bucket's lifecycle rules")
+		r.Warnings = append(r.Warnings, "the repository had lost, archived or damaged "+readable.Counted(r.MendedFiles, "file")+
+			", which this backup has uploaded again: check its disk, or the bucket's lifecycle rules")
 	}
 	if err != nil {
 		r.Warnings = append(r.Warnings, "the backups were not compared with their files: "+err.Error())
@@ -125,6 +156,8 @@ const (
 	lockLifeMin  = 30 * time.Second
 	// surveyBrokenEvery replaces surveyEvery while a backup is broken, so that a repair soon ends the alert.
 	surveyBrokenEvery = 10 * time.Minute
+	// lossShown is how long the status has a loss of all backups, unless a backup on request reports it.
+	lossShown = 24 * time.Hour
 	// JobParallel is how many files a server copies at a time. Each takes a part's memory.
 	JobParallel = 2
 )
@@ -148,8 +181,8 @@ func (j *Job) Run(ctx context.Context) {
 	for {
 		wait := min(turn, lookEveryMax)
 		err := j.inRepository(func(in Repository) error {
-			names, err := j.lookAt(ctx, in)
-			if err == nil && j.surveyIsDue(names) {
+			c, err := j.lookAt(ctx, in)
+			if err == nil && j.surveyIsDue(c) {
 				_, _ = j.Survey(ctx, in) // The status has its error. A backup may succeed all the same.
 			}
 			return err
@@ -241,6 +274,10 @@ func (j *Job) backup(ctx context.Context, take Take, scheduled bool) (result Res
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.failed = failed
+	if lost := j.loss.describe(); lost != "" && err == nil && !scheduled {
+		result.Warnings = append(result.Warnings, lost)
+		j.loss.lost = nil
+	}
 	return result, err
 }
 
@@ -321,7 +358,11 @@ func (j *Job) inRepository(use func(Repository) error) error {
 // Survey is the function Survey for the job's repository. The status then has what it has found.
 func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 	began := j.options.Now()
-	entries, err := Survey(ctx, in)
+	var entries []Entry
+	c, err := listCatalog(ctx, in)
+	if err == nil {
+		entries, err = c.survey(ctx, in)
+	}
 	now := j.options.Now()
 	broken := Broken(entries)
 	j.mu.Lock()
@@ -335,10 +376,7 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 			rest = surveyBrokenEvery
 		}
 		j.surveyAt = now.Add(max(rest, surveyRest*now.Sub(began)))
-		j.surveyed = nil
-		for _, e := range entries {
-			j.surveyed = append(j.surveyed, e.Name)
-		}
+		j.surveyed = c
 	}
 	if ctx.Err() == nil {
 		j.unsurveyed = err
@@ -350,10 +388,11 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 	return entries, err
 }
 
-func (j *Job) surveyIsDue(names []string) bool {
+func (j *Job) surveyIsDue(c catalog) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return !slices.Equal(names, j.surveyed) || !j.options.Now().Before(j.surveyAt) || j.unsurveyed != nil
+	same := slices.Equal(c.names, j.surveyed.names) && maps.Equal(c.marks, j.surveyed.marks)
+	return !same || !j.options.Now().Before(j.surveyAt) || j.unsurveyed != nil
 }
 
 // look finds the newest backup of this source, and the newest that is whole and has no warnings.
@@ -362,29 +401,32 @@ func (j *Job) look(ctx context.Context, in Repository) error {
 	return err
 }
 
-// lookAt is look, and returns the names of all backups.
-func (j *Job) lookAt(ctx context.Context, in Repository) ([]string, error) {
+// lookAt is look, and returns what it has listed.
+func (j *Job) lookAt(ctx context.Context, in Repository) (catalog, error) {
 	j.looking.Lock()
 	defer j.looking.Unlock()
-	names, err := Names(ctx, in)
+	c, err := listCatalog(ctx, in)
 	if err != nil {
-		return nil, err
+		return c, err
 	}
 	var newest, good Summary
 	read := map[string]Summary{}
 	manifests := manifestReader{in: in}
 	broken := map[string]bool{}
 	j.mu.Lock()
+	if j.loss.update(c.names, j.options.Now()) {
+		j.options.Log.Error("all backups have gone", "err", j.loss.describe())
+	}
 	for _, e := range j.broken {
 		broken[e.Name] = true
 	}
 	j.mu.Unlock()
-	for _, name := range slices.Backward(names) {
+	for _, name := range slices.Backward(c.names) {
 		s, known := j.read[name]
 		if !known {
 			m, _, err := manifests.load(ctx, name)
 			if err != nil {
-				return nil, err
+				return c, err
 			}
 			if m == nil {
 				continue
@@ -411,7 +453,14 @@ func (j *Job) lookAt(ctx context.Context, in Repository) ([]string, error) {
 	}
 	j.newest = newest
 	j.good = good
-	return names, nil
+	return c, nil
+}
+
+// NoteUnreadable puts into the status that the repository could not be opened, until a look succeeds. A nil Job does nothing.
+func (j *Job) NoteUnreadable(ctx context.Context, err error) {
+	if j != nil {
+		j.noteLook(ctx, fmt.Errorf("the repository cannot be read: %w", err))
+	}
 }
 
 func (j *Job) noteLook(ctx context.Context, err error) {

@@ -150,16 +150,31 @@ func Load(ctx context.Context, from Repository, name string) (*Manifest, error) 
 
 // Names lists the backups, the oldest first.
 func Names(ctx context.Context, in Repository) ([]string, error) {
+	c, err := listCatalog(ctx, in)
+	return c.names, err
+}
+
+// catalog is what lies under backupsPrefix.
+type catalog struct {
+	names []string        // of backups, the oldest first
+	marks map[string]bool // of damaged objects, by the mark's name
+}
+
+func listCatalog(ctx context.Context, in Repository) (catalog, error) {
 	objects, err := in.List(ctx, backupsPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("list backups: %w", err)
+		return catalog{}, fmt.Errorf("list backups: %w", err)
 	}
-	var names []string
+	c := catalog{marks: map[string]bool{}}
 	for _, o := range objects {
-		if name, ok := strings.CutSuffix(path.Base(o.Name), nameSuffix); ok && !strings.HasPrefix(name, unfinished) {
-			names = append(names, name)
+		switch name, manifest := strings.CutSuffix(path.Base(o.Name), nameSuffix); {
+		case strings.HasPrefix(name, unfinished):
+		case manifest:
+			c.names = append(c.names, name)
+		case strings.HasSuffix(name, markSuffix):
+			c.marks[o.Name] = true
 		}
 	}
-	slices.Sort(names)
-	return names, nil
+	slices.Sort(c.names)
+	return c, nil
 }

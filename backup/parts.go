@@ -37,7 +37,7 @@ func SaveParts(ctx context.Context, shards *Shards, to Repository, o Options) (R
 		all.Go(func() { uploads[i], failures[i] = p.Upload(ctx) })
 	}
 	all.Wait()
-	held, err := listHoldings(ctx, to)
+	held, err := listHoldings(ctx, to, nil)
 	if err != nil {
 		return Report{}, err
 	}

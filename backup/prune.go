@@ -32,17 +32,17 @@ var ErrHeldBack = errors.New("no file is removed while a manifest is archived")
 // returns the names of the backups and how many bytes of objects went. While a manifest
 // cannot be read any object may be one of its own: none goes, and the error says so.
 func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone []string, freed int64, err error) {
-	names, err := Names(ctx, in)
+	c, err := listCatalog(ctx, in)
 	if err != nil {
 		return nil, 0, err
 	}
-	held, err := listHoldings(ctx, in)
+	held, err := listHoldings(ctx, in, c.marks)
 	if err != nil {
 		return nil, 0, fmt.Errorf("prune: %w", err)
 	}
 	p := pruning{keep: keep, now: now, held: held, used: map[string]bool{}}
 	manifests := manifestReader{in: in}
-	for _, name := range slices.Backward(names) {
+	for _, name := range slices.Backward(c.names) {
 		if err := p.judge(ctx, &manifests, name); err != nil {
 			return nil, 0, fmt.Errorf("prune: %w", err)
 		}
@@ -66,6 +66,14 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 			return gone, freed, fmt.Errorf("prune: %w", err)
 		}
 		freed += o.Size
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.marks)) {
+		if p.used[name] {
+			continue
+		}
+		if err := in.Remove(ctx, name); err != nil {
+			return gone, freed, fmt.Errorf("prune: %w", err)
+		}
 	}
 	return gone, freed, nil
 }
@@ -114,6 +122,9 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 	}
 	for _, f := range m.Files {
 		p.used[f.object()] = true
+		if p.held.marks[f.mark()] {
+			p.used[f.mark()] = true
+		}
 	}
 	return nil
 }

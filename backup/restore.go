@@ -13,7 +13,7 @@ import (
 
 // Restore writes the files of a backup into a folder and syncs them. Files that
 // are there with the right content, from an attempt that was interrupted, stay;
-// all others go.
+// all others go. It marks a corrupt object, as Verify does.
 func Restore(ctx context.Context, from Repository, m *Manifest, to *os.Root, o Options) (Report, error) {
 	o = o.withDefaults()
 	if err := removeOthers(to, m); err != nil {
@@ -66,7 +66,7 @@ func (c *copying) restore(ctx context.Context, from Repository, f File, to *os.R
 	}
 	if !there {
 		if err := download(ctx, from, f, to); err != nil {
-			return fmt.Errorf("restore %s: %w", f.Path, err)
+			return fmt.Errorf("restore %s: %w", f.Path, markDamage(ctx, from, f, err))
 		}
 		c.copied.Add(1)
 		c.copiedBytes.Add(f.Size)
@@ -122,15 +122,20 @@ func writeFile(ctx context.Context, to *os.Root, f File, in io.Reader) error {
 	return errors.Join(err, out.Close())
 }
 
-// Verify reads all files of a backup, and returns what is wrong with them.
+// Verify reads all files of a backup, and returns what is wrong with them. If it may write to
+// the repository, it marks the corrupt objects and removes the marks of sound ones.
 func Verify(ctx context.Context, in Repository, m *Manifest, o Options) (Report, error) {
+	listed, _ := listCatalog(ctx, in) // Reading a backup by its name needs no right to list.
 	c := &copying{options: o.withDefaults(), total: m.Bytes()}
 	wrong := make([]error, len(m.Files))
 	err := c.each(ctx, m.Files, func(ctx context.Context, i int) error {
-		if err := readObject(ctx, in, m.Files[i]); err != nil {
-			wrong[i] = fmt.Errorf("verify %s: %w", m.Files[i].Path, err)
+		f := m.Files[i]
+		if err := readObject(ctx, in, f); err != nil {
+			wrong[i] = fmt.Errorf("verify %s: %w", f.Path, markDamage(ctx, in, f, err))
+		} else if listed.marks[f.mark()] {
+			_ = in.Remove(ctx, f.mark()) // The backup is sound all the same.
 		}
-		c.advance(m.Files[i].Size)
+		c.advance(f.Size)
 		return ctx.Err()
 	})
 	return c.report(m), errors.Join(err, errors.Join(wrong...))

@@ -54,7 +54,7 @@ type Report struct {
 	CopiedBytes int64  `json:"copiedBytes"`
 	// Shards is how many the backup has, if it is of a cluster with several.
 	Shards int `json:"shards,omitempty"`
-	// MendedFiles are those of CopiedFiles that the repository had lost or archived.
+	// MendedFiles are those of CopiedFiles that the repository had lost, archived or damaged.
 	MendedFiles int `json:"mendedFiles,omitempty"`
 }
 
@@ -68,7 +68,7 @@ func Save(ctx context.Context, from fs.FS, to Repository, o Options) (Report, er
 		return Report{}, err
 	}
 	// Somebody may have removed what was there at the start.
-	held, err := listHoldings(ctx, to)
+	held, err := listHoldings(ctx, to, nil)
 	if err == nil {
 		err = uploaded.check(held)
 	}
@@ -101,10 +101,14 @@ func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded
 		return Uploaded{}, fmt.Errorf("list files: %w", err)
 	}
 	s := &saving{copying: copying{options: o.withDefaults(), total: (&Manifest{Files: files}).Bytes()}, from: from, to: to}
-	if s.held, err = listHoldings(ctx, to); err != nil {
+	c, err := listCatalog(ctx, to)
+	if err != nil {
 		return Uploaded{}, err
 	}
-	if s.proven, err = provenObjects(ctx, to); err != nil {
+	if s.held, err = listHoldings(ctx, to, c.marks); err != nil {
+		return Uploaded{}, err
+	}
+	if s.proven, err = provenObjects(ctx, to, c.names); err != nil {
 		return Uploaded{}, err
 	}
 	if err := s.each(ctx, files, func(ctx context.Context, i int) error { return s.save(ctx, &files[i]) }); err != nil {
@@ -167,10 +171,9 @@ func listFiles(from fs.FS) ([]File, error) {
 
 // provenObjects returns the objects of the newest backup, which were read back
 // before it was written; none if its manifest cannot be read.
-func provenObjects(ctx context.Context, in Repository) (map[string]bool, error) {
-	names, err := Names(ctx, in)
-	if err != nil || len(names) == 0 {
-		return nil, err
+func provenObjects(ctx context.Context, in Repository, names []string) (map[string]bool, error) {
+	if len(names) == 0 {
+		return nil, nil
 	}
 	m, _, err := (&manifestReader{in: in}).load(ctx, names[len(names)-1])
 	if m == nil {
@@ -252,7 +255,7 @@ func (s *saving) there(ctx context.Context, f File) (bool, error) {
 		return true, nil
 	}
 	if found, err := s.held.find(ctx, f); err != nil || found != available {
-		if found == archived || s.proven[f.object()] {
+		if found != missing || s.proven[f.object()] {
 			s.mended.Add(1)
 		}
 		return false, err
@@ -276,10 +279,13 @@ func (s *saving) upload(ctx context.Context, f File) error {
 	if err = errors.Join(err, in.Close()); err != nil {
 		return err
 	}
-	if s.options.Trust {
-		return nil
+	if !s.options.Trust {
+		err = markDamage(ctx, s.to, f, readObject(ctx, s.to, f))
 	}
-	return readObject(ctx, s.to, f)
+	if err == nil && s.held.marks[f.mark()] {
+		_ = s.to.Remove(ctx, f.mark()) // Else the survey after the backup reports the object.
+	}
+	return err
 }
 
 // readObject reads the object of a file and compares its sum.

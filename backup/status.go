@@ -21,9 +21,9 @@ type Status struct {
 	DoneBytes      int64     `json:"doneBytes,omitempty"`
 	TotalBytes     int64     `json:"totalBytes,omitempty"`
 	Failures       uint64    `json:"failures"`
-	// Broken counts the backups in the repository that cannot be restored.
+	// Broken counts the backups in the repository that cannot be restored, and those that it has lost all at once.
 	Broken int `json:"broken,omitempty"`
-	// Error says why the repository cannot be read or why this node's last attempt failed, and which backups are broken.
+	// Error says why the repository cannot be read or why this node's last attempt failed, and which backups are broken or lost.
 	Error string `json:"error,omitempty"`
 	// Unreadable says that the last look at the repository, or its last survey, failed.
 	Unreadable bool `json:"-"`
@@ -39,7 +39,7 @@ func (j *Job) Status() (s Status) {
 	j.mu.Lock()
 	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed, j.unsurveyed)
 	unreadable := j.unreadable != nil || j.unsurveyed != nil
-	broken := j.broken
+	broken, gone := j.broken, j.loss
 	j.mu.Unlock()
 	now := j.options.Now()
 	s = Status{Next: j.dueAfter(newest), Running: j.running.Load(), Failures: j.failures.Load(), Warnings: newest.Warnings, Unreadable: unreadable}
@@ -59,6 +59,10 @@ func (j *Job) Status() (s Status) {
 	}
 	if s.Broken = len(broken); s.Broken > 0 {
 		s.Error = strings.TrimPrefix(s.Error+"; "+DescribeBroken(broken), "; ")
+	}
+	if len(gone.lost) > 0 {
+		s.Broken += len(gone.lost)
+		s.Error = strings.TrimPrefix(s.Error+"; "+gone.describe(), "; ")
 	}
 	return s
 }

@@ -28,21 +28,25 @@ type Entry struct {
 }
 
 // Survey lists the backups, the oldest first, and compares each manifest with the objects that the
-// repository has. It reads no content: Verify does.
+// repository has. It reads no content, but knows the damage that Verify and Restore have marked.
 func Survey(ctx context.Context, in Repository) ([]Entry, error) {
-	// A backup gets its objects before its manifest, and loses them after it. So in this order neither
-	// another backup nor its pruning makes one seem broken.
-	names, err := Names(ctx, in)
+	c, err := listCatalog(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	held, err := listHoldings(ctx, in)
+	return c.survey(ctx, in)
+}
+
+func (c catalog) survey(ctx context.Context, in Repository) ([]Entry, error) {
+	// A backup gets its objects before its manifest, and loses them after it. So in this order neither
+	// another backup nor its pruning makes one seem broken.
+	held, err := listHoldings(ctx, in, c.marks)
 	if err != nil {
 		return nil, err
 	}
 	entries := []Entry{}
 	manifests := manifestReader{in: in}
-	for _, name := range names {
+	for _, name := range c.names {
 		m, unreadable, err := manifests.load(ctx, name)
 		switch {
 		case err != nil:
@@ -104,6 +108,7 @@ func (r *manifestReader) load(ctx context.Context, name string) (m *Manifest, un
 type holdings struct {
 	in      Repository
 	objects map[string]Object
+	marks   map[string]bool
 	probed  sync.Map // by name: the availability of a cold object
 }
 
@@ -113,15 +118,16 @@ type availability int
 const (
 	available availability = iota
 	missing                // or of another size
+	damaged                // it has a mark
 	archived
 )
 
-func listHoldings(ctx context.Context, in Repository) (*holdings, error) {
+func listHoldings(ctx context.Context, in Repository, marks map[string]bool) (*holdings, error) {
 	objects, err := in.List(ctx, objectsPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("list objects: %w", err)
 	}
-	h := &holdings{in: in, objects: make(map[string]Object, len(objects))}
+	h := &holdings{in: in, marks: marks, objects: make(map[string]Object, len(objects))}
 	for _, o := range objects {
 		h.objects[o.Name] = o
 	}
@@ -135,6 +141,9 @@ func (h *holdings) lists(f File) bool { return f.Size == 0 || h.objects[f.object
 func (h *holdings) find(ctx context.Context, f File) (availability, error) {
 	if !h.lists(f) {
 		return missing, nil
+	}
+	if h.marks[f.mark()] {
+		return damaged, nil
 	}
 	name := f.object()
 	prober, probes := h.in.(Prober)
@@ -175,6 +184,6 @@ func (h *holdings) lacks(ctx context.Context, m *Manifest) (string, error) {
 	if counts[available] == len(found) {
 		return "", nil
 	}
-	return fmt.Sprintf("of its %s, the repository lacks %d and has archived %d",
-		readable.Counted(len(found), "file"), counts[missing], counts[archived]), nil
+	return fmt.Sprintf("of its %s, the repository lacks %d, has archived %d and holds %d with damage",
+		readable.Counted(len(found), "file"), counts[missing], counts[archived], counts[damaged]), nil
 }

@@ -165,6 +165,8 @@ func (b *backups) list(ctx *fasthttp.RequestCtx) {
 	if err == nil {
 		entries, err = survey(running, in)
 		err = errors.Join(err, done())
+	} else {
+		b.job.NoteUnreadable(running, err)
 	}
 	if err != nil {
 		comeAgain(ctx, err.Error())

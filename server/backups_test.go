@@ -82,6 +82,20 @@ func TestServerBacksItselfUp(t *testing.T) {
 	startFull(t, r.Path, nil).get("/kv/v1/fruit/apple").want(t, "restored", 200, "sweet")
 }
 
+func TestAFailedListOfBackupsShowsInTheStatus(t *testing.T) {
+	repository := filepath.Join(t.TempDir(), "backups")
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Backup = config.Backup{To: repository} })
+	n.do("POST", "/api/v1/admin/backup", "").want(t, "a backup", 200, "")
+	eventually(t, "a folder that is moved away", func() string { // Windows does not move an open one.
+		if err := os.Rename(repository, repository+".gone"); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	n.get("/api/v1/admin/backup/list") // It fails, unless a look of the job has made the folder again.
+	n.get("/api/v1/status/backup").want(t, "the status", 200, `"error":"the repository `)
+}
+
 func TestClusterBacksItselfUpWithoutItsCutOffNode(t *testing.T) {
 	repository := t.TempDir()
 	schedule, err := backup.ParseSchedule("2s")
