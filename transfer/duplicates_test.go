@@ -50,6 +50,22 @@ func TestSamplesThatMeetAreNotCountedAsStored(t *testing.T) {
 	}
 }
 
+func TestRefusedSeriesAreNotCountedAsStored(t *testing.T) {
+	const now, old = " 1 1749081000000\n", " 1 1000\n"
+	for text, want := range map[string][2]int{
+		"a" + now + "b" + old + "c" + now:                         {2, 1},
+		"a" + now + "b" + old + "c" + old:                         {1, 2},
+		"a" + now + "a" + old + "b" + now + "b 1 1749081000001\n": {2, 0},
+	} {
+		r, err := Import(t.Context(), fileOf(t, Exposition, text, false), newNode(t).target(), Options{})
+		var out strings.Builder
+		noError(t, errors.Join(err, r.WriteText(&out)))
+		if [2]int{r.Series, r.SeriesUnsure} != want || strings.Contains(out.String(), "and up to") != (want[1] > 0) {
+			t.Errorf("%q: %s", text, out.String())
+		}
+	}
+}
+
 type renamed struct{ Source }
 
 func (renamed) Name() string { return "renamed" }

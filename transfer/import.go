@@ -105,8 +105,14 @@ func (o Options) withDefaults() Options {
 type request struct {
 	body                           []byte
 	samples, histograms, exemplars int
-	series                         []uint64 // hashes
+	series                         []requestRow
 	done                           *sync.WaitGroup
+}
+
+// requestRow is the hash of a series, and how many samples, histograms and exemplars it has in a row.
+type requestRow struct {
+	key uint64
+	n   int
 }
 
 // run is an import under way.

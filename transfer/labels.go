@@ -24,6 +24,9 @@ type Relabelled struct {
 	// NoExternalLabels says that the source's format has none, so shared labels get no warning.
 	NoExternalLabels bool
 
+	stored map[string]bool // the server's metrics before the import; nil: unknown
+	shares string          // the first of them that the source has
+
 	drops   []drop
 	scratch series.Labels
 
@@ -128,6 +131,9 @@ func (r *Relabelled) dropped(name, value []byte) (dropped bool) {
 
 func (r *Relabelled) observe(ls series.Labels) {
 	r.rows++
+	if r.shares == "" && len(r.stored) > 0 && r.stored[string(ls.Get(series.MetricName))] {
+		r.shares = string(ls.Get(series.MetricName))
+	}
 	if bits.OnesCount(uint(r.rows)) == 1 {
 		r.examples = append(r.examples, slices.Clone(ls))
 	}

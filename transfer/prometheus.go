@@ -37,6 +37,7 @@ type prometheusTSDB struct {
 	head    int64    // from when on the head may have what no block has
 	replay  int64    // from when on the samples in the log count, unless they came late
 	hidden  hidden
+	sieve   *sieve         // of the part that a Takeover reads
 	spare   map[string]int // samples of replicas that were not needed, by the id of their part
 	joined  string         // the first series that external labels have made of two
 }
@@ -206,6 +207,8 @@ const (
 	partDamaged = -3
 )
 
+const logPartName = "head's exemplars and metadata"
+
 // Parts implements Source.
 func (p *prometheusTSDB) Parts(context.Context) ([]Part, error) {
 	var parts []Part
@@ -232,7 +235,7 @@ func (p *prometheusTSDB) Parts(context.Context) ([]Part, error) {
 	if size > 0 && maxt >= p.head {
 		parts = append(parts,
 			Part{Name: "head", Size: size, index: partHead, from: max(p.head, mint), to: maxt},
-			Part{Name: "head's exemplars and metadata", Size: size, index: partLog, from: mint, to: maxt})
+			Part{Name: logPartName, Size: size, index: partLog, from: mint, to: maxt})
 	}
 	return parts, nil
 }
@@ -279,6 +282,9 @@ func (p *prometheusTSDB) Read(ctx context.Context, part Part, to Sink) error {
 	}
 	defer q.Close()
 	v := view{external: piece.block.labels, series: piece.block.Meta().Stats.NumSeries}
+	if p.sieve != nil {
+		return p.sift(ctx, q, part.from, p.newReader(part, to, v))
+	}
 	v.watchTwins(ctx, q)
 	return p.readQuerier(ctx, q, part, to, v)
 }
@@ -353,11 +359,7 @@ func (p *prometheusTSDB) readQuerier(ctx context.Context, q storage.Querier, par
 				continue
 			}
 			r.it = set.At().Iterator(r.it)
-			it := r.it
-			if deleted := p.hidden.times(ls); len(deleted) > 0 {
-				it = &tsdb.DeletedIterator{Iter: it, Intervals: deleted}
-			}
-			if err := r.samples(ctx, name, ls, it); err != nil {
+			if err := r.samples(ctx, name, ls, r.it); err != nil {
 				return err
 			}
 		}

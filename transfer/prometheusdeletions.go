@@ -225,14 +225,16 @@ func (t *Takeover) repeatDeletions(ctx context.Context, from *prometheusTSDB, pa
 	if s.Compared == content {
 		return nil
 	}
-	if len(s.Done) > 0 || s.Newest != 0 {
+	copied := len(s.Done) > 0 || s.Newest != 0
+	s.remember(parts, t.to.Oldest())
+	if copied {
 		all, err := from.stonesOf(ctx, slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return s.isDone(p.id()) }))
 		if err != nil {
 			return err
 		}
 		var runs []deletedRun
 		for _, one := range all {
-			if runs, err = t.appendRuns(ctx, runs, one); err != nil {
+			if runs, err = t.appendRuns(ctx, runs, one, s); err != nil {
 				return fmt.Errorf("look for %s: %w", one.labels, err)
 			}
 		}
@@ -249,28 +251,9 @@ func (t *Takeover) repeatDeletions(ctx context.Context, from *prometheusTSDB, pa
 				return err
 			}
 		}
-		s.Lost = append(s.Lost, from.cleaned(s)...)
 	}
 	s.Compared = content
 	return s.save()
-}
-
-// cleaned names the blocks that Prometheus has written in place of a copied block, without what it has deleted.
-func (p *prometheusTSDB) cleaned(s *state) (all []Loss) {
-	copied := func(block string) bool {
-		return slices.ContainsFunc(s.Done, func(id string) bool { return strings.HasPrefix(id, block+"/") })
-	}
-	for _, b := range p.blocks {
-		parents := b.Meta().Compaction.Parents
-		reason := "deletion in " + b.name
-		told := slices.ContainsFunc(s.Lost, func(l Loss) bool { return l.Reason == reason })
-		if len(parents) == 1 && copied(parents[0].ULID.String()) && !copied(b.name) && !told {
-			const text = "Prometheus has cleaned the tombstones of a block that was copied before: " +
-				"if you deleted samples in Prometheus after that copy, delete them here too"
-			all = append(all, Loss{Reason: reason, N: 1, When: timeText(b.from) + ".." + timeText(b.to), Example: text})
-		}
-	}
-	return all
 }
 
 // deletedRun is a run of stored samples of one series, from first to last, that Prometheus has deleted.
@@ -280,8 +263,8 @@ type deletedRun struct {
 	low, first, last, high int64
 }
 
-// appendRuns appends the runs that the node has within a stone.
-func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone) (_ []deletedRun, err error) {
+// appendRuns appends the runs that the node has within a stone, and takes their samples out of those that the copy expects.
+func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone, kept *state) (_ []deletedRun, err error) {
 	mint := max(s.times[0].Mint, math.MinInt64/2) - margin
 	maxt := min(s.times[len(s.times)-1].Maxt, math.MaxInt64/2) + margin
 	q, err := t.to.Querier(mint, maxt)
@@ -302,7 +285,13 @@ func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone) (
 			continue
 		}
 		it := set.At().Iterator(nil)
-		if runs = appendRunsOf(runs, it, s.times, span{mint, maxt}); it.Err() != nil {
+		hash := hashOf(s.labels)
+		forget := func(at int64) {
+			if at <= kept.Cut && kept.Before[slotOf(at)].N > 0 {
+				kept.Before.add(slotOf(at), tally{N: -1, Sum: -mark(hash, at)})
+			}
+		}
+		if runs = appendRunsOf(runs, it, s.times, span{mint, maxt}, forget); it.Err() != nil {
 			return nil, it.Err()
 		}
 	}
@@ -317,11 +306,14 @@ func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone) (
 	return runs, set.Err()
 }
 
-func appendRunsOf(runs []deletedRun, it chunkenc.Iterator, deleted tombstones.Intervals, window span) []deletedRun {
+func appendRunsOf(runs []deletedRun, it chunkenc.Iterator, deleted tombstones.Intervals, window span, each func(int64)) []deletedRun {
 	low, open := window.from, false
 	for it.Next() != chunkenc.ValNone {
 		at := it.AtT()
 		gone := within(deleted, at)
+		if gone {
+			each(at)
+		}
 		switch {
 		case gone && open:
 			runs[len(runs)-1].last = at

@@ -77,7 +77,11 @@ func (p *prometheusTSDB) readHead(ctx context.Context, part Part, to Sink) (err 
 		return err
 	}
 	defer func() { err = errors.Join(err, q.Close()) }()
-	return p.readQuerier(ctx, q, part, to, view{series: head.NumSeries()})
+	v := view{series: head.NumSeries()}
+	if p.sieve != nil {
+		return p.sift(ctx, q, min(head.MinTime(), head.MinOOOTime()), p.newReader(part, to, v))
+	}
+	return p.readQuerier(ctx, q, part, to, v)
 }
 
 // openHead replays the logs in the folder that headAlone made. It takes the steps of tsdb.Open, which

@@ -88,6 +88,7 @@ type peer struct {
 	folder string
 	starts bool // It stores start timestamps.
 	db     *promtsdb.DB
+	now    int64 // where live has ended
 	// late has the samples that came late, and whether a deletion has named them since.
 	late map[lateSample]bool
 }
@@ -212,7 +213,7 @@ func TestRandomHistoriesOfPrometheus(t *testing.T) {
 			p.dropRevived(want, imported.contents(t))
 			taken.contents(t).want(t, "takeover", want)
 			imported.contents(t).want(t, "import", want)
-			if report.Samples+report.Histograms != len(want) || len(status.Lost) > 0 {
+			if report.Samples+report.Histograms != len(want) || status.Samples != len(want) || len(status.Lost) > 0 {
 				t.Errorf("Prometheus has %d samples; the import says %+v, the takeover %+v", len(want), report, status)
 			}
 		})
@@ -222,7 +223,8 @@ func TestRandomHistoriesOfPrometheus(t *testing.T) {
 // live makes a random history, and stops or kills Prometheus.
 func (p *peer) live(r *rand.Rand) {
 	names := []string{"a", "b", "c", "latency"}
-	now := int64(0)
+	now := p.now
+	defer func() { p.now = now }()
 	end := func() {
 		if r.IntN(2) == 0 {
 			p.kill()

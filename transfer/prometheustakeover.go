@@ -69,9 +69,11 @@ type TakeoverStatus struct {
 	Pending int            `json:"pending"` // of these
 	Percent int            `json:"percent"` // of their bytes
 	Part    string         `json:"part,omitempty"`
-	Samples int            `json:"samples"` // stored since this start
+	Samples int            `json:"samples"` // copied since this start, one for each series and time
 	Error   string         `json:"error,omitempty"`
 	Lost    []TakeoverLoss `json:"lost"`
+	// Warnings tell of samples that were left out on purpose, and of deletions that may have been missed.
+	Warnings []TakeoverLoss `json:"warnings,omitempty"`
 }
 
 // TakeoverLoss is a Loss as the status shows it.
@@ -119,6 +121,9 @@ func (t *Takeover) Run(ctx context.Context) {
 	s := t.snapshot()
 	for _, l := range s.Lost {
 		t.log.Error("part of Prometheus's data was not taken over", "reason", l.Reason, "count", l.N, "example", l.Example)
+	}
+	for _, l := range s.Warnings {
+		t.log.Warn("takeover of Prometheus's data has a warning", "reason", l.Reason, "count", l.N, "when", l.When, "example", l.Example)
 	}
 	t.log.Info("takeover of Prometheus's data is done", "folder", t.folder, "samples", s.Samples)
 }
@@ -203,7 +208,7 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 		return fmt.Errorf("repeat Prometheus's deletions: %w", err)
 	}
 	for next, found := t.show(parts, s, from.damaged); found; next, found = t.show(parts, s, from.damaged) {
-		if err := t.copyPart(ctx, from, next, s); err != nil {
+		if err := t.copyPart(ctx, from, next, parts, s); err != nil {
 			return fmt.Errorf("copy %s: %w", next.Name, err)
 		}
 	}
@@ -221,15 +226,16 @@ func (t *Takeover) loadState() *state {
 	if s.Begun == nil {
 		s.Begun = map[string]int{}
 	}
+	if s.Censuses == nil {
+		s.Censuses = map[string]census{}
+	}
 	return s
 }
 
 // show brings the status up to date, and returns the next part to copy.
 func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, found bool) {
-	lost := []TakeoverLoss{}
-	for _, l := range slices.Concat(damaged, s.Lost) {
-		lost = append(lost, TakeoverLoss(l))
-	}
+	losses, warnings := s.findings(parts)
+	lost := shownLosses(slices.Concat(damaged, losses))
 	var pending []Part
 	var total, left int64
 	for _, p := range parts {
@@ -246,6 +252,7 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 	}
 	t.update(func(status *TakeoverStatus) {
 		*status = TakeoverStatus{State: "done", Folder: t.folder, Parts: len(parts), Percent: 100, Samples: status.Samples, Lost: lost}
+		status.Warnings = shownLosses(warnings)
 		if len(pending) > 0 {
 			next = pending[0]
 			status.State = "copying"
@@ -259,8 +266,16 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 	return next, len(pending) > 0
 }
 
-// copyPart copies a part, and marks it as done once its samples are durable.
-func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, s *state) error {
+func shownLosses(all []Loss) []TakeoverLoss {
+	shown := []TakeoverLoss{}
+	for _, l := range all {
+		shown = append(shown, TakeoverLoss(l))
+	}
+	return shown
+}
+
+// copyPart copies one of the parts, and marks it as done once its samples are durable.
+func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, parts []Part, s *state) error {
 	s.Begun[p.id()]++
 	if err := s.save(); err != nil {
 		return err
@@ -269,14 +284,25 @@ func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, s
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	sink := &takeoverSink{takeover: t, ctx: ctx, cancel: cancel, counts: &counts{r: Report{Lost: slices.Clone(s.Lost)}}}
+	from.sieve = newSieve(p, parts, s, t.to.Oldest())
+	samples := t.snapshot().Samples
 	err := from.Read(ctx, p, sink)
 	if err = cmp.Or(context.Cause(ctx), err); err == nil {
 		err = t.to.Sync(ctx)
 	}
 	delete(s.Begun, p.id())
+	s.Censuses[p.id()] = from.sieve.result() // Also of a part that was cut short, because the node has some of it.
+	pending := func(other Part) bool {
+		return other.id() != p.id() && !s.isDone(other.id()) && s.Begun[other.id()] < crashesMax
+	}
+	if err == nil && len(s.Before) > 0 && !slices.ContainsFunc(parts, pending) {
+		err = t.compare(ctx, parts, s, sink.counts)
+	}
 	if err != nil {
+		t.update(func(status *TakeoverStatus) { status.Samples = samples }) // The next attempt counts them.
 		return errors.Join(err, s.save())
 	}
+	t.update(func(status *TakeoverStatus) { status.Samples = max(samples, status.Samples-from.sieve.twice) })
 	s.Lost = sink.counts.report().Lost
 	// A state without Newest may have newer parts than this one, unless this is the head or the first part.
 	if s.Newest != 0 || p.index == partHead || len(s.Done) == 0 {

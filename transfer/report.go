@@ -16,10 +16,12 @@ type Report struct {
 	Parts, Skipped                 int // read, and done by an import before
 	Series                         int // distinct ones; see SeriesMore
 	SeriesMore                     bool
+	SeriesUnsure                   int  `json:",omitempty"` // further series, which the server may have refused whole
 	Samples, Histograms, Exemplars int  // that the server confirmed; one for each series and time
 	SamplesMore                    bool `json:",omitempty"` // Samples and Histograms are lower bounds.
 	Repeated                       int  `json:",omitempty"` // samples that the source had once more, with the same value
 	Lost                           []Loss
+	Unchecked                      string `json:",omitempty"` // why Lost may lack conflicting values
 	Requests, Retries              int
 	Bytes                          int64 // sent
 	Took                           time.Duration
@@ -47,7 +49,11 @@ func (r Report) WriteText(w io.Writer) error {
 	if r.SamplesMore {
 		least = "at least "
 	}
-	fmt.Fprintf(&s, "%s\n  series      %s%d\n  samples     %s%d\n", r.Source, more, r.Series, least, r.Samples)
+	fmt.Fprintf(&s, "%s\n  series      %s%d", r.Source, more, r.Series)
+	if r.SeriesUnsure > 0 {
+		fmt.Fprintf(&s, ", and up to %d more of which the server may have refused every sample", r.SeriesUnsure)
+	}
+	fmt.Fprintf(&s, "\n  samples     %s%d\n", least, r.Samples)
 	if r.Repeated > 0 {
 		fmt.Fprintf(&s, "  repeated    %d, with the same series, time and value\n", r.Repeated)
 	}
@@ -58,6 +64,9 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintf(&s, "\n  requests    %d, %.1f MiB, %d sent again\n", r.Requests, float64(r.Bytes)/(1<<20), r.Retries)
 	fmt.Fprintf(&s, "  took        %s, %.0f samples/s\n", r.Took.Round(time.Millisecond), float64(r.Samples+r.Histograms)/max(r.Took.Seconds(), 1e-3))
+	if r.Unchecked != "" {
+		fmt.Fprintf(&s, "  unchecked   %s\n", r.Unchecked)
+	}
 	if r.Stopped {
 		s.WriteString("  stopped     by an error, so the import is incomplete\n")
 	} else if len(r.Lost) == 0 {
@@ -80,19 +89,22 @@ const seriesMax = 4 << 20
 type counts struct {
 	mu      sync.Mutex
 	r       Report
-	series  map[uint64]struct{}
-	refused bool // The server has refused something.
+	series  map[uint64]bool // whether the server surely has the series
+	unsure  int             // in series
+	gone    int             // at most so many of those were refused whole
+	refused bool            // The server has refused something.
 }
 
 func newCounts(source, target string) *counts {
-	return &counts{r: Report{Source: source, Target: target}, series: map[uint64]struct{}{}}
+	return &counts{r: Report{Source: source, Target: target}, series: map[uint64]bool{}}
 }
 
 func (c *counts) report() Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := c.r
-	r.Series, r.Lost = len(c.series), slices.Clone(c.r.Lost)
+	r.SeriesUnsure = min(c.unsure, c.gone)
+	r.Series, r.Lost = len(c.series)-r.SeriesUnsure, slices.Clone(c.r.Lost)
 	return r
 }
 
@@ -139,22 +151,56 @@ func (c *counts) wrote(q request, written [3]int, text string) {
 	c.r.Histograms += written[1]
 	c.r.Exemplars += written[2]
 	c.refused = c.refused || missing > 0
-	if written == [3]int{} {
-		return
-	}
-	for _, key := range q.series {
-		if len(c.series) >= seriesMax {
-			c.r.SeriesMore = true
-			break
-		}
-		c.series[key] = struct{}{}
+	if written != [3]int{} {
+		c.countSeries(q.series, missing)
 	}
 }
 
+// countSeries counts the series of a request. The server says only how much is missing of it, so
+// a series is sure if it has more than that. At worst, the smallest series are the missing ones.
+func (c *counts) countSeries(rows []requestRow, missing int) {
+	if missing > 0 {
+		sizes := map[uint64]int{}
+		for _, r := range rows {
+			sizes[r.key] += r.n
+		}
+		rows = rows[:0]
+		for key, n := range sizes {
+			rows = append(rows, requestRow{key, n})
+		}
+		slices.SortFunc(rows, func(x, y requestRow) int { return cmp.Compare(x.n, y.n) })
+	}
+	left := missing
+	for _, r := range rows {
+		sure, known := c.series[r.key]
+		if sure || r.n == 0 {
+			continue
+		}
+		if !known && len(c.series) >= seriesMax {
+			c.r.SeriesMore = true
+			continue
+		}
+		if left -= r.n; left >= 0 {
+			c.gone++
+		}
+		c.series[r.key] = r.n > missing
+		if known && r.n > missing {
+			c.unsure--
+		} else if !known && r.n <= missing {
+			c.unsure++
+		}
+	}
+}
+
+// The loss of a value to another one of its series and time.
+const (
+	reasonConflict = "conflicting_values"
+	conflictRule   = "only the greatest value of a series and millisecond is kept: "
+)
+
 // met takes the samples that met another one out of those that the server confirmed.
 func (c *counts) met(m meetings) {
-	const rule = "only the greatest value of a series and millisecond is kept: "
-	c.lose(Loss{Reason: "conflicting_values", N: m.conflicts, Example: rule + m.example})
+	c.lose(Loss{Reason: reasonConflict, N: m.conflicts, Example: conflictRule + m.example})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.r.Samples = max(c.r.Samples-m.samples, 0)

@@ -33,8 +33,9 @@ type Target struct {
 func requestOf(b *series.Batch) request {
 	q := request{body: remotewrite.AppendV2(nil, b), samples: len(b.Timestamps), histograms: len(b.Histograms), exemplars: len(b.Exemplars)}
 	q.body = snappy.Encode(nil, q.body)
-	for i := range b.Rows {
-		q.series = append(q.series, xxh3.Hash(b.Labels(i)))
+	for i, r := range b.Rows {
+		n := r.Samples.End - r.Samples.Start + r.Histograms.End - r.Histograms.Start + r.Exemplars.End - r.Exemplars.Start
+		q.series = append(q.series, requestRow{xxh3.Hash(b.Labels(i)), int(n)})
 	}
 	return q
 }

@@ -35,6 +35,31 @@ func (t *Target) StoredLabels(ctx context.Context) []string {
 	return names
 }
 
+// NoteStored asks the server, before an import, which metrics it has. Unchecked tells of a failure.
+func (r *Relabelled) NoteStored(ctx context.Context, to *Target) {
+	var names []string
+	if to.ask(ctx, "label/__name__/values", nil, &names) != nil {
+		return
+	}
+	r.stored = map[string]bool{}
+	for _, name := range names {
+		r.stored[name] = true
+	}
+}
+
+// Unchecked says, after an import, what the report cannot know of samples that were stored before it. It is empty if none can matter.
+func (r *Relabelled) Unchecked() string {
+	const rest = ". Stored samples, also those of an earlier run, were not compared: " +
+		"where one has the series and time of an imported sample, only the greater value is kept"
+	switch {
+	case r.stored == nil:
+		return "the server did not say which metrics it had" + rest
+	case r.shares != "":
+		return "the server already had metrics of this import, such as " + r.shares + rest
+	}
+	return ""
+}
+
 // Warnings says, after an import into to, where its labels look wrong. storedBefore is
 // what StoredLabels returned before the import.
 func (r *Relabelled) Warnings(ctx context.Context, to *Target, storedBefore []string) (all []string) {
@@ -99,7 +124,11 @@ func (t *Target) has(ctx context.Context, selectors []string) (bool, error) {
 func (t *Target) ask(ctx context.Context, route string, form url.Values, data any) error {
 	ctx, cancel := context.WithTimeout(ctx, questionTimeMax)
 	defer cancel()
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(t.URL, "/")+"/api/v1/"+route, strings.NewReader(form.Encode()))
+	method := http.MethodPost
+	if form == nil {
+		method = http.MethodGet
+	}
+	q, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(t.URL, "/")+"/api/v1/"+route, strings.NewReader(form.Encode()))
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,13 @@ type state struct {
 	Compared string `json:"compared,omitempty"`
 	// Versions tell a Takeover of changes that leave a part's id as it is: see reopenChanged.
 	Versions map[string]string `json:"versions,omitempty"`
+	// Censuses has what a Takeover has read, by the id of a part. That of a part which is gone is empty.
+	Censuses map[string]census `json:"censuses,omitempty"`
+	// Before has the samples up to Cut that earlier copies have read, until the present copy is compared with them.
+	Before tallies `json:"before,omitempty"`
+	Cut    int64   `json:"cut,omitempty"`
+	// Warnings are those of the comparisons.
+	Warnings []Loss `json:"warnings,omitempty"`
 }
 
 // loadState reads a state, or begins one; without a path nothing is kept.

@@ -140,11 +140,13 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	}
 	relabelled.NoExternalLabels = !mayHaveExternalLabels
 	stored := to.StoredLabels(ctx)
+	relabelled.NoteStored(ctx, to)
 	var report importReport
 	report.Report, err = transfer.Import(ctx, relabelled, to, i.options)
 	report.Stopped = err != nil
 	if report.Samples+report.Histograms > 0 {
 		report.Warnings = relabelled.Warnings(ctx, to, stored)
+		report.Unchecked = relabelled.Unchecked()
 	}
 	if name := report.ReplicaLabel; name != "" {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("the series were stored with the replica label %[1]s, which the server "+
