@@ -17,7 +17,7 @@ import (
 )
 
 const statusHelp = `Show on one screen what fires, what is down, the writes, the disk, the last backup and
-the cluster. Regions, forwarding and HA pairs get a line if the server has them.
+the cluster. Regions, forwarding, HA pairs and a takeover get a line if the server has them.
 
   varve status
   varve status --url=http://n2:7480 --json
@@ -137,7 +137,7 @@ func gatherFacts(ctx context.Context, c *keys.Client) ([]*fact, error) {
 	}{
 		{"server", (*fact).server}, {"alerts", (*fact).alerts}, {"targets", (*fact).targets}, {"writes", (*fact).writes},
 		{"disk", (*fact).disk}, {"backup", (*fact).backup}, {"cluster", (*fact).cluster}, {"regions", (*fact).regions},
-		{"forward", (*fact).forward}, {"ha", (*fact).pairs},
+		{"forward", (*fact).forward}, {"ha", (*fact).pairs}, {"takeover", (*fact).takeover},
 	} {
 		f := &fact{Name: line.name, client: c}
 		all = append(all, f)

@@ -21,7 +21,7 @@ var quietServer = map[string]string{
 	"overview":    `{"writes":{"samplesPerSecond":1234.5},"disk":{"usedBytes":1024,"freeBytes":2048,"outlook":"lasts","text":"It lasts."}}`,
 	"backup":      `{"to":"/b","last":{"bytes":10},"ageSeconds":7300}`,
 	"cluster":     `{"alone":true}`,
-	"omitted":     `{}`, "damage": `{}`, "regions": `{}`, "forward": `{}`,
+	"omitted":     `{}`, "damage": `{}`, "regions": `{}`, "forward": `{}`, "takeover": `{"state":"none"}`,
 }
 
 // statusUser asks a server whose answers differ from quietServer by pairs of route and data or status.
@@ -78,6 +78,9 @@ func TestStatus(t *testing.T) {
 		{[]string{"forward", `{"destinations":[{"state":"failing"}]}`}, exitDegraded, "forward PROBLEM"},
 		{[]string{"ha", `{"pairs":[{"problems":["b sends y"],"replicas":[{"foreign":true}]}]}`}, exitDegraded, "of each other. - b sends y"},
 		{[]string{"ha", `{"pairs":[{"problems":["a is behind"]},{}]}`}, exitOK, "ha warning 2 pairs. A replica lags. - a is behind"},
+		{[]string{"takeover", `{"state":"copying","percent":7}`}, exitOK, "takeover warning 7 % of"},
+		{[]string{"takeover", `{"state":"waiting","error":"no room"}`}, exitDegraded, "waits at 0 %: no room"},
+		{[]string{"takeover", `{"state":"done","lost":[{"reason":"damaged B","example":"why"}]}`}, exitOK, "Prometheus has. - damaged B: why"},
 		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
 		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
 	} {
