@@ -1,7 +1,6 @@
 package member
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -210,6 +209,10 @@ func (w *way) exchange(ctx *fasthttp.RequestCtx, request *fasthttp.Request) (err
 		err = out.Flush()
 	}
 	w.client.ReleaseWriter(out)
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "write" && w.readResponse(ctx, conn, refusalWait) == nil {
+		ctx.SetConnectionClose() // The leader has refused the request without reading its body.
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -219,15 +222,15 @@ func (w *way) exchange(ctx *fasthttp.RequestCtx, request *fasthttp.Request) (err
 			_ = half.CloseWrite() // If the connection is broken, the read says so.
 		}
 	})()
-	in := w.client.AcquireReader(conn)
-	defer w.client.ReleaseReader(in)
-	return readResponse(ctx, conn, in)
+	return w.readResponse(ctx, conn, answerMax)
 }
 
-func readResponse(ctx *fasthttp.RequestCtx, conn net.Conn, in *bufio.Reader) error {
-	if err := conn.SetReadDeadline(time.Now().Add(answerMax)); err != nil {
+func (w *way) readResponse(ctx *fasthttp.RequestCtx, conn net.Conn, wait time.Duration) error {
+	if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
+	in := w.client.AcquireReader(conn)
+	defer w.client.ReleaseReader(in)
 	ctx.Response.SkipBody = ctx.IsHead()
 	ctx.Response.Header.DisableNormalizing()
 	return ctx.Response.Read(in)
