@@ -11,9 +11,6 @@ import (
 // Prometheus keeps so much for a receiver that is away.
 const backlogSpan = 2 * time.Hour
 
-// ExpectHistory marks a batch of a takeover, before it is appended.
-func (*Forwarder) ExpectHistory(b *series.Batch) { b.Source |= series.History }
-
 // floor returns the oldest timestamp of the decoded record that the destination gets.
 func (r *round) floor(at *row) int64 {
 	switch {

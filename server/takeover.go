@@ -105,8 +105,7 @@ func takeoverMetrics(t Takeover) []prometheus.Collector {
 type historyStore struct{ *base }
 
 func (h historyStore) Append(ctx context.Context, b *series.Batch) (series.Outcome, error) {
-	b.Source = h.localSource() // It lacks region.label, so another region may have the same series.
-	h.forwarder.ExpectHistory(b)
+	b.Source = h.localSource() | series.History // It lacks region.label, so another region may have the same series.
 	return h.db.Append(ctx, series.DefaultTenant, b)
 }
 
