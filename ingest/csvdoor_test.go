@@ -21,6 +21,12 @@ func TestCSVImport(t *testing.T) {
 		if got := d.stored(); resp.StatusCode() != 400 || !strings.HasPrefix(string(resp.Body()), words) || got != want {
 			t.Errorf("%v\nstored %s, want %s", resp, got, want)
 		}
+		// A second stray quotation mark closes the first.
+		resp = d.ask(t, "POST", uri, []byte("1700000001,\"a,1\n1700000002,b,2\n1700000003,c\",3\n"))
+		want = "{__name__=\"temperature\", room=\"b\", site=\"x\"} 1700000002000 2\n"
+		if got := d.stored(); !strings.HasPrefix(string(resp.Body()), "could not read 2 lines: line 1: ") || got != want {
+			t.Errorf("%v\nstored %s, want %s", resp, got, want)
+		}
 		for _, query := range []string{"", "?format=1:metric", "?format=1:label:a", "?format=1:metric:m&extra_label=x", "?format=1:metric:m&timestamp=x"} {
 			if resp := d.ask(t, "POST", "/api/v1/import/csv"+query, []byte("1\n")); resp.StatusCode() != 400 || len(resp.Body()) == 0 {
 				t.Errorf("%s: %v", query, resp)

@@ -33,7 +33,7 @@ imported. --format says it instead: a list of column:kind:name. Kinds are metric
 and time; the label __name__ names the metric of its row. Times are unix_s, unix_ms,
 unix_us, unix_ns, rfc3339, or custom: with 2 January 2006, 15:04:05 as the file would
 write it, such as custom:02.01.2006 15:04. The kind series is a metric with labels, as
-in 2:series:up{job="node"}. --format=influx reads InfluxDB's annotated CSV.
+in 2:series:up{job="node"}. --format=influx reads the CSV of InfluxDB 1 or 2.
 
 Numbers may have a unit, a percent sign or a currency. Rows that give one series several
 values for one time stop the import: --label names the column that tells them apart.
@@ -365,7 +365,7 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	command := fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s --decimal=%c --skip=%d", word(path), word(transfer.TableFormat(g.Columns)), word(delimiter), g.Decimal, g.Skip)
 	if g.Annotated {
 		command = fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s", word(path), transfer.AnnotatedTable, word(delimiter))
-		for _, label := range t.table.asLabels {
+		for _, label := range g.AsLabels {
 			command += " --label=" + word(label)
 		}
 	}

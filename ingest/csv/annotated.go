@@ -11,7 +11,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// AnnotatedFormat is the format of InfluxDB's annotated CSV, whose tables say what their columns are.
+// AnnotatedFormat is the format of InfluxDB's exports, whose tables say what their columns are.
 const AnnotatedFormat = "influx"
 
 // annotated is the table at hand of InfluxDB's annotated CSV. Its series get the names that line protocol gives them.
@@ -27,6 +27,8 @@ type annotated struct {
 	problem                 error    // of the header; each row has it
 	// Columns, or -1.
 	measurement, field, failure int
+
+	influxQL bool // The table is of InfluxDB 1.
 }
 
 // isAnnotated reports whether cells are an annotation, or the header of a response of Flux.
@@ -45,6 +47,11 @@ func (d *Decoder) annotatedLine(dst *series.Batch, cells [][]byte) error {
 	switch first := cells[0]; {
 	case blank(cells):
 		return nil
+	case influxQLTime(cells) > 0:
+		d.readInfluxQLHeader(cells)
+		return nil
+	case a.influxQL && !isAnnotated(cells):
+		return d.influxQLRecord(dst, cells)
 	case bytes.HasPrefix(first, []byte("#")):
 		if a.header != nil {
 			*a = annotated{}
@@ -64,6 +71,8 @@ func (d *Decoder) annotatedLine(dst *series.Batch, cells [][]byte) error {
 		}
 		d.readHeader(texts(cells))
 		return nil
+	case a.header == nil && len(cells) > 2 && slices.ContainsFunc(cells, numeric):
+		return fmt.Errorf("%w: no header of InfluxDB is above it", ErrMalformed)
 	case a.header == nil:
 		return nil // a title
 	case a.problem != nil:
@@ -102,7 +111,7 @@ func (d *Decoder) readHeader(header []string) {
 	d.o.Columns = make([]Column, len(header))
 	for i, name := range header {
 		kind := annotation(a.types, i)
-		numeric := slices.Contains([]string{"double", "long", "unsignedLong", "boolean"}, kind)
+		numbers := slices.Contains([]string{"double", "long", "unsignedLong", "boolean"}, kind)
 		grouped := annotation(a.groups, i) == "true"
 		switch {
 		case slices.Contains(d.o.AsLabels, name):
@@ -110,7 +119,7 @@ func (d *Decoder) readHeader(header []string) {
 		case name == "_time":
 			d.o.Columns[i] = Column{Kind: Time, Name: "rfc3339", moment: notationOf(time.RFC3339)}
 		case slices.Contains([]string{"", "result", "table", "_start", "_stop", "_measurement", "_field"}, name):
-		case name == "_value", !grouped && (numeric || pivoted && a.field < 0 && slices.Contains(a.groups, "true")):
+		case name == "_value", !grouped && (numbers || pivoted && a.field < 0 && slices.Contains(a.groups, "true")):
 			d.o.Columns[i] = Column{Kind: Metric, Name: name}
 		default:
 			d.o.Columns[i] = Column{Kind: Label, Name: name}
@@ -142,13 +151,13 @@ func (d *Decoder) annotatedRecord(dst *series.Batch, cells [][]byte) error {
 			continue
 		}
 		kind := annotation(a.types, i)
-		_, numeric := number(cells[i], d.o.Decimal)
+		_, isNumber := number(cells[i], d.o.Decimal)
 		switch word := strings.ToLower(string(cells[i])); {
 		case kind != "string" && word == "true":
 			cells[i] = []byte("1")
 		case kind != "string" && word == "false":
 			cells[i] = []byte("0")
-		case kind == "string", kind == "" && !numeric && !bytes.ContainsAny(cells[i][:1], "-0123456789"):
+		case kind == "string", kind == "" && !isNumber && (a.influxQL || !bytes.ContainsAny(cells[i][:1], "-0123456789")):
 			cells[i] = nil
 			d.Strings++
 		}
@@ -158,13 +167,18 @@ func (d *Decoder) annotatedRecord(dst *series.Batch, cells [][]byte) error {
 	if err != nil || len(d.samples) == 0 {
 		return err
 	}
+	if a.influxQL && a.header[1] == tagsHeader {
+		if d.labels, err = appendTags(d.labels, cells[1]); err != nil {
+			return err
+		}
+	}
 	return d.emit(dst, at)
 }
 
 // metricName joins the measurement and the field.
 func (a *annotated) metricName(cells [][]byte, column int) string {
 	field := a.header[column]
-	if field == "_value" {
+	if field == "_value" && !a.influxQL {
 		field = "value"
 		if a.field >= 0 && len(cells[a.field]) > 0 {
 			field = string(cells[a.field])
@@ -185,6 +199,11 @@ func (g *Guess) surveyAnnotated(rows func(see func(line int, cells [][]byte)) er
 	records := 0
 	err := rows(func(line int, cells [][]byte) {
 		b.Reset()
+		g.findTagColumns(&d, cells)
+		var examples []string
+		if records == 0 {
+			examples = texts(cells) // Decoding clears the strings.
+		}
 		if err := d.annotatedLine(&b, cells); problem == nil && err != nil {
 			problem = fmt.Errorf("line %d: %w", line, err)
 		}
@@ -192,11 +211,12 @@ func (g *Guess) surveyAnnotated(rows func(see func(line int, cells [][]byte)) er
 			g.Line = line
 			g.Columns = slices.Clone(d.o.Columns)
 			g.Headers = d.table.header
-			g.Examples = texts(cells)
+			g.Examples = examples
 		}
 		records += min(len(b.Rows), 1)
 	})
 	g.Rows = records
+	g.showTags()
 	switch {
 	case err != nil || records > 0:
 		return err

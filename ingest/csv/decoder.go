@@ -38,11 +38,11 @@ type Options struct {
 	Decimal byte
 	// Units allows numbers with a unit, a percent sign or a currency, which become numbers of their base unit.
 	Units bool
-	// Annotated reads InfluxDB's annotated CSV, and ignores Columns. AsLabels are the headers of its
+	// Annotated reads the CSV of InfluxDB 1 or 2, and ignores Columns. AsLabels are the headers of its
 	// columns that are labels whatever they hold.
 	Annotated bool
 	AsLabels  []string
-	// Width is how many cells a row has; 0: any number. A wider row is an error if a number's comma may have split a cell.
+	// Width is how many cells a row has; 0: any number. A wider row is an error if it would lose a number.
 	Width int
 	// Skip is how many rows are above the data. By default the first row is left out if
 	// it has names where values should be.
@@ -62,7 +62,7 @@ type Options struct {
 
 // Decoder decodes the rows of one table after another. Begin makes it ready.
 type Decoder struct {
-	// Strings counts the values of annotated CSV that were skipped because they are strings.
+	// Strings counts the values of InfluxDB, and the cells beyond Width, that were skipped because they are strings.
 	Strings int
 
 	table      annotated
@@ -119,14 +119,32 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	if d.rows == 1 && d.named(cells) {
 		return nil
 	}
-	if d.o.Delimiter == ',' && d.o.Width > 0 && len(cells) > d.o.Width && !blank(cells[d.o.Width:]) && splitNumber.Match(line) {
-		return fmt.Errorf("%w: it has %d columns and other rows %d: a number with a comma needs quotes", ErrMalformed, len(cells), d.o.Width)
+	if d.o.Width > 0 && len(cells) > d.o.Width && !blank(cells[d.o.Width:]) {
+		if err := d.surplus(line, cells); err != nil {
+			return err
+		}
 	}
 	at, err := d.read(cells)
 	if err != nil || len(d.samples) == 0 {
 		return err
 	}
 	return d.emit(dst, at)
+}
+
+// surplus refuses a row that has numbers beyond the last column, and counts the strings there.
+func (d *Decoder) surplus(line []byte, cells [][]byte) error {
+	if d.o.Delimiter == ',' && splitNumber.Match(line) {
+		return fmt.Errorf("%w: it has %d columns and other rows %d: a number with a comma needs quotes", ErrMalformed, len(cells), d.o.Width)
+	}
+	if slices.ContainsFunc(cells[d.o.Width:], numeric) {
+		return fmt.Errorf("%w: it has %d columns and other rows %d: only a format can name the others", ErrMalformed, len(cells), d.o.Width)
+	}
+	for _, c := range cells[d.o.Width:] {
+		if !Missing(c) {
+			d.Strings++
+		}
+	}
+	return nil
 }
 
 // splitNumber matches a cell of digits before a cell that begins with one.
@@ -405,6 +423,9 @@ func (s *splitter) quoted(line []byte) ([][]byte, error) {
 		}
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
+	if joinsRows(line, s.delimiter, len(cells)) {
+		return nil, fmt.Errorf("%w: a quotation mark is closed only in a later row", ErrMalformed)
+	}
 	s.text = append(s.text[:0], strings.Join(cells, "")...)
 	rest := s.text
 	for _, c := range cells {
@@ -419,7 +440,8 @@ func (s *splitter) quoted(line []byte) ([][]byte, error) {
 const quotedBytesMax = 64 << 10
 
 // Split returns the length of the first row of b, its line feed included; -1 when b has
-// none that ends it. A line feed between quotation marks does not.
+// none that ends it. A line feed between quotation marks does not. If such a row is malformed,
+// the caller resumes at its second line; Decoder.Split needs no such care.
 func Split(b []byte) int {
 	first := bytes.IndexByte(b, '\n')
 	if first < 0 {

@@ -28,10 +28,7 @@ func decodeWith(table string, o Options) string {
 	var b series.Batch
 	var s strings.Builder
 	for rest := []byte(table); len(rest) > 0; {
-		n := Split(rest)
-		if n < 0 {
-			n = len(rest)
-		}
+		n := d.cells.row(rest, true)
 		if err := d.Line(&b, []byte(strings.TrimRight(string(rest[:n]), "\r\n"))); err != nil {
 			fmt.Fprintln(&s, err)
 		}

@@ -8,5 +8,6 @@
 // Above: ingest and transfer. Below: series, series/decimal, encoding/csv for quotes.
 // Concurrency: a Decoder belongs to one goroutine at a time.
 // Read format.go first, then decoder.go; survey.go and guess.go look at unknown files.
-// quantity.go reads units, header.go Grafana's headers, and annotated.go InfluxDB's exports.
+// shape.go tells titles from data, and quotes.go stray quotation marks from cells with line ends.
+// quantity.go reads units, header.go Grafana's headers, annotated.go and influxql.go InfluxDB's exports.
 package csv

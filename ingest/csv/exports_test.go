@@ -93,6 +93,8 @@ func TestQuantities(t *testing.T) {
 
 func FuzzExports(f *testing.F) {
 	f.Add(fluxExport)
+	f.Add("name,tags,time,v,w\ncpu,\"a=b\\,c,d=e\",1700000000,1,x\ncpu,,1700000000,1,x\n")
+	f.Add("title\ntime,a\n1700000000,\"1\n1700000001,2\"\n1700000002,3,4\n")
 	f.Add("Time,\"a{b=\"c\"}\",d\n2024-01-31 10:45:00,1.5 GiB,($5)\n")
 	f.Fuzz(func(t *testing.T, table string) {
 		decodeWith(table, Options{Annotated: true})

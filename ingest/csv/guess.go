@@ -109,12 +109,19 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 			}
 		}
 	}
+	other := 0 // the line of a header with other names
 	if err := g.visit(in, func(line int, cells [][]byte) {
+		if other == 0 && shape.renames(cells) {
+			other = line
+		}
 		for i := range min(len(cells), len(columns)) {
 			columns[i].add(line, cells[i], &h)
 		}
 	}); err != nil {
 		return g, err
+	}
+	if other > 0 {
+		return g, fmt.Errorf("%w: line %d is a header with other names, so each table needs its own file", ErrUnknown, other)
 	}
 	err = g.decide(columns, shape.names, h.Metric)
 	return g, err
@@ -124,8 +131,13 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 	rows := bufio.NewScanner(in)
 	rows.Buffer(make([]byte, 64<<10), rowBytesMax)
-	rows.Split(scanRows)
 	cells := splitter{delimiter: g.Delimiter}
+	rows.Split(func(b []byte, atEnd bool) (int, []byte, error) {
+		if n := cells.row(b, atEnd); n > 0 {
+			return n, b[:n], nil
+		}
+		return 0, nil, nil
+	})
 	line := 1
 	for n := 0; rows.Scan(); n++ {
 		row := rows.Bytes()
@@ -146,17 +158,6 @@ func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 	return rows.Err()
 }
 
-func scanRows(b []byte, atEnd bool) (int, []byte, error) {
-	n := Split(b)
-	if n < 0 && atEnd {
-		n = len(b)
-	}
-	if n <= 0 {
-		return 0, nil, nil
-	}
-	return n, b[:n], nil
-}
-
 // invalid returns the word around the first byte that is not UTF-8.
 func invalid(row []byte) []byte {
 	at := 0
@@ -169,107 +170,6 @@ func invalid(row []byte) []byte {
 	}
 	const around = 12
 	return bytes.TrimSpace(row[max(0, at-around):min(len(row), at+around)])
-}
-
-// shape is what the first rows of a file say.
-type shape struct {
-	width int
-	names [][]byte // above the data; nil: none
-}
-
-// delimiters are tried in this order: a comma may also be in numbers.
-var delimiters = []byte{'\t', ';', '|', ','}
-
-// shapeOf finds the delimiter, unless g has one, and the first row of data, which is the
-// first one with a time; nil if there is none.
-func shapeOf(head []byte, whole bool, g *Guess) *shape {
-	var rows [][]byte
-	for len(head) > 0 {
-		n := Split(head)
-		if n < 0 && !whole && len(rows) > 0 {
-			break
-		}
-		if n < 0 {
-			n = len(head)
-		}
-		rows = append(rows, bytes.TrimRight(head[:n], "\r\n"))
-		head = head[n:]
-	}
-	try := delimiters
-	if g.Delimiter != 0 {
-		try = []byte{g.Delimiter}
-	}
-	for _, d := range try {
-		if annotatedWith(rows, d) {
-			g.Delimiter = d
-			g.Annotated = true
-			return &shape{}
-		}
-	}
-	for _, d := range try {
-		if s := shapeWith(rows, d, g); s != nil {
-			g.Delimiter = d
-			return s
-		}
-	}
-	return nil
-}
-
-// annotatedWith reports whether one of the first rows is of InfluxDB's annotated CSV.
-func annotatedWith(rows [][]byte, delimiter byte) bool {
-	const titleRowsMax = 8
-	cells := splitter{delimiter: delimiter}
-	return slices.ContainsFunc(rows[:min(len(rows), titleRowsMax)], func(row []byte) bool {
-		got, err := cells.split(row)
-		return err == nil && len(got) > 1 && isAnnotated(got)
-	})
-}
-
-func shapeWith(rows [][]byte, delimiter byte, g *Guess) *shape {
-	cells := splitter{delimiter: delimiter}
-	widths := map[int]int{}
-	s := &shape{}
-	for _, row := range rows {
-		if got, err := cells.split(row); err == nil && !blank(got) {
-			if widths[len(got)]++; widths[len(got)] > widths[s.width] {
-				s.width = len(got)
-			}
-		}
-	}
-	if s.width < 2 {
-		return nil
-	}
-	all := append(layouts(), numbers()...)
-	most := 0
-	for i, row := range rows {
-		got, err := cells.split(row)
-		if (err != nil || len(got) != s.width) && s.names == nil && bytes.IndexByte(row, '{') >= 0 {
-			got, err = splitHeader(row, delimiter), nil
-		}
-		if err != nil || len(got) != s.width {
-			continue
-		}
-		filled := 0
-		for _, c := range got {
-			if len(c) == 0 {
-				continue
-			}
-			filled++
-			for _, m := range all {
-				if t, ok := m.parse(c, time.UTC); ok && !m.clock && (m.unit == 0 || plausible(t)) {
-					g.Skip = i
-					return s
-				}
-			}
-		}
-		if filled > most { // units may follow the names
-			most, s.names = filled, nil
-			for _, c := range got {
-				s.names = append(s.names, bytes.Clone(c))
-			}
-		}
-	}
-	return nil
 }
 
 // metricNames are the headers of a column that says which metric a row is of.

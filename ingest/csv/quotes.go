@@ -1,0 +1,68 @@
+package csv
+
+import (
+	"bytes"
+	"slices"
+)
+
+// Split returns the length of the first row of b, its line feed included; -1 when b has none that
+// ends it. A row has several lines only if its quotes are valid, so a stray quotation mark costs one line.
+func (d *Decoder) Split(b []byte) int { return d.cells.row(b, false) }
+
+// row is Decoder.Split. If the text ends with b, the last row needs no line feed.
+func (s *splitter) row(b []byte, atEnd bool) int {
+	n := Split(b)
+	if n < 0 && atEnd {
+		n = len(b)
+	}
+	if first := bytes.IndexByte(b, '\n') + 1; first > 0 && first < n {
+		if _, err := s.split(bytes.TrimRight(b[:n], "\r\n")); err != nil {
+			return first
+		}
+	}
+	return n
+}
+
+// joinsRows reports whether a valid row of some width is several rows between two stray quotation marks:
+// its first and its last line are each as wide as a row, and have a time in the same column.
+func joinsRows(row []byte, delimiter byte, width int) bool {
+	end := bytes.IndexByte(row, '\n')
+	if end < 0 {
+		return false
+	}
+	first := bytes.Split(row[:end], []byte{delimiter})
+	last := bytes.Split(row[bytes.LastIndexByte(row, '\n')+1:], []byte{delimiter})
+	narrower := min(len(first), len(last))
+	if len(first) != len(last) && narrower < width {
+		return false
+	}
+	for i := range narrower {
+		if p := timePattern(first[i]); p != nil && slices.Equal(p, timePattern(last[i])) {
+			return true
+		}
+	}
+	return false
+}
+
+// timePattern returns the punctuation between the digits of a cell, after a 0. It is nil if the cell
+// has too few digits for a time. The notation of times is not known yet when a survey cuts rows.
+func timePattern(cell []byte) []byte {
+	const digitsMin = 4
+	pattern := []byte{'0'}
+	digits := 0
+	for _, c := range bytes.Trim(cell, "\" \r") {
+		switch {
+		case c >= '0' && c <= '9':
+			digits++
+		case c == '.' || c == ',': // Times may leave out the fraction of a second.
+		case c < 'A' || c == '_':
+			pattern = append(pattern, c)
+		case digits == 0 && len(pattern) == 1: // The names of months differ, but a word is no digit.
+			pattern = append(pattern, 'a')
+		}
+	}
+	if digits < digitsMin {
+		return nil
+	}
+	return pattern
+}

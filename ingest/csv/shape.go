@@ -1,0 +1,199 @@
+package csv
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// shape is what the first rows of a file say.
+type shape struct {
+	width int
+	time  int      // the first column that has times
+	names [][]byte // above the data; nil: none
+}
+
+// delimiters are tried in this order: a comma may also be in numbers.
+var delimiters = []byte{'\t', ';', '|', ','}
+
+// shapeOf finds the delimiter, unless g has one, and the first row of data; nil if no row has a time.
+func shapeOf(head []byte, whole bool, g *Guess) *shape {
+	try := delimiters
+	if g.Delimiter != 0 {
+		try = []byte{g.Delimiter}
+	}
+	tables := make([][][][]byte, len(try))
+	for i, d := range try {
+		tables[i] = cellsOf(head, whole, d)
+		if isInflux(tables[i]) {
+			g.Delimiter = d
+			g.Annotated = true
+			return &shape{}
+		}
+	}
+	for i, d := range try {
+		if s := shapeWith(tables[i], g); s != nil {
+			g.Delimiter = d
+			return s
+		}
+	}
+	return nil
+}
+
+// cellsOf returns the cells of each row. A row with invalid quotes is cut at its delimiters: it may be a header or data.
+func cellsOf(head []byte, whole bool, delimiter byte) (rows [][][]byte) {
+	s := splitter{delimiter: delimiter}
+	for len(head) > 0 {
+		n := s.row(head, whole || len(rows) == 0)
+		if n < 0 {
+			break
+		}
+		row := bytes.TrimRight(head[:n], "\r\n")
+		head = head[n:]
+		s.text = nil // The cells of earlier rows keep theirs.
+		cells, err := s.split(row)
+		if err != nil || bytes.IndexByte(row, '{') >= 0 && slices.ContainsFunc(cells, opensBrace) {
+			cells = splitHeader(row, delimiter)
+		}
+		rows = append(rows, slices.Clone(cells))
+	}
+	return rows
+}
+
+// opensBrace reports whether a cell is a series that was cut between two labels.
+func opensBrace(cell []byte) bool {
+	_, _, ok := parseSeries(string(cell) + "}")
+	return ok && bytes.IndexByte(cell, '}') < 0
+}
+
+// isInflux reports whether one of the first rows begins an export of InfluxDB.
+func isInflux(rows [][][]byte) bool {
+	const titleRowsMax = 8
+	for i, cells := range rows[:min(len(rows), titleRowsMax)] {
+		if len(cells) > 1 && isAnnotated(cells) || isInfluxQL(rows[i:]) {
+			return true
+		}
+	}
+	return false
+}
+
+// shapeWith finds the usual width of rows, the header, and the rows to skip.
+func shapeWith(rows [][][]byte, g *Guess) *shape {
+	widths := map[int]int{}
+	s := &shape{}
+	for _, cells := range rows {
+		if !blank(cells) {
+			if widths[len(cells)]++; widths[len(cells)] > widths[s.width] {
+				s.width = len(cells)
+			}
+		}
+	}
+	if s.width < 2 {
+		return nil
+	}
+	all := append(layouts(), numbers()...)
+	isTime := func(cell []byte) bool {
+		return len(cell) > 0 && slices.ContainsFunc(all, func(m candidate) bool {
+			t, ok := m.parse(cell, time.UTC)
+			return ok && !m.clock && (m.unit == 0 || plausible(t))
+		})
+	}
+	for i, cells := range rows {
+		if len(cells) != s.width {
+			continue
+		}
+		if s.time = slices.IndexFunc(cells, isTime); s.time >= 0 {
+			g.Skip = s.readTop(rows[:i+1], isTime)
+			return s
+		}
+	}
+	return nil
+}
+
+// readTop finds the header among rows, of which the last is usual data, and returns how many rows are above all data.
+func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
+	first := len(rows) - 1
+	timed := make([]bool, len(rows))
+	header := -1
+	for i, cells := range rows[:first] {
+		timed[i] = s.time < len(cells) && isTime(cells[s.time])
+		switch {
+		case timed[i] && (slices.ContainsFunc(cells[:s.time], numeric) || slices.ContainsFunc(cells[s.time+1:], numeric)):
+			first = min(first, i)
+		case !timed[i] && len(cells) == s.width && filled(cells) > filled(s.names): // Units may follow the names.
+			header = i
+			s.names = cells
+		}
+	}
+	// Damaged rows lie between the header and the data: they lack their time or their values.
+	for i := first - 1; i >= 0 && i != header; i-- {
+		belowNames := header >= 0 && header < i && !slices.ContainsFunc(s.names, numeric)
+		if timed[i] && (header < i && i > 0 || filled(rows[i]) > 1) || belowNames && len(rows[i]) == s.width && hasValues(rows[i]) {
+			first = i
+		} else if !blank(rows[i]) {
+			break
+		}
+	}
+	s.findOtherHeader(rows[:first], len(rows[first]))
+	return first
+}
+
+// timeHeaders are the usual headers of a column of times.
+var timeHeaders = regexp.MustCompile(`(?i)^((date|time|stamp|datum|zeit|ts)[ _/]?)+$`)
+
+// findOtherHeader looks for a header that is narrower or wider than most rows. It names its column of
+// times as such, or is as wide as the first row of data.
+func (s *shape) findOtherHeader(above [][][]byte, firstWidth int) {
+	if s.names != nil {
+		return
+	}
+	for _, cells := range above {
+		if s.time >= len(cells) || filled(cells) < 2 {
+			continue
+		}
+		named := timeHeaders.Match(cells[s.time])
+		if named || len(cells) == firstWidth && s.names == nil {
+			s.names = make([][]byte, s.width)
+			copy(s.names, cells)
+		}
+	}
+}
+
+// renames reports whether a row is a second header, which gives the columns other names.
+func (s *shape) renames(cells [][]byte) bool {
+	return len(cells) == len(s.names) && len(cells[s.time]) > 0 && bytes.Equal(cells[s.time], s.names[s.time]) &&
+		!slices.EqualFunc(cells, s.names, func(cell, name []byte) bool { return len(name) == 0 || bytes.Equal(cell, name) })
+}
+
+// filled counts the cells that are not empty.
+func filled(cells [][]byte) (n int) {
+	for _, c := range cells {
+		n += min(len(c), 1)
+	}
+	return n
+}
+
+// hasValues reports whether a row has numbers without a unit. A row of units may have 1/s.
+func hasValues(cells [][]byte) bool { return slices.ContainsFunc(cells, plainNumber) }
+
+// plainNumber reports whether a cell is a number with either decimal separator.
+func plainNumber(cell []byte) bool {
+	_, point := number(cell, '.')
+	_, comma := number(cell, ',')
+	return point || comma
+}
+
+// numeric reports whether a cell is a number, with a unit or without.
+func numeric(cell []byte) bool {
+	if plainNumber(cell) {
+		return true
+	}
+	q, ok := quantityOf(cell, "")
+	if !ok {
+		return false
+	}
+	_, point := q.value('.')
+	_, comma := q.value(',')
+	return point || comma
+}
