@@ -157,7 +157,7 @@ func (d *Decoder) annotatedRecord(dst *series.Batch, cells [][]byte) error {
 			cells[i] = []byte("1")
 		case kind != "string" && word == "false":
 			cells[i] = []byte("0")
-		case kind == "string", kind == "" && !isNumber && (a.influxQL || !bytes.ContainsAny(cells[i][:1], "-0123456789")):
+		case kind == "string", kind == "" && !isNumber && a.isString(cells[i]):
 			cells[i] = nil
 			d.Strings++
 		}
@@ -173,6 +173,14 @@ func (d *Decoder) annotatedRecord(dst *series.Batch, cells [][]byte) error {
 		}
 	}
 	return d.emit(dst, at)
+}
+
+// isString reports whether a cell that has no type and is no number is a string, and not a damaged number.
+func (a *annotated) isString(cell []byte) bool {
+	if a.influxQL {
+		return !plainNumber(cell)
+	}
+	return !bytes.ContainsAny(cell[:1], "-0123456789")
 }
 
 // metricName joins the measurement and the field.

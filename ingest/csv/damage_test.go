@@ -41,8 +41,8 @@ func TestLeadingRowsAreStoredOrLost(t *testing.T) {
 		"only a time":         {"time,a,b\n@\n" + wide, "lost 1: " + both},
 		"no time":             {"time,a,b\n,8,9\n2024-13-45,8,9\n" + wide, "lost 2: " + both},
 		"a stray quote":       {"time,a,b\n@,\"8,9\n" + wide, "lost 1: " + both},
-		"a narrow header":     {"time,a\n@,9\n" + wide, "lost 1: " + strings.ReplaceAll(both, "b", "column_3")},
-		"a wide header":       {"time,a,b,c\n" + wide, "lost 0: " + both},
+		"a narrow header":     {"time,a\n@,9\n" + wide, "lost 0: a 9; " + strings.ReplaceAll(both, "b", "column_3")},
+		"a wide header":       {"time,a,b,c\n" + wide + "@,6,7,8\n@,9\n", "lost 1: " + both + "; a 6; b 7; c 8"},
 		"no header":           {"@,9\n" + wide, "lost 1: " + strings.NewReplacer("a", "column_2", "b", "column_3").Replace(both)},
 		"a header that grows": {"time,a\n@,9\ntime,a,b\n" + wide, "lost 2: " + both},
 		"titles":              {"5\" disks\n2024-02-01\n2024-02-01,Report\nserial,12\n\ntime,a,b\n,1/s,°C\n" + wide, "lost 0: " + both},
@@ -111,6 +111,9 @@ func TestInfluxDB1GivesTheSeriesOfLineProtocol(t *testing.T) {
 	}
 	if got := outcome("name,tags,time,v\nm,red,@,1\n"); got != "lost 0: m tags=red 1" {
 		t.Errorf("a table of another program: %s", got)
+	}
+	if got := outcome("name;tags;time;v\n;;;%\nm;a=b;@;1,5\nm;a=b;@;2\n"); got != "lost 2: m_v a=b 2" {
+		t.Errorf("saved by a spreadsheet: %s", got)
 	}
 	got := decodeWith("m,"+at+",1\nname,time,v\nm,"+at+",2\n", Options{Annotated: true})
 	if got != "malformed row: no header of InfluxDB is above it\n{__name__=\"m_v\"} 1700000000000 2\n" {

@@ -44,6 +44,8 @@ type Options struct {
 	AsLabels  []string
 	// Width is how many cells a row has; 0: any number. A wider row is an error if it would lose a number.
 	Width int
+	// Narrow is how many cells a row needs if it may leave out its last columns; 0: it may not.
+	Narrow int
 	// Skip is how many rows are above the data. By default the first row is left out if
 	// it has names where values should be.
 	Skip int
@@ -184,6 +186,9 @@ func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 		case i >= len(cells):
 			if blank(cells) {
 				return 0, nil
+			}
+			if d.o.Narrow > 0 && len(cells) >= d.o.Narrow {
+				continue
 			}
 			return 0, fmt.Errorf("%w: it has %d columns, the format names column %d", ErrMalformed, len(cells), len(d.o.Columns))
 		case c.Kind == Label:

@@ -97,6 +97,7 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 	}
 	g.Units = true
 	g.Width = shape.width
+	g.Narrow = shape.narrow
 	columns := make([]survey, shape.width)
 	for i := range columns {
 		if shape.names != nil {

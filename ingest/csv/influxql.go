@@ -31,12 +31,23 @@ func influxQLTime(cells [][]byte) int {
 
 // isInfluxQL reports whether rows can only be a table of InfluxDB 1. Any table may begin with name,time.
 func isInfluxQL(rows [][][]byte) bool {
-	if len(rows) < 2 || influxQLTime(rows[0]) != 2 || len(rows[1]) < 3 {
+	if influxQLTime(rows[0]) != 2 {
 		return false
 	}
-	_, err := appendTags(nil, rows[1][1])
-	_, known := influxQLNotation(rows[1][2])
-	return err == nil && known
+	votes := 0
+	for _, cells := range rows[1:] {
+		if len(cells) < 3 || influxQLTime(cells) > 0 {
+			continue
+		}
+		_, err := appendTags(nil, cells[1])
+		_, known := influxQLNotation(cells[2])
+		if err == nil && (known || len(cells[1]) > 0) {
+			votes++
+		} else {
+			votes--
+		}
+	}
+	return votes > 0
 }
 
 // readInfluxQLHeader begins a table of InfluxDB 1. It has no types, so each further column is a field.
@@ -137,12 +148,15 @@ func (g *Guess) findTagColumns(d *Decoder, cells [][]byte) {
 	if !d.table.influxQL || len(cells) != len(header) || header[1] != tagsHeader || len(cells[1]) > 0 {
 		return
 	}
+	if _, known := influxQLNotation(cells[2]); !known {
+		return
+	}
 	for i, c := range d.o.Columns {
 		word := string(cells[i])
 		if c.Kind != Metric || word == "" || word == "true" || word == "false" || slices.Contains(g.AsLabels, header[i]) {
 			continue
 		}
-		if _, ok := number(cells[i], g.Decimal); !ok {
+		if !plainNumber(cells[i]) {
 			g.AsLabels = append(slices.Clip(g.AsLabels), header[i])
 		}
 	}

@@ -9,9 +9,10 @@ import (
 
 // shape is what the first rows of a file say.
 type shape struct {
-	width int
-	time  int      // the first column that has times
-	names [][]byte // above the data; nil: none
+	width  int
+	narrow int      // the lesser of the header's width and that of most rows, if they differ
+	time   int      // the first column that has times
+	names  [][]byte // above the data; nil: none
 }
 
 // delimiters are tried in this order: a comma may also be in numbers.
@@ -148,16 +149,19 @@ func (s *shape) findOtherHeader(above [][][]byte, firstWidth int) {
 	if s.names != nil {
 		return
 	}
+	var header [][]byte
 	for _, cells := range above {
-		if s.time >= len(cells) || filled(cells) < 2 {
-			continue
-		}
-		named := timeHeaders.Match(cells[s.time])
-		if named || len(cells) == firstWidth && s.names == nil {
-			s.names = make([][]byte, s.width)
-			copy(s.names, cells)
+		if s.time < len(cells) && filled(cells) > 1 && (timeHeaders.Match(cells[s.time]) || len(cells) == firstWidth && header == nil) {
+			header = cells
 		}
 	}
+	if header == nil {
+		return
+	}
+	s.narrow = min(s.width, len(header))
+	s.width = max(s.width, len(header))
+	s.names = make([][]byte, s.width)
+	copy(s.names, header)
 }
 
 // renames reports whether a row is a second header, which gives the columns other names.
