@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/series"
 )
 
 // A request claims the memory for its unpacked body and its batch before it builds them:
@@ -174,6 +175,9 @@ func (h *Handler) decodeWhole(ctx context.Context, w *worker, p wholeBody, decod
 		if err == nil {
 			c.body = len(plain)
 			err = decode(plain)
+		}
+		if e, ok := errors.AsType[series.LimitError](err); ok && int64(c.body)+int64(e.Bytes) > h.requestBytesMax {
+			return h.beyondMemory() // one charge has passed both limits, and this is the lower one
 		}
 		if !errors.Is(err, errOutgrown) {
 			return err

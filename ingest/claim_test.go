@@ -183,3 +183,14 @@ func TestSmallBodiesPassAFullGate(t *testing.T) {
 		t.Errorf("a small body: %+v", got)
 	}
 }
+
+func TestARefusalNamesTheLowerLimit(t *testing.T) {
+	const limit = 2 << 20
+	body := otlpMetric(5, field(1, times(300_000, "\x3a\x00"))) // one charge passes both limits
+	for batchBytes, want := range map[int]string{2 * limit: "more than 2 MiB", limit / 2: "more than 1 MiB"} {
+		d := open(t, true, Options{BatchBytesMax: batchBytes, Memory: memory.New(limit*2/3+2, memory.Options{})})
+		if got := answerOf(d.ask(t, "POST", "/v1/metrics", body, "Content-Type", typeV1)); got.status != 413 || !strings.Contains(got.body, want) {
+			t.Errorf("%d %.200s, want %q", got.status, got.body, want)
+		}
+	}
+}

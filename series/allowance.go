@@ -18,6 +18,15 @@ type Allowance struct {
 	tooLarge, err error
 }
 
+// LimitError means that a request needs more than the limit of Begin.
+type LimitError struct{ Bytes int }
+
+// Error names the limit.
+func (e LimitError) Error() string {
+	return fmt.Sprintf("its series need more than %.4g MiB of memory, which is the limit for a body of its size; send smaller requests",
+		float64(e.Bytes)/(1<<20))
+}
+
 // Begin starts a request that may take limit bytes. The error beyond that wraps tooLarge.
 func (a *Allowance) Begin(limit int, tooLarge error) {
 	*a = Allowance{Ask: a.Ask, room: limit, limit: limit, tooLarge: tooLarge}
@@ -55,8 +64,7 @@ func (a *Allowance) Err() error { return a.err }
 func (a *Allowance) extend() error {
 	used := a.Used()
 	if a.err == nil && used > a.limit {
-		a.err = fmt.Errorf("%w: its series need more than %.4g MiB of memory, which is the limit for a body of its size; send smaller requests",
-			a.tooLarge, float64(a.limit)/(1<<20))
+		a.err = fmt.Errorf("%w: %w", a.tooLarge, LimitError{a.limit})
 	}
 	if a.err != nil {
 		return a.err
