@@ -19,6 +19,8 @@ const (
 	measuredBytes = 4 << 20
 	// cacheShare is the part of the shared memory for each queue of the script cache.
 	cacheShare = 8
+	// largeInputShare is the part of the shared memory above which a request is large.
+	largeInputShare = 6
 )
 
 // sharedMemory charges the node's budget for what connections hold above bufferBytesKept, so
@@ -44,6 +46,19 @@ func (m *sharedMemory) scriptBytesMax() int {
 		return least
 	}
 	return int(min(max(m.use.Limit()/2, least), most))
+}
+
+func (m *sharedMemory) largeInput(bytes int) bool {
+	return bytes > bufferBytesKept && int64(bytes) > m.use.Limit()/largeInputShare
+}
+
+// inputRoom is what has to be free before an input buffer gets that size. A large request is
+// copied when it runs, so few of them may arrive at once.
+func (m *sharedMemory) inputRoom(bytes int) int {
+	if !m.largeInput(bytes) {
+		return bytes
+	}
+	return int(max(int64(bytes), min(3*int64(bytes), m.use.Limit()/4*3)))
 }
 
 // charge is the bytes that are charged for one buffer.
@@ -241,7 +256,7 @@ func (m *sharedMemory) await(held *charge, bytes int, done <-chan struct{}) erro
 	}
 	credit := m.use.Open(done)
 	defer credit.Close()
-	err := credit.Take(int64(bytes - int(*held)))
+	err := credit.Take(int64(m.inputRoom(bytes) - int(*held)))
 	if err == nil {
 		m.force(held, bytes)
 	}

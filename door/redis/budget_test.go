@@ -223,3 +223,24 @@ func TestALargeReplyWaitsOnlyForWhatItNeeds(t *testing.T) {
 		t.Errorf("the reply is %.200s", got)
 	}
 }
+
+func TestALargeRequestWaitsForRoomForItsCopies(t *testing.T) {
+	o, b := withBudget(16 << 20)
+	f := start(t, o)
+	c, other := f.dial(), f.dial()
+	query := b.Use("queries").Open(nil)
+	if err := query.Take(8 << 20); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		c.Expect("+OK", "SET", "k", strings.Repeat("v", 5<<20))
+	}()
+	eventually(t, "the request waits", func() bool { return b.Waiting() == 1 })
+	other.Expect("+OK", "SET", "small", "v")
+	query.Close()
+	<-done
+	c.Expect(":5242880", "STRLEN", "k")
+	eventually(t, "the memory is given back", func() bool { return b.Held()[0].Bytes <= 2<<20 })
+}

@@ -166,11 +166,25 @@ func (l *link) room() []byte {
 		l.consumed = 0
 	}
 	if len(l.input) == cap(l.input) || full && cap(l.input) < bufferBytesKept/4 {
-		if capacity := l.nextCapacity(); l.memory.try(&l.inputHeld, capacity) == nil {
+		if capacity := l.nextCapacity(); l.memory.try(&l.inputHeld, l.memory.inputRoom(capacity)) == nil {
+			l.memory.force(&l.inputHeld, capacity)
 			l.input = append(make([]byte, 0, capacity), l.input...)
 		}
 	}
 	return l.input[len(l.input):cap(l.input)]
+}
+
+// dropLargeInput frees the buffer of a large request that has run. Its charge lasts until the
+// reply is sent, for the copies in the log and the checkpoint.
+func (l *link) dropLargeInput() {
+	if l.inputHeld == 0 || !l.memory.largeInput(int(l.inputHeld)) || l.consumed == 0 || len(l.pending()) >= bufferBytesKept/4 {
+		return
+	}
+	clear(l.parser.Args[:cap(l.parser.Args)]) // the last call shares this list
+	l.input = append([]byte(nil), l.pending()...)
+	l.consumed = 0
+	l.sendingHeld += l.inputHeld
+	l.inputHeld = 0
 }
 
 // nextCapacity doubles a small buffer. A large one grows by a quarter, or at once to a long argument.

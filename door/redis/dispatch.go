@@ -41,6 +41,7 @@ func (c *session) process(mayWait bool) {
 	l.sendingHeld, c.held.output = c.held.output, l.sendingHeld
 	l.sendingHeld += c.held.restore.held
 	c.held.restore.held = 0
+	l.dropLargeInput()
 	l.ticket, c.out.ticket = c.out.ticket, space.Ticket{}
 }
 

@@ -1,6 +1,7 @@
 package space
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -13,7 +14,18 @@ const (
 	backlogSegmentsMax = 2
 	// A record up to a lightShare of a segment does not wait, until such records fill a segment of their own.
 	lightShare = 4096
+	// largeShare is the part of Options.OtherMemory above which a record is large.
+	largeShare = 16
 )
+
+// largeBytes is the size above which the copies of one record endanger the node. The reply of such
+// a record waits for its checkpoint, so its writer stays charged. That checkpoint frees its garbage.
+func (o *Options) largeBytes() int64 {
+	if o.OtherMemory == 0 {
+		return math.MaxInt64
+	}
+	return max(o.OtherMemory/largeShare, o.SegmentBytes)
+}
 
 // backlog connects the writer of the log with the job that checkpoints it.
 type backlog struct {
@@ -39,6 +51,10 @@ func (s *Set) chargeLocked(t *Ticket, size int64) {
 	excess := s.logBytes() - backlogSegmentsMax*segment
 	t.crowds = excess+size >= 0
 	switch {
+	case size > s.options.largeBytes():
+		h.largeEnd = max(h.largeEnd, s.log.Bytes()) + size
+		t.folded = h.largeEnd - segment + 1
+		t.crowds = true
 	case excess < 0:
 		h.lightBytes = 0
 	case size <= segment/lightShare && h.lightBytes < segment:
@@ -55,8 +71,9 @@ func (b *backlog) throttle(folded int64) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.wake()
-	for round := b.rounds; b.folded.Load() < folded && b.err == nil && !b.ended && (round == b.rounds || !b.stalled); {
+	// The running checkpoint may have begun before the last row of the record was written.
+	for next := b.rounds + 2; b.folded.Load() < folded && b.err == nil && !b.ended && (b.rounds < next || !b.stalled); {
+		b.wake()
 		b.progress.Wait()
 	}
 }

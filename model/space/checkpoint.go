@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"runtime/debug"
 	"slices"
 
 	"github.com/varve-db/varve/kv"
@@ -38,7 +39,7 @@ func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segm
 // that loses the last one brings the segment back.
 func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
 	began := o.Now()
-	f := folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}}
+	f := folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}, largeBytes: o.largeBytes()}
 	defer f.release()
 	enough := func() bool { return f.bytes >= o.SegmentBytes || ctx.Err() != nil }
 	segment, err := journal.Read(store, enough, f.addRecord, o.damaged)
@@ -46,6 +47,9 @@ func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment
 		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
 	}
 	if err == nil {
+		if f.large { // The store copies a row three times, and needs the room that the log has in its cache.
+			o.Rest(ctx)
+		}
 		err = f.commit(ctx, store, segment, o)
 	}
 	if err != nil {
@@ -58,6 +62,10 @@ func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment
 	took := max(o.Now().Sub(began), 0)
 	o.Counters.CheckpointNanoseconds.Add(int64(took))
 	o.Log.Debug("keyspaces checkpointed", "took", took, "log_bytes", segment.Bytes)
+	if f.large {
+		f.release()
+		o.Rest(ctx)
+	}
 	return segment, nil
 }
 
@@ -65,10 +73,14 @@ func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment
 //
 //	uvarint id of a keyspace | for namedID: uvarint length, name | uvarint length | its effects; for catalogID, a catalog entry
 func appendSection(record []byte, at location, body []byte) []byte {
+	return append(appendSectionHead(record, at, len(body)), body...)
+}
+
+func appendSectionHead(record []byte, at location, size int) []byte {
 	if record = binary.AppendUvarint(record, uint64(at.id)); at.id == namedID {
 		record = effect.AppendField(record, []byte(at.name))
 	}
-	return effect.AppendField(record, body)
+	return binary.AppendUvarint(record, uint64(size))
 }
 
 // folder reduces records to the last state of what they changed.
@@ -76,9 +88,18 @@ type folder struct {
 	folds   map[location]*rows.Fold
 	catalog map[int]catalogEntry
 	bytes   int64 // that the folds hold
+
+	largeBytes int64
+	large      bool // a record was longer than largeBytes
 }
 
-func (f *folder) addRecord(record []byte) error { return eachSection(record, f.addSection) }
+func (f *folder) addRecord(record []byte) error {
+	if int64(len(record)) > f.largeBytes {
+		f.large = true
+		debug.FreeOSMemory() // the request and the log have left their copies
+	}
+	return eachSection(record, f.addSection)
+}
 
 func eachSection(record []byte, visit func(at location, body []byte) error) (damage error) {
 	for len(record) > 0 {
@@ -128,6 +149,7 @@ var errUnfolded = errors.New("changes to a key cannot be stored, because its row
 
 func (f *folder) commit(ctx context.Context, store kv.Store, segment journal.Segment, o Options) error {
 	p := parts{store: store, segment: segment, bytesMax: min(2*o.SegmentBytes, partBytesMax), run: sortedRun{disk: store.Disk()}}
+	p.rowBytesMax = o.SegmentBytes
 	p.run.store, _ = store.(kv.Ingester)
 	defer p.run.abandon()
 	order := func(a, b location) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.name, b.name)) }

@@ -2,9 +2,11 @@ package space
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/space/journal"
 )
 
@@ -43,6 +45,7 @@ type hold struct {
 	abandoned  bool
 	followed   journal.Position // the checkpoint that the databases know of
 	lightBytes int64            // of small records since the log became too long
+	largeEnd   int64            // the log's bytes are at least so many behind the last large record
 	overflows  bool             // some database does
 }
 
@@ -136,7 +139,11 @@ func (s *Set) Ticket() (t Ticket) {
 
 func (s *Set) recordLocked(at location, durability Durability, body []byte) {
 	h := &s.hold
-	h.record = appendSection(h.record, at, body)
+	if len(body) > max(effect.KeptBytesMax, len(h.record)) { // The effects' own buffer becomes the record.
+		h.record = slices.Insert(body, 0, appendSectionHead(h.record, at, len(body))...)
+	} else {
+		h.record = appendSection(h.record, at, body)
+	}
 	if durability == Always {
 		h.used[Always], h.lastAlways = true, h.appended+1
 	}
@@ -149,9 +156,12 @@ func (s *Set) Unlock() Ticket {
 		s.chargeLocked(&t, int64(len(h.record)))
 	}
 	if t.written > h.appended {
-		h.appended = s.log.Append(h.record, h.stamp.Now)
-		if h.record = h.record[:0]; cap(h.record) > keptBytesMax {
+		if cap(h.record) > keptBytesMax {
+			h.appended = s.log.Adopt(h.record, h.stamp.Now)
 			h.record = nil
+		} else {
+			h.appended = s.log.Append(h.record, h.stamp.Now)
+			h.record = h.record[:0]
 		}
 	}
 	clear(h.used[:])

@@ -22,6 +22,8 @@ type parts struct {
 	bytesMax int64
 	run      sortedRun
 	pinned   bool
+	// A row above rowBytesMax gets a table of its own. A batch and the store's log would copy it twice more.
+	rowBytesMax int64
 
 	batch   kv.Batch
 	weighed int // writes of batch that bytes includes
@@ -42,6 +44,8 @@ func (p *parts) drain(ctx context.Context) error {
 	err := ctx.Err()
 	switch {
 	case err != nil:
+	case weigh(ops[len(ops)-1]) > p.rowBytesMax && p.run.usable():
+		err = p.applyWithLargeRow(ctx)
 	case p.pinned && p.run.takes(ops):
 		err = p.run.add(ops)
 	default:
@@ -51,6 +55,34 @@ func (p *parts) drain(ctx context.Context) error {
 	p.batch.Reset()
 	p.weighed, p.bytes = 0, 0
 	return err
+}
+
+// applyWithLargeRow applies the batch, whose last row is large.
+func (p *parts) applyWithLargeRow(ctx context.Context) error {
+	ops := p.batch.Ops()
+	last := ops[len(ops)-1]
+	if last.Kind == kv.OpSet {
+		ops = ops[:len(ops)-1]
+	}
+	p.batch = kv.Batch{}
+	for _, op := range ops {
+		switch op.Kind {
+		case kv.OpSet:
+			p.batch.Set(op.Key, op.Value)
+		case kv.OpDelete:
+			p.batch.Delete(op.Key)
+		case kv.OpDeleteRange:
+			p.batch.DeleteRange(op.Key, op.Value)
+		}
+	}
+	p.pinned = true
+	if err := p.apply(ctx, p.segment.Pin); err != nil || last.Kind != kv.OpSet {
+		return err
+	}
+	if err := p.run.add([]kv.Op{last}); err != nil {
+		return err
+	}
+	return p.run.end(ctx)
 }
 
 // finish applies the remaining rows and trims the log.

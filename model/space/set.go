@@ -68,7 +68,8 @@ type Options struct {
 	// TailFiles are two empty files, with which EverySec on a single node survives the death of
 	// the process: see journal.Tail and Recover. Without them that is like a power cut.
 	TailFiles [2]io.WriterAt
-	// Rest is called when much was written, the writers pause, and the log is folded. It may be nil.
+	// Rest is called when much was written, the writers pause, and the log is folded. It is also
+	// called before and after the rows of a large record are stored. It may be nil.
 	Rest func(context.Context)
 	// Counters may be shared by successive Sets.
 	Counters *Counters

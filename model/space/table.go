@@ -27,8 +27,10 @@ func (r *sortedRun) takes(ops []kv.Op) bool {
 		}
 		last = op.Key
 	}
-	return r.store != nil && r.disk.Room() == kv.Plenty && (r.table == nil || r.table.Size() < tableBytesMax)
+	return r.usable() && (r.table == nil || r.table.Size() < tableBytesMax)
 }
+
+func (r *sortedRun) usable() bool { return r.store != nil && r.disk.Room() == kv.Plenty }
 
 func (r *sortedRun) add(ops []kv.Op) (err error) {
 	if r.table == nil {

@@ -157,12 +157,15 @@ func (w *Writer) Since(offset int) []byte {
 	return w.buf[offset:]
 }
 
-// Take returns the effects since the last call. They are valid until the next Append.
+// KeptBytesMax bounds the buffer that a Writer uses again.
+const KeptBytesMax = 1 << 20
+
+// Take returns the effects since the last call. They are valid until the next Append. More than
+// KeptBytesMax of them belong to the caller.
 func (w *Writer) Take() []byte {
-	const keptBytesMax = 1 << 20
 	taken := w.buf
 	w.buf, w.keyEnd = w.buf[:0], 0
-	if cap(taken) > keptBytesMax {
+	if cap(taken) > KeptBytesMax {
 		w.buf = nil
 	}
 	return taken

@@ -14,6 +14,8 @@ const (
 	changeOverhead = 256
 	// smallStringBytesMax bounds a string that needs no change.
 	smallStringBytesMax = 4 << 10
+	// framedBytesMin is the length from which a string is not copied again for its row.
+	framedBytesMin = 1 << 20
 	// changeMark differs from the first byte of every head.
 	changeMark = 0
 )
@@ -46,6 +48,7 @@ type Fold struct {
 type change struct {
 	expires int64
 	body    []byte // the string, if replaced
+	framed  []byte // of a long string: room for a head, then body
 	patches []byte // a run of: uvarint offset, field(bytes)
 	cells   arena.Index
 	trims   []trim // of the stored cells
@@ -145,7 +148,7 @@ func (f *Fold) addToKey(e *effect.Effect) {
 	case effect.SetString:
 		f.replace(c, effect.String)
 		c.expires = e.Number
-		c.body = bytes.Clone(e.Value)
+		c.setBody(e.Value)
 	case effect.CreateCollection:
 		f.replace(c, effect.Type(e.Number))
 	case effect.RemoveString, effect.RemoveCollection:
@@ -165,6 +168,16 @@ func (f *Fold) addToKey(e *effect.Effect) {
 		f.addToCell(c, e)
 	}
 	f.heapBytes += c.heapBytes()
+}
+
+// setBody lets the copy of a long string become its row.
+func (c *change) setBody(value []byte) {
+	if len(value) < framedBytesMin {
+		c.body = bytes.Clone(value)
+		return
+	}
+	c.framed = append(make([]byte, headBytesMax, headBytesMax+len(value)), value...)
+	c.body = c.framed[headBytesMax:]
 }
 
 func (c *change) heapBytes() int {

@@ -130,11 +130,29 @@ func (w *rowWriter) writeChange(key []byte, c *change) (err error) {
 	} else {
 		err = w.writeCollection(key, c, &head)
 	}
-	if err == nil {
-		w.reindex(key, head.Expires)
+	if err != nil {
+		return err
+	}
+	w.reindex(key, head.Expires)
+	if c.framed != nil && len(head.Body) == len(c.body) { // No patch has moved the body.
+		w.setFramed(head, c.framed)
+	} else {
 		w.setHead(w.headKey, head)
 	}
-	return err
+	return nil
+}
+
+// setFramed is setHead for a body that lies in framed, behind room for the head.
+func (w *rowWriter) setFramed(head Head, framed []byte) {
+	if w.failure != nil {
+		return
+	}
+	head.Body = nil
+	front := appendHead(nil, head)
+	row := framed[headBytesMax-len(front):]
+	copy(row, front)
+	w.batch.Set(slices.Clone(w.headKey), row)
+	w.failure = w.drain()
 }
 
 func (w *rowWriter) removeHead(key []byte) {

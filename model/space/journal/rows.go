@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/varve-db/varve/internal/offheap"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -129,6 +130,7 @@ func readUntil(r kv.Reader, enough func(Mark) bool, visit func([]byte) error, da
 	}
 	s.End = s.Mark.Next
 	reader := reader{Segment: s, visit: visit}
+	defer reader.unmap()
 	var failure error
 	take := func(key, value []byte) bool {
 		if reader.More = reader.Bytes > 0 && enough(reader.Mark); reader.More {
@@ -171,7 +173,27 @@ type reader struct {
 	visit  func(record []byte) error
 	read   int64
 	record []byte
-	open   bool // record has all rows since a first one
+	mapped []byte // backs a long record, whose copies would be garbage of five times its size
+	open   bool   // record has all rows since a first one
+}
+
+func (r *reader) extend(part []byte) {
+	if size := len(r.record) + len(part); size > max(cap(r.record), keptBytesMax) {
+		mapped := offheap.Map(4 * size) // only the pages that are written take memory
+		record := append(mapped[:0], r.record...)
+		r.unmap()
+		r.mapped = mapped
+		r.record = record
+	}
+	r.record = append(r.record, part...)
+}
+
+func (r *reader) unmap() {
+	if r.mapped != nil {
+		offheap.Unmap(r.mapped)
+		r.mapped = nil
+		r.record = nil
+	}
 }
 
 // take consumes a row, and returns the damage that it shows.
@@ -192,13 +214,14 @@ func (r *reader) take(key, value []byte) error {
 	if r.open {
 		record := w.bytes
 		if w.flags != flagFirst|flagLast {
-			r.record = append(r.record, w.bytes...)
+			r.extend(w.bytes)
 			record = r.record
 		}
 		if w.flags&flagLast == 0 {
 			return err
 		}
 		err = errors.Join(err, r.visit(record))
+		r.unmap()
 		r.Mark.Stamp, r.open = w.stamp, false
 	}
 	r.Mark.Next, r.Bytes = r.End, r.read

@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -69,6 +70,24 @@ func (w *Writer) Append(data []byte, stamp int64) Position {
 	if w.err == nil {
 		w.pending, w.stamp = append(w.pending, data...), stamp
 	}
+	return w.advanceLocked()
+}
+
+// Adopt is Append for a buffer that the caller gives up. A large one is not copied.
+func (w *Writer) Adopt(data []byte, stamp int64) Position {
+	if len(data) <= keptBytesMax {
+		return w.Append(data, stamp)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err == nil {
+		w.pending = slices.Insert(data, 0, w.pending...)
+		w.stamp = stamp
+	}
+	return w.advanceLocked()
+}
+
+func (w *Writer) advanceLocked() Position {
 	w.appended++
 	if !w.written.busy { // somebody may have waited for this position before it existed
 		w.written.changed.Broadcast()
