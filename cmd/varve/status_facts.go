@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -289,6 +290,7 @@ func (f *fact) forward(ctx context.Context) {
 			Name, State  string
 			DelaySeconds float64
 			Problems     []string
+			Gaps         []struct{ Found int64 }
 		}
 		Warnings []string
 	}
@@ -296,7 +298,11 @@ func (f *fact) forward(ctx context.Context) {
 		return
 	}
 	h, delay := healthOK, 0.0
+	var losing []string
 	for _, d := range data.Destinations {
+		if slices.ContainsFunc(d.Gaps, func(g struct{ Found int64 }) bool { return time.Since(time.UnixMilli(g.Found)) < time.Hour }) {
+			losing = append(losing, d.Name)
+		}
 		delay = max(delay, d.DelaySeconds)
 		for _, problem := range d.Problems {
 			h = max(h, healthWarning)
@@ -307,6 +313,9 @@ func (f *fact) forward(ctx context.Context) {
 		}
 	}
 	f.add(h, "%s, at most %s behind", readable.Counted(len(data.Destinations), "destination"), age(delay))
+	if slices.Sort(losing); len(losing) > 0 {
+		f.add(healthProblem, "These have missed samples in the last hour: %s", strings.Join(slices.Compact(losing), ", "))
+	}
 	for _, warning := range data.Warnings {
 		f.add(healthWarning, "%s", warning)
 	}

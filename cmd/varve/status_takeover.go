@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/varve-db/varve/transfer"
@@ -22,10 +23,12 @@ func (f *fact) takeover(ctx context.Context) {
 	case "done":
 		f.add(healthOK, "The copy of Prometheus's history has ended")
 	}
-	for _, loss := range s.Lost {
+	for _, loss := range slices.Concat(s.Lost, s.Warnings) {
 		f.Details = append(f.Details, strings.TrimSpace(loss.When+" "+loss.Reason)+": "+loss.Example)
 	}
 	if len(s.Lost) > 0 {
 		f.add(healthWarning, "It differs from what Prometheus has")
+	} else if len(s.Warnings) > 0 {
+		f.add(healthWarning, "It may differ from what Prometheus has")
 	}
 }

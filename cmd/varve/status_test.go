@@ -76,6 +76,8 @@ func TestStatus(t *testing.T) {
 		{[]string{"cluster", `{"complete":true,"copies":[{"keyspace":"a","state":"degraded","fails":"writes"}]}`}, exitDegraded, "writes of a fail"},
 		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"down"}]}`}, exitDegraded, "regions PROBLEM This is eu; 0 of 1 peer up"},
 		{[]string{"forward", `{"destinations":[{"state":"failing"}]}`}, exitDegraded, "forward PROBLEM"},
+		{[]string{"forward", `{"destinations":[{"name":"a","gaps":[{"found":9000000000000}]},{"name":"b","gaps":[{"found":1}]}]}`},
+			exitDegraded, "missed samples in the last hour: a."},
 		{[]string{"ha", `{"pairs":[{"problems":["b sends y"],"replicas":[{"foreign":true}]}]}`}, exitDegraded, "of each other. - b sends y"},
 		{[]string{"ha", `{"pairs":[{"problems":["a is behind"]},{}]}`}, exitOK, "ha warning 2 pairs. A replica lags. - a is behind"},
 		{[]string{"takeover", `{"state":"copying","percent":7}`}, exitOK, "takeover warning 7 % of"},
