@@ -82,7 +82,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			o.Table.Unmarked.Store(0) // A table may be read again.
 		}
 		d.Begin(o.Table)
-		return lines{d.Line, csv.Split, true, nil, &d.Strings}, nil
+		return lines{d.Line, d.Split, true, nil, &d.Strings}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)
@@ -264,6 +264,17 @@ func endOfLine(b []byte) int { return bytes.IndexByte(b, '\n') + 1 }
 // lineBytesMax bounds a line.
 const lineBytesMax = 64 << 20
 
+// lastLength returns the length of the first line of b, with which the text ends. The last line needs
+// no line feed, and a quotation mark that is never closed costs only its own line.
+func (l lines) lastLength(b []byte) int {
+	ended := append(bytes.Clone(b), '\n')
+	n := l.split(ended)
+	if n <= 0 {
+		n = endOfLine(ended)
+	}
+	return min(n, len(b))
+}
+
 // read decodes lines and sends what they hold.
 func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 	scanner := bufio.NewScanner(in)
@@ -273,7 +284,8 @@ func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 			return n, b[:n], nil
 		}
 		if atEOF && len(b) > 0 {
-			return len(b), b, nil
+			n := l.lastLength(b)
+			return n, b[:n], nil
 		}
 		return 0, nil, nil
 	})
