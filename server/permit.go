@@ -11,6 +11,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )
@@ -18,30 +20,64 @@ import (
 // The node that a client has reached checks the client's rights again before it delivers what a request has waited for.
 // A node to which it has passed the request knows no credentials, and checks nothing.
 
-// permitStream returns a check that fails once the web configuration no longer lets the caller
-// of a request read keys. A reader of a topic's group also has to keep the scope write.
-func (a *access) permitStream(ctx *fasthttp.RequestCtx) func() error {
-	if ctx.UserValue(passedKey{}) != nil {
-		return func() error { return nil }
-	}
-	credentials, conn := bytes.Clone(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)), ctx.Conn()
-	consumes := ctx.UserValue("group") != nil
-	var mu sync.Mutex
-	var checked auth.Revision
-	var lost error
-	return func() error {
-		mu.Lock()
-		defer mu.Unlock()
-		if present := a.gate.Revision(); present != checked && lost == nil {
-			checked = present
-			who, err := port.Admit(a.reidentify(credentials, conn))
-			if lost = err; lost == nil {
-				lost = lostScope(who, consumes)
-			}
-		}
-		return lost
+// waitingClient is the caller of a stream or a long poll.
+type waitingClient struct {
+	access      *access
+	conn        net.Conn
+	credentials []byte
+	passed      bool // The connection is that of another node.
+	consumes    bool // It reads a topic's group.
+
+	mu      sync.Mutex
+	checked auth.Revision
+	lost    error
+}
+
+func (a *access) permitStream(ctx *fasthttp.RequestCtx) sse.Client {
+	return &waitingClient{
+		access: a, conn: ctx.Conn(), credentials: bytes.Clone(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)),
+		passed: ctx.UserValue(passedKey{}) != nil, consumes: ctx.UserValue("group") != nil,
 	}
 }
+
+// Permitted fails once the web configuration no longer lets the client read keys. A consumer also has to keep the scope write.
+func (c *waitingClient) Permitted() error {
+	if c.passed {
+		return nil
+	}
+	return c.permittedBy(c.access.gate.Revision()) // Revision may reload, which calls permittedBy.
+}
+
+func (c *waitingClient) permittedBy(present auth.Revision) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if present != c.checked && c.lost == nil {
+		c.checked = present
+		who, err := port.Admit(c.access.reidentify(c.credentials, c.conn))
+		if c.lost = err; err == nil {
+			c.lost = lostScope(who, c.consumes)
+		}
+	}
+	return c.lost
+}
+
+// Follow ends a consumer as a part of the reload. The leader would count a delivery to it, which this node then withholds.
+func (c *waitingClient) Follow(lost func()) (stop func()) {
+	if c.passed || !c.consumes {
+		return func() {}
+	}
+	check := func() {
+		if c.permittedBy(c.access.gate.InForce()) != nil {
+			lost()
+		}
+	}
+	stop = c.access.gate.Follow(check)
+	check()
+	return stop
+}
+
+// Gone implements sse.Client. A node that has passed the request closes its connection when the caller loses a right.
+func (c *waitingClient) Gone() bool { return watch.Gone(c.conn) }
 
 // handleWhilePermitted calls the handler of a route. It refuses a read whose caller has lost a right meanwhile.
 // A write keeps its response, since the caller has to learn the outcome.

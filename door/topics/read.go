@@ -117,6 +117,9 @@ func (h *Handler) poll(r *request, wanted reading) error {
 	ctx, cancel := context.WithTimeout(h.life, wanted.wait)
 	defer cancel()
 	defer h.watchPoll(r, wanted.wait, cancel)()
+	if r.group != "" && wanted.wait > 0 {
+		wanted.Woken = endIf(h.streams.Absent(r.RequestCtx), cancel)
+	}
 	batch, err := h.broker.Next(ctx, &wanted.Subscription)
 	if err != nil {
 		return err
@@ -148,6 +151,15 @@ func (h *Handler) watchPoll(r *request, wait time.Duration, end func()) (stop fu
 	}
 }
 
+// endIf returns the Woken of a consumer. A message for an absent client would use up a delivery, and may become a dead letter.
+func endIf(absent func() bool, end func()) func() {
+	return func() {
+		if absent() {
+			end()
+		}
+	}
+}
+
 func (h *Handler) deliver(batch *pubsub.Batch) []messageAnswer {
 	messages := make([]messageAnswer, len(batch.Messages))
 	for i, m := range batch.Messages {
@@ -168,13 +180,18 @@ func (h *Handler) stream(r *request, s *pubsub.Subscription) (err error) {
 	if err := h.broker.Open(h.life, s); err != nil {
 		return err
 	}
+	absent := h.streams.Absent(r.RequestCtx)
 	return h.serveEvents(r, func(ctx context.Context, out *sse.Stream) error {
 		defer h.broker.End(s)
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
 		// A client that reconnects before the first message has to go on from here.
 		if s.Consumer.Group == "" {
 			if err := cmp.Or(out.Send(sse.Event{ID: s.After.String()}), out.Flush()); err != nil {
 				return err
 			}
+		} else {
+			s.Woken = endIf(absent, cancel)
 		}
 		for ctx.Err() == nil {
 			if err := h.sendNext(ctx, out, s); err != nil {

@@ -35,10 +35,31 @@ type Options struct {
 	Heartbeat time.Duration
 	// Alive is asked at each heartbeat, if set. An error ends the stream.
 	Alive func(context.Context) error
-	// Permit is called with each request, if set. Its result is asked whether the client may still read: before
-	// each event, and several times in a heartbeat. Two goroutines may ask at once. An error ends the stream.
-	Permit func(*fasthttp.RequestCtx) func() error
+	// Permit is called with each request, if set.
+	Permit func(*fasthttp.RequestCtx) Client
 }
+
+// Client is the caller of a request. Two goroutines may use it at once.
+type Client interface {
+	// Permitted is asked before each event, and several times in a heartbeat. An error ends the stream.
+	Permitted() error
+	// Follow may call lost as a part of the change that takes the client's right, until stop is called.
+	Follow(lost func()) (stop func())
+	// Gone reports whether the client has closed its connection.
+	Gone() bool
+}
+
+// anybody is the Client without Options.Permit.
+type anybody struct{}
+
+// Permitted implements Client.
+func (anybody) Permitted() error { return nil }
+
+// Follow implements Client.
+func (anybody) Follow(func()) func() { return func() {} }
+
+// Gone implements Client.
+func (anybody) Gone() bool { return false }
 
 // Streams are the open streams of a node.
 type Streams struct {
@@ -54,6 +75,9 @@ type Streams struct {
 // New returns Streams, which are to be closed.
 func New(options Options) *Streams {
 	options.StreamsMax, options.Heartbeat = cmp.Or(options.StreamsMax, 10_000), cmp.Or(options.Heartbeat, 5*time.Second)
+	if options.Permit == nil {
+		options.Permit = func(*fasthttp.RequestCtx) Client { return anybody{} }
+	}
 	s := &Streams{options: options}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s
@@ -82,13 +106,10 @@ func (s *Streams) Serve(request *fasthttp.RequestCtx, send func(context.Context,
 		if err := s.enter(); err != nil {
 			return err
 		}
-		conn, stopping, permitted := request.Conn(), request.Done(), func() error { return nil }
-		if s.options.Permit != nil {
-			permitted = s.options.Permit(request)
-		}
+		conn, stopping, client := request.Conn(), request.Done(), s.options.Permit(request)
 		request.SetBodyStreamWriter(func(w *bufio.Writer) {
 			defer s.leave()
-			s.run(&Stream{conn: conn, permitted: permitted, w: w}, stopping, send)
+			s.run(&Stream{conn: conn, client: client, w: w}, stopping, send)
 		})
 	}
 	request.SetContentType("text/event-stream")
@@ -102,24 +123,29 @@ func (s *Streams) Serve(request *fasthttp.RequestCtx, send func(context.Context,
 // Guard calls end if the client of a long poll loses its right before stop is called. The poll is no stream.
 // Whoever responds has to check the right once more.
 func (s *Streams) Guard(request *fasthttp.RequestCtx, end func()) (stop func()) {
-	if s.options.Permit == nil {
-		return func() {}
-	}
-	permitted := s.options.Permit(request)
+	client := s.options.Permit(request)
+	unfollow := client.Follow(end)
 	ctx, cancel := context.WithCancel(context.Background())
 	var checking sync.WaitGroup
 	checking.Go(func() {
 		for sleep.For(ctx, s.options.Heartbeat/permitsInHeartbeat) {
-			if permitted() != nil {
+			if client.Permitted() != nil {
 				end()
 				return
 			}
 		}
 	})
 	return func() {
+		unfollow()
 		cancel()
 		checking.Wait()
 	}
+}
+
+// Absent returns a check of whether the client of a request has left or has lost its right.
+func (s *Streams) Absent(request *fasthttp.RequestCtx) func() bool {
+	client := s.options.Permit(request)
+	return func() bool { return client.Gone() || client.Permitted() != nil }
 }
 
 func (s *Streams) enter() error {
@@ -171,7 +197,11 @@ func (s *Streams) run(out *Stream, stopping <-chan struct{}, send func(context.C
 			out.fail(fmt.Errorf("internal error: %v", cause))
 		}
 	}()
-	if err := send(ctx, out); err != nil && ctx.Err() == nil {
+	defer out.client.Follow(cancel)()
+	err := send(ctx, out)
+	if lost := out.client.Permitted(); lost != nil {
+		out.fail(lost)
+	} else if err != nil && ctx.Err() == nil {
 		out.fail(err)
 	}
 }
@@ -185,11 +215,14 @@ func (s *Streams) beat(ctx context.Context, out *Stream) {
 			return
 		case <-ticker.C:
 		}
-		err := out.permitted()
-		if err == nil && tick%permitsInHeartbeat != 0 {
+		if out.client.Permitted() != nil {
+			return // run tells the client.
+		}
+		if tick%permitsInHeartbeat != 0 {
 			continue
 		}
-		if err == nil && s.options.Alive != nil {
+		var err error
+		if s.options.Alive != nil {
 			err = s.options.Alive(ctx)
 		}
 		if err != nil {
@@ -206,8 +239,8 @@ func (s *Streams) beat(ctx context.Context, out *Stream) {
 
 // Stream is the answer to one client.
 type Stream struct {
-	conn      net.Conn
-	permitted func() error
+	conn   net.Conn
+	client Client
 
 	mu sync.Mutex
 	w  *bufio.Writer
@@ -222,7 +255,7 @@ type Event struct {
 
 // Send adds an event to the buffer. It fails if the client may not read any more.
 func (s *Stream) Send(e Event) error {
-	if err := s.permitted(); err != nil {
+	if err := s.client.Permitted(); err != nil {
 		return err
 	}
 	return s.send(e)

@@ -42,6 +42,8 @@ type Subscription struct {
 	FromStart bool
 	// Limit bounds the messages of a batch.
 	Limit int
+	// Woken is called after each wait of Next, if it is set. It may end the context, and Next then takes no message.
+	Woken func()
 
 	// replaced is closed when another subscription takes the consumer's name. Open sets it.
 	replaced chan struct{}
@@ -258,6 +260,9 @@ func (a *attempt) await(ctx context.Context, e Engine, inLine *place) bool {
 	case <-due:
 	case <-e.Closed():
 	case <-ctx.Done():
+	}
+	if a.Woken != nil && ctx.Err() == nil {
+		a.Woken()
 	}
 	return ctx.Err() == nil
 }
