@@ -69,7 +69,7 @@ func reportCollection(c document.Collection) collectionReport {
 }
 
 func reportSchema(s document.Schema) *schemaReport {
-	r := &schemaReport{Version: s.Version, Validator: documentJSON(s.Validator), Action: "error", Level: "strict", Time: s.Time}
+	r := &schemaReport{Version: s.Version, Validator: documentJSON(s.Portable()), Action: "error", Level: "strict", Time: s.Time}
 	if s.Warn {
 		r.Action = "warn"
 	}

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 )
@@ -28,6 +29,28 @@ func TestSchemaFollowsJSONSchemaAndValidatorMongoDB(t *testing.T) {
 			d.do(201, "POST", path, `{"c":"a$"}`)
 			d.do(200, "PATCH", path+"/1", `{"$inc":{"other":1}}`)
 			d.do(422, "PATCH", path+"/1", `{"$set":{"c":"b\n"}}`)
+		}
+	}
+}
+
+func TestACopiedValidatorKeepsItsMeaning(t *testing.T) {
+	const schema = `{"properties":{"c":{"pattern":"^\\S+$"}}}`
+	type report struct{ Validator json.RawMessage }
+	for declaration, status := range map[string]int{
+		`{"schema":` + schema + `}`:                                                           422,
+		`{"validator":{"$jsonSchema":` + schema + `}}`:                                        201,
+		`{"validator":{"$jsonSchema":` + schema + `,"$comment":"mine[follows JSON Schema]"}}`: 422,
+	} {
+		d := openDoor(t, Options{})
+		d.do(200, "PUT", "/a/_schema", declaration)
+		shown := string(decode[struct{ Versions []report }](d, 200, "GET", "/a/_schema", "").Versions[0].Validator)
+		for _, path := range []string{"/a", "/b"} {
+			d.do(200, "PUT", path+"/_schema", `{"validator":`+shown+`}`)
+			d.do(status, "POST", path, `{"c":"a\n"}`)
+			again := string(decode[struct{ Schema report }](d, 200, "GET", path+"/_info", "").Schema.Validator)
+			if again != shown || !strings.HasPrefix(shown, `{"$jsonSchema":`+schema) {
+				t.Errorf("%s is shown as %s, and its copy as %s", declaration, shown, again)
+			}
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (r *request) listCollections(ctx context.Context) error {
 	}
 	var list []bson.Raw
 	for _, c := range collections {
-		list = append(list, object("name", strings.TrimPrefix(c.Name, r.database+"."), "type", "collection", "options", collectionOptions(c.Schema, c.Collation),
+		list = append(list, object("name", strings.TrimPrefix(c.Name, r.database+"."), "type", "collection", "options", shownOptions(c),
 			"info", object("readOnly", false, "uuid", collectionUUID(c.ID)), "idIndex", object("v", 2, "key", object("_id", 1), "name", "_id_", "collation", c.Collation)))
 	}
 	if list, err = filtered(list, filter); err != nil {

@@ -52,6 +52,16 @@ func collectionOptions(s *document.Schema, collated bson.Raw) bson.Raw {
 	return object("validator", s.Validator, "validationLevel", level, "validationAction", action, "collation", collated)
 }
 
+// shownOptions returns the options with which create makes a collection that validates as c does.
+func shownOptions(c document.Collection) bson.Raw {
+	if c.Schema == nil {
+		return collectionOptions(nil, c.Collation)
+	}
+	shown := *c.Schema
+	shown.Validator = shown.Portable()
+	return collectionOptions(&shown, c.Collation)
+}
+
 // nextSchema returns the schema that the command's options make of the present one, or of none.
 func (r *request) nextSchema(present *document.Schema) document.Schema {
 	next := document.Schema{Version: 1}
@@ -106,7 +116,8 @@ func (r *request) create(ctx context.Context) error {
 		return err
 	}
 	present, err := r.server.documents.Describe(ctx, name)
-	if err == nil && !bytes.Equal(collectionOptions(present.Schema, present.Collation), collectionOptions(schema, by.Spec())) {
+	wanted := collectionOptions(schema, by.Spec())
+	if err == nil && !bytes.Equal(collectionOptions(present.Schema, present.Collation), wanted) && !bytes.Equal(shownOptions(present), wanted) {
 		return errorf(value.NamespaceExists, "namespace '%s' already exists, but with different options", name)
 	}
 	return err

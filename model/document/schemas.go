@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -22,6 +23,8 @@ const (
 	dialect = 1
 	// dialectStandard marks a validator that follows JSON Schema. 0.3.0 reads it as dialect.
 	dialectStandard = 2
+	// standardMark ends the $comment of a validator outside the store that has another dialect than MongoDB's.
+	standardMark = "[follows JSON Schema]"
 )
 
 // Schema is one version of the rules for a collection's documents.
@@ -40,10 +43,32 @@ type Schema struct {
 	// Migration is an update pipeline for the documents that exist.
 	Migration []bson.Raw `json:"migration,omitempty" bson:"migration,omitempty"`
 	Time      time.Time  `json:"time" bson:"time"`
-	// Standard tells SetSchema that Validator holds only a $jsonSchema, which follows JSON Schema and not MongoDB.
+	// Standard tells SetSchema that the $jsonSchema of Validator follows JSON Schema and not MongoDB.
 	Standard bool `json:"-" bson:"-"`
 	// Dialect is 0 if 0.2.0 has stored the validator, which then keeps its meaning. The store sets it.
 	Dialect uint32 `json:"-" bson:"dialect,omitempty"`
+}
+
+// Portable returns the validator in a form that keeps its meaning when it is declared again.
+func (s *Schema) Portable() bson.Raw {
+	if s.Dialect == dialect || value.Get(s.Validator, "$jsonSchema").Type == value.TypeMissing {
+		return s.Validator
+	}
+	return withComment(s.Validator, value.Text(value.Get(s.Validator, "$comment"))+standardMark)
+}
+
+// withComment replaces the $comment of a validator. An empty one is left out.
+func withComment(validator bson.Raw, comment string) bson.Raw {
+	var b value.Builder
+	for name, part := range value.Fields(validator) {
+		if name != "$comment" {
+			b.Add(name, part)
+		}
+	}
+	if comment != "" {
+		b.Add("$comment", value.String(comment))
+	}
+	return b.Raw()
 }
 
 // Migration reports on the rewrite of a collection's documents.
@@ -117,12 +142,15 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 // compile checks a schema from outside, gives it its time, and returns its migration or nil.
 func (s *Schema) compile(now time.Time) (*schema.Migration, error) {
 	s.Time = now.UTC().Truncate(time.Millisecond)
+	if err := checkDocument(s.Validator, "validator"); err != nil {
+		return nil, err
+	}
+	if comment, marked := strings.CutSuffix(value.Text(value.Get(s.Validator, "$comment")), standardMark); marked {
+		s.Validator, s.Standard = withComment(s.Validator, comment), true
+	}
 	s.Dialect = dialect
 	if s.Standard {
 		s.Dialect = dialectStandard
-	}
-	if err := checkDocument(s.Validator, "validator"); err != nil {
-		return nil, err
 	}
 	if _, err := schema.CompileIn(s.Validator, expr.Scope{Legacy: s.Standard}); err != nil || len(s.Migration) == 0 {
 		return nil, err
