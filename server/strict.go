@@ -24,7 +24,11 @@ func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
 	if ctx.IsOptions() || r.Foreign && !rule.Conditional() {
 		return nil
 	}
-	if err := tolerate(ctx, r, rule.CheckHeaders(&ctx.Request.Header)); err != nil || r.Foreign {
+	headers := rule.CheckHeaders(&ctx.Request.Header)
+	if headers != nil && r.Consumes { // No header says which messages to take.
+		headers = strict.NewHarmless(headers)
+	}
+	if err := tolerate(ctx, r, headers); err != nil || r.Foreign {
 		return err
 	}
 	if r.BodyBytesMax == door.Bodyless || !rule.ReadsBody(&ctx.Request.Header) {

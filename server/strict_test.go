@@ -70,6 +70,10 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				misspelt := n.do(method, path+"?limt=1", "")
 				misspelt.want(t, name, 400, `unknown parameter \"limt\"`)
 				misspelt.want(t, name, 400, strings.Join(rule.Names(), ", "))
+				if r.Consumes {
+					n.do(method, path, `{"limit":1}`).want(t, name, 400, "reads no body")
+					continue
+				}
 				n.do(method, path, "", "Content-Range", "bytes 3-4/5").want(t, name, 400, "Content-Range")
 				n.do(method, path, "", "If-Match", "").want(t, name, 400, "If-Match is empty")
 				n.do(method, path, "", "If-None-Match", "").want(t, name, 400, "If-None-Match is empty")
@@ -114,6 +118,11 @@ func wantWarnings(t *testing.T, r *door.Route, method, path string) {
 func TestHarmlessRequestsAreServedWithAWarning(t *testing.T) {
 	n := startFull(t, t.TempDir(), nil)
 	n.do("POST", "/kv/docs/c", `{"_id":1}`).want(t, "insert", 201, "")
+	n.do("PUT", "/kv/topics/t/groups/g", "").want(t, "a group", 201, "")
+	const take = "/kv/topics/t/groups/g/messages"
+	for _, query := range []string{"?t=1&limt=1", "?LIMIT=1", "?limti=1", "?max_limit=1", "?limit=2&limit=1"} {
+		n.get(take+query).want(t, query, 400, "parameter")
+	}
 	const emptyTTL = `{"operations":[{"op":"put","key":"k","value":"x","ttl":""%s},{"op":"delete","key":"j","ttl":""%[1]s}]}`
 	for _, c := range []struct {
 		method, path, body string
@@ -135,6 +144,9 @@ func TestHarmlessRequestsAreServedWithAWarning(t *testing.T) {
 		{"GET", "/kv/v1/s?limit=1&limit=2", "", 200, "given twice", nil},
 		{"GET", "/kv/docs/c/1", "", 200, "If-Match is empty", []string{"If-Match", ""}},
 		{"GET", "/kv/docs/c/_info?t=1", "", 200, `unknown parameter "t"`, nil},
+		{"GET", take + "?t=1", "", 200, `unknown parameter "t"`, nil},
+		{"GET", take + "?wait=0s&wait=1s", "", 200, "given twice", nil},
+		{"GET", take, "", 200, "If-None-Match is empty", []string{"If-None-Match", ""}},
 		{"GET", "/api/v1/status/disk?t=1", "", 200, `unknown parameter "t"`, nil},
 		{"POST", "/api/v1/query_explain", "query=up&t=1", 200, `"t"`, []string{"Content-Type", "application/x-www-form-urlencoded"}},
 		{"DELETE", "/kv/v1/s/j", "", 204, "Varve-TTL", []string{"Varve-TTL", "1s"}},

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/internal/intake"
 	budget "github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/pubsub"
 )
 
@@ -82,6 +83,8 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 	write := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit}
 	remove := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
 	consume := door.Route{Needs: door.Write, Consumes: true, Runs: door.ByHandler, Shared: true, Admit: admit, BodyBytesMax: door.Bodyless}
+	// A consumer that gets more messages than it has asked for may let them become dead letters.
+	consume.Accepts = strict.Parameters("limit wait consumer").WithVital("limit")
 	settle := door.Route{Needs: door.Write, Runs: door.AtLeader, Shared: true}
 	return []door.Route{
 		read.On("GET", "/kv/topics", h.serve(h.list)).Accepting("limit after prefix"),
@@ -94,7 +97,7 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 		read.On("GET", group, h.serve(h.describeGroup)).Accepting("limit"),
 		write.On("PUT", group, h.serve(h.createGroup)).Accepting("after"),
 		remove.On("DELETE", group, h.serve(h.deleteGroup)),
-		consume.On("GET", group+"/messages", h.serve(h.read)).Accepting("limit wait consumer"),
+		consume.On("GET", group+"/messages", h.serve(h.read)),
 		settle.On("POST", group+"/ack", h.serve(h.ack)),
 		settle.On("POST", group+"/nack", h.serve(h.nack)),
 	}

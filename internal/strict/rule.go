@@ -25,6 +25,7 @@ type Rule struct {
 	conditional bool
 	body        bool
 	fields      bool
+	vital       string
 }
 
 // Parameters returns the rule of a route with up to 64 parameters, separated by spaces. Only
@@ -48,6 +49,28 @@ func (r Rule) WithBody() Rule {
 func (r Rule) ChangingFields() Rule {
 	r.fields = true
 	return r
+}
+
+// WithVital returns r for a route that can lose data only if it ignores that parameter.
+// An unknown parameter is Harmless there, unless it looks like a misspelling of that one.
+func (r Rule) WithVital(name string) Rule {
+	r.vital = name
+	return r
+}
+
+// resembles reports whether a name contains another, or differs from it only within two adjacent letters.
+func resembles(name, known string) bool {
+	name = strings.ToLower(name)
+	if strings.Contains(name, known) {
+		return true
+	}
+	for name != "" && known != "" && name[0] == known[0] {
+		name, known = name[1:], known[1:]
+	}
+	for name != "" && known != "" && name[len(name)-1] == known[len(known)-1] {
+		name, known = name[:len(name)-1], known[:len(known)-1]
+	}
+	return max(len(name), len(known)) <= 2
 }
 
 // ReadsBody reports whether the route may read the body of a request with that method.
@@ -82,10 +105,14 @@ func (r Rule) CheckQuery(args *fasthttp.Args) (harmless error) {
 		}
 		i := slices.IndexFunc(r.names, func(known string) bool { return known == string(name) })
 		if i < 0 {
-			return r.unknown(string(name))
+			if r.vital == "" || resembles(string(name), r.vital) {
+				return r.unknown(string(name))
+			}
+			harmless = Harmless{r.unknown(string(name))}
+			continue
 		}
 		if seen&(1<<i) != 0 && !strings.HasSuffix(r.names[i], "[]") {
-			if !bytes.Equal(value, args.Peek(r.names[i])) {
+			if !bytes.Equal(value, args.Peek(r.names[i])) && (r.vital == "" || r.vital == r.names[i]) {
 				return repeated(r.names[i])
 			}
 			harmless = Harmless{repeated(r.names[i])}

@@ -9,6 +9,8 @@ import (
 // WarningHeader tells a client what a response that succeeded has left out.
 const WarningHeader = "Varve-Warning"
 
+const ignored = "ignored: "
+
 // Harmless is a fault of a request that can neither lose nor expose data. The request is served
 // without the faulty part, and its response has a warning.
 type Harmless struct{ error }
@@ -32,4 +34,12 @@ func Warn(h *fasthttp.ResponseHeader, text string) {
 }
 
 // WarnIgnored says in a response that the request was served in spite of a fault.
-func WarnIgnored(h *fasthttp.ResponseHeader, fault error) { Warn(h, "ignored: "+fault.Error()) }
+func WarnIgnored(h *fasthttp.ResponseHeader, fault error) { Warn(h, ignored+fault.Error()) }
+
+// UnwarnRefusal removes the warning of WarnIgnored from a response that has not served its request. A 404 has served it.
+func UnwarnRefusal(h *fasthttp.ResponseHeader) {
+	code := h.StatusCode()
+	if code >= fasthttp.StatusBadRequest && code != fasthttp.StatusNotFound && strings.Contains(string(h.Peek(WarningHeader)), ignored) {
+		h.Del(WarningHeader)
+	}
+}
