@@ -157,6 +157,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	if r.BodyBytesMax > 0 && !readBody(ctx, r) {
 		return
 	}
+	defer strict.UnwarnRefusal(&ctx.Response.Header)
 	if err := understand(ctx, r); err != nil {
 		refuse(ctx, r, &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()})
 		return
