@@ -47,7 +47,7 @@ func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment
 		return journal.Segment{Mark: segment.Mark, End: segment.End}, ctx.Err()
 	}
 	if err == nil {
-		if f.large { // The store copies a row three times, and needs the room that the log has in its cache.
+		if f.large { // The store copies a row several times, and needs the room that the log has in its cache.
 			o.Rest(ctx)
 		}
 		err = f.commit(ctx, store, segment, o)
@@ -150,11 +150,13 @@ var errUnfolded = errors.New("changes to a key cannot be stored, because its row
 func (f *folder) commit(ctx context.Context, store kv.Store, segment journal.Segment, o Options) error {
 	p := parts{store: store, segment: segment, bytesMax: min(2*o.SegmentBytes, partBytesMax), run: sortedRun{disk: store.Disk()}}
 	p.rowBytesMax = o.SegmentBytes
+	p.frees = f.large
 	p.run.store, _ = store.(kv.Ingester)
 	defer p.run.abandon()
 	order := func(a, b location) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.name, b.name)) }
 	for _, at := range slices.SortedFunc(maps.Keys(f.folds), order) {
 		f.folds[at].Serial = segment.Mark.Next
+		f.folds[at].Once = true
 		if err := f.folds[at].WriteInParts(store, &p.batch, func() error { return p.drain(ctx) }); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package space
 
 import (
 	"context"
+	"runtime/debug"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space/journal"
@@ -24,6 +25,7 @@ type parts struct {
 	pinned   bool
 	// A row above rowBytesMax gets a table of its own. A batch and the store's log would copy it twice more.
 	rowBytesMax int64
+	frees       bool // The copies of such a row are returned to the system after each step.
 
 	batch   kv.Batch
 	weighed int // writes of batch that bytes includes
@@ -82,7 +84,15 @@ func (p *parts) applyWithLargeRow(ctx context.Context) error {
 	if err := p.run.add([]kv.Op{last}); err != nil {
 		return err
 	}
+	p.free()
+	defer p.free()
 	return p.run.end(ctx)
+}
+
+func (p *parts) free() {
+	if p.frees {
+		debug.FreeOSMemory()
+	}
 }
 
 // finish applies the remaining rows and trims the log.

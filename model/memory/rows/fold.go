@@ -29,6 +29,8 @@ type Fold struct {
 	// Serial names the cells of new collections. It has to differ from that of all earlier Folds
 	// of these rows, and to be the same when a Fold is repeated. Reset adds one.
 	Serial uint64
+	// Once says that the Fold is written only once. It then gives up each long string with its row.
+	Once bool
 
 	layout
 	arena     *arena.Arena

@@ -135,23 +135,27 @@ func (w *rowWriter) writeChange(key []byte, c *change) (err error) {
 	}
 	w.reindex(key, head.Expires)
 	if c.framed != nil && len(head.Body) == len(c.body) { // No patch has moved the body.
-		w.setFramed(head, c.framed)
+		w.setFramed(head, c)
 	} else {
 		w.setHead(w.headKey, head)
 	}
 	return nil
 }
 
-// setFramed is setHead for a body that lies in framed, behind room for the head.
-func (w *rowWriter) setFramed(head Head, framed []byte) {
+// setFramed is setHead for a body that lies in c.framed, behind room for the head.
+func (w *rowWriter) setFramed(head Head, c *change) {
 	if w.failure != nil {
 		return
 	}
 	head.Body = nil
 	front := appendHead(nil, head)
-	row := framed[headBytesMax-len(front):]
+	row := c.framed[headBytesMax-len(front):]
 	copy(row, front)
 	w.batch.Set(slices.Clone(w.headKey), row)
+	if w.fold.Once {
+		c.framed = nil
+		c.body = nil
+	}
 	w.failure = w.drain()
 }
 
