@@ -116,8 +116,8 @@ func (r *request) create(ctx context.Context) error {
 		return err
 	}
 	present, err := r.server.documents.Describe(ctx, name)
-	wanted := collectionOptions(schema, by.Spec())
-	if err == nil && !bytes.Equal(collectionOptions(present.Schema, present.Collation), wanted) && !bytes.Equal(shownOptions(present), wanted) {
+	wanted, stored := collectionOptions(schema, by.Spec()), collectionOptions(present.Schema, present.Collation)
+	if err == nil && !bytes.Equal(stored, wanted) && !bytes.Equal(shownOptions(present), wanted) {
 		return errorf(value.NamespaceExists, "namespace '%s' already exists, but with different options", name)
 	}
 	return err
