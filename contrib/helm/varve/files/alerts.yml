@@ -207,6 +207,12 @@ groups:
         annotations:
           summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
           action: Give the node more memory, or lower ha.failover.
+      - alert: VarveHASamplesUnfilled
+        expr: increase(varve_ha_unfilled_samples_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Samples of a standby were dropped although they might have filled holes in an HA pair's series
+          action: Look at the log and at varve_ha_overflow_samples_total. Limits in the guide to HA pairs lists the causes.
       - alert: VarveHAReplicaLags
         expr: varve_ha_lag_seconds > 60
         for: 10m
