@@ -72,7 +72,7 @@ func TestWhatANodeBelievesOfAnother(t *testing.T) {
 func TestAFollowerPassesOnRefusalsAndDepartures(t *testing.T) {
 	cluster := startCluster(t, func(string, *config.Config, *Options) {})
 	cluster.nodes[0].answered(201, "PUT", "/kv/v1/s/k", "v") // The cluster is complete.
-	large := strings.Repeat("v", 3<<20) // The leader refuses it unread.
+	large := strings.Repeat("v", 3<<20)                      // The leader refuses it unread.
 	for range 5 {
 		for _, n := range cluster.nodes {
 			text := fmt.Sprintf("PUT /kv/v1/s/k HTTP/1.1\r\nHost: varve\r\nIf-None-Match: *\r\nContent-Length: %d\r\n\r\n%s", len(large), large)

@@ -85,10 +85,10 @@ type evenQuerier struct {
 }
 
 func (evenQuerier) CoverageOf(context.Context, []*labels.Matcher) []plan.Coverage { return nil }
-func (evenQuerier) Earliest() int64                              { return math.MinInt64 }
-func (evenQuerier) Close() error                                 { return nil }
-func (q evenQuerier) Warnings() annotations.Annotations          { return q.r.warnings }
-func (q evenQuerier) Len() int                                   { return q.r.series }
+func (evenQuerier) Earliest() int64                                               { return math.MinInt64 }
+func (evenQuerier) Close() error                                                  { return nil }
+func (q evenQuerier) Warnings() annotations.Annotations                           { return q.r.warnings }
+func (q evenQuerier) Len() int                                                    { return q.r.series }
 func (evenQuerier) Labels(i int) labels.Labels {
 	return labels.FromStrings("i", fmt.Sprintf("%04d", i))
 }
