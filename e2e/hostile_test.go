@@ -223,7 +223,7 @@ func bombs(t testing.TB) []attack {
 	return []attack{
 		write("a snappy bomb", "snappy", snappied, 400, "the limit is 4194304"),
 		write("a snappy bomb that lies", "snappy", liar, 400, ""),
-		write("a zstd bomb of unknown size", "zstd", streamed.Bytes(), 409, "exceeded"),
+		write("a zstd bomb of unknown size", "zstd", streamed.Bytes(), 409, "ingest.max-decoded-bytes"),
 		{name: "a gzip bomb as lines", method: http.MethodPost, path: "/write", body: gzipped.Bytes(), headers: []string{"Content-Encoding", "gzip"}, status: 400, says: "more than 1048576 bytes"},
 		{name: "a gzip bomb as OTLP", method: http.MethodPost, path: "/api/v1/otlp/v1/metrics", kind: writeV1Type, body: gzipped.Bytes(), headers: []string{"Content-Encoding", "gzip"}, status: 413, says: "4194304"},
 	}
