@@ -1,16 +1,19 @@
 package server
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -89,9 +92,21 @@ func TestAWithdrawnConsumerUsesUpNoDelivery(t *testing.T) {
 			}
 			_, _ = io.WriteString(conn, "GET "+topic+"/groups/g/messages?wait=50s&consumer=c HTTP/1.1\r\nHost: n\r\nAccept: "+accept+
 				"\r\nConnection: close\r\nAuthorization: Bearer "+tokenOf("read")+"\r\n\r\n")
-			time.Sleep(50 * time.Millisecond) // A request that does not wait yet is refused.
+			replies := bufio.NewReader(conn)
+			eventually(t, "the request's arrival at the leader", func() string {
+				if accept == "text/event-stream" {
+					_, _ = replies.Peek(1) // The read below meets an error again.
+					return ""
+				}
+				waits := func(n *testNode) bool { return n.Member().Leads(join.GroupValues) && n.front.inFlight.Load() > 0 }
+				if !slices.ContainsFunc(nodes, waits) {
+					return "it has none"
+				}
+				return ""
+			})
+			time.Sleep(100 * time.Millisecond) // The leader looks for messages once before it waits.
 			grant(n, "write")
-			reply, _ := io.ReadAll(conn)
+			reply, _ := io.ReadAll(replies)
 			_ = conn.Close()
 			if !strings.Contains(string(reply), kind) && !strings.Contains(string(reply), "403 Forbidden") {
 				t.Errorf("the consumer got %q", reply)
