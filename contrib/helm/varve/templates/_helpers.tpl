@@ -94,7 +94,9 @@ web: {{ quote . }}
 global alerting rule_files scrape_config_files scrape_configs write_relabel_configs remote_write limits retention.policies
 forward.tenants config.strict forward.max-queue-bytes log.level redis.durability redis.eviction redis.policies region.peers
 region.tenants retention.time retention.size retention.min-time retention.grace rules.max-per-tenant scrape.out-of-order-window
-storage.month-copies web.trace-url
+storage.month-copies web.trace-url otlp.translation-strategy otlp.promote-resource-attributes otlp.ignore-resource-attributes
+otlp.keep-identifying-resource-attributes otlp.label-name-underscore-sanitization otlp.label-name-preserve-multiple-underscores
+otlp.promote-scope otlp.convert-histograms-to-nhcb
 {{- end -}}
 
 {{/* The part of config that a node reads only when it starts. */}}
