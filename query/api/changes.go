@@ -27,6 +27,9 @@ const (
 
 // queryChanges ranks what differs in a range from the time before.
 func (a *API) queryChanges(ctx context.Context, c *call) (answer, error) {
+	if err := changesRule.CheckForm(c.params.values); err != nil {
+		strict.WarnIgnored(&c.http.Response.Header, err)
+	}
 	r, err := a.changesRequest(c.params)
 	if err != nil {
 		return answer{}, err

@@ -49,11 +49,14 @@ func TestChangesEqualOneNodes(t *testing.T) {
 		for _, finding := range slices.Concat(r.Labels, r.Metrics, []*changes.Finding{r.Expression}) {
 			checkFinding(f, r, finding)
 		}
-		for _, bad := range []string{"&baseline=1s", "&limit=101", "&match[]=a&match[]=b", "&stepp=1"} {
+		for _, bad := range []string{"&baseline=1s", "&limit=101", "&match[]=a&match[]=b"} {
 			if got := f.get(2, path+bad); got.code != http.StatusBadRequest {
 				f.t.Errorf("%s: %s", bad, got)
 			}
 		}
+		f.contains("a misspelt parameter", f.get(2, path+"&stepp=1").header.Get("Varve-Warning"), "stepp")
+		form := f.ask(2, http.MethodPost, path, "stepp=1", "Content-Type", "application/x-www-form-urlencoded")
+		f.contains("the same in a form", form.header.Get("Varve-Warning"), "stepp")
 	})
 }
 
