@@ -51,9 +51,9 @@ func spent() int64 {
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// BenchmarkPairCostsAtMostTwoSenders compares the CPU time for 100,000 series from both replicas with
+// BenchmarkPairBesideAPlainSender compares the CPU time for 100,000 series from both replicas with
 // that for one sender on a node without pairs. It leaves out the sockets and the disk.
-func BenchmarkPairCostsAtMostTwoSenders(b *testing.B) {
+func BenchmarkPairBesideAPlainSender(b *testing.B) {
 	for _, version := range []int{1, 2} {
 		b.Run(fmt.Sprintf("%d.0", version), func(b *testing.B) {
 			plain := newNode(b, func(o *Options) { o.ReplicaLabel = "" })
