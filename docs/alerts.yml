@@ -442,6 +442,13 @@ groups:
         annotations:
           summary: A destination has missed samples
           action: /api/v1/status/forward has the times and the cause. Export that range, and import it there.
+      - alert: VarveForwardingUnconfirmed
+        expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 3600
+        for: 1m
+        labels: {severity: info}
+        annotations:
+          summary: A response of a destination was lost, so it probably has some samples but has not confirmed them
+          action: /api/v1/status/forward has the times in lastInferred. Compare that range if every sample counts.
       - alert: VarveForwardingRefused
         expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m])) > 0
         for: 15m

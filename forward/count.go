@@ -39,14 +39,14 @@ func samplesOf(n [kinds]uint64) uint64 { return n[kindFloat] + n[kindHistogram] 
 // isNeeded reports whether a destination that does not get an item lacks a sample.
 func isNeeded(it item) bool { return it.order != rewritten && it.kind != kindExemplar }
 
-// countTaken counts a request that the receiver has accepted.
-func (l *lane) countTaken(q *request, o *outcome) {
+// countTaken counts a request that the receiver has accepted. It returns false if a gap cannot be stored.
+func (l *lane) countTaken(q *request, o *outcome) bool {
 	counts := &l.sender.state.counts
 	counts.bytes.Add(uint64(len(q.body)))
 	all := l.sender.round.count(q.items)
 	if o.verdict == standby {
-		l.sender.countStandby(q.items[0].series, all, o.confirmed)
-		return
+		since, unelected := l.sender.countStandby(q.items[0].series, all, o.confirmed)
+		return !unelected || l.storeGap(Gap{From: since, To: l.sender.round.time, Found: l.sender.now(), Cause: causeUnelected})
 	}
 	l.sender.noteStored(q.items[0].series, o.status)
 	if o.confirmed {
@@ -54,6 +54,7 @@ func (l *lane) countTaken(q *request, o *outcome) {
 		all[kindExemplar] = o.written[kindExemplar]
 	}
 	counts.sent.add(all)
+	return true
 }
 
 // countRefused counts a request that is given up, and stores its gap. It returns false if that fails.
@@ -128,9 +129,12 @@ func (l *lane) dropOld(q *request) bool {
 	return len(lost) == 0 || l.lose(lost, uint64(len(lost)), causeAge)
 }
 
-// lose adds the gap of some items, of which the destination lacks up to count. The gap is stored before the lane goes on:
-// once the receiver has later samples, a repeated round cannot find it again. If that fails, lose ends the round.
+// lose stores the gap of some items, of which the destination lacks up to count.
 func (l *lane) lose(items []item, count uint64, cause string) bool {
+	return l.storeGap(l.gapOf(items, count, cause))
+}
+
+func (l *lane) gapOf(items []item, count uint64, cause string) Gap {
 	g := Gap{Found: l.sender.now(), Cause: cause, Samples: count, From: math.MaxInt64, Oldest: math.MaxInt64, Newest: math.MinInt64}
 	byRecord := func(x logged, record uint32) int { return cmp.Compare(x.record, record) }
 	record := uint32(0)
@@ -145,6 +149,12 @@ func (l *lane) lose(items []item, count uint64, cause string) bool {
 			g.To = max(g.To, l.sender.round.logged[at].time)
 		}
 	}
+	return g
+}
+
+// storeGap stores a gap before the lane goes on: once the receiver has later samples, a repeated round cannot find it again.
+// If that fails, it ends the round.
+func (l *lane) storeGap(g Gap) bool {
 	l.rowMu.Lock()
 	defer l.rowMu.Unlock()
 	fresh, wider := l.sender.row.addLoss(g)
@@ -155,6 +165,30 @@ func (l *lane) lose(items []item, count uint64, cause string) bool {
 		l.sender.touch()
 		return true
 	}
+	return l.storeRow()
+}
+
+// infer counts some items as inferred, and stores their times. It returns false if that fails.
+func (l *lane) infer(items []item) bool {
+	n := l.sender.round.count(items)
+	l.sender.state.counts.inferred.add(n)
+	if samplesOf(n) == 0 {
+		return true
+	}
+	g := l.gapOf(items, samplesOf(n), causeInferred)
+	l.sender.events.Warn("the destination seems to have samples that it has not confirmed",
+		"samples", g.Samples, "written_from", timeText(g.From), "written_to", timeText(g.To))
+	l.rowMu.Lock()
+	defer l.rowMu.Unlock()
+	if last := l.sender.row.Inferred; g.Found-last.Found < inferredApart.Milliseconds() {
+		g = g.join(last)
+	}
+	l.sender.row.Inferred = g
+	return l.storeRow()
+}
+
+// storeRow needs rowMu.
+func (l *lane) storeRow() bool {
 	err := l.sender.store()
 	if err != nil {
 		l.abort(err)

@@ -50,6 +50,12 @@ func TestWhatOnlyWitnessesShowIsInferred(t *testing.T) {
 				n.metric("varve_forward_samples_inferred_total", "") != 80 {
 				t.Errorf("%s is refused: %+v", refused, s)
 			}
+			n.crash()
+			n.start()
+			time.Sleep(settled)
+			if g := n.status("to").LastInferred; g.Samples != 80 || g.Oldest > middle || g.Newest < middle {
+				t.Errorf("%s is refused: the times of the inferred samples are %+v", refused, g)
+			}
 		})
 	}
 }
@@ -111,6 +117,7 @@ func TestAReceiverThatResponds202ToAll(t *testing.T) {
 			}
 			n.configure("to " + c.protocol)
 			n.start()
+			began := nowMillis()
 			for range 10 {
 				for _, replica := range c.senders {
 					var b series.Batch
@@ -125,6 +132,9 @@ func TestAReceiverThatResponds202ToAll(t *testing.T) {
 			if s.Counts != c.want || named != c.problem ||
 				n.metric("varve_forward_samples_undecided_total", "") != float64(c.want.Uncertain.Undecided) {
 				t.Errorf("%+v: %+v", c, s)
+			}
+			if c.problem != (len(s.Gaps) == 1) || c.problem && (s.Gaps[0].From > began || s.Gaps[0].To < nowMillis()-6000) {
+				t.Errorf("%+v has the gaps %+v", c, s.Gaps)
 			}
 		})
 	}

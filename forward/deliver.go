@@ -111,8 +111,7 @@ func (l *lane) deliver(ctx context.Context, q *request) bool {
 	case !ok || len(q.items) == 0:
 		return ok
 	case o.verdict == taken || o.verdict == standby:
-		l.countTaken(q, &o)
-		return true
+		return l.countTaken(q, &o)
 	case o.overtaken && q.stored:
 		l.overtaken = append(l.overtaken, q.items)
 		return true
@@ -253,8 +252,7 @@ func (l *lane) inferOvertaken(ctx context.Context, perSend int) bool {
 			return ok && l.countRefused(&request{items: all, doubt: true}, &outcome{verdict: refused, err: o.err})
 		}
 	}
-	l.sender.state.counts.inferred.add(l.sender.round.count(all))
-	return true
+	return l.infer(all)
 }
 
 // halves decides whether the halves of a refused request are sent. That helps if the request was too large, or if

@@ -40,6 +40,9 @@ const (
 	causeBacklog  = "their timestamps lie over two hours before the destination was first configured"
 	causeAge      = "they grew older than sample_age_limit"
 	causeRepeat   = "the destination refused a repeated request, and did not show that it has them"
+
+	causeInferred  = "a response was lost, and the destination has later samples"
+	causeUnelected = "the destination responded 202 to both replicas of an HA pair, and confirmed neither"
 )
 
 // holding is what this node has given up of the queues.

@@ -149,6 +149,8 @@ func newCollector(f *Forwarder) *collector {
 		func(s *Status, _ *counts) float64 { return float64(s.QueuedBytes) })
 	gauge("varve_forward_queue_max_bytes", "Bound of the queue.", func(s *Status, _ *counts) float64 { return float64(s.BytesMax) })
 	gauge("varve_forward_last_gap_timestamp_seconds", "When samples were last found to be lost to the destination; 0: never.", lastGap)
+	gauge("varve_forward_last_inferred_timestamp_seconds", "When samples were last inferred to be at the destination; 0: never.",
+		func(s *Status, _ *counts) float64 { return float64(s.LastInferred.Found) / 1000 })
 	return c
 }
 

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"time"
@@ -36,6 +37,8 @@ type pair struct {
 	declined string // the last replica that got 202 after that
 	// From both to changed, 202 has kept going from one replica to another. Both are 0 if it has not.
 	both, changed int64
+	// written is when the oldest sample was logged that got 202 since the receiver last confirmed one; 0: none has.
+	written int64
 }
 
 // of returns the pair of a series that has a replica, and that replica.
@@ -66,14 +69,15 @@ func (s *sender) noteStored(first *known, status int) {
 }
 
 // countStandby counts the request of a replica that got 202. Unwritten says that the response has confirmed no sample.
-func (s *sender) countStandby(first *known, n [kinds]uint64, unwritten bool) {
+// Unelected says that the receiver seems to store no replica of the pair, and since when those samples were logged.
+func (s *sender) countStandby(first *known, n [kinds]uint64, unwritten bool) (since int64, unelected bool) {
 	d := s.state
 	now := s.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.pairs.usual202 && !unwritten {
 		d.counts.sent.add(n)
-		return
+		return 0, false
 	}
 	p, cluster, replica := d.pairs.of(&s.round.table, first)
 	if unwritten || p.elected != "" && p.elected != replica && now-p.stored < electionWithin.Milliseconds() {
@@ -83,6 +87,7 @@ func (s *sender) countStandby(first *known, n [kinds]uint64, unwritten bool) {
 	} else {
 		d.counts.undecided.add(n)
 	}
+	p.written = cmp.Or(p.written, s.round.oldest)
 	if p.declined != "" && p.declined != replica {
 		if now-p.changed >= refusalShown.Milliseconds() { // A standby that gets a new name is no second replica.
 			p.both = now
@@ -92,7 +97,9 @@ func (s *sender) countStandby(first *known, n [kinds]uint64, unwritten bool) {
 			text := fmt.Sprintf("the destination responds 202 to the replicas %.64q and %.64q, and has confirmed samples of neither since %s",
 				min(p.declined, replica), max(p.declined, replica), timeText(p.both))
 			d.pairs.unelected = Event{now, fmt.Sprintf("of %s=%.64q: %s", clusterLabel, cluster, text)}
+			unelected = true
 		}
 	}
 	p.declined = replica
+	return p.written, unelected
 }

@@ -25,6 +25,9 @@ const (
 // lossesApart is the least time between two gaps of one cause that are counted.
 const lossesApart = time.Minute
 
+// inferredApart is how long the last inferred samples are joined by further ones. It is as long as their alert fires.
+const inferredApart = time.Hour
+
 // row is how far a destination has got. Times are Unix milliseconds.
 type row struct {
 	// Origin is that of the store's history. A row of another one was restored.
@@ -33,6 +36,8 @@ type row struct {
 	Since int64 `json:"since"`
 	// Skipped covers the samples of imports and takeovers from before Since. They are not sent, and are no loss.
 	Skipped Gap `json:"skipped,omitzero"`
+	// Inferred covers the last samples that were inferred.
+	Inferred Gap `json:"inferred,omitzero"`
 	// Exemplars is how many exemplars of earlier epochs waited for a sample at the cursor. Another sender cannot find them.
 	Exemplars int `json:"exemplars,omitempty"`
 	// Writes has the fingerprints of the last records up to the cursor (order.go).

@@ -50,6 +50,8 @@ type Status struct {
 	Gaps        []Gap  `json:"gaps"`
 	// Skipped covers the history that imports and takeovers have brought from before Since. It is not sent, and is no problem.
 	Skipped Gap `json:"skippedHistory,omitzero"`
+	// LastInferred covers the last samples that were inferred. The destination probably has them.
+	LastInferred Gap `json:"lastInferred,omitzero"`
 	// Problems say in words what needs attention.
 	Problems []string `json:"problems"`
 
@@ -236,6 +238,7 @@ func (d *destination) describe(s *Status, log Log, now int64) bool {
 	s.gauges.sent = cmp.Or(d.newest, d.row.Time)
 	s.gauges.queued = max(d.grown, s.gauges.sent)
 	s.Skipped = d.row.Skipped
+	s.LastInferred = d.row.Inferred
 	s.Counts = d.counts.totals()
 	s.Problems = s.problems(d.failing, d.pairs.unelected, now)
 	return d.active
