@@ -342,6 +342,9 @@ func (t *tableImporter) hints() (h transfer.TableHints, page transfer.CodePage, 
 // show tells what was found out of a file, and how to say the same by flags.
 func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	fmt.Fprintf(t.stdout, "%s: %d rows from line %d on\n", path, g.Rows, g.Line)
+	for _, title := range g.Titles {
+		fmt.Fprintf(t.stdout, "  line %d has numbers, but is left out as a title: %s\n", title.Line, oneLine(title.Text))
+	}
 	w := tabwriter.NewWriter(t.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "  column\tis\tname\theader\tfor example")
 	for i, c := range g.Columns {

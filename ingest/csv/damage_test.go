@@ -40,6 +40,7 @@ func TestLeadingRowsAreStoredOrLost(t *testing.T) {
 		"long with fractions": {"time,a,b\n@,7.5,8.5,9.5\n" + wide, "lost 1: " + both},
 		"only a time":         {"time,a,b\n@\n" + wide, "lost 1: " + both},
 		"no time":             {"time,a,b\n,8,9\n2024-13-45,8,9\n" + wide, "lost 2: " + both},
+		"no time and short":   {"time,a,b\n2024-13-45,8\n,7,8,9\n" + wide, "lost 2: " + both},
 		"a stray quote":       {"time,a,b\n@,\"8,9\n" + wide, "lost 1: " + both},
 		"a narrow header":     {"time,a\n@,9\n" + wide, "lost 0: a 9; " + strings.ReplaceAll(both, "b", "column_3")},
 		"a wide header":       {"time,a,b,c\n" + wide + "@,6,7,8\n@,9\n", "lost 1: " + both + "; a 6; b 7; c 8"},
@@ -76,6 +77,29 @@ func TestAStrayQuoteCostsItsRow(t *testing.T) {
 				t.Errorf("%s, with %s\n got %s\nwant %s", name, delimiter, got, c.want)
 			}
 		}
+	}
+}
+
+func TestStrayQuotesJoinNoRowsWithoutTimes(t *testing.T) {
+	columns, err := ParseFormat("1:label:n,2:metric:v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for table, want := range map[string][2]int{
+		"a,1\n\"b,2\nc,3\nd\",4\n": {2, 2},
+		"a,1\n\"b\nc\",4\n":        {2, 0},
+	} {
+		got := decodeWith(table, Options{Columns: columns})
+		if stored, lost := strings.Count(got, "} "), strings.Count(got, "malformed"); [2]int{stored, lost} != want {
+			t.Errorf("%q gives\n%s", table, got)
+		}
+	}
+}
+
+func TestTitlesWithNumbersAreNamed(t *testing.T) {
+	g, err := Survey(strings.NewReader("Report\n2024-13-45,8\ntime,1,2\n2024-01-31,3,4\n2024-02-01,3,4\n"), Hints{})
+	if err != nil || len(g.Titles) != 1 || g.Titles[0] != (Title{2, "2024-13-45,8"}) {
+		t.Errorf("%+v, %v", g.Titles, err)
 	}
 }
 

@@ -101,6 +101,7 @@ func (d *Decoder) Begin(o Options) {
 	}
 	d.o, d.rows = o, 0
 	d.cells.delimiter = o.Delimiter
+	d.cells.timeless = !o.Annotated && !slices.ContainsFunc(o.Columns, func(c Column) bool { return c.Kind == Time })
 	d.table = annotated{}
 	d.units = nil
 }
@@ -391,6 +392,7 @@ func clip(b []byte) []byte {
 // splitter cuts rows into cells and keeps its memory for the next one.
 type splitter struct {
 	delimiter byte
+	timeless  bool // The table has no column of times.
 	cells     [][]byte
 	text      []byte // of cells that had quotes
 }
@@ -428,7 +430,7 @@ func (s *splitter) quoted(line []byte) ([][]byte, error) {
 		}
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	if joinsRows(line, s.delimiter, len(cells)) {
+	if s.joinsRows(line, len(cells)) {
 		return nil, fmt.Errorf("%w: a quotation mark is closed only in a later row", ErrMalformed)
 	}
 	s.text = append(s.text[:0], strings.Join(cells, "")...)

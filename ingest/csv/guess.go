@@ -46,7 +46,17 @@ type Guess struct {
 	Examples []string // a cell of each column
 	Rows     int
 	Line     int // of the first row
+	// Titles are the first titlesMax lines above the data that have numbers and are not the header.
+	Titles []Title
 }
+
+// Title is a line above the data, which is not imported.
+type Title struct {
+	Line int
+	Text string
+}
+
+const titlesMax = 10
 
 // Meaning returns an example of a column and how it is read.
 func (g *Guess) Meaning(column int) string {
@@ -98,6 +108,9 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 	g.Units = true
 	g.Width = shape.width
 	g.Narrow = shape.narrow
+	for _, c := range shape.names {
+		g.Headers = append(g.Headers, string(c))
+	}
 	columns := make([]survey, shape.width)
 	for i := range columns {
 		if shape.names != nil {
@@ -153,6 +166,9 @@ func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 				g.Rows++
 				see(line, got)
 			}
+		} else if got := splitHeader(bytes.TrimSpace(row), g.Delimiter); len(g.Titles) < titlesMax && slices.ContainsFunc(got, plainNumber) &&
+			!slices.EqualFunc(got, g.Headers, func(cell []byte, name string) bool { return string(cell) == name }) {
+			g.Titles = append(g.Titles, Title{line, string(clip(bytes.TrimSpace(row)))})
 		}
 		line += bytes.Count(row, []byte("\n"))
 	}
@@ -185,9 +201,6 @@ var counters = regexp.MustCompile(`(?i)^(#|row|index|line|record|no\.?|nr\.?)$`)
 // decide says what each column is.
 func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 	g.Columns = make([]Column, len(columns))
-	for _, c := range names {
-		g.Headers = append(g.Headers, string(c))
-	}
 	for i := range columns {
 		g.Examples = append(g.Examples, columns[i].example)
 	}

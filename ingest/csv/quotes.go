@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// marksAndSpace may surround a cell that was cut at its delimiters.
+const marksAndSpace = "\" \r"
+
 // Split returns the length of the first row of b, its line feed included; -1 when b has none that
 // ends it. A row has several lines only if its quotes are valid, so a stray quotation mark costs one line.
 func (d *Decoder) Split(b []byte) int { return d.cells.row(b, false) }
@@ -24,20 +27,24 @@ func (s *splitter) row(b []byte, atEnd bool) int {
 }
 
 // joinsRows reports whether a valid row of some width is several rows between two stray quotation marks:
-// its first and its last line are each as wide as a row, and have a time in the same column.
-func joinsRows(row []byte, delimiter byte, width int) bool {
+// its first and its last line are each as wide as a row, and have a time in the same column. In a table
+// without times they have a number in the same column.
+func (s *splitter) joinsRows(row []byte, width int) bool {
 	end := bytes.IndexByte(row, '\n')
 	if end < 0 {
 		return false
 	}
-	first := bytes.Split(row[:end], []byte{delimiter})
-	last := bytes.Split(row[bytes.LastIndexByte(row, '\n')+1:], []byte{delimiter})
+	first := bytes.Split(row[:end], []byte{s.delimiter})
+	last := bytes.Split(row[bytes.LastIndexByte(row, '\n')+1:], []byte{s.delimiter})
 	narrower := min(len(first), len(last))
 	if len(first) != len(last) && narrower < width {
 		return false
 	}
 	for i := range narrower {
 		if p := timePattern(first[i]); p != nil && slices.Equal(p, timePattern(last[i])) {
+			return true
+		}
+		if s.timeless && narrower >= width && numeric(bytes.Trim(first[i], marksAndSpace)) && numeric(bytes.Trim(last[i], marksAndSpace)) {
 			return true
 		}
 	}
@@ -50,7 +57,7 @@ func timePattern(cell []byte) []byte {
 	const digitsMin = 4
 	pattern := []byte{'0'}
 	digits := 0
-	for _, c := range bytes.Trim(cell, "\" \r") {
+	for _, c := range bytes.Trim(cell, marksAndSpace) {
 		switch {
 		case c >= '0' && c <= '9':
 			digits++

@@ -130,7 +130,7 @@ func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
 	// Damaged rows lie between the header and the data: they lack their time or their values.
 	for i := first - 1; i >= 0 && i != header; i-- {
 		belowNames := header >= 0 && header < i && !slices.ContainsFunc(s.names, numeric)
-		if timed[i] && (header < i && i > 0 || filled(rows[i]) > 1) || belowNames && len(rows[i]) == s.width && hasValues(rows[i]) {
+		if timed[i] && (header < i && i > 0 || filled(rows[i]) > 1) || belowNames && hasValues(rows[i]) {
 			first = i
 		} else if !blank(rows[i]) {
 			break
