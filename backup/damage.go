@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"syscall"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // A mark says that an object had the wrong content when it was read. The object itself stays until a
@@ -24,4 +28,20 @@ func markDamage(ctx context.Context, in Repository, f File, err error) error {
 		return fmt.Errorf("%w (the damage was not recorded, so lists and later backups take the object for sound: %w)", err, failed)
 	}
 	return err
+}
+
+// asDamage makes the error of a disk that cannot read an object one of ErrCorrupt.
+func asDamage(err error) error {
+	if err != nil && platform.Is(err, syscall.EIO) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return err
+}
+
+// failingDisk reads an object with asDamage.
+type failingDisk struct{ io.ReadCloser }
+
+func (d failingDisk) Read(p []byte) (int, error) {
+	n, err := d.ReadCloser.Read(p)
+	return n, asDamage(err)
 }

@@ -2,11 +2,14 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/varve-db/varve/internal/bubble"
@@ -122,7 +125,7 @@ func TestTheLossOfAllBackupsIsAnError(t *testing.T) {
 			}
 			for _, wait := range []time.Duration{lookEveryMax + time.Second, time.Hour} { // A new backup does not hide it.
 				time.Sleep(wait)
-				if s := job.Status(); s.Broken != 1 || !strings.Contains(s.Error, "has lost its 1 backup") {
+				if s := job.Status(); s.Broken != 1 || !strings.Contains(s.Error, "has lost 1 backup") {
 					t.Errorf("after %s: %+v", wait, s)
 				}
 			}
@@ -143,5 +146,54 @@ func TestTheLossOfAllBackupsIsAnError(t *testing.T) {
 				t.Errorf("after %s: %+v", end, s)
 			}
 		})
+	}
+}
+
+func TestARestartDoesNotHideTheLossOfTheNewestBackups(t *testing.T) {
+	for lost := 1; lost <= 3; lost++ {
+		bubble.Test(t, func(t *testing.T) {
+			f := newFleet(t, 3)
+			_, stop := f.start(0)
+			time.Sleep(5*time.Hour + 10*time.Minute)
+			stop()
+			for _, m := range f.backups()[3-lost:] {
+				if err := f.in.Remove(t.Context(), backupsPrefix+m.Name+nameSuffix); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range 2 {
+				job, stop := f.start(0)
+				time.Sleep(2 * lookEveryMax)
+				if s := job.Status(); s.Broken != lost || !strings.Contains(s.Error, "has lost") {
+					t.Errorf("%d are lost: %+v", lost, s)
+				}
+				stop()
+			}
+		})
+	}
+}
+
+// badSectors is a repository whose disk cannot read objects.
+type badSectors struct{ Repository }
+
+func (b badSectors) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if strings.HasPrefix(name, objectsPrefix) {
+		return io.NopCloser(iotest.ErrReader(syscall.EIO)), nil
+	}
+	return b.Repository.Get(ctx, name)
+}
+
+func TestAnObjectThatTheDiskCannotReadIsMarked(t *testing.T) {
+	in := newMemory()
+	save(t, folderOf(monday), in, time.Now())
+	m, err := Load(t.Context(), in, Latest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Verify(t.Context(), badSectors{in}, m, Options{}); !errors.Is(err, syscall.EIO) {
+		t.Fatal(err)
+	}
+	if entries, err := Survey(t.Context(), in); err != nil || len(Broken(entries)) != 1 {
+		t.Errorf("%+v, %v", entries, err)
 	}
 }

@@ -45,9 +45,12 @@ type JobOptions struct {
 	Now          func() time.Time
 	Random       func() uint64
 	Log          *slog.Logger
+	// Remember stores what the node has seen of the repository, and Remembered is what it last stored. Both are optional.
+	Remember   func([]byte) error
+	Remembered []byte
 }
 
-// Job makes a server's backups. The repository is its only state, so every node knows the last
+// Job makes a server's backups. It reads from the repository what is due, so every node knows the last
 // backup, also after a restart. A scheduled backup goes so:
 //
 //  1. It is due when a scheduled time has passed since the newest backup of this source.
@@ -71,6 +74,8 @@ type Job struct {
 
 	looking sync.Mutex         // held while the repository is read
 	read    map[string]Summary // manifests by name; they never change
+	// remembered is the loss as it was last stored.
+	remembered []byte
 
 	mu           sync.Mutex
 	newest, good Summary
@@ -83,34 +88,6 @@ type Job struct {
 	unsurveyed error     // why the last one failed
 
 	loss loss
-}
-
-// loss notices that all backups of a repository have gone. Pruning never does that: it keeps the newest.
-type loss struct {
-	seen, lost []string // names: at the last look, and before the repository was found empty
-	at         time.Time
-}
-
-// update takes the names of a look, and reports whether the loss is new. A loss ends when one of its backups
-// is back. It outlasts the backup that the schedule makes at once, or nobody would see it.
-func (l *loss) update(names []string, now time.Time) (found bool) {
-	back := slices.ContainsFunc(l.lost, func(name string) bool { return slices.Contains(names, name) })
-	if found = len(names) == 0 && len(l.seen) > 0; found {
-		l.lost, l.at = l.seen, now
-	} else if back || len(names) > 0 && now.Sub(l.at) > lossShown {
-		l.lost = nil
-	}
-	l.seen = names
-	return found
-}
-
-// describe returns "" if nothing is lost.
-func (l *loss) describe() string {
-	if len(l.lost) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("the repository has lost its %s: it was empty at %s; check its mount and what deletes from it",
-		readable.Counted(len(l.lost), "backup"), l.at.UTC().Format(time.RFC3339))
 }
 
 // Summary describes a backup.
@@ -156,8 +133,6 @@ const (
 	lockLifeMin  = 30 * time.Second
 	// surveyBrokenEvery replaces surveyEvery while a backup is broken, so that a repair soon ends the alert.
 	surveyBrokenEvery = 10 * time.Minute
-	// lossShown is how long the status has a loss of all backups, unless a backup on request reports it.
-	lossShown = 24 * time.Hour
 	// JobParallel is how many files a server copies at a time. Each takes a part's memory.
 	JobParallel = 2
 )
@@ -167,6 +142,7 @@ var errNotDue = errors.New("another node has made the backup")
 // NewJob returns a job that does nothing until Run or Backup is called.
 func NewJob(o JobOptions) *Job {
 	j := &Job{options: o, started: o.Now(), period: 24 * time.Hour}
+	j.loss, j.remembered = decodeLoss(o.Remembered), o.Remembered
 	if next := o.Schedule.Next(j.started); !next.IsZero() {
 		j.period = max(o.Schedule.Next(next).Sub(next), time.Second)
 	}
@@ -271,13 +247,17 @@ func (j *Job) backup(ctx context.Context, take Take, scheduled bool) (result Res
 		j.failures.Add(1)
 		j.options.Log.Error("backup or its pruning failed", "err", failed)
 	}
+	j.looking.Lock()
+	defer j.looking.Unlock()
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	j.failed = failed
 	if lost := j.loss.describe(); lost != "" && err == nil && !scheduled {
 		result.Warnings = append(result.Warnings, lost)
-		j.loss.lost = nil
+		j.loss.Lost = nil
 	}
+	known := j.loss
+	j.mu.Unlock()
+	j.remember(known)
 	return result, err
 }
 
@@ -414,13 +394,15 @@ func (j *Job) lookAt(ctx context.Context, in Repository) (catalog, error) {
 	manifests := manifestReader{in: in}
 	broken := map[string]bool{}
 	j.mu.Lock()
-	if j.loss.update(c.names, j.options.Now()) {
-		j.options.Log.Error("all backups have gone", "err", j.loss.describe())
-	}
 	for _, e := range j.broken {
 		broken[e.Name] = true
 	}
+	if j.loss.update(c.names, broken, j.options.Now()) {
+		j.options.Log.Error("backups have gone", "err", j.loss.describe())
+	}
+	known := j.loss
 	j.mu.Unlock()
+	j.remember(known)
 	for _, name := range slices.Backward(c.names) {
 		s, known := j.read[name]
 		if !known {

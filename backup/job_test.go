@@ -86,6 +86,8 @@ func (m *memory) Remove(_ context.Context, name string) error {
 
 // fleet is nodes that share a repository.
 type fleet struct {
+	remembered sync.Map // by node
+
 	t         *testing.T
 	in        *memory
 	source    string
@@ -109,7 +111,10 @@ func newFleet(t *testing.T, keep int) *fleet {
 func (f *fleet) start(node int64) (job *Job, stop func()) {
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(uint64(node), 1))
+	stored, _ := f.remembered.Load(node)
+	remembered, _ := stored.([]byte)
 	job = NewJob(JobOptions{
+		Remembered: remembered, Remember: func(text []byte) error { f.remembered.Store(node, text); return nil },
 		Open:     func() (Repository, func() error, error) { return f.in, func() error { return nil }, nil },
 		Schedule: Schedule{every: time.Hour}, Keep: f.keep, Source: f.source, Node: fmt.Sprint(node),
 		Leads: func() bool { return f.leader.Load() == node }, Now: time.Now, Log: slog.New(slog.DiscardHandler),

@@ -309,7 +309,11 @@ func open(ctx context.Context, from Repository, f File) (io.ReadCloser, error) {
 	if f.Size == 0 {
 		return io.NopCloser(strings.NewReader("")), nil
 	}
-	return from.Get(ctx, f.object())
+	in, err := from.Get(ctx, f.object())
+	if err != nil {
+		return nil, asDamage(err)
+	}
+	return failingDisk{in}, nil
 }
 
 // sumOf returns the SHA-256 of what in holds, which must be size bytes.

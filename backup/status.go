@@ -21,7 +21,7 @@ type Status struct {
 	DoneBytes      int64     `json:"doneBytes,omitempty"`
 	TotalBytes     int64     `json:"totalBytes,omitempty"`
 	Failures       uint64    `json:"failures"`
-	// Broken counts the backups in the repository that cannot be restored, and those that it has lost all at once.
+	// Broken counts the backups in the repository that cannot be restored, and the newest ones that it has lost.
 	Broken int `json:"broken,omitempty"`
 	// Error says why the repository cannot be read or why this node's last attempt failed, and which backups are broken or lost.
 	Error string `json:"error,omitempty"`
@@ -60,8 +60,8 @@ func (j *Job) Status() (s Status) {
 	if s.Broken = len(broken); s.Broken > 0 {
 		s.Error = strings.TrimPrefix(s.Error+"; "+DescribeBroken(broken), "; ")
 	}
-	if len(gone.lost) > 0 {
-		s.Broken += len(gone.lost)
+	if len(gone.Lost) > 0 {
+		s.Broken += len(gone.Lost)
 		s.Error = strings.TrimPrefix(s.Error+"; "+gone.describe(), "; ")
 	}
 	return s

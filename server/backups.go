@@ -71,6 +71,7 @@ func (b *backups) newJob(o *base, group lead.Group) *backup.Job {
 		Leads:   func() bool { return group.View().Here },
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log,
 	}
+	options.Remembered, options.Remember = seenBackups(o.config.Storage.Path, b.settings.Location())
 	if o.common != nil {
 		options.Source = o.common.ClusterID()
 		options.Node = o.common.Name()
