@@ -39,5 +39,5 @@
 // of TestSimulation, TestSimulationOfFiles and TestMembersChange.
 //
 // Read group.go first, then cycle.go, apply.go and rows.go. feed.go says which messages a leader
-// under load sends in batches.
+// under load sends in batches, and current.go how a member learns the age of its data.
 package log

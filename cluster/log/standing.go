@@ -10,7 +10,7 @@ import (
 // Every second each member tells all others how it stands, so that the fittest one can lead.
 // The frame is
 //
-//	handicap u8 | sync time in µs | committed | count, ids heard | count, ids not reached
+//	handicap u8 | sync time in µs | committed | count, ids heard | count, ids not reached | echo (current.go)
 //
 // with all numbers as uvarint. Later versions may append to it. A member of an older version
 // ignores the frame and sends none: it counts as fit once it has been heard for standingMax.
@@ -70,6 +70,7 @@ type report struct {
 	committed uint64
 	heard     []uint64 // members whose reports it gets
 	unreached []uint64 // members to which it cannot open a connection
+	echo      echo
 	at        time.Time
 }
 
@@ -88,7 +89,7 @@ func (r *report) encode(group uint16) []byte {
 			b = binary.AppendUvarint(b, id)
 		}
 	}
-	return b
+	return r.echo.append(b)
 }
 
 func decodeReport(body []byte) (r report, err error) {
@@ -117,6 +118,7 @@ func decodeReport(body []byte) (r report, err error) {
 			*ids = append(*ids, number())
 		}
 	}
+	r.echo = decodeEcho(body)
 	return r, err
 }
 
@@ -213,6 +215,7 @@ func (g *Group) receiveStanding(from uint64, body []byte) error {
 	defer g.mu.Unlock()
 	if g.members.find(from) != nil {
 		g.steering.reports[from] = r
+		g.steering.currency.hear(from, r.echo, r.at)
 	}
 	return nil
 }

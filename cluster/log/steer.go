@@ -43,7 +43,8 @@ type steering struct {
 	// offered is the highest commit index that came with entries. Reports wait behind a backlog.
 	offered uint64
 
-	changes changes // of members, see change.go
+	changes  changes  // of members, see change.go
+	currency currency // see current.go
 
 	follows *Group
 	heir    uint64 // of the handover that is under way
@@ -148,16 +149,22 @@ func (g *Group) report(now time.Time) {
 	changed := (own.handicap^s.own.handicap)&^lagging != 0 || own.starting != s.own.starting ||
 		!slices.Equal(own.unreached, s.own.unreached)
 	s.own = own
+	own.echo = g.advanceLocked(now, due)
 	members := g.members.Known
 	g.mu.Unlock()
 	if !due && !changed {
 		return
 	}
-	frame := own.encode(g.id)
 	for _, m := range members {
-		if m.ID != g.host.options.ID {
-			g.host.options.Send(m.ID, frame)
+		if m.ID == g.host.options.ID {
+			continue
 		}
+		if own.echo.stamp != 0 {
+			g.mu.Lock()
+			own.echo.seen = s.reports[m.ID].echo.stamp
+			g.mu.Unlock()
+		}
+		g.host.options.Send(m.ID, own.encode(g.id))
 	}
 }
 
