@@ -102,7 +102,7 @@ func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.
 			failAPI(ctx, kindBadData, "stale: "+wrong.Error())
 			return
 		case age > allowed:
-			comeAgain(ctx, err.Error())
+			comeAgain(ctx, err.Error()+"; "+member.TooOld(age, allowed))
 			return
 		default:
 			cause := member.ErrNoLeader
@@ -120,7 +120,7 @@ func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.
 
 // noteStale has an answer say how old it may be.
 func noteStale(ctx *fasthttp.RequestCtx, cause error, age time.Duration) {
-	age = age.Round(time.Second)
+	age = member.WholeSeconds(age)
 	ctx.SetUserValue(api.Note{}, fmt.Errorf("%w: this answer may lack what came in the last %s", cause, age))
 	ctx.Response.Header.Set(staleHeader, age.String())
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/server/member"
 )
 
 const keysPath = "/kv/v1/"
@@ -29,5 +30,15 @@ func (v *values) readsStale(ctx *fasthttp.RequestCtx) bool {
 	p, _, err := v.policies.Get(unescaped(name))
 	c := v.base.common
 	allowed, _ := c.staleAllowed(ctx)
-	return err == nil && p.Engine == policy.Disk && (ctx.IsGet() || ctx.IsHead()) && allowed > 0 && c.Age(join.GroupValues) <= allowed
+	if err != nil || p.Engine != policy.Disk || !ctx.IsGet() && !ctx.IsHead() || allowed == 0 {
+		return false
+	}
+	age := c.Age(join.GroupValues)
+	if age > allowed {
+		ctx.SetUserValue(tooOld{}, "; "+member.TooOld(age, allowed))
+	}
+	return age <= allowed
 }
+
+// tooOld is the key of a request's value that adds to its refusal why no stale read is served.
+type tooOld struct{}

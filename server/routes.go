@@ -60,7 +60,8 @@ func (n *Node) unassembled(ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
 	for _, p := range apiPaths {
 		if strings.HasPrefix(path, p) {
-			comeAgain(ctx, "the database is not ready: "+n.health.doing())
+			age, _ := ctx.UserValue(tooOld{}).(string)
+			comeAgain(ctx, "the database is not ready: "+n.health.doing()+age)
 			if forwarded(ctx) { // A node can win an election before it is ready. The first node tries again.
 				ctx.Response.Header.Set(door.HeaderUndone, "1")
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/varve-db/varve/query/spread"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
+	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/read"
@@ -171,10 +172,11 @@ func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Du
 			return 0, nil
 		}
 	}
-	if lag := max(c.Age(group), 1); err == nil || lag <= stale {
+	lag := c.Age(group)
+	if err == nil || lag <= stale {
 		return lag, nil
 	}
-	return 0, err
+	return 0, fmt.Errorf("%w; %s", err, member.TooOld(lag, stale))
 }
 
 // Tenant implements spread.Replica. A tenant that this shard has never seen has no samples here.

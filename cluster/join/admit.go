@@ -31,6 +31,9 @@ func (n *Node) admitTo(ctx context.Context, a admission) error {
 			if err := n.expected(new(g.Status()), a); err != nil {
 				return err
 			}
+			if whose := n.namesake(g.Status().Members, a.Member); whose != "" {
+				return fmt.Errorf("%w: %q is the name of %s", ErrOthersName, a.Member.Name, whose)
+			}
 			return admit(ctx, g, a.Member, n.o.Now())
 		})
 }

@@ -21,7 +21,8 @@
 // Who founds is decided in decide.go: only when all named nodes answer and none of them
 // knows a cluster, so that an emptied node never founds a second one. Who votes is
 // decided in plan.go. verify.go keeps damage out of copies, anew.go replaces the store of a
-// running member, and split.go deals with histories that have parted.
+// running member, and split.go deals with histories that have parted. name.go keeps a folder
+// from starting under another member's name.
 //
 // Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
 // A further shard is founded only while the first shard's log lists it without an id. A node removes

@@ -37,6 +37,9 @@ func (n *Node) Enter(ctx context.Context) error {
 	if err := n.look(); err != nil {
 		return err
 	}
+	if err := n.checkName(ctx); err != nil {
+		return err
+	}
 	switch i := n.known(); i.Stage {
 	case stageFounding:
 		return n.placeDownload()

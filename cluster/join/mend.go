@@ -32,7 +32,7 @@ func (n *Node) Mend(ctx context.Context, cause error) error {
 	}
 	switch {
 	case errors.Is(cause, log.ErrForgotten):
-	case errors.Is(cause, kv.ErrCorrupt):
+	case errors.Is(cause, kv.ErrCorrupt), errors.Is(cause, errOthersStore):
 		if !n.spared(ctx) {
 			return fmt.Errorf("%w; %w", cause, ErrNotSpared)
 		}

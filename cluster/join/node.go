@@ -20,6 +20,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/kv"
 )
 
 // Protocol is that of the nodes' own requests on the port of cluster/wire.
@@ -56,7 +57,7 @@ var ErrRemoved = errors.New("this node was removed from its cluster, or another 
 type Options struct {
 	Port *wire.Port
 	// Name is this node's alone. One that comes with the name of a dead member takes its
-	// place.
+	// place if its folder is empty, see name.go.
 	Name string
 	// Address is that of the port, as others dial it. Default: what the port listens on,
 	// or, if that is any address, the one among Nodes that leads here.
@@ -77,6 +78,8 @@ type Options struct {
 	// Free returns the free bytes of a folder's disk. Without them nothing is checked.
 	Verify func(ctx context.Context, folder string) error
 	Free   func(folder string) (uint64, error)
+	// Read calls look with the store in a folder, and changes nothing there. Without it only other nodes know which names are taken.
+	Read func(folder string, look func(kv.Reader) error) error
 	// Problem publishes a problem of this node; an empty text withdraws it.
 	Problem func(kind, text string)
 	// Level says which formats this version reads, see Parts.LevelFloor.

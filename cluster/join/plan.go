@@ -32,6 +32,7 @@ func Voters(members int) int {
 // voter makes no failure more bearable than three do, and of two each is needed. So the
 // second node stays a learner, and with the third both become voters at once. A complete
 // node that has the name of another member takes that one's place in the same change.
+// Any other one takes the place of a ghost.
 func plan(s *log.Status, now time.Time) (changes []log.Member) {
 	var voters, learners []log.MemberStatus
 	for _, m := range s.Members {
@@ -55,8 +56,14 @@ func plan(s *log.Status, now time.Time) (changes []log.Member) {
 		voters[old] = m
 		return true
 	})
-	size := Voters(len(voters) + len(learners))
 	slices.SortFunc(learners, func(a, b log.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
+	if at := ghost(s, voters, now); at >= 0 && len(learners) > 0 {
+		change(voters[at], log.Gone)
+		change(learners[0], log.Voter)
+		voters[at] = learners[0]
+		learners = learners[1:]
+	}
+	size := Voters(len(voters) + len(learners))
 	for _, m := range learners[:max(size-len(voters), 0)] {
 		change(m, log.Voter)
 	}
@@ -68,6 +75,15 @@ func plan(s *log.Status, now time.Time) (changes []log.Member) {
 		}
 	}
 	return changes
+}
+
+// ghost returns the place of a silent voter whose name a complete voter has too, or -1. An earlier release let a member's
+// folder start under a dead member's name, and nobody comes to take that one's place.
+func ghost(s *log.Status, voters []log.MemberStatus, now time.Time) int {
+	return slices.IndexFunc(voters, func(m log.MemberStatus) bool {
+		namesake := func(x log.MemberStatus) bool { return x.Name == m.Name && x.ID != m.ID && ready(s, x, now) }
+		return m.Role == log.Voter && m.ID != s.ID && now.Sub(m.Heard) >= silentAfter && slices.ContainsFunc(voters, namesake)
+	})
 }
 
 // planWithout returns the changes with which a node leaves a group for good. Where it

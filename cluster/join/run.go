@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ const (
 	lookPause = 250 * time.Millisecond
 	// markPause lies between two marks. A store that is older is noticed.
 	markPause = 20 * time.Second
+	// notePause lies between two notes of how complete a store is, while entries come.
+	notePause = 2 * time.Second
 	// movedPause lies between two requests to be known at this node's present address.
 	movedPause = 2 * time.Second
 	// leaderlessMax is how long there may be no leader until the node asks others why.
@@ -58,6 +61,8 @@ type Parts struct {
 	LevelFloor func() uint32
 	// Needed reports whether the store has rows that only this node may have. A replaced node keeps it so long.
 	Needed func() bool
+	// Current returns a time before which the store has all that was acknowledged. Without it, a leader that is heard counts as proof.
+	Current func() time.Time
 }
 
 // Run does a member's duties until ctx ends: it lets others copy the store, keeps their
@@ -87,7 +92,7 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 		all.Go(func() { n.pullMaps(ctx, p.Directory) })
 		all.Go(func() { n.probeUnheard(ctx) })
 	}
-	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, led: n.o.Now(), marked: n.o.Now()}
+	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, began: n.o.Now(), led: n.o.Now(), marked: n.o.Now()}
 	for {
 		if err := n.obeyMap(p.Directory); err != nil {
 			return err
@@ -147,6 +152,11 @@ type watcher struct {
 	led     time.Time       // when all groups last had a leader for this member, or others were asked why not
 	told    bool            // that this node has diverged
 	cleared bool            // the store that this one has replaced is removed
+
+	began    time.Time
+	noted    time.Time // when note last looked
+	applied  uint64    // the sum over all groups, at that time
+	misnamed string    // the problem that is published, see name
 }
 
 func (w *watcher) look(ctx context.Context) error {
@@ -181,6 +191,9 @@ func (w *watcher) look(ctx context.Context) error {
 	} else if err := w.askWhy(ctx, members, now); err != nil {
 		return err
 	}
+	if err := w.name(); err != nil {
+		return err
+	}
 	if old, ok := members[n.ID()]; ok && led && now.Sub(w.moved) >= movedPause {
 		if own := n.self(old.ID); own.Address != "" && (own.Address != old.Address || own.Name != old.Name) {
 			w.moved = now
@@ -189,6 +202,9 @@ func (w *watcher) look(ctx context.Context) error {
 	}
 	if now.Sub(w.marked) >= markPause {
 		w.mark(now)
+	}
+	if now.Sub(w.noted) >= notePause {
+		w.note(now)
 	}
 	if led && !w.cleared && w.complete(now) {
 		w.clear()
@@ -312,12 +328,41 @@ func (w *watcher) mark(now time.Time) {
 	n.mendIdentity()
 	row, err := readMembership(store)
 	if err == nil {
-		if w.complete(now) {
-			row.Complete = now.UnixMilli()
-		}
+		row.Complete = cmp.Or(w.completeAt(now), row.Complete)
 		err = n.mark(new(kv.Batch), store, row, n.known())
 	}
 	if err != nil {
 		n.o.Log.Warn("store not marked: a backup of it that is put back here may not be noticed", "error", err)
+	}
+}
+
+// completeAt returns the value for membership.Complete, or 0. Its readers subtract silentAfter.
+func (w *watcher) completeAt(now time.Time) int64 {
+	if w.parts.Current != nil {
+		return max(min(now.UnixMilli(), w.parts.Current().Add(silentAfter).UnixMilli()), 0)
+	}
+	if w.complete(now) {
+		return now.UnixMilli()
+	}
+	return 0
+}
+
+// note keeps membership.Complete fresh between two marks, for a process that is killed. The next sync of the logs takes
+// the row along, so an idle member writes nothing.
+func (w *watcher) note(now time.Time) {
+	before := w.applied
+	w.noted = now
+	w.applied = 0
+	for _, g := range w.parts.Groups {
+		w.applied += g.Status().Applied
+	}
+	if w.applied == before {
+		return
+	}
+	var b kv.Batch
+	row, err := readMembership(w.parts.Store)
+	row.Complete = cmp.Or(w.completeAt(now), row.Complete)
+	if err == nil && row.set(&b) == nil {
+		_ = w.parts.Store.Apply(&b, kv.NoSync) // The next mark reports a store that fails.
 	}
 }

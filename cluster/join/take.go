@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -34,7 +35,7 @@ func (n *Node) Replaced() string {
 // epoch; the entries of the logs have indexes above it.
 //
 // ErrAnew says that the store is an older one, put back from a backup: close it and Enter
-// again. Any other store is refused.
+// again. Any other store is refused; Mend decides about that of another member.
 func (n *Node) Take(store kv.Store, last func() (epoch uint64, err error)) error {
 	if err := n.take(store, last); err != nil {
 		return fmt.Errorf("take the store in %s: %w", n.StoreFolder(), err)
@@ -71,7 +72,7 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 	if i.Store, err = storeIdentity(store); err != nil {
 		return err
 	}
-	i.Stage, i.Name, i.Leaving = stageMember, n.o.Name, false
+	i.Stage, i.Name, i.Leaving = stageMember, cmp.Or(i.Name, n.o.Name), false
 	i.Charter = ""
 	row.Cluster, row.ID = i.Cluster, i.ID
 	row.Shard = i.Shard
@@ -135,6 +136,9 @@ func (n *Node) recognize(store kv.Store, row membership) error {
 			"put the right store there, or move away this one to get a copy, or %s to begin anew with it",
 			filepath.Join(n.o.Folder, identityFile), i.Cluster, identityFile)
 	case row.ID != i.ID, own != i.Store, row.Mark < i.Mark:
+		if err := n.othersStore(store, row.ID); err != nil {
+			return err
+		}
 		return n.Renounce("its store is an older one, or another member's")
 	}
 	return nil

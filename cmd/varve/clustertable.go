@@ -68,6 +68,9 @@ func clusterNews(s *member.Status) (lines []string) {
 	case s.WriteDisks > 1:
 		lines = append(lines, fmt.Sprintf("an acknowledged write is on the disks of %d nodes (%d vote)", s.WriteDisks, s.Voters))
 	}
+	if caution := s.Caution(); caution != "" {
+		lines = append(lines, caution)
+	}
 	if s.Waiting != "" {
 		lines = append(lines, s.Node+" waits for "+s.Waiting)
 	}

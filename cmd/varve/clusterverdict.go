@@ -55,7 +55,7 @@ func judgeCluster(data []byte) error {
 	var faults []string
 	for i := range s.Nodes {
 		if fault := nodeFault(&s.Nodes[i], now); fault != "" {
-			faults = append(faults, s.Nodes[i].Name+" "+fault)
+			faults = append(faults, memberName(s.Nodes, &s.Nodes[i])+" "+fault)
 		}
 	}
 	for _, p := range s.Problems {
@@ -68,6 +68,15 @@ func judgeCluster(data []byte) error {
 		return fmt.Errorf("%w: %s", errDegraded, strings.Join(slices.Compact(faults), ", "))
 	}
 	return nil
+}
+
+// memberName tells a member that does not run from a running one of its name, which nobody should stop in its place.
+func memberName(all []member.NodeStatus, n *member.NodeStatus) string {
+	runs := func(x member.NodeStatus) bool { return x.Name == n.Name && x.RaftID != n.RaftID && x.State == "up" }
+	if n.State != "up" && slices.ContainsFunc(all, runs) {
+		return fmt.Sprintf("another member named %s (not the one that runs)", n.Name)
+	}
+	return n.Name
 }
 
 func nodeFault(n *member.NodeStatus, now time.Time) string {

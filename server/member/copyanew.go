@@ -15,7 +15,7 @@ func (m *Member) parts() join.Parts {
 	return join.Parts{
 		Store: m.store, Peers: book{m}, Groups: m.groups(),
 		Damaged: m.Damage().Err, Found: m.queueFindings, LevelFloor: m.LevelFloor,
-		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed,
+		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current,
 	}
 }
 

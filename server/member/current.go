@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/pebblekv"
 )
 
 // ErrDiverged means that this node may have the only copy of some writes.
@@ -37,10 +40,33 @@ func (m *Member) CatchUp(ctx context.Context) error {
 // records that too, so the age is known after a restart without a majority.
 func (m *Member) Staleness() (age time.Duration, known bool) {
 	age = max(m.Age(join.GroupSamples), m.Age(join.GroupValues))
-	if stored, _, err := join.Look(m.options.Folder, m.store); err == nil && !stored.Complete.IsZero() {
-		age = min(age, max(m.options.Now().Sub(stored.Complete), 0))
-	}
+	age = min(age, max(m.options.Now().Sub(m.node.CompleteAt()), 0))
 	return age, age < math.MaxInt64 // the age of the zero time
+}
+
+// current returns a time before which this process has applied all that was acknowledged in both logs, or the zero time.
+func (m *Member) current() time.Time {
+	return slices.MinFunc([]time.Time{m.group(join.GroupSamples).current(), m.group(join.GroupValues).current()}, time.Time.Compare)
+}
+
+// current is the newer of what the last barrier and the reports of the members prove.
+func (g *group) current() time.Time {
+	at := g.lastConfirmed()
+	if opened := g.log.Load(); opened != nil {
+		if reported := opened.Current(); reported.After(at) {
+			return reported
+		}
+	}
+	return at
+}
+
+// readStore implements join.Options.Read.
+func readStore(folder string, look func(kv.Reader) error) error {
+	store, err := pebblekv.Open(folder, pebblekv.Options{ReadOnly: true, Reserve: -1})
+	if err != nil {
+		return err
+	}
+	return errors.Join(look(store), store.Close())
 }
 
 // Faults returns the texts of this node's problems that concern its data.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -83,11 +84,27 @@ func (m *Member) Barrier(ctx context.Context, group uint16) error { return m.gro
 // Age returns how old an answer may be that does without a barrier. For keys it is known after a restart too:
 // they lie in the store, while samples come back only as far as the log knows them to be committed.
 func (m *Member) Age(group uint16) time.Duration {
-	current := m.group(group).lastConfirmed()
-	if complete := m.node.CompleteAt(); complete.After(current) && (group == join.GroupValues || !current.IsZero()) {
+	current := m.group(group).current()
+	if complete := m.node.CompleteAt(); complete.After(current) && group == join.GroupValues {
 		current = complete
 	}
-	return max(m.options.Now().Sub(current), 0)
+	return max(m.options.Now().Sub(current), 1) // No bound of 0 accepts it.
+}
+
+// WholeSeconds rounds an age up, so that no answer looks newer than it is.
+func WholeSeconds(age time.Duration) time.Duration {
+	return max((age + time.Second - 1).Truncate(time.Second), age)
+}
+
+// TooOld says how old this node's data is, and how old a request allows it to be.
+func TooOld(age, allowed time.Duration) string {
+	switch {
+	case age == math.MaxInt64: // the age of the zero time
+		return "the age of this node's data is not known, so no stale read is served"
+	case allowed == 0:
+		return fmt.Sprintf("this node's data is up to %s old, and the parameter stale accepts old data", WholeSeconds(age))
+	}
+	return fmt.Sprintf("this node's data is up to %s old, and stale allows %s", WholeSeconds(age), allowed)
 }
 
 // Delete removes samples on all nodes; this one has to lead.

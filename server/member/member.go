@@ -106,7 +106,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	m.node, err = join.Open(join.Options{
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,
-		Verify: pebblekv.Verify, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
+		Verify: pebblekv.Verify, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
 		Shards: m.shardOptions(),
 	})
 	if err != nil {

@@ -22,6 +22,8 @@ const (
 	appliedLook = 10 * time.Millisecond
 	// leaderLook is how often the start looks for what no view announces.
 	leaderLook = 20 * time.Millisecond
+	// confirmLook is how often a member looks whether its data is older than confirmAfter.
+	confirmLook, confirmAfter = time.Second, 3 * time.Second
 	// lingerAfterHandOver lets requests arrive that other nodes sent just before a handover.
 	lingerAfterHandOver = 250 * time.Millisecond
 )
@@ -128,14 +130,21 @@ func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 	}
 }
 
-// confirm passes a first barrier in each log, in case Recovered has given up.
+// confirm passes a first barrier in each log, in case Recovered has given up. Afterwards it passes one whenever the reports
+// of the members do not tell the age of the data, as beside an earlier version.
 func (m *Member) confirm(ctx context.Context) error {
 	for _, g := range m.leading.groups {
 		for g.lastConfirmed().IsZero() && sleep.For(ctx, time.Second/4) {
 			_ = g.Barrier(ctx) // Serves tells what is in the way.
 		}
 	}
-	<-ctx.Done()
+	for sleep.For(ctx, confirmLook-time.Duration(m.options.Now().UnixNano())%confirmLook) {
+		for _, g := range m.leading.groups {
+			if v := g.View(); (v.Here || v.Address != "") && m.options.Now().Sub(g.current()) > confirmAfter {
+				_ = g.Barrier(ctx) // The age grows.
+			}
+		}
+	}
 	return nil
 }
 

@@ -121,7 +121,6 @@ func (m *Member) Status() Status {
 	for _, id := range []uint16{join.GroupSamples, join.GroupValues} {
 		s.Groups = append(s.Groups, w.add(id, m.groups()[id].Status(), r.due(id)))
 	}
-	s.Problems = m.problems(w.heard, w.blocked(m.name))
 	differing := m.comparer.Last().Differing
 	voters := map[string]bool{}
 	for _, n := range w.nodes {
@@ -136,6 +135,7 @@ func (m *Member) Status() Status {
 	slices.SortFunc(s.Nodes, func(a, b NodeStatus) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.RaftID, b.RaftID))
 	})
+	s.Problems = m.problems(w.heard, append(w.blocked(m.name), doubles(s.Nodes)...))
 	return s
 }
 

@@ -1,0 +1,77 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/cluster"
+)
+
+// ProblemDouble is about two voters of one name.
+const ProblemDouble = "double"
+
+// voting returns the names of the voters that work, and how many voters there are.
+func (s *Status) voting() (working []string, voters int) {
+	var now time.Time // by the node's clock
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Self && n.Heard != nil {
+			now = *n.Heard
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if n.Role != roleVoter {
+			continue
+		}
+		voters++
+		if n.State == cluster.Up.String() && !n.Behind && (n.Heard == nil || now.Sub(*n.Heard) <= silentAfter) {
+			working = append(working, n.Name)
+		}
+	}
+	return working, voters
+}
+
+// Needed reports whether the shard has no majority without the running node of this name.
+func (s *Status) Needed(name string) bool {
+	working, voters := s.voting()
+	return slices.Contains(working, name) && len(working)-1 <= voters/2
+}
+
+// Caution says which nodes have to be left alone because voters have failed, or nothing.
+func (s *Status) Caution() string {
+	working, voters := s.voting()
+	majority := voters/2 + 1
+	if len(working) == voters || len(working) > majority {
+		return ""
+	}
+	text := fmt.Sprintf("voters up: %d of %d, and a majority needs %d.", len(working), voters, majority)
+	if len(working) > 0 {
+		text += " Do not stop or empty " + strings.Join(working, " or ") + "."
+	}
+	if len(working) < majority {
+		text += " Start or reconnect the others with their folders: an empty folder brings no majority back."
+	}
+	return text
+}
+
+// doubles names the voters that share a name. An earlier release let a member's folder start under a dead member's name.
+// The nodes are sorted by name.
+func doubles(nodes []NodeStatus) (found []Problem) {
+	voters := slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return n.Role != roleVoter })
+	for i := 1; i < len(voters); i++ {
+		a, b := &voters[i-1], &voters[i]
+		if a.Name != b.Name {
+			continue
+		}
+		advice := "Do not stop or empty a running " + a.Name + ". Upgrade all nodes, and start a node of another name with an empty " +
+			"folder, unless a learner runs. It takes the place of the silent voter"
+		if a.State == cluster.Up.String() && b.State == a.State {
+			advice = "While all other nodes are up, restart one of the two with its folder and an unused cluster.name"
+		}
+		found = append(found, Problem{a.Name, ProblemDouble, fmt.Sprintf("two voters have this name (Raft id %s is %s, %s is %s), "+
+			"because another member's folder was started under it. %s", a.RaftID, a.State, b.RaftID, b.State, advice)})
+	}
+	return found
+}

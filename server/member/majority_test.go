@@ -1,0 +1,47 @@
+package member
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestAdviceKeepsTheMajority names a member by its name; capitals vote. A question mark says that it is down.
+func TestAdviceKeepsTheMajority(t *testing.T) {
+	for _, c := range []struct{ members, needed, caution, double string }{
+		{"A B C", "", "", ""},
+		{"A b", "a", "", ""},
+		{"A B", "ab", "", ""},
+		{"A B C?", "ab", "voters up: 2 of 3, and a majority needs 2. Do not stop or empty a or b.", ""},
+		{"A B C? c", "ab", "Do not stop or empty a or b.", ""},
+		{"A B? C?", "a", "an empty folder brings no majority back", ""},
+		{"A B C D E?", "", "", ""},
+		{"A b C C?", "ac", "Do not stop or empty a or c.", "Do not stop or empty a running c"},
+		{"A C C", "", "", "an unused cluster.name"},
+	} {
+		var s Status
+		for i, text := range strings.Fields(c.members) {
+			n := NodeStatus{Name: strings.ToLower(text[:1]), RaftID: fmt.Sprint(i), State: "up", Role: roleLearner}
+			if n.Name != text[:1] {
+				n.Role = roleVoter
+			}
+			if len(text) > 1 {
+				n.State = "down"
+			}
+			s.Nodes = append(s.Nodes, n)
+		}
+		needed, double := "", ""
+		for _, name := range []string{"a", "b", "c", "d", "e"} {
+			if s.Needed(name) {
+				needed += name
+			}
+		}
+		for _, p := range doubles(s.Nodes) {
+			double += p.Text
+		}
+		says := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+		if needed != c.needed || !says(s.Caution(), c.caution) || !says(double, c.double) {
+			t.Errorf("%s: needed %q, caution %q, double %q", c.members, needed, s.Caution(), double)
+		}
+	}
+}
