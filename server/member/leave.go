@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sleep"
@@ -44,7 +45,7 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 			}
 		}
 		o.Log.Info("the store was a cluster's: what its logs hold is applied, then it is that of a single node", "complete_until", was.Complete)
-		if err := applyAll(ctx, o, store, was.ID, open); err != nil {
+		if err := applyAll(ctx, o, store, was, open); err != nil {
 			return err
 		}
 		if err := whole(store); err != nil { // The logs may have had a newer map.
@@ -60,21 +61,23 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 func whole(store kv.Reader) error {
 	err := join.Whole(store)
 	if errors.Is(err, directory.ErrPart) {
-		return fmt.Errorf("%w. Start it with --cluster.join; after varve restore, varve cluster restore brings the other shards", err)
+		return fmt.Errorf("%w. Start it with --cluster.join; after varve restore, varve cluster restore brings the other shards. "+
+			"To export its data, add --read-only", err)
 	}
 	return err
 }
 
-// applyAll applies the logs of a store whose only member is id.
-func applyAll(ctx context.Context, o Options, store kv.Engine, id uint64, open func(tsdb.SharedLog) (*tsdb.DB, error)) (err error) {
+// applyAll applies the logs of a store that was reset.
+func applyAll(ctx context.Context, o Options, store kv.Engine, was join.Copy, open func(tsdb.SharedLog) (*tsdb.DB, error)) (err error) {
 	m := &Member{options: o, store: store}
 	m.samples = m.newSamples()
 	m.samples.KeepDeletionsIn(store)
 	m.shards = new(Shards) // The log of a cluster that has shrunk to one shard has maps.
-	if m.shards.Directory, err = directory.Open(store, directory.Options{Shard: placement.First}); err != nil {
+	shard := max(was.Shard, placement.First)
+	if m.shards.Directory, err = directory.Open(store, directory.Options{Shard: shard, Applying: m.applyingMap}); err != nil {
 		return err
 	}
-	m.host, err = log.Open(log.Options{ID: id, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log})
+	m.host, err = log.Open(log.Options{ID: was.ID, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log})
 	if err != nil {
 		return err
 	}
@@ -90,6 +93,12 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, id uint64, open f
 		err = errors.Join(err, m.Stop(), db.Close())
 	}()
 	if m.known, err = tenant.Open(ctx, store, tenant.Options{Max: -1, Now: o.Now, Log: o.Log}); err != nil {
+		return err
+	}
+	moves := move.Options{
+		Directory: m.shards.Directory, DB: db, Store: store, Tenants: m.known, Deletions: m.deletionsForMoves, Now: o.Now, Log: o.Log,
+	}
+	if m.shards.mover, err = move.Open(moves); err != nil {
 		return err
 	}
 	if m.values, err = strong.Open(m.host, join.GroupValues, store); err != nil {
@@ -109,6 +118,9 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, id uint64, open f
 		if err := g.Barrier(ctx); err != nil {
 			return err
 		}
+	}
+	if err := db.FinishAdoption(ctx); err != nil {
+		return err
 	}
 	return m.flushAll(ctx, db)
 }

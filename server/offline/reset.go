@@ -46,7 +46,8 @@ func (r Reset) Run() (c Copy, err error) {
 		return c, fmt.Errorf("%s is of a single node: start it with --cluster.join to found a cluster with its data", r.Path)
 	}
 	if err := join.Whole(store); r.Alone && err != nil {
-		return c, fmt.Errorf("--alone needs a cluster of one shard, so drain the others first, or reset without it: %w", err)
+		return c, fmt.Errorf("--alone needs a cluster of one shard: %w. To export its data, run varve serve --read-only --storage.path=%s. "+
+			"To go on with this shard, reset without --alone", err, r.Path)
 	}
 	if err := r.Agree(was); err != nil {
 		return c, err
