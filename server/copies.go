@@ -59,6 +59,7 @@ func (v *values) copiesCluster() *copies.Cluster {
 	c := v.base.common
 	return &copies.Cluster{
 		Shard: c.Shards().Shard(), Group: v.own, Client: c.Shards().Client, Heard: c.Heard, Map: c.Shards().Newest,
+		Fenced: c.Shards().Fenced,
 		Settled: func() bool {
 			replaced, _ := c.Replaced()
 			return replaced == ""

@@ -45,6 +45,9 @@ func (d *Directory) Await(m *placement.Map, shards []placement.Number) {
 
 // Closed returns why this node's shard serves no samples, or nil.
 func (d *Directory) Closed() error {
+	if err := d.Fenced(); err != nil {
+		return err
+	}
 	m := d.Logged()
 	if s := m.Shard(d.Shard()); s != nil && s.Restore != "" {
 		return fmt.Errorf("shard %d is being restored from the backup %s", s.Number, s.Restore)

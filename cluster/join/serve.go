@@ -47,6 +47,7 @@ func (n *Node) newServer() *http.Server {
 	mux.HandleFunc("POST "+pathSuspect, n.serveSuspicion)
 	mux.HandleFunc("GET "+pathMap, func(w http.ResponseWriter, _ *http.Request) { reply(w, n.Map()) })
 	mux.HandleFunc("GET "+pathCharter, n.serveCharter)
+	mux.HandleFunc("GET "+pathSight, n.serveSight)
 	return &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !n.enter() {

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 // Kinds of problems that Options.Problem gets.
 const (
 	problemSplit    = "split"
+	problemRival    = "rival"
 	problemDiverged = "diverged"
 )
 
@@ -25,43 +27,78 @@ var ErrSplit = errors.New("this node was reset, but its old cluster still has a 
 var errDiverged = errors.New("this node keeps its store, which has acknowledged writes that the cluster lacks")
 
 const (
-	adviceSplit = "Two clusters would take different writes. To rejoin the old one, start this node with an empty folder. " +
-		"To go on with this data, stop the old nodes, or take them out of cluster.join"
+	adviceSplit = "Two clusters would take different writes. To rejoin the old one, move this folder away and start the node empty. " +
+		"To go on with this data, stop the old nodes"
 	adviceDiverged = "has acknowledged writes that the cluster lacks, probably because another node was restored from a disk snapshot. " +
 		`It keeps its store and takes no part. Do not empty its folder: see docs/operating/CLUSTER-FAILURES.md#a-node-has-writes-that-the-cluster-lacks`
 )
 
-// rival returns the name of a node that leads another cluster, and whether any member of
-// another cluster has answered.
-func (n *Node) rival(answers []answer) (leader string, answered bool) {
-	for _, a := range answers {
-		if a.err != nil || !a.hello.Member || a.hello.Cluster == n.Cluster() || a.hello.Shard != further(n.Shard()) {
-			continue
-		}
-		if a.hello.Leads {
-			return a.hello.Name, true
-		}
-		answered = true
-	}
-	return "", answered
+// rivalry is what an inquiry finds of other logs of this node's shard.
+type rivalry struct {
+	// leader is the name of their leader, and witness describes a node that reaches it.
+	leader, witness string
+	// answered says that any of their members runs.
+	answered bool
+	// untold says which node does not tell.
+	untold error
 }
 
-// refuseSplit returns ErrSplit if a named node leads another cluster, and keeps doing so.
-func (n *Node) refuseSplit(ctx context.Context) error {
-	leader, answered := n.rival(n.askMembers(ctx))
-	if !answered {
-		return nil
+func (n *Node) rivals(ctx context.Context) (r rivalry) {
+	own, all := n.hello(), n.inquire(ctx, n.Shard())
+	for i := range all {
+		for _, s := range all[i].seen {
+			if s.Cluster == own.Cluster || s.Cluster == "" && (s.Name == own.Name || own.Members[s.Name] != "") {
+				continue
+			}
+			r.answered = r.answered || s.Responds || s.Leads
+			if s.Leads && (r.leader == "" || all[i].witness.Name != s.Name) {
+				r.leader = s.Name
+				r.witness = all[i].witness.described()
+			}
+		}
 	}
+	_, r.untold = untold(all, "the old nodes")
+	return r
+}
+
+// refuseSplit returns ErrSplit if any node reaches a leader of the old cluster, and keeps doing so.
+func (n *Node) refuseSplit(ctx context.Context) error {
 	defer n.progressed(Progress{})
+	r := n.rivals(ctx)
+	for ; r.untold != nil && !r.answered && sleep.For(ctx, askPause); r = n.rivals(ctx) {
+		n.progressed(Progress{Waiting: r.untold.Error()})
+	}
+	if !r.answered {
+		return context.Cause(ctx)
+	}
 	n.progressed(Progress{Waiting: "the nodes of its old cluster, to see whether they elect a leader"})
 	led := n.holds(ctx, func() bool {
-		leader, _ = n.rival(n.askMembers(ctx))
-		return leader != ""
+		r = n.rivals(ctx)
+		return r.leader != ""
 	})
 	if led {
-		return fmt.Errorf("%w, %s. %s", ErrSplit, leader, adviceSplit)
+		return fmt.Errorf("%w, %s, which %s reaches. %s", ErrSplit, r.leader, r.witness, adviceSplit)
 	}
 	return context.Cause(ctx)
+}
+
+// Unrivalled returns nil if logs that were reset or restored may take the place of those that the map lists.
+// Started is when this member began to run. The node publishes a rival as its problem.
+func (n *Node) Unrivalled(ctx context.Context, started time.Time) error {
+	if Fences(n.Map(), n.Shard()) && n.o.Now().Sub(started) < contactLease {
+		return errors.New("the old nodes of the shard may still have their lease")
+	}
+	r := n.rivals(ctx)
+	err := cmp.Or(context.Cause(ctx), r.untold)
+	if r.leader != "" {
+		err = fmt.Errorf("%s reaches %s, which still leads the old shard %d. %s", r.witness, r.leader, n.Shard(), adviceSplit)
+	}
+	text := ""
+	if err != nil {
+		text = "was reset or restored, and does not take the place of the old nodes: " + err.Error()
+	}
+	n.o.Problem(problemRival, text)
+	return err
 }
 
 // watchSplit tells when the old cluster of a node that was reset comes back. By then both may
@@ -69,7 +106,7 @@ func (n *Node) refuseSplit(ctx context.Context) error {
 func (n *Node) watchSplit(ctx context.Context) {
 	said := false
 	for n.known().Reset && sleep.For(ctx, rivalPause) {
-		leader, _ := n.rival(n.askMembers(ctx))
+		leader := n.rivals(ctx).leader
 		switch {
 		case leader == "":
 			n.o.Problem(problemSplit, "")

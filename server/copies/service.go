@@ -59,6 +59,8 @@ type Cluster struct {
 	Map    func() *placement.Map
 	// Settled is false while the store is a copy that has yet to catch up. Its policies may be older than its rows.
 	Settled func() bool
+	// Fenced returns why other nodes may have taken the place of this shard, or nil. It may be nil.
+	Fenced func() error
 	// Store changes a policy at the first shard's leader. Spread then has the other shards fetch it.
 	Store  func(ctx context.Context, name string, p policy.Policy) error
 	Spread func(ctx context.Context, name string)
@@ -221,6 +223,11 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 	sp := s.current().spaces[stored]
 	if sp == nil || !sp.listed {
 		return nil, cells.Refuse(cells.ErrUnavailable, "%s has no copy of %s", s.options.Name, r.Space)
+	}
+	if c := s.options.Cluster; c != nil && c.Fenced != nil {
+		if err := c.Fenced(); err != nil {
+			return nil, cells.Refuse(cells.ErrUnavailable, "%v", err)
+		}
 	}
 	r.Policy = sp.policy
 	answer, err := s.quorum.Run(ctx, r)

@@ -261,13 +261,18 @@ func (l *listing) enter(m *placement.Map) error {
 // keepListed keeps the map true of this shard whenever this node leads it.
 func (m *Member) keepListed(ctx context.Context) error {
 	var again <-chan time.Time // A cluster that has never grown waits for its first map.
+	var cleared clearance
 	for {
 		changed := m.shards.Changed()
 		if m.shards.Logged().Revision > 0 {
 			again = time.After(listingLook)
 		}
 		if again != nil && m.Term() != 0 {
-			if err := m.list(ctx); err != nil {
+			err := m.unrivalled(ctx, &cleared)
+			if err == nil {
+				err = m.list(ctx)
+			}
+			if err != nil {
 				m.options.Log.Debug("the map does not have this shard's members yet", "error", err)
 			}
 		}

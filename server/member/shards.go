@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +57,9 @@ func (m *Member) openShards() error {
 		return err
 	}
 	d.Hear(m.node.Map())
+	if join.Fences(d.Newest(), d.Shard()) {
+		d.Fence(join.ErrCutOff)
+	}
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return m.port.Dial(ctx, address, call.Protocol)
 	}
@@ -72,7 +76,13 @@ func (m *Member) openShards() error {
 
 func (m *Member) applyMap(e *log.Entry, body []byte) (any, error) { return m.shards.Apply(e, body) }
 
+// serveCalls also keeps the lease under which this node serves them.
 func (m *Member) serveCalls(ctx context.Context) error {
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	renewing.Go(func() { m.node.KeepContact(ctx, m.shards.Directory) })
 	return m.shards.Server.Run(ctx, m.port.Accept(call.Protocol))
 }
 

@@ -48,7 +48,10 @@ func (m *Member) shardOptions() join.ShardOptions {
 		}
 		return up
 	}
-	return join.ShardOptions{Spare: o.Spare, Only: placement.Number(o.Shard), Offer: offer, Heard: heard, Download: o.Download}
+	return join.ShardOptions{
+		Spare: o.Spare, Only: placement.Number(o.Shard), Offer: offer, Heard: heard, Download: o.Download,
+		Gossip: m.gossipers, AskOlder: m.askOlder,
+	}
 }
 
 // gossipAsMember makes the node known as a member of its shard.
