@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -35,6 +37,10 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, "force has to be true or false")
 		return
 	}
+	if err := n.unreached(m, name); err != nil {
+		failAPICode(ctx, fasthttp.StatusConflict, kindBadData, err.Error())
+		return
+	}
 	if s := n.health.copies.Load(); s != nil && !force {
 		if last := s.LastCopies(context.Background(), name); len(last) > 0 {
 			failAPICode(ctx, fasthttp.StatusConflict, kindBadData, fmt.Sprintf(lastCopyRefusal, name, strings.Join(last, ", ")))
@@ -52,6 +58,28 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 	default:
 		failAPI(ctx, kindUnavailable, err.Error())
 	}
+}
+
+// unreached returns an error if any node reaches the member with a name.
+func (n *Node) unreached(m *member.Member, name string) error {
+	s := m.Status()
+	if s.Waiting != "" || !slices.ContainsFunc(s.Nodes, func(n member.NodeStatus) bool { return n.Name == name }) {
+		return nil // Remove refuses it.
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	defer cancel()
+	warnings, err := m.Absent(ctx, m.Shards().Shard(), name)
+	for _, warning := range warnings {
+		n.log.Warn("a node was not asked before a removal", "node", name, "reason", warning)
+	}
+	switch {
+	case !errors.Is(err, join.ErrReached):
+		return err
+	case s.Needed(name):
+		return fmt.Errorf("%w. The majority needs %s, so do not stop it: start the nodes that are down, "+
+			"or let varve cluster drain replace it", err, name)
+	}
+	return fmt.Errorf("%w. To remove a node that is alive, stop it first", err)
 }
 
 const lastCopyRefusal = "%s has the last complete copy of %s: bring it back and raise copies, " +

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/server/config"
@@ -76,6 +77,11 @@ func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
 	defer cancel()
+	warnings, err := b.lost(ctx, o) // The leader asks too, unless it runs an older release.
+	if err != nil {
+		failAPICode(request, fasthttp.StatusConflict, kindBadData, err.Error())
+		return
+	}
 	body, _ := json.Marshal(o) // No field can fail.
 	client := b.cluster.Shards().Client
 	switch r, err := call.JSON[restoreReply](client.Leader(ctx, placement.First, call.Request{Method: methodRestore, Body: body})); {
@@ -84,8 +90,32 @@ func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
 	case r.Refusal != "":
 		failAPICode(request, fasthttp.StatusConflict, kindBadData, r.Refusal)
 	default:
+		for i := range r.Shards {
+			s := &r.Shards[i]
+			s.Warnings = append(s.Warnings, slices.DeleteFunc(warnings[s.Shard], func(w string) bool { return slices.Contains(s.Warnings, w) })...)
+		}
 		succeedAPI(request, r)
 	}
+}
+
+// lost returns an error if any node reaches a shard that the order would restore. It returns the warnings by shard.
+func (b *backups) lost(ctx context.Context, o restoreOrder) (map[placement.Number][]string, error) {
+	m := b.cluster.Shards().Newest()
+	warnings := map[placement.Number][]string{}
+	for _, n := range m.Serving() {
+		if n == placement.First || n != o.Shard && (o.Shard != 0 || !slices.Contains(m.Absent(), n)) {
+			continue
+		}
+		untold, err := b.cluster.Absent(ctx, n, "")
+		if err != nil {
+			return nil, err
+		}
+		warnings[n] = untold
+		if s := m.Shard(n); s.Restore == "" { // Else the map lists the nodes that restore it.
+			warnings[n] = append(untold, control.StopFirst(s)...)
+		}
+	}
+	return warnings, nil
 }
 
 func (b *backups) serveRestore(ctx context.Context, c *call.Call) error {
@@ -101,10 +131,18 @@ func (b *backups) serveRestore(ctx context.Context, c *call.Call) error {
 		return c.ReplyJSON(restoreReply{Refusal: err.Error()})
 	}
 	defer func() { _ = done() }() // Nothing is written.
+	warnings, err := b.lost(ctx, o)
+	if err != nil {
+		return c.ReplyJSON(restoreReply{Refusal: err.Error()})
+	}
 	var reply restoreReply
 	edit := func(next *placement.Map) (err error) {
 		if reply.Shards, err = b.planRestore(ctx, from, next, o); err != nil {
 			reply = restoreReply{Refusal: err.Error()}
+		}
+		for i := range reply.Shards {
+			s := &reply.Shards[i]
+			s.Warnings = slices.Concat(s.Warnings, warnings[s.Shard])
 		}
 		return err
 	}
@@ -167,12 +205,7 @@ func (b *backups) restorers(m *placement.Map, n placement.Number, count int) ([]
 	s := m.Shard(n)
 	waiting := 0
 	for _, h := range b.cluster.Heard() {
-		switch {
-		case h.State != cluster.Up:
-		case !h.Place.Spare && h.Place.Number() == uint16(n):
-			return nil, fmt.Errorf("%s is up, and has newer data of shard %d than a backup: go on with that by varve cluster reset, "+
-				"or stop the node and empty its folder. If you have just done that, try again in ten seconds", h.Name, n)
-		case m.ShardOf(h.Name) == s:
+		if h.State == cluster.Up && h.Place.Spare && m.ShardOf(h.Name) == s {
 			waiting++
 		}
 	}

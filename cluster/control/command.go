@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -113,7 +114,12 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	if err := c.options.Replaces(); err != nil && command.Node != "" { // An older leader would not see the node's name.
 		return Outcome{}, refuse(err)
 	}
+	warnings, err := c.lost(ctx, command) // The leader asks too, unless it runs an older release.
+	if err != nil {
+		return Outcome{}, refuse(err)
+	}
 	outcome, m, err := c.send(ctx, order{Command: command})
+	outcome.Warnings = append(outcome.Warnings, warnings...)
 	if err != nil || command.DryRun || command.Verb == Plan {
 		return outcome, err
 	}
@@ -127,6 +133,29 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	}
 	_, _, err = c.send(ctx, order{Command: command, After: m.Command, ID: c.options.Random() | 1})
 	return outcome, err
+}
+
+// lost returns nil unless a command would give up a shard that any node reaches.
+func (c *Control) lost(ctx context.Context, command Command) (warnings []string, err error) {
+	s := c.options.Maps.Newest().Shard(command.Shard)
+	if !command.LoseData || s == nil || s.State == placement.Ended || s.State == placement.Forming || s.History != "" {
+		return nil, nil
+	}
+	warnings, err = c.options.Absent(ctx, s.Number)
+	return append(warnings, StopFirst(s)...), err
+}
+
+// StopFirst returns the demand that goes with giving up a shard's nodes, if it has any.
+func StopFirst(s *placement.Shard) []string {
+	var names []string
+	for _, n := range s.Nodes {
+		names = append(names, n.Name)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the old nodes of shard %d (%s) must be stopped, or run with empty folders: no node reaches them, "+
+		"but a node that is only cut off may still acknowledge writes, and the cluster will lack those", s.Number, strings.Join(names, ", "))}
 }
 
 func (command *Command) check() error {
@@ -175,6 +204,11 @@ var errDone = errors.New("the map has this change already")
 func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 	if c.options.Shard != placement.First {
 		return r, call.ErrNotLeader
+	}
+	if o.ID != 0 {
+		if _, err := c.lost(ctx, o.Command); err != nil {
+			return r, refuse(err)
+		}
 	}
 	decide := c.prepare(ctx, o.Command)
 	edit := func(next *placement.Map) (err error) {

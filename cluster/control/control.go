@@ -69,6 +69,8 @@ type Options struct {
 	// leads, and that its shard lacks the disk space to take samples.
 	Measure func(days bool) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
+	// Absent asks all nodes, and returns nil if none reaches a shard. The warnings are for the operator.
+	Absent func(context.Context, placement.Number) (warnings []string, err error)
 	// Upgraded returns nil if all nodes understand shards.
 	Upgraded func() error
 	// Replaces returns nil if all nodes understand replacements.

@@ -110,6 +110,8 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 	case s.History != "", s.State == placement.Forming: // It has never had a sample.
 		m.End(n)
 		return o, nil
+	case f.survey.cutOff(n) != nil:
+		return o, f.survey.cutOff(n)
 	case f.LoseData && f.survey[n].leader() != nil:
 		return o, fmt.Errorf("shard %d has a majority: drain it without --lose-data, and nothing is lost", n)
 	case f.LoseData:
@@ -186,6 +188,9 @@ func (f facts) imagine(m *placement.Map, count int) (placement.Plan, error) {
 // majorities returns nil if every serving shard has a leader.
 func (f *facts) majorities(m *placement.Map) error {
 	for _, n := range m.Serving() {
+		if err := f.survey.cutOff(n); err != nil {
+			return err
+		}
 		if f.survey[n].leader() == nil {
 			return fmt.Errorf("shard %d has no majority", n)
 		}

@@ -60,7 +60,7 @@ func (c *Control) Collect(to chan<- prometheus.Metric) {
 			idle = c.options.Now().Sub(advanced).Seconds()
 		}
 		for d, value := range map[*prometheus.Desc]float64{
-			descSlots: float64(s.Slots), descSeries: float64(s.Series), descLeader: one[!s.Majority], descFull: one[s.Full],
+			descSlots: float64(s.Slots), descSeries: float64(s.Series), descLeader: one[!s.led()], descFull: one[s.Full],
 			descDetour: one[s.Detour != nil], descZone: one[s.MajorityZone != ""], descMoveIdle: idle,
 		} {
 			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, strconv.Itoa(int(s.Number)))

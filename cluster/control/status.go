@@ -24,6 +24,7 @@ type Status struct {
 	Spares   []Spare          `json:"spares"` // by name
 	Moves    []Move           `json:"moves"`
 	Keys     []KeyStatus      `json:"keys,omitempty"` // by kind and name
+	Cuts     []Cut            `json:"cuts,omitempty"`
 	Warnings []string         `json:"warnings"`
 
 	Replacements []Replacement `json:"replacements"` // by shard
@@ -39,6 +40,8 @@ type ShardStatus struct {
 	// Majority says that it has a leader, and Full that it lacks the disk space to take samples.
 	Majority bool `json:"majority"`
 	Full     bool `json:"full"`
+	// Cut says which shards cannot reach it and which can, unless all agree.
+	Cut string `json:"cut,omitempty"`
 	// Slots is the number of slots that it owns, Held of those of which it has history, and Erasing of
 	// those that it has yet to erase.
 	Slots   int `json:"slots"`
@@ -52,6 +55,11 @@ type ShardStatus struct {
 	MajorityZone string `json:"majorityZone,omitempty"`
 	// Waiting says why the job loop cannot take its next step for the shard.
 	Waiting string `json:"waiting,omitempty"`
+}
+
+// led reports whether the shard's leader has responded to this node.
+func (s *ShardStatus) led() bool {
+	return slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Leads })
 }
 
 // NodeStatus is how one node of a shard stands. Its figures are 0 if it did not respond.
@@ -113,6 +121,11 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 	for i := range m.Shards {
 		n := m.Shards[i].Number
 		shard := describeShard(m, n, s[n])
+		if r := s.reach(c.options.Shard, n); r.cut() {
+			shard.Majority = true
+			shard.Cut = r.String()
+			status.Cuts = r.withCuts(status.Cuts, n)
+		}
 		shard.Waiting = j.Waiting[n]
 		var move *Move
 		if to := receivers(m, n); len(to) > 0 {
@@ -182,14 +195,17 @@ func summarize(m *placement.Map, s *ShardStatus, move *Move, keys string) string
 	say(s.State != placement.Active, string(s.State))
 	say(m.Shard(s.Number).Lost, "its samples were given up")
 	say(s.State == placement.Active && m.Shard(s.Number).History != "", "awaits its slots")
-	say(serves && !s.Majority, "no majority")
+	responds := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Up })
+	say(serves && !s.Majority && responds, "no majority")
+	say(serves && !s.Majority && !responds, "no majority, or cut off")
+	say(s.Cut != "", s.Cut)
 	say(s.Full, "disks are full")
 	for _, n := range s.Nodes {
-		say(!n.Up, n.Name+" does not respond")
+		say(!n.Up && (responds || s.Cut == ""), n.Name+" does not respond")
 	}
 	if s.Detour != nil {
 		parts = append(parts, "detour since "+s.Detour.Since.Format(time.RFC3339))
-		say(s.Majority && !s.Full && s.Waiting == "", "its slots return once it has been sound for "+model.Duration(returnAfter).String())
+		say(s.led() && !s.Full && s.Waiting == "", "its slots return once it has been sound for "+model.Duration(returnAfter).String())
 	}
 	if move != nil {
 		parts = append(parts, move.summary(m.Paused))

@@ -26,6 +26,8 @@ type report struct {
 	Full  bool `json:"full,omitempty"`
 	// Deleted is the number of the last deletion that the node has carried out.
 	Deleted uint64 `json:"deleted,omitempty"`
+	// Hears says what the node hears of each serving shard. Release 0.3.0 leaves it out.
+	Hears map[placement.Number]hearing `json:"hears,omitempty"`
 	// Roster comes from a shard's leader alone.
 	Roster []placement.Presence `json:"roster,omitempty"`
 	// Jobs come from the first shard's leader alone.
@@ -46,6 +48,7 @@ func (c *Control) report(days bool) (r report, err error) {
 	r.Usage, r.Full, err = c.options.Measure(days)
 	r.Leads = c.options.Group.View().Here
 	r.Roster = c.options.Roster()
+	r.Hears = c.hearings()
 	_, r.Deleted = c.options.Deletions()
 	if last := c.last.Load(); last != nil {
 		r.Jobs = new(last.jobs)

@@ -26,6 +26,10 @@ Without --shard it completes a cluster whose shard 1 was made by varve restore. 
 --shard it brings one lost shard back into a running cluster. That shard first carries out
 the deletions since the backup. The samples that it took since are lost.
 
+Stop the shard's old nodes first. The command asks all nodes, and refuses while any of them
+reaches one. It cannot notice a node that is cut off from all of them. --yes also confirms
+that the old nodes are stopped.
+
 If there are too few spares, the shard's own nodes restore it, once they run with empty
 folders. All nodes need backup.to. Any node takes the request, if it was started with
 --web.enable-admin-api.
@@ -71,7 +75,11 @@ func (c *shardCommand) restore(ctx context.Context, name string) error {
 		}
 		query.Set("backup", s.Backup) // A newer one may come while the question is open.
 	}
-	if err := c.agree(lines); err != nil {
+	question := "Go on?"
+	if c.shard != 0 {
+		question = stoppedQuestion(c.shard)
+	}
+	if err := c.agreeTo(lines, question); err != nil {
 		return err
 	}
 	if err := order(false); err != nil {

@@ -52,7 +52,8 @@ each of its nodes can. A node may be running or down.
   varve cluster drain --shard=3 --lose-data
 
 --lose-data is for a shard that has lost its majority for good. It ends the shard at once,
-and gives up its samples and keys. A node of that shard empties its folder if it ever comes back.
+and gives up its samples and keys. Stop the shard's nodes first: the command asks all nodes,
+and refuses while any of them reaches one. A node that comes back sets its store aside.
 Any node takes the request, if it was started with --web.enable-admin-api.
 
 `
@@ -174,14 +175,21 @@ func (c *shardCommand) say(lines ...string) error {
 }
 
 // agree shows a plan, and asks unless --yes was said.
-func (c *shardCommand) agree(plan []string) error {
+func (c *shardCommand) agree(plan []string) error { return c.agreeTo(plan, "Go on?") }
+
+// stoppedQuestion is the question of a command that gives up a shard's nodes.
+func stoppedQuestion(shard uint16) string {
+	return fmt.Sprintf("Are the old nodes of shard %d stopped, and do you want to go on?", shard)
+}
+
+func (c *shardCommand) agreeTo(plan []string, question string) error {
 	if err := c.say(plan...); err != nil || c.yes {
 		return err
 	}
 	if c.ask == nil {
 		return fmt.Errorf("%w: say --yes to go on without a question", errUsage)
 	}
-	yes, err := c.ask("Go on?")
+	yes, err := c.ask(question)
 	if err == nil && !yes {
 		err = errDisagreed
 	}
@@ -235,7 +243,7 @@ func (c *shardCommand) drain(ctx context.Context) error {
 		query.Set("dry_run", "true")
 		o, err := c.send(ctx, http.MethodPost, "drain", query)
 		if err == nil && o.Lost != nil {
-			err = c.agree(describeLoss(c.shard, &o))
+			err = c.agreeTo(describeLoss(c.shard, &o), stoppedQuestion(c.shard))
 		}
 		if err != nil {
 			return err

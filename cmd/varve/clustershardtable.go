@@ -25,7 +25,7 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 			names = append(names, n.Name)
 		}
 		series, disk := "-", "-"
-		if shard.Majority || shard.Series+shard.Bytes > 0 {
+		if shard.Majority && shard.Cut == "" || shard.Series+shard.Bytes > 0 {
 			series = shortCount(shard.Series)
 			disk = terminal.Bytes(uint64(shard.Bytes))
 		}
@@ -54,6 +54,9 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	}
 	if s.Paused {
 		fmt.Fprintln(w, "moves of history and replacements are paused: varve cluster resume lets them go on")
+	}
+	for _, cut := range s.Cuts {
+		fmt.Fprintln(w, cut)
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
@@ -102,6 +105,9 @@ func shardFaults(s *server.Sharding) (faults []string) {
 	if s == nil {
 		return nil
 	}
+	for _, cut := range s.Cuts {
+		faults = append(faults, cut.String())
+	}
 	for _, r := range s.Replacements {
 		if r.By != "" {
 			faults = append(faults, r.Node+" is being replaced")
@@ -110,6 +116,9 @@ func shardFaults(s *server.Sharding) (faults []string) {
 	for _, shard := range s.Shards {
 		switch {
 		case shard.State != "active" && shard.State != "draining":
+			continue
+		case shard.Cut != "":
+			faults = append(faults, fmt.Sprintf("shard %d: %s", shard.Number, shard.Cut))
 			continue
 		case shard.Detour != nil:
 			faults = append(faults, fmt.Sprintf("shard %d is on a detour", shard.Number))
@@ -188,7 +197,7 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 	for _, warning := range o.Warnings {
 		lines = append(lines, "warning: "+warning)
 	}
-	return append(lines, "Its nodes empty their folders if they come back.")
+	return append(lines, "If its nodes come back, they set their stores aside: varve serve --read-only reads those, for export.")
 }
 
 func writePlan(w io.Writer, o *server.ShardOutcome) error {

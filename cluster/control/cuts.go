@@ -1,0 +1,123 @@
+package control
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// hearing is how much a node hears of a shard.
+type hearing uint8
+
+const (
+	hearsUnknown hearing = iota // An older node does not say.
+	hearsNobody
+	hearsFollowers
+	hearsLeader
+)
+
+// Cut names two shards that cannot reach each other, although another shard reaches one of them.
+type Cut [2]placement.Number
+
+// String implements fmt.Stringer.
+func (c Cut) String() string {
+	return fmt.Sprintf("shards %d and %d cannot reach each other", c[0], c[1])
+}
+
+// hearings returns what this node hears of each serving shard.
+func (c *Control) hearings() map[placement.Number]hearing {
+	all := map[placement.Number]hearing{}
+	for _, n := range c.options.Maps.Newest().Serving() {
+		all[n] = hearsNobody
+		for _, r := range c.options.Calls.Replicas(n) {
+			switch {
+			case r.Silent:
+			case r.Leads:
+				all[n] = hearsLeader
+			default:
+				all[n] = max(all[n], hearsFollowers)
+			}
+		}
+	}
+	return all
+}
+
+// reach says which other shards reach a shard's leader, and which reach none of its nodes.
+type reach struct {
+	can, cannot []placement.Number
+	// here says that the node of the survey reaches the leader itself.
+	here bool
+}
+
+// reach judges a shard by the reports that a node of the shard own has got.
+func (s survey) reach(own, n placement.Number) (r reach) {
+	r.here = s[n].leader() != nil
+	for other, all := range s {
+		most := hearsUnknown
+		for _, one := range all {
+			if one.report != nil && !one.Self { // Its calls say more than its heartbeats.
+				most = max(most, one.report.Hears[n])
+			}
+		}
+		switch {
+		case other == n:
+		case most == hearsLeader, other == own && r.here:
+			r.can = append(r.can, other)
+		case most == hearsNobody && other != own, other == own && !s[n].responds():
+			r.cannot = append(r.cannot, other)
+		}
+	}
+	slices.Sort(r.can)
+	slices.Sort(r.cannot)
+	return r
+}
+
+func (all replies) responds() bool {
+	return slices.ContainsFunc(all, func(r reply) bool { return r.report != nil })
+}
+
+// cut reports whether the shard has a leader that not all can reach.
+func (r reach) cut() bool { return len(r.can) > 0 && (len(r.cannot) > 0 || !r.here) }
+
+// String implements fmt.Stringer, for a cut.
+func (r reach) String() string {
+	if len(r.cannot) == 0 {
+		return fmt.Sprintf("this node cannot reach its leader, %s can", listShards(r.can))
+	}
+	return fmt.Sprintf("%s cannot reach it, %s can", listShards(r.cannot), listShards(r.can))
+}
+
+func listShards(numbers []placement.Number) string {
+	texts := make([]string, len(numbers))
+	for i, n := range numbers {
+		texts[i] = strconv.Itoa(int(n))
+	}
+	if last := len(texts) - 1; last > 0 {
+		return "shards " + strings.Join(texts[:last], ", ") + " and " + texts[last]
+	}
+	return "shard " + texts[0]
+}
+
+// withCuts adds the cuts of a shard to a sorted list.
+func (r reach) withCuts(cuts []Cut, n placement.Number) []Cut {
+	if !r.cut() {
+		return cuts
+	}
+	for _, other := range r.cannot {
+		cuts = append(cuts, Cut{min(n, other), max(n, other)})
+	}
+	slices.SortFunc(cuts, func(a, b Cut) int { return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(a[1], b[1])) })
+	return slices.Compact(cuts)
+}
+
+// cutOff returns an error if the first shard's leader, which has made the survey, is cut off from a shard that others reach.
+func (s survey) cutOff(n placement.Number) error {
+	if r := s.reach(placement.First, n); r.cut() && !r.here {
+		return fmt.Errorf("shard %d has a majority, but %s: repair the network", n, r)
+	}
+	return nil
+}
