@@ -337,7 +337,7 @@ func TestAShardOnADetourReturnsFromABackup(t *testing.T) {
 		f.await("the detour", func() bool { return f.current().Shard(2).Detour != nil })
 		f.write(1, fortySeries("m", time.Now()))
 		f.contains("a backup", f.ask(1, http.MethodPost, backupPath, ""), "503", "the backup lacks shard 2")
-		if r := f.orderRestore(1, "?shard=2"); strings.Contains(r.body, "warnings") {
+		if r := f.orderRestore(1, "?shard=2"); strings.Contains(r.body, "the history of") {
 			f.t.Errorf("the shard has adopted nothing: %v", r)
 		}
 		f.same(1, everything(time.Now()))
