@@ -82,12 +82,17 @@ type Job struct {
 	unreadable   error // why the last look failed
 	failed       error // why the last attempt failed
 
-	broken     []Entry   // by the last survey
-	surveyed   catalog   // what it has seen
-	surveyAt   time.Time // when the next is due
-	unsurveyed error     // why the last one failed
+	broken     []Entry // by the last survey
+	survey     lastSurvey
+	unsurveyed error // why the last one failed
 
 	loss loss
+}
+
+// lastSurvey is what the last survey has seen, and when the next one is due.
+type lastSurvey struct {
+	seen catalog
+	next time.Time
 }
 
 // Summary describes a backup.
@@ -355,8 +360,8 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 		if len(broken) > 0 {
 			rest = surveyBrokenEvery
 		}
-		j.surveyAt = now.Add(max(rest, surveyRest*now.Sub(began)))
-		j.surveyed = c
+		j.survey.next = now.Add(max(rest, surveyRest*now.Sub(began)))
+		j.survey.seen = c
 	}
 	if ctx.Err() == nil {
 		j.unsurveyed = err
@@ -371,8 +376,8 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 func (j *Job) surveyIsDue(c catalog) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	same := slices.Equal(c.names, j.surveyed.names) && maps.Equal(c.marks, j.surveyed.marks)
-	return !same || !j.options.Now().Before(j.surveyAt) || j.unsurveyed != nil
+	same := slices.Equal(c.names, j.survey.seen.names) && maps.Equal(c.marks, j.survey.seen.marks)
+	return !same || !j.options.Now().Before(j.survey.next) || j.unsurveyed != nil
 }
 
 // look finds the newest backup of this source, and the newest that is whole and has no warnings.

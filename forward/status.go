@@ -48,10 +48,7 @@ type Status struct {
 	LastError   *Event `json:"lastError,omitempty"`
 	LastRefusal *Event `json:"lastRefusal,omitempty"`
 	Gaps        []Gap  `json:"gaps"`
-	// Skipped covers the history that imports and takeovers have brought from before Since. It is not sent, and is no problem.
-	Skipped Gap `json:"skippedHistory,omitzero"`
-	// LastInferred covers the last samples that were inferred. The destination probably has them.
-	LastInferred Gap `json:"lastInferred,omitzero"`
+	Spans
 	// Problems say in words what needs attention.
 	Problems []string `json:"problems"`
 
@@ -59,6 +56,14 @@ type Status struct {
 		pending      int
 		sent, queued int64 // the highest timestamps; the second is when the log last grew
 	}
+}
+
+// Spans give the times of samples that the destination has not confirmed, and that are no gap.
+type Spans struct {
+	// Skipped covers the history that imports and takeovers have brought from before Since. It is not sent, and is no problem.
+	Skipped Gap `json:"skippedHistory,omitzero"`
+	// LastInferred covers the last samples that were inferred. The destination probably has them.
+	LastInferred Gap `json:"lastInferred,omitzero"`
 }
 
 // Counts say what became of the samples and histograms since the node's start.

@@ -166,7 +166,8 @@ func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 				g.Rows++
 				see(line, got)
 			}
-		} else if got := splitHeader(bytes.TrimSpace(row), g.Delimiter); len(g.Titles) < titlesMax && slices.ContainsFunc(got, plainNumber) &&
+		} else if got := splitHeader(bytes.TrimSpace(row), g.Delimiter); len(g.Titles) < titlesMax &&
+			slices.ContainsFunc(got, plainNumber) &&
 			!slices.EqualFunc(got, g.Headers, func(cell []byte, name string) bool { return string(cell) == name }) {
 			g.Titles = append(g.Titles, Title{line, string(clip(bytes.TrimSpace(row)))})
 		}
