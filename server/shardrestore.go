@@ -92,7 +92,8 @@ func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
 	default:
 		for i := range r.Shards {
 			s := &r.Shards[i]
-			s.Warnings = append(s.Warnings, slices.DeleteFunc(warnings[s.Shard], func(w string) bool { return slices.Contains(s.Warnings, w) })...)
+			said := func(warning string) bool { return slices.Contains(s.Warnings, warning) }
+			s.Warnings = append(s.Warnings, slices.DeleteFunc(warnings[s.Shard], said)...)
 		}
 		succeedAPI(request, r)
 	}

@@ -84,7 +84,8 @@ func (s *Status) sightings() (seen []join.Sighting) {
 	for _, n := range s.Nodes {
 		if n.Heard != nil {
 			silence := max(now.Sub(*n.Heard), 0)
-			seen = append(seen, join.Sighting{Name: n.Name, Cluster: s.Cluster, Leads: len(n.Leads) > 0 && silence < silentAfter, Silence: silence})
+			leads := len(n.Leads) > 0 && silence < silentAfter
+			seen = append(seen, join.Sighting{Name: n.Name, Cluster: s.Cluster, Leads: leads, Silence: silence})
 		}
 	}
 	return seen
