@@ -34,8 +34,8 @@ func (g *trimming) findArrivals(r *request) {
 	if !r.Guests && !young {
 		return
 	}
-	now := g.options.Now()
-	late := now.Add(-g.patience()).UnixMilli()
+	now := g.options.Now().UnixMilli()
+	late := now - g.patience().Milliseconds()
 	g.tracks.mu.Lock()
 	defer g.tracks.mu.Unlock()
 	resumed := g.tracks.resumed + marginMillis

@@ -144,11 +144,9 @@ func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
 	h := &held{head: q.head, owner: q.tenant, arrived: t.options.Now(), snappy: bytes.Clone(w.compressed(q)), trimmed: sender == 0}
-	plain, err := t.unpack(w, q)
-	if err != nil {
-		return nil, failure{ingest.ErrUnreadable, err}
+	if err := t.unpack(w, q, func(from source) { w.stamps = from.stamps(w.stamps[:0], w) }); err != nil {
+		return nil, err
 	}
-	w.stamps = w.stamper.Append(w.stamps[:0], q.Version, plain)
 	open := t.noteOffered(p.tracks, w.stamps, sender)
 	if len(open) > 0 {
 		h.open = slices.Clone(open)

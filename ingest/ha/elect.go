@@ -316,7 +316,7 @@ func (t *Tracker) forgetLocked(p *pair) {
 	}
 	p.seam.free(t)
 	p.tracks.mu.Lock()
-	t.remove(&p.tracks.series, func(*track) bool { return true })
+	t.remove(&p.tracks.series, func(track) bool { return true })
 	p.tracks.mu.Unlock()
 	delete(t.pairs, p.key)
 }

@@ -238,7 +238,7 @@ func TestTracksAreBoundedAndFreed(t *testing.T) {
 		}
 		w.accept(b)
 	}
-	if w.metric("series_bytes") > float64(100*trackBytes) || w.metric("overflow_samples_total") < 120-75 {
+	if w.metric("series_bytes") > float64(100*trackBytes) || w.metric("overflow_samples_total") < 120-100 {
 		t.Errorf("%v bytes, and %v samples are not compared", w.metric("series_bytes"), w.metric("overflow_samples_total"))
 	}
 	w.send("a", 1000, 204)

@@ -79,7 +79,7 @@ type gathering struct {
 	part  *part
 }
 
-func (gathering) inspect(*worker, *request, []byte) bool { return true }
+func (gathering) inspect(*worker, *request, source) bool { return true }
 
 func (g gathering) sift(_ context.Context, w *worker, _ *series.Outcome) error {
 	due := map[remotewrite.Stamp]bool{}
@@ -126,7 +126,7 @@ type filling struct {
 	part  *part
 }
 
-func (filling) inspect(*worker, *request, []byte) bool { return true }
+func (filling) inspect(*worker, *request, source) bool { return true }
 
 func (f filling) sift(_ context.Context, w *worker, _ *series.Outcome) error {
 	b, kept := &w.batch, 0

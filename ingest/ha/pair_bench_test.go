@@ -17,9 +17,11 @@ import (
 const benchSeries, benchRequest = 100_000, 2000
 
 // kubelet returns the requests of one scrape of all series.
-func kubelet(replica string) (requests []*series.Batch) {
-	for i := range benchSeries {
-		if i%benchRequest == 0 {
+// A stride above 1 scatters the series.
+func kubelet(replica string, stride int) (requests []*series.Batch) {
+	for n := range benchSeries {
+		i := n * stride % benchSeries
+		if n%benchRequest == 0 {
 			requests = append(requests, new(series.Batch))
 		}
 		b, pod := requests[len(requests)-1], i/40
@@ -54,13 +56,16 @@ func spent() int64 {
 // BenchmarkPairBesideAPlainSender compares the CPU time for 100,000 series from both replicas with
 // that for one sender on a node without pairs. It leaves out the sockets and the disk.
 func BenchmarkPairBesideAPlainSender(b *testing.B) {
-	for _, version := range []int{1, 2} {
-		b.Run(fmt.Sprintf("%d.0", version), func(b *testing.B) {
+	for _, c := range []struct {
+		name            string
+		version, stride int // the stride of the standby
+	}{{"1.0", 1, 1}, {"2.0", 2, 1}, {"1.0 scattered", 1, 7919}, {"2.0 scattered", 2, 7919}} {
+		b.Run(c.name, func(b *testing.B) {
 			plain := newNode(b, func(o *Options) { o.ReplicaLabel = "" })
 			pair := newNode(b, func(o *Options) { o.ReplicaLabel = "prometheus_replica" })
-			plain.version = version
-			pair.version = version
-			elected, standby := kubelet("prometheus-k8s-0"), kubelet("prometheus-k8s-1")
+			plain.version = c.version
+			pair.version = c.version
+			elected, standby := kubelet("prometheus-k8s-0", 1), kubelet("prometheus-k8s-1", c.stride)
 			var took [3]int64 // in the fastest round, which other load disturbs least
 			round := func() {
 				plain.passed.Add(scrapeMillis)

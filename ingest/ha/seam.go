@@ -126,10 +126,10 @@ func (t *Tracker) storeElected(ctx context.Context, p *pair, r *request, s *seam
 	return outcome, sieve.trimmed, err
 }
 
-func (g *trimming) inspect(w *worker, r *request, plain []byte) bool {
-	g.stamps = w.stamper.Append(g.stamps[:0], r.Version, plain)
+func (g *trimming) inspect(w *worker, r *request, from source) bool {
+	g.stamps = from.stamps(g.stamps[:0], w)
 	g.findArrivals(r)
-	return g.seam != nil || len(g.arrivals) > 0 || g.tracks.meetsFilled(g.stamps, g.options.Now())
+	return g.seam != nil || len(g.arrivals) > 0 || g.tracks.meetsFilled(g.stamps, g.options.Now().UnixMilli())
 }
 
 func (g *trimming) sift(ctx context.Context, w *worker, dropped *series.Outcome) error {
@@ -146,7 +146,7 @@ func (g *trimming) sift(ctx context.Context, w *worker, dropped *series.Outcome)
 		}()
 	}
 	var builder labels.ScratchBuilder
-	b, kept, now := &w.batch, 0, g.options.Now()
+	b, kept, now := &w.batch, 0, g.options.Now().UnixMilli()
 	g.stamps = g.stamps[:0]
 	for i, before := range b.Rows {
 		seam, err := g.seamOf(ctx, b, i, &builder)

@@ -64,34 +64,34 @@ func (w *worker) compressed(r *request) []byte {
 	if r.snappy != nil {
 		return r.snappy
 	}
-	w.plain = r.extract(w.plain[:0])
+	w.plain = r.source.extract(w.plain[:0])
 	w.packed = slices.Grow(w.packed[:0], s2.MaxEncodedLen(len(w.plain)))
 	return s2.EncodeSnappy(w.packed[:cap(w.packed)], w.plain)
 }
 
-// unpack returns the body of r without compression and without the replica label.
-func (t *Tracker) unpack(w *worker, r *request) (plain []byte, err error) {
-	if r.extract != nil {
-		w.plain = r.extract(w.plain[:0])
-		return w.plain, nil
+// unpack calls use with the series of r.
+func (t *Tracker) unpack(w *worker, r *request, use func(source)) (err error) {
+	if r.source.divider != nil {
+		use(r.source)
+		return nil
 	}
 	// The node that got the request has held it to its limits.
 	if w.sent, err = s2.Decode(w.sent[:cap(w.sent)], r.snappy); err != nil {
-		return nil, err
+		return failure{ingest.ErrUnreadable, err}
 	}
 	d := t.dividers.Get().(*remotewrite.Divider)
 	defer t.putDivider(d)
 	if groups, err := d.Divide(r.Version, w.sent, 1); err != nil || len(groups) == 0 {
-		return nil, fmt.Errorf("%w: its series are not those of one replica", remotewrite.ErrMalformed)
+		return failure{ingest.ErrUnreadable, fmt.Errorf("%w: its series are not those of one replica", remotewrite.ErrMalformed)}
 	}
-	w.plain = d.Extract(w.plain[:0], 0)
-	return w.plain, nil
+	use(source{divider: d})
+	return nil
 }
 
 // sieve decides which samples of a request are stored.
 type sieve interface {
-	// inspect gets the body without the replica label, and reports whether sift has to see its batch.
-	inspect(w *worker, r *request, plain []byte) bool
+	// inspect reports whether sift has to see the batch of a request.
+	inspect(w *worker, r *request, from source) bool
 	// sift takes samples out of w's batch. Those that it counts in dropped count as stored.
 	sift(ctx context.Context, w *worker, dropped *series.Outcome) error
 }
@@ -101,13 +101,16 @@ type sieve interface {
 func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged bool) (outcome series.Outcome, err error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
-	plain, err := t.unpack(w, r)
+	overlaps := false
+	err = t.unpack(w, r, func(from source) {
+		w.plain = from.extract(w.plain[:0])
+		overlaps = s != nil && s.inspect(w, r, from)
+	})
 	if err != nil {
-		return outcome, failure{ingest.ErrUnreadable, err}
+		return outcome, err
 	}
-	to, id := &t.options.Storage, r.tenant.ID
+	to, id, plain := &t.options.Storage, r.tenant.ID, w.plain
 	defer t.charge(len(plain))()
-	overlaps := s != nil && s.inspect(w, r, plain)
 	labelled := to.Label.Name != "" && r.Replica != ""
 	if acknowledged {
 		ctx = ingest.WithBegun(ctx)

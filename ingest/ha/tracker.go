@@ -104,9 +104,22 @@ type request struct {
 	tenant *tenant.Tenant
 	// snappy is a body with these series alone, with or without the replica label. It may be nil.
 	snappy []byte
-	// extract appends such a body without the label and without compression. If it is nil, snappy is not.
-	extract func(dst []byte) []byte
-	began   int64 // see row
+	// source has the series too. If it has no divider, snappy is not nil.
+	source source
+	began  int64 // see row
+}
+
+// source is a group of a Divider's last request.
+type source struct {
+	divider *remotewrite.Divider
+	group   int
+}
+
+// extract appends a body without the replica label and without compression.
+func (s source) extract(dst []byte) []byte { return s.divider.Extract(dst, s.group) }
+
+func (s source) stamps(dst []remotewrite.Stamp, w *worker) []remotewrite.Stamp {
+	return s.divider.Stamps(dst, s.group, &w.stamper)
 }
 
 // head is what the home has to know of a request without reading it.
@@ -143,9 +156,8 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 		return sum, true, failure{ingest.ErrUnreadable, err}
 	}
 	write := func(i int, snappy []byte) (ingest.Receipt, error) {
-		extract := func(dst []byte) []byte { return d.Extract(dst, i) }
 		h := head{Group: groups[i], Version: body.Version, Guests: guests}
-		return t.writeGroup(ctx, &request{head: h, tenant: owner, snappy: snappy, extract: extract})
+		return t.writeGroup(ctx, &request{head: h, tenant: owner, snappy: snappy, source: source{d, i}})
 	}
 	if sent == 1 {
 		sum, err = write(0, body.Snappy)

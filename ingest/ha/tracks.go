@@ -48,7 +48,6 @@ type track struct {
 	born             bool   // from is the first sample
 	ended            bool   // elected.last is a stale marker
 	waived           bool   // a standby's sample after elected.last was dropped before it was due
-	used             bool   // as a slot of the table
 }
 
 // rhythm finds the interval of one replica's samples.
@@ -154,22 +153,22 @@ func (k *track) firstFree(claim int64) border {
 }
 
 // watchable reports whether a sample is recent enough to fill a hole.
-func watchable(at int64, now time.Time) bool {
-	return at > max(now.UnixMilli()-lookBackMax.Milliseconds(), 0) && at <= now.UnixMilli()+aheadMax.Milliseconds()
+func watchable(at, now int64) bool {
+	return at > max(now-lookBackMax.Milliseconds(), 0) && at <= now+aheadMax.Milliseconds()
 }
 
 // trackLocked returns the track of a series for a change, or nil if there is no room for a new one.
-func (t *Tracker) trackLocked(all *tracks, hash uint64, now time.Time) *track {
+func (t *Tracker) trackLocked(all *tracks, hash uint64, now int64) *track {
 	k := t.insert(&all.series, hash)
 	if k != nil {
-		k.touched = uint32(max(now.UnixMilli()-all.since, 0) / 1000)
+		k.touched = uint32(max(now-all.since, 0) / 1000)
 	}
 	return k
 }
 
 // noteStored notes the samples that the elected replica has stored.
 func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
-	now := t.options.Now()
+	now := t.options.Now().UnixMilli()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for i, s := range stamps {
@@ -186,7 +185,7 @@ func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
 // noteOffered notes samples that are not stored, and keeps those that may fill a hole. Sender is 0 for the
 // elected replica. It counts the samples that it cannot compare.
 func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender uint16) (open []remotewrite.Stamp) {
-	now, watched := t.options.Now(), all.since+t.patience().Milliseconds()
+	now, watched := t.options.Now().UnixMilli(), all.since+t.patience().Milliseconds()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	open = stamps[:0]
@@ -213,7 +212,7 @@ func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender ui
 }
 
 // meetsFilled reports whether some samples of the elected replica are too close to filled ones, or older.
-func (all *tracks) meetsFilled(stamps []remotewrite.Stamp, now time.Time) bool {
+func (all *tracks) meetsFilled(stamps []remotewrite.Stamp, now int64) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, s := range stamps {
@@ -236,7 +235,7 @@ func (all *tracks) firstFree(hash uint64) border {
 func (t *Tracker) sweepTracks(all *tracks, now time.Time) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	t.remove(&all.series, func(k *track) bool {
+	t.remove(&all.series, func(k track) bool {
 		kept := max(forgetAfter.Milliseconds(), 2*lagMax*t.options.Failover.Milliseconds(), 3*k.interval())
 		if k.interval() == 0 && !k.ended {
 			kept = max(kept, lookBackMax.Milliseconds())

@@ -43,11 +43,16 @@ type Divider struct {
 
 	marks  []mark // of the last field that was read in full
 	marked bool   // a series with the same marks is of the same group
+	hashes labelHashes
 }
 
 // field is body[start:end]. That of a series has its contents from from on, and the replica label in
 // body[cut:rest]. In version 2, cut is 0 unless the first field alone has label references.
-type field struct{ start, from, cut, rest, end, group uint32 }
+type field struct {
+	start, from, cut, rest, end, group uint32
+
+	stamp Stamp // Only a usual series of a replica has its Series.
+}
 
 // NewDivider returns a Divider for up to 254 pair labels, which are sorted and differ from the
 // replica label.
@@ -63,8 +68,9 @@ func NewDivider(replicaLabel string, pairLabels []string) *Divider {
 
 // MemoryBytes returns how much memory d keeps for reuse.
 func (d *Divider) MemoryBytes() int {
-	const fieldBytes, groupBytes = 24, 256
-	return fieldBytes*cap(d.fields) + groupBytes*cap(d.groups) + cap(d.roles) + cap(d.key) + d.symbols.MemoryBytes() + d.named.bytes
+	const groupBytes = 256
+	return fieldCharge*cap(d.fields) + groupBytes*cap(d.groups) + cap(d.roles) + cap(d.key) + d.symbols.MemoryBytes() + d.named.bytes +
+		d.hashes.memoryBytes()
 }
 
 // fieldCharge is what a Divider takes for a field of the request.
@@ -151,6 +157,7 @@ func (d *Divider) readRoles() bool {
 	for _, p := range d.symbols.symbols.Places {
 		d.roles = append(d.roles, d.role(textAt(d.body, p)))
 	}
+	d.hashes.reset(len(d.roles))
 	return true
 }
 

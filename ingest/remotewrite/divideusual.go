@@ -1,12 +1,36 @@
 package remotewrite
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/value"
+)
 
 // mark is a label of a Divider's names, as it stands in the request.
 type mark struct {
 	sent    []byte
 	replica bool
 }
+
+// labelHashes has, for each symbol with a short reference, the last label that had it as its value.
+type labelHashes struct {
+	byValue []labelHash
+	stamper Stamper
+}
+
+type labelHash struct {
+	name uint // 1 + its symbol
+	hash uint64
+}
+
+func (h *labelHashes) reset(symbols int) {
+	n := min(symbols, 1<<14)
+	h.byValue = slices.Grow(h.byValue[:0], n)[:n]
+	clear(h.byValue)
+}
+
+func (h *labelHashes) memoryBytes() int { return 16*cap(h.byValue) + h.stamper.MemoryBytes() }
 
 // repeats takes the series whose length stands at body[at:] if it has short labels, the marks of the
 // series before, and one sample. It returns the end of the series, or 0.
@@ -16,24 +40,27 @@ func (d *Divider) repeats(start, at int) int {
 		return 0
 	}
 	f := field{start: uint32(start), from: uint32(from), end: uint32(end), group: uint32(d.group)}
+	g := &d.groups[d.group]
 	var s sample
 	var ok bool
 	if d.version == 1 {
-		s, ok = d.repeatsV1(&f, d.body[:end], from)
+		s, ok = d.repeatsV1(&f, d.body[:end], from, g.Replica != "")
 	} else {
-		s, ok = d.repeatsV2(&f, d.body[:end], from)
+		s, ok = d.repeatsV2(&f, d.body[:end], from, g.Replica != "")
 	}
 	if !ok {
 		return 0
 	}
-	g := &d.groups[d.group]
+	f.stamp.At = s.timestamp
+	f.stamp.Stale = value.IsStaleNaN(s.value)
 	g.Samples++
 	g.cover(s.timestamp, s.timestamp)
 	d.fields = append(d.fields, f)
 	return end
 }
 
-func (d *Divider) repeatsV1(f *field, b []byte, i int) (s sample, ok bool) {
+// repeatsV1 and repeatsV2 also hash the labels if asked, which costs much less than a second pass.
+func (d *Divider) repeatsV1(f *field, b []byte, i int, hash bool) (s sample, ok bool) {
 	marks := d.marks
 	for i+6 <= len(b) && b[i] == tagLabelV1 {
 		head := (*[4]byte)(b[i:])
@@ -50,13 +77,16 @@ func (d *Divider) repeatsV1(f *field, b []byte, i int) (s sample, ok bool) {
 		case d.role(b[i+4:middle]) != 0:
 			return s, false
 		}
+		if hash && i != int(f.cut) && middle+2 < end {
+			f.stamp.Series += hashLabel(b[i+4 : end])
+		}
 		i = end
 	}
 	s, ok = loneSample(b, i)
 	return s, ok && len(marks) == 0
 }
 
-func (d *Divider) repeatsV2(f *field, b []byte, from int) (s sample, ok bool) {
+func (d *Divider) repeatsV2(f *field, b []byte, from int, hash bool) (s sample, ok bool) {
 	refsEnd := shortFieldEnd(b, from, tagRefsV2)
 	sampleEnd := shortFieldEnd(b, refsEnd, tagSampleV2)
 	if refsEnd == 0 || sampleEnd == 0 || sampleEnd < len(b) && shortFieldEnd(b, sampleEnd, tagMetadataV2) != len(b) {
@@ -65,8 +95,8 @@ func (d *Divider) repeatsV2(f *field, b []byte, from int) (s sample, ok bool) {
 	marks, refs, roles := d.marks, b[:refsEnd], d.roles
 	for i := from + 2; i < len(refs); {
 		name, middle := shortRef(refs, i)
-		value, end := shortRef(refs, middle)
-		if max(name, value) >= uint(len(roles)) {
+		text, end := shortRef(refs, middle)
+		if max(name, text) >= uint(len(roles)) {
 			return s, false
 		}
 		if roles[name] != 0 {
@@ -75,6 +105,14 @@ func (d *Divider) repeatsV2(f *field, b []byte, from int) (s sample, ok bool) {
 			}
 			f.pass(marks[0], i)
 			marks = marks[1:]
+		}
+		if hash && roles[name] != 1 {
+			h := &d.hashes.byValue[text]
+			if h.name != name+1 {
+				symbols := &d.symbols.symbols
+				*h = labelHash{name + 1, d.hashes.stamper.label(symbols.Text(uint32(name)), symbols.Text(uint32(text)))}
+			}
+			f.stamp.Series += h.hash
 		}
 		i = end
 	}

@@ -1,6 +1,10 @@
 package remotewrite
 
-import "github.com/varve-db/varve/series"
+import (
+	"slices"
+
+	"github.com/varve-db/varve/series"
+)
 
 // groupNamesBytesMax bounds the names that a Divider keeps between requests.
 const groupNamesBytesMax = 4 << 20
@@ -31,8 +35,12 @@ func (d *Divider) name() groupName {
 // Carrying reports for each group of the last Divide whether it has a series of a metric.
 func (d *Divider) Carrying(metric string) []bool {
 	found := make([]bool, len(d.groups))
-	for _, f := range d.fields {
-		if !found[f.group] && d.groups[f.group].Replica != "" {
+	named := func(p series.Place) bool { return string(textAt(d.body, p)) == metric }
+	if d.version == 2 && !slices.ContainsFunc(d.symbols.symbols.Places, named) {
+		return found
+	}
+	for i := range d.fields {
+		if f := &d.fields[i]; !found[f.group] && d.groups[f.group].Replica != "" {
 			found[f.group] = string(d.metricOf(f)) == metric
 		}
 	}
@@ -40,7 +48,7 @@ func (d *Divider) Carrying(metric string) []bool {
 }
 
 // metricOf returns the metric name of a series that Divide has read.
-func (d *Divider) metricOf(f field) []byte {
+func (d *Divider) metricOf(f *field) []byte {
 	b := d.body[:f.end]
 	if d.version == 2 {
 		symbols := &d.symbols.symbols
@@ -51,6 +59,11 @@ func (d *Divider) metricOf(f field) []byte {
 			}
 		}
 		return nil
+	}
+	const usual = "\x0a\x08" + series.MetricName + "\x12" // The name comes first, and a short value follows.
+	if end, at := shortFieldEnd(b, int(f.from), tagLabelV1), int(f.from)+2+len(usual); at < end &&
+		string(b[at-len(usual):at]) == usual && at+1+int(b[at]) == end {
+		return b[at+1 : end]
 	}
 	for i := int(f.from); i >= 0 && i < len(b); {
 		t, at := readTag(b, i)

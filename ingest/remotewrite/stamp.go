@@ -2,8 +2,8 @@ package remotewrite
 
 import (
 	"encoding/binary"
+	mathbits "math/bits"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/varve-db/varve/series"
@@ -16,7 +16,7 @@ type Stamp struct {
 	Stale  bool
 }
 
-// Stamper lists the samples of requests, without making a batch of them. Its zero value is ready.
+// Stamper is the memory for hashing labels. Its zero value is ready.
 type Stamper struct {
 	body    []byte
 	symbols []symbol
@@ -51,54 +51,59 @@ func (s *Stamper) label(name, text []byte) uint64 {
 	}
 	s.scratch = append(append(s.scratch[:0], name...), 2<<3|wireBytes)
 	s.scratch = append(binary.AppendUvarint(s.scratch, uint64(len(text))), text...)
-	return xxhash.Sum64(s.scratch)
+	return hashLabel(s.scratch)
 }
 
-// Append appends the stamps of a request of version 1 or 2, in its order. For a body that the Decoder
-// fails on, the stamps mean nothing.
-func (s *Stamper) Append(dst []Stamp, version int, body []byte) []Stamp {
-	seriesTag := of(1, wireBytes)
-	if version == 2 {
-		seriesTag = of(5, wireBytes)
-		s.readSymbols(body)
-		defer func() { s.body = nil }()
+// hashLabel follows wyhash, which takes a third of xxhash's time for so few bytes. No hash is stored or sent.
+func hashLabel(b []byte) uint64 {
+	const k0, k1, k2 = 0xa0761d6478bd642f, 0xe7037ed1a0b428db, 0x8ebc6af09c88c6e3
+	n, h := len(b), uint64(k0)
+	var first, last uint64
+	if n < 8 {
+		for _, c := range b {
+			first = first<<8 | uint64(c)
+		}
+	} else {
+		for rest := b; len(rest) > 16; rest = rest[16:] {
+			h = mix(binary.LittleEndian.Uint64(rest)^k1, binary.LittleEndian.Uint64(rest[8:])^h)
+		}
+		first = binary.LittleEndian.Uint64(b[max(n-16, 0):])
+		last = binary.LittleEndian.Uint64(b[n-8:])
 	}
-	for i := 0; i >= 0 && i < len(body); {
-		t, at := readTag(body, i)
-		if at < 0 {
-			break
+	return mix(mix(first^k1, last^h)^k2, uint64(n)^k1)
+}
+
+func mix(a, b uint64) uint64 {
+	high, low := mathbits.Mul64(a, b)
+	return high ^ low
+}
+
+// Stamps appends the stamps of the request that Extract makes of a group, in its order. For a body that the Decoder
+// fails on, the stamps mean nothing. Calls with different Stampers may run together.
+func (d *Divider) Stamps(dst []Stamp, group int, s *Stamper) []Stamp {
+	s.body = d.body
+	defer func() { s.body = nil }()
+	s.symbols = s.symbols[:0]
+	if d.version == 2 {
+		for _, p := range d.symbols.symbols.Places {
+			s.symbols = append(s.symbols, symbol{from: p.At, end: p.At + p.Length})
 		}
-		if t != seriesTag {
-			i = skip(body, at, t)
-			continue
+	}
+	replica := s.label([]byte(d.names[0]), []byte(d.groups[group].Replica))
+	for i := range d.fields {
+		switch f := &d.fields[i]; {
+		case int(f.group) != group, f.from == 0:
+		case f.stamp.Series != 0:
+			dst = append(dst, f.stamp)
+		default:
+			first := len(dst)
+			dst = s.appendSeries(dst, d.version, d.body[:f.end], int(f.from))
+			for k := first; k < len(dst); k++ {
+				dst[k].Series -= replica
+			}
 		}
-		from, end := span(body, at)
-		if end >= 0 {
-			dst = s.appendSeries(dst, version, body[:end], from)
-		}
-		i = end
 	}
 	return dst
-}
-
-func (s *Stamper) readSymbols(body []byte) {
-	s.body = body
-	s.symbols = s.symbols[:0]
-	for i := 0; i >= 0 && i < len(body); {
-		t, at := readTag(body, i)
-		if at < 0 {
-			return
-		}
-		if t != of(4, wireBytes) {
-			i = skip(body, at, t)
-			continue
-		}
-		from, end := span(body, at)
-		if end >= 0 {
-			s.symbols = append(s.symbols, symbol{from: uint32(from), end: uint32(end)})
-		}
-		i = end
-	}
 }
 
 func (s *Stamper) appendSeries(dst []Stamp, version int, b []byte, i int) []Stamp {
@@ -152,7 +157,7 @@ func usualLabels(b []byte, i int) (sum uint64, next int) {
 			b[middle] != 2<<3|wireBytes || middle+2+int(b[middle+1]) != end {
 			break
 		}
-		sum += xxhash.Sum64(b[i+4 : end])
+		sum += hashLabel(b[i+4 : end])
 		i = end
 	}
 	return sum, i

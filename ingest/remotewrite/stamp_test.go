@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -14,14 +16,20 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// stampsAgree compares the stamps of a body with its decoded series, and returns how many it has compared.
-func stampsAgree(t *testing.T, s *Stamper, version int, body []byte) int {
+// stampsAgree compares the stamps of each group of a body with its decoded series, and returns how many it has compared.
+func stampsAgree(t *testing.T, s *Stamper, version int, body []byte) (compared int) {
 	t.Helper()
-	got := s.Append(nil, version, body)
 	d := testDivider()
-	if groups, _ := d.Divide(version, body, math.MaxInt); len(groups) > 0 {
+	groups, _ := d.Divide(version, body, math.MaxInt)
+	for i := range groups {
 		d.Carrying("m") // It must not panic.
+		compared += groupAgrees(t, s, version, d.Extract(nil, i), d.Stamps(nil, i, s))
 	}
+	return compared
+}
+
+func groupAgrees(t *testing.T, s *Stamper, version int, body []byte, got []Stamp) int {
+	t.Helper()
 	var b series.Batch
 	decode := []func(*series.Batch, []byte, series.LabelRules) error{DecodeV1, DecodeV2}[version-1]
 	if decode(&b, body, series.LabelRules{}) != nil || !b.Refused.Empty() {
@@ -74,6 +82,38 @@ func TestStamperAgreesWithTheDecoder(t *testing.T) {
 	}
 }
 
+// usualSeries has runs of series that differ in few bytes, or only in which label has which value.
+func usualSeries(count int) *series.Batch {
+	b := new(series.Batch)
+	for i := range count {
+		name := map[bool]string{false: "m", true: "up"}[i == count-1]
+		b.AddSeries(labels.FromStrings(series.MetricName, name, "a", "1", "job", "j", "x", strconv.Itoa(i%100), "y", strconv.Itoa(i/100%50),
+			"z", strings.Repeat("z", 1+i/5000)))
+		b.AddSample(int64(i), 0, math.Float64frombits(value.StaleNaN*uint64(i%2)))
+	}
+	return b
+}
+
+func TestUsualSeriesGetStampsOfTheirOwn(t *testing.T) {
+	const count = 10_000
+	b, s, hashes := usualSeries(count), new(Stamper), map[uint64]bool{}
+	for i, body := range [][]byte{AppendV1(nil, b), AppendV2(nil, b)} {
+		d := testDivider()
+		if _, err := d.Divide(i+1, body, 1); err != nil || stampsAgree(t, s, i+1, body) != count {
+			t.Fatalf("version %d: not all stamps were compared: %v", i+1, err)
+		}
+		if !d.Carrying("up")[0] || d.Carrying("u")[0] || d.Carrying("j")[0] {
+			t.Errorf("version %d: the metrics are mistaken", i+1)
+		}
+		for _, one := range d.Stamps(nil, 0, s) {
+			hashes[one.Series] = true
+		}
+	}
+	if len(hashes) != count {
+		t.Errorf("%d series have %d hashes", count, len(hashes))
+	}
+}
+
 func FuzzStamps(f *testing.F) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 4 {
@@ -81,6 +121,8 @@ func FuzzStamps(f *testing.F) {
 		f.Add(v1)
 		f.Add(v2)
 	}
+	f.Add(AppendV1(nil, usualSeries(3)))
+	f.Add(AppendV2(nil, usualSeries(3)))
 	f.Add(AppendV1(nil, staleMarkers()))
 	f.Add(AppendV2(nil, staleMarkers()))
 	f.Fuzz(func(t *testing.T, body []byte) {
