@@ -43,10 +43,13 @@ func (g *trimming) findArrivals(r *request) {
 		resumed = 0
 	}
 	for _, s := range g.stamps {
-		if !watchable(s.At, now) {
-			continue
+		var k *track
+		if watchable(s.At, now) {
+			k = g.trackLocked(g.tracks, s.Series, now)
 		}
-		k := g.trackLocked(g.tracks, s.Series, now)
+		if k == nil && r.Others {
+			g.unseamed.cover(s.At, s.At)
+		}
 		if k == nil || s.At <= k.elected.last {
 			continue
 		}

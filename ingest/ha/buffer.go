@@ -40,7 +40,8 @@ type held struct {
 	snappy  []byte
 	// open has the samples that may fill a hole. Only the fill changes it, and its length under Tracker.mu.
 	open     []remotewrite.Stamp
-	trimmed  bool // It was stored, but for the samples before a border.
+	oldest   int64 // of open, at first
+	trimmed  bool  // It was stored, but for the samples before a border.
 	released bool
 }
 
@@ -109,7 +110,7 @@ func (t *Tracker) shortenLocked(r *replica, h *held, n int) {
 
 // hold buffers the request of a standby. It fails as the elected replica's requests do: the buffer would
 // not outlast an outage, and the standby's own queue does.
-func (t *Tracker) hold(p *pair, q *request) error {
+func (t *Tracker) hold(ctx context.Context, p *pair, q *request) error {
 	t.mu.Lock()
 	r, refusal := t.replicaLocked(p, q.Replica), p.refusal
 	r.heard = t.options.Now()
@@ -121,6 +122,11 @@ func (t *Tracker) hold(p *pair, q *request) error {
 	if err != nil {
 		return err
 	}
+	done, err := t.enterHeld(ctx, p, h)
+	if err != nil {
+		return err
+	}
+	defer done()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,6 +156,10 @@ func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
 	open := t.noteOffered(p.tracks, w.stamps, sender)
 	if len(open) > 0 {
 		h.open = slices.Clone(open)
+		h.oldest = open[0].At
+	}
+	for _, s := range open {
+		h.oldest = min(h.oldest, s.At)
 	}
 	return h, nil
 }
@@ -247,15 +257,21 @@ func (t *Tracker) countRefused(outcome series.Outcome, err error, offered int) {
 }
 
 // holdTrimmed keeps a request of the elected replica for the fill, which looks closer than a border does.
-func (t *Tracker) holdTrimmed(p *pair, q *request) error {
+func (t *Tracker) holdTrimmed(ctx context.Context, p *pair, q *request) error {
 	h, err := t.newHeld(p, q, 0)
-	if err == nil && len(h.open) > 0 {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if t.leaving.Load() {
-			return errLeaving
-		}
-		t.pushLocked(t.replicaLocked(p, q.Replica), h)
+	if err != nil || len(h.open) == 0 {
+		return err
 	}
-	return err
+	done, err := t.enterHeld(ctx, p, h)
+	if err != nil {
+		return err
+	}
+	defer done()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.leaving.Load() {
+		return errLeaving
+	}
+	t.pushLocked(t.replicaLocked(p, q.Replica), h)
+	return nil
 }

@@ -86,7 +86,11 @@ func (t *Tracker) askRow(ctx context.Context, c change) (stored row, err error) 
 		stored, err = t.changeRow(ctx, c)
 	} else {
 		body, _ := json.Marshal(c) // No field can fail.
-		stored, err = call.JSON[row](t.call(ctx, placement.First, call.Request{Method: methodRow, Body: body}))
+		leader := t.call
+		if c.Lease != nil && !c.Lease.Home && t.options.Shards.Leader != nil { // A former home, as in passOn.
+			leader = t.options.Shards.Leader
+		}
+		stored, err = call.JSON[row](leader(ctx, placement.First, call.Request{Method: methodRow, Body: body}))
 	}
 	if err != nil && !errors.Is(err, errTooManyPairs) {
 		err = tryAgain("the election of the HA pair %s is not confirmed (%s), send the samples again", c.Pair, err.Error())

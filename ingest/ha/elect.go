@@ -41,6 +41,7 @@ type pair struct {
 	replicas map[string]*replica
 	numbered uint16 // the last number that a replica got
 	tracks   *tracks
+	ledger   *ledger
 
 	// These are of the elected replica.
 	newest  int64           // timestamp that it may have stored
@@ -71,7 +72,7 @@ func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt in
 			return r.refuse(ReasonTooManyPairs, fmt.Sprintf("the tenant has %d HA pairs, which is the limit", PairsMax)), nil
 		}
 		if err == nil {
-			err = t.hold(p, r)
+			err = t.hold(ctx, p, r)
 		}
 		if err == nil {
 			receipt.Standby = ingest.Amounts{Samples: r.Samples, Histograms: r.Histograms, Exemplars: r.Exemplars}
@@ -89,7 +90,7 @@ func (t *Tracker) serve(ctx context.Context, r *request, now tenure) (receipt in
 		receipt.Outcome, trimmed, err = t.storeElected(ctx, p, r, seam, false)
 	}
 	if err == nil && trimmed {
-		err = t.holdTrimmed(p, r)
+		err = t.holdTrimmed(ctx, p, r)
 	}
 	return receipt, err
 }
@@ -101,6 +102,7 @@ func (t *Tracker) enter(k key) *pair {
 	if p == nil {
 		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, newest: math.MinInt64}
 		p.tracks = &tracks{since: t.options.Now().UnixMilli()}
+		p.ledger = &ledger{turn: make(chan struct{}, 1)}
 		p.flight = new(sync.WaitGroup)
 		t.pairs[k] = p
 	}
@@ -145,7 +147,7 @@ func (t *Tracker) elect(ctx context.Context, p *pair, r *request, now tenure) er
 		return nil
 	}
 	// A write that fails may still take effect. So nothing of the pair is stored until one is answered.
-	stored, err := t.askRow(ctx, change{p.key, p.row, p.wanted})
+	stored, err := t.askRow(ctx, change{key: p.key, From: p.row, To: p.wanted})
 	if err == nil {
 		t.adopt(p, stored, now)
 	}
@@ -266,6 +268,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 				t.doubt(ctx, c.key)
 			}
 		}
+		t.keepLeases(ctx)
 	}
 	return nil
 }
@@ -292,7 +295,7 @@ func (t *Tracker) sweep() (due []change) {
 		if current := p.row; current.Replica != "" && now.Sub(p.renewed) >= renewEvery {
 			p.renewed = now
 			current.Proven = current.Proven || p.proven
-			due = append(due, change{p.key, current, &current})
+			due = append(due, change{key: p.key, From: current, To: &current})
 		}
 	}
 	return due

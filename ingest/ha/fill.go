@@ -302,7 +302,7 @@ func (r *round) record(ctx context.Context, trailing int64) (kept bool, err erro
 	}
 	next := r.row
 	next.Filled = trailing
-	stored, err := r.askRow(ctx, change{r.pair.key, r.row, &next})
+	stored, err := r.askRow(ctx, change{key: r.pair.key, From: r.row, To: &next})
 	if err == nil && !stored.same(r.row) {
 		err = tryAgain("the pair has switched meanwhile")
 	}
@@ -323,6 +323,9 @@ func (r *round) finish(done bool) {
 	all.mu.Lock()
 	all.claims = nil
 	all.mu.Unlock()
+	if done {
+		r.countFalling()
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -259,6 +259,7 @@ func TestAnUnconfirmedElectionHoldsBothBack(t *testing.T) {
 	n.send("a", 0, 204)
 	fails = true
 	n.send("b", 30, 503)
+	fails = false
 	n.send("a", 31, 202)
 	n.send("b", 32, 204)
 	n.has("a0 b32")
@@ -356,7 +357,7 @@ func TestStoredRow(t *testing.T) {
 	value, err := n.store.Get(k)
 	n.must(errors.Join(err, CheckRow(k, value)))
 	n.contains(string(value), `{"replica":"b","previous":"a","since":1772366449000,"switches":1,"last":1772366415000,`+
-		`"renewed":1772366449000,"guessed":true}`)
+		`"renewed":1772366449000,"guessed":true,"buffers":[{"holder":"1/1/1772366400000","from":1772366344000,"until":1772367004000}]}`)
 	if CheckRow(k, value[1:]) == nil || CheckRow(k[:12], value) == nil {
 		t.Error("a damaged row passes")
 	}

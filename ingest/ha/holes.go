@@ -45,8 +45,9 @@ func (s sample) stale() bool { return value.IsStaleNaN(s.value) }
 // offer is a claimed sample.
 type offer struct {
 	sample
-	part   *part
-	chosen bool
+	part    *part
+	chosen  bool
+	falling bool // It lies in a hole, but within the margin of a sample with which its value is out of order.
 }
 
 // eachSample visits the samples and histograms of a row.
@@ -281,32 +282,47 @@ func (g *gap) choose(stored []sample) {
 		if len(stored) > 0 {
 			after = &stored[0]
 		}
-		if o.chosen = fills(before, o.sample, after, g.interval); o.chosen {
+		inHole := fills(before, o.sample, after, g.interval)
+		o.falling = inHole && !inOrder(before, o.sample, after)
+		if o.chosen = inHole && !o.falling; o.chosen {
 			before = &o.sample
 		}
 	}
 }
 
-// fills reports whether s belongs between two stored samples, each of which may be nil. Within the margin
-// of another replica's sample, the values must be in order too: a counter would otherwise seem to reset.
+// fills reports whether s belongs between two stored samples, each of which may be nil.
 func fills(before *sample, s sample, after *sample, interval int64) bool {
 	if after != nil {
-		distance := after.at - s.at
-		inOrder := distance >= marginMillis || s.stale() || s.value <= after.value
 		inHole := before == nil || isHole(after.at-before.at, interval)
-		if !inHole || !inOrder || !farBefore(distance, interval) {
+		if !inHole || !farBefore(after.at-s.at, interval) {
 			return false
 		}
 	}
 	if s.stale() {
 		return before != nil && !before.stale() && before.at < s.at
 	}
-	if before == nil {
+	return before == nil || farAfter(s.at-before.at, interval)
+}
+
+// inOrder reports whether the values within the margin of another replica's sample are in order. A counter would
+// otherwise seem to reset.
+func inOrder(before *sample, s sample, after *sample) bool {
+	if s.stale() {
 		return true
 	}
-	distance := s.at - before.at
-	inOrder := distance >= marginMillis || before.sender == s.sender && !before.stale() || before.value <= s.value
-	return inOrder && farAfter(distance, interval)
+	next := after == nil || after.at-s.at >= marginMillis || s.value <= after.value
+	return next && (before == nil || s.at-before.at >= marginMillis || before.sender == s.sender && !before.stale() || before.value <= s.value)
+}
+
+// countFalling counts the samples that only their values have kept out of holes.
+func (r *round) countFalling() {
+	for _, g := range r.gaps {
+		for _, o := range g.offers {
+			if o.falling {
+				r.metrics.unfilled.Inc()
+			}
+		}
+	}
 }
 
 // trailing returns the newest chosen sample that lies after the elected replica's last sample of its series.

@@ -17,6 +17,7 @@ func (t *Tracker) Leave(ctx context.Context) {
 			t.passOn(ctx, p)
 		}
 	}
+	t.keepLeases(ctx)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	left := 0

@@ -7,7 +7,7 @@ type metrics struct {
 }
 
 func newMetrics(t *Tracker) *metrics {
-	var all []prometheus.Collector
+	all := []prometheus.Collector{newDoubtMetrics(t)}
 	counter := func(name, help string) prometheus.Counter {
 		c := prometheus.NewCounter(prometheus.CounterOpts{Name: "varve_ha_" + name, Help: help})
 		all = append(all, c)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -34,15 +35,14 @@ type row struct {
 	// Proven says that the pair's labels are certainly a sender's. Guessed says that they were in doubt at first.
 	Proven  bool `json:"proven,omitempty"`
 	Guessed bool `json:"guessed,omitempty"`
+	// Leases are the buffers of the pair's homes, and those that were lost.
+	Leases []lease `json:"buffers,omitempty"`
 }
 
-// same reports whether two rows are of one election. A first shard of release 0.3.0 drops the last three fields.
+// same reports whether two rows are of one election. A first shard of release 0.3.0 drops the fields after Renewed.
 func (r row) same(other row) bool {
-	r.Renewed = other.Renewed
-	r.Filled = other.Filled
-	r.Proven = other.Proven
-	r.Guessed = other.Guessed
-	return r == other
+	return r.Replica == other.Replica && r.Previous == other.Previous && r.Since == other.Since &&
+		r.Switches == other.Switches && r.Last == other.Last
 }
 
 // began returns when the pair was first elected, or 0 after a switch.
@@ -53,11 +53,12 @@ func (r row) began() int64 {
 	return r.Since
 }
 
-// change asks for the row of a pair, and first for To in its place if it is From.
+// change asks for the row of a pair, and first for To in its place if it is From. With Lease, only the row's Leases change.
 type change struct {
 	key
-	From row
-	To   *row
+	From  row
+	To    *row
+	Lease *leasing `json:",omitempty"`
 }
 
 func tenantPrefix(name string) []byte { return keyspace.AppendString([]byte{keyspace.Elections}, name) }
@@ -100,13 +101,20 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	} else if !errors.Is(err, kv.ErrNotFound) {
 		return stored, err
 	}
+	var b kv.Batch
+	if c.Lease != nil && stored.Replica != "" {
+		before := stored.Leases
+		if stored.Leases = c.Lease.apply(before); slices.Equal(stored.Leases, before) {
+			return stored, nil
+		}
+		return stored, t.writeRow(&b, k, stored, term)
+	}
 	if c.To == nil || !stored.same(c.From) {
 		return stored, nil
 	}
 	if err := t.options.Upgraded(); err != nil {
 		return stored, err
 	}
-	var b kv.Batch
 	if stored.Replica == "" {
 		if err := t.makeRoom(c.Tenant, t.rank(c.Pair, *c.To), &b); err != nil {
 			return stored, err
@@ -117,12 +125,18 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	stored.Filled = max(before.Filled, stored.Filled)
 	stored.Proven = before.Proven || stored.Proven
 	stored.Renewed = t.options.Now().UnixMilli()
-	value, _ := json.Marshal(stored) // No field can fail.
+	stored.Leases = before.Leases
+	return stored, t.writeRow(&b, k, stored, term)
+}
+
+// writeRow applies b with a row, if this node still leads in the term in which it has read the row.
+func (t *Tracker) writeRow(b *kv.Batch, k []byte, r row, term uint64) error {
+	value, _ := json.Marshal(r) // No field can fail.
 	b.Set(k, value)
 	if term == 0 || t.options.Group.View().OwnTerm() != term {
-		return stored, kv.ErrNotLeader
+		return kv.ErrNotLeader
 	}
-	return stored, t.options.Rows.Apply(&b, kv.Sync)
+	return t.options.Rows.Apply(b, kv.Sync)
 }
 
 // makeRoom has b remove the expired rows of a tenant, and fails if too many remain for a new one. Only rows

@@ -107,6 +107,7 @@ type trimming struct {
 	stamps   []remotewrite.Stamp // of the samples that are left
 	trimmed  bool
 	arrivals map[uint64]arrival // by Stamp.Series
+	unseamed doubt
 }
 
 // storeElected stores a request of the elected replica, and reports whether it has taken samples out. Those count
@@ -114,16 +115,30 @@ type trimming struct {
 func (t *Tracker) storeElected(ctx context.Context, p *pair, r *request, s *seam, acknowledged bool) (series.Outcome, bool, error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
-	if !s.overlaps(r.Oldest) || !t.options.Now().Before(s.until) {
+	unread := int64(math.MinInt64) // Samples before it may meet the previous replica's, which are not read.
+	switch {
+	case !s.overlaps(r.Oldest):
+		s = nil
+	case t.options.Now().Before(s.until):
+		unread = s.floor + marginMillis
+	default:
+		unread = s.last + marginMillis
 		s = nil
 	}
 	sieve := &trimming{Tracker: t, tracks: p.tracks, seam: s, tenant: r.tenant.ID, stamps: w.stamps}
 	outcome, err := t.store(ctx, r, sieve, acknowledged)
 	w.stamps = sieve.stamps
-	if err == nil {
-		t.noteStored(p.tracks, sieve.stamps)
+	if err != nil {
+		return outcome, sieve.trimmed, err
 	}
-	return outcome, sieve.trimmed, err
+	t.noteStored(p.tracks, sieve.stamps)
+	if r.Oldest < unread {
+		sieve.unseamed.coverOlder(sieve.stamps, unread)
+	}
+	if sieve.unseamed.cause != "" && outcome.Samples+outcome.Histograms > 0 {
+		t.noteUnseamed(p, sieve.unseamed)
+	}
+	return outcome, sieve.trimmed, nil
 }
 
 func (g *trimming) inspect(w *worker, r *request, from source) bool {

@@ -193,7 +193,9 @@ func (t *Tracker) describe(q *request) {
 	q.Guessed = s.guessed != ""
 	q.Others = len(r.pairs) > 1
 	for name := range doubts(q.Pair, s.guessed) { // Other nodes may send these series to the sender's pair.
-		q.Guests = q.Guests || r.origins[name] != nil && r.origins[name].bare
+		if o := r.origins[name]; o != nil && (o.bare || s.proof == proofWeak && q.Guessed && o.proof >= proofUp) {
+			q.Guests = true
+		}
 	}
 }
 
@@ -333,9 +335,26 @@ func (r *roster) settle(groups []group) (moved bool) {
 	return moved
 }
 
+// refuted reports whether a guessed pair has turned out to be an exporter's: its values have come in one request with
+// others, and the replica that made it is a sender with up.
+func (r *roster) refuted(g group, counts map[senderName]int) bool {
+	s := r.pairs[g.Pair]
+	if s.proof != proofWeak || s.guessed == "" || r.find(group{Pair: g.Pair, Replica: s.guessed}, proofUp) == nil {
+		return false
+	}
+	_, exported := r.exported[xxhash.Sum64String(g.Pair)]
+	for name := range doubts(g.Pair, g.Replica) {
+		exported = exported || counts[name] > 1
+	}
+	return exported
+}
+
 // target returns the pair for a group. Counts has the groups of its request by name, and shared spares allocations.
 func (r *roster) target(g group, counts map[senderName]int, shared map[senderName]string) string {
-	if s := r.pairs[g.Pair]; s.proof != proofNone || !ofPair(g) {
+	least := proofWeak // of a sender that the group may join
+	if r.refuted(g, counts) {
+		least = proofUp
+	} else if s := r.pairs[g.Pair]; s.proof != proofNone || !ofPair(g) {
 		// A guess ends for all replicas when its sender turns out to have no such label.
 		if o := r.find(group{Pair: g.Pair, Replica: s.guessed}, proofBare); o != nil && s.proof == proofWeak {
 			return o.pair
@@ -348,6 +367,9 @@ func (r *roster) target(g group, counts map[senderName]int, shared map[senderNam
 	var name senderName
 	for n := range doubts(g.Pair, g.Replica) {
 		o, mixed := r.origins[n], counts[n] > 1
+		if o != nil && o.proof < least {
+			o = nil
+		}
 		if mixed && !exported && len(r.exported) < exportedMax {
 			r.exported[hash] = struct{}{}
 		}

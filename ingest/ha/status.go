@@ -27,7 +27,9 @@ type Pair struct {
 	// Replicas are those that have written to the present home in the last minutes.
 	Replicas []Replica `json:"replicas"`
 	Refusal  string    `json:"refusal,omitempty"` // why the elected replica's last request failed
-	// Problems name the replicas that lag, and the senders that are no replicas of the elected one.
+	// Uncertain has the times in which a buffer was lost, or samples got no seam.
+	Uncertain []Uncertain `json:"uncertain,omitempty"`
+	// Problems name the replicas that lag, the senders that are no replicas of the elected one, and the recent uncertain times.
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -84,9 +86,12 @@ func (t *Tracker) pairsAt(ctx context.Context, shard placement.Number, tenant st
 
 // known returns the pairs of a tenant whose rows this node has, and then those whose home it is.
 func (t *Tracker) known(tenant string) (all []Pair, err error) {
+	now := t.options.Now().UnixMilli()
 	err = t.eachRow(tenant, func(_ []byte, k key, r row) {
 		if !t.expired(r) {
-			all = append(all, newPair(k, r))
+			one := newPair(k, r)
+			one.addDoubts(lostBuffers(r.Leases, now), now)
+			all = append(all, one)
 		}
 	})
 	t.mu.Lock()
@@ -107,6 +112,7 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 			one.Replicas = append(one.Replicas, Replica{name, r.heard.UTC(), r.bytes, r.lag.Seconds(), !r.foreign.IsZero()})
 			one.Problems = append(one.Problems, t.problemsLocked(p, name)...)
 		}
+		one.addDoubts(p.doubtsLocked(), now)
 		if p.refusal != nil {
 			one.Refusal = p.refusal.Error()
 		}

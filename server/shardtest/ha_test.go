@@ -173,6 +173,8 @@ func TestAPairThroughAChangeOfLeader(t *testing.T) {
 			f.contains("the status", p.status(node), `"elected":"a"`, `"switches":2`, `"name":"b"`)
 		}
 		p.check(p.entries[0], 9)
+		p.run(4, "a")
+		f.contains("the status after a kill", p.status(p.entries[0]), `"cause":"lost_buffer"`, "may not be filled")
 	})
 }
 
@@ -236,6 +238,8 @@ func TestABufferOutlastsItsHome(t *testing.T) {
 				f.await("another leader", func() bool { return f.leader(1) != old })
 				p.expect(p.run(8, "a", "b"), 204, 202)
 				p.check(old%3+1, 7.5)
+				p.run(4, "a", "b")
+				f.contains("the status", p.status(old%3+1), `"problems":[]`)
 			})
 		})
 	}

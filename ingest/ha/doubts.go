@@ -1,0 +1,150 @@
+package ha
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/ingest/remotewrite"
+)
+
+// doubtShown is how long an uncertain range is a problem.
+const doubtShown = time.Hour
+
+const causeLostBuffer, causeNoSeam = "lost_buffer", "no_seam"
+
+// Uncertain is a time in which a pair's series may have holes, or the samples of two replicas.
+type Uncertain struct {
+	Cause string    `json:"cause"`
+	From  time.Time `json:"from"`
+	To    time.Time `json:"to"`
+}
+
+// doubt is an Uncertain in milliseconds, with the time at which it arose or last grew.
+type doubt struct {
+	cause           string
+	from, to, arose int64
+}
+
+func lostBuffer(l lease) doubt { return doubt{causeLostBuffer, l.From, l.Until, l.Until} }
+
+func (d doubt) recent(now int64) bool { return now-d.arose < doubtShown.Milliseconds() }
+
+func (d doubt) uncertain() Uncertain {
+	return Uncertain{d.cause, time.UnixMilli(d.from).UTC(), time.UnixMilli(d.to).UTC()}
+}
+
+func (d doubt) problem(pair string) string {
+	u := d.uncertain()
+	span := fmt.Sprintf("from %s to %s", u.From.Format(time.RFC3339), u.To.Format(time.RFC3339))
+	if d.cause == causeLostBuffer {
+		return fmt.Sprintf("in the HA pair %s, a node has crashed or was cut off with buffered samples of the standby: "+
+			"what the elected replica skipped %s may not be filled. The standby's own storage has these samples", pair, span)
+	}
+	return fmt.Sprintf("in the HA pair %s, samples %s were stored without a check against those of another replica, because they were "+
+		"more than %v old or the memory for series was full: series may be doubled there, and counters may seem to reset",
+		pair, span, lookBackMax)
+}
+
+// lostBuffers returns the entries that had ended when they were read.
+func lostBuffers(leases []lease, read int64) (all []doubt) {
+	for _, l := range leases {
+		if l.ended(read) {
+			all = append(all, lostBuffer(l))
+		}
+	}
+	return all
+}
+
+// doubtsLocked returns the uncertain ranges that a home knows, for each cause the oldest first.
+func (p *pair) doubtsLocked() []doubt {
+	all := lostBuffers(p.ledger.others, p.ledger.read)
+	if d := p.ledger.unseamed; d.cause != "" {
+		all = append(all, d)
+	}
+	return all
+}
+
+func (p *Pair) addDoubts(all []doubt, now int64) {
+	for _, d := range all {
+		p.Uncertain = append(p.Uncertain, d.uncertain())
+		if d.recent(now) {
+			p.Problems = append(p.Problems, d.problem(p.Labels))
+		}
+	}
+}
+
+func (d *doubt) cover(from, to int64) {
+	if d.cause == "" {
+		*d = doubt{cause: causeNoSeam, from: from, to: to}
+	}
+	d.from = min(d.from, from)
+	d.to = max(d.to, to)
+}
+
+// coverOlder widens d by the stamps before a time.
+func (d *doubt) coverOlder(stamps []remotewrite.Stamp, before int64) {
+	for _, s := range stamps {
+		if s.At < before {
+			d.cover(s.At, s.At)
+		}
+	}
+}
+
+// noteUnseamed notes samples that were stored without the seam that they might need. A sample that comes
+// again is no news.
+func (t *Tracker) noteUnseamed(p *pair, d doubt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known, now := &p.ledger.unseamed, t.options.Now().UnixMilli()
+	before := *known
+	if known.cover(d.from, d.to); *known == before {
+		return
+	}
+	known.arose = now
+	if !before.recent(now) {
+		t.options.Log.Warn("HA samples stored without a seam", "tenant", p.Tenant, "pair", p.Pair, "problem", d.problem(p.Pair))
+	}
+}
+
+// doubtMetrics collects the range that covers the recent doubts of each pair and cause.
+type doubtMetrics struct {
+	*Tracker
+	from, to *prometheus.Desc
+}
+
+func newDoubtMetrics(t *Tracker) doubtMetrics {
+	const help = " of the time in which an HA pair's series may have unfilled holes or doubled samples, for an hour after the cause."
+	names := []string{"tenant", "pair", "cause"}
+	return doubtMetrics{
+		t, prometheus.NewDesc("varve_ha_uncertain_from_timestamp_seconds", "Start"+help, names, nil),
+		prometheus.NewDesc("varve_ha_uncertain_to_timestamp_seconds", "End"+help, names, nil),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (m doubtMetrics) Describe(out chan<- *prometheus.Desc) {
+	out <- m.from
+	out <- m.to
+}
+
+// Collect implements prometheus.Collector.
+func (m doubtMetrics) Collect(out chan<- prometheus.Metric) {
+	ranges, now := map[[3]string]doubt{}, m.options.Now().UnixMilli()
+	m.mu.Lock()
+	for _, p := range m.pairs {
+		for _, d := range p.doubtsLocked() {
+			if name := [3]string{p.Tenant, p.Pair, d.cause}; p.tenure != (tenure{}) && d.recent(now) {
+				all := ranges[name]
+				all.cover(d.from, d.to)
+				ranges[name] = all
+			}
+		}
+	}
+	m.mu.Unlock()
+	for name, d := range ranges { // A pair's name is quoted, so it is valid UTF-8.
+		out <- prometheus.MustNewConstMetric(m.from, prometheus.GaugeValue, float64(d.from)/1000, name[:]...)
+		out <- prometheus.MustNewConstMetric(m.to, prometheus.GaugeValue, float64(d.to)/1000, name[:]...)
+	}
+}
