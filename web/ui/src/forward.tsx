@@ -12,6 +12,8 @@ export interface Destination {
   delaySeconds: number; queuedBytes: number; queueBytesMax: number; sent: number; refused: number; dropped: number
   lastError?: Failure; lastRefusal?: Failure
   gaps: { from: number; to: number; cause: string }[] // the oldest first
+  uncertain?: { inferred: number; undecided: number; unconfirmed: number } // samples that the receiver may or may not have
+  skippedHistory?: { from: number; to: number } // imported from before the destination was configured
   problems: string[] // what needs attention
 }
 
@@ -47,8 +49,10 @@ const badges = { ok: 'up', failing: 'failed', removed: 'unknown' }
 function Queue({ d, when }: { d: Destination; when: When }) {
   const all = events(d, when)
   const queued = `${about(d.queuedBytes, 'bytes')} of ${about(d.queueBytesMax, 'bytes')}`
+  const uncertain = Object.values(d.uncertain ?? {}).reduce((sum, n) => sum + n, 0)
   const figures = d.state === 'removed' ? { Queued: queued } : {
     Delay: about(d.delaySeconds, 'seconds'), Queued: queued, Sent: count(d.sent), Refused: count(d.refused), Dropped: count(d.dropped),
+    ...(uncertain > 0 && { Uncertain: count(uncertain) }),
   }
   return (
     <div class="running destination">
@@ -57,6 +61,7 @@ function Queue({ d, when }: { d: Destination; when: When }) {
       </div>
       <span class="note">{d.state === 'removed' ? 'It has left the configuration, and keeps its queue for an hour.' : `${visible(d.url ?? '')}, remote write ${d.protocol}`}</span>
       <dl>{Object.entries(figures).map(([name, value]) => <div key={name}><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
+      {d.skippedHistory && <span class="note">Imported history from {when(d.skippedHistory.from)} to {when(d.skippedHistory.to)} is not sent.</span>}
       {all.length > 0 && <ul class="remarks">{all.map((e, i) => <li key={i} class={e.current ? 'bad' : 'over'}>{visible(e.text)}</li>)}</ul>}
     </div>
   )

@@ -13,7 +13,7 @@ interface Pair {
   refusal?: string // why the elected replica's last request failed
 }
 interface Status {
-  replicaLabel: string; failoverSeconds: number; pairs: Pair[]; warnings?: string[]
+  replicaLabel: string; failoverSeconds: number; pairs: Pair[]; problems?: string[]; warnings?: string[]
   unpaired: { label: string; values: string[]; advice: string }[] // replica labels that are stored
 }
 
@@ -26,6 +26,7 @@ export function Pairs({ configured, when }: { configured: boolean; when: When })
     <Card title="HA pairs" aside={rule && <span class="note">{rule}</span>}>
       <Problem error={error} />
       <Warnings all={data?.unpaired.map((u) => `Samples of ${list(u.values)} are not deduplicated: ${u.advice}.`)} />
+      <Warnings all={data?.problems?.map(visible)} />
       <Warnings all={data?.warnings} />
       {data?.replicaLabel && (data.pairs.length === 0 ? <p class="empty">No pair has written yet.</p> : (
         <div class="scroll" tabIndex={0} role="region" aria-label="HA pairs">
