@@ -48,11 +48,7 @@ type Divider struct {
 
 // field is body[start:end]. That of a series has its contents from from on, and the replica label in
 // body[cut:rest]. In version 2, cut is 0 unless the first field alone has label references.
-type field struct {
-	start, from, cut, rest, end, group uint32
-
-	stamp Stamp // Only a usual series of a replica has its Series.
-}
+type field struct{ start, from, cut, rest, end, group uint32 }
 
 // NewDivider returns a Divider for up to 254 pair labels, which are sorted and differ from the
 // replica label.
@@ -99,6 +95,7 @@ func (d *Divider) Divide(version int, body []byte, groupsMax int) ([]Group, erro
 	d.body = body
 	d.fields = d.fields[:0]
 	d.groups = d.groups[:0]
+	d.hashes.reset()
 	d.group = -1
 	d.Allowance().Begin(math.MaxInt, ErrTooLarge)
 	if uint64(len(body)) > math.MaxUint32 || version == 2 && !d.readRoles() {
@@ -157,7 +154,6 @@ func (d *Divider) readRoles() bool {
 	for _, p := range d.symbols.symbols.Places {
 		d.roles = append(d.roles, d.role(textAt(d.body, p)))
 	}
-	d.hashes.reset(len(d.roles))
 	return true
 }
 

@@ -90,11 +90,17 @@ func (d *Divider) Stamps(dst []Stamp, group int, s *Stamper) []Stamp {
 		}
 	}
 	replica := s.label([]byte(d.names[0]), []byte(d.groups[group].Replica))
+	usual := d.hashes.stamps
 	for i := range d.fields {
+		var known *Stamp
+		if len(usual) > 0 && usual[0].field == i {
+			known = &usual[0].Stamp
+			usual = usual[1:]
+		}
 		switch f := &d.fields[i]; {
 		case int(f.group) != group, f.from == 0:
-		case f.stamp.Series != 0:
-			dst = append(dst, f.stamp)
+		case known != nil:
+			dst = append(dst, *known)
 		default:
 			first := len(dst)
 			dst = s.appendSeries(dst, d.version, d.body[:f.end], int(f.from))

@@ -114,6 +114,16 @@ func TestUsualSeriesGetStampsOfTheirOwn(t *testing.T) {
 	}
 }
 
+func TestSeriesOfNoReplicaAreNotHashed(t *testing.T) {
+	b := usualSeries(100)
+	for i, body := range [][]byte{AppendV1(nil, b), AppendV2(nil, b)} {
+		d := NewDivider("replica", []string{"job"})
+		if groups, err := d.Divide(i+1, body, 1); err != nil || len(groups) != 1 || d.hashes.memoryBytes() != 0 {
+			t.Errorf("version %d: %v, %v, and %d bytes for hashes", i+1, groups, err, d.hashes.memoryBytes())
+		}
+	}
+}
+
 func FuzzStamps(f *testing.F) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 4 {
