@@ -99,6 +99,7 @@ func (n *node) behindOldFirstShard() {
 		if n.must(err); c.To != nil {
 			c.To.Filled = 0
 		}
+		c.Lease = nil
 		stored, err := first.changeRow(ctx, c)
 		n.must(err)
 		return json.Marshal(stored)

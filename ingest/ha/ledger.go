@@ -64,6 +64,7 @@ type ledger struct {
 	tenure  tenure
 	others  []lease
 	read    int64 // when others were read
+	ignored bool  // The first shard has dropped the last entry, as release 0.3.0 does.
 
 	unseamed doubt // Tracker.mu alone guards it.
 }
@@ -118,12 +119,14 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 		l.tenure = tenure{}
 		return err
 	}
+	entries := len(stored.Leases)
 	others := slices.DeleteFunc(stored.Leases, func(one lease) bool { return one.Holder == own.Holder })
 	for _, one := range others {
 		if here && one.ended(at) && !one.ended(l.read) && at-one.Until < doubtShown.Milliseconds() {
 			t.options.Log.Warn("HA buffer lost", "tenant", p.Tenant, "pair", p.Pair, "problem", lostBuffer(one).problem(p.Pair))
 		}
 	}
+	l.ignored = own.From != 0 && stored.Replica != "" && len(others) == entries
 	l.own = own
 	l.written = own.From != 0
 	l.tenure = now
