@@ -31,6 +31,7 @@ type pair struct {
 	entries []int // the nodes that get the requests in turn
 	sent    int
 	queues  map[string][]string
+	paused  [2]float64 // the seconds from and to which the test has kept both from scraping
 }
 
 func newPair(f *fleet, entries ...int) *pair {
@@ -103,7 +104,8 @@ func (p *pair) check(node int, gap float64) {
 		for _, v := range append(s.Values, [2]json.Number{json.Number(fmt.Sprint(time.Now().Unix() + 1)), "1e9"}) {
 			at, _ := v[0].Float64()
 			value, _ := v[1].Float64()
-			if value < was || at-before > gap {
+			idle := max(min(at, p.paused[1])-max(before, p.paused[0]), 0)
+			if value < was || at-before-idle > gap {
 				p.t.Fatalf("%v has a reset or a gap before %v: %v", s.Metric, v, s.Values)
 			}
 			before = at
@@ -164,15 +166,17 @@ func TestAPairThroughAChangeOfLeader(t *testing.T) {
 		p.expect(p.run(2, "a", "b"), 204, 202)
 		p.expect(p.run(4, "b"), 204)
 		old := f.leader(1)
-		f.kill(old)
+		p.paused[0] = float64(time.Now().UnixMilli()) / 1000
+		f.kill(old) // It returns when the node has given up on its last writes.
 		p.entries = []int{old%3 + 1, (old+1)%3 + 1}
 		f.await("another leader", func() bool { return f.leader(1) != old })
+		p.paused[1] = float64(time.Now().UnixMilli()) / 1000
 		p.expect(p.run(2, "a", "b"), 202, 204)
 		p.expect(p.run(4, "a"), 204)
 		for _, node := range p.entries {
 			f.contains("the status", p.status(node), `"elected":"a"`, `"switches":2`, `"name":"b"`)
 		}
-		p.check(p.entries[0], 9)
+		p.check(p.entries[0], 7.5)
 		p.run(4, "a")
 		f.contains("the status after a kill", p.status(p.entries[0]), `"cause":"lost_buffer"`, "may not be filled")
 	})
