@@ -227,6 +227,12 @@ groups:
         annotations:
           summary: Senders share an HA pair but send different series, which are stored late
           action: /api/v1/status/ha names the senders. Tell them apart by a label in ha.pair-labels, or look at the elected replica's targets.
+      - alert: VarveHATimeUncertain
+        expr: varve_ha_uncertain_to_timestamp_seconds > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A buffer of an HA pair was lost, or samples got no seam, so series may have holes or doubled samples
+          action: /api/v1/status/ha names the pair and the time. After a lost buffer, the storage of the standby has the missing samples.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
       - alert: VarveTakeoverWaits
