@@ -67,6 +67,7 @@ When two of three nodes are left, choose: by default only one votes, so it goes 
 without the other, and an acknowledged write may be on its disk alone. With
 --keep-voters both vote: each write is on two disks, and writes stop when either fails.
 
+The command asks all nodes, and refuses while any of them reaches the node.
 Any running node takes the request, if it was started with --web.enable-admin-api.
 
 `
@@ -80,7 +81,8 @@ is that of a single node again.
 
 This is for a node that leaves its cluster, and for a cluster that has lost most of
 its nodes for good. What the others took and this one did not get is not in it.
-The node refuses to start while a node of --cluster.join is still the old cluster's leader.
+Unless the node leaves with --alone, stop the other old nodes first; --yes confirms that. At its
+start the node asks all nodes, and refuses while any of them reaches the old cluster's leader.
 
 With several shards it resets the node's own shard, which keeps its number and its place in
 the cluster. Shard 1 then serves no samples until it has heard all other shards. --alone
@@ -307,13 +309,19 @@ func (c *clusterReset) agree(out io.Writer, ask func(question string) (bool, err
 			whose = "a cluster, put back from a backup"
 		}
 		fmt.Fprintf(out, "%s is of %s; %s\n", c.Path, whose, offline.Age(was, time.Now()))
+		question := "Go on with this data?"
+		if !c.Alone {
+			fmt.Fprintln(out, "the other old nodes of its shard must be stopped: "+
+				"a majority that is only cut off may still acknowledge writes, and the new cluster will lack those")
+			question = "Are they stopped, and do you want to go on with this data?"
+		}
 		if c.yes {
 			return nil
 		}
 		if ask == nil {
 			return fmt.Errorf("%w: say --yes to reset it without a question", errUsage)
 		}
-		yes, err := ask("Go on with this data?")
+		yes, err := ask(question)
 		if err == nil && !yes {
 			err = errDisagreed
 		}
