@@ -135,13 +135,16 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	return outcome, err
 }
 
-// lost returns nil unless a command would give up a shard that any node reaches.
+// lost returns nil unless a command would give up the data of a shard or node that any node reaches.
 func (c *Control) lost(ctx context.Context, command Command) (warnings []string, err error) {
+	if command.Verb == Drain && command.Node != "" {
+		return c.lostWith(ctx, command.Node)
+	}
 	s := c.options.Maps.Newest().Shard(command.Shard)
 	if !command.LoseData || s == nil || s.State == placement.Ended || s.State == placement.Forming || s.History != "" {
 		return nil, nil
 	}
-	warnings, err = c.options.Absent(ctx, s.Number)
+	warnings, err = c.options.Absent(ctx, s.Number, "")
 	return append(warnings, StopFirst(s)...), err
 }
 

@@ -2,10 +2,13 @@ package control
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -120,4 +123,51 @@ func (s survey) cutOff(n placement.Number) error {
 		return fmt.Errorf("shard %d has a majority, but %s: repair the network", n, r)
 	}
 	return nil
+}
+
+// lostWith returns nil unless a replacement would give up the keys of a node that some node reaches. The logs
+// lose nothing with a node, and one that its leader hears hands its copies over.
+func (c *Control) lostWith(ctx context.Context, node string) (warnings []string, err error) {
+	if c.options.Alone == nil {
+		return nil, nil
+	}
+	spaces := strings.Join(c.options.Alone(node), ", ")
+	if spaces == "" {
+		return nil, nil
+	}
+	m := c.options.Maps.Newest()
+	for n, all := range c.survey(ctx, m, false) {
+		down := func(p placement.Presence) bool { return p.Name == node && p.Absent() }
+		if !slices.ContainsFunc(all.roster(), down) || m.Shard(n).Replacement().Leaves(node) {
+			continue
+		}
+		if warnings, err = c.options.Absent(ctx, n, node); err != nil {
+			return nil, fmt.Errorf("%s may have the only copy of keys of %s, and its leader does not hear it: %w. "+
+				"To do without those keys, stop it", node, spaces, err)
+		}
+		return append(warnings, fmt.Sprintf("%s is down: the keys of %s that only it has are lost", node, spaces)), nil
+	}
+	return nil, nil
+}
+
+// inquireEvery is how long the loop relies on an inquiry that has found a node. An inquiry holds up its round.
+const inquireEvery = 30 * time.Second
+
+// spared is why the loop does not replace a node, and since when it knows that.
+type spared struct {
+	why error
+	at  time.Time
+}
+
+// spare returns why a node that its leader does not hear must not be replaced, or nil.
+func (l *loop) spare(ctx context.Context, node string) error {
+	maps.DeleteFunc(l.spared, func(_ string, s spared) bool { return l.options.Now().Sub(s.at).Abs() >= inquireEvery })
+	if s, known := l.spared[node]; known || len(l.options.Spares()) == 0 {
+		return s.why
+	}
+	_, err := l.lostWith(ctx, node)
+	if err != nil {
+		l.spared[node] = spared{err, l.options.Now()}
+	}
+	return err
 }

@@ -4,6 +4,7 @@
 // leader also runs the job loop. The loop gives new shards their slots, lends out the slots of a shard
 // that takes no samples and brings them back, ends drained shards, and brings each map to all shards.
 // It names the successor of a node that is drained or stays down, but none during an outage of many.
+// It gives up no shard that any node reaches, and its status tells a cut link from a dead shard (cuts.go).
 // cluster/join founds a new shard and swaps nodes, and cluster/move moves the history that the map lists.
 //
 // Above: server. Below: cluster/placement, which plans, cluster/directory and cluster/call.

@@ -48,6 +48,8 @@ type loop struct {
 	growthRefused string
 	// down has since when each node counts as down, by name.
 	down map[string]time.Time
+	// spared has the nodes that count as down and that some node reaches, by name.
+	spared map[string]spared
 }
 
 type timed struct {
@@ -71,7 +73,7 @@ func (c *Control) Run(ctx context.Context) error {
 		var bringing sync.WaitGroup
 		defer bringing.Wait()
 		bringing.Go(func() { c.bringAll(ctx) })
-		l := &loop{Control: c, states: map[timed]state{}}
+		l := &loop{Control: c, states: map[timed]state{}, spared: map[string]spared{}}
 		for ctx.Err() == nil {
 			changed := c.options.Maps.Changed()
 			l.round(ctx)

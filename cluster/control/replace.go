@@ -228,6 +228,9 @@ func (l *loop) begin(ctx context.Context, r Replacement, found survey, outage er
 		r.Waiting = fmt.Sprintf("cluster.replace-after ends in %s", model.Duration(left.Truncate(time.Second)+time.Second))
 		return r
 	}
+	if err := l.spare(ctx, r.Node); err != nil {
+		return r.blocked(err)
+	}
 	var started *placement.Replacement
 	err := l.change(ctx, func(next *placement.Map) (err error) {
 		l.options.Describe(next)

@@ -92,6 +92,16 @@ func (s *Service) LastCopies(ctx context.Context, node string) (names []string) 
 	return names
 }
 
+// Alone returns the keyspaces that acknowledge a write which only one node has, and that have a copy on a node.
+func (s *Service) Alone(node string) (names []string) {
+	for _, sp := range s.current().sorted() {
+		if p := sp.policy; slices.Contains(p.Nodes, node) && (p.W == 1 || len(p.Nodes) == 1) {
+			names = append(names, sp.name)
+		}
+	}
+	return names
+}
+
 func lossText(name string, at time.Time) string {
 	return fmt.Sprintf("%s has lost its last copy, and began again empty at %s: import its keys, "+
 		"and declare it with ?force=true (varve kv declare --force)", name, at.Format(time.RFC3339))

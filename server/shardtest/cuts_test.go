@@ -193,3 +193,17 @@ func TestARestoredShard1WaitsWhileTheOldOneHasALeader(t *testing.T) {
 		f.await("the new shard 1", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/default/lock", "new").code/100 == 2 })
 	})
 }
+
+func TestTheOnlyCopyIsNotReplacedWhileANodeReachesIt(t *testing.T) {
+	withFleet(t, layout{shards: []int{3}, spares: 1, flags: []string{"--cluster.replace-after=1m"}}, func(f *fleet) {
+		f.declareCopies(1, `{"nodes":["n3"]}`)
+		f.demand(1, http.MethodPut, users+"k", "v")
+		f.cut(3, 1, true)
+		f.cut(3, 2, true)
+		const refusal = "n3 is up, and is reached by the spare n4"
+		f.await("the blocked replacement", func() bool { return strings.Contains(f.get(1, clusterStatus).body, refusal) })
+		f.contains("a drain", f.ask(1, http.MethodPost, commands+"drain?node=n3", ""), "409 ", "only copy of keys of users", refusal)
+		f.kill(3)
+		f.contains("the drain of a dead node", f.demand(1, http.MethodPost, commands+"drain?node=n3&dry_run=true", ""), "only it has are lost")
+	})
+}
