@@ -44,6 +44,7 @@ type Part struct {
 	day      bool          // from and to are times within a day
 	once     bool          // it cannot be read again
 	done     *atomic.Int64 // how much of Size has been read; nil if nobody asks
+	key      string        // its id, if the other fields do not give that
 }
 
 // advance says that n of about total things in the part have been read.
@@ -54,7 +55,12 @@ func (p Part) advance(n, total uint64) {
 }
 
 // id names a part in a state. One that covers other times, or has grown, is another.
-func (p Part) id() string { return fmt.Sprintf("%s [%d, %d] %d", p.Name, p.from, p.to, p.Size) }
+func (p Part) id() string {
+	if p.key != "" {
+		return p.key
+	}
+	return fmt.Sprintf("%s [%d, %d] %d", p.Name, p.from, p.to, p.Size)
+}
 
 // Sink takes what a source reads.
 type Sink interface {

@@ -34,7 +34,7 @@ type prometheusTSDB struct {
 	damaged []Loss   // blocks that cannot be read
 	replica []string // the labels that tell replicas apart
 	skipped []string // blocks that other blocks replace, with the reason
-	head    int64    // from when on the head may have what no block has
+	head    int64    // from when on the head may have what no block has, but see headBeginsBy
 	replay  int64    // from when on the samples in the log count, unless they came late
 	hidden  hidden
 	sieve   *sieve         // of the part that a Takeover reads
@@ -232,10 +232,11 @@ func (p *prometheusTSDB) Parts(context.Context) ([]Part, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size > 0 && maxt >= p.head {
-		parts = append(parts,
-			Part{Name: "head", Size: size, index: partHead, from: max(p.head, mint), to: maxt},
-			Part{Name: logPartName, Size: size, index: partLog, from: mint, to: maxt})
+	if size > 0 && p.headBeginsBy(maxt) {
+		head := Part{Name: "head", Size: size, index: partHead, from: max(p.head, mint), to: maxt}
+		head.key = head.id() // as in stored states
+		head.from = mint
+		parts = append(parts, head, Part{Name: logPartName, Size: size, index: partLog, from: mint, to: maxt})
 	}
 	return parts, nil
 }
@@ -276,7 +277,7 @@ func (p *prometheusTSDB) Read(ctx context.Context, part Part, to Sink) error {
 	if piece.stretches != nil {
 		return p.readReplicas(ctx, piece.stretches, part, to)
 	}
-	q, err := tsdb.NewBlockQuerier(piece.block.Block, part.from, part.to)
+	q, err := blockQuerier(piece.block.Block, part.from, part.to)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
 	"github.com/zeebo/xxh3"
@@ -21,29 +21,104 @@ import (
 )
 
 // A compaction in Prometheus removes deleted samples with their tombstones. So a Takeover counts the samples
-// that it reads, and compares the counts after the next copy. It only reports a difference: damage or an
-// expired block looks the same, and then the node has the last copy.
+// that it copies. The next Takeover tells them from the node's own by these counts: see prometheuscompare.go.
 
 // slotLength is the time that one tally covers. Prometheus cuts its blocks at multiples of it.
 const slotLength = 2 * 60 * 60 * 1000
 
 func slotOf(at int64) int64 { return at - mod(at, slotLength) }
 
-func slotText(slot int64) string { return timeText(slot) + ".." + timeText(slot+slotLength) }
+// cuts are the times at which earlier copies ended, in order. The node's own samples follow each of them.
+type cuts []int64
+
+// period returns the part of a slot that has a time and no cut.
+func (all cuts) period(at int64) reach {
+	r := reach{slotOf(at), slotOf(at) + slotLength - 1}
+	i, _ := slices.BinarySearch(all, at)
+	if i > 0 {
+		r.min = max(r.min, all[i-1]+1)
+	}
+	if i < len(all) {
+		r.max = min(r.max, all[i])
+	}
+	return r
+}
 
 // tally counts samples, one for each series and time.
 type tally struct {
 	N      int    `json:"n"`
-	Sum    uint64 `json:"sum"`              // of their marks
+	Sum    uint64 `json:"sum"`              // of the marks of their series and times
+	Values uint64 `json:"values"`           // the same with their values
 	Hidden int    `json:"hidden,omitempty"` // of N, by deletions in the node
+	Met    int    `json:"met,omitempty"`    // further samples, which the tally of another part counts
+	First  int64  `json:"first"`            // time
+	Last   int64  `json:"last"`
+	Head   bool   `json:"head,omitempty"`   // Some are from the head.
+	Mixed  bool   `json:"mixed,omitempty"`  // They may lie in several blocks, which expire one by one.
+	Unsure bool   `json:"unsure,omitempty"` // The copy was cut short, so the node may have other samples of Prometheus in these times.
 }
 
-// tallies are kept by their first time. That is the start of a slot, or the time after state.Cut.
+func (t tally) empty() bool { return t.N+t.Met == 0 }
+
+// when returns the times of the samples, in whole slots.
+func (t tally) when() string {
+	return timeText(slotOf(t.First)) + ".." + timeText(slotOf(t.Last)+slotLength)
+}
+
+// include makes a time one of the tally's, before its sample is counted.
+func (t *tally) include(at int64) {
+	if t.empty() {
+		t.First, t.Last = at, at
+	}
+	t.First = min(t.First, at)
+	t.Last = max(t.Last, at)
+}
+
+func (t *tally) count(hash uint64, at int64, value uint64) {
+	t.include(at)
+	m := mark(hash, at)
+	t.N++
+	t.Sum += m
+	t.Values += mark(m^value, at)
+}
+
+// widened returns t with the times and the flags of another tally too.
+func (t tally) widened(other tally) tally {
+	if other.empty() {
+		return t
+	}
+	if t.empty() {
+		t.First, t.Last = other.First, other.Last
+	}
+	t.First = min(t.First, other.First)
+	t.Last = max(t.Last, other.Last)
+	t.Head = t.Head || other.Head
+	t.Mixed = t.Mixed || other.Mixed
+	t.Unsure = t.Unsure || other.Unsure
+	return t
+}
+
+func (t tally) plus(other tally) tally {
+	t = t.widened(other)
+	t.N += other.N
+	t.Sum += other.Sum
+	t.Values += other.Values
+	t.Hidden += other.Hidden
+	t.Met += other.Met
+	return t
+}
+
+// either returns a tally for the union of two, which may share samples.
+func (t tally) either(other tally) tally {
+	if t.N+t.Met < other.N+other.Met {
+		t, other = other, t
+	}
+	t.Unsure = t.Unsure || !other.empty() && t.Sum != other.Sum
+	return t.widened(other)
+}
+
+// tallies are kept by the first time of their period.
 type tallies map[int64]tally
-
-func (all tallies) add(key int64, t tally) {
-	all[key] = tally{all[key].N + t.N, all[key].Sum + t.Sum, all[key].Hidden + t.Hidden}
-}
 
 func hashOf(ls labels.Labels) uint64 { return xxh3.Hash(series.AppendLabels(nil, ls)) }
 
@@ -53,42 +128,81 @@ func mark(hash uint64, at int64) uint64 {
 	return (x ^ x>>32) * 0xbf58476d1ce4e5b9
 }
 
+// valueBits returns the bits of a float, or of a histogram's sum and count. Scratch is for reuse.
+func valueBits(it chunkenc.Iterator, kind chunkenc.ValueType, scratch *histogram.FloatHistogram) uint64 {
+	if kind == chunkenc.ValFloat {
+		_, v := it.At()
+		return math.Float64bits(v)
+	}
+	_, h := it.AtFloatHistogram(scratch)
+	if value.IsStaleNaN(h.Sum) {
+		return value.StaleNaN
+	}
+	return math.Float64bits(h.Sum) + 31*math.Float64bits(h.Count)
+}
+
+// cursor is an iterator with the kind of the sample at it.
+type cursor struct {
+	it   chunkenc.Iterator
+	kind chunkenc.ValueType
+}
+
+func (c cursor) sameValue(other cursor) bool {
+	if c.kind == chunkenc.ValFloat && other.kind == chunkenc.ValFloat {
+		return valueBits(c.it, c.kind, nil) == valueBits(other.it, other.kind, nil)
+	}
+	if valueBits(c.it, c.kind, nil) == value.StaleNaN {
+		return valueBits(other.it, other.kind, nil) == value.StaleNaN
+	}
+	if c.kind == chunkenc.ValFloat || other.kind == chunkenc.ValFloat {
+		return false
+	}
+	_, x := c.it.AtFloatHistogram(nil)
+	_, y := other.it.AtFloatHistogram(nil)
+	return x.Copy().Compact(0).Equals(y.Copy().Compact(0))
+}
+
 // census is what a Takeover has read of a part.
 type census struct {
 	Slots     tallies `json:"slots,omitempty"`
-	Met       int     `json:"met,omitempty"`      // samples that are in the tallies of another part
-	Conflicts Loss    `json:"conflicts,omitzero"` // those of them with another value
+	Conflicts Loss    `json:"conflicts,omitzero"` // samples that another part has with another value
+	Revived   tally   `json:"revived,omitzero"`   // late samples of the head that may have been deleted
 }
 
 // sieve makes the census of a part, and leaves out hidden samples. It is the iterator of the series at hand; only Next works.
 type sieve struct {
 	chunkenc.Iterator
 	census
-	cut, oldest int64
-	rivals      []*rival
-	conflicted  reach
-	twice       int // samples that were passed on, have not expired, and that a rival has too
+	cuts       cuts
+	oldest     int64
+	head       bool // It is the part at hand.
+	grown      bool // The times of Slots have grown since begun was called.
+	rivals     []*rival
+	conflicted reach
+	twice      int    // samples that were passed on, have not expired, and that a rival has too
+	stones     stones // of the head's rivals
+	compacted  int64  // Before it, the head has only samples that a compaction has written into blocks.
 
 	labels  labels.Labels
 	hash    uint64
-	deleted tombstones.Intervals
-	covered reach // by tally
+	deleted tombstones.Intervals // in the node
+	stoned  tombstones.Intervals // in blocks
+	covered reach                // by tally
 	tally   tally
+	scratch histogram.FloatHistogram
 }
 
 // rival is a part of a block that overlaps the part at hand, and whose census has the samples that both share.
 type rival struct {
 	Part
-	set  storage.SeriesSet // nil at its end
-	it   chunkenc.Iterator
-	kind chunkenc.ValueType // of the sample at it; none without the series at hand
+	cursor                   // Its kind is none without the series at hand.
+	set    storage.SeriesSet // nil at its end
 }
 
 func newSieve(p Part, parts []Part, s *state, oldest int64) *sieve {
-	v := &sieve{census: census{Slots: tallies{}}, cut: math.MaxInt64, oldest: oldest, covered: nowhere, conflicted: nowhere}
-	if len(s.Before) > 0 {
-		v.cut = s.Cut
-	}
+	v := &sieve{census: census{Slots: tallies{}}, cuts: s.Cuts, oldest: oldest, covered: nowhere, conflicted: nowhere}
+	v.head = p.index == partHead
+	v.compacted = math.MinInt64
 	for _, other := range parts {
 		counted := p.index == partHead || s.isDone(other.id())
 		other.from, other.to = max(other.from, p.from), min(other.to, p.to)
@@ -104,7 +218,7 @@ func (p *prometheusTSDB) sift(ctx context.Context, q storage.Querier, earliest i
 	v := p.sieve
 	v.rivals = slices.DeleteFunc(v.rivals, func(o *rival) bool { return o.to < earliest })
 	for _, o := range v.rivals {
-		other, failure := tsdb.NewBlockQuerier(p.pieces[o.index].block.Block, o.from, o.to)
+		other, failure := blockQuerier(p.pieces[o.index].block.Block, o.from, o.to)
 		if failure != nil {
 			return failure
 		}
@@ -112,12 +226,18 @@ func (p *prometheusTSDB) sift(ctx context.Context, q storage.Querier, earliest i
 		o.set = other.Select(ctx, true, nil, everything...)
 		o.advance()
 	}
+	if err := v.expectRevived(ctx, p); err != nil {
+		return err
+	}
 	defer v.flush()
 	name, _, _ := strings.Cut(r.part.Name, "/")
 	set := q.Select(ctx, len(v.rivals) > 0, nil, everything...)
 	for set.Next() {
 		v.labels, _ = r.begin(0, set.At().Labels())
 		v.Iterator, v.hash, v.deleted = set.At().Iterator(v.Iterator), hashOf(v.labels), p.hidden.times(v.labels)
+		if len(v.stones) > 0 {
+			v.stoned = v.stones[v.labels.String()].times
+		}
 		for _, o := range v.rivals {
 			o.find(v.labels)
 		}
@@ -127,6 +247,22 @@ func (p *prometheusTSDB) sift(ctx context.Context, q storage.Querier, earliest i
 	}
 	r.ended(name, set)
 	return r.pack.flush()
+}
+
+// expectRevived prepares for late samples that were deleted in a block, and that a chunk of the head still has.
+func (v *sieve) expectRevived(ctx context.Context, from *prometheusTSDB) (err error) {
+	if !v.head {
+		return nil
+	}
+	if from.head > math.MinInt64 {
+		v.compacted = slotOf(from.head)
+	}
+	var parts []Part
+	for _, o := range v.rivals {
+		parts = append(parts, o.Part)
+	}
+	v.stones, err = from.stonesOf(ctx, parts)
+	return err
 }
 
 // advance goes to the next series. The rival's own copy reports damage.
@@ -153,13 +289,12 @@ func (v *sieve) Next() chunkenc.ValueType {
 		at := v.AtT()
 		hide := within(v.deleted, at)
 		met, same := v.meets(kind, at)
-		if met {
-			v.Met++
-		} else {
-			v.count(at, hide)
-		}
+		v.count(kind, at, met, hide)
 		if hide {
 			continue
+		}
+		if !met && at >= v.oldest && (at < v.compacted || within(v.stoned, at)) {
+			v.Revived.count(v.hash, at, 0)
 		}
 		if met && at >= v.oldest {
 			v.twice++
@@ -182,15 +317,7 @@ func (v *sieve) meets(kind chunkenc.ValueType, at int64) (met, same bool) {
 			continue
 		}
 		met = true
-		if kind == chunkenc.ValFloat && o.kind == kind {
-			_, x := v.At()
-			_, y := o.it.At()
-			same = same || math.Float64bits(x) == math.Float64bits(y)
-		} else if kind != chunkenc.ValFloat && o.kind != chunkenc.ValFloat {
-			_, x := v.AtFloatHistogram(nil)
-			_, y := o.it.AtFloatHistogram(nil)
-			same = same || x.Copy().Compact(0).Equals(y.Copy().Compact(0))
-		}
+		same = same || o.sameValue(cursor{v.Iterator, kind})
 	}
 	return met, same
 }
@@ -203,28 +330,46 @@ func (v *sieve) conflict(at int64) {
 	v.conflicted = v.conflicted.with(at)
 }
 
-func (v *sieve) count(at int64, hide bool) {
+func (v *sieve) count(kind chunkenc.ValueType, at int64, met, hide bool) {
 	if !v.covered.has(at) {
 		v.flush()
-		v.covered = reach{slotOf(at), slotOf(at) + slotLength - 1}
-		if at <= v.cut {
-			v.covered.max = min(v.covered.max, v.cut)
-		} else {
-			v.covered.min = max(v.covered.min, v.cut+1)
-		}
+		v.covered = v.cuts.period(at)
 	}
-	v.tally.N++
-	v.tally.Sum += mark(v.hash, at)
+	if met {
+		v.tally.include(at)
+		v.tally.Met++
+		return
+	}
+	v.tally.count(v.hash, at, valueBits(v.Iterator, kind, &v.scratch))
 	if hide {
 		v.tally.Hidden++
 	}
 }
 
 func (v *sieve) flush() {
-	if v.tally.N > 0 {
-		v.Slots.add(v.covered.min, v.tally)
+	if !v.tally.empty() {
+		v.tally.Head = v.head
+		was := v.Slots[v.covered.min]
+		v.grown = v.grown || was.empty() || v.tally.First < was.First || v.tally.Last > was.Last
+		v.Slots[v.covered.min] = was.plus(v.tally)
 	}
 	v.tally = tally{}
+}
+
+// begun adds the times that have been read to the census of earlier attempts, and reports whether some are new.
+func (v *sieve) begun(earlier census) (census, bool) {
+	v.flush()
+	if !v.grown {
+		return earlier, false
+	}
+	v.grown = false
+	all := tallies{}
+	maps.Copy(all, earlier.Slots)
+	for key, t := range v.Slots {
+		t.Unsure = true
+		all[key] = all[key].either(t)
+	}
+	return census{Slots: all}, true
 }
 
 // result returns the census.
@@ -235,137 +380,122 @@ func (v *sieve) result() census {
 	return v.census
 }
 
-// total adds up the tallies of all parts by slot, up to a cut.
-func (s *state) total(cut int64) tallies {
+// total adds up the tallies of all parts.
+func (s *state) total() tallies {
 	all := tallies{}
 	for _, c := range s.Censuses {
 		for key, t := range c.Slots {
-			if key <= cut {
-				all.add(slotOf(key), t)
-			}
+			t.Mixed = t.Mixed || t.Met > 0 || !all[key].empty()
+			t.Unsure = t.Unsure || t.Met > 0 && !s.Whole // The part that counts them may not have been copied.
+			all[key] = all[key].plus(t)
 		}
 	}
 	return all
 }
 
-// remember keeps what has been read so far in Before, because the folder has changed.
-func (s *state) remember(parts []Part, oldest int64) {
-	before := s.total(math.MaxInt64)
-	for slot, t := range s.Before { // The last copy was not finished.
-		if t.N >= before[slot].N {
-			before[slot] = t
-		}
-	}
-	s.Before, s.Cut = before, cmp.Or(s.Newest, math.MaxInt64)
-	present := map[string]bool{}
+// reopenOverlaps reopens the parts whose samples depend on other parts, because the folder has changed.
+// A new block may have the samples of any part, and Prometheus drops the head's samples before its end.
+func (s *state) reopenOverlaps(parts []Part) {
 	for _, p := range parts {
-		present[p.id()] = true
-	}
-	warnings := counts{r: Report{Lost: s.Warnings}}
-	for _, id := range s.Done {
-		if _, counted := s.Censuses[id]; counted || present[id] {
-			continue
-		}
-		s.Censuses[id] = census{}
-		var from, to int64
-		_, err := fmt.Sscanf(id[max(strings.LastIndex(id, "["), 0):], "[%d, %d]", &from, &to)
-		if err == nil && to >= oldest && !strings.HasPrefix(id, logPartName) {
-			when := timeText(max(from, oldest, 0)) + ".."
-			if to < math.MaxInt64 { // The head has no end.
-				when += timeText(to + 1)
-			}
-			warnings.lose(Loss{Reason: "not_compared", N: 1, When: when,
-				Example: "Prometheus has rewritten parts that an older Varve copied without counting their samples" + deleteToo})
+		met := slices.ContainsFunc(slices.Collect(maps.Values(s.Censuses[p.id()].Slots)), func(t tally) bool { return t.Met > 0 })
+		if met || p.index == partHead {
+			s.reopen(p.id())
 		}
 	}
-	s.Warnings = warnings.r.Lost
+}
+
+// unchanged returns the ids of the parts that are in the folder as they were copied.
+func (s *state) unchanged(parts []Part) map[string]bool {
+	ids := map[string]bool{}
+	for _, p := range parts {
+		ids[p.id()] = s.isDone(p.id())
+	}
+	return ids
+}
+
+// outdated returns what has been copied in the periods in which Prometheus may have lost samples since.
+func (s *state) outdated(parts []Part, oldest int64) tallies {
+	all, total, unchanged := tallies{}, s.total(), s.unchanged(parts)
 	for id, c := range s.Censuses {
-		if present[id] && c.Met > 0 { // Its rivals may have changed.
-			s.reopen(id)
-		}
-		if !present[id] || !s.isDone(id) {
-			s.Censuses[id] = census{}
-		}
-	}
-}
-
-const deleteToo = ": if you deleted samples of these times in Prometheus, delete them here too"
-
-// compare reports the slots in which the node may keep samples that Prometheus has lost since the last copy.
-func (t *Takeover) compare(ctx context.Context, parts []Part, s *state, lost *counts) error {
-	now, oldest := s.total(s.Cut), t.to.Oldest()
-	first := int64(math.MaxInt64) // where Prometheus's data begins
-	for slot := range s.total(math.MaxInt64) {
-		first = min(first, slot)
-	}
-	var uncounted []Part
-	for _, p := range parts {
-		if p.day {
-			first = min(first, slotOf(p.from))
-		}
-		if _, counted := s.Censuses[p.id()]; p.index != partLog && (!counted || s.Begun[p.id()] >= crashesMax) {
-			uncounted = append(uncounted, p)
-		}
-	}
-	warnings := counts{r: Report{Lost: slices.Clone(s.Warnings)}}
-	for _, slot := range slices.Sorted(maps.Keys(s.Before)) {
-		was, is, end := s.Before[slot], now[slot], min(slot+slotLength-1, s.Cut)
-		if was.Sum == is.Sum || end < oldest {
-			continue
-		}
-		stored, err := t.countStored(ctx, slot, end)
-		if err != nil {
-			return fmt.Errorf("count the stored samples of %s: %w", slotText(slot), err)
-		}
-		switch {
-		case stored == is.N-is.Hidden: // The node has only what Prometheus has.
-		case slot < first && slot < oldest: // It expires here too.
-		case slot < first:
-			warnings.lose(Loss{Reason: "expired_in_prometheus", N: was.N, When: slotText(slot),
-				Example: "Prometheus's data begins later than at the last copy, as its retention would explain" + deleteToo})
-		case is.N < was.N && !slices.ContainsFunc(uncounted, func(p Part) bool { return p.from <= end && p.to >= slot }):
-			lost.lose(Loss{Reason: "deleted_in_prometheus", N: was.N - is.N, When: slotText(slot),
-				Example: "Prometheus lacks samples that were copied before, and has no tombstones for them" + deleteToo})
-		default:
-			warnings.lose(Loss{Reason: "changed_in_prometheus", N: 1, When: slotText(slot),
-				Example: "Prometheus has other samples than at the last copy, and new ones may hide a deletion" + deleteToo})
-		}
-	}
-	s.Before, s.Warnings = nil, warnings.r.Lost
-	return nil
-}
-
-func (t *Takeover) countStored(ctx context.Context, mint, maxt int64) (n int, err error) {
-	q, err := t.to.Querier(mint, maxt)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, q.Close()) }()
-	var it chunkenc.Iterator
-	set := q.Select(ctx, false, nil, labels.MustNewMatcher(labels.MatchNotEqual, series.MetricName, ""))
-	for set.Next() {
-		for it = set.At().Iterator(it); it.Next() != chunkenc.ValNone; {
-			if at := it.AtT(); at >= mint && at <= maxt {
-				n++
+		for key := range c.Slots {
+			if !unchanged[id] {
+				all[key] = total[key]
 			}
 		}
-		if err := cmp.Or(it.Err(), ctx.Err()); err != nil {
-			return 0, err
+	}
+	for key, t := range s.Before {
+		all[key] = t.either(total[key])
+	}
+	maps.DeleteFunc(all, func(_ int64, t tally) bool { return t.Last < oldest })
+	return all
+}
+
+// moveOn drops the censuses that a comparison has used. Kept stands in for them until the copy is whole.
+func (s *state) moveOn(parts []Part, kept tallies, oldest int64) {
+	last := int64(math.MinInt64)
+	for _, t := range s.total() {
+		last = max(last, t.Last)
+	}
+	if last >= oldest && last > math.MinInt64 && (len(s.Cuts) == 0 || last > s.Cuts[len(s.Cuts)-1]) {
+		s.Cuts = append(s.Cuts, last)
+	}
+	s.Before = kept
+	s.Whole = false
+	unchanged := s.unchanged(parts)
+	for _, id := range s.Done {
+		_, present := unchanged[id]
+		if _, counted := s.Censuses[id]; !counted && !present {
+			s.warnUncounted(id, oldest)
 		}
 	}
-	return n, set.Err()
+	maps.DeleteFunc(s.Censuses, func(id string, _ census) bool { return !unchanged[id] })
+	s.Done = slices.DeleteFunc(s.Done, func(id string) bool { return !unchanged[id] }) // A block may be put back.
+}
+
+// warnUncounted warns of a part that an older release has copied, and that has changed since.
+func (s *state) warnUncounted(id string, oldest int64) {
+	var from, to int64
+	_, err := fmt.Sscanf(id[max(strings.LastIndex(id, "["), 0):], "[%d, %d]", &from, &to)
+	if err != nil || to < oldest || strings.HasPrefix(id, logPartName) {
+		return
+	}
+	when := timeText(max(from, oldest, 0)) + ".."
+	if to < math.MaxInt64 { // The head has no end.
+		when += timeText(to + 1)
+	}
+	s.Warnings = withLosses(s.Warnings, Loss{Reason: reasonNotCompared, N: 1, When: when,
+		Example: "Prometheus has rewritten parts that an older Varve copied without counting their samples" + deleteToo})
+}
+
+const (
+	reasonNotCompared = "not_compared"
+	deleteToo         = ": if you deleted samples of these times in Prometheus, delete them here too"
+)
+
+// withLosses returns a list with further losses, one entry for each reason.
+func withLosses(list []Loss, more ...Loss) []Loss {
+	all := counts{r: Report{Lost: slices.Clone(list)}}
+	for _, l := range more {
+		all.lose(l)
+	}
+	return all.r.Lost
 }
 
 // findings returns the losses and the warnings of a Takeover.
 func (s *state) findings(parts []Part) (lost, warnings []Loss) {
 	conflicts, hidden := counts{}, counts{}
 	for _, p := range slices.Backward(parts) {
-		conflicts.lose(s.Censuses[p.id()].Conflicts)
+		c := s.Censuses[p.id()]
+		conflicts.lose(c.Conflicts)
+		if c.Revived.N > 0 {
+			warnings = withLosses(warnings, Loss{Reason: "revived_in_prometheus", N: c.Revived.N, When: c.Revived.when(),
+				Example: "Prometheus returns late samples that may have been deleted, so they were copied" + deleteToo})
+		}
 	}
-	all := s.total(math.MaxInt64)
+	all := s.total()
 	for _, slot := range slices.Sorted(maps.Keys(all)) {
-		hidden.lose(Loss{Reason: "deleted_in_varve", N: all[slot].Hidden, When: slotText(slot),
+		hidden.lose(Loss{Reason: "deleted_in_varve", N: all[slot].Hidden, When: all[slot].when(),
 			Example: "Prometheus has samples within deletions that were made here; they were left out, also if Prometheus got them afterwards"})
 	}
-	return slices.Concat(s.Lost, conflicts.r.Lost), slices.Concat(s.Warnings, hidden.r.Lost)
+	return withLosses(s.Lost, conflicts.r.Lost...), slices.Concat(s.Warnings, warnings, hidden.r.Lost)
 }

@@ -2,12 +2,12 @@ package transfer
 
 import (
 	"fmt"
+	"maps"
 	"math"
-	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -33,22 +33,29 @@ func told(s TakeoverStatus) string {
 	})
 }
 
-func (s *stored) writeOwn(t *testing.T, at int64) {
+// writeOwn stores a sample that the node receives itself, and returns it.
+func (s *stored) writeOwn(t *testing.T, name string, at int64) collected {
 	var b series.Batch
-	b.AddSeries(labels.FromStrings("__name__", "own"))
+	b.AddSeries(labels.FromStrings("__name__", name))
 	b.AddSample(dataStart.UnixMilli()+at, 0, 1)
+	c := collected{}
+	noError(t, c.Batch(&b))
 	_, err := s.Append(t.Context(), &b)
 	noError(t, err)
+	return c
 }
 
-func TestATakeoverTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
+func TestATakeoverRepeatsOrTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
 	for kind, want := range map[string]string{
 		"nothing":       "",
 		"late":          "",
 		"both sides":    "",
 		"head":          "lost deleted_in_prometheus 10 4..6",
-		"block":         "lost deleted_in_prometheus 10 2..4",
-		"masked":        "warning changed_in_prometheus 1 4..6",
+		"block":         "",
+		"masked":        "lost deleted_in_prometheus 1 4..6",
+		"own between":   "lost deleted_in_prometheus 11 0..2",
+		"all series":    "lost deleted_in_prometheus 240 2..4",
+		"state removed": "warning not_compared 1 ",
 		"expired":       "warning expired_in_prometheus 240 0..2",
 		"late, deleted": "warning deleted_in_varve 181 2..6",
 		"older release": "warning not_compared 1 2..",
@@ -60,15 +67,24 @@ func TestATakeoverTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
 			p.stop()
 			own, to := t.TempDir(), newStored(t)
 			k := to.takeOver(t, p.folder, own)
-			to.writeOwn(t, 5*hour)
+			owned := to.writeOwn(t, "a", 5*hour)
 			p.start()
 			switch kind {
 			case "head":
 				p.delete("a", 4*hour, 4*hour+9*minute)
+			case "all series":
+				p.write(5*hour, 7*hour, "b")
+				p.delete("a|b", 2*hour, 4*hour-1)
+			case "state removed":
+				noError(t, os.Remove(filepath.Join(own, takeoverState)))
+			case "own between":
+				to.writeOwn(t, "a", hour+1)
+				fallthrough
 			case "block":
 				p.write(5*hour, 7*hour, "b")
 				noError(t, p.db.Compact(t.Context()))
-				p.delete("a", 2*hour, 2*hour+9*minute)
+				p.delete("a", 0, 9*minute)
+				noError(t, p.db.CleanTombstones())
 			case "masked":
 				p.delete("a", 4*hour, 4*hour)
 				p.write(4*hour+1, 4*hour+2, "b")
@@ -90,7 +106,7 @@ func TestATakeoverTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
 				s.Censuses = nil
 				noError(t, s.save())
 			}
-			for i := 0; i < 4 && (kind == "head" || kind == "masked"); i++ { // A checkpoint drops the tombstones of older segments.
+			for i := 0; i < 4 && (kind == "head" || kind == "masked" || kind == "all series"); i++ { // A checkpoint drops the tombstones of older segments.
 				p.stop()
 				p.start()
 			}
@@ -98,35 +114,22 @@ func TestATakeoverTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
 			noError(t, p.db.Compact(t.Context()))
 			p.stop()
 			for range 2 { // A restart tells the same.
-				if got := told(to.takeOver(t, p.folder, own).snapshot()); got != want {
+				k = to.takeOver(t, p.folder, own)
+				if got := told(k.snapshot()); got != want {
 					t.Errorf("got %q, want %q", got, want)
 				}
 			}
-		})
-	}
-}
-
-// TestRandomWaysBack expects a word from the status exactly if the node keeps a sample that Prometheus has deleted.
-func TestRandomWaysBack(t *testing.T) {
-	seeds, err := strconv.Atoi(os.Getenv("VARVE_IMPORT_SEEDS"))
-	if err != nil {
-		seeds = 3
-	}
-	for seed := range seeds {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			r := rand.New(rand.NewPCG(uint64(seed), 1))
-			p, own, to := newPeer(t, false), t.TempDir(), newStored(t)
-			for round := range 3 {
-				p.live(r)
-				said := told(to.takeOver(t, p.folder, own).snapshot())
-				kept := len(to.contents(t)) - len(all(t, openFolder(t, p.folder, Filter{})).without("exemplar"))
-				if kept < 0 || (kept > 0) != (said != "") {
-					t.Fatalf("round %d: the node has %d samples more than Prometheus, and says %q", round, kept, said)
+			if want == "" && kind != "both sides" {
+				maps.Copy(owned, p.answer())
+				to.contents(t).want(t, "node", owned)
+			}
+			if strings.HasPrefix(want, "lost") {
+				to.deleteListed(t, k)
+				maps.Copy(owned, p.answer())
+				to.contents(t).want(t, "after the listed deletions", owned)
+				if said := told(k.snapshot()) + told(planned(t, p.folder, own, to).snapshot()); said != "" {
+					t.Errorf("after the listed deletions: %q", said)
 				}
-				if kept > 0 {
-					return
-				}
-				p.start()
 			}
 		})
 	}

@@ -29,7 +29,7 @@ import (
 
 // Users may go back to Prometheus and switch again, and delete samples on either side. Prometheus keeps
 // what was deleted in the node, so a Takeover hides those samples whenever it reads the folder. The node
-// keeps what was deleted in Prometheus after the copy, so a Takeover repeats Prometheus's tombstones there.
+// keeps what was deleted in Prometheus after the copy, so a Takeover repeats Prometheus's deletions there.
 
 // Eraser is the part of a Destination that deletes. It is an alias for the same reason.
 type Eraser = interface {
@@ -43,6 +43,9 @@ type Eraser = interface {
 
 // takeoverDeletions is the file of the node's deletions. It outlives takeoverState, which users remove to copy again.
 const takeoverDeletions = "takeover-deletions.json"
+
+// takeoverSeen is the file that has the number of the log's last segment at the last copy. It outlives takeoverState too.
+const takeoverSeen = "takeover-seen"
 
 // repeated is a matcher that all series satisfy. It marks the deletions that repeat those of Prometheus.
 var repeated = labels.MustNewMatcher(labels.MatchEqual, "__deleted_in_prometheus__", "")
@@ -75,8 +78,13 @@ func (t *Takeover) Deleted() error {
 	if t.snapshot().State == "none" {
 		return nil
 	}
-	_, err := t.deletions(t.loadState())
-	return err
+	t.settleMu.Lock()
+	defer t.settleMu.Unlock()
+	s := t.loadState()
+	if _, err := t.deletions(s); err != nil || t.Incomplete() != nil { // The copy owns the state.
+		return err
+	}
+	return t.settle(context.Background(), s)
 }
 
 // deletions adds the node's new deletions to the file, and returns all that concern samples within the retention.
@@ -139,6 +147,7 @@ func (s stones) add(ls labels.Labels, times tombstones.Intervals) {
 	key := ls.String()
 	all := s[key].times
 	for _, interval := range times {
+		interval.Maxt = min(interval.Maxt, math.MaxInt64-1) // Add may panic on an interval without an end.
 		if interval.Mint <= interval.Maxt {
 			all = all.Add(interval)
 		}
@@ -214,6 +223,9 @@ func (p *prometheusTSDB) reopenChanged(parts []Part, s *state) error {
 			s.Compared = ""
 		}
 	}
+	if before, known := s.Versions["wal"]; known && before != versions["wal"] { // also if the log is empty
+		s.Compared = ""
+	}
 	s.Versions = versions
 	return s.save()
 }
@@ -225,35 +237,62 @@ func (t *Takeover) repeatDeletions(ctx context.Context, from *prometheusTSDB, pa
 	if s.Compared == content {
 		return nil
 	}
-	copied := len(s.Done) > 0 || s.Newest != 0
-	s.remember(parts, t.to.Oldest())
-	if copied {
-		all, err := from.stonesOf(ctx, slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return s.isDone(p.id()) }))
-		if err != nil {
+	copied := len(s.Done) > 0 || s.Newest != 0 || len(s.Censuses) > 0
+	seen, err := os.ReadFile(filepath.Join(t.own, takeoverSeen))
+	forgotten := !copied && err == nil
+	if forgotten && string(seen) != s.Versions["wal"] {
+		s.Warnings = []Loss{{Reason: reasonNotCompared, N: 1, Example: "Prometheus has run since the last copy, whose " + takeoverState +
+			" is gone: if you deleted samples in Prometheus, delete them here too"}}
+	}
+	s.Compared = ""
+	s.reopenOverlaps(parts)
+	c := newComparison(t.to, from, s.Cuts, s.outdated(parts, t.to.Oldest()))
+	if copied || forgotten {
+		if err := t.deleteAsPrometheus(ctx, c, parts, s); err != nil {
 			return err
-		}
-		var runs []deletedRun
-		for _, one := range all {
-			if runs, err = t.appendRuns(ctx, runs, one, s); err != nil {
-				return fmt.Errorf("look for %s: %w", one.labels, err)
-			}
-		}
-		for _, p := range parts {
-			if slices.ContainsFunc(runs, func(r deletedRun) bool { return r.first <= p.to && r.last >= p.from }) {
-				s.reopen(p.id())
-			}
-		}
-		if err := s.save(); err != nil {
-			return err
-		}
-		for _, d := range groupRuns(runs) {
-			if err := t.to.Delete(ctx, d.Selectors, d.Min, d.Max); err != nil {
-				return err
-			}
 		}
 	}
+	c.report(s)
+	s.moveOn(parts, c.kept(s.outdated(parts, c.oldest)), c.oldest)
 	s.Compared = content
-	return s.save()
+	if err := s.save(); err != nil {
+		return err
+	}
+	return platform.ReplaceFile(filepath.Join(t.own, takeoverSeen), []byte(s.Versions["wal"]), 0o644)
+}
+
+// deleteAsPrometheus deletes the samples that have tombstones, and those whose deletion a comparison proves.
+func (t *Takeover) deleteAsPrometheus(ctx context.Context, c *comparison, parts []Part, s *state) (err error) {
+	changed := slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return s.isDone(p.id()) })
+	if c.tombstones, err = c.from.stonesOf(ctx, changed); err != nil {
+		return err
+	}
+	if err := c.run(ctx, changed, s); err != nil {
+		return fmt.Errorf("compare the stored samples with Prometheus's: %w", err)
+	}
+	for _, one := range c.proven {
+		c.tombstones.add(one.labels, one.times)
+	}
+	var runs []deletedRun
+	for _, one := range c.tombstones {
+		if runs, err = appendRuns(ctx, t.to, runs, one); err != nil {
+			return fmt.Errorf("look for %s: %w", one.labels, err)
+		}
+	}
+	for _, p := range parts {
+		if slices.ContainsFunc(runs, func(r deletedRun) bool { return r.first <= p.to && r.last >= p.from }) {
+			s.reopen(p.id())
+		}
+	}
+	if err := s.save(); err != nil {
+		return err
+	}
+	for _, d := range groupRuns(runs) {
+		if err := t.to.Delete(ctx, d.Selectors, d.Min, d.Max); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deletedRun is a run of stored samples of one series, from first to last, that Prometheus has deleted.
@@ -263,11 +302,11 @@ type deletedRun struct {
 	low, first, last, high int64
 }
 
-// appendRuns appends the runs that the node has within a stone, and takes their samples out of those that the copy expects.
-func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone, kept *state) (_ []deletedRun, err error) {
+// appendRuns appends the runs that the node has within a stone.
+func appendRuns(ctx context.Context, node Eraser, runs []deletedRun, s stone) (_ []deletedRun, err error) {
 	mint := max(s.times[0].Mint, math.MinInt64/2) - margin
 	maxt := min(s.times[len(s.times)-1].Maxt, math.MaxInt64/2) + margin
-	q, err := t.to.Querier(mint, maxt)
+	q, err := node.Querier(mint, maxt)
 	if err != nil {
 		return nil, err
 	}
@@ -285,13 +324,7 @@ func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone, k
 			continue
 		}
 		it := set.At().Iterator(nil)
-		hash := hashOf(s.labels)
-		forget := func(at int64) {
-			if at <= kept.Cut && kept.Before[slotOf(at)].N > 0 {
-				kept.Before.add(slotOf(at), tally{N: -1, Sum: -mark(hash, at)})
-			}
-		}
-		if runs = appendRunsOf(runs, it, s.times, span{mint, maxt}, forget); it.Err() != nil {
+		if runs = appendRunsOf(runs, it, s.times, span{mint, maxt}); it.Err() != nil {
 			return nil, it.Err()
 		}
 	}
@@ -306,14 +339,11 @@ func (t *Takeover) appendRuns(ctx context.Context, runs []deletedRun, s stone, k
 	return runs, set.Err()
 }
 
-func appendRunsOf(runs []deletedRun, it chunkenc.Iterator, deleted tombstones.Intervals, window span, each func(int64)) []deletedRun {
+func appendRunsOf(runs []deletedRun, it chunkenc.Iterator, deleted tombstones.Intervals, window span) []deletedRun {
 	low, open := window.from, false
 	for it.Next() != chunkenc.ValNone {
 		at := it.AtT()
 		gone := within(deleted, at)
-		if gone {
-			each(at)
-		}
 		switch {
 		case gone && open:
 			runs[len(runs)-1].last = at

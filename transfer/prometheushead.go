@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/chunks"
@@ -35,6 +36,13 @@ func (p *prometheusTSDB) boundHead() error {
 	return err
 }
 
+// headBeginsBy reports whether the head may have a sample up to a time. Prometheus also answers from the head's chunks
+// before p.head: those in which a backfilled block ends, and those of late samples, even if their log is empty.
+func (p *prometheusTSDB) headBeginsBy(at int64) bool {
+	_, err := os.Stat(filepath.Join(p.folder, wlog.WblDirName))
+	return at >= p.head || slotOf(at) == slotOf(p.head) || err == nil
+}
+
 // inOrder reports whether a block's end says where the head begins. Blocks of late samples, and of some series, do not.
 func inOrder(meta tsdb.BlockMeta) bool {
 	c := meta.Compaction
@@ -57,31 +65,43 @@ func deletedUntil(folder string) int64 {
 
 // readHead reads what is not in a block yet.
 func (p *prometheusTSDB) readHead(ctx context.Context, part Part, to Sink) (err error) {
-	alone, err := p.headAlone()
+	head, _, err := p.loadHead(to)
 	if err != nil {
 		return err
 	}
-	head, err := p.openHead(alone)
-	if err != nil {
-		mended, failure := mendLogs(alone, to)
-		if failure != nil || !mended {
-			return errors.Join(err, failure)
-		}
-		if head, err = p.openHead(alone); err != nil {
-			return err
-		}
-	}
 	defer func() { err = errors.Join(err, head.Close()) }()
-	q, err := tsdb.NewBlockQuerier(wholeHead{head, part.from, part.to}, part.from, part.to)
+	whole := wholeHead{head, part.from, part.to}
+	q, err := blockQuerier(whole, part.from, part.to)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, q.Close()) }()
 	v := view{series: head.NumSeries()}
 	if p.sieve != nil {
-		return p.sift(ctx, q, min(head.MinTime(), head.MinOOOTime()), p.newReader(part, to, v))
+		times, err := whole.times(ctx)
+		if err != nil {
+			return err
+		}
+		return p.sift(ctx, q, times.min, p.newReader(part, to, v))
 	}
 	return p.readQuerier(ctx, q, part, to, v)
+}
+
+// loadHead opens the head, and reports whether it had to leave out damaged records.
+func (p *prometheusTSDB) loadHead(to Sink) (*tsdb.Head, bool, error) {
+	alone, err := p.headAlone()
+	if err != nil {
+		return nil, false, err
+	}
+	head, err := p.openHead(alone)
+	if err == nil {
+		return head, false, nil
+	}
+	if mended, failure := mendLogs(alone, to); failure != nil || !mended {
+		return nil, false, errors.Join(err, failure)
+	}
+	head, err = p.openHead(alone)
+	return head, true, err
 }
 
 // openHead replays the logs in the folder that headAlone made. It takes the steps of tsdb.Open, which
@@ -132,6 +152,25 @@ type wholeHead struct {
 
 func (h wholeHead) Index() (tsdb.IndexReader, error) {
 	return tsdb.NewHeadAndOOOIndexReader(h.Head, max(h.MinTime(), h.mint), h.mint, h.maxt, 0), nil
+}
+
+// times returns the times of the samples. A chunk may begin before the head does, if a backfilled block ends within it.
+func (h wholeHead) times(ctx context.Context) (reach, error) {
+	all := reach{min(h.MinTime(), h.MinOOOTime()), max(h.MaxTime(), h.MaxOOOTime())}
+	index, err := h.Index()
+	if err != nil {
+		return all, err
+	}
+	var builder labels.ScratchBuilder
+	var metas []chunks.Meta
+	refs := tsdb.AllSortedPostings(ctx, index)
+	for refs.Next() {
+		if index.Series(refs.At(), &builder, &metas) == nil && len(metas) > 0 {
+			all.min = min(all.min, metas[0].MinTime)
+		}
+	}
+	all.min = max(all.min, h.mint)
+	return all, errors.Join(refs.Err(), index.Close())
 }
 
 func (h wholeHead) Chunks() (tsdb.ChunkReader, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	promtsdb "github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+	"github.com/prometheus/prometheus/tsdb/tombstones"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
 	"github.com/varve-db/varve/kv/memkv"
@@ -38,7 +38,8 @@ type stored struct {
 }
 
 func newStored(t *testing.T) *stored {
-	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{Now: func() time.Time { return midnight }, Retention: 1000 * 24 * time.Hour})
+	now := func() time.Time { return midnight.AddDate(0, 0, 10) } // after the longest random history
+	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{Now: now, Retention: 1000 * 24 * time.Hour})
 	noError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return &stored{node: node{db: db}}
@@ -84,22 +85,16 @@ func (s *stored) takeOver(t *testing.T, folder, own string) *Takeover {
 
 // peer is Prometheus's own database. Times are milliseconds after dataStart.
 type peer struct {
-	t      *testing.T
-	folder string
-	starts bool // It stores start timestamps.
-	db     *promtsdb.DB
-	now    int64 // where live has ended
-	// late has the samples that came late, and whether a deletion has named them since.
-	late map[lateSample]bool
-}
-
-type lateSample struct {
-	name string
-	at   int64
+	t       *testing.T
+	folder  string
+	starts  bool // It stores start timestamps.
+	db      *promtsdb.DB
+	now     int64                           // where live has ended
+	deleted map[string]tombstones.Intervals // by name
 }
 
 func newPeer(t *testing.T, starts bool) *peer {
-	p := &peer{t: t, folder: t.TempDir(), starts: starts, late: map[lateSample]bool{}}
+	p := &peer{t: t, folder: t.TempDir(), starts: starts, deleted: map[string]tombstones.Intervals{}}
 	p.start()
 	t.Cleanup(p.stop)
 	return p
@@ -162,18 +157,7 @@ func (p *peer) write(from, to int64, names ...string) {
 
 func (p *peer) delete(name string, from, to int64) {
 	noError(p.t, p.db.Delete(p.t.Context(), dataStart.UnixMilli()+from, dataStart.UnixMilli()+to, named(name)...))
-	for s := range p.late {
-		p.late[s] = p.late[s] || s.name == name && s.at >= from && s.at <= to
-	}
-}
-
-// dropRevived takes the deleted late samples that an import lacks out of Prometheus's answer. After a
-// restart, Prometheus may find such samples again in a file of the head that it has yet to remove.
-func (p *peer) dropRevived(answer, imported collected) {
-	for s, deleted := range p.late {
-		prefix := fmt.Sprintf("{__name__=%q} %d ", s.name, dataStart.UnixMilli()+s.at)
-		maps.DeleteFunc(answer, func(line string, _ bool) bool { return deleted && strings.HasPrefix(line, prefix) && !imported[line] })
-	}
+	p.deleted[name] = p.deleted[name].Add(tombstones.Interval{Mint: from, Maxt: to})
 }
 
 func named(name string) []*labels.Matcher {
@@ -210,7 +194,6 @@ func TestRandomHistoriesOfPrometheus(t *testing.T) {
 			imported := newNode(t)
 			report := mustImport(t, openFolder(t, p.folder, Filter{}), imported.target(), Options{})
 			want := p.answer()
-			p.dropRevived(want, imported.contents(t))
 			taken.contents(t).want(t, "takeover", want)
 			imported.contents(t).want(t, "import", want)
 			if report.Samples+report.Histograms != len(want) || status.Samples != len(want) || len(status.Lost) > 0 {
@@ -242,9 +225,6 @@ func (p *peer) live(r *rand.Rand) {
 			from := max(0, now-r.Int64N(200)*minute) + r.Int64N(2)*minute/2
 			to := min(now, from+r.Int64N(12)*minute)
 			p.write(from, to, name)
-			for at := from; at < to; at += minute {
-				p.late[lateSample{name, at}] = false
-			}
 		case step < 8:
 			from := r.Int64N(now) * r.Int64N(2)
 			p.delete(name, from, from+r.Int64N(2*now))
@@ -389,8 +369,8 @@ func TestSamplesDeletedInPrometheusAfterTheCopyAreDeleted(t *testing.T) {
 	p.delete("other", 0, hour)
 	noError(t, p.db.CleanTombstones())
 	p.stop()
-	if lost := to.takeOver(t, p.folder, own).snapshot().Lost; len(lost) != 1 || !strings.Contains(lost[0].Example, "delete them here too") {
-		t.Errorf("after the tombstones were cleaned: %+v", lost)
+	if said := told(to.takeOver(t, p.folder, own).snapshot()); said != "" || to.contents(t).count("other") != 239 {
+		t.Errorf("after the tombstones were cleaned: %d samples, %q", to.contents(t).count("other"), said)
 	}
 }
 

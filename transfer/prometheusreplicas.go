@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 )
 
@@ -127,7 +126,7 @@ func (p *prometheusTSDB) readReplicas(ctx context.Context, stretches []stretch, 
 	blocks := blocksAround(stretches, window)
 	v := view{external: blocks[0].labels}
 	for _, b := range blocks {
-		if b.querier, err = tsdb.NewBlockQuerier(b.Block, window.from, window.to); err != nil {
+		if b.querier, err = blockQuerier(b.Block, window.from, window.to); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.querier.Close()) }()

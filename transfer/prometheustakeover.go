@@ -53,7 +53,8 @@ type Takeover struct {
 	to  Destination
 	log *slog.Logger
 
-	fileMu sync.Mutex // guards the file of deletions
+	settleMu sync.Mutex // guards the state after the copy; it is taken before fileMu
+	fileMu   sync.Mutex // guards the file of deletions
 
 	mu      sync.Mutex
 	status  TakeoverStatus
@@ -74,6 +75,18 @@ type TakeoverStatus struct {
 	Lost    []TakeoverLoss `json:"lost"`
 	// Warnings tell of samples that were left out on purpose, and of deletions that may have been missed.
 	Warnings []TakeoverLoss `json:"warnings,omitempty"`
+	// Unrepeated has the samples behind deleted_in_prometheus and changed_in_prometheus. Unlisted counts further ranges.
+	Unrepeated []TakeoverRange `json:"unrepeated,omitempty"`
+	Unlisted   int             `json:"unlisted,omitempty"`
+	// ExpiredBefore is set if Prometheus has blocks that begin before the node's retention. Older samples are not copied.
+	ExpiredBefore string `json:"expiredBefore,omitempty"`
+}
+
+// TakeoverRange is a run of samples that the node has and Prometheus lacks, in the arguments of delete_series.
+type TakeoverRange struct {
+	Match string `json:"match"`
+	Start string `json:"start"`
+	End   string `json:"end"`
 }
 
 // TakeoverLoss is a Loss as the status shows it.
@@ -201,7 +214,15 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 	if err := from.reopenChanged(parts, s); err != nil {
 		return err
 	}
-	if _, found := t.show(parts, s, from.damaged); !found || !copying {
+	if err := t.settle(ctx, s); err != nil {
+		return fmt.Errorf("look for samples that Prometheus lacks: %w", err)
+	}
+	t.update(func(status *TakeoverStatus) {
+		if len(from.blocks) > 0 && from.blocks[0].from < oldest {
+			status.ExpiredBefore = timeText(oldest)
+		}
+	})
+	if _, found := t.show(parts, s, from.damaged); !found && !s.comparisonDue() || !copying {
 		return nil
 	}
 	if err := t.repeatDeletions(ctx, from, parts, s); err != nil {
@@ -251,8 +272,15 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 		}
 	}
 	t.update(func(status *TakeoverStatus) {
-		*status = TakeoverStatus{State: "done", Folder: t.folder, Parts: len(parts), Percent: 100, Samples: status.Samples, Lost: lost}
-		status.Warnings = shownLosses(warnings)
+		*status = TakeoverStatus{
+			State: "done", Folder: t.folder, Parts: len(parts), Percent: 100, Samples: status.Samples, ExpiredBefore: status.ExpiredBefore,
+			Lost: lost, Warnings: shownLosses(warnings), Unrepeated: s.Unrepeated, Unlisted: s.Unlisted,
+		}
+		if s.comparisonDue() {
+			status.State = "copying"
+			status.Pending = 1
+			status.Percent = 99
+		}
 		if len(pending) > 0 {
 			next = pending[0]
 			status.State = "copying"
@@ -285,28 +313,38 @@ func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, p
 	defer cancel(nil)
 	sink := &takeoverSink{takeover: t, ctx: ctx, cancel: cancel, counts: &counts{r: Report{Lost: slices.Clone(s.Lost)}}}
 	from.sieve = newSieve(p, parts, s, t.to.Oldest())
+	// A state without Newest may have newer parts than this one, unless this is the head or the first part.
+	newest := s.Newest != 0 || p.index == partHead || len(s.Done) == 0
+	sink.announce = func() error {
+		c, grown := from.sieve.begun(s.Censuses[p.id()])
+		if !grown {
+			return nil
+		}
+		s.Censuses[p.id()] = c
+		if newest {
+			s.Newest = max(s.Newest, sink.newest)
+		}
+		return s.save()
+	}
 	samples := t.snapshot().Samples
 	err := from.Read(ctx, p, sink)
 	if err = cmp.Or(context.Cause(ctx), err); err == nil {
 		err = t.to.Sync(ctx)
 	}
 	delete(s.Begun, p.id())
-	s.Censuses[p.id()] = from.sieve.result() // Also of a part that was cut short, because the node has some of it.
-	pending := func(other Part) bool {
-		return other.id() != p.id() && !s.isDone(other.id()) && s.Begun[other.id()] < crashesMax
-	}
-	if err == nil && len(s.Before) > 0 && !slices.ContainsFunc(parts, pending) {
-		err = t.compare(ctx, parts, s, sink.counts)
-	}
 	if err != nil {
 		t.update(func(status *TakeoverStatus) { status.Samples = samples }) // The next attempt counts them.
 		return errors.Join(err, s.save())
 	}
 	t.update(func(status *TakeoverStatus) { status.Samples = max(samples, status.Samples-from.sieve.twice) })
 	s.Lost = sink.counts.report().Lost
-	// A state without Newest may have newer parts than this one, unless this is the head or the first part.
-	if s.Newest != 0 || p.index == partHead || len(s.Done) == 0 {
+	s.Censuses[p.id()] = from.sieve.result()
+	if newest {
 		s.Newest = max(s.Newest, sink.newest, max(from.replay, 1)-1)
+	}
+	s.Whole = !slices.ContainsFunc(parts, func(other Part) bool { return other.id() != p.id() && !s.isDone(other.id()) })
+	if s.Whole {
+		s.Before = nil
 	}
 	return s.finish(p.id())
 }
@@ -317,7 +355,8 @@ type takeoverSink struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	counts   *counts
-	newest   int64 // time
+	newest   int64        // time
+	announce func() error // keeps the times of the samples before the node gets them, because the process may end
 }
 
 // Lost implements Sink.
@@ -340,6 +379,10 @@ func (k *takeoverSink) Batch(b *series.Batch) error {
 	}
 	for i := range b.Exemplars {
 		k.newest = max(k.newest, b.Exemplars[i].Timestamp)
+	}
+	if err := k.announce(); err != nil {
+		k.cancel(err)
+		return err
 	}
 	outcome, err := t.to.Append(k.ctx, b)
 	if err != nil {

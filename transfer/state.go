@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // state is what an import has done, kept in a file.
@@ -32,9 +34,15 @@ type state struct {
 	Versions map[string]string `json:"versions,omitempty"`
 	// Censuses has what a Takeover has read, by the id of a part. That of a part which is gone is empty.
 	Censuses map[string]census `json:"censuses,omitempty"`
-	// Before has the samples up to Cut that earlier copies have read, until the present copy is compared with them.
+	// Whole says that every part of the folder, as it was last compared, has been copied.
+	Whole bool `json:"whole,omitempty"`
+	// Before has what earlier copies have read of parts that have changed since, until the present copy is whole.
 	Before tallies `json:"before,omitempty"`
-	Cut    int64   `json:"cut,omitempty"`
+	Cuts   cuts    `json:"cuts,omitempty"`
+	// Unrepeated has the first of the samples that Prometheus may have deleted, and that the node keeps.
+	Unrepeated []TakeoverRange `json:"unrepeated,omitempty"`
+	// Unlisted counts the ranges for which Unrepeated had no room.
+	Unlisted int `json:"unlisted,omitempty"`
 	// Warnings are those of the comparisons.
 	Warnings []Loss `json:"warnings,omitempty"`
 }
@@ -92,11 +100,7 @@ func (s *state) save() error {
 	if err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
-	next := s.path + ".next"
-	if err := os.WriteFile(next, append(text, '\n'), 0o644); err != nil {
-		return fmt.Errorf("write state: %w", err)
-	}
-	if err := os.Rename(next, s.path); err != nil {
+	if err := platform.ReplaceFile(s.path, append(text, '\n'), 0o644); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
 	return nil

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,6 +26,17 @@ func (f *fact) takeover(ctx context.Context) {
 	}
 	for _, loss := range slices.Concat(s.Lost, s.Warnings) {
 		f.Details = append(f.Details, strings.TrimSpace(loss.When+" "+loss.Reason)+": "+loss.Example)
+	}
+	const rangesMax = 10
+	shown := s.Unrepeated[:min(len(s.Unrepeated), rangesMax)]
+	for _, r := range shown {
+		f.Details = append(f.Details, fmt.Sprintf("Prometheus lacks %s from %s to %s", r.Match, r.Start, r.End))
+	}
+	if more := len(s.Unrepeated) - len(shown) + s.Unlisted; more > 0 {
+		f.Details = append(f.Details, fmt.Sprintf("and %d more ranges: see unrepeated in /api/v1/status/takeover", more))
+	}
+	if s.ExpiredBefore != "" {
+		f.Details = append(f.Details, "Samples before "+s.ExpiredBefore+" are beyond the retention, and are left out")
 	}
 	if len(s.Lost) > 0 {
 		f.add(healthWarning, "It differs from what Prometheus has")
