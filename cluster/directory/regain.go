@@ -21,6 +21,10 @@ import (
 //
 // Until then it serves no samples, gives no turn, and only takes a change that gives up an awaited shard.
 
+// revisionsSkipped puts the maps of a new first shard above any that the old one has made while it was cut off.
+// The higher revision decides which of the two ends when they meet.
+const revisionsSkipped = 1 << 20
+
 // awaited are the shards whose map or deletions the first shard may lack, under one revision.
 type awaited struct {
 	revision uint64
@@ -93,6 +97,7 @@ func (d *Directory) admit(present, next *placement.Map) error {
 	switch {
 	case len(left) == 0:
 		next.Shards[0].ID = d.options.ID
+		next.Revision += revisionsSkipped
 	case len(left) < len(a.shards):
 		next.Shards[0].ID = present.Shards[0].ID
 	default:

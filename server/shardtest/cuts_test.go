@@ -194,6 +194,27 @@ func TestARestoredShard1WaitsWhileTheOldOneHasALeader(t *testing.T) {
 	})
 }
 
+func TestTheOldShard1YieldsAlthoughItHasChangedTheMapMoreOften(t *testing.T) {
+	withFleet(t, layout{shards: []int{3, 1}, flags: []string{"--cluster.detour-after=0"}}, func(f *fleet) {
+		f.share(false)
+		f.awaitMoves()
+		f.stop(1)
+		f.isolate(true, 2, 3)
+		f.awaitReady(2, 3)
+		for range 20 {
+			f.await("a change", func() bool { return f.ask(2, http.MethodPost, commands+"pause", "").code == http.StatusOK })
+		}
+		f.must(f.reset(1, false))
+		f.start(1)
+		f.await("the new shard 1", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/default/k", "new").code/100 == 2 })
+		f.isolate(false, 2, 3)
+		f.await("the end of a node", func() bool { return f.server(1) == nil || f.server(2) == nil || f.server(3) == nil })
+		f.await("the key", func() bool { return f.get(4, "/kv/v1/default/k").String() == "200 new" })
+		f.contains("the old node", f.failure(2), "not of the shard that the map lists")
+		f.contains("the other one", f.failure(3), "not of the shard that the map lists")
+	})
+}
+
 func TestTheOnlyCopyIsNotReplacedWhileANodeReachesIt(t *testing.T) {
 	withFleet(t, layout{shards: []int{3}, spares: 1, flags: []string{"--cluster.replace-after=1m"}}, func(f *fleet) {
 		f.declareCopies(1, `{"nodes":["n3"]}`)
