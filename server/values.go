@@ -49,6 +49,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 	if b.common != nil {
 		v.agreement = &agreement{common: b.common, node: b.node, values: b.values, own: b.config}
 		v.units = unit.NewCatalog(v.transactions, b.common.Shards().Shard())
+		v.units.Guard(b.common.Shards().Lapsed)
 		v.placer = &placer{clustered: b.common, values: v, copying: make(chan struct{}, 1)}
 	}
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)

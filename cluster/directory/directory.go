@@ -53,7 +53,7 @@ type Directory struct {
 	logged  atomic.Pointer[placement.Map]
 	newest  atomic.Pointer[placement.Map]
 	awaited atomic.Pointer[awaited] // see regain.go
-	fence   atomic.Pointer[error]   // see fence.go
+	fence   atomic.Pointer[Lease]   // see fence.go
 	turn    chan struct{}           // has an element while a job has its turn
 	keyTurn *semaphore.Weighted     // see keys.go
 	// logging has an element while a Change runs. Of several maps at once all but one would be void.

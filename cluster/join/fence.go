@@ -2,7 +2,6 @@ package join
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -25,48 +24,51 @@ const (
 	fencedFrom = 3
 )
 
-// ErrCutOff is why a node without its lease serves neither samples nor keys.
-var ErrCutOff = errors.New("this node reaches no other shard that has a majority, so other nodes may have taken the place of its shard")
-
 // Fences reports whether the nodes of a shard need the lease. The first shard does not: it has to give others up.
 func Fences(m *placement.Map, shard placement.Number) bool {
 	return shard != placement.First && len(m.Serving()) >= fencedFrom
 }
 
-// KeepContact renews the lease until ctx ends, and fences the directory while the node lacks it.
-func (n *Node) KeepContact(ctx context.Context, d *directory.Directory) {
-	var until time.Time
+// KeepContact renews the lease until ctx ends. Lease makes one that lasts until a time.
+func (n *Node) KeepContact(ctx context.Context, d *directory.Directory, lease func(*directory.Directory, time.Time) *directory.Lease) {
 	partner := ""
+	needed, said := true, false
 	for ctx.Err() == nil {
-		if changed := d.Changed(); !Fences(d.Newest(), d.Shard()) {
-			d.Fence(nil)
+		changed, began := d.Changed(), n.o.Now()
+		if !Fences(d.Newest(), d.Shard()) {
+			d.Renew(nil)
+			needed = false
 			select {
 			case <-ctx.Done():
 			case <-changed:
 			}
-			until = n.o.Now().Add(contactLease)
 			continue
 		}
-		began := n.o.Now()
-		limit := until.Sub(began)
-		if limit <= 0 {
-			d.Fence(ErrCutOff)
-			limit = contactLease
+		if !needed { // The map with the third shard has just come from another shard.
+			d.Renew(lease(d, began.Add(contactLease)))
+			needed = true
 		}
-		partner = n.contact(ctx, d, partner, limit)
-		pause := min(lookPause, until.Sub(n.o.Now()).Abs())
+		partner = n.contact(ctx, d, partner)
+		pause := lookPause
 		if partner != "" {
-			until = began.Add(contactLease)
-			d.Fence(nil)
+			d.Renew(lease(d, began.Add(contactLease)))
 			pause = contactPause - time.Duration(n.o.Now().UnixNano())%contactPause
+		}
+		switch lapsed := d.Lapsed() != nil; {
+		case lapsed && !said && ctx.Err() == nil:
+			n.o.Log.Warn("this node reaches no other shard that has a majority, and refuses samples and keys until it does")
+			said = true
+		case !lapsed && said:
+			n.o.Log.Info("this node reaches another shard again, and serves")
+			said = false
 		}
 		sleep.For(ctx, pause)
 	}
 }
 
-// contact returns the address of a node that renews the lease within a limit, or nothing. It tries the last partner first.
-func (n *Node) contact(ctx context.Context, d *directory.Directory, last string, limit time.Duration) (partner string) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// contact returns the address of a node that renews the lease, or nothing. It tries the last partner first.
+func (n *Node) contact(ctx context.Context, d *directory.Directory, last string) (partner string) {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if last != "" {
 		soon, cancel := context.WithTimeout(ctx, contactWait)

@@ -87,6 +87,7 @@ func (r *Row) Slots(slots *placement.Set) error {
 type Catalog struct {
 	store  kv.Reader
 	absent *Row
+	guard  func() error            // see Guard; it may be nil
 	shut   atomic.Pointer[Row]     // stands for all rows, if set
 	copies atomic.Pointer[[]*Copy] // nil: none is open
 
@@ -204,6 +205,11 @@ func (c *Catalog) Get(name placement.Name) *Row {
 	if shut := c.shut.Load(); shut != nil {
 		return shut
 	}
+	if c.guard != nil {
+		if why := c.guard(); why != nil {
+			return &Row{damage: shutError{why}}
+		}
+	}
 	return c.stored(name)
 }
 
@@ -247,13 +253,17 @@ func (c *Catalog) Store(fence kv.Store, name placement.Name, row Row) error {
 func (c *Catalog) Shut(why error) {
 	if why != nil {
 		c.shut.Store(&Row{damage: shutError{why}})
-	} else if c.shut.Swap(nil) != nil {
+	} else if c.shut.Swap(nil) != nil || c.guard != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
 }
+
+// Guard has every check fail, as after Shut, while why returns an error. Call it before any other method,
+// and call Shut with nil when such an error has ended.
+func (c *Catalog) Guard(why func() error) { c.guard = why }
 
 type shutError struct{ error }
 

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/control"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -19,6 +21,15 @@ const unrivalledFor = 10 * time.Second
 // Absent asks all nodes whether they reach a shard, or its member with a name. See join.Node.Absent.
 func (m *Member) Absent(ctx context.Context, shard placement.Number, name string) (warnings []string, err error) {
 	return m.node.Absent(ctx, shard, name)
+}
+
+// lease returns this node's lease up to a time. The only node of a shard is its majority also before the election.
+func (m *Member) lease(d *directory.Directory, until time.Time) *directory.Lease {
+	led := func() bool {
+		s := d.Logged().Shard(d.Shard())
+		return s == nil || len(s.Nodes) < 2 || slices.ContainsFunc(m.leading.groups[:], func(g *group) bool { return g.View().Err == nil })
+	}
+	return &directory.Lease{Until: until, Now: m.options.Now, Led: led}
 }
 
 // gossipers implements join.ShardOptions.Gossip.

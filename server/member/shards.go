@@ -58,7 +58,7 @@ func (m *Member) openShards() error {
 	}
 	d.Hear(m.node.Map())
 	if join.Fences(d.Newest(), d.Shard()) {
-		d.Fence(join.ErrCutOff)
+		d.Renew(m.lease(d, time.Time{}))
 	}
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return m.port.Dial(ctx, address, call.Protocol)
@@ -82,7 +82,7 @@ func (m *Member) serveCalls(ctx context.Context) error {
 	defer renewing.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	renewing.Go(func() { m.node.KeepContact(ctx, m.shards.Directory) })
+	renewing.Go(func() { m.node.KeepContact(ctx, m.shards.Directory, m.lease) })
 	return m.shards.Server.Run(ctx, m.port.Accept(call.Protocol))
 }
 

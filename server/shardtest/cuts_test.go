@@ -215,6 +215,29 @@ func TestTheOldShard1YieldsAlthoughItHasChangedTheMapMoreOften(t *testing.T) {
 	})
 }
 
+func TestAMinorityThatIsCutOffServesAsWithOneShard(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 3, 1}}, func(f *fleet) {
+		f.share(false)
+		f.declareAt(1, "disk", `{"shard":2}`)
+		f.declareAt(1, "loose", `{"shard":2,"copies":3,"w":1,"r":1}`)
+		f.demand(1, http.MethodPut, "/kv/v1/disk/k", "v")
+		f.await("a copy", func() bool { return f.ask(2, http.MethodPut, "/kv/v1/loose/k", "v").code/100 == 2 })
+		f.contains("the key", f.get(2, "/kv/v1/disk/k"), "200 v")
+		f.isolate(true, 2)
+		time.Sleep(20 * time.Second)
+		f.contains("a stale read", f.get(2, "/kv/v1/disk/k?stale=10m"), "200 v")
+		f.contains("a write with w=1", f.ask(2, http.MethodPut, "/kv/v1/loose/alone", "w").code/100, "2")
+
+		// With its majority the node is a shard that is cut off.
+		f.isolate(false, 2)
+		f.isolate(true, 2, 3, 4)
+		time.Sleep(20 * time.Second)
+		f.contains("a stale read in a majority", f.get(2, "/kv/v1/disk/k?stale=10m"), "503 ", "reaches no other shard")
+		f.isolate(false, 2, 3, 4)
+		f.await("the key", func() bool { return f.get(2, "/kv/v1/disk/k").String() == "200 v" })
+	})
+}
+
 func TestTheOnlyCopyIsNotReplacedWhileANodeReachesIt(t *testing.T) {
 	withFleet(t, layout{shards: []int{3}, spares: 1, flags: []string{"--cluster.replace-after=1m"}}, func(f *fleet) {
 		f.declareCopies(1, `{"nodes":["n3"]}`)
