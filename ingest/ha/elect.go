@@ -43,7 +43,11 @@ type pair struct {
 	tracks   *tracks
 	ledger   *ledger
 
-	// These are of the elected replica.
+	writing
+}
+
+// writing is what a home knows of the requests of a pair's elected replica.
+type writing struct {
 	newest  int64           // timestamp that it may have stored
 	heard   time.Time       // when its last request ended, or its time to write began
 	stored  time.Time       // when its last request succeeded here; zero: none has
@@ -100,7 +104,7 @@ func (t *Tracker) enter(k key) *pair {
 	defer t.mu.Unlock()
 	p := t.pairs[k]
 	if p == nil {
-		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, newest: math.MinInt64}
+		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, writing: writing{newest: math.MinInt64}}
 		p.tracks = &tracks{since: t.options.Now().UnixMilli()}
 		p.ledger = &ledger{turn: make(chan struct{}, 1)}
 		p.flight = new(sync.WaitGroup)

@@ -311,7 +311,10 @@ func inOrder(before *sample, s sample, after *sample) bool {
 		return true
 	}
 	next := after == nil || after.at-s.at >= marginMillis || s.value <= after.value
-	return next && (before == nil || s.at-before.at >= marginMillis || before.sender == s.sender && !before.stale() || before.value <= s.value)
+	if before == nil || s.at-before.at >= marginMillis {
+		return next
+	}
+	return next && (before.sender == s.sender && !before.stale() || before.value <= s.value)
 }
 
 // countFalling counts the samples that only their values have kept out of holes.
