@@ -64,8 +64,8 @@ func (t *Tracker) replicaLocked(p *pair, name string) *replica {
 		}
 		t.forgetReplicaLocked(p, oldest)
 	}
-	p.numbered = p.numbered%math.MaxUint16 + 1
-	p.replicas[name] = &replica{number: p.numbered, health: health{window: t.options.Now()}}
+	p.tracks.numbered = p.tracks.numbered%math.MaxUint16 + 1
+	p.replicas[name] = &replica{number: p.tracks.numbered, health: health{window: t.options.Now()}}
 	return p.replicas[name]
 }
 

@@ -39,15 +39,10 @@ type pair struct {
 	renewed  time.Time
 	proven   bool // a request has said so; the next renewal tells the row
 	replicas map[string]*replica
-	numbered uint16 // the last number that a replica got
 	tracks   *tracks
 	ledger   *ledger
 
-	writing
-}
-
-// writing is what a home knows of the requests of a pair's elected replica.
-type writing struct {
+	// These are of the elected replica.
 	newest  int64           // timestamp that it may have stored
 	heard   time.Time       // when its last request ended, or its time to write began
 	stored  time.Time       // when its last request succeeded here; zero: none has
@@ -104,7 +99,7 @@ func (t *Tracker) enter(k key) *pair {
 	defer t.mu.Unlock()
 	p := t.pairs[k]
 	if p == nil {
-		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, writing: writing{newest: math.MinInt64}}
+		p = &pair{key: k, turn: make(chan struct{}, 1), replicas: map[string]*replica{}, newest: math.MinInt64}
 		p.tracks = &tracks{since: t.options.Now().UnixMilli()}
 		p.ledger = &ledger{turn: make(chan struct{}, 1)}
 		p.flight = new(sync.WaitGroup)

@@ -31,6 +31,8 @@ type tracks struct {
 	claims map[uint64]int64
 	until  int64 // No claim and no filled sample is later.
 
+	numbered uint16 // the last number that a replica got. Tracker.mu guards it.
+
 	// Only the fill uses these.
 	checked, swept, warned time.Time
 	recorded               int64 // in the pair's row
