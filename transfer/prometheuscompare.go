@@ -44,7 +44,7 @@ type period struct {
 	replaced tally // what Prometheus has with another value
 	stoned   tally // what only the node has, within tombstones
 	gone     tally // what only the node has, without a tombstone
-	fresh    int   // samples that only Prometheus has
+	fresh    tally // what only Prometheus has
 
 	copied, deleted, doubtful bool // the verdict: all was copied; gone was deleted; gone is to be listed
 }
@@ -56,6 +56,7 @@ type comparison struct {
 	head       *promtsdb.Head // may be nil
 	cuts       cuts
 	oldest     int64
+	sampled    int64             // Before it, the node may have only windows of the day at hand.
 	periods    map[int64]*period // by the key of their tally
 	tombstones stones
 	damaged    bool // The folder, or an earlier copy, has shown damage.
@@ -195,7 +196,7 @@ func (c *comparison) count(s *pairing) {
 	case s.inNode || s.at < c.oldest || within(s.hidden, s.at):
 		p.both.count(s.hash, s.at, s.value)
 	default:
-		p.fresh++
+		p.fresh.count(s.hash, s.at, s.value)
 	}
 }
 
@@ -217,10 +218,10 @@ func (c *comparison) judge(p *period) {
 	switch {
 	case intact: // The node has received the rest itself.
 	case p.gone.N == 0:
-		if p.fresh > 0 && !p.was.Unsure && all.N+p.stoned.N+p.fresh < p.was.N {
+		if p.was.First < c.sampled && (p.was.Unsure || left.plus(p.fresh).Sum != p.was.Sum) {
 			found.Reason = reasonNotCompared
 			found.N = 1
-			found.Example = "Prometheus lacks samples that were copied before, of which only downsampled data may be left here" + deleteToo
+			found.Example = "Prometheus's samples differ from the last copy, of which only downsampled data may be left here" + deleteToo
 			c.warnings = withLosses(c.warnings, found)
 		}
 	case p.was.Last < c.begin():

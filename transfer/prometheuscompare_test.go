@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
 	promtsdb "github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
 
@@ -239,6 +240,31 @@ func TestLateSamplesThatOnlyAChunkOfTheHeadHas(t *testing.T) {
 		if said != "warning revived_in_prometheus 1 2..4" {
 			t.Errorf("%s: got %q", then, said)
 		}
+	}
+}
+
+// downsampled is a Destination whose samples have all expired by a policy.
+type downsampled struct{ *stored }
+
+type expiredQuerier struct{ storage.Querier }
+
+func (expiredQuerier) Earliest() int64 { return math.MaxInt64 }
+
+func (downsampled) Querier(int64, int64) (storage.Querier, error) {
+	return expiredQuerier{storage.NoopQuerier()}, nil
+}
+
+func TestADeletionInDownsampledTimesIsTold(t *testing.T) {
+	p, own, to := newPeer(t, false), t.TempDir(), newStored(t)
+	p.write(0, 6*hour, "a")
+	noError(t, p.db.Compact(t.Context()))
+	p.stop()
+	to.takeOver(t, p.folder, own)
+	p.purge("a", 0, 2*hour-1)
+	k := planned(t, p.folder, own, downsampled{to})
+	noError(t, k.attempt(t.Context(), true))
+	if said := told(k.snapshot()); said != "warning not_compared 1 0..2" {
+		t.Errorf("got %q", said)
 	}
 }
 

@@ -94,6 +94,10 @@ func (c *comparison) walk(ctx context.Context, day reach, visit func(*pairing)) 
 		return err
 	}
 	defer func() { err = errors.Join(err, ours.Close()) }()
+	c.sampled = day.min
+	if q, ok := ours.(interface{ Earliest() int64 }); ok {
+		c.sampled = q.Earliest()
+	}
 	theirs, err := c.folderQuerier(day)
 	if err != nil {
 		return err
