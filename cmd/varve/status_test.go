@@ -83,6 +83,8 @@ func TestStatus(t *testing.T) {
 		{[]string{"takeover", `{"state":"copying","percent":7}`}, exitOK, "takeover warning 7 % of"},
 		{[]string{"takeover", `{"state":"waiting","error":"no room"}`}, exitDegraded, "waits at 0 %: no room"},
 		{[]string{"takeover", `{"state":"done","lost":[{"reason":"damaged B","example":"why"}]}`}, exitOK, "Prometheus has. - damaged B: why"},
+		{[]string{"takeover", `{"state":"done","unrepeated":[{"match":"up","start":"A","end":"B"}],"unlisted":2}`},
+			exitOK, "Prometheus lacks up from A to B - and 2 more ranges"},
 		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
 		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
 	} {
