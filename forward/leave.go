@@ -121,7 +121,7 @@ func (f *Forwarder) endQueue(name string, r row) error {
 func (f *Forwarder) removed(name string, r row, settings *Settings) Status {
 	s := Status{
 		Name: name, State: StateRemoved, Since: r.Since, BytesMax: settings.QueueBytesMax,
-		Gaps: append([]Gap{}, r.Gaps...), Spans: Spans{Skipped: r.Skipped}, Problems: []string{},
+		Gaps: append([]Gap{}, r.Gaps...), Skipped: r.Skipped, Problems: []string{},
 	}
 	if r.Ended {
 		s.Problems = s.problems(0, Event{}, f.now())

@@ -48,6 +48,9 @@ type counts struct {
 	unconfirmed                     atomic.Uint64 // those failed samples and histograms that the receiver may have
 	lanes                           atomic.Int64
 	seconds                         prometheus.Histogram
+
+	// These are as of the last status. The highest queued timestamp is when the log last grew.
+	pending, highestSent, highestQueued atomic.Int64
 }
 
 func newSeconds() prometheus.Histogram {
@@ -136,13 +139,13 @@ func newCollector(f *Forwarder) *collector {
 	counter(remoteStorage+"metadata_failed_total", "Descriptions of metrics not taken.",
 		func(n *counts) *atomic.Uint64 { return &n.metadataFailed })
 	gauge(remoteStorage+"samples_pending", "Samples of the present round.",
-		func(s *Status, _ *counts) float64 { return float64(s.gauges.pending) })
+		func(_ *Status, n *counts) float64 { return float64(n.pending.Load()) })
 	gauge(remoteStorage+"shards", "Parallel requests of the last round.",
 		func(_ *Status, n *counts) float64 { return float64(n.lanes.Load()) })
 	gauge(remoteStorage+"queue_highest_sent_timestamp_seconds", "Highest timestamp sent.",
-		func(s *Status, _ *counts) float64 { return float64(s.gauges.sent) / 1000 })
+		func(_ *Status, n *counts) float64 { return float64(n.highestSent.Load()) / 1000 })
 	gauge(remoteStorage+"queue_highest_timestamp_seconds", "Time of the newest sample in the queue.",
-		func(s *Status, _ *counts) float64 { return float64(s.gauges.queued) / 1000 })
+		func(_ *Status, n *counts) float64 { return float64(n.highestQueued.Load()) / 1000 })
 	gauge("varve_forward_delay_seconds", "How long the oldest unsent sample has waited.",
 		func(s *Status, _ *counts) float64 { return s.Delay })
 	gauge("varve_forward_queue_bytes", "Bytes of the log that wait to be sent.",
@@ -180,7 +183,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if d == nil { // A reload has just added it.
 			continue
 		}
-		highest = max(highest, s.gauges.queued)
+		highest = max(highest, d.counts.highestQueued.Load())
 		for _, v := range c.values {
 			to <- prometheus.MustNewConstMetric(v.desc, v.kind, v.read(&s, &d.counts), s.Name, s.URL)
 		}

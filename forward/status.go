@@ -48,22 +48,12 @@ type Status struct {
 	LastError   *Event `json:"lastError,omitempty"`
 	LastRefusal *Event `json:"lastRefusal,omitempty"`
 	Gaps        []Gap  `json:"gaps"`
-	Spans
-	// Problems say in words what needs attention.
-	Problems []string `json:"problems"`
-
-	gauges struct {
-		pending      int
-		sent, queued int64 // the highest timestamps; the second is when the log last grew
-	}
-}
-
-// Spans give the times of samples that the destination has not confirmed, and that are no gap.
-type Spans struct {
 	// Skipped covers the history that imports and takeovers have brought from before Since. It is not sent, and is no problem.
 	Skipped Gap `json:"skippedHistory,omitzero"`
 	// LastInferred covers the last samples that were inferred. The destination probably has them.
 	LastInferred Gap `json:"lastInferred,omitzero"`
+	// Problems say in words what needs attention.
+	Problems []string `json:"problems"`
 }
 
 // Counts say what became of the samples and histograms since the node's start.
@@ -239,9 +229,10 @@ func (d *destination) describe(s *Status, log Log, now int64) bool {
 	s.Gaps = append([]Gap{}, d.row.Gaps...)
 	s.LastError = d.failure
 	s.LastRefusal = d.refusal
-	s.gauges.pending = d.pending
-	s.gauges.sent = cmp.Or(d.newest, d.row.Time)
-	s.gauges.queued = max(d.grown, s.gauges.sent)
+	sent := cmp.Or(d.newest, d.row.Time)
+	d.counts.pending.Store(int64(d.pending))
+	d.counts.highestSent.Store(sent)
+	d.counts.highestQueued.Store(max(d.grown, sent))
 	s.Skipped = d.row.Skipped
 	s.LastInferred = d.row.Inferred
 	s.Counts = d.counts.totals()
