@@ -83,11 +83,8 @@ func (n *Node) refuseSplit(ctx context.Context) error {
 }
 
 // Unrivalled returns nil if logs that were reset or restored may take the place of those that the map lists.
-// Started is when this member began to run. The node publishes a rival as its problem.
-func (n *Node) Unrivalled(ctx context.Context, started time.Time) error {
-	if Fences(n.Map(), n.Shard()) && n.o.Now().Sub(started) < contactLease {
-		return errors.New("the old nodes of the shard may still have their lease")
-	}
+// The caller keeps quiet, the time since which no inquiry has found a rival. The node publishes a rival as its problem.
+func (n *Node) Unrivalled(ctx context.Context, quiet *time.Time) error {
 	r := n.rivals(ctx)
 	err := cmp.Or(context.Cause(ctx), r.untold)
 	if r.leader != "" {
@@ -98,7 +95,17 @@ func (n *Node) Unrivalled(ctx context.Context, started time.Time) error {
 		text = "was reset or restored, and does not take the place of the old nodes: " + err.Error()
 	}
 	n.o.Problem(problemRival, text)
-	return err
+	if err != nil {
+		*quiet = time.Time{}
+		return err
+	}
+	if quiet.IsZero() {
+		*quiet = n.o.Now()
+	}
+	if Fences(n.Map(), n.Shard()) && n.o.Now().Sub(*quiet) < contactLease {
+		return errors.New("the old nodes of the shard may still have their lease")
+	}
+	return nil
 }
 
 // watchSplit tells when the old cluster of a node that was reset comes back. By then both may

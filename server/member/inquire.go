@@ -106,6 +106,7 @@ func (s *Status) sightings() (seen []join.Sighting) {
 type clearance struct {
 	revision uint64
 	at       time.Time
+	quiet    time.Time // see join.Node.Unrivalled
 }
 
 // unrivalled returns nil unless logs that were reset or restored have to stay out of the map. They do while the
@@ -119,9 +120,10 @@ func (m *Member) unrivalled(ctx context.Context, last *clearance) error {
 	case last.revision == logged.Revision && now.Sub(last.at) < unrivalledFor:
 		return nil
 	}
-	if err := m.node.Unrivalled(ctx, m.running.Load().since); err != nil {
+	if err := m.node.Unrivalled(ctx, &last.quiet); err != nil {
 		return err
 	}
-	*last = clearance{logged.Revision, m.options.Now()}
+	last.revision = logged.Revision
+	last.at = m.options.Now()
 	return nil
 }

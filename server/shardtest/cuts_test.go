@@ -251,3 +251,23 @@ func TestTheOnlyCopyIsNotReplacedWhileANodeReachesIt(t *testing.T) {
 		f.contains("the drain of a dead node", f.demand(1, http.MethodPost, commands+"drain?node=n3&dry_run=true", ""), "only it has are lost")
 	})
 }
+
+func TestAResetShardWaitsForTheLeaseOfOldNodesThatCameAndWent(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 3, 1}, flags: []string{"--cluster.detour-after=0"}}, func(f *fleet) {
+		f.share(false)
+		f.declareAt(1, "disk", `{"shard":2}`)
+		old := f.current().Shard(2).ID
+		f.stop(4)
+		f.isolate(true, 2, 3)
+		f.must(f.reset(4, false))
+		f.start(4)
+		f.await("its start", func() bool { return f.member(4) != nil })
+		f.cut(2, 5, false)
+		f.cut(3, 5, false)
+		time.Sleep(20 * time.Second)
+		f.demand(2, http.MethodPut, "/kv/v1/disk/k", "v")
+		f.isolate(true, 2, 3)
+		f.await("the new shard", func() bool { return f.member(1).Shards().Newest().Shard(2).ID != old })
+		f.contains("a lock at an old node", f.ask(2, http.MethodPut, "/kv/v1/disk/lock", "old"), "503 ")
+	})
+}
