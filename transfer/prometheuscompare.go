@@ -168,7 +168,7 @@ func (c *comparison) compareDay(ctx context.Context, day reach) error {
 	if !again && want.N == 0 {
 		return nil
 	}
-	runs := &runFinder{comparison: c}
+	runs := &runFinder{c: c}
 	if err := c.walk(ctx, day, runs.take); err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (c *comparison) proves(p *period) bool {
 
 // runFinder is the second pass. It finds the runs of samples that are deleted or listed.
 type runFinder struct {
-	*comparison
+	c     *comparison
 	found tally // what is deleted
 
 	labels  labels.Labels // of the run at hand
@@ -285,7 +285,7 @@ func (f *runFinder) take(s *pairing) {
 	certain := p != nil && (s.gone() && p.deleted || s.replaced() && p.copied)
 	doubtful := p != nil && s.gone() && p.doubtful
 	if p != nil && s.replaced() && !p.copied {
-		f.conflict(s)
+		f.c.conflict(s)
 	}
 	if s.first || certain != f.certain || !certain && !doubtful {
 		f.end()
@@ -306,12 +306,12 @@ func (f *runFinder) end() {
 	switch {
 	case !f.open:
 	case f.certain:
-		f.proven.add(f.labels, tombstones.Intervals{f.times})
-	case f.listed < rangesMax:
-		f.doubted.add(f.labels, tombstones.Intervals{f.times})
-		f.listed++
+		f.c.proven.add(f.labels, tombstones.Intervals{f.times})
+	case f.c.listed < rangesMax:
+		f.c.doubted.add(f.labels, tombstones.Intervals{f.times})
+		f.c.listed++
 	default:
-		f.unlisted++
+		f.c.unlisted++
 	}
 	f.open = false
 }
