@@ -741,7 +741,7 @@ paths:
         '204': {description: It is no member any more.}
         '400': {description: A parameter is neither true nor false.}
         '404': {description: 'The cluster has no such node, or this one is alone.'}
-        '409': {description: 'The node is alive, or has the last copy of a keyspace.'}
+        '409': {description: 'Some node reaches the node, or it has the last copy of a keyspace.'}
         '503': {$ref: '#/components/responses/Disabled'}
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: n3}]
   /api/v1/admin/scrub:
@@ -789,7 +789,7 @@ paths:
         - {name: shard, in: query, description: Either this or node., schema: {type: integer, minimum: 2}, example: 3}
         - {name: node, in: query, description: The name of the node to replace., schema: {type: string}}
         - {name: spares, in: query, description: 'The spares that may replace the node, separated by commas; by default all.', schema: {type: string}}
-        - {name: lose_data, in: query, description: 'Ends a shard without a majority at once, and gives up its samples.', schema: {type: boolean, default: false}}
+        - {name: lose_data, in: query, description: 'Ends a shard that no node reaches, and gives up its samples and keys. Stop its nodes first.', schema: {type: boolean, default: false}}
         - *dryRun
       responses: *shardCommand
   /api/v1/admin/cluster/place:
@@ -823,7 +823,7 @@ paths:
       x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/restore?shard=2&dry_run=true'''
       x-answer: 404
       parameters:
-        - {name: shard, in: query, description: A lost shard; by default all that a restored cluster lacks., schema: {type: integer, minimum: 2}, example: 2}
+        - {name: shard, in: query, description: A lost shard whose nodes are stopped; by default all that a restored cluster lacks., schema: {type: integer, minimum: 2}, example: 2}
         - {name: backup, in: query, description: 'Its name; by default that from which shard 1 was restored, or else the newest.', schema: {type: string}}
         - {name: replicas, in: query, description: Nodes of each shard; by default as many as it had., schema: {type: integer, enum: [1, 3, 5]}}
         - *dryRun
