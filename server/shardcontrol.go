@@ -79,7 +79,7 @@ func newControl(b *base) *control.Control {
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
 		Measure: b.measure, Spares: m.spares, Upgraded: m.AllShard, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Replaces: m.AllFleet, Roster: m.Roster, KeyMoves: m.keyMoves.Progress, Pinned: b.pinned,
-		Absent: m.Absent, Alone: func(node string) []string { return n.health.copies.Load().Alone(node) },
+		Inquiry: control.Inquiry{Absent: m.Absent, Alone: func(node string) []string { return n.health.copies.Load().Alone(node) }},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done

@@ -144,7 +144,7 @@ func (c *Control) lost(ctx context.Context, command Command) (warnings []string,
 	if !command.LoseData || s == nil || s.State == placement.Ended || s.State == placement.Forming || s.History != "" {
 		return nil, nil
 	}
-	warnings, err = c.options.Absent(ctx, s.Number, "")
+	warnings, err = c.options.Inquiry.Absent(ctx, s.Number, "")
 	return append(warnings, StopFirst(s)...), err
 }
 

@@ -56,6 +56,14 @@ type Spare struct {
 	DiskTotal int64 `json:"diskTotal"`
 }
 
+// Inquiry is what a command asks before it gives data up.
+type Inquiry struct {
+	// Absent asks all nodes, and returns nil if none reaches a shard, or its node with a name. The warnings are for the operator.
+	Absent func(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
+	// Alone returns the keyspaces of which a node may be the only one to have a write. It may be nil.
+	Alone func(node string) []string
+}
+
 // Options connect a Control to its node.
 type Options struct {
 	// Shard is this node's, and Group the log of its samples.
@@ -69,10 +77,7 @@ type Options struct {
 	// leads, and that its shard lacks the disk space to take samples.
 	Measure func(days bool) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
-	// Absent asks all nodes, and returns nil if none reaches a shard, or its node with a name. The warnings are for the operator.
-	Absent func(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
-	// Alone returns the keyspaces of which a node may be the only one to have a write. It may be nil.
-	Alone func(node string) []string
+	Inquiry Inquiry
 	// Upgraded returns nil if all nodes understand shards.
 	Upgraded func() error
 	// Replaces returns nil if all nodes understand replacements.

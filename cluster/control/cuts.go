@@ -128,10 +128,10 @@ func (s survey) cutOff(n placement.Number) error {
 // lostWith returns nil unless a replacement would give up the keys of a node that some node reaches. The logs
 // lose nothing with a node, and one that its leader hears hands its copies over.
 func (c *Control) lostWith(ctx context.Context, node string) (warnings []string, err error) {
-	if c.options.Alone == nil {
+	if c.options.Inquiry.Alone == nil {
 		return nil, nil
 	}
-	spaces := strings.Join(c.options.Alone(node), ", ")
+	spaces := strings.Join(c.options.Inquiry.Alone(node), ", ")
 	if spaces == "" {
 		return nil, nil
 	}
@@ -141,7 +141,7 @@ func (c *Control) lostWith(ctx context.Context, node string) (warnings []string,
 		if !slices.ContainsFunc(all.roster(), down) || m.Shard(n).Replacement().Leaves(node) {
 			continue
 		}
-		if warnings, err = c.options.Absent(ctx, n, node); err != nil {
+		if warnings, err = c.options.Inquiry.Absent(ctx, n, node); err != nil {
 			return nil, fmt.Errorf("%s may have the only copy of keys of %s, and its leader does not hear it: %w. "+
 				"To do without those keys, stop it", node, spaces, err)
 		}

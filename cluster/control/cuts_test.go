@@ -28,9 +28,9 @@ func TestTheNodeOfACommandAndTheLeaderBothAsk(t *testing.T) {
 		w.set(func() { w.shards[3].away = true })
 		lose := Command{Verb: Drain, Shard: 3, LoseData: true}
 		for _, i := range []int{0, 1} {
-			w.nodes[i].options.Absent = func(context.Context, placement.Number, string) ([]string, error) { return nil, errAway }
+			w.nodes[i].options.Inquiry.Absent = func(context.Context, placement.Number, string) ([]string, error) { return nil, errAway }
 			w.refused(lose, errAway.Error())
-			w.nodes[i].options.Absent = w.absent
+			w.nodes[i].options.Inquiry.Absent = w.absent
 		}
 		time.Sleep(time.Minute)
 		w.says(3, "no majority, or cut off")

@@ -150,7 +150,7 @@ func (w *world) options(i int) Options {
 		Roster: func() []placement.Presence {
 			return locked(w, func() []placement.Presence { return w.rosterLocked(1) })
 		},
-		Absent:   w.absent,
+		Inquiry:  Inquiry{Absent: w.absent},
 		Random:   func() uint64 { return locked(w, w.random.Uint64) },
 		Describe: func(next *placement.Map) { next.Shards[0].Nodes, next.Shards[0].ID = firstNodes(), "first" },
 		Moves:    func(context.Context) ([]move.Progress, error) { return nil, nil },

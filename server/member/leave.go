@@ -77,7 +77,9 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, was join.Copy, op
 	if m.shards.Directory, err = directory.Open(store, directory.Options{Shard: shard, Applying: m.applyingMap}); err != nil {
 		return err
 	}
-	m.host, err = log.Open(log.Options{ID: was.ID, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log})
+	m.host, err = log.Open(log.Options{
+		ID: was.ID, Store: store, Send: func(uint64, []byte) {}, Now: o.Now, Random: o.Random, Logger: o.Log,
+	})
 	if err != nil {
 		return err
 	}
