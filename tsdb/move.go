@@ -22,7 +22,8 @@ import (
 //  3. The owner's log adopts the stage (Adopt). That only sets a flag, so the log waits for no seal.
 //  4. Each replica makes the stage readable, and merges its windows (FinishAdoption). A deletion
 //     does that first. Until all have, queries read these samples at the holder.
-//  5. Each replica of the holder rewrites the partition without them (EraseSeries).
+//  5. Each replica reports its count (Settled). If all have that of the export, each replica of the holder
+//     rewrites the partition without them (EraseSeries).
 //
 // Samples are a set, so a step that is repeated changes nothing.
 
@@ -45,6 +46,8 @@ type moves struct {
 	erasing Erasing
 	missed  uint64 // the place of the last adoption that this process has missed or given up
 	showing bool   // the record may be ahead of the view
+	// finished is the last stage that this process has made readable, or has dropped for its age.
+	finished finishedStage
 }
 
 // Erasing says which partitions have series that other shards have taken.
@@ -107,6 +110,12 @@ func (m *moves) setShowing(showing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.showing = showing
+}
+
+func (m *moves) finish(attempt uint64, shown Tally) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.finished = finishedStage{attempt, shown}
 }
 
 func (m *moves) load(store kv.Reader) error {

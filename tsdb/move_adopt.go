@@ -59,7 +59,7 @@ type Offered struct {
 }
 
 // Stage stores and verifies an export, in place of the stage before it. The stage outlasts a start.
-// It takes none for a partition that awaits repair, and stops at the disk's reserve.
+// It takes none for a partition that awaits repair, only an empty one behind the horizon, and stops at the disk's reserve.
 func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	if err := cmp.Or(u.Sound(o.Partition), roomForStage(u.store.Disk())); err != nil {
 		return err
@@ -68,6 +68,9 @@ func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	w := stageWriter{stage: s, store: u.store, disk: u.store.Disk(), families: map[string]*block.Writer{}}
 	defer w.abandon()
 	if s.Incomplete, err = o.Fetch(w.row); err != nil {
+		return err
+	}
+	if err := u.Takes(o.Partition); err != nil && len(s.Resolutions) > 0 {
 		return err
 	}
 	tables, err := w.tables()
@@ -260,18 +263,23 @@ func (u *upkeep) Sound(p PartitionKey) error {
 	return nil
 }
 
-// Settled returns nil if this replica reads the stage of an attempt that its log has adopted. The mark of
+// Settled returns what this replica reads of the stage of an attempt that its log has adopted. The mark of
 // a missed adoption does not tell that: it ends without a repair if no replica has the partition whole.
-func (u *upkeep) Settled(ctx context.Context, attempt uint64, p PartitionKey) error {
+func (u *upkeep) Settled(ctx context.Context, attempt uint64, p PartitionKey) (Tally, error) {
 	if err := cmp.Or(u.FinishAdoption(ctx), u.Sound(p)); err != nil {
-		return err
+		return Tally{}, err
 	}
 	u.moves.mu.Lock()
 	defer u.moves.mu.Unlock()
-	if u.moves.missed > attempt {
-		return errors.New("the node has missed the adoption")
+	switch {
+	case u.moves.missed > attempt:
+		return Tally{}, errors.New("the node has missed the adoption")
+	case u.moves.finished.attempt != attempt:
+		return Tally{}, errors.New("the node has no count of the adoption, since it has started again or missed it")
+	case u.Takes(p) != nil:
+		return Tally{}, nil
 	}
-	return nil
+	return u.moves.finished.Tally, nil
 }
 
 // FinishAdoptionIf is FinishAdoption, unless the stage's partition has a start that is not needed.
@@ -298,7 +306,8 @@ func (u *upkeep) finishAdoptionLocked(ctx context.Context) error {
 		switch {
 		case s == nil || !s.Adopted:
 			return nil
-		case s.Partition.Start+u.width.Milliseconds() <= u.horizon.Load():
+		case u.Takes(s.Partition) != nil:
+			u.moves.finish(s.Attempt, Tally{})
 			return u.replaceStage(nil, func(*stage) bool { return true })
 		}
 		switch err := u.showStage(ctx, s); {
@@ -357,10 +366,16 @@ func (u *upkeep) showStage(ctx context.Context, s *stage) (err error) {
 		defer u.moves.mu.Unlock()
 		return u.moves.storeLocked(u.store, moveRecord{Adopted: u.moves.record.Adopted}, batch, kv.Sync)
 	})
-	if err == nil {
-		u.rows.discard(s.ids()...) // which spares the samples: they are listed
+	if err != nil {
+		return err
 	}
-	return err
+	var shown Tally
+	for _, g := range slices.Concat(staged.Raw, staged.Windows) {
+		shown.add(g.Generation)
+	}
+	u.moves.finish(s.Attempt, shown)
+	u.rows.discard(s.ids()...) // which spares the samples: they are listed
+	return nil
 }
 
 // readStage returns the staged generations as a day like own.

@@ -134,25 +134,32 @@ func (rowSink) Size() uint64                             { return 0 }
 func (rowSink) Finish() error                            { return nil }
 func (rowSink) Abandon()                                 {}
 
+// Exported is what an Export has passed on.
+type Exported struct {
+	Tally
+	// Incomplete says that the partition was sealed without rows, which no replica has.
+	Incomplete bool
+}
+
 // Export passes to row what another shard's Stage needs to have some series of a partition. It has
 // their samples and exemplars of the epochs before the open one, and their windows where the
 // samples cannot stand in. It takes the memory of a seal and no disk space, and seals go on
-// meanwhile. Incomplete says that the partition was sealed without rows, which no replica has.
-func (u *upkeep) Export(ctx context.Context, p PartitionKey, moves Sieve, row func(key, value []byte) error) (incomplete bool, err error) {
+// meanwhile.
+func (u *upkeep) Export(ctx context.Context, p PartitionKey, moves Sieve, row func(key, value []byte) error) (sent Exported, err error) {
 	if err := u.catchUpForMove(ctx); err != nil {
-		return false, err
+		return sent, err
 	}
 	marked := u.damages.IsMarked(p.partition()) // before the view too: a repair ends the mark after its switch
 	day, release, err := u.holdDay(p)
 	if err != nil {
-		return false, err
+		return sent, err
 	}
 	defer release()
 	switch {
 	case marked || u.damages.IsMarked(p.partition()):
-		return false, errAwaitsRepair
+		return sent, errAwaitsRepair
 	case len(day.Raw)+len(day.Windows) == 0:
-		return false, ErrNoPartition
+		return sent, ErrNoPartition
 	}
 	expiry := u.lifetimes.ExpiryAt(p.Tenant, block.Raw, u.lifetimes.Now().Add(clocksApart))
 	day.Windows = slices.DeleteFunc(slices.Clone(day.Windows), func(g *view.Generation) bool {
@@ -162,11 +169,12 @@ func (u *upkeep) Export(ctx context.Context, p PartitionKey, moves Sieve, row fu
 	env := compact.Env{Store: j.Store, Log: j.Log, Now: j.Now, Pause: j.Pause, Ended: j.Ended, Repair: j.Repair}
 	s := sifting{env: &env, day: day, keeps: moves, to: rowSink(row)}
 	if err := s.run(ctx); err != nil {
-		return false, u.noteDamage(p, err)
+		return sent, u.noteDamage(p, err)
 	}
 	var summaries kv.Batch
 	for _, g := range s.made {
-		incomplete = incomplete || g.Incomplete
+		sent.add(g)
+		sent.Incomplete = sent.Incomplete || g.Incomplete
 		g.Flushes[0].Counters = nil // they are places in another log
 		g.AddSummary(&summaries)
 	}
@@ -175,7 +183,7 @@ func (u *upkeep) Export(ctx context.Context, p PartitionKey, moves Sieve, row fu
 			err = row(op.Key, op.Value)
 		}
 	}
-	return incomplete, err
+	return sent, err
 }
 
 // holdDay returns what there is of a partition. Its rows stay until release.

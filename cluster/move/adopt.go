@@ -103,7 +103,11 @@ func (v *Mover) serveBegin(ctx context.Context, c *call.Call, p Partition) error
 	return v.propose(ctx, c, attempt{Version: c.Version, Deletions: logged, PartitionKey: tsdb.PartitionKey{Tenant: t.ID, Start: p.Start}})
 }
 
-// serveSettle returns once this replica reads an attempt that its log has adopted.
-func (v *Mover) serveSettle(ctx context.Context, _ *call.Call, a attempt) error {
-	return v.o.DB.Settled(ctx, a.Number, a.PartitionKey)
+// serveSettle replies with what this replica reads of an attempt that its log has adopted.
+func (v *Mover) serveSettle(ctx context.Context, c *call.Call, a attempt) error {
+	adopted, err := v.o.DB.Settled(ctx, a.Number, a.PartitionKey)
+	if err != nil {
+		return err
+	}
+	return c.ReplyJSON(adopted)
 }

@@ -5,8 +5,8 @@
 //
 //  1. It bounds each new hold by the newest sample that the holder has after the switch.
 //  2. It has each partition of a day copied and adopted, the newest day first.
-//  3. When all tenants' partitions of a day are readable on every member of the owner, a map lowers
-//     the hold. A hold with nothing left ends.
+//  3. When all tenants' partitions of a day are readable on every member of the owner, and each has
+//     counted what the holder sent, a map lowers the hold. A hold with nothing left ends.
 //  4. When every member of the holder has erased them, a map lets the slots return.
 //
 // A Mover is one node's part in that. It serves the job's calls, applies the entries of the kind

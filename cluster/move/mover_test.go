@@ -49,6 +49,7 @@ type replica struct {
 	index     uint64
 	deletions uint64
 	damaged   []tsdb.PartitionKey
+	sent      tsdb.Tally // by its last export
 }
 
 // replacing is a kv.Replacer, though not an atomic one. After some writes it takes no more.
@@ -263,7 +264,9 @@ func (r *replica) stage(a attempt, holder *replica) error {
 	return r.db.Stage(r.t.Context(), tsdb.Offered{
 		Attempt: a.Number, Partition: a.PartitionKey, Open: func() bool { return r.isOpen(a.Number) },
 		Fetch: func(row func(key, value []byte) error) (bool, error) {
-			return holder.db.Export(r.t.Context(), holder.key, sieve("red", lowSlots), row)
+			sent, err := holder.db.Export(r.t.Context(), holder.key, sieve("red", lowSlots), row)
+			holder.sent = sent.Tally
+			return sent.Incomplete, err
 		},
 	})
 }
@@ -276,6 +279,10 @@ func (r *replica) adopt(holder *replica) attempt {
 		r.t.Fatal("the adoption is void")
 	}
 	return a
+}
+
+func (r *replica) settled(a attempt) (tsdb.Tally, error) {
+	return r.db.Settled(r.t.Context(), a.Number, a.PartitionKey)
 }
 
 // edited returns the maps after a switch of the low slots to shard 2, and after their move.
@@ -319,7 +326,10 @@ func TestADayMovesInEachStateOfBothSides(t *testing.T) {
 					must(t, owner.db.FinishAdoption(t.Context()))
 					owner.expect(when, allSlots, samples, whole.read(lowSlots, samples))
 					owner.expectTidy()
-					owner.adopt(holder)
+					if got, err := owner.settled(a); err != nil || got != holder.sent || got.Samples+got.Windows == 0 {
+						t.Errorf("%s, the owner counts %v, %v; the holder sent %v", when, got, err, holder.sent)
+					}
+					a = owner.adopt(holder)
 				}
 				if since := owner.db.Changes(owner.key.Tenant).Since(mark); since > testDay {
 					t.Errorf("caches learn of changes from %d on", since)

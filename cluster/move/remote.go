@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/tsdb"
 )
 
 const (
@@ -139,20 +141,58 @@ func (r remote) Copy(ctx context.Context, m *placement.Map, u Unit) error {
 		if err != nil {
 			return err
 		}
-		if expired, err := r.send(ctx, m, sending{Unit: u, Attempt: a}); expired || err != nil {
+		sent, err := r.send(ctx, m, sending{Unit: u, Attempt: a})
+		if errors.Is(err, errAbsent) {
+			return nil // The day has expired.
+		}
+		if err != nil {
 			return err
 		}
 		if _, err := r.Leader(ctx, u.To, request(m, methodAdopt, a)); err != nil {
 			return err
 		}
-		_, err = r.askMembers(ctx, u.To, request(m, methodSettle, a))
-		return err
+		adopted, err := r.askMembers(ctx, u.To, request(m, methodSettle, a))
+		if err != nil {
+			return err
+		}
+		return prove(u, sent, adopted)
 	}, u.From, u.To)
 }
 
-// send has one member of the holder export a unit, a follower if it can. The unit has expired if no
-// member has its partition.
-func (r remote) send(ctx context.Context, m *placement.Map, s sending) (expired bool, failed error) {
+// prove returns nil if each member of the owner has replied with the holder's count. A node of an older
+// release replies with nothing, and is believed.
+func prove(u Unit, sent []byte, adopted [][]byte) error {
+	if len(sent) == 0 {
+		return nil
+	}
+	want, err := call.JSON[tsdb.Tally](sent, nil)
+	if err != nil {
+		return fmt.Errorf("decode the count of shard %d: %w", u.From, err)
+	}
+	for _, reply := range adopted {
+		if len(reply) == 0 {
+			continue
+		}
+		got, err := call.JSON[tsdb.Tally](reply, nil)
+		if err != nil {
+			return fmt.Errorf("decode a count of shard %d: %w", u.To, err)
+		}
+		if got != want {
+			return fmt.Errorf("shard %d keeps %s and copies it again: it sent %s, but a node of shard %d has %s",
+				u.From, u.name(), want, u.To, got)
+		}
+	}
+	return nil
+}
+
+// name returns a unit's partition for a person.
+func (u Unit) name() string {
+	return fmt.Sprintf("the day from %s of tenant %q", time.UnixMilli(u.Start).UTC().Format(time.RFC3339), u.Tenant)
+}
+
+// send has one member of the holder export a unit, a follower if it can, and returns its reply.
+// The error is errAbsent if no member has the partition.
+func (r remote) send(ctx context.Context, m *placement.Map, s sending) (reply []byte, failed error) {
 	s.Members = map[string]string{}
 	for _, member := range r.Replicas(s.Unit.To) {
 		s.Members[member.Name] = member.Address
@@ -162,9 +202,9 @@ func (r remote) send(ctx context.Context, m *placement.Map, s sending) (expired 
 		sources = slices.Concat(sources[:i], sources[i+1:], sources[i:i+1])
 	}
 	for _, source := range sources {
-		_, err := r.Node(ctx, s.Unit.From, source.Address, request(m, methodSend, s))
+		reply, err := r.Node(ctx, s.Unit.From, source.Address, request(m, methodSend, s))
 		if err == nil {
-			return false, nil
+			return reply, nil
 		}
 		if failed == nil && !errors.Is(err, errAbsent) {
 			failed = fmt.Errorf("%s: %w", source.Name, err)
@@ -173,7 +213,7 @@ func (r remote) send(ctx context.Context, m *placement.Map, s sending) (expired 
 	if len(sources) == 0 {
 		failed = fmt.Errorf("the nodes of shard %d are not known", s.Unit.From)
 	}
-	return failed == nil, failed
+	return nil, cmp.Or(failed, errAbsent)
 }
 
 // Describe implements Shards.

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -13,7 +14,8 @@ import (
 )
 
 // A holder's replica merges a unit once, and sends the rows to all members of the owner as they come.
-// A member replies to methodStage with an empty frame, and then takes frames of these kinds:
+// A member replies to methodStage with a frame that is empty, or says why it would refuse any row.
+// Then it takes frames of these kinds:
 //
 //	'r' | for each row: uvarint length, key, uvarint length, value
 //	'e'   all rows have come
@@ -28,6 +30,9 @@ const (
 
 // errAbsent means that a replica has dropped the partition.
 var errAbsent error = &call.Error{Code: "no-partition", Text: "the node does not have the partition"}
+
+// wayOn ends the refusal of a day that the owner has dropped.
+const wayOn = "the move goes on once that day has expired on its shard too, or you have exported and deleted its samples"
 
 // sending is the body of methodSend.
 type sending struct {
@@ -64,16 +69,26 @@ func (v *Mover) serveSend(ctx context.Context, c *call.Call, s sending) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		out.streams[name] = stream
+		refusal, err := stream.Receive()
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if len(refusal) > 0 {
+			out.refusal = fmt.Errorf("%s cannot take %s: %s; %s", name, s.Unit.name(), refusal, wayOn)
+		}
 	}
 	p := tsdb.PartitionKey{Tenant: t.ID, Start: s.Unit.Start}
-	incomplete, err := v.o.DB.Export(ctx, p, sieve(t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
-	if errors.Is(err, tsdb.ErrNoPartition) {
+	sent, err := v.o.DB.Export(ctx, p, sieve(t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
+	switch {
+	case errors.Is(err, tsdb.ErrNoPartition):
 		return errAbsent
+	case err != nil:
+		return cmp.Or(out.refusal, err)
 	}
-	if err != nil {
+	if err := out.end(ctx, sent.Incomplete); err != nil {
 		return err
 	}
-	return out.end(ctx, incomplete)
+	return c.ReplyJSON(sent.Tally)
 }
 
 // sender sends an export to several nodes.
@@ -81,6 +96,7 @@ type sender struct {
 	mover   *Mover
 	streams map[string]*call.Stream // by node
 	frame   []byte
+	refusal error // of a node that takes only an empty export
 }
 
 func appendRow(frame, key, value []byte) []byte {
@@ -89,6 +105,9 @@ func appendRow(frame, key, value []byte) []byte {
 }
 
 func (s *sender) row(ctx context.Context, key, value []byte) error {
+	if s.refusal != nil {
+		return s.refusal
+	}
 	s.frame = appendRow(s.frame, key, value)
 	if len(s.frame) < frameBytes {
 		return nil
@@ -153,7 +172,11 @@ func (v *Mover) serveStage(ctx context.Context, c *call.Call, a attempt) error {
 		return err
 	}
 	fetch := func(row func(key, value []byte) error) (incomplete bool, err error) {
-		err = c.Send(nil) // The holder does not merge for a stage that is refused before.
+		var refusal []byte
+		if err := v.o.DB.Takes(a.PartitionKey); err != nil {
+			refusal = []byte(err.Error())
+		}
+		err = c.Send(refusal) // The holder does not merge for a stage that is refused before.
 		for ended := false; !ended && err == nil; {
 			var frame []byte
 			if frame, err = c.Receive(ctx); err == nil {

@@ -28,10 +28,15 @@ func TestAMissedAdoptionIsNeverSettled(t *testing.T) {
 			a := miss(owner, holder)
 			must(t, owner.db.FinishAdoption(t.Context()))
 			owner.db.Unmark(owner.key)
-			if owner.serveSettle(t.Context(), nil, a) == nil {
+			if _, err := owner.settled(a); err == nil {
 				t.Fatal("the owner confirms samples that it lacks")
 			}
-			must(t, owner.serveSettle(t.Context(), nil, owner.adopt(holder)))
+			owner.start()
+			if _, err := owner.settled(a); err == nil {
+				t.Fatal("after a start, the owner confirms samples that it lacks")
+			}
+			_, err := owner.settled(owner.adopt(holder))
+			must(t, err)
 			owner.expect("after the next attempt", allSlots, true, holder.read(lowSlots, true))
 		})
 	}
@@ -54,10 +59,11 @@ func TestAStageStopsAtTheDiskReserve(t *testing.T) {
 	err := owner.db.Stage(t.Context(), tsdb.Offered{
 		Attempt: owner.begin().Number, Partition: owner.key, Open: func() bool { return true },
 		Fetch: func(row func(key, value []byte) error) (bool, error) {
-			return holder.db.Export(t.Context(), holder.key, sieve("red", lowSlots), func(key, value []byte) error {
+			_, err := holder.db.Export(t.Context(), holder.key, sieve("red", lowSlots), func(key, value []byte) error {
 				defer func() { *owner.store.room = kv.Reserved }()
 				return row(key, value)
 			})
+			return false, err
 		},
 	})
 	if !errors.Is(err, kv.ErrFull) {
