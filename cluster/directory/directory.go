@@ -54,8 +54,9 @@ type Directory struct {
 	newest  atomic.Pointer[placement.Map]
 	awaited atomic.Pointer[awaited] // see regain.go
 	fence   atomic.Pointer[Lease]   // see fence.go
-	turn    chan struct{}           // has an element while a job has its turn
-	keyTurn *semaphore.Weighted     // see keys.go
+	hidden  atomic.Pointer[placement.Set]
+	turn    chan struct{}       // has an element while a job has its turn
+	keyTurn *semaphore.Weighted // see keys.go
 	// logging has an element while a Change runs. Of several maps at once all but one would be void.
 	logging chan struct{}
 
@@ -101,6 +102,21 @@ func (d *Directory) Logged() *placement.Map { return d.logged.Load() }
 
 // Newest returns the newest map that this node knows. The node routes by it.
 func (d *Directory) Newest() *placement.Map { return d.newest.Load() }
+
+// Hide names the slots of which this replica has yet to erase samples. It comes before the map that takes them is logged.
+func (d *Directory) Hide(slots placement.Set) { d.hidden.Store(&slots) }
+
+// Excess returns the slots of which this replica may have samples that a logged map does not give it. The map
+// alone does not tell: the store may have returned from a time before an erasure.
+func (d *Directory) Excess(m *placement.Map) (slots placement.Set) {
+	if s := m.Shard(d.Shard()); s != nil {
+		slots = s.Erasing
+	}
+	if hidden := d.hidden.Load(); hidden != nil {
+		slots = slots.Union(*hidden)
+	}
+	return slots
+}
 
 // Sharded reports whether this node has to ask other shards for samples.
 func (d *Directory) Sharded() bool {

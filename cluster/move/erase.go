@@ -41,26 +41,40 @@ func (n notes) erasing() tsdb.Erasing {
 	return e
 }
 
-// cuts returns what after takes from a shard. There may have been maps between the two.
-func cuts(shard placement.Number, before, after *placement.Map) (list []cut) {
-	s := after.Shard(shard)
-	if s == nil || s.Erasing.Empty() {
-		return nil
+// publish tells the database and the queries what awaits its erasure.
+func (v *Mover) publish(n notes) {
+	var slots placement.Set
+	for i := range n.Cuts {
+		slots = slots.Union(n.Cuts[i].Slots)
+	}
+	v.o.DB.SetErasing(n.erasing())
+	v.o.Directory.Hide(slots)
+}
+
+// cuts returns what after takes from a shard. There may have been any number of maps between the two: a store
+// that returns from the past finds here what it has given away since, although the map lists no erasure.
+//
+// Taken is false if the cuts only bound new holds. They then find samples only in a store of the past.
+func cuts(shard placement.Number, before, after *placement.Map) (list []cut, taken bool) {
+	was, s := before.Shard(shard), after.Shard(shard)
+	if was == nil || s == nil || s.State == placement.Ended { // The store of a shard that was given up stays whole.
+		return nil, false
 	}
 	had := before.Gives(shard)
 	has := after.Gives(shard)
-	has = append(has, placement.Hold{Slots: s.Erasing.Without(givenAt(has, math.MinInt64)), Before: math.MinInt64})
+	has = append(has, placement.Hold{Slots: placement.Everything.Without(givenAt(has, math.MinInt64)), Before: math.MinInt64})
 	for i := range had {
 		for k := range has {
 			from, until := has[k].Before, had[i].Before
-			slots := had[i].Slots.Intersect(has[k].Slots).Intersect(s.Erasing)
+			slots := had[i].Slots.Intersect(has[k].Slots)
 			if from < until && !slots.Empty() {
 				share := float64(slots.Len()) / float64(givenAt(had, from).Len())
 				list = append(list, cut{after.Revision, slots, tsdb.Leaving{From: from, Until: until, Share: share}})
+				taken = taken || until != placement.Unbounded || !slots.Intersect(s.Erasing.Union(was.Slots)).Empty()
 			}
 		}
 	}
-	return list
+	return list, taken
 }
 
 // takesOver reports whether after has a shard serve samples that another one has held, in the partitions with a start.
@@ -81,7 +95,7 @@ func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
 	if err := v.o.DB.FinishAdoptionIf(context.Background(), taken); err != nil {
 		return err
 	}
-	added := cuts(shard, before, after)
+	added, takes := cuts(shard, before, after)
 	if len(added) == 0 {
 		return nil
 	}
@@ -89,8 +103,11 @@ func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
 	defer v.mu.Unlock()
 	// On a full disk the log tries the same map again.
 	earlier := slices.DeleteFunc(slices.Clone(v.notes.Cuts), func(c cut) bool { return c.Revision == after.Revision })
-	v.notes = notes{after.Revision, append(earlier, added...)}
-	v.o.DB.SetErasing(v.notes.erasing())
+	v.notes.Cuts = append(earlier, added...)
+	if takes { // Replicas compare it, also with those of releases that note nothing for a bound.
+		v.notes.Revision = after.Revision
+	}
+	v.publish(v.notes)
 	b.Set(notesKey, encode(v.notes))
 	return nil
 }
@@ -104,7 +121,11 @@ func (v *Mover) noted() notes {
 // erase rewrites the partitions that the notes name, and then ends these notes.
 func (v *Mover) erase(ctx context.Context) error {
 	n := v.noted()
-	if len(n.Cuts) == 0 || v.o.Directory.Logged().Revision < n.Revision {
+	if len(n.Cuts) == 0 {
+		return nil
+	}
+	revision := n.Cuts[len(n.Cuts)-1].Revision
+	if v.o.Directory.Logged().Revision < revision {
 		return nil
 	}
 	// The map's epoch has to be open, and after a start the log before it has to be in memory again.
@@ -132,7 +153,7 @@ func (v *Mover) erase(ctx context.Context) error {
 		return failed
 	}
 	v.o.DB.ForgetMetadata()
-	return v.endNotes(n.Revision)
+	return v.endNotes(revision)
 }
 
 func (v *Mover) erasePartition(ctx context.Context, p tsdb.PartitionKey, list []cut) error {
@@ -178,7 +199,7 @@ func (v *Mover) endNotes(revision uint64) error {
 		return fmt.Errorf("record an erasure: %w", err)
 	}
 	v.notes = next
-	v.o.DB.SetErasing(next.erasing())
+	v.publish(next)
 	v.o.Log.Info("series that other shards have taken are erased", "map_revision", revision)
 	return nil
 }

@@ -76,7 +76,7 @@ func Open(o Options) (*Mover, error) {
 		return nil, fmt.Errorf("read the state of moves: %w", err)
 	}
 	v.attempt.Store(open)
-	o.DB.SetErasing(v.notes.erasing())
+	v.publish(v.notes)
 	v.metrics = newMetrics(v)
 	return v, nil
 }

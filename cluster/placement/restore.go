@@ -37,14 +37,20 @@ func (s *Shard) Pick(spares []Spare, count int) ([]Node, error) {
 }
 
 // Restore has nodes found a shard again from a backup that had the map then, in an edit of Next. The shard
-// keeps its state and slots, and has to erase what it has given away. Restore returns the slots whose history
-// may have come to it since: the backup has that on another shard.
+// keeps its state and slots. Restore returns the slots whose history may have come to it since.
+//
+// A store finds by itself what it has given away. Nodes of release 0.3.0 need Erasing for that.
 func (m *Map) Restore(n Number, nodes []Node, backup string, then *Map) (adopted Set) {
 	s := m.Shard(n)
 	s.ID = ""
 	s.Nodes = nodes
 	s.Restore = backup
 	s.Erasing = s.Erasing.Union(m.takenSince(then, n)).Union(then.Shard(n).Erasing.Without(s.Slots))
+	return m.Adopted(then, n)
+}
+
+// Adopted returns the slots whose history may have come to a shard since an earlier map, which has it on other shards.
+func (m *Map) Adopted(then *Map, n Number) (adopted Set) {
 	for _, other := range then.Serving() {
 		if other != n {
 			adopted = adopted.Union(m.takenSince(then, other))

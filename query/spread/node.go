@@ -35,6 +35,8 @@ type Directory interface {
 	Shard() placement.Number
 	Logged() *placement.Map
 	Newest() *placement.Map
+	// Excess returns the slots of which the store may have samples that a logged map does not give it.
+	Excess(m *placement.Map) placement.Set
 }
 
 // Caller reaches other nodes.

@@ -139,7 +139,7 @@ func (q taskQuerier) Count(ctx context.Context, c exec.Census) (groups []exec.Co
 	interferes := func(h placement.Hold) bool {
 		return h.Before > c.From+1 && (h.Shard == shard || !h.Slots.Intersect(own.Slots).Empty())
 	}
-	if *q.slots != own.Slots || !own.Erasing.Empty() || slices.ContainsFunc(placed.Holds, interferes) {
+	if *q.slots != own.Slots || !q.view.excess.Empty() || slices.ContainsFunc(placed.Holds, interferes) {
 		return nil, 0, false, nil
 	}
 	from, err := q.view.storage.Columns(q.mint, q.maxt)

@@ -78,6 +78,7 @@ type View struct {
 	id      uint64
 	tenant  string
 	placed  *placement.Map
+	excess  placement.Set // see directory.Excess
 	from    api.Source
 	storage Storage
 	users   int // guarded by node.mu
@@ -97,8 +98,9 @@ func (n *Node) open(ctx context.Context, version uint64, o opening) (*View, open
 	if err != nil {
 		return nil, opened{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	// What this map has yet to erase includes all that the snapshot has in excess.
+	// What is yet to be erased now includes all that the snapshot has in excess.
 	placed := n.options.Directory.Logged()
+	excess := n.options.Directory.Excess(placed)
 	id, changes := replica.Tenant(o.Tenant)
 	reply := opened{Lag: lag, Health: replica.Health(), Since: math.MinInt64}
 	reply.Moment = moment{Origin: n.origin + uint64(id), Version: version, Mark: changes.Mark()}
@@ -114,7 +116,8 @@ func (n *Node) open(ctx context.Context, version uint64, o opening) (*View, open
 	if o.Known.sameOrigin(reply.Moment) {
 		reply.Since = changes.Since(o.Known.Mark)
 	}
-	v := &View{node: n, tenant: o.Tenant, placed: placed, from: from, storage: from.Queryable.(Storage), users: 1, ends: []func(){release}}
+	v := &View{node: n, tenant: o.Tenant, placed: placed, excess: excess, from: from, storage: from.Queryable.(Storage), users: 1}
+	v.ends = []func(){release}
 	n.mu.Lock()
 	n.lastView++
 	v.id = n.lastView
@@ -202,10 +205,7 @@ type share struct {
 // its map does not give it only in the slots that it has yet to erase.
 func (v *View) shares(wanted *placement.Set, t times) []share {
 	shard := v.node.options.Directory.Shard()
-	var erasing, all, whole placement.Set
-	if s := v.placed.Shard(shard); s != nil {
-		erasing = s.Erasing
-	}
+	var all, whole placement.Set
 	var cut []share
 	for _, h := range v.placed.Gives(shard) {
 		all = all.Union(h.Slots)
@@ -213,7 +213,7 @@ func (v *View) shares(wanted *placement.Set, t times) []share {
 			h.Slots = h.Slots.Intersect(*wanted)
 		}
 		switch {
-		case h.Before > t.Max || h.Before == placement.Unbounded || h.Slots.Intersect(erasing).Empty():
+		case h.Before > t.Max || h.Before == placement.Unbounded || h.Slots.Intersect(v.excess).Empty():
 			whole = whole.Union(h.Slots)
 		case h.Before > t.Min:
 			cut = append(cut, share{&h.Slots, h.Before - 1})
@@ -222,7 +222,7 @@ func (v *View) shares(wanted *placement.Set, t times) []share {
 	switch {
 	case whole.Empty():
 		return cut
-	case whole == all.Union(erasing):
+	case whole == all.Union(v.excess):
 		return []share{{nil, t.Max}}
 	}
 	return append(cut, share{&whole, t.Max})
