@@ -59,7 +59,8 @@ type comparison struct {
 	sampled    int64             // Before it, the node may have only windows of the day at hand.
 	periods    map[int64]*period // by the key of their tally
 	tombstones stones
-	damaged    bool // The folder, or an earlier copy, has shown damage.
+	uncopied   tally // what the day at hand has within tombstones, and in no period
+	damaged    bool  // The folder, or an earlier copy, has shown damage.
 
 	proven, doubted stones
 	ranges          []TakeoverRange // of doubted
@@ -149,6 +150,8 @@ func (c *comparison) compareDay(ctx context.Context, day reach) error {
 	if err := c.walk(ctx, day, c.count); err != nil {
 		return err
 	}
+	c.deletesOwn(c.uncopied)
+	c.uncopied = tally{}
 	var want tally
 	again := false
 	for _, key := range slices.Sorted(maps.Keys(c.periods)) {
@@ -186,6 +189,8 @@ func (c *comparison) count(s *pairing) {
 	case p == nil:
 		if s.replaced() {
 			c.conflict(s)
+		} else if !s.inFolder && !s.gone() {
+			c.uncopied.count(s.hash, s.at, s.value)
 		}
 	case s.replaced():
 		p.replaced.count(s.hash, s.at, s.value)
@@ -208,12 +213,24 @@ func (c *comparison) conflict(s *pairing) {
 	c.lost = withLosses(c.lost, l)
 }
 
+// deletesOwn tells of samples within tombstones that need not be copies. A deletion names series and times, so they go too.
+func (c *comparison) deletesOwn(t tally) {
+	if t.N == 0 {
+		return
+	}
+	c.warnings = withLosses(c.warnings, Loss{Reason: "deleted_with_prometheus", N: t.N, When: t.when(), Example: "a deletion in " +
+		"Prometheus covers samples that Varve may have received itself, and they are deleted too: see /api/v1/admin/deletions"})
+}
+
 // judge gives a period its verdict, and reports what stays different.
 func (c *comparison) judge(p *period) {
 	left := p.both.plus(p.replaced)
 	all := left.plus(p.gone)
 	p.copied = all.Values == p.was.Values || all.plus(p.stoned).Values == p.was.Values
 	intact := !p.was.Unsure && (left.Sum == p.was.Sum || left.plus(p.stoned).Sum == p.was.Sum)
+	if all.plus(p.stoned).Values != p.was.Values && left.plus(p.stoned).Sum != p.was.Sum {
+		c.deletesOwn(p.stoned)
+	}
 	found := Loss{N: p.gone.N, When: p.was.when()}
 	switch {
 	case intact: // The node has received the rest itself.

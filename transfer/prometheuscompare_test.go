@@ -195,6 +195,24 @@ func TestAWayBackHidesNoDifference(t *testing.T) {
 	}
 }
 
+func TestATombstoneOverTheNodesOwnSamplesIsTold(t *testing.T) {
+	p, own, to := newPeer(t, false), t.TempDir(), newStored(t)
+	p.write(0, 10*minute, "a", "b")
+	p.stop()
+	to.takeOver(t, p.folder, own)
+	to.writeOwn(t, "a", 15*minute)
+	kept := to.writeOwn(t, "b", 15*minute)
+	p.start()
+	p.write(20*minute, 30*minute, "a", "b")
+	p.delete("a", 0, hour)
+	p.stop()
+	if said := told(to.takeOver(t, p.folder, own).snapshot()); !strings.HasPrefix(said, "warning deleted_with_prometheus 1 ") {
+		t.Errorf("the status says %q", said)
+	}
+	maps.Copy(kept, p.answer())
+	to.contents(t).want(t, "node", kept)
+}
+
 func TestABlockOverLateSamplesIsNoticed(t *testing.T) {
 	p, own, to := newPeer(t, false), t.TempDir(), newStored(t)
 	p.write(0, 4*hour, "a")
