@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,7 +27,8 @@ import (
 //  2. Before a node removes anything it fetches them too, with the earlier ones whose grace runs. It
 //     removes nothing while they differ from its own, or while the first shard is away. Nor does it
 //     while its clock is far ahead of that shard's: a new shard has no partitions by which to doubt a clock.
-//  3. Under retention.size each leader tells the first shard its horizon, and drops up to the newest one.
+//  3. Each leader tells the first shard its horizon, and all refuse samples before the newest one. Only under
+//     retention.size do they drop up to it: what a shard has acknowledged may lie within the retention.
 
 const (
 	methodSettings       = "settings"
@@ -50,6 +52,8 @@ type decided struct {
 	Shared  config.Shared   `json:"shared"`
 	History json.RawMessage `json:"history"`
 	Horizon int64           `json:"horizon"`
+	// Floor is the newest horizon of all shards. An older release sends none.
+	Floor *int64 `json:"floor,omitempty"`
 	// Believed is the time upon which its retention acts.
 	Believed time.Time `json:"believed,omitzero"`
 }
@@ -118,7 +122,13 @@ func (k *keeping) shardJobs(b *base) []job {
 		return report, err
 	})
 	if !c.Relays() {
-		serveAtLeader(c, methodSettings, k.decide)
+		var deciding sync.Mutex // The floor only rises.
+		serveAtLeader(c, methodSettings, func(ctx context.Context, horizon int64) (decided, error) {
+			deciding.Lock()
+			k.refuseBefore(max(horizon, k.db.Floor()))
+			deciding.Unlock()
+			return k.decide(ctx, horizon)
+		})
 		return nil
 	}
 	var one sync.Mutex // An older reply must not be logged after a newer one.
@@ -150,11 +160,29 @@ func (k *keeping) decide(ctx context.Context, horizon int64) (d decided, err err
 		d.Common = &common
 	}
 	d.Horizon = k.db.Horizon()
+	floor := k.db.Floor()
+	d.Floor = &floor
 	d.Believed = k.forget.Believed()
 	if d.Shared, err = k.common.Shared(); err == nil {
 		d.History, err = retain.EncodeHistory(k.forget.History())
 	}
 	return d, errors.Join(err, k.dropWithOthers(ctx, horizon))
+}
+
+// refuseBefore has this node refuse what another shard has dropped. A wrong clock there must not stop all writes.
+func (k *keeping) refuseBefore(floor int64) {
+	if floor <= k.node.options.Now().UnixMilli() {
+		k.db.RefuseBefore(floor)
+	}
+}
+
+// askFirst tells the first shard a horizon, and takes the floor from its reply.
+func (k *keeping) askFirst(ctx context.Context, horizon int64) (decided, error) {
+	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, horizon)
+	if err == nil {
+		k.refuseBefore(*cmp.Or(d.Floor, &d.Horizon))
+	}
+	return d, err
 }
 
 // dropWithOthers drops what another shard has dropped for its size, so that no day is half there.
@@ -169,7 +197,7 @@ func (k *keeping) dropWithOthers(ctx context.Context, horizon int64) error {
 func (k *keeping) followFirst(ctx context.Context, b *base) error {
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, k.db.Horizon())
+	d, err := k.askFirst(ctx, k.db.Horizon())
 	if err == nil && !k.obeys(d.Common) {
 		err = k.common.Settle(ctx, *d.Common)
 	}
@@ -193,7 +221,7 @@ func (k *keeping) current(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, int64(math.MinInt64))
+	d, err := k.askFirst(ctx, math.MinInt64)
 	if err != nil || !k.common.Current(ctx) || !k.obeys(d.Common) {
 		return false
 	}

@@ -149,7 +149,7 @@ type bounds struct {
 func (db *DB) bounds(tenant series.TenantID) bounds {
 	now := db.options.Now()
 	b := bounds{max: min(timeMax, now.Add(db.options.AheadMax).UnixMilli()), now: now, expiry: db.lifetimes.ExpiryAt(tenant, block.Raw, db.lifetimes.Now())}
-	b.horizon = max(timeMin, db.horizon.Load())
+	b.horizon = max(timeMin, db.Floor())
 	b.min = max(b.horizon, b.expiry.Last)
 	return b
 }

@@ -148,3 +148,9 @@ func (d *dropping) noteErasing(erasing bool) {
 
 // Horizon returns the time, in milliseconds, before which all samples were dropped.
 func (u *upkeep) Horizon() int64 { return u.horizon.Load() }
+
+// RefuseBefore has appends refuse samples before t, until the next call or start. It drops and hides nothing.
+func (u *upkeep) RefuseBefore(t int64) { u.moves.floor.Store(t) }
+
+// Floor returns the time before which samples are refused whatever the lifetimes say: the horizon, or that of RefuseBefore.
+func (u *upkeep) Floor() int64 { return max(u.horizon.Load(), u.moves.floor.Load()) }

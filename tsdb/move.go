@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -48,6 +49,8 @@ type moves struct {
 	showing bool   // the record may be ahead of the view
 	// finished is the last stage that this process has made readable, or has dropped for its age.
 	finished finishedStage
+	// floor is the newest horizon of the other shards. It needs no lock.
+	floor atomic.Int64
 }
 
 // Erasing says which partitions have series that other shards have taken.

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,6 +82,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
+	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable
 	readable.Promised = u.windows.Promised
 	u.rows = rowRemover{store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, sealsWanted: &u.jobs.Wanted}

@@ -3,9 +3,40 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 )
+
+func TestAllShardsAcceptTheSameAges(t *testing.T) {
+	l := layout{shards: []int{1}, spares: 1, flags: []string{"--retention.time=30d", "--cluster.detour-after=0"}}
+	withFleet(t, l, func(f *fleet) {
+		today := time.Now().Truncate(wholeDay)
+		drop := func(node, age int) {
+			f.must(f.member(node).DropBefore(f.t.Context(), today.AddDate(0, 0, -age).UnixMilli()))
+			time.Sleep(5 * time.Second)
+		}
+		stored := func(age int, want string) {
+			f.t.Helper()
+			at := today.AddDate(0, 0, -age)
+			r := f.ask(1, http.MethodPost, "/api/v1/import/prometheus", fortySeries("m", at))
+			f.contains(fmt.Sprint("after ", r), f.get(1, instant("count(m) or vector(0)", at)), `"`+want+`"]`)
+		}
+		drop(1, 9) // as a shorter retention did
+		f.grow(1, 1, "replicas=1")
+		stored(15, "0")
+		stored(9, "40")
+		drop(2, 5)
+		stored(6, "0")
+		stored(5, "40")
+		if got := f.get(1, instant("m", today.AddDate(0, 0, -9))); !strings.Contains(got.body, `"value"`) {
+			f.t.Errorf("shard 1 has dropped what it acknowledged within the retention: %v", got)
+		}
+		drop(2, -1) // as a wrong clock might
+		f.ask(1, http.MethodPost, "/api/v1/import/prometheus", fortySeries("present", time.Now()))
+		f.contains("the part of shard 1", f.get(1, instant("present", time.Now())), `"value"`)
+	})
+}
 
 func TestADrainKeepsADayThatTheReceiverWouldDrop(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 1}}, func(f *fleet) {
