@@ -104,12 +104,28 @@ func shapeWith(rows [][][]byte, g *Guess) *shape {
 		if len(cells) != s.width {
 			continue
 		}
-		if s.time = slices.IndexFunc(cells, isTime); s.time >= 0 {
+		if s.time = slices.IndexFunc(cells, isTime); s.time >= 0 && !datedTitle(rows[i:], s.time, isTime) {
 			g.Skip = s.readTop(rows[:i+1], isTime)
 			return s
 		}
 	}
 	return nil
+}
+
+// datedTitle reports whether the first of some rows, which has a time in a column, is a title such as "Start,2024-01-31".
+// It has no value, and a header below it has the times in another column.
+func datedTitle(rows [][][]byte, column int, isTime func([]byte) bool) bool {
+	const belowMax = 32
+	if slices.ContainsFunc(rows[0][:column], numeric) || slices.ContainsFunc(rows[0][column+1:], numeric) {
+		return false
+	}
+	for i := 1; i < min(len(rows)-1, belowMax); i++ {
+		at := slices.IndexFunc(rows[i], timeHeaders.Match)
+		if at >= 0 && at != column && at < len(rows[i+1]) && isTime(rows[i+1][at]) {
+			return true
+		}
+	}
+	return false
 }
 
 // readTop finds the header among rows, of which the last is usual data, and returns how many rows are above all data.
@@ -122,7 +138,7 @@ func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
 		switch {
 		case timed[i] && (slices.ContainsFunc(cells[:s.time], numeric) || slices.ContainsFunc(cells[s.time+1:], numeric)):
 			first = min(first, i)
-		case !timed[i] && len(cells) == s.width && filled(cells) > filled(s.names): // Units may follow the names.
+		case !timed[i] && len(cells) == s.width && s.betterNames(cells):
 			header = i
 			s.names = cells
 		}
@@ -138,6 +154,12 @@ func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
 	}
 	s.findOtherHeader(rows[:first], len(rows[first]))
 	return first
+}
+
+// betterNames reports whether a row is rather the header than the one above it. Units may follow the names, and titles precede them.
+func (s *shape) betterNames(cells [][]byte) bool {
+	more := filled(cells) - filled(s.names)
+	return more > 0 || more == 0 && s.names != nil && timeHeaders.Match(cells[s.time]) && !timeHeaders.Match(s.names[s.time])
 }
 
 // timeHeaders are the usual headers of a column of times.

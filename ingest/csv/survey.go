@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"time"
 )
 
@@ -20,7 +21,8 @@ type survey struct {
 	unsure  *Ambiguity  // the first cell that is another time in another notation
 
 	numbers int // cells that are numbers
-	texts   int // cells that are not
+	texts   int // cells that are not, and stand for none
+	bounds  int // cells such as <0.1
 	// What numbers say of the decimal separator.
 	points, commas int
 	either         *Ambiguity // the first number that has another value with the other separator
@@ -81,6 +83,12 @@ const oddRunMax = 1000
 // others, such as a total below the times: those rows are reported and left out.
 const oddShare = 3
 
+// These cells stand in for a number.
+var (
+	formulaError = regexp.MustCompile(`^\s*(#[A-Z/0]+[!?]|#{3,})\s*$`)
+	bound        = regexp.MustCompile(`^\s*[<>≤≥]=? ?-?\d[\d.,]*\s*$`)
+)
+
 func (s *survey) addNumber(line int, cell []byte) {
 	point, isPoint := number(cell, '.')
 	comma, isComma := number(cell, ',')
@@ -97,7 +105,11 @@ func (s *survey) addNumber(line int, cell []byte) {
 	}
 	switch {
 	case !isPoint && !isComma:
-		s.texts++
+		if bound.Match(cell) {
+			s.bounds++
+		} else if !formulaError.Match(cell) {
+			s.texts++
+		}
 		return
 	case !isComma:
 		s.points++
@@ -172,6 +184,9 @@ func (s *survey) isNumber() bool {
 	if !s.inForeignUnit() {
 		numbers -= s.foreign.cells
 		texts += s.foreign.cells
+	}
+	if !s.fractions { // <18, 18 and >18 are classes.
+		texts += s.bounds
 	}
 	return numbers > 0 && texts*(oddShare-1) <= numbers
 }

@@ -43,6 +43,20 @@ func TestTablesOfSpreadsheetsAndLoggers(t *testing.T) {
 	}
 }
 
+func TestTitlesAndUnmeasuredCellsLeaveTheColumnsAlone(t *testing.T) {
+	const rows = "time,v\n2024-01-31 10:45,1\n2024-01-31 10:46,2.5\n"
+	want := read(t, rows, Hints{})
+	for _, title := range []string{"Start time,2024-01-31 09:00:00\nInterval,60\n\n", "Logger,X1\n"} {
+		if got := read(t, title+rows, Hints{}); got != want {
+			t.Errorf("below %q: got %s, want %s", title, got, want)
+		}
+	}
+	got := read(t, rows+"2024-01-31 10:47,#DIV/0!\n2024-01-31 10:48,<0.1\n2024-01-31 10:49,>9\n", Hints{})
+	if !strings.HasSuffix(got, want) || strings.Count(got, "is no number") != 3 {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestWhatHasTwoMeaningsIsNotGuessed(t *testing.T) {
 	const dates = "time,v\n01/02/2024 10:00,1\n02/02/2024 10:00,2\n"
 	const numbers = "time;v\n2024-02-01 10:00;5\n2024-02-01 10:01;1.234\n"
