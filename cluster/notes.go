@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/varve-db/varve/cluster/aside"
 )
 
 // Notes are what a member tells the others when it changes, not each second. Nobody
@@ -16,6 +18,8 @@ type Notes struct {
 	Problems map[string]string `json:"problems,omitempty"`
 	// Settings has a value or its digest by name.
 	Settings map[string]string `json:"settings,omitempty"`
+	// Aside has the stores that the node has set aside.
+	Aside []aside.Store `json:"aside,omitempty"`
 }
 
 const (

@@ -46,8 +46,8 @@ func (b *base) openMember(ctx context.Context) (err error) {
 	m, err := member.Enter(entering, member.Options{
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
-		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.options.Disk,
-		Download: downloader(b.config.Backup),
+		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
+		Download: downloader(b.config.Backup), Aside: n.shelf.Shelf,
 	})
 	end()
 	if err != nil {

@@ -88,6 +88,7 @@ type Node struct {
 	health health
 	front  *front
 	access *access
+	shelf  shelf
 	// assemble opens the store and builds what serves it. Tests replace it.
 	assemble func(ctx context.Context, n *Node) (parts, error)
 
@@ -138,6 +139,7 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	}
 	limit := limitMemory(n.resources, o.KeepMemoryLimit)
 	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
+	n.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
 	n.registry.MustRegister(reloadGauges(n.loaded.Load)...)
@@ -205,6 +207,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.log.Info("listening", "address", n.Address(), "tls", secure != nil, "guarded", n.access.gate.Guarded())
 
 	n.health.set(phaseRecovering)
+	defer n.keepShelf(ctx)()
 	assembled := n.config.Load()
 	all, err := n.assemble(ctx, n)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
@@ -62,6 +63,8 @@ type diskOverview struct {
 	Outlook string  `json:"outlook"` // full, fills, lasts or unknown
 	Days    float64 `json:"days,omitempty"`
 	Text    string  `json:"text"`
+	// SetAside counts as used, and goes before the disk is full.
+	SetAside []aside.Store `json:"setAside,omitempty"`
 }
 
 func overviewRoute(b *base, kept *keeping, ruler *ruling) door.Route {
@@ -157,7 +160,7 @@ func (o *overview) writes(ctx context.Context) writesOverview {
 
 func (o *overview) disk(ctx context.Context) diskOverview {
 	b := o.base
-	d := diskOverview{Free: -1, Reserve: b.store.Reserve()}
+	d := diskOverview{Free: -1, Reserve: b.store.Reserve(), SetAside: b.node.shelf.Stores()}
 	if b.common != nil {
 		d.Node = o.self()
 	}

@@ -123,7 +123,7 @@ func (b *base) measure(days bool) (u placement.Usage, full bool, err error) {
 		u.Series += int64(count)
 	}
 	u.SeriesMax = signed(b.node.resources.Memory / memoryPerSeries)
-	u.DiskUsed, u.DiskTotal = b.node.options.Disk(b.config.Storage.Path)
+	u.DiskUsed, u.DiskTotal = b.node.diskForPlans(b.config.Storage.Path)
 	full = b.common.OutOfSpace()
 	if !days {
 		bytes, err := b.store.Usage([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1})

@@ -24,7 +24,7 @@ import (
 //     once, at least one sees the other's claim. That holds across changes of the leader.
 //  3. It gives up its Raft id, and with it its vote. Run returns ErrAnew.
 //  4. Enter makes it a learner and brings the copy up to date. It votes when it has the log.
-//  5. The old store is removed once the new one has opened and caught up.
+//  5. The old store is set aside once the new one has opened and caught up.
 
 const (
 	// turnMax is how long a fetched copy waits for its turn.

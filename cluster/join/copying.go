@@ -153,8 +153,13 @@ func (c *copying) fits(bytes int64) error {
 	if !c.running || c.node.o.Free == nil {
 		return nil
 	}
-	free, err := c.node.o.Free(c.node.o.Folder)
-	if needed := uint64(bytes + bytes/4); err == nil && free < needed {
+	o, needed := &c.node.o, uint64(bytes+bytes/4)
+	free, err := o.Free(o.Folder)
+	if err == nil && free < needed && free+uint64(o.Aside.Bytes()) >= needed {
+		o.Aside.MakeRoom(int64(needed), "a copy of the store")
+		free, err = o.Free(o.Folder)
+	}
+	if err == nil && free < needed {
 		err = fmt.Errorf("the copy needs %d MiB of free disk beside the old store, and there are %d", needed>>20, free>>20)
 	}
 	return err

@@ -25,8 +25,9 @@
 // from starting under another member's name.
 //
 // Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
-// A further shard is founded only while the first shard's log lists it without an id. A node removes
+// A further shard is founded only while the first shard's log lists it without an id. A node gives up
 // its store only if the map lists the id of that store's shard as ended, or the node as replaced.
+// It hands each store that may hold the only copy of a write to cluster/aside.
 // maps.go learns the map. replace.go swaps a member for the successor that the map names.
 // restore.go has a founder begin with a store from a backup.
 //

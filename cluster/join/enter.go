@@ -25,6 +25,8 @@ const (
 	locatePause = 5 * time.Second
 	// What a node waits for is logged when it changes, and each sayPause.
 	sayPause, sayPauseMin = time.Minute, 2 * time.Second
+	// A store that arrives keeps roomAhead free for its next bytes, and roomToOpen for its start.
+	roomAhead, roomToOpen = 256 << 20, 16 << 20
 	// idBits keeps Raft ids such that every reader of JSON takes them for what they are.
 	idBits = 53
 )
@@ -95,7 +97,11 @@ func (n *Node) Enter(ctx context.Context) error {
 }
 
 // progressed sets what the node waits for, and logs it now and then.
+// While a store arrives, it keeps room for the next bytes.
 func (n *Node) progressed(p Progress) {
+	if p.Done < p.Total {
+		n.o.Aside.MakeRoom(min(p.Total-p.Done, roomAhead)+roomToOpen, "a copy of the store")
+	}
 	now := n.o.Now()
 	n.mu.Lock()
 	n.progress = p

@@ -52,6 +52,8 @@ type identity struct {
 	Reset bool `json:"reset,omitempty"`
 	// Diverged says how the node's committed entries differ from the cluster's.
 	Diverged string `json:"diverged,omitempty"`
+	// Moved says that the others have all that the store of an ended member holds.
+	Moved bool `json:"moved,omitempty"`
 	// Source names the member of which a joining node has fetched a copy.
 	Source string `json:"source,omitempty"`
 	// Mark rises every now and then, in the store and then here, and Store is the store's

@@ -114,7 +114,8 @@ func (n *Node) obeyMap(d *directory.Directory) error {
 		n.changePlace(func(next *place) { next.saved = p.known.Revision }) // else at the next look, as on a full disk
 	}
 	if n.hasEnded() {
-		if err := n.become(identity{Stage: stageEnded, Cluster: n.Cluster(), Name: n.o.Name}); err != nil {
+		s := p.known.Shard(p.shard)
+		if err := n.end(s.ID == n.Cluster() && !s.Lost); err != nil {
 			return err
 		}
 		return errEnded{"the shard of this node has ended"}

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
@@ -80,6 +81,8 @@ type Options struct {
 	Free   func(folder string) (uint64, error)
 	// Read calls look with the store in a folder, and changes nothing there. Without it only other nodes know which names are taken.
 	Read func(folder string, look func(kv.Reader) error) error
+	// Aside takes the stores that the node gives up; default: a shelf in Folder that removes none.
+	Aside *aside.Shelf
 	// Problem publishes a problem of this node; an empty text withdraws it.
 	Problem func(kind, text string)
 	// Level says which formats this version reads, see Parts.LevelFloor.
@@ -124,6 +127,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Aside == nil {
+		o.Aside = aside.Open(aside.Options{Folder: o.Folder, Now: o.Now, Log: o.Log})
 	}
 	return o, nil
 }

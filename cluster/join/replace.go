@@ -22,7 +22,8 @@ import (
 //  2. The member that is to leave hands over, if it runs.
 //  3. When the successor has a log, that log's leader swaps the two in one change.
 //  4. When no log has the old member, the map lists it as replaced.
-//  5. The old member removes its store once the map says so and a leader confirms that it is no member.
+//  5. The old member gives up its store once the map says so and a leader confirms that it is no member.
+//     It sets the store aside unless it has followed the log during step 1 or 2.
 //     It keeps the map in formerFile, so that it stays a spare and never founds a cluster.
 
 const (
@@ -128,7 +129,8 @@ func (n *Node) expected(s *log.Status, a admission) error {
 }
 
 // dismissed decides what becomes of a member that a leader has disowned. Nil means that it waits for the map.
-func (n *Node) dismissed() error {
+// InStep says that it had the whole log while the map had it leave.
+func (n *Node) dismissed(inStep bool) error {
 	switch r := n.replacement(); {
 	case r.Leaves(n.o.Name):
 		return nil
@@ -138,7 +140,7 @@ func (n *Node) dismissed() error {
 		if p, err := n.open(); err == nil && p.Needed != nil && p.Needed() {
 			return nil
 		}
-		if err := n.retire(); err != nil {
+		if err := n.retire(inStep); err != nil {
 			return err
 		}
 		return errEnded{"another node has replaced this one"}
@@ -147,11 +149,11 @@ func (n *Node) dismissed() error {
 }
 
 // retire records that the store of a replaced node is to go.
-func (n *Node) retire() error {
+func (n *Node) retire(moved bool) error {
 	if err := platform.ReplaceFile(filepath.Join(n.o.Folder, formerFile), n.Map().Encode(), 0o640); err != nil {
 		return fmt.Errorf("record that this node was replaced: %w", err)
 	}
-	return n.become(identity{Stage: stageEnded, Cluster: n.Cluster(), Name: n.o.Name})
+	return n.end(moved)
 }
 
 // recallFormer takes the map from formerFile, if the node has one. Another node has it too, so damage is passed over.
@@ -173,7 +175,7 @@ func (n *Node) leaveIfReplaced(ctx context.Context) error {
 	if !n.replaced() || !n.othersLead(ctx) {
 		return nil
 	}
-	if err := n.retire(); err != nil {
+	if err := n.retire(false); err != nil {
 		return err
 	}
 	return n.vacate()

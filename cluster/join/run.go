@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/sleep"
@@ -151,7 +150,8 @@ type watcher struct {
 	moved   time.Time       // when the present address was last told
 	led     time.Time       // when all groups last had a leader for this member, or others were asked why not
 	told    bool            // that this node has diverged
-	cleared bool            // the store that this one has replaced is removed
+	cleared bool            // the store that this one has replaced is set aside
+	inStep  bool            // It has had the whole log while the map had it leave.
 
 	began    time.Time
 	noted    time.Time // when note last looked
@@ -209,6 +209,7 @@ func (w *watcher) look(ctx context.Context) error {
 	if led && !w.cleared && w.complete(now) {
 		w.clear()
 	}
+	w.inStep = w.inStep || led && n.replacement().Leaves(n.o.Name) && w.complete(now)
 	if i := n.known(); i.Reset && len(members) > 1 {
 		i.Reset = false
 		return n.become(i)
@@ -221,11 +222,11 @@ func (w *watcher) look(ctx context.Context) error {
 	return nil
 }
 
-// clear removes the store that a copy has replaced.
+// clear sets aside the store that a copy has replaced. It may have writes that the cluster has lost unnoticed.
 func (w *watcher) clear() {
 	w.cleared = true
-	if err := os.RemoveAll(filepath.Join(w.node.o.Folder, replacedFolder)); err != nil {
-		w.node.o.Log.Warn("replaced store not removed", "error", err)
+	if err := w.node.o.Aside.Put(replacedFolder, aside.Recopied); err != nil {
+		w.node.o.Log.Warn("replaced store not set aside", "error", err)
 	}
 }
 
@@ -291,7 +292,7 @@ func (w *watcher) askWhy(ctx context.Context, members map[uint64]log.Member, now
 	if n.learnFrom(ctx, disowning); n.Map().Revision < disowning[0].hello.Revision {
 		return nil // The map may say that it was replaced.
 	}
-	return n.dismissed()
+	return n.dismissed(w.inStep)
 }
 
 // addresses brings the book up to date.

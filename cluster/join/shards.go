@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -299,18 +300,28 @@ func (n *Node) hasEnded() bool {
 	return s != nil && (s.State == placement.Ended && s.ID == i.Cluster || slices.Contains(s.Retired, i.Cluster))
 }
 
-// vacate removes the store of a shard that has ended, or of a replaced node. The identity goes last, so that
-// a process that is killed meanwhile goes on.
+// end records that the node is to give up its store. Moved says that the others have its data.
+func (n *Node) end(moved bool) error {
+	return n.become(identity{Stage: stageEnded, Cluster: n.Cluster(), Name: n.o.Name, Moved: moved && n.known().Diverged == ""})
+}
+
+// vacate gives up the store of a shard that has ended, or of a replaced node. It removes only one whose data has
+// moved. The identity goes last, so that a process that is killed meanwhile goes on.
 func (n *Node) vacate() error {
+	what, why := "the shard of this node has ended", aside.GivenUp
 	if n.replaced() {
-		n.o.Log.Warn("this node was replaced: it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
-	} else {
-		n.o.Log.Warn("the shard of this node has ended: it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
+		what, why = "this node was replaced", aside.Replaced
 	}
-	for _, name := range []string{n.o.Store, joiningFolder, replacedFolder} {
-		if err := os.RemoveAll(filepath.Join(n.o.Folder, name)); err != nil {
-			return fmt.Errorf("remove the store of a former member: %w", err)
-		}
+	err := n.o.Aside.Put(replacedFolder, aside.Recopied)
+	if n.known().Moved {
+		n.o.Log.Warn(what+": it removes its store and is a spare", "shard", n.Shard(), "id", n.Cluster())
+		err = errors.Join(err, os.RemoveAll(n.StoreFolder()))
+	} else {
+		n.o.Log.Warn(what+": it sets its store aside and is a spare", "shard", n.Shard(), "id", n.Cluster())
+		err = errors.Join(err, n.o.Aside.Put(n.o.Store, why))
+	}
+	if err := errors.Join(err, os.RemoveAll(filepath.Join(n.o.Folder, joiningFolder))); err != nil {
+		return fmt.Errorf("give up the store of a former member: %w", err)
 	}
 	if err := removeIdentity(n.o.Folder); err != nil {
 		return fmt.Errorf("become a spare: %w", err)

@@ -100,6 +100,9 @@ func clusterNews(s *member.Status) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s has a problem (%s): %s", p.Node, p.Kind, p.Text))
 		}
 	}
+	for _, store := range s.SetAside {
+		lines = append(lines, fmt.Sprintf("on %s %s", store.Node, store))
+	}
 	return lines
 }
 

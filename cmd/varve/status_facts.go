@@ -111,6 +111,7 @@ type overview struct {
 	Disk struct {
 		Node, Outlook, Text                      string
 		UsedBytes, FreeBytes, ReserveBytes, Days float64
+		SetAside                                 []member.SetAside
 	}
 }
 
@@ -157,6 +158,12 @@ func (f *fact) disk(ctx context.Context) {
 		sizes += " on " + d.Node
 	}
 	f.add(h, "%s. %s", sizes, d.Text)
+	if len(d.SetAside) > 0 {
+		f.add(healthWarning, "It has %s set aside", readable.Counted(len(d.SetAside), "store"))
+	}
+	for _, store := range d.SetAside {
+		f.Details = append(f.Details, store.String())
+	}
 	var damage struct{ Pending []struct{ What string } }
 	if f.read(ctx, "the damage", "status/damage", &damage) && len(damage.Pending) > 0 {
 		f.add(healthProblem, "There is damage in %s", readable.Counted(len(damage.Pending), "place"))

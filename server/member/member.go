@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/join"
@@ -42,6 +43,7 @@ type Options struct {
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 	Damage     *mend.Queue
+	Aside      *aside.Shelf
 	Disk       func(folder string) (used, total int64)
 	Download   func(context.Context, join.Download) error // of a shard from a backup
 	Entering   func(*Member)                              // gets the member while it still waits for others; its Status can be asked
@@ -107,7 +109,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,
 		Verify: pebblekv.Verify, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
-		Shards: m.shardOptions(),
+		Shards: m.shardOptions(), Aside: o.Aside,
 	})
 	if err != nil {
 		return m, err // for the deferred Close

@@ -64,7 +64,8 @@ func (b *board) change(edit func(*cluster.Notes)) {
 	}
 	next := before
 	edit(&next)
-	if !maps.Equal(next.Problems, before.Problems) || !maps.Equal(next.Settings, before.Settings) {
+	if !maps.Equal(next.Problems, before.Problems) || !maps.Equal(next.Settings, before.Settings) ||
+		!slices.Equal(next.Aside, before.Aside) {
 		b.notes = &next
 	}
 }

@@ -31,6 +31,8 @@ type Status struct {
 	WriteDisks int `json:"writeDisks"`
 	// Problems are those of all nodes.
 	Problems []Problem `json:"problems"`
+	// SetAside has the stores that any node has set aside.
+	SetAside []SetAside `json:"setAside,omitempty"`
 }
 
 // CopyStatus is how far this node's copy of another one's data is, in bytes.
@@ -91,7 +93,7 @@ const (
 // Options.Entering gets the member.
 func (m *Member) Status() Status {
 	p := m.node.Progress()
-	s := Status{Cluster: m.node.Cluster(), Node: m.name, Waiting: p.Waiting, Groups: []GroupStatus{}}
+	s := Status{Cluster: m.node.Cluster(), Node: m.name, Waiting: p.Waiting, Groups: []GroupStatus{}, SetAside: m.setAside()}
 	if p.From != "" {
 		s.Copy = &CopyStatus{p.From, p.Done, p.Total}
 	}
