@@ -35,7 +35,7 @@ func (n *Node) keepShelf(ctx context.Context) (stop func()) {
 	ctx, end := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		n.shelf.Run(ctx, n.shelf.needed, func(stores []aside.Store) {
+		n.folder.shelf.Run(ctx, n.folder.shelf.needed, func(stores []aside.Store) {
 			if m := n.Member(); m != nil {
 				m.PublishAside(stores)
 			}
@@ -59,5 +59,5 @@ func (s *shelf) needed() int64 {
 // diskForPlans is Options.Disk with the stores that are set aside as free space: they go when it is needed.
 func (n *Node) diskForPlans(folder string) (used, total int64) {
 	used, total = n.options.Disk(folder)
-	return max(used-n.shelf.Bytes(), 0), total
+	return max(used-n.folder.shelf.Bytes(), 0), total
 }

@@ -108,6 +108,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 		return nil, errors.Join(err, all.close())
 	}
 	all = append(all, parts{linked}.ownedBy(join.GroupSamples)...)
+	n.folder.reading.restrict(all)
 	for _, p := range all {
 		b.mount(p.log, p.earlyRoutes)
 		b.refuseOwn(p.earlyRoutes)
@@ -148,14 +149,20 @@ func (b *base) openAlone(ctx context.Context) (err error) {
 		return err
 	}
 	defer closeFailed(&err, b.store)
-	if err := leaveCluster(ctx, b.node, b.config, b.store); err != nil {
+	b.values = b.store
+	if b.node.folder.reading == nil {
+		err = leaveCluster(ctx, b.node, b.config, b.store)
+	} else {
+		b.values = unwritable{b.store}
+		err = b.openReading(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	if err := b.openDatabase(ctx, nil, nil); err != nil {
 		return err
 	}
 	defer closeFailed(&err, b.db)
-	b.values = b.store
 	b.rows = b.store
 	b.delete = b.db.Delete
 	b.confirm = lead.Alone.Barrier

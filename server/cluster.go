@@ -47,7 +47,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
-		Download: downloader(b.config.Backup), Aside: n.shelf.Shelf,
+		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf,
 	})
 	end()
 	if err != nil {
@@ -124,7 +124,8 @@ func alone(folder string) error {
 	if err != nil || m.Cluster == "" || m.Leaving {
 		return err
 	}
-	return fmt.Errorf("%s belongs to the cluster %s: start it with --cluster.join, or run varve cluster reset --alone to go on without the others", folder, m.Cluster)
+	return fmt.Errorf("%s belongs to the cluster %s: start it with --cluster.join, or run varve cluster reset --alone "+
+		"to go on without the others. To export its data, add --read-only", folder, m.Cluster)
 }
 
 // lastEpoch leaves nothing in the log of a store that has been of one node until now.

@@ -84,11 +84,10 @@ type Node struct {
 	started   time.Time
 
 	config inForce
-	loaded atomic.Pointer[loaded]
 	health health
 	front  *front
 	access *access
-	shelf  shelf
+	folder folder
 	// assemble opens the store and builds what serves it. Tests replace it.
 	assemble func(ctx context.Context, n *Node) (parts, error)
 
@@ -102,10 +101,17 @@ type Node struct {
 	parts    parts      // nil until they run
 }
 
+// folder is what a node has in its data folder beside the store, or in its place.
+type folder struct {
+	shelf   shelf
+	reading *reading // nil: the node writes
+}
+
 // inForce is the Config of a node, and what its store adds to it.
 type inForce struct {
 	atomic.Pointer[config.Config]
 	earlier atomic.Bool // see config.Forward
+	loaded  atomic.Pointer[loaded]
 }
 
 // loaded is how the last reading of the configuration went.
@@ -119,7 +125,7 @@ var ErrServed = errors.New("the node serves already or was closed")
 
 // Open takes the port and prepares a node. The store is opened by Serve, so
 // that the listener can tell how that goes.
-func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
+func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) {
 	if err := c.Validate(); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
@@ -129,8 +135,18 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),
 		health: health{progress: progress{stopping: make(chan struct{}), step: "the start"}},
 	}
+	if c.Storage.ReadOnly {
+		if c, err = n.mirror(c); err != nil {
+			return nil, err
+		}
+		defer func() {
+			if err != nil {
+				err = errors.Join(err, n.folder.reading.end())
+			}
+		}()
+	}
 	n.config.Store(&c)
-	n.loaded.Store(&loaded{n.started, true})
+	n.config.loaded.Store(&loaded{n.started, true})
 	if !c.Storage.Memory.Auto {
 		n.resources.Memory, n.resources.Source = c.Storage.Memory.Bytes, "storage.memory"
 	}
@@ -139,10 +155,10 @@ func Open(ctx context.Context, c config.Config, o Options) (*Node, error) {
 	}
 	limit := limitMemory(n.resources, o.KeepMemoryLimit)
 	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
-	n.shelf.Shelf = n.openShelf(c.Storage.Path)
+	n.folder.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
-	n.registry.MustRegister(reloadGauges(n.loaded.Load)...)
+	n.registry.MustRegister(reloadGauges(n.config.loaded.Load)...)
 	pages, err := web.Load()
 	if err != nil {
 		return nil, err
@@ -187,7 +203,11 @@ func (n *Node) Serve(ctx context.Context) error {
 		return ErrServed
 	}
 	defer close(n.ended)
-	return n.serveUntilStopped(ctx)
+	err := n.serveUntilStopped(ctx)
+	if n.folder.reading != nil {
+		err = errors.Join(err, n.folder.reading.end())
+	}
+	return err
 }
 
 func (n *Node) serve(ctx context.Context) error {
@@ -294,7 +314,7 @@ func (n *Node) follow(all parts, assembled *config.Config) {
 		return
 	}
 	if err := all.reload(n.Config()); err != nil {
-		n.loaded.Store(&loaded{n.loaded.Load().at, false})
+		n.config.loaded.Store(&loaded{n.config.loaded.Load().at, false})
 		n.log.Error("reload failed", "err", err)
 	}
 }
@@ -384,7 +404,7 @@ func (n *Node) Close() error {
 	n.Quit()
 	if n.serving.CompareAndSwap(false, true) {
 		close(n.ended)
-		return n.listener.Close()
+		return errors.Join(n.listener.Close(), n.folder.reading.end())
 	}
 	<-n.ended
 	return nil
@@ -397,16 +417,19 @@ func (n *Node) Reload() error {
 	defer n.reloadMu.Unlock()
 	err := n.reloadLocked()
 	if err != nil {
-		n.loaded.Store(&loaded{n.loaded.Load().at, false})
+		n.config.loaded.Store(&loaded{n.config.loaded.Load().at, false})
 		n.metrics.reloads.WithLabelValues(reloadFailed).Inc()
 		return fmt.Errorf("reload the configuration: %w", err)
 	}
-	n.loaded.Store(&loaded{n.options.Now(), true})
+	n.config.loaded.Store(&loaded{n.options.Now(), true})
 	n.metrics.reloads.WithLabelValues(reloadSucceeded).Inc()
 	return nil
 }
 
 func (n *Node) reloadLocked() error {
+	if n.folder.reading != nil {
+		return errReadOnly
+	}
 	if n.options.Reload == nil {
 		return errors.New("this node was started without a source of settings")
 	}

@@ -160,7 +160,7 @@ func (o *overview) writes(ctx context.Context) writesOverview {
 
 func (o *overview) disk(ctx context.Context) diskOverview {
 	b := o.base
-	d := diskOverview{Free: -1, Reserve: b.store.Reserve(), SetAside: b.node.shelf.Stores()}
+	d := diskOverview{Free: -1, Reserve: b.store.Reserve(), SetAside: b.node.folder.shelf.Stores()}
 	if b.common != nil {
 		d.Node = o.self()
 	}

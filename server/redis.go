@@ -53,7 +53,7 @@ func (v *values) redisPart(ctx context.Context) (part, error) {
 		Store: v.base.store, Folder: filepath.Join(c.Storage.Path, config.StoreFolder),
 		Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 	}
-	options.Declared = keyspaces.Declared{Rates: v.databaseRates, MayKeep: v.mayKeep, Sites: v.sites}
+	options.Declared = keyspaces.Declared{Rates: v.databaseRates, MayKeep: v.mayKeep, Sites: v.sites, ReadOnly: c.Storage.ReadOnly}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)
 	options.OtherBytes = int64(n.resources.Memory+n.resources.KeyMemory) - options.MemoryBytes
 	options.Files = keyspaces.Files{Max: n.resources.Files, ClientsAssured: n.resources.spareFiles(c)}

@@ -53,7 +53,7 @@ func (r *room) enter(ctx context.Context) (*pebblekv.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.node.shelf.store.Store(store)
+	r.node.folder.shelf.store.Store(store)
 	// The open store frees by itself what was deleted.
 	for err = needsRoom(store); lacksRoom(err); err = needsRoom(store) {
 		if err = r.wait(ctx, err); err != nil {
@@ -123,7 +123,7 @@ func (r *room) replayBytes() uint64 {
 }
 
 func (r *room) tell(err error) {
-	r.node.shelf.MakeRoom(int64(r.replayBytes())+asideRoomMin, "the start")
+	r.node.folder.shelf.MakeRoom(int64(r.replayBytes())+asideRoomMin, "the start")
 	r.node.health.set(phase{name: phaseFull.name + ": " + err.Error()})
 	if time.Since(r.told) >= roomTellEvery {
 		r.told = time.Now()

@@ -60,7 +60,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
-		n.loaded.Store(&loaded{n.started, false})
+		n.config.loaded.Store(&loaded{n.started, false})
 	}
 	return r
 }

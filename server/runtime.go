@@ -23,7 +23,7 @@ func (n *Node) runtimeInfo() (api.RuntimeInfo, error) {
 	if err != nil {
 		return api.RuntimeInfo{}, fmt.Errorf("find the host's name: %w", err)
 	}
-	loaded := n.loaded.Load()
+	loaded := n.config.loaded.Load()
 	return api.RuntimeInfo{
 		StartTime: n.started.UTC(), ServerTime: n.options.Now().UTC(), LastConfigTime: loaded.at.UTC(),
 		WorkingDirectory: directory, Hostname: host, ReloadConfigSuccess: loaded.ok,

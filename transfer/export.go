@@ -20,6 +20,8 @@ import (
 
 // Exported says what an export wrote.
 type Exported struct {
+	// Caveat is a warning about the server, such as that it reads only one shard.
+	Caveat  string
 	Lines   int
 	Bytes   int64 // before they are compressed
 	Skipped int   // native histogram samples, for which the format has no place
@@ -43,7 +45,7 @@ func Export(ctx context.Context, from *Target, f Filter, path string, stdout io.
 	if err != nil {
 		return Exported{}, err
 	}
-	e := Exported{}
+	e := Exported{Caveat: reply.Header.Get("Varve-Warning")}
 	_, err = io.Copy(io.MultiWriter(to, &e), reply.Body)
 	if err = to.finish(err); err != nil {
 		return e, fmt.Errorf("export from %s: %w", from.URL, err)

@@ -49,6 +49,7 @@ func (s Store) Advice() string {
 		". Delete the folder when you no longer need it. The node deletes it when the disk needs the room"
 }
 
+// String describes the store for a person.
 func (s Store) String() string {
 	return fmt.Sprintf("a store of %s is set aside (%s). %s", terminal.Bytes(uint64(s.Bytes)), s.Reason, s.Advice())
 }

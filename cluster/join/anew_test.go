@@ -88,6 +88,9 @@ func TestTwoDamagedMembersTakeTurns(t *testing.T) {
 		for _, x := range damaged {
 			must(t, x.whole())
 			x.lacksFolder("replaced")
+			if kept, _ := filepath.Glob(filepath.Join(x.folder, "aside-*-recopied")); len(kept) != 1 {
+				t.Errorf("%s has set aside %v", x.name, kept)
+			}
 		}
 	})
 }

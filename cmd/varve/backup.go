@@ -114,6 +114,7 @@ interrupted goes on when it is called again.
   varve restore --from=s3://bucket/varve --backup=20260301T120000Z-1a2b3c4d --storage.path=/var/lib/varve
 
 Of a cluster with several shards it restores shard 1. varve cluster restore brings the others.
+With --shard it restores another one, which varve serve --read-only serves for export.
 
 `
 
@@ -134,6 +135,7 @@ func (p *program) restoreCommand() *cobra.Command {
 	repositoryFlags(set, &r.Repository, "from")
 	set.StringVar(&r.Name, "backup", "latest", "which backup")
 	set.StringVar(&r.Path, "storage.path", "./data", "data folder to make")
+	set.Uint16Var(&r.Shard, "shard", 1, "which shard of the backup; any but the first is only for varve serve --read-only")
 	set.BoolVar(&ifEmpty, "if-empty", false, "succeed without restoring if the folder holds a store, as an init container must")
 	set.BoolVar(&r.JSON, "json", false, "report in JSON")
 	return cmd

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer"
 )
 
@@ -68,5 +69,8 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 		return err
 	}
 	fmt.Fprintf(e.stderr, "exported %d lines, %.1f MiB in %s\n", done.Lines, float64(done.Bytes)/(1<<20), done.Took.Round(time.Millisecond))
+	if done.Caveat != "" {
+		fmt.Fprintln(e.stderr, "varve: warning:", terminal.Text(done.Caveat))
+	}
 	return done.Missing()
 }

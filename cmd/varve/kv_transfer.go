@@ -97,6 +97,9 @@ func (p *program) kvExportCommand() *cobra.Command {
 		if err == nil && count+missing.Omitted == 0 {
 			p.sayIfNoKeyspace(ctx, c)
 		}
+		if missing.Caveat != "" {
+			p.warnOfKey(missing.Caveat)
+		}
 		if missing.Stale != "" {
 			p.warnOfKey("the export may be " + missing.Stale + " old")
 		}

@@ -25,6 +25,7 @@ const serveHelp = `varve serve runs the database.
   varve serve                            data in ./data, HTTP on 127.0.0.1:7480
   varve serve --storage.path=/var/lib/varve --retention.time=180d
   varve serve --config.file=varve.yml    the same settings in a file
+  varve serve --read-only                export from the folder of any node, and change nothing
 
 Every flag is also an environment variable (--storage.path: VARVE_STORAGE_PATH)
 and a setting of --config.file. Flags win over variables, those over the file.

@@ -31,6 +31,9 @@ type denialLog struct {
 
 // denyCommand logs that the user lacks a scope for cmd, and returns the error.
 func (c *session) denyCommand(cmd *command) string {
+	if c.server.options.ReadOnly && cmd.traits&(needsWrite|needsAdmin) != 0 {
+		return "READONLY this server was started with --read-only, and does not run the '" + cmd.Name + "' command"
+	}
 	c.server.clients.denials.commands++
 	c.logDenial("command", cmd.Name, c.user())
 	return noPermission(cmd)

@@ -22,6 +22,8 @@ type Options struct {
 	// Authenticate checks credentials. It gets an empty user and password for each
 	// new connection: if it accepts those, no AUTH is needed. Nil allows everything.
 	Authenticate func(user, password string, remote net.Addr) (door.Rights, bool)
+	// ReadOnly says that Authenticate grants only reads, so that a refusal does not blame the user.
+	ReadOnly bool
 	// KnowsUser reports whether a user exists. Nil knows only the default user.
 	KnowsUser func(name string) bool
 	// Confirming returns how many replicas have each acknowledged write. It is called under the lock.

@@ -18,6 +18,7 @@ const (
 // Storage is where and how samples are stored.
 type Storage struct {
 	Path           string
+	ReadOnly       bool
 	Sync           Sync
 	Memory         AutoSize
 	DiskReserve    AutoSize
@@ -38,6 +39,9 @@ func (s *Storage) settings() []Setting {
 	return []Setting{
 		{Name: "storage.path", Default: "./data", Help: "Folder of all data. It is made when it does not exist.",
 			value: textValue{&s.Path}},
+		{Name: ReadOnlySetting, Default: "false", value: boolValue{&s.ReadOnly},
+			Help: "Serve storage.path for queries and exports, and change nothing in it. It may be the folder of any node or shard, " +
+				"or a store that is set aside. The node joins no cluster, and runs no rules, scrapes, forwarding, retention or backups."},
 		{Name: "storage.sync", Default: "fsync", Help: "When a write is acknowledged: after its fsync (fsync), or before, with an fsync at every interval (interval:100ms): faster on slow disks, and a crash of the process or the machine loses up to one interval.",
 			value: syncValue{&s.Sync}},
 		{Name: "storage.log-compression", Default: "false", Help: "Compress the samples in the log with zstd: fewer bytes written, more CPU time. It has no effect in a cluster. Varve 0.1.0 cannot read such a log.",

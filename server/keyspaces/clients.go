@@ -87,5 +87,8 @@ func (s *Service) authenticate(user, password string, remote net.Addr) (door.Rig
 	if err != nil {
 		return 0, false
 	}
+	if s.options.Declared.ReadOnly {
+		return port.Rights(who) & door.Read, true
+	}
 	return port.Rights(who), true
 }

@@ -107,6 +107,9 @@ func (s *Service) storedPolicy(name string) (p space.Policy, declared bool, err 
 	if _, database := policy.Database(name); err != nil || database || stored.Engine != policy.Memory {
 		return p, false, err
 	}
+	if s.options.Declared.ReadOnly { // This node may have less memory than the one that wrote the keys.
+		stored.Eviction = ""
+	}
 	p, err = spacePolicy(stored)
 	return p, true, err
 }

@@ -69,6 +69,8 @@ type Declared struct {
 	MayKeep func(keyspace string, key []byte) bool
 	// Sites has the keys of the replicated databases.
 	Sites cells.Service
+	// ReadOnly overrules all policies: no client changes a key, and none is evicted.
+	ReadOnly bool
 }
 
 // Service is a node's part in serving the memory keyspaces. Until a listener or a caller wants

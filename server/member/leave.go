@@ -24,19 +24,20 @@ import (
 // is applied to it first, by a cluster of this node alone. Open opens the database on the
 // log that it is given. A store that has no log stays as it is.
 func Leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
-	if err := leave(ctx, o, store, open); err != nil {
+	if err := leave(ctx, o, store, open, func(bool) error { return whole(store) }); err != nil {
 		return fmt.Errorf("make the store that of a single node: %w", err)
 	}
 	return nil
 }
 
-func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.SharedLog) (*tsdb.DB, error)) error {
+// leave calls check with false before it applies the logs, and with true afterwards: they may have a newer map.
+func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.SharedLog) (*tsdb.DB, error), check func(bool) error) error {
 	was, replicated, err := join.Look(o.Folder, store)
 	if err != nil {
 		return err
 	}
 	if replicated {
-		if err := whole(store); err != nil {
+		if err := check(false); err != nil {
 			return err
 		}
 		if !was.Leaving {
@@ -48,7 +49,7 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 		if err := applyAll(ctx, o, store, was, open); err != nil {
 			return err
 		}
-		if err := whole(store); err != nil { // The logs may have had a newer map.
+		if err := check(true); err != nil {
 			return err
 		}
 	} else if was.Cluster == "" {

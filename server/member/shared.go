@@ -32,9 +32,12 @@ func WriteShared(store kv.Store, s config.Shared) error {
 }
 
 // Shared returns the settings that the cluster has taken, as far as this node has applied its log.
-func (m *Member) Shared() (config.Shared, error) {
+func (m *Member) Shared() (config.Shared, error) { return StoredShared(m.store) }
+
+// StoredShared returns the shared settings in a store. That of a single node has none.
+func StoredShared(store kv.Reader) (config.Shared, error) {
 	shared := config.Shared{}
-	row, err := m.store.Get(sharedKey)
+	row, err := store.Get(sharedKey)
 	if err == nil {
 		err = json.Unmarshal(row, &shared)
 	}

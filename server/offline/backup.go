@@ -299,6 +299,7 @@ type Restore struct {
 	Console
 	Name   string // of the backup, or latest
 	Path   string // the data folder to make
+	Shard  uint16 // whose store it gets; 0: the first
 	Random func() uint64
 	Now    func() time.Time // default time.Now
 }
@@ -323,8 +324,9 @@ func (r Restore) Run(ctx context.Context) (err error) {
 		return err
 	}
 	warnings := m.Warnings
-	if m.Shards != nil {
-		if m, err = m.Part(uint16(placement.First), ""); err != nil {
+	shard := max(r.Shard, uint16(placement.First))
+	if m.Shards != nil || shard != uint16(placement.First) {
+		if m, err = m.Part(shard, ""); err != nil {
 			return err
 		}
 	}
@@ -355,20 +357,24 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	for _, warning := range warnings {
 		text += "warning  " + terminal.Text(warning) + "\n"
 	}
-	return r.report(restored{report, going, warnings}, text+nextSteps(report))
+	return r.report(restored{report, going, warnings}, text+r.nextSteps(report))
 }
 
 // nextSteps says how the other shards of a backup are restored.
-func nextSteps(r backup.Report) string {
-	if r.Shards == 0 {
+func (r Restore) nextSteps(report backup.Report) string {
+	if report.Shards == 0 {
 		return ""
+	}
+	if r.Shard > uint16(placement.First) {
+		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
+			"No cluster takes it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", r.Shard, r.Path)
 	}
 	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there:
   1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
   2. Start the nodes of the other shards with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
   3. Run varve cluster restore.
 If the other shards still run, only step 1 is needed.
-`, r.Shards)
+`, report.Shards)
 }
 
 // restored is the report of a restore.

@@ -170,7 +170,7 @@ func TestNodesOfAnEndedShardAreSpares(t *testing.T) {
 		ids[f.current().Shard(3).ID] = true
 		f.start(3)
 		f.awaitStatus(3, "this node is a spare")
-		if left, _ := os.ReadDir(f.nodes[3].folder); len(left) > 0 || len(ids) != 3 {
+		if left, _ := os.ReadDir(f.nodes[3].folder); len(left) != len(f.setAside(3)) || len(ids) != 3 {
 			f.t.Errorf("the folder has %v, and the shard had the ids %v", left, ids)
 		}
 

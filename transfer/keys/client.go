@@ -106,6 +106,8 @@ type Missing struct {
 	Concurrent int
 	// Warning is the server's first one, such as that other regions hold further keys.
 	Warning string
+	// Caveat is a warning about the server, such as that it reads only one shard.
+	Caveat string
 	// Stale is how old a page may be, if the server has said so of any.
 	Stale string
 }
@@ -131,6 +133,9 @@ func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit fun
 			return missing, fmt.Errorf("read the response of %s: %w", c.Server, err)
 		}
 		missing.Stale = cmp.Or(response.Header.Get("X-Varve-Stale"), missing.Stale)
+		if page.Warning == "" {
+			missing.Caveat = cmp.Or(missing.Caveat, response.Header.Get("Varve-Warning"))
+		}
 		missing.Omitted += page.Omitted
 		missing.Warning = cmp.Or(missing.Warning, page.Warning)
 		for _, row := range page.Rows {
