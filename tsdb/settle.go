@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,8 +31,8 @@ type SettleOptions struct {
 	Relist bool
 	// Verify is set if rows of partitions may be missing or damaged.
 	Verify bool
-	// Gone are keys near rows that are.
-	Gone [][]byte
+	// Gone are the ranges in which rows of partitions are.
+	Gone []KeyRange
 	// Gaps is set if records of the log may be missing.
 	Gaps bool
 }
@@ -54,20 +54,6 @@ type LogLoss struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 }
-
-// Loss is what is gone of a partition.
-type Loss struct {
-	Tenant  series.TenantID `json:"tenant"`
-	From    time.Time       `json:"from"`
-	To      time.Time       `json:"to"`
-	Samples uint64          `json:"samples"`
-	// Whole is set if nothing of some generation is left; nobody knows how much it held.
-	Whole bool `json:"whole"`
-	// Metrics are those that are known to lack samples, at most lossMetricsMax.
-	Metrics []string `json:"metrics"`
-}
-
-const lossMetricsMax = 1000
 
 // Settle prepares a store that was put together from the readable rows of a damaged one:
 // afterwards no row is damaged, and none refers to one that is missing. Partitions of
@@ -97,37 +83,27 @@ func Settle(ctx context.Context, store Store, o SettleOptions) (found Settled, e
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	found.Nameless = db.recovery.nameless.Load()
-	if found.Tenants, err = (&settlement{db}).tenants(); err != nil || !o.Verify {
+	s := &settlement{db: db, gone: o.Gone, lost: map[block.ID]*Loss{}}
+	if found.Tenants, err = s.tenants(); err != nil {
 		return found, err
 	}
-	found.Lost, err = (&settlement{db}).settlePartitions(ctx, o.Gone)
+	if err := s.unlistUnreadable(ctx, o.Verify); err != nil {
+		return found, err
+	}
+	if o.Verify {
+		if err := s.settlePartitions(ctx); err != nil {
+			return found, err
+		}
+	}
+	found.Lost, err = s.losses()
 	return found, err
 }
 
 // settlement writes partitions of a damaged store anew.
-type settlement struct{ db *DB }
-
-// settlePartitions writes those anew that lack something, and returns what is gone.
-func (s *settlement) settlePartitions(ctx context.Context, gone [][]byte) ([]Loss, error) {
-	lost, err := s.unlistUnreadable(ctx)
-	if err != nil {
-		return nil, err
-	}
-	damaged, err := s.damagedPartitions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, p := range damaged {
-		loss, err := s.rewrite(ctx, p)
-		if err != nil {
-			return nil, fmt.Errorf("write partition of tenant %d from %s anew: %w", p.Tenant, formatTime(p.Start), err)
-		}
-		if loss.Samples > 0 || len(loss.Metrics) > 0 {
-			lost = append(lost, loss)
-		}
-	}
-	vanished, err := s.vanished(gone, lost)
-	return append(lost, vanished...), err
+type settlement struct {
+	db   *DB
+	gone []KeyRange
+	lost map[block.ID]*Loss // by tenant, resolution and start
 }
 
 // logGaps finds records that are missing between others: they are numbered from 1 on in
@@ -212,124 +188,59 @@ func storedWidth(ctx context.Context, store Store) (time.Duration, error) {
 	return time.Duration(listed.Readable[0].Flushes[0].Width) * time.Millisecond, nil
 }
 
-// unlistUnreadable takes generations out of the directory whose summaries are gone. Those
-// without any row were removed long ago, and are no loss.
-func (s *settlement) unlistUnreadable(ctx context.Context) (lost []Loss, err error) {
-	var batch kv.Batch
-	for _, id := range s.db.readable.Unreadable {
-		rows := 0
-		err := block.Rows{Reader: s.db.store, Damaged: func([]byte, error) { rows++ }}.Walk(ctx, id.Prefix(), func(key, _ []byte) ([]byte, error) {
-			rows++
-			return append(id.Prefix(), math.MaxUint8), nil // one is enough
-		})
-		if err != nil {
-			return nil, err
-		}
-		if rows > 0 {
-			loss := s.loss(view.Partition{Tenant: id.Tenant, Start: id.Start})
-			loss.Whole = true
-			lost = append(lost, loss)
-		}
-		batch.Delete(id.DirectoryKey())
-	}
-	s.db.readable.Unreadable = nil
-	if len(batch.Ops()) == 0 {
-		return nil, nil
-	}
-	return lost, s.db.store.Apply(&batch, kv.Sync)
-}
-
-// vanished returns the partitions near whose rows some are gone, and of which none is left.
-func (s *settlement) vanished(gone [][]byte, known []Loss) (lost []Loss, err error) {
-	v, err := s.db.current.Acquire()
-	if err != nil {
-		return nil, err
-	}
-	defer s.db.current.Release(v)
-	told := map[view.Partition]bool{}
-	for _, l := range known {
-		told[view.Partition{Tenant: l.Tenant, Start: l.From.UnixMilli()}] = true
-	}
-	for _, key := range gone {
-		id, ok := block.IDOf(key)
-		p := view.Partition{Tenant: id.Tenant, Start: id.Start}
-		if ok && !id.IsMonth() && !told[p] && len(p.Of(v.Generations))+len(p.Of(v.Derived)) == 0 {
-			told[p] = true
-			loss := s.loss(p)
-			loss.Whole = true
-			lost = append(lost, loss)
-		}
-	}
-	return lost, nil
-}
-
-func (s *settlement) loss(p view.Partition) Loss {
-	from := time.UnixMilli(p.Start).UTC()
-	return Loss{Tenant: p.Tenant, From: from, To: from.Add(s.db.options.Width), Metrics: []string{}}
-}
-
-// damagedPartitions verifies all generations of samples.
-func (s *settlement) damagedPartitions(ctx context.Context) (damaged []view.Partition, err error) {
-	v, err := s.db.current.Acquire()
-	if err != nil {
-		return nil, err
-	}
-	defer s.db.current.Release(v)
-	for _, g := range v.Generations {
-		if n := len(damaged); n > 0 && damaged[n-1] == g.Partition() {
-			continue
-		}
-		found, err := block.Verify(ctx, s.db.store, g.ID, func(_, _ []byte) {})
-		if err != nil {
-			return nil, err
-		}
-		if found.Damaged > 0 {
-			damaged = append(damaged, g.Partition())
-		}
-	}
-	return damaged, nil
-}
-
 // rewrite stores again what can be read of a partition, and then removes what was there.
-func (s *settlement) rewrite(ctx context.Context, p view.Partition) (Loss, error) {
-	loss := s.loss(p)
+func (s *settlement) rewrite(ctx context.Context, p view.Partition) error {
+	var loss Loss
 	old := map[block.ID]bool{}
+	had := map[string]uint64{} // samples of the largest metrics, at least
 	v, err := s.db.current.Acquire()
 	if err != nil {
-		return loss, err
+		return err
 	}
 	for _, g := range p.Of(v.Generations) {
 		old[g.ID] = true
 		for _, f := range g.Flushes {
 			loss.Samples += f.Samples
+			loss.Exemplars += f.Exemplars
+			if f.Sealed != nil {
+				for _, m := range f.Sealed.Metrics {
+					had[m.Name] = max(had[m.Name], m.Samples)
+				}
+			}
 		}
 	}
 	s.db.current.Release(v)
 	names, err := s.metricsOf(ctx, p)
 	if err != nil {
-		return loss, err
+		return err
 	}
 	c := copier{db: s.db, Partition: p}
-	for _, name := range names {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(names, maps.Keys(had))))) {
+		c.read = 0
 		whole, err := c.metric(ctx, name)
 		if err != nil {
-			return loss, err
+			return err
 		}
-		if !whole && len(loss.Metrics) < lossMetricsMax {
+		if (!whole || c.read < had[name]) && name != "" && len(loss.Metrics) < lossMetricsMax {
 			loss.Metrics = append(loss.Metrics, name)
 		}
 	}
 	if err := c.store(ctx); err != nil {
-		return loss, err
+		return err
 	}
 	loss.Samples -= min(loss.Samples, c.samples)
+	loss.Exemplars -= min(loss.Exemplars, c.exemplars)
+	if loss.Samples+loss.Exemplars > 0 || len(loss.Metrics) > 0 {
+		l := s.lose(block.ID{Tenant: p.Tenant, Start: p.Start})
+		l.Samples, l.Exemplars, l.Metrics = loss.Samples, loss.Exemplars, append(l.Metrics, loss.Metrics...)
+	}
 	if err := s.db.Flush(ctx); err != nil {
-		return loss, err
+		return err
 	}
 	s.db.dropMu.Lock()
 	defer s.db.dropMu.Unlock()
 	_, err = s.db.dropGenerations(func(g *view.Generation) bool { return old[g.ID] }, func(*kv.Batch) {})
-	return loss, err
+	return err
 }
 
 // metricsOf returns the names of a partition's metrics, and the empty one for series that
@@ -359,7 +270,9 @@ type copier struct {
 	db *DB
 	view.Partition
 	batch     series.Batch
-	samples   uint64 // stored, and in the batch
+	read      uint64 // samples of the present metric
+	samples   uint64 // stored
+	exemplars uint64
 	unflushed int
 }
 
@@ -414,7 +327,7 @@ func (c *copier) metric(ctx context.Context, name string) (whole bool, err error
 // add adds the samples of a series to the batch.
 func (c *copier) add(it chunkenc.Iterator) error {
 	for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
-		c.samples++
+		c.read++
 		switch kind {
 		case chunkenc.ValFloat:
 			t, v := it.At()
@@ -437,6 +350,8 @@ func (c *copier) store(ctx context.Context) error {
 	}
 	c.unflushed += len(c.batch.Timestamps) + len(c.batch.Histograms)
 	outcome, err := c.db.Append(ctx, c.Tenant, &c.batch)
+	c.samples += uint64(outcome.Samples + outcome.Histograms)
+	c.exemplars += uint64(outcome.Exemplars)
 	if err == nil && !outcome.Refused.Empty() {
 		c.db.log.Warn("samples of a damaged partition are not accepted again", "refused", outcome.Refused.String())
 	}

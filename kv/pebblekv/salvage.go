@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 )
 
 // Salvage brings back what can be read of a store that cannot be opened, or of which
@@ -51,7 +53,7 @@ type Lost struct {
 	Reason string `json:"reason"`
 	// Acknowledged is set if writes that were acknowledged are gone with it.
 	Acknowledged bool `json:"acknowledged"`
-	// From and To are the keys around the rows that are gone, as far as they are known.
+	// From and To bound the keys of the rows that are gone, and may be among them. Nil is no bound.
 	From []byte `json:"-"`
 	To   []byte `json:"-"`
 }
@@ -194,22 +196,48 @@ func (s *Salvage) examineAll(ctx context.Context) error {
 			t.size = info.Size()
 		}
 		if err := s.examine(ctx, t); err != nil {
-			lost := Lost{File: name, Reason: "no row can be found in it: " + firstLine(err), Acknowledged: true}
-			if len(shown[number]) > 0 {
-				lost.From, lost.To = shown[number][0].from, shown[number][0].to
-			}
-			s.lose(lost)
+			s.lose(Lost{File: name, Reason: "no row can be found in it: " + firstLine(err), Acknowledged: true, From: t.since, To: t.until})
 			continue
 		}
 		s.tables = append(s.tables, t)
 	}
-	for number := range shown {
+	for _, number := range slices.Sorted(maps.Keys(shown)) {
 		if s.inventory.damaged || slices.Contains(names, fmt.Sprintf("%06d.sst", number)) {
 			continue // they may have been removed since
 		}
-		s.lose(Lost{File: fmt.Sprintf("%06d.sst", number), Reason: "it is missing", Acknowledged: true})
+		t := &oldTable{name: fmt.Sprintf("%06d.sst", number)}
+		s.place(t, shown[number])
+		s.lose(Lost{File: t.name, Reason: "it is missing", Acknowledged: true, From: t.since, To: t.until})
 	}
+	for i, l := range s.lost {
+		s.lost[i].Acknowledged = l.Acknowledged && !s.unused(l)
+	}
+	s.doubtOrder()
 	return nil
+}
+
+// doubtOrder finds the tables of which only a lost record of the MANIFEST told how new their rows
+// are. They count as the oldest, so another version of a key wins, be it older.
+func (s *Salvage) doubtOrder() {
+	for _, t := range s.tables {
+		if !s.inventory.damaged || t.until != nil || t.fixed || t.numbered || t.first == nil || t.last == nil || !rewritten(t.first[0]) {
+			continue
+		}
+		meets := func(first, last []byte) bool {
+			return slices.Compare(first, t.last) <= 0 && slices.Compare(t.first, last) <= 0
+		}
+		other := func(o *oldTable) bool { return o != t && (meets(o.first, o.last) || meets(o.since, o.until)) }
+		if slices.ContainsFunc(s.tables, other) ||
+			slices.ContainsFunc(s.logged.rows, func(r row) bool { return meets(r.key, r.key) }) ||
+			slices.ContainsFunc(s.logged.deleted, func(d deletedSpan) bool { return meets(d.from, d.to) }) {
+			s.lose(Lost{File: t.name, Reason: "the age of its rows is lost", Acknowledged: true, From: t.first, To: t.last})
+		}
+	}
+}
+
+// rewritten reports whether it matters which version of a family's row wins.
+func rewritten(family byte) bool {
+	return !slices.Contains([]byte{keyspace.Partitions, keyspace.Generations, keyspace.FlushedEpochs, keyspace.MetricMetadata}, family)
 }
 
 // place tells a table how the engine used its file.
@@ -217,8 +245,11 @@ func (s *Salvage) place(t *oldTable, shown []shownTable) {
 	if len(shown) == 0 {
 		return
 	}
-	t.sequence, t.fixed = shown[0].sequence, shown[0].fixed
+	t.sequence, t.fixed, t.since = shown[0].sequence, shown[0].fixed, shown[0].from
 	for _, part := range shown {
+		if slices.Compare(part.from, t.since) < 0 {
+			t.since = part.from
+		}
 		if slices.Compare(part.to, t.until) > 0 {
 			t.until = part.to
 		}

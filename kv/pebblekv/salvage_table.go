@@ -85,13 +85,15 @@ type oldTable struct {
 	sequence uint64 // of all rows, if it is fixed
 	fixed    bool
 	parts    []shownTable // that are in use; none: all of it
+	since    []byte       // the first key, if it is known
 	until    []byte       // the last key, if it is known
 
 	file        *guardedFile // these two while it is open
 	reader      *sstable.Reader
 	runs        []run
 	first, last []byte // keys, if both can be read
-	crippled    bool   // a block that has no rows is damaged
+	numbered    bool   // its rows tell how new they are
+	crippled    bool   // a block is damaged
 	// kept is set if the table can be part of the new store as it is.
 	kept bool
 }
@@ -185,8 +187,9 @@ func (s *Salvage) readBlocks(ctx context.Context, t *oldTable) error {
 				if open {
 					t.end(current, before)
 				}
-				open = false
-				s.lose(Lost{File: t.name, Offset: int64(data.Offset), Reason: damage.Error(), Acknowledged: true, From: before, To: t.bound(until)})
+				open, t.crippled = false, true
+				from := slices.MaxFunc([][]byte{before, t.since}, slices.Compare)
+				s.lose(Lost{File: t.name, Offset: int64(data.Offset), Reason: damage.Error(), Acknowledged: true, From: from, To: t.bound(until)})
 			} else if !open {
 				current, open = run{after: before}, true
 			}
@@ -247,28 +250,27 @@ func (t *oldTable) readBlock(b block.Handle, scratch []byte) ([]byte, error) {
 }
 
 // judge finds out whether the table can be kept. Rows of partitions are written once, so
-// that no other version of them matters, nor their place among others. Damaged blocks
-// inside stay: readers tell what they leave out, which they could not of rows that are
-// missing.
+// that no other version of them matters, nor their place among others. A damaged block
+// must not stay: it would hide the rows of other tables that lie between its own, and fail
+// compactions and backups.
 func (t *oldTable) judge(ctx context.Context) error {
 	rows, err := t.reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	numbered := false
 	if kv := rows.First(); kv != nil {
-		t.first, numbered = slices.Clone(kv.K.UserKey), kv.K.SeqNum() != 0
+		t.first, t.numbered = slices.Clone(kv.K.UserKey), kv.K.SeqNum() != 0
 	}
 	if kv := rows.Last(); kv != nil {
-		t.last, numbered = slices.Clone(kv.K.UserKey), numbered || kv.K.SeqNum() != 0
+		t.last, t.numbered = slices.Clone(kv.K.UserKey), t.numbered || kv.K.SeqNum() != 0
 	}
 	properties, err := t.reader.ReadPropertiesBlock(ctx, nil)
 	if err != nil {
 		return err
 	}
 	whole := t.first != nil && t.last != nil && t.first[0] == keyspace.Partitions && t.last[0] == keyspace.Partitions
-	t.kept = whole && !numbered && !t.crippled && t.parts == nil && properties.NumDeletions == 0 && properties.NumRangeKeys() == 0
+	t.kept = whole && !t.numbered && !t.crippled && t.parts == nil && properties.NumDeletions == 0 && properties.NumRangeKeys() == 0
 	return nil
 }
 

@@ -202,7 +202,7 @@ func TestSalvageTables(t *testing.T) {
 	for key, value := range want {
 		got, err := s.Get([]byte(key))
 		inLost := slices.ContainsFunc(lost, func(l Lost) bool {
-			return key > string(l.From) && key <= string(l.To)
+			return key >= string(l.From) && key <= string(l.To)
 		})
 		if (err != nil || string(got) != value) && !inLost {
 			t.Errorf("%q: %d bytes, %v", key, len(got), err)

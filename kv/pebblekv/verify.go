@@ -47,7 +47,7 @@ func (s *Salvage) unused(l Lost) bool {
 	for _, t := range s.tables {
 		if t.name == l.File && t.parts != nil && l.To != nil {
 			return !slices.ContainsFunc(t.parts, func(p shownTable) bool {
-				return bytes.Compare(p.to, l.From) > 0 && bytes.Compare(p.from, l.To) <= 0
+				return bytes.Compare(p.to, l.From) >= 0 && bytes.Compare(p.from, l.To) <= 0
 			})
 		}
 	}

@@ -37,6 +37,7 @@ type repairReport struct {
 	Damage []pebblekv.Lost `json:"damage"`
 	Lost   []tsdb.Loss     `json:"lost"` // of partitions
 	Log    []tsdb.LogLoss  `json:"log"`  // of what waited to be flushed
+	Rows   []rowLoss       `json:"rows"` // of all else
 	// Nameless samples waited to be flushed, and the labels of their series are gone.
 	Nameless int64  `json:"nameless"`
 	Repaired bool   `json:"repaired"`
@@ -74,7 +75,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		}
 		return r.Inspection.Run(ctx)
 	}
-	report := repairReport{Damage: old.Lost(), Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}}
+	report := repairReport{Damage: old.Lost(), Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}}
 	gone, options := weighLoss(old.Lost())
 	fmt.Fprintf(r.Progress, "\rrepairing, which takes up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
 	err = old.Build(ctx, func(store *pebblekv.Store) error {
@@ -91,13 +92,16 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		report.Lost, report.Log = append(report.Lost, found.Lost...), append(report.Log, found.Log...)
 		report.Nameless = found.Nameless
 		rules, unread := rows.ReadAll(store)
-		return errors.Join(err, unread, tenant.Restore(store, append(found.Tenants, rules.Tenants()...), time.Now()))
+		if err := errors.Join(err, unread, tenant.Restore(store, append(found.Tenants, rules.Tenants()...), time.Now())); err != nil {
+			return err
+		}
+		return report.name(ctx, store, options.Relist)
 	})
 	fmt.Fprint(r.Progress, "\r\x1b[K")
 	if err != nil {
 		return err
 	}
-	return r.finish(old, report, gone || len(report.Lost) > 0)
+	return r.finish(old, report, gone || len(report.Lost)+len(report.Rows) > 0)
 }
 
 // finish takes the new store, unless it has a loss that is not accepted.
@@ -130,24 +134,17 @@ func (r Repair) finish(old *pebblekv.Salvage, report repairReport, loss bool) er
 // besides those of partitions, of which the settled store tells.
 func weighLoss(lost []pebblekv.Lost) (gone bool, o tsdb.SettleOptions) {
 	o = tsdb.SettleOptions{Now: time.Now, Log: slog.New(slog.DiscardHandler)}
-	for _, l := range lost {
-		if !l.Acknowledged {
-			continue
-		}
-		family := byte(0) // nobody knows which
-		if len(l.To) > 0 {
-			family = l.To[0]
-		}
-		switch family {
+	for _, r := range lostRanges(lost) {
+		switch r.family.Prefix {
 		case keyspace.Partitions:
 			o.Verify = true
-			o.Gone = append(o.Gone, l.From, l.To)
+			o.Gone = append(o.Gone, r.KeyRange)
 		case keyspace.Generations, keyspace.FlushedEpochs, keyspace.Node: // can be found out
 			o.Relist = true
-		case 0:
+		case anyFamily:
 			o.Verify, o.Relist, o.Gaps, gone = true, true, true, true
 		default:
-			o.Gaps, gone = o.Gaps || family == keyspace.WriteAhead, true
+			o.Gaps, gone = o.Gaps || r.family.Prefix == keyspace.WriteAhead, true
 		}
 	}
 	return gone, o
@@ -164,15 +161,10 @@ func (r Repair) write(report repairReport) error {
 		fmt.Fprintf(&s, "damaged: %s, offset %d: %s\n", d.File, d.Offset, d.Reason)
 	}
 	for _, l := range report.Lost {
-		samples := fmt.Sprintf("%d samples", l.Samples)
-		if l.Whole {
-			samples = "all samples"
-		}
-		fmt.Fprintf(&s, "lost: tenant %d, %s: %s", l.Tenant, l.From.Format("2006-01-02 15:04"), samples)
-		if len(l.Metrics) > 0 {
-			fmt.Fprintf(&s, " of %s", strings.Join(l.Metrics, ", "))
-		}
-		s.WriteString("\n")
+		fmt.Fprintf(&s, "lost: %s\n", describeLoss(l))
+	}
+	for _, l := range report.Rows {
+		fmt.Fprintf(&s, "lost: %s\n", l)
 	}
 	for _, l := range report.Log {
 		const clock = "2006-01-02 15:04:05.000"

@@ -232,7 +232,9 @@ func TestChangedBytes(t *testing.T) {
 	}
 }
 
-func changeByte(t *testing.T, whole string, p place, want stored) {
+// spoiledCopy returns a copy of a folder in which the bytes of a place are changed.
+func spoiledCopy(t *testing.T, whole string, p place) string {
+	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(whole)); err != nil {
 		t.Fatal(err)
@@ -248,7 +250,11 @@ func changeByte(t *testing.T, whole string, p place, want stored) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	all := 0
+	return dir
+}
+
+func changeByte(t *testing.T, whole string, p place, want stored) {
+	dir, all := spoiledCopy(t, whole, p), 0
 	for _, samples := range want {
 		all += len(samples)
 	}
