@@ -47,8 +47,9 @@ func (f *facts) grow(m *placement.Map) (o Outcome, err error) {
 	if err := f.majorities(m); err != nil {
 		return o, err
 	}
-	// A full disk may hold up the moves, and growing is the way out of that.
-	if err := moving(m); err != nil && !slices.ContainsFunc(m.Serving(), func(n placement.Number) bool { return f.survey[n].full() }) {
+	// A full disk may hold up the moves, and keys that do not fit a drain. Growing is the way out of both.
+	full := slices.ContainsFunc(m.Serving(), func(n placement.Number) bool { return f.survey[n].full() })
+	if err := moving(m); err != nil && !full && !onlyKeysLeft(m) {
 		return o, err
 	}
 	var open []placement.Spare
@@ -224,6 +225,13 @@ func moving(m *placement.Map) error {
 		}
 	}
 	return nil
+}
+
+// onlyKeysLeft reports whether no history has to move or to be erased, and each shard that is drained still has keys.
+func onlyKeysLeft(m *placement.Map) bool {
+	return !slices.ContainsFunc(m.Shards, func(s placement.Shard) bool {
+		return len(receivers(m, s.Number)) > 0 || !s.Erasing.Empty() || s.State == placement.Draining && !m.HasKeys(s.Number)
+	})
 }
 
 // receivers returns the shards to which a holder has yet to give history.

@@ -78,7 +78,8 @@ func wanted(m, then *placement.Map, name placement.Name, k *placement.KeyMove) b
 }
 
 // choose returns the first move of a name whose shards can take part. A map for any other would be in vain.
-func (j *job) choose(ctx context.Context, m *placement.Map, name placement.Name) (k placement.KeyMove, err error) {
+// After each failure it begins one further on: a move that does not fit must not hold up the one that makes room.
+func (j *job) choose(ctx context.Context, m *placement.Map, name placement.Name, failures int) (k placement.KeyMove, err error) {
 	p := m.PlaceOf(name)
 	if p == nil || p.Move != nil || len(p.Settling) > 0 {
 		return k, errMoot
@@ -96,8 +97,9 @@ func (j *job) choose(ctx context.Context, m *placement.Map, name placement.Name)
 		err = cmp.Or(err, unfit[n])
 		return unfit[n] == nil
 	}
-	for _, k := range m.MovesOf(p) {
-		if fit(k.From) && fit(k.To) {
+	all := m.MovesOf(p)
+	for i := range all {
+		if k := all[(failures+i)%len(all)]; fit(k.From) && fit(k.To) {
 			return k, nil
 		}
 	}
@@ -107,7 +109,10 @@ func (j *job) choose(ctx context.Context, m *placement.Map, name placement.Name)
 // move takes all steps of one attempt. Recorded reports that a map has it.
 func (j *job) move(ctx context.Context, name placement.Name, t *task) (recorded bool, err error) {
 	before := j.o.Directory.Logged()
-	k, err := j.choose(ctx, before, name)
+	j.mu.Lock()
+	failures := t.failures
+	j.mu.Unlock()
+	k, err := j.choose(ctx, before, name, failures)
 	if err != nil {
 		return false, unlessMoot(err)
 	}

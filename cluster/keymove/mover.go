@@ -29,7 +29,7 @@ const (
 	methodRetire = "keymove.retire"
 )
 
-// Options connect a Mover to its node. Prepare and Registerer may be nil.
+// Options connect a Mover to its node. Prepare, Disk and Registerer may be nil.
 type Options struct {
 	Directory *directory.Directory
 	Client    *call.Client
@@ -43,6 +43,8 @@ type Options struct {
 	Upgraded func() error
 	// Prepare gives a target what it needs besides the rows. It is called before the copy and after it.
 	Prepare func(ctx context.Context, name placement.Name) error
+	// Disk returns the free bytes of this node's disk, 0 if they are not known, and those below which writes are refused.
+	Disk func() (free, reserve int64)
 	// Leftover returns the rows that the first shard takes over from one that ends. It fails while the shard
 	// has to stay, as for a transaction.
 	Leftover func(kv.Reader) (unit.Span, error)

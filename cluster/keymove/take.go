@@ -3,6 +3,7 @@ package keymove
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/model/unit"
@@ -66,6 +67,18 @@ func (v *Mover) prepare(ctx context.Context, name placement.Name) error {
 	return v.o.Prepare(ctx, name)
 }
 
+// checkDisk stops a copy at twice the disk's reserve, so that clients can still write.
+func (v *Mover) checkDisk() error {
+	if v.o.Disk == nil {
+		return nil
+	}
+	if free, reserve := v.o.Disk(); free > 0 && free-reserve < reserve {
+		return fmt.Errorf("the keys do not fit: its disk has less than twice the %d bytes of storage.disk-reserve free; "+
+			"add disk space, delete data, or run varve cluster grow", reserve)
+	}
+	return nil
+}
+
 // takeFrames stores frames up to the last. A frame of an aborted attempt would bring back old values.
 func (v *Mover) takeFrames(ctx context.Context, s *step, store func(context.Context, []byte) error) error {
 	pace := v.o.Replicated.Pace()
@@ -81,6 +94,10 @@ func (v *Mover) takeFrames(ctx context.Context, s *step, store func(context.Cont
 			return nil
 		case len(frame) == 0 || frame[0] != frameData:
 			return errors.New("a frame of a move is of no known kind")
+		case len(frame) > 1:
+			if err := v.checkDisk(); err != nil {
+				return err
+			}
 		}
 		if err := v.during(ctx, s, func(*placement.KeyMove) error { return store(ctx, frame[1:]) }); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,6 +70,7 @@ type shard struct {
 	leader   *node // nil during an election
 	maps     [][]byte
 	full     bool
+	free     atomic.Int64 // of its disk, whose reserve is 100
 }
 
 type node struct {
@@ -165,6 +167,7 @@ func (s *shard) newNode(ip string, m *placement.Map) *node {
 			placement.Keyspace: n.records.Mover(blob.RowsOf),
 			placement.Database: n.documents.Mover(func(a, b []byte) bool { return bytes.Compare(a, b) > 0 }),
 		},
+		Disk:     func() (free, reserve int64) { return s.free.Load(), 100 },
 		Upgraded: func() error { return nil }, Leftover: blob.Retired, Rate: rate.NewLimiter(rate.Inf, unit.FrameBytes), Log: logger,
 	})
 	n.server = call.NewServer(n.directory, &n.group)

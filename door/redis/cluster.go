@@ -44,6 +44,7 @@ type clusterState struct {
 	channels channels
 	owned    placement.Set // at the last followRowLocked
 	exports  []*Export
+	arriving placement.Set // the slots of which Import has stored copies
 	outbox   []byte        // messages for the other shards
 	posted   chan struct{} // has an element while outbox may have messages
 }

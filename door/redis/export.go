@@ -2,11 +2,13 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/unit"
 )
 
@@ -17,6 +19,8 @@ const (
 	changedBytesMax = 64 << 20
 	// pendingKeyBytes of a large key count as one key.
 	pendingKeyBytes = 16 << 10
+	// importPercent is how much of its memory a shard may use after a move. The rest is for its clients' writes.
+	importPercent = 90
 )
 
 // Export reads the keys of some slots while clients change them. It implements unit.Source.
@@ -53,6 +57,7 @@ func (s *Server) awaitLoaded(ctx context.Context) error {
 }
 
 // Send implements unit.Source. A frame leaves only when this shard's log has what it shows.
+// The last one may be empty: the target then checks once more that the keys fit.
 func (e *Export) Send(ctx context.Context, send func(frame []byte) error) error {
 	var keys []string
 	var frame []byte
@@ -65,7 +70,7 @@ func (e *Export) Send(ctx context.Context, send func(frame []byte) error) error 
 			more = len(keys) > 0 || !e.scanned
 			return err
 		})
-		if err == nil && (len(frame) >= unit.FrameBytes || !more && len(frame) > 0) {
+		if err == nil && (len(frame) >= unit.FrameBytes || !more) {
 			err = send(frame)
 			frame = frame[:0]
 		}
@@ -157,7 +162,7 @@ func (all *clusterState) noteChange(key []byte) {
 	}
 }
 
-// Import stores a frame of another shard's Export of slots.
+// Import stores a frame of another shard's Export of slots. It fails if the copies do not fit beside this shard's keys.
 func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) error {
 	return s.doSafely(ctx, func() error {
 		if err := s.checkNotServed(slots); err != nil {
@@ -166,8 +171,23 @@ func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) 
 		if err := s.set.Writable(s.cluster.database); err != nil {
 			return err
 		}
-		return s.set.DB(s.cluster.database).Import(frame, s.set.Stamp())
+		s.cluster.arriving = slots
+		room := s.set.MemoryFor(s.cluster.database)
+		err := s.set.DB(s.cluster.database).Import(frame, room-room*(100-importPercent)/100, s.set.Stamp())
+		if errors.Is(err, memory.ErrFull) {
+			return fmt.Errorf("the keys do not fit: with its own they would take over %d %% of the %s that it has for them; "+
+				"raise redis.max-memory or the database's max-memory, delete keys, or run varve cluster grow", importPercent, humanBytes(room))
+		}
+		return err
 	})
+}
+
+// endImportLocked ends the import, if some of its slots are among those that are served or cleared.
+func (s *Server) endImportLocked(slots placement.Set) {
+	if !s.cluster.arriving.Intersect(slots).Empty() {
+		s.cluster.arriving = placement.Set{}
+		s.set.DB(s.cluster.database).EndImport()
+	}
 }
 
 func (s *Server) checkNotServed(slots placement.Set) error {
@@ -192,6 +212,9 @@ func (s *Server) Clear(ctx context.Context, slots placement.Set) error {
 			}
 			for i := 0; i < len(keys) && err == nil; i++ {
 				err = s.set.DB(s.cluster.database).Forget([]byte(keys[i]))
+			}
+			if err == nil && cursor == 0 {
+				s.endImportLocked(slots)
 			}
 			return err
 		})

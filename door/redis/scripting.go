@@ -216,7 +216,7 @@ func (h *scripting) Poll() error {
 		return h.pollLoading()
 	}
 	stats := s.set.DB(r.session.database).Stats()
-	r.overdrawn = stats.MaxMemory > 0 && stats.UsedBytes-stats.MaxMemory > scriptExcessBytesMax
+	r.overdrawn = stats.MaxMemory > 0 && stats.UsedBytes-stats.CopiedBytes-stats.MaxMemory > scriptExcessBytesMax
 	if r.started == 0 {
 		r.started = s.uptime()
 	}

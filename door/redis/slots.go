@@ -279,6 +279,7 @@ func (s *Server) followRowLocked() {
 	if !lost.Empty() {
 		s.invalidateAll()
 	}
+	s.endImportLocked(row.Owned.Without(row.Frozen))
 	for _, c := range s.clients.byID {
 		if c.cluster == nil {
 			continue

@@ -249,6 +249,7 @@ func (db *DB) clear() {
 	db.loader, db.evictor, db.recycler = db.loader.flushed(), evictor{}, recycler{}
 	db.stats.overheadBytes = 0
 	db.timers = timers{}
+	db.EndImport()
 	db.stats.types, db.stats.largest = [effect.Types]usage{}, nil
 }
 

@@ -71,7 +71,7 @@ type evictor struct {
 
 // SetLimit changes the memory limit, 0 for none, and the eviction policy.
 func (db *DB) SetLimit(maxMemory int64, eviction Eviction) {
-	tolerated := db.used()
+	tolerated := db.ownBytes()
 	if db.options.MaxMemory > 0 {
 		tolerated = min(tolerated, db.options.MaxMemory+db.evictor.excess)
 	}
@@ -90,12 +90,12 @@ func (db *DB) MakeRoom(stamp Stamp) bool {
 
 func (db *DB) makeRoom() bool {
 	limit := db.options.MaxMemory
-	if limit <= 0 || db.used() <= limit {
+	if limit <= 0 || db.ownBytes() <= limit {
 		db.evictor.excess = 0
 		return true
 	}
-	db.evictor.excess = max(min(db.evictor.excess, db.used()-limit)-shrinkStepBytes, 0)
-	for db.used() > limit+db.evictor.excess {
+	db.evictor.excess = max(min(db.evictor.excess, db.ownBytes()-limit)-shrinkStepBytes, 0)
+	for db.ownBytes() > limit+db.evictor.excess {
 		if db.expireOldest() {
 			continue
 		}
@@ -110,6 +110,7 @@ func (db *DB) makeRoom() bool {
 			return db.keys.Len() == 0
 		}
 		db.stats.evicted++
+		db.stats.copies.evicted = db.stats.copies.evicted || db.stats.copies.bytes > 0
 		db.discard(ref, 'e', "evicted")
 	}
 	return true

@@ -47,7 +47,7 @@ func TestDeadlinesTravelWithTheirHash(t *testing.T) {
 		batch, err = s.Export(batch, []byte("g"), s.Stamp)
 		must(t, err)
 		replica, shard, effects := newSession(t, Options{}), newSession(t, Options{}), s.TakeEffects()
-		must(t, errors.Join(replica.Apply(effects), shard.Import(batch, s.Stamp)))
+		must(t, errors.Join(replica.Apply(effects), shard.Import(batch, 0, s.Stamp)))
 		d.checkpoint(effects)
 		for _, other := range []*session{s, replica, shard, d.open(Options{})} {
 			other.script("hpttl h fields 2 0 1 -> *2 :-1 :50\nhpttl g fields 1 1 -> *1 :50")
@@ -116,7 +116,7 @@ func TestDeadlinesWaitForAllNodes(t *testing.T) {
 	source := newSession(t, Options{})
 	source.script("hsetex g ex 9 fields 1 a 1")
 	batch, err := source.Export(nil, []byte("g"), source.Stamp)
-	if must(t, err); s.Import(batch, s.Stamp) == nil || strings.Contains(string(s.TakeEffects()), deadlineMark) {
+	if must(t, err); s.Import(batch, 0, s.Stamp) == nil || strings.Contains(string(s.TakeEffects()), deadlineMark) {
 		t.Error("a deadline was stored")
 	}
 }

@@ -23,7 +23,7 @@ const (
 
 // roomIn reports whether the command may add data to db. It evicts if necessary.
 func (r *request) roomIn(db *DB) bool {
-	return r.call.AllowOOM && db.used()-db.options.MaxMemory-db.evictor.excess <= overdraftBytesMax || db.makeRoom()
+	return r.call.AllowOOM && db.ownBytes()-db.options.MaxMemory-db.evictor.excess <= overdraftBytesMax || db.makeRoom()
 }
 
 // checkEffects refuses a further write of a transaction or script that has logged too much in db.

@@ -51,11 +51,35 @@ func (db *DB) Export(batch, key []byte, stamp Stamp) ([]byte, error) {
 	return effect.AppendField(effect.AppendField(batch, key), value), nil
 }
 
-// Import gives the keys of a batch their values. After an error it may have set some.
-func (db *DB) Import(batch []byte, stamp Stamp) error {
-	if err := db.Admit(nil, true, stamp); err != nil {
+// copies is what Import has brought since the last EndImport. The memory limit leaves it out, so it
+// neither evicts a key nor makes a command fail.
+type copies struct {
+	bytes   int64
+	evicted bool // Commands have filled the memory meanwhile, so some copies may be gone.
+}
+
+// ownBytes returns what the memory limit counts.
+func (db *DB) ownBytes() int64 { return db.used() - db.stats.copies.bytes }
+
+// EndImport has the memory limit count all keys again. The copies are served by now, or forgotten.
+func (db *DB) EndImport() { db.stats.copies = copies{} }
+
+// Import gives the keys of a batch their values, and evicts nothing. It returns ErrFull if there are copies,
+// and all keys together take more than bytesMax, where 0 is no limit. After an error it may have set some.
+func (db *DB) Import(batch []byte, bytesMax int64, stamp Stamp) error {
+	if err := db.Admit(nil, false, stamp); err != nil {
 		return err
 	}
+	before := db.used()
+	err := db.setAll(batch)
+	db.stats.copies.bytes = max(db.stats.copies.bytes+db.used()-before, 0)
+	if err == nil && (db.stats.copies.evicted || bytesMax > 0 && db.stats.copies.bytes > 0 && db.used() > bytesMax) {
+		return ErrFull
+	}
+	return err
+}
+
+func (db *DB) setAll(batch []byte) error {
 	for r := (request{db: db}); len(batch) > 0; {
 		key, rest, _ := effect.CutField(batch)
 		value, rest, ok := effect.CutField(rest)

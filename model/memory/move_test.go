@@ -15,7 +15,7 @@ func FuzzImport(f *testing.F) {
 		db, replayed := New(Options{}), New(Options{})
 		defer db.Close()
 		defer replayed.Close()
-		_ = db.Import(batch, stamp) // what it has set before an error has to be logged too
+		_ = db.Import(batch, 0, stamp) // what it has set before an error has to be logged too
 		err := replayed.Apply(db.TakeEffects())
 		want, _ := db.Digest()
 		if got, _ := replayed.Digest(); err != nil || got != want {

@@ -78,7 +78,7 @@ func (r *request) checkMeasure(replaced *entry) {
 	}
 	free := limit
 	if db.options.Eviction == NoEviction {
-		free -= db.used()
+		free -= db.ownBytes()
 		if c := db.collection(replaced); c != nil {
 			free += c.bytes
 		} else if replaced.exists() {

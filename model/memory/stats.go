@@ -22,6 +22,8 @@ type Stats struct {
 	// UsedBytes is what MaxMemory limits. MappedBytes is the memory outside the Go
 	// heap, including blocks that wait for reuse.
 	UsedBytes, MappedBytes, MaxMemory int64
+	// CopiedBytes are those of UsedBytes that a move is bringing. MaxMemory leaves them out.
+	CopiedBytes int64
 
 	Hits, Misses, Expired, Evicted, Changes, Damaged int64
 	// ExpiringHashes have a field with an expiry time. ExpiredFields counts the fields that reached it.
@@ -47,6 +49,8 @@ type KeyStats struct {
 type usage struct{ keys, bytes int64 }
 
 type statistics struct {
+	copies copies
+
 	hits, misses, expired, expiredFields, evicted, changes, damaged, loads, drops int64
 
 	overheadBytes int64 // of the order of keys, and of the names of changed keys
@@ -71,7 +75,7 @@ func (db *DB) Stats() Stats {
 		Keys: db.keyCount(), Expiring: int64(db.expiries.Len()),
 		Stored: max(db.loader.remaining, 0), Loads: s.loads, Drops: s.drops,
 		UsedBytes: db.used(), MappedBytes: db.arena.Mapped(),
-		MaxMemory: db.options.MaxMemory, Eviction: db.options.Eviction,
+		MaxMemory: db.options.MaxMemory, Eviction: db.options.Eviction, CopiedBytes: db.stats.copies.bytes,
 		Hits: s.hits, Misses: s.misses, Expired: s.expired, Evicted: s.evicted, Changes: s.changes, Damaged: s.damaged,
 		ExpiringHashes: int64(len(db.timers.hashes)), ExpiredFields: s.expiredFields,
 	}

@@ -186,7 +186,8 @@ func (s *Set) divideMemoryLocked() {
 	for _, d := range s.limited() {
 		d.db.SetOverflow(d.source, d.policy.Overflow)
 		s.hold.overflows = s.hold.overflows || d.db.Overflows() || !d.db.Loaded()
-		d.usedBytes = d.db.Stats().UsedBytes
+		stats := d.db.Stats()
+		d.usedBytes = stats.UsedBytes - stats.CopiedBytes
 	}
 	for _, d := range s.limited() {
 		limit := d.policy.MaxMemory
@@ -215,6 +216,25 @@ func (s *Set) shareLocked(d *database, shared int64) int64 {
 		}
 	}
 	return max(shared, 1)
+}
+
+// MemoryFor returns how far database n can grow without taking a key from another; 0: no limit. It needs the lock.
+func (s *Set) MemoryFor(n int) int64 {
+	d, room := s.database(n), s.sharedMemoryLocked()
+	own := d.db.Stats()
+	if d.policy.MaxMemory > 0 || room == 0 {
+		return own.MaxMemory
+	}
+	for _, other := range s.limited() {
+		switch {
+		case other == d || other.policy.MaxMemory > 0:
+		case other.policy.Overflow: // It gives way, and keeps its keys on disk.
+			room -= min(other.usedBytes, own.UsedBytes)
+		default:
+			room -= other.usedBytes
+		}
+	}
+	return max(room, 1)
 }
 
 func evictsAnyKey(e memory.Eviction) bool {

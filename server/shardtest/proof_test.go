@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 func TestAllShardsAcceptTheSameAges(t *testing.T) {
@@ -61,5 +63,39 @@ func TestADrainKeepsADayThatTheReceiverWouldDrop(t *testing.T) {
 		f.demand(1, http.MethodPost, fmt.Sprint("/api/v1/admin/tsdb/delete_series?match[]=m&end=", horizon.Unix()), "")
 		f.await("the end of the drain", func() bool { return f.atRest(1, 1) })
 		f.contains("the new day", f.get(1, instant("count(count_over_time(m[1d]))", time.Now())), `"40"`)
+	})
+}
+
+func TestADrainWhoseKeysDoNotFitHarmsNoneAndEndsAfterAGrow(t *testing.T) {
+	l := layout{shards: []int{1}, spares: 1, flags: []string{"--redis.max-memory=2MiB", "--redis.eviction=allkeys-lru"}}
+	withFleet(t, withRedisListeners(l, 3), func(f *fleet) {
+		f.grow(1, 1, "replicas=1")
+		f.awaitRedisOn(2)
+		c := f.redisAt(1)
+		defer c.leave()
+		const keys = 160 // 60 % of each shard
+		for i := range keys {
+			f.contains("a write", c.do("SET", fmt.Sprint("k", i), strings.Repeat("x", 16_000)), "+OK")
+		}
+		complete := func() {
+			f.t.Helper()
+			for i := range keys {
+				if got := c.do("STRLEN", fmt.Sprint("k", i)); got != ":16000" {
+					f.t.Fatalf("key %d has the length %s", i, got)
+				}
+			}
+		}
+		f.demand(1, http.MethodPost, commands+"drain?shard=2", "")
+		f.awaitSummary(2, "the keys do not fit")
+		complete()
+
+		f.add("--cluster.spare")
+		f.await("the end of the drain's samples", func() bool { return len(f.current().Holds) == 0 && f.current().Shard(2).Erasing.Empty() })
+		f.grow(1, 1, "replicas=1")
+		f.await("the end of the drain", func() bool { return f.current().Shard(2).State == placement.Ended })
+		f.awaitKeysAtRest()
+		c.leave()
+		c.address = clusterAddress(1)
+		complete()
 	})
 }

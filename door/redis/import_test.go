@@ -1,0 +1,113 @@
+package redis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/resp/resptest"
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/model/space"
+	"github.com/varve-db/varve/model/unit"
+)
+
+// tightMove is a move of upperSlots to a master that serves lowerSlots, and has memory for about 100 keys.
+type tightMove struct {
+	source, target *master
+	export         *Export
+	own            *resptest.Conn // at the target
+}
+
+func newTightMove(t *testing.T, eviction string, moving int) *tightMove {
+	m := &tightMove{source: newMaster(t, 1), target: &master{}}
+	m.target.row.Store(&unit.Row{Owned: lowerSlots, Attempt: 1})
+	databases := space.Options{MaxMemory: 100 << 14, Cluster: &space.Policy{Eviction: eviction}}
+	m.target.fixture = startSet(t, memkv.New(memkv.Options{}), databases, Options{Cluster: &Cluster{Row: m.target.row.Load}})
+	m.own = m.target.client("")
+	setKeys(m.source.client(""), "{a}", 0, moving)
+	var err error
+	m.export, err = m.source.Export(t.Context(), upperSlots)
+	m.source.must(err)
+	t.Cleanup(m.export.Close)
+	return m
+}
+
+func setKeys(c *resptest.Conn, prefix string, from, to int) {
+	for i := from; i < to; i++ {
+		c.Expect("+OK", "SET", fmt.Sprint(prefix, i), strings.Repeat("x", 16_000), "EX", "1000")
+	}
+}
+
+func (m *tightMove) send() error {
+	ctx := m.source.t.Context()
+	return m.export.Send(ctx, func(frame []byte) error { return m.target.Import(ctx, upperSlots, frame) })
+}
+
+func (m *tightMove) expectRefusal() {
+	m.source.t.Helper()
+	if err := m.send(); err == nil || !strings.Contains(err.Error(), "the keys do not fit") {
+		m.source.t.Fatalf("got %v", err)
+	}
+}
+
+// expectLimit expects the target to refuse a write before it has taken so many further keys.
+func (m *tightMove) expectLimit(more int) {
+	m.source.t.Helper()
+	for i := range more {
+		if strings.HasPrefix(m.own.Do("SET", fmt.Sprint("{b}more", i), strings.Repeat("x", 16_000)), "-OOM") {
+			return
+		}
+	}
+	m.source.t.Errorf("the limit leaves out the keys of a move that has ended")
+}
+
+func TestCopiesThatDoNotFitTakeNoRoomFromTheTarget(t *testing.T) {
+	for _, eviction := range []string{"noeviction", "allkeys-lru", "allkeys-random", "volatile-ttl"} {
+		t.Run(eviction, func(t *testing.T) {
+			m := newTightMove(t, eviction, 60)
+			setKeys(m.own, "{b}", 0, 60)
+			m.expectRefusal()
+			setKeys(m.own, "{b}", 60, 90) // while the copies are there
+			m.target.must(m.target.Clear(t.Context(), upperSlots))
+			m.own.Expect(":90", "DBSIZE")
+			if eviction == "noeviction" {
+				m.expectLimit(20)
+			}
+		})
+	}
+}
+
+func TestAMoveIsRefusedAtItsEndIfClientsHaveTakenTheRoom(t *testing.T) {
+	m := newTightMove(t, "allkeys-lru", 60)
+	m.target.must(m.send())
+	setKeys(m.own, "{b}", 0, 60)
+	m.own.Expect(":120", "DBSIZE")
+	m.expectRefusal()
+
+	setKeys(m.own, "{b}", 60, 150) // which evicts copies
+	for i := range 150 {
+		m.own.Do("DEL", fmt.Sprint("{b}", i))
+	}
+	m.expectRefusal()
+}
+
+func TestCopiesCountOnceTheyAreServed(t *testing.T) {
+	m := newTightMove(t, "noeviction", 60)
+	m.target.must(m.send())
+	m.target.has(placement.Everything, placement.Set{}, 2)
+	m.expectLimit(50)
+}
+
+func TestCopiesTakeNoRoomFromAnotherDatabase(t *testing.T) {
+	m := newTightMove(t, "noeviction", 60)
+	other := resptest.Dial(t, m.target.address)
+	other.Expect("+OK", "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+	setKeys(other, "k", 0, 80)
+	divide := func() { other.Expect("+OK", "CONFIG", "SET", "maxmemory-policy", "allkeys-lru") }
+	divide()
+	m.expectRefusal()
+	divide()
+	setKeys(other, "k", 80, 90)
+	other.Expect(":90", "DBSIZE")
+}
