@@ -104,7 +104,7 @@ type Node struct {
 // folder is what a node has in its data folder beside the store, or in its place.
 type folder struct {
 	shelf   shelf
-	reading *reading // nil: the node writes
+	reading *readOnly // nil: the node writes
 }
 
 // inForce is the Config of a node, and what its store adds to it.

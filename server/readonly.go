@@ -37,8 +37,8 @@ var errReadOnly = door.Refuse(http.StatusForbidden, "read_only",
 // readingJobs are the only jobs that run. Others reach out: to targets, receivers, repositories and buckets.
 var readingJobs = []string{"flushes", "damage", "keyspaces", "copies", "etcd", "mongo"}
 
-// reading is what a read-only node has of its folder.
-type reading struct {
+// readOnly is what a read-only node has of its folder.
+type readOnly struct {
 	close func() error // removes the mirror
 	// What the answers for samples and for keys lack; empty: nothing.
 	samples string
@@ -63,13 +63,13 @@ func (n *Node) mirror(c config.Config) (_ config.Config, err error) {
 	}
 	n.log.Info("read-only: the node joins nothing, runs no rules, scrapes, forwarding, retention or backups, and works in a mirror",
 		"store", from, "mirror", folder)
-	n.folder.reading = &reading{close: func() error { return errors.Join(os.RemoveAll(folder), release()) }}
+	n.folder.reading = &readOnly{close: func() error { return errors.Join(os.RemoveAll(folder), release()) }}
 	c = c.ForReading()
 	c.Storage.Path = folder
 	return c, nil
 }
 
-func (r *reading) end() error {
+func (r *readOnly) end() error {
 	if r == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (b *base) openReading(ctx context.Context) error {
 }
 
 // examine finds what a member's store lacks of its cluster's data.
-func (r *reading) examine(store kv.Store) error {
+func (r *readOnly) examine(store kv.Store) error {
 	if err := join.Whole(store); errors.Is(err, directory.ErrPart) {
 		shard, _, _ := strings.Cut(err.Error(), ":")
 		r.samples = shard + ", and this server reads no other shard"
@@ -137,7 +137,7 @@ func (r *reading) examine(store kv.Store) error {
 }
 
 // restrict leaves of all parts what reads.
-func (r *reading) restrict(all parts) {
+func (r *readOnly) restrict(all parts) {
 	if r == nil {
 		return
 	}
@@ -153,7 +153,7 @@ func (r *reading) restrict(all parts) {
 	}
 }
 
-func (r *reading) route(route door.Route) door.Route {
+func (r *readOnly) route(route door.Route) door.Route {
 	serve := route.Handle
 	switch reads := route.Needs == door.Read || route.Needs == door.Public; {
 	case !reads && (route.Needs&door.Write != 0 || !slices.Contains(route.Methods, http.MethodGet)):
