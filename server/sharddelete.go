@@ -26,6 +26,7 @@ func (b *base) shardDeletions() ([]job, func(tenant string) api.Deleter) {
 	all := deletions.New(deletions.Options{
 		Directory: shards.Directory, Log: b.common.Replica(), Group: b.common.Group(join.GroupSamples), Call: shards.Client.Leader,
 		Tenant: b.tenantNumber, Reports: b.db.Deletions, Now: b.node.options.Now, Logger: b.node.log, Registerer: b.node.registry,
+		Find: b.common.Replica().FindDeletion,
 	})
 	shards.Server.Handle(deletions.Method, call.Method{AtLeader: true, Serve: func(ctx context.Context, c *call.Call) error {
 		reply, err := all.Serve(ctx, c.Body)

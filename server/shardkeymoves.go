@@ -38,6 +38,7 @@ func (v *values) keyMovesPart(context.Context) (part, error) {
 		Upgraded: c.UseFleet, Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
 	})
 	c.keyMoves.Handle(shards.Server)
+	shards.ReturnKeys(v.placer)
 	p.jobs = []job{{p.name, c.keyMoves.Run}}
 	return p, nil
 }

@@ -59,6 +59,13 @@ type policyList struct {
 type keyspacePart struct {
 	Name  string        `json:"name"`
 	Slots placement.Set `json:"slots"`
+	// Repeat is the revision of a placement.Drop that a store which returns has missed. The call then has no slots.
+	Repeat uint64 `json:"repeat,omitempty"`
+}
+
+// cleared is the reply to methodClear.
+type cleared struct {
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // jobs lets other nodes call this one, and returns what follows the policies.
@@ -71,6 +78,9 @@ func (p *placer) jobs() []job {
 	p.serveAtKeyspaces(methodClear, p.serveClear)
 	p.Shards().Server.Handle(methodCollections, call.Method{Serve: p.serveCollections})
 	p.Shards().Server.Handle(methodWant, call.Method{AtLeader: true, Serve: func(ctx context.Context, c *call.Call) error {
+		if len(c.Body) > 0 {
+			return p.serveDropped(ctx, c)
+		}
 		if err := p.want(ctx); err != nil {
 			return err
 		}
@@ -266,27 +276,35 @@ func (p *placer) Settle(ctx context.Context, space record.Keyspace) error {
 	if placed := m.PlaceOf(space.Unit()); placed != nil {
 		parts = slices.Concat(placed.Parts, m.Goal(placed))
 	}
-	if err := p.tell(ctx, m, parts); err != nil {
+	// All shards that have keys judge the operations of any keyspace, as anchors. They fetch the policies at intervals too.
+	err := p.tell(ctx, m, parts, func(ctx context.Context, shard placement.Number) (err error) {
+		if m.HasKeys(shard) || slices.ContainsFunc(parts, func(one placement.Part) bool { return one.Shard == shard }) {
+			_, err = client.Leader(ctx, shard, call.Request{Method: methodPoliciesChange})
+		}
+		return err
+	})
+	if err != nil {
 		return door.Unavailable("the policy is stored, but not all shards of the keyspace have it yet: %v", err)
 	}
 	p.awaitArrival(ctx, space.Unit())
 	return nil
 }
 
-// tell has the shards of parts fetch the policies. It also tries all others that have keys: as anchors they
-// judge the operations of any keyspace.
-func (p *placer) tell(ctx context.Context, m *placement.Map, parts []placement.Part) error {
+// tell calls send for all further shards. It waits only for those of parts, and returns only their errors.
+func (*placer) tell(ctx context.Context, m *placement.Map, parts []placement.Part,
+	send func(context.Context, placement.Number) error,
+) error {
 	failed := make([]error, len(m.Shards)+1)
 	briefly, cancel := context.WithTimeout(ctx, tellWait)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, shard := range m.Serving() {
-		switch request := (call.Request{Method: methodPoliciesChange}); {
+		switch {
 		case shard == placement.First:
 		case slices.ContainsFunc(parts, func(one placement.Part) bool { return one.Shard == shard }):
-			all.Go(func() { _, failed[shard] = p.Shards().Client.Leader(ctx, shard, request) })
-		case m.HasKeys(shard):
-			all.Go(func() { _, _ = p.Shards().Client.Leader(briefly, shard, request) }) // It fetches them at intervals too.
+			all.Go(func() { failed[shard] = send(ctx, shard) })
+		default:
+			all.Go(func() { _ = send(briefly, shard) })
 		}
 	}
 	all.Wait()
@@ -316,8 +334,8 @@ func (p *placer) Clear(ctx context.Context, space record.Keyspace) error {
 	for left := placement.Everything; !left.Empty(); {
 		parts := p.Map().PartsOf(space.Unit())
 		next := &parts[slices.IndexFunc(parts, func(one placement.Part) bool { return !one.Slots.Intersect(left).Empty() })]
-		question := keyspacePart{space.Name(), next.Slots.Intersect(left)}
-		_, err := askLeader[struct{}](ctx, p.clustered, next.Shard, methodClear, question)
+		question := keyspacePart{Name: space.Name(), Slots: next.Slots.Intersect(left)}
+		_, err := askLeader[cleared](ctx, p.clustered, next.Shard, methodClear, question)
 		switch {
 		case err == nil:
 			left = left.Without(question.Slots)
@@ -334,12 +352,17 @@ func (p *placer) serveClear(ctx context.Context, c *call.Call) error {
 	if err := json.Unmarshal(c.Body, &asked); err != nil {
 		return err
 	}
-	err := p.values.keys.Records().Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
+	var err error
+	if asked.Repeat > 0 {
+		err = p.repeatDrop(ctx, placement.Drop{Keyspace: asked.Name, Revision: asked.Repeat})
+	} else {
+		err = p.values.keys.Records().Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
+	}
 	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) {
 		return errKeysMoved
 	}
 	if err != nil {
 		return err
 	}
-	return c.ReplyJSON(struct{}{})
+	return c.ReplyJSON(cleared{Repeated: asked.Repeat > 0})
 }

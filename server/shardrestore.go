@@ -193,6 +193,10 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the keys of shard %d return to the time of the backup: "+
 				"later transactions over shards keep only their writes on the other shards", n))
 		}
+		if _, whole := m.DropsSince(source.then); !whole {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d repeats only the last %d deletions of keyspaces: "+
+				"a keyspace that was deleted earlier and declared again gets its old keys back", n, placement.DropsMax))
+		}
 		for _, share := range m.KeysGained(source.then, n) {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s came to shard %d after the backup, and will be empty", share, n))
 		}

@@ -49,7 +49,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 	if b.common != nil {
 		v.agreement = &agreement{common: b.common, node: b.node, values: b.values, own: b.config}
 		v.units = unit.NewCatalog(v.transactions, b.common.Shards().Shard())
-		v.units.Guard(b.common.Shards().Lapsed)
+		v.units.Guard(b.common.Shards().Withheld)
 		v.placer = &placer{clustered: b.common, values: v, copying: make(chan struct{}, 1)}
 	}
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)
@@ -94,6 +94,7 @@ func (v *values) keysPart(context.Context) (part, error) {
 	options.Cluster.Commits = v.commitOptions()
 	if v.placer != nil {
 		options.Cluster.Placer = v.placer
+		options.Cluster.Drops = v.placer
 	}
 	v.keys = keys.New(v.transactions.Rows(), options)
 	routes := append(v.early(v.keys.Routes(v.admitKey)), keys.NewBrowser(v.keys, engine).Routes(v.admitBrowsing)...)

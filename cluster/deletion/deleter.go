@@ -51,6 +51,8 @@ type Options struct {
 	Directory *directory.Directory
 	Log       Log
 	Group     lead.Group // of the samples
+	// Find is Log.KeptDeletion that also knows the deletions which this shard has passed over.
+	Find func(number uint64) (replica.Deletion, error)
 	// Call calls a shard's leader.
 	Call func(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
 	// Tenant returns a tenant's number in this shard, or tenant.None.
@@ -180,6 +182,9 @@ func (d *Deleter) bring(ctx context.Context, shard placement.Number) error {
 		if err != nil {
 			return err
 		}
+		if r.Kept != nil && len(r.Kept.Selectors) == 0 {
+			return passedError(r.Kept.Number)
+		}
 		if r.Kept != nil {
 			if err := d.take(ctx, *r.Kept); err != nil {
 				return err
@@ -191,7 +196,7 @@ func (d *Deleter) bring(ctx context.Context, shard placement.Number) error {
 		case r.Logged > logged:
 			q = request{Fetch: logged + 1}
 		case r.Logged < start:
-			q = request{Deliver: &replica.Deletion{Numbering: replica.Numbering{Number: start}}}
+			q = request{Deliver: d.passOver(start)}
 		default:
 			next, err := d.options.Log.KeptDeletion(r.Logged + 1)
 			if err != nil {
@@ -263,6 +268,7 @@ func (d *Deleter) Run(ctx context.Context) error {
 // step logs a shard's failure once, and notes that in failing.
 func (d *Deleter) step(ctx context.Context, m *placement.Map, failing map[placement.Number]bool) {
 	shares := onShards(m, func(shard placement.Number) share { return share{shard: shard, err: d.bring(ctx, shard)} })
+	d.forgo(ctx, shares)
 	for _, s := range m.Shards {
 		if s.State == placement.Ended {
 			d.waiting.DeleteLabelValues(strconv.Itoa(int(s.Number)))

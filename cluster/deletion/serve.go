@@ -81,7 +81,7 @@ func (d *Deleter) answer(ctx context.Context, q *request) (r reply, err error) {
 	defer cancel()
 	r.Numbers = d.options.Log.AwaitDeletion(ctx, q.Await)
 	if number := max(q.Fetch, q.Await); number > 0 {
-		kept, err := d.options.Log.KeptDeletion(number)
+		kept, err := d.options.Find(number)
 		if err == nil {
 			r.Kept = &kept
 		} else if q.Fetch > 0 || r.Logged < number {

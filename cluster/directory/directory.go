@@ -44,6 +44,8 @@ type Options struct {
 	Propose func(ctx context.Context, data []byte, local any) (any, error)
 	// Applying may add rows to the batch that replaces one map by the next. It may be nil.
 	Applying func(before, after *placement.Map, b *kv.Batch) error
+	// Repeat has a store that returns repeat what next says was deleted since its present map. It may be nil.
+	Repeat func(ctx context.Context, present, next *placement.Map) error
 }
 
 // Directory is one node's knowledge of the map.
@@ -54,6 +56,7 @@ type Directory struct {
 	newest  atomic.Pointer[placement.Map]
 	awaited atomic.Pointer[awaited] // see regain.go
 	fence   atomic.Pointer[Lease]   // see fence.go
+	lag     atomic.Pointer[lag]     // see behind.go
 	hidden  atomic.Pointer[placement.Set]
 	turn    chan struct{}       // has an element while a job has its turn
 	keyTurn *semaphore.Weighted // see keys.go
@@ -199,7 +202,7 @@ func (d *Directory) Follow(ctx context.Context, m *placement.Map) error {
 	if err := d.Foreign(m); err != nil {
 		return err
 	}
-	if err := d.propose(ctx, m); !errors.Is(err, ErrOvertaken) {
+	if err := d.take(ctx, m); !errors.Is(err, ErrOvertaken) {
 		return err
 	}
 	return nil

@@ -28,10 +28,7 @@ type Lease struct {
 // Renew has this node serve under a lease. With nil it needs none.
 func (d *Directory) Renew(l *Lease) {
 	if old := d.fence.Swap(l); old != nil && !old.Now().Before(old.Until) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		close(d.changed)
-		d.changed = make(chan struct{})
+		d.wake()
 	}
 }
 

@@ -27,7 +27,7 @@ func (d *Directory) KeyTurn(ctx context.Context, alone bool) (done func(), err e
 // Listed returns nil if the logged map was made for these logs. Otherwise the shard was reset or restored,
 // and its map may be of the past.
 func (d *Directory) Listed() error {
-	if err := d.Closed(); err != nil {
+	if err := d.displaced(); err != nil {
 		return err
 	}
 	if s := d.Logged().Shard(d.Shard()); s == nil || d.options.ID != "" && s.ID != d.options.ID {

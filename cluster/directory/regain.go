@@ -16,7 +16,7 @@ import (
 // new id, so its own map tells it so. It regains its say in these steps:
 //
 //  1. Its leader asks all other shards, and logs the newest map as it is (Regain).
-//  2. It logs the deletions that they have, and reports the shards that it still awaits (Await).
+//  2. It carries out the deletions that they have, and reports the shards that it still awaits (Await).
 //  3. Once it awaits none, the next change records the new id.
 //
 // Until then it serves no samples, gives no turn, and only takes a change that gives up an awaited shard.
@@ -40,7 +40,7 @@ func (d *Directory) unsureOf(m *placement.Map) bool {
 }
 
 // Regain logs the newest map, which another shard has brought. This node has to lead.
-func (d *Directory) Regain(ctx context.Context) error { return d.propose(ctx, d.Newest()) }
+func (d *Directory) Regain(ctx context.Context) error { return d.take(ctx, d.Newest()) }
 
 // Await records which shards of a map have not shown that the first one has all that they have.
 func (d *Directory) Await(m *placement.Map, shards []placement.Number) {
@@ -49,6 +49,14 @@ func (d *Directory) Await(m *placement.Map, shards []placement.Number) {
 
 // Closed returns why this node's shard serves no samples, or nil.
 func (d *Directory) Closed() error {
+	if err := d.displaced(); err != nil {
+		return err
+	}
+	return d.Behind()
+}
+
+// displaced returns why the maps do not count on this node's logs, or nil.
+func (d *Directory) displaced() error {
 	if err := d.Fenced(); err != nil {
 		return err
 	}
@@ -85,6 +93,9 @@ func named(shards []placement.Number) string {
 // admit returns an error unless next may follow the present map, and records the new id once no shard is awaited.
 func (d *Directory) admit(present, next *placement.Map) error {
 	if !d.unsureOf(present) {
+		if err := d.Behind(); errors.Is(err, ErrOldFolders) { // Its maps would contradict those that it has lost.
+			return err
+		}
 		return nil
 	}
 	a := d.awaited.Load()

@@ -39,6 +39,7 @@ func (m *Map) DiffersOnlyInKeys(other *Map) bool {
 		bare.Placed = nil
 		bare.KeySlots = nil
 		bare.Attempts = 0
+		bare.Drops = nil
 		rest[i] = string(bare.Encode())
 	}
 	return rest[0] == rest[1] && len(m.Placed)+len(other.Placed) > 0

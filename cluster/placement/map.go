@@ -110,6 +110,8 @@ type Map struct {
 	KeySlots []Part `json:"keySlots,omitempty"`
 	// Attempts counts the attempts to move keys.
 	Attempts uint64 `json:"attempts,omitempty"`
+	// Drops are the keyspaces that were deleted, the latest one last.
+	Drops []Drop `json:"drops,omitempty"`
 
 	indexed sync.Once
 	owners  *[Slots]Number

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,6 +39,8 @@ type Numbering struct {
 	Asked      time.Time `json:"asked,omitzero"`
 	// Settled is a number up to which all shards had carried out the deletions by then.
 	Settled uint64 `json:"settled,omitempty"`
+	// Passed are the latest of the deletions that a new shard passes over. It keeps them for a first shard that loses them.
+	Passed []Deletion `json:"passed,omitempty"`
 }
 
 // Numbers say how far a replica is with deletions.
@@ -193,6 +196,25 @@ func (r *Replica) AwaitDeletion(ctx context.Context, number uint64) Numbers {
 func (r *Replica) KeptDeletion(number uint64) (Deletion, error) {
 	_, d, err := r.ledger.kept(number)
 	return d, err
+}
+
+// FindDeletion is KeptDeletion that also knows those which the shard has passed over. Of one that it has
+// not kept it returns only the number.
+func (r *Replica) FindDeletion(number uint64) (Deletion, error) {
+	it, err := r.ledger.store.Scan(keptKey(number), keyspace.PrefixEnd(keptKey(0)[:3]))
+	if err != nil {
+		return Deletion{}, err
+	}
+	defer it.Close()
+	if it.SeekGE(keptKey(number)) {
+		if _, next, err := decodeKept(it.Value()); err == nil && len(next.Selectors) == 0 {
+			if i := slices.IndexFunc(next.Passed, func(d Deletion) bool { return d.Number == number }); i >= 0 {
+				return next.Passed[i], nil
+			}
+			return Deletion{Numbering: Numbering{Number: number}}, nil
+		}
+	}
+	return r.KeptDeletion(number)
 }
 
 // LogDeletion adds a numbered deletion to the log, which this node has to lead. It does not wait

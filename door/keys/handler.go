@@ -76,6 +76,8 @@ type Cluster struct {
 	Units *unit.Catalog
 	// Placer reaches the other shards; nil: the node is alone.
 	Placer Placer
+	// Drops is nil if the node is alone.
+	Drops Drops
 	// OldNodes reports whether the cluster may have a node that takes every after for a key.
 	// Pages then have a next that it can read. It may be nil.
 	OldNodes func() bool

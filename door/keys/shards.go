@@ -37,6 +37,14 @@ type Placer interface {
 	Count(space record.Keyspace, key []byte)
 }
 
+// Drops keeps deleted keyspaces from returning with an old store.
+type Drops interface {
+	// Dropped records that a keyspace was deleted, so that no shard that returns from the past keeps its keys.
+	Dropped(ctx context.Context, space record.Keyspace) error
+	// KnowsDrops fails while this node's store may have keyspaces that were deleted. It does not block.
+	KnowsDrops() error
+}
+
 func (h *Handler) placed() *placement.Map {
 	if h.options.Cluster.Placer == nil {
 		return placement.Initial()

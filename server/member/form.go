@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster"
@@ -190,7 +191,7 @@ func (m *Member) forming() error {
 	if m.Relays() { // The first shard takes the commands that end its wait, and serves keys.
 		return m.shards.Closed()
 	}
-	return nil
+	return m.shards.Behind()
 }
 
 // shardNodes returns the members of this shard by name. Zones that the gossip does not know come from before.
@@ -258,8 +259,11 @@ func (l *listing) enter(m *placement.Map) error {
 	return nil
 }
 
-// keepListed keeps the map true of this shard whenever this node leads it.
+// keepListed brings this node up to the map, and keeps the map true of this shard whenever this node leads it.
 func (m *Member) keepListed(ctx context.Context) error {
+	var returning sync.WaitGroup
+	defer returning.Wait()
+	returning.Go(func() { m.comeBack(ctx) })
 	var again <-chan time.Time // A cluster that has never grown waits for its first map.
 	var cleared clearance
 	for {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/control"
@@ -27,7 +26,7 @@ func (m *Member) Absent(ctx context.Context, shard placement.Number, name string
 func (m *Member) lease(d *directory.Directory, until time.Time) *directory.Lease {
 	led := func() bool {
 		s := d.Logged().Shard(d.Shard())
-		return s == nil || len(s.Nodes) < 2 || slices.ContainsFunc(m.leading.groups[:], func(g *group) bool { return g.View().Err == nil })
+		return s == nil || len(s.Nodes) < 2 || m.led()
 	}
 	return &directory.Lease{Until: until, Now: m.options.Now, Led: led}
 }

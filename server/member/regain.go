@@ -17,13 +17,15 @@ const methodStanding = "standing"
 type standing struct {
 	Map       json.RawMessage `json:"map"`
 	Deletions uint64          `json:"deletions"`
+
+	revision uint64 // of Map
 }
 
 func (m *Member) serveStanding(ctx context.Context, c *call.Call) error {
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
 		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return c.ReplyJSON(standing{m.shards.Newest().Encode(), m.samples.Deletions().Logged})
+	return c.ReplyJSON(standing{Map: m.shards.Newest().Encode(), Deletions: m.samples.Deletions().Logged})
 }
 
 // regain takes one step for a first shard that was reset or restored; see directory.Unsure. This node has
@@ -57,16 +59,23 @@ func (m *Member) regain(ctx context.Context) error {
 	return nil
 }
 
-// hasAllOf hears a shard's map, and reports whether this node has logged its deletions.
+// hasAllOf hears a shard's map, and reports whether this node has carried out its deletions.
 func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
+	s, err := m.standingOf(ctx, shard)
+	return err == nil && s.Deletions <= m.samples.Deletions().Done
+}
+
+// standingOf asks a shard, and hears its map.
+func (m *Member) standingOf(ctx context.Context, shard placement.Number) (standing, error) {
 	s, err := call.JSON[standing](m.shards.Client.Leader(ctx, shard, call.Request{Method: methodStanding}))
 	if err != nil {
-		return false
+		return standing{}, err
 	}
 	theirs, err := placement.Decode(s.Map)
 	if err != nil {
-		return false
+		return standing{}, err
 	}
 	m.shards.Hear(theirs)
-	return s.Deletions <= m.samples.Deletions().Logged
+	s.revision = theirs.Revision
+	return s, nil
 }

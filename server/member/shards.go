@@ -29,6 +29,7 @@ type Shards struct {
 	Client *call.Client
 	Server *call.Server
 
+	keys   Keys                   // see back.go
 	others others                 // see shardrelay.go
 	mover  *move.Mover            // see shardmoves.go
 	redis  atomic.Pointer[string] // see keyspaces.go
@@ -51,12 +52,13 @@ func (m *Member) applyingMap(before, after *placement.Map, b *kv.Batch) error {
 func (m *Member) openShards() error {
 	m.samples.KeepDeletionsIn(m.store)
 	d, err := directory.Open(m.store, directory.Options{
-		Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose, Applying: m.applyingMap,
+		Shard: m.node.Shard(), ID: m.node.Cluster(), Propose: m.samples.Propose, Applying: m.applyingMap, Repeat: m.repeat,
 	})
 	if err != nil {
 		return err
 	}
 	d.Hear(m.node.Map())
+	m.withholdAtStart(d)
 	if join.Fences(d.Newest(), d.Shard()) {
 		d.Renew(m.lease(d, time.Time{}))
 	}
@@ -110,7 +112,8 @@ func (m *Member) replicas(number placement.Number) []call.Replica {
 	if shard == nil {
 		return nil
 	}
-	if len(shard.Nodes) == 0 && number == m.shards.Shard() && m.running.Load() != nil { // The cluster has never grown.
+	// The map lacks this shard's nodes if the cluster has never grown, or if the shard was reset or restored.
+	if number == m.shards.Shard() && (len(shard.Nodes) == 0 || m.shards.Unlisted()) && m.running.Load() != nil {
 		shard = &placement.Shard{Nodes: m.shardNodes(nil)}
 	}
 	heard := m.Heard()

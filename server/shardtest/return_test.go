@@ -1,13 +1,19 @@
 package shardtest
 
 import (
+	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
 )
 
 // comeback is one way in which the store of a shard returns from the past.
@@ -83,7 +89,36 @@ func (c comeback) run(f *fleet, place backup.Location) {
 	f.writePast(1, "m", 2)
 	now := time.Now()
 	f.write(1, fortySeries("m", now))
+	f.writePast(1, "mistake", 1)
+	here := fmt.Sprintf(`{"shard":%d}`, c.shard)
+	policies := map[string]string{"again": here, "gone": here, "kept": here, "left": here, "split": `{"shard":"all"}`}
+	policies["memory"] = `{"engine":"memory","durability":"always"}`
+	put := func(space, prefix string) {
+		for i := range 6 {
+			f.demand(1, http.MethodPut, fmt.Sprint("/kv/v1/", space, "/", prefix, i), prefix)
+		}
+	}
+	for _, space := range slices.Sorted(maps.Keys(policies)) {
+		f.declareAt(1, space, policies[space])
+		put(space, "old")
+	}
+	// The store has the last deletion of this keyspace, and later keys.
+	f.demand(1, http.MethodDelete, "/kv/spaces/kept", "")
+	f.declareAt(1, "kept", here)
+	put("kept", "new")
+	f.awaitKeysAtRest()
 	back := c.keep(f, place)
+
+	f.both(1, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=mistake", "")
+	for _, space := range []string{"again", "gone", "split", "memory"} {
+		f.demand(1, http.MethodDelete, "/kv/spaces/"+space, "")
+		if space != "gone" {
+			f.declareAt(1, space, policies[space])
+		}
+	}
+	f.declareAt(1, "left", fmt.Sprintf(`{"shard":%d}`, 3-c.shard))
+	f.demand(1, http.MethodDelete, "/kv/v1/left/old0", "")
+	f.awaitKeysAtRest()
 
 	// Of the slots that the shard gives away, some come back.
 	f.form(third, third)
@@ -93,11 +128,26 @@ func (c comeback) run(f *fleet, place backup.Location) {
 	f.awaitMoves()
 	f.give(returned, own, false)
 	f.await("the bound", func() bool { return f.current().Holds[0].Before != placement.Unbounded })
+	f.awaitKeysAtRest()
 	f.bring()
 
 	back()
-	f.contains("the first count", f.firstAnswer(third, instant(`count({__name__=~"m.*"})`, now)), `"40"`)
+	f.contains("the first count", f.firstAnswer(third, instant(`count(last_over_time({__name__=~"m.*"}[10d]))`, now)), `"40"`)
 	f.awaitReady(c.shard)
+	for space, want := range map[string]int{"again": 0, "gone": 0, "split": 0, "memory": 0, "kept": 6, "left": 5} {
+		path := "/kv/v1/" + space + "?limit=100"
+		if f.firstAnswer(c.shard, path); len(f.listedKeys(c.shard, path)) != want {
+			f.t.Errorf("%s has the keys %v, and not %d", space, f.listedKeys(c.shard, path), want)
+		}
+		f.demand(third, http.MethodPut, "/kv/v1/"+space+"/later", "value")
+	}
+	if list := f.get(1, "/kv/spaces").body; strings.Contains(list, `"gone","declared":true`) {
+		f.t.Errorf("a deleted keyspace is declared: %s", list)
+	}
+	f.await("the old keys to go", func() bool {
+		_, err := f.member(c.shard).Rows().Get([]byte("Kleft\x00\x01old0"))
+		return errors.Is(err, kv.ErrNotFound)
+	})
 	for _, query := range []string{everything(now), instant("sum(m)", now), instant("sum(count_over_time(m[10d]))", now)} {
 		f.same(third, query)
 	}
@@ -108,4 +158,72 @@ func (c comeback) run(f *fleet, place backup.Location) {
 	if left := (moving{fleet: f}).storedSlots(c.shard).Intersect(given.Without(returned)); !left.Empty() {
 		f.t.Errorf("the store keeps the slots %s", left)
 	}
+}
+
+func TestASurvivorThatWasRemovedIsBroughtUpToTheMap(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 3}, reference: true, flags: []string{"--cluster.detour-after=0"}}, func(f *fleet) {
+		f.share(false)
+		f.declareAt(1, "again", `{"shard":2}`)
+		f.demand(1, http.MethodPut, "/kv/v1/again/k", "old")
+		now := time.Now()
+		f.write(1, fortySeries("m", now)+fortySeries("mistake", now))
+		f.must(f.member(4).CatchUp(f.t.Context()))
+		f.stop(4)
+		f.await("the removal", func() bool {
+			f.ask(2, http.MethodDelete, commands+"nodes/n4", "")
+			return len(f.current().Shard(2).Nodes) == 2
+		})
+		f.both(1, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=mistake", "")
+		f.demand(1, http.MethodDelete, "/kv/spaces/again", "")
+		f.declareAt(1, "again", `{"shard":2}`)
+		f.give(placement.Range(placement.Slots*3/4, placement.Slots), 1, true)
+		f.awaitMoves()
+		f.awaitKeysAtRest()
+		f.stop(2, 3)
+		f.must(f.reset(4, false))
+		f.start(4)
+		f.contains("the first sum", f.firstAnswer(1, instant(`count({__name__=~"m.*"})`, now)), `"40"`)
+		f.contains("the deleted key", f.firstAnswer(1, "/kv/v1/again/k"), "404")
+		f.same(1, everything(now))
+	})
+}
+
+func TestShard1LearnsOfADeletionFromAShardThatBeganAfterIt(t *testing.T) {
+	l, place := backedUp(t, 1, 1, 1)
+	withFleet(t, l, func(f *fleet) {
+		now := time.Now()
+		f.write(1, fortySeries("m", now)+fortySeries("mistake", now))
+		back := comeback{shard: 1, how: byRestore}.keep(f, place)
+		f.both(1, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=mistake", "")
+		f.both(1, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=other", "")
+		f.form(3, 3)
+		f.await("the numbers of shard 3", func() bool { return f.member(3).Replica().Deletions().Done == 2 })
+		f.change(func(next *placement.Map) error {
+			next.End(2)
+			return nil
+		})
+		f.await("the map", func() bool { return f.member(1).Shards().Client.Bring(f.t.Context(), 3) == nil })
+		back()
+		f.contains("the first count", f.firstAnswer(3, instant(`count({__name__=~"m.*"})`, now)), `"40"`)
+	})
+}
+
+func TestShard1WithOlderFoldersAsksForAReset(t *testing.T) {
+	l, place := backedUp(t, 0, 1, 1)
+	withFleet(t, l, func(f *fleet) {
+		now := time.Now()
+		f.write(1, fortySeries("m", now))
+		back := comeback{shard: 1, how: byFolder}.keep(f, place)
+		f.share(true)
+		f.awaitMoves()
+		back()
+		const advice = "run varve cluster reset"
+		f.await("the advice", func() bool { return f.member(1) != nil && strings.Contains(fmt.Sprint(f.member(1).Serves()), advice) })
+		f.contains("a change", f.ask(1, http.MethodPost, commands+"pause", ""), advice)
+		f.contains("a key", f.ask(1, http.MethodPut, "/kv/v1/default/k", "value"), "503")
+		f.stop(1)
+		f.must(f.reset(1, false))
+		f.start(1)
+		f.contains("the first count", f.firstAnswer(2, instant("count(m)", now)), `"40"`)
+	})
 }

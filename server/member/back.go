@@ -1,0 +1,197 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+// Each node of a cluster with shards takes these steps at its start, and serves afterwards. So it makes no
+// difference whether its store was restored, reset, copied back or only away.
+//
+//  1. It asks for the newest map and deletion: a further shard asks the first one, and the first asks all others.
+//  2. Its shard repeats the deletions of keyspaces, and logs that map. That hides the series which it has given away.
+//  3. It waits until it has carried out the deletions of series that it lacked.
+//  4. Its shard makes its rows of keys say what the map says.
+//
+// A store whose logs the map lists does without an answer, since a sound shard outlives the others.
+
+const (
+	// standingWait is how long a node whose logs the map lists waits for the other shards.
+	standingWait = 2 * time.Second
+	// returnLook lies between two tries of a step.
+	returnLook = 50 * time.Millisecond
+	// returnRest is the longest pause between two tries.
+	returnRest = time.Second
+)
+
+// Keys is what the keys of a shard do when its store returns. Both methods may be called again.
+type Keys interface {
+	// Repeat deletes the keys of a keyspace that this shard has from before a deletion.
+	Repeat(ctx context.Context, d placement.Drop) error
+	// Align returns nil once this node's rows of keys agree with its map.
+	Align(ctx context.Context) error
+}
+
+// ReturnKeys names the shard's keys. It comes before Run.
+func (s *Shards) ReturnKeys(k Keys) { s.keys = k }
+
+// withholdAtStart closes a store that other shards may be ahead of.
+func (m *Member) withholdAtStart(d *directory.Directory) {
+	logged := d.Logged()
+	if s := logged.Shard(d.Shard()); s != nil && s.State != placement.Forming && len(logged.Serving()) > 1 && !d.Unsure() {
+		d.Withhold(fmt.Errorf("this node of shard %d has yet to compare its store with the other shards", d.Shard()), m.led)
+	}
+}
+
+// led reports whether a log of this shard has a leader. It does not block.
+func (m *Member) led() bool {
+	return slices.ContainsFunc(m.leading.groups[:], func(g *group) bool { return g.View().Err == nil })
+}
+
+// comeBack takes the steps. At the first shard it then watches for maps that the shard has lost, until ctx ends.
+func (m *Member) comeBack(ctx context.Context) {
+	d := m.shards.Directory
+	if d.Returning() && !d.Unsure() { // Else see regain.
+		var goal standing
+		m.persist(ctx, func() (err error) {
+			goal, err = m.goal(ctx)
+			return err
+		})
+		m.persist(ctx, func() error { return m.reach(ctx, goal) })
+	}
+	for ctx.Err() == nil {
+		d.Withhold(nil, nil)
+		if d.Shard() != placement.First {
+			return
+		}
+		changed := d.Changed()
+		if m.hasOldFolders(ctx) {
+			m.persist(ctx, func() error { return directory.ErrOldFolders })
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// persist repeats a step until it succeeds or ctx ends. Requests get its error meanwhile.
+func (m *Member) persist(ctx context.Context, step func() error) {
+	for pause := returnLook; ctx.Err() == nil; pause = min(2*pause, returnRest) {
+		err := step()
+		if err == nil {
+			return
+		}
+		m.shards.Withhold(fmt.Errorf("shard %d is being brought up to the map: %w", m.shards.Shard(), err), m.led)
+		sleep.For(ctx, pause)
+	}
+}
+
+// goal takes step 1. Its Deletions is 0 if the store has missed none. It is empty if no shard has answered.
+func (m *Member) goal(ctx context.Context) (goal standing, err error) {
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
+		return goal, err
+	}
+	d := m.shards.Directory
+	asked, unlisted, logged := []placement.Number{placement.First}, d.Unlisted(), m.samples.Deletions().Logged
+	if d.Shard() == placement.First {
+		asked = d.Newest().Serving()[1:]
+	}
+	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	defer cancel()
+	answers := make([]standing, len(asked))
+	failures := make([]error, len(asked))
+	var all sync.WaitGroup
+	for i, shard := range asked {
+		all.Go(func() { answers[i], failures[i] = m.standingOf(ctx, shard) })
+	}
+	all.Wait()
+	if err := errors.Join(failures...); err != nil && unlisted {
+		return goal, fmt.Errorf("it was reset or restored, and waits for the map and the deletions of shard 1: %w", err)
+	}
+	for _, one := range answers {
+		goal.revision = max(goal.revision, one.revision)
+		if one.Deletions > logged || unlisted {
+			goal.Deletions = max(goal.Deletions, one.Deletions)
+		}
+	}
+	return goal, nil
+}
+
+// reach takes the steps 2 to 4, or returns what it waits for.
+func (m *Member) reach(ctx context.Context, goal standing) error {
+	d := m.shards.Directory
+	own := d.Shard()
+	if !slices.Contains(d.Newest().Serving(), own) {
+		return fmt.Errorf("shard %d has ended", own)
+	}
+	if m.hasOldFolders(ctx) {
+		return directory.ErrOldFolders
+	}
+	if d.Logged().Revision < goal.revision {
+		if err := m.shards.Client.Bring(ctx, own); err != nil {
+			return err
+		}
+	}
+	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
+		return err
+	}
+	if d.Logged().Revision < goal.revision {
+		return errors.New("it lacks the newest map")
+	}
+	waiting, cancel := context.WithTimeout(ctx, returnRest)
+	defer cancel()
+	if done := m.samples.AwaitDeletion(waiting, goal.Deletions).Done; done < goal.Deletions {
+		return fmt.Errorf("it has yet to repeat %d deletions of series, of which the other shards keep the last 1000", goal.Deletions-done)
+	}
+	if m.shards.keys == nil {
+		return nil
+	}
+	return m.shards.keys.Align(ctx)
+}
+
+// hasOldFolders reports whether this node is of a first shard that another one has a newer map of.
+func (m *Member) hasOldFolders(ctx context.Context) bool {
+	d := m.shards.Directory
+	heard := d.Newest()
+	lacks := func() bool {
+		return d.Shard() == placement.First && !d.Unsure() && d.Logged().Revision < heard.Revision
+	}
+	return lacks() && d.Foreign(heard) == nil && m.Barrier(ctx, join.GroupSamples) == nil && lacks()
+}
+
+// repeat implements directory.Options.Repeat. It also names what the store may lack for good.
+func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error {
+	own := m.shards.Shard()
+	if !slices.Contains(next.Serving(), own) {
+		return nil
+	}
+	drops, whole := next.DropsSince(present)
+	for i := 0; i < len(drops) && m.shards.keys != nil; i++ {
+		if err := m.shards.keys.Repeat(ctx, drops[i]); err != nil {
+			return fmt.Errorf("repeat the deletion of the keyspace %s: %w", drops[i].Keyspace, err)
+		}
+	}
+	if !whole {
+		m.options.Log.Error("deleted keys may be back: the map keeps fewer deletions of keyspaces than this store has missed",
+			"shard", own, "limit", placement.DropsMax)
+	}
+	adopted := next.Adopted(present, own)
+	if s := present.Shard(own); s != nil && !m.shards.Unlisted() { // A shard that was only away has adopted nothing else.
+		adopted = adopted.Without(s.Slots)
+	}
+	if !adopted.Empty() {
+		m.options.Log.Error("history may be lost: other shards have given it to this one after the time of its store",
+			"shard", own, "slots", adopted.Len())
+	}
+	return nil
+}
