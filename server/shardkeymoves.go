@@ -35,6 +35,7 @@ func (v *values) keyMovesPart(context.Context) (part, error) {
 			}
 			return v.placer.copyPolicies(ctx)
 		},
+		Disk:     func() (free, reserve int64) { return v.base.store.Needs(kv.Plenty) },
 		Upgraded: c.UseFleet, Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
 	})
 	c.keyMoves.Handle(shards.Server)
