@@ -35,6 +35,9 @@ type SettleOptions struct {
 	Gone []KeyRange
 	// Gaps is set if records of the log may be missing.
 	Gaps bool
+	// Shared is set if a shared log names the store's epochs. Settle then leaves none of its own
+	// behind, for which that log's samples would be taken as flushed.
+	Shared bool
 }
 
 // Settled is what a Settle found.
@@ -45,6 +48,7 @@ type Settled struct {
 	// Nameless are samples of the log that are gone, as the labels of their series were in
 	// missing records.
 	Nameless int64
+	Flushed  uint64 // the last epoch that was, before Settle
 }
 
 // LogLoss are neighbouring records of the log that are gone. Nobody knows what they held.
@@ -81,7 +85,12 @@ func Settle(ctx context.Context, store Store, o SettleOptions) (found Settled, e
 	if err != nil {
 		return found, err
 	}
-	defer func() { err = errors.Join(err, db.Close()) }()
+	found.Flushed = db.flushed.Load()
+	defer func() {
+		if err = errors.Join(err, db.Close()); err == nil && o.Shared {
+			err = markFlushed(store, found.Flushed)
+		}
+	}()
 	found.Nameless = db.recovery.nameless.Load()
 	s := &settlement{db: db, gone: o.Gone, lost: map[block.ID]*Loss{}}
 	if found.Tenants, err = s.tenants(); err != nil {
@@ -95,8 +104,20 @@ func Settle(ctx context.Context, store Store, o SettleOptions) (found Settled, e
 			return found, err
 		}
 	}
-	found.Lost, err = s.losses()
+	if found.Lost, err = s.losses(); err == nil && o.Shared && db.flushed.Load() > found.Flushed {
+		_, err = db.Seal(ctx) // Flushed generations name their epochs, and sealed ones do not.
+	}
 	return found, err
+}
+
+// markFlushed leaves the mark of one epoch as the last.
+func markFlushed(store Store, epoch uint64) error {
+	var batch kv.Batch
+	batch.DeleteRange(epochKey(keyspace.FlushedEpochs, epoch+1), []byte{keyspace.FlushedEpochs + 1})
+	if epoch > 0 {
+		batch.Set(epochKey(keyspace.FlushedEpochs, epoch), nil)
+	}
+	return store.Apply(&batch, kv.Sync)
 }
 
 // settlement writes partitions of a damaged store anew.

@@ -72,13 +72,16 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Shard = row.Shard
-	if row.Complete != 0 {
-		c.Complete = time.UnixMilli(row.Complete)
-	}
 	old, err := readIdentity(folder)
 	if err != nil {
 		return c, err
+	}
+	if row.Cluster == "" { // A repair has lost the row.
+		row.Shard = old.Shard
+	}
+	c.Shard = row.Shard
+	if row.Complete != 0 {
+		c.Complete = time.UnixMilli(row.Complete)
 	}
 	i := identity{Stage: stageMember, Cluster: newCluster(o.Random), Name: old.Name, ID: newID(o.Random), Mark: 1, Leaving: o.Alone, Reset: true}
 	i.Shard = row.Shard

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,7 +89,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		found, err := tsdb.Settle(ctx, store, options)
+		found, err := r.settle(ctx, store, options, lostRanges(old.Lost()))
 		report.Lost, report.Log = append(report.Lost, found.Lost...), append(report.Log, found.Log...)
 		report.Nameless = found.Nameless
 		rules, unread := rows.ReadAll(store)
@@ -102,6 +103,19 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		return err
 	}
 	return r.finish(old, report, gone || len(report.Lost)+len(report.Rows) > 0)
+}
+
+// settle puts the samples right, and the logs of a member if they may have lost rows.
+func (r Repair) settle(ctx context.Context, store *pebblekv.Store, o tsdb.SettleOptions, lost []lostRange) (_ tsdb.Settled, err error) {
+	if o.Shared, err = join.HadLogs(r.Path, store); err != nil {
+		return tsdb.Settled{}, err
+	}
+	found, err := tsdb.Settle(ctx, store, o)
+	ofLogs := func(r lostRange) bool { return r.family.Prefix == keyspace.Replicated || r.family.Prefix == anyFamily }
+	if err == nil && o.Shared && slices.ContainsFunc(lost, ofLogs) {
+		err = join.SalvageLogs(r.Path, store, found.Flushed)
+	}
+	return found, err
 }
 
 // finish takes the new store, unless it has a loss that is not accepted.

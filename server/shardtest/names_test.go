@@ -52,6 +52,14 @@ func TestAFolderBelongsToOneMember(t *testing.T) {
 		f.refusesName(2, "n4", "a member of shard 2")
 		f.refusesName(4, "n1", "a member of shard 1")
 
+		swapFolders := func() { f.nodes[2].folder, f.nodes[3].folder = f.nodes[3].folder, f.nodes[2].folder }
+		swapFolders()
+		f.start(1, 2, 3)
+		f.contains("a swapped folder", f.failure(2), "Start this folder with --cluster.name=n3")
+		f.contains("a swapped folder", f.failure(3), "Start this folder with --cluster.name=n2")
+		f.stop(1)
+		swapFolders()
+
 		swapStores := func() {
 			a, b := filepath.Join(f.nodes[2].folder, "store"), filepath.Join(f.nodes[3].folder, "store")
 			for _, move := range [][2]string{{a, a + "2"}, {b, a}, {a + "2", b}} {
@@ -100,6 +108,7 @@ func TestTheAgeOfAStaleRead(t *testing.T) {
 		f.start(others[0])
 		f.await("a stale read", func() bool { return f.get(others[0], "/kv/v1/a/k?stale=1h").code == http.StatusOK })
 		wantAge("/kv/v1/a/k?stale=1h", 7*time.Second)
+		f.contains("samples at a start", f.get(others[0], "/api/v1/query?query=up&stale=1h"), "503 ", "replaying the log; ")
 		f.contains("too old at a start", f.get(others[0], "/kv/v1/a/k?stale=2s"), "503 ", "s old, and stale allows 2s")
 	})
 }
