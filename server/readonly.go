@@ -144,6 +144,7 @@ func (r *readOnly) restrict(all parts) {
 	acts := func(j job) bool { return !slices.Contains(readingJobs, j.name) }
 	for i := range all {
 		p := &all[i]
+		p.reload = nil // It would wait for jobs that do not run.
 		p.earlyJobs, p.jobs = slices.DeleteFunc(p.earlyJobs, acts), slices.DeleteFunc(p.jobs, acts)
 		for _, routes := range [][]door.Route{p.earlyRoutes, p.routes} {
 			for k := range routes {

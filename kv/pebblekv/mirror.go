@@ -74,5 +74,5 @@ func mirrorFiles(from, to string) error {
 			}
 		}
 	}
-	return nil
+	return os.WriteFile(filepath.Join(to, ballastFile), nil, 0o600) // An empty one keeps Open from taking space for it.
 }

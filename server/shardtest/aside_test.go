@@ -52,6 +52,9 @@ func (f *fleet) readOnly(folder string, read func(), flags ...string) {
 	n.folder, n.flags = folder, append(flags, "--read-only")
 	f.start(reference)
 	f.awaitReady(reference)
+	if strings.Contains(f.log.String(), "reload failed") {
+		f.t.Error("the start has waited for a reload")
+	}
 	mirror := f.server(reference).Config().Storage.Path
 	read()
 	f.stop(reference)
