@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -209,5 +210,25 @@ func TestAReadOnlyNodeChangesNothing(t *testing.T) {
 		f.start(1)
 		f.awaitReady(1)
 		f.contains("the member afterwards", f.get(1, "/kv/v1/default/k"), "200 v")
+	})
+}
+
+func TestAReadOnlyShardWaitsForNoTransaction(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, flags: []string{"--cluster.clock-offset-max=1s"}}, func(f *fleet) {
+		f.declareAt(1, "b", `{"shard":2}`)
+		f.demand(1, http.MethodPut, "/kv/v1/a/k", "before")
+		time.Sleep(2 * time.Second)
+		var client sync.WaitGroup
+		client.Go(func() {
+			f.ask(2, http.MethodPost, "/kv/txn", withCommitWait(transactionOf(putIn("a", "k", 1), putIn("b", "k", 1))))
+		})
+		time.Sleep(500 * time.Millisecond)
+		f.isolate(true, 2)
+		client.Wait()
+		f.stop(1, 2)
+		f.readOnly(f.nodes[1].folder, func() {
+			r := f.get(reference, "/kv/v1/a/k")
+			f.contains("the locked key", r.String()+r.header.Get("Varve-Warning"), "200 before", "of shard 1", "their writes may be missing")
+		})
 	})
 }
