@@ -59,7 +59,7 @@ type Offered struct {
 }
 
 // Stage stores and verifies an export, in place of the stage before it. The stage outlasts a start.
-// It takes none for a partition that awaits repair, only an empty one behind the horizon, and stops at the disk's reserve.
+// It takes none for a partition that awaits repair, only an empty one behind the horizon, and stops above the disk's reserve.
 func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	if err := cmp.Or(u.Sound(o.Partition), roomForStage(u.store.Disk())); err != nil {
 		return err
@@ -99,10 +99,20 @@ func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	return err
 }
 
-// roomForStage returns kv.ErrFull at the reserve. Tables could use it, but the shard would take no samples then.
+// measuredDisk knows its free bytes, 0 if it cannot tell, and how many a level of room needs.
+type measuredDisk interface {
+	Needs(room kv.Room) (free, needed int64)
+}
+
+// roomForStage returns kv.ErrFull a quarter above the reserve, at which the shard would take no samples.
 func roomForStage(disk kv.Disk) error {
 	if disk.Room() >= kv.Reserved {
 		return kv.ErrFull
+	}
+	if measured, ok := disk.(measuredDisk); ok {
+		if free, reserve := measured.Needs(kv.Plenty); free > 0 && free-reserve < reserve/4 {
+			return kv.ErrFull
+		}
 	}
 	return nil
 }
