@@ -182,6 +182,20 @@ func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) 
 	})
 }
 
+// resumeImportLocked keeps the copies of an earlier leader's move out of the memory limit, until they are served or cleared.
+func (s *Server) resumeImportLocked() {
+	if s.cluster == nil {
+		return
+	}
+	row := s.cluster.Row()
+	if row.Attempt == 0 && !row.Stale {
+		return
+	}
+	unserved := placement.Everything.Without(row.Owned.Without(row.Frozen))
+	s.cluster.arriving = unserved
+	s.set.DB(s.cluster.database).ResumeImport(func(key []byte) bool { return unserved.Has(placement.KeySlot(key)) })
+}
+
 // endImportLocked ends the import, if some of its slots are among those that are served or cleared.
 func (s *Server) endImportLocked(slots placement.Set) {
 	if !s.cluster.arriving.Intersect(slots).Empty() {

@@ -17,14 +17,19 @@ type tightMove struct {
 	source, target *master
 	export         *Export
 	own            *resptest.Conn // at the target
+	startTarget    func()
 }
 
 func newTightMove(t *testing.T, eviction string, moving int) *tightMove {
 	m := &tightMove{source: newMaster(t, 1), target: &master{}}
 	m.target.row.Store(&unit.Row{Owned: lowerSlots, Attempt: 1})
 	databases := space.Options{MaxMemory: 100 << 14, Cluster: &space.Policy{Eviction: eviction}}
-	m.target.fixture = startSet(t, memkv.New(memkv.Options{}), databases, Options{Cluster: &Cluster{Row: m.target.row.Load}})
-	m.own = m.target.client("")
+	store := memkv.New(memkv.Options{})
+	m.startTarget = func() {
+		m.target.fixture = startSet(t, store, databases, Options{Cluster: &Cluster{Row: m.target.row.Load}})
+		m.own = m.target.client("")
+	}
+	m.startTarget()
 	setKeys(m.source.client(""), "{a}", 0, moving)
 	var err error
 	m.export, err = m.source.Export(t.Context(), upperSlots)
@@ -69,6 +74,25 @@ func TestCopiesThatDoNotFitTakeNoRoomFromTheTarget(t *testing.T) {
 			setKeys(m.own, "{b}", 0, 60)
 			m.expectRefusal()
 			setKeys(m.own, "{b}", 60, 90) // while the copies are there
+			m.target.must(m.target.Clear(t.Context(), upperSlots))
+			m.own.Expect(":90", "DBSIZE")
+			if eviction == "noeviction" {
+				m.expectLimit(20)
+			}
+		})
+	}
+}
+
+func TestCopiesOfAnEarlierLeaderTakeNoRoom(t *testing.T) {
+	for _, eviction := range []string{"noeviction", "allkeys-lru"} {
+		t.Run(eviction, func(t *testing.T) {
+			m := newTightMove(t, eviction, 60)
+			m.target.must(m.send())
+			setKeys(m.own, "{b}", 0, 60)
+			m.target.stop()
+			m.startTarget()
+			m.target.must(m.target.awaitLoaded(t.Context()))
+			setKeys(m.own, "{b}", 60, 90)
 			m.target.must(m.target.Clear(t.Context(), upperSlots))
 			m.own.Expect(":90", "DBSIZE")
 			if eviction == "noeviction" {

@@ -124,6 +124,7 @@ func New(set *space.Set, options Options) *Server {
 		s.cluster = &clusterState{Cluster: *c, database: set.Databases(), owned: c.Row().Owned, posted: make(chan struct{}, 1)}
 	}
 	s.lock()
+	s.resumeImportLocked()
 	s.loadSettings()
 	s.scripts.open(s)
 	s.installHooks()

@@ -49,6 +49,9 @@ func (db *DB) loadStep(key []byte) (more bool, err error) {
 // loadValue is loadStep for a key that needs it. Only the first step uses head.
 func (db *DB) loadValue(key []byte, head rows.Head) (more bool, err error) {
 	defer db.unmute(db.mute())
+	if isCopy := db.stats.copies.stored; isCopy != nil && isCopy(key) {
+		defer db.addCopies(db.used())
+	}
 	e, l := db.find(key), &db.loader
 	p, begun := l.partial[string(key)]
 	if !begun {

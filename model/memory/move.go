@@ -56,10 +56,28 @@ func (db *DB) Export(batch, key []byte, stamp Stamp) ([]byte, error) {
 type copies struct {
 	bytes   int64
 	evicted bool // Commands have filled the memory meanwhile, so some copies may be gone.
+	// stored tells the copies among the keys that are yet to be loaded. It may be nil.
+	stored func(key []byte) bool
 }
 
 // ownBytes returns what the memory limit counts.
 func (db *DB) ownBytes() int64 { return db.used() - db.stats.copies.bytes }
+
+// ResumeImport says which of the stored keys an earlier process has imported. It visits the keys that are loaded so far.
+func (db *DB) ResumeImport(isCopy func(key []byte) bool) {
+	db.stats.copies = copies{stored: isCopy}
+	for ref := range db.keys.All {
+		if key := db.arena.Name(ref); isCopy(key) {
+			e := db.find(key)
+			db.stats.copies.bytes += db.size(&e)
+		}
+	}
+}
+
+// addCopies counts what the memory has grown by as copies.
+func (db *DB) addCopies(usedBefore int64) {
+	db.stats.copies.bytes = max(db.stats.copies.bytes+db.used()-usedBefore, 0)
+}
 
 // EndImport has the memory limit count all keys again. The copies are served by now, or forgotten.
 func (db *DB) EndImport() { db.stats.copies = copies{} }
@@ -72,7 +90,7 @@ func (db *DB) Import(batch []byte, bytesMax int64, stamp Stamp) error {
 	}
 	before := db.used()
 	err := db.setAll(batch)
-	db.stats.copies.bytes = max(db.stats.copies.bytes+db.used()-before, 0)
+	db.addCopies(before)
 	if err == nil && (db.stats.copies.evicted || bytesMax > 0 && db.stats.copies.bytes > 0 && db.used() > bytesMax) {
 		return ErrFull
 	}
