@@ -369,11 +369,11 @@ func (r Restore) nextSteps(report backup.Report) string {
 		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
 			"No cluster takes it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", r.Shard, r.Path)
 	}
-	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there:
+	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
+If the other shards still run, leave them and their folders alone, and take only step 1.
   1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
-  2. Start the nodes of the other shards with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
+  2. Only if no other shard is left: start their nodes with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
   3. Run varve cluster restore.
-If the other shards still run, only step 1 is needed.
 `, report.Shards)
 }
 
