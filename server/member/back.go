@@ -60,19 +60,24 @@ func (m *Member) led() bool {
 // comeBack takes the steps. At the first shard it then watches for maps that the shard has lost, until ctx ends.
 func (m *Member) comeBack(ctx context.Context) {
 	d := m.shards.Directory
-	if d.Returning() && !d.Unsure() { // Else see regain.
-		var goal standing
+	var goal standing
+	returns := d.Returning() && !d.Unsure() // Else see regain.
+	if returns {
 		m.persist(ctx, func() (err error) {
 			goal, err = m.goal(ctx)
 			return err
 		})
 		m.persist(ctx, func() error { return m.reach(ctx, goal) })
 	}
-	for ctx.Err() == nil {
+	if ctx.Err() == nil {
 		d.Withhold(nil, nil)
-		if d.Shard() != placement.First {
-			return
-		}
+	}
+	// Without an answer it serves, and takes the steps later. It clears no keyspace then: that may have newer keys.
+	for late := returns && m.Relays() && goal.revision == 0; late && sleep.For(ctx, returnRest); {
+		goal, err := m.goal(ctx)
+		late = err != nil || goal.revision == 0 || m.reach(ctx, goal) != nil
+	}
+	for !m.Relays() && ctx.Err() == nil {
 		changed := d.Changed()
 		if m.hasOldFolders(ctx) {
 			m.persist(ctx, func() error { return directory.ErrOldFolders })

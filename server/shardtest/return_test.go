@@ -227,3 +227,24 @@ func TestShard1WithOlderFoldersAsksForAReset(t *testing.T) {
 		f.contains("the first count", f.firstAnswer(2, instant("count(m)", now)), `"40"`)
 	})
 }
+
+func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
+	l, place := backedUp(t, 0, 1, 1)
+	l.reference = false
+	withFleet(t, l, func(f *fleet) {
+		f.declareAt(1, "stays", `{"shard":2}`)
+		f.demand(1, http.MethodPut, "/kv/v1/stays/k", "old")
+		f.awaitKeysAtRest()
+		back := comeback{shard: 2, how: byFolder}.keep(f, place)
+		f.declareAt(1, "came", `{"shard":2}`)
+		f.awaitKeysAtRest()
+		f.stop(1)
+		back()
+		f.awaitReady(2)
+		f.contains("a key", f.get(2, "/kv/v1/stays/k"), "200 old")
+		f.start(1)
+		f.awaitReady(1)
+		f.await("the keyspace that came", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/came/k", "new").code == http.StatusCreated })
+		f.contains("the log", f.log.String(), "keys are lost")
+	})
+}
