@@ -169,7 +169,7 @@ func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Du
 	var err error
 	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
 		if err = c.Barrier(ctx, group); err == nil {
-			return 0, nil
+			return 0, c.Shards().Closed() // The shard may have got its first leader meanwhile.
 		}
 	}
 	lag := c.Age(group)

@@ -48,13 +48,18 @@ func (s *Shards) ReturnKeys(k Keys) { s.keys = k }
 func (m *Member) withholdAtStart(d *directory.Directory) {
 	logged := d.Logged()
 	if s := logged.Shard(d.Shard()); s != nil && s.State != placement.Forming && len(logged.Serving()) > 1 && !d.Unsure() {
-		d.Withhold(fmt.Errorf("this node of shard %d has yet to compare its store with the other shards", d.Shard()), m.led)
+		d.Withhold(fmt.Errorf("this node of shard %d has yet to compare its store with the other shards", d.Shard()), m.hadLeader)
 	}
 }
 
 // led reports whether a log of this shard has a leader. It does not block.
 func (m *Member) led() bool {
 	return slices.ContainsFunc(m.leading.groups[:], func(g *group) bool { return g.View().Err == nil })
+}
+
+// hadLeader is led, and stays true after a barrier: that may pass before this node shows the leader.
+func (m *Member) hadLeader() bool {
+	return m.led() || slices.ContainsFunc(m.leading.groups[:], func(g *group) bool { return !g.lastConfirmed().IsZero() })
 }
 
 // comeBack takes the steps. At the first shard it then watches for maps that the shard has lost, until ctx ends.
@@ -96,7 +101,7 @@ func (m *Member) persist(ctx context.Context, step func() error) {
 		if err == nil {
 			return
 		}
-		m.shards.Withhold(fmt.Errorf("shard %d is being brought up to the map: %w", m.shards.Shard(), err), m.led)
+		m.shards.Withhold(fmt.Errorf("shard %d is being brought up to the map: %w", m.shards.Shard(), err), m.hadLeader)
 		sleep.For(ctx, pause)
 	}
 }
