@@ -2,7 +2,9 @@ package shardtest
 
 import (
 	"bytes"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -17,8 +19,8 @@ import (
 	"github.com/varve-db/varve/server/offline"
 )
 
-// spoilFamily damages the first block of each table of a family in a stopped node's folder.
-func (f *fleet) spoilFamily(i int, family byte) {
+// spoilFamily damages the first block of each table of a family that has at least bytesMin. The node is stopped.
+func (f *fleet) spoilFamily(i int, family byte, bytesMin int) {
 	f.t.Helper()
 	dir := filepath.Join(f.nodes[i].folder, config.StoreFolder)
 	store, err := pebblekv.Open(dir, pebblekv.Options{Reserve: -1}) // It moves its log into tables.
@@ -36,8 +38,8 @@ func (f *fleet) spoilFamily(i int, family byte) {
 	f.must(err)
 	f.must(examined.Close())
 	for _, l := range examined.Lost() {
-		if bytes.HasPrefix(l.From, []byte{family}) {
-			delete(whole, filepath.Join(dir, l.File))
+		if path := filepath.Join(dir, l.File); bytes.HasPrefix(l.From, []byte{family}) && len(whole[path]) >= bytesMin {
+			delete(whole, path)
 		}
 	}
 	for path, content := range whole {
@@ -68,7 +70,7 @@ func TestResetAfterARepairHasLostTheLogs(t *testing.T) {
 		f.demand(1, http.MethodPut, "/kv/v1/a/k", "kept")
 		f.demand(1, http.MethodPost, "/api/v1/admin/tsdb/flush", "")
 		f.stop(1, 2, 3)
-		f.spoilFamily(1, keyspace.Replicated)
+		f.spoilFamily(1, keyspace.Replicated, 0)
 		f.contains("the list", f.goOnRepaired(1), "lost: recent writes in the cluster's logs, of any tenant, day and keyspace")
 		f.write(1, fortySeries("later", time.Now()))
 		f.empty(2, 3)
@@ -85,18 +87,19 @@ func TestResetAfterARepairHasLostTheLogs(t *testing.T) {
 // The repair flushes each day that it writes anew. The epochs of the cluster's log must not count as those.
 func TestARepairKeepsTheSamplesOfTheLog(t *testing.T) {
 	withFleet(t, layout{shards: []int{1}}, func(f *fleet) {
-		const days = 8
-		for _, metric := range []string{"first", "second"} {
+		r := rand.New(rand.NewPCG(1, 0))
+		for day := range 5 { // Each has a table of several blocks.
 			var lines strings.Builder
-			for day := range days {
-				lines.WriteString(fortySeries(metric, time.Now().Add(-time.Duration(day+1)*24*time.Hour)))
+			at := time.Now().Truncate(24*time.Hour).AddDate(0, 0, -day-1)
+			for n := range 8000 {
+				fmt.Fprintf(&lines, "old{i=\"%d\"} %v %d\n", n%40, r.Float64(), at.UnixMilli()+int64(n/40+1)*1000)
 			}
 			f.write(1, lines.String())
 			f.demand(1, http.MethodPost, "/api/v1/admin/tsdb/flush", "")
 		}
 		f.write(1, fortySeries("logged", time.Now()))
 		f.kill(1)
-		f.spoilFamily(1, keyspace.Partitions)
+		f.spoilFamily(1, keyspace.Partitions, 40<<10)
 		f.contains("the list", f.goOnRepaired(1), "lost: tenant 0")
 		f.wantForty(1, "logged")
 	})
