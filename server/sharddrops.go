@@ -62,12 +62,13 @@ func (p *placer) serveDropped(ctx context.Context, c *call.Call) error {
 	return c.Reply(next.Encode())
 }
 
-// KnowsDrops implements keys.Drops. Only the first shard has memory keyspaces.
+// KnowsDrops implements keys.Drops.
 func (p *placer) KnowsDrops() error {
-	if p.Relays() {
-		return nil
+	closed := p.Shards().Closed
+	if p.Relays() { // Only the first shard has memory keyspaces, and copies need no lease.
+		closed = p.Shards().Behind
 	}
-	if err := p.Shards().Closed(); err != nil {
+	if err := closed(); err != nil {
 		return door.Unavailable("%v", err)
 	}
 	return nil
@@ -102,9 +103,12 @@ func (p *placer) repeatDrop(ctx context.Context, d placement.Drop) error {
 	forget := func() error { return p.values.keys.Records().CopyPolicy(ctx, space, nil) }
 	_, database := policy.Database(d.Keyspace)
 	switch {
-	case own && had.Engine == policy.CRDT: // Other nodes or regions share it.
-		p.node.log.Error("a keyspace that was deleted after the time of this store is back: delete it again", "keyspace", d.Keyspace)
-		return nil
+	case own && had.Copies > 0: // The policy names the deleted copies. Those of a later declaration have another id.
+		return p.values.sites.Drop(ctx, d.Keyspace, true, forget)
+	case had.Copies > 0:
+		if err := p.copyPolicies(ctx); err != nil {
+			return err
+		}
 	case own && had.Engine == policy.Memory && !database:
 		return keyspaces.NewEngine(p.values.keyspaces).Drop(ctx, d.Keyspace, forget)
 	}

@@ -46,7 +46,7 @@ func (h *Handler) findPolicy(t *target) (err error) {
 	if t.policy, t.declared, err = h.options.Policies.Get(t.space.Name()); err != nil {
 		return err
 	}
-	if drops := h.options.Cluster.Drops; drops != nil && needsEngine(t.space, t.policy) {
+	if drops := h.options.Cluster.Drops; drops != nil && (needsEngine(t.space, t.policy) || t.policy.Copies > 0) {
 		if err := drops.KnowsDrops(); err != nil {
 			return err
 		}

@@ -202,7 +202,7 @@ func (h *Handler) drop(ctx *fasthttp.RequestCtx, space record.Keyspace) error {
 	default:
 		err = forget()
 	}
-	if err == nil && p.Engine != policy.CRDT && h.options.Cluster.Drops != nil {
+	if err == nil && h.options.Cluster.Drops != nil {
 		err = h.options.Cluster.Drops.Dropped(context.Background(), space)
 	}
 	if err == nil {

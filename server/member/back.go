@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +19,8 @@ import (
 // Each node of a cluster with shards takes these steps at its start, and serves afterwards. So it makes no
 // difference whether its store was restored, reset, copied back or only away.
 //
-//  1. It asks for the newest map and deletion: a further shard asks the first one, and the first asks all others.
+//  1. It asks for the newest map and deletion: the first shard asks all others, and a further shard asks the first one.
+//     If that is silent, any other shard gives it the map.
 //  2. Its shard repeats the deletions of keyspaces, and logs that map. That hides the series which it has given away.
 //  3. It waits until it has carried out the deletions of series that it lacked.
 //  4. Its shard makes its rows of keys say what the map says.
@@ -32,6 +35,9 @@ const (
 	// returnRest is the longest pause between two tries.
 	returnRest = time.Second
 )
+
+// problemDeleted is about keyspaces whose deletion a store has missed.
+const problemDeleted = "deleted"
 
 // Keys is what the keys of a shard do when its store returns. Both methods may be called again.
 type Keys interface {
@@ -66,6 +72,7 @@ func (m *Member) hadLeader() bool {
 func (m *Member) comeBack(ctx context.Context) {
 	d := m.shards.Directory
 	var goal standing
+	began := d.Logged()
 	returns := d.Returning() && !d.Unsure() // Else see regain.
 	if returns {
 		m.persist(ctx, func() (err error) {
@@ -77,16 +84,45 @@ func (m *Member) comeBack(ctx context.Context) {
 	if ctx.Err() == nil {
 		d.Withhold(nil, nil)
 	}
-	// Without an answer it serves, and takes the steps later. It clears no keyspace then: that may have newer keys.
-	for late := returns && m.Relays() && goal.revision == 0; late && sleep.For(ctx, returnRest); {
-		goal, err := m.goal(ctx)
-		late = err != nil || goal.revision == 0 || m.reach(ctx, goal) != nil
+	if returns && m.Relays() && goal.revision == 0 {
+		m.catchUpLate(ctx, began)
 	}
 	for !m.Relays() && ctx.Err() == nil {
 		changed := d.Changed()
 		if m.hasOldFolders(ctx) {
 			m.persist(ctx, func() error { return directory.ErrOldFolders })
 		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// catchUpLate takes the steps for a store that has begun to serve without an answer. It clears no keyspace, which may have
+// newer keys by now. The status names each one that was deleted since the store's map, until it is deleted again.
+func (m *Member) catchUpLate(ctx context.Context, began *placement.Map) {
+	d := m.shards.Directory
+	for late := true; late && sleep.For(ctx, returnRest); {
+		goal, err := m.goal(ctx)
+		late = err != nil || goal.revision == 0 || m.reach(ctx, goal) != nil
+	}
+	missed, _ := d.Logged().DropsSince(began)
+	for ctx.Err() == nil {
+		changed := d.Changed()
+		var names []string
+		for _, drop := range missed {
+			had := began.SlotsOf(placement.Name{Kind: placement.Keyspace, Name: drop.Keyspace}, d.Shard())
+			if !had.Empty() && slices.Contains(d.Logged().Drops, drop) {
+				names = append(names, drop.Keyspace)
+			}
+		}
+		if len(names) == 0 {
+			m.SetProblem(problemDeleted, "")
+			return
+		}
+		m.SetProblem(problemDeleted, "it began with an older folder while no other shard answered, so deleted keys may be back. "+
+			"Export what you need of these keyspaces, and delete them again: "+strings.Join(names, ", "))
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -116,17 +152,14 @@ func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 	if d.Shard() == placement.First {
 		asked = d.Newest().Serving()[1:]
 	}
-	ctx, cancel := context.WithTimeout(ctx, standingWait)
-	defer cancel()
-	answers := make([]standing, len(asked))
-	failures := make([]error, len(asked))
-	var all sync.WaitGroup
-	for i, shard := range asked {
-		all.Go(func() { answers[i], failures[i] = m.standingOf(ctx, shard) })
-	}
-	all.Wait()
-	if err := errors.Join(failures...); err != nil && unlisted {
+	answers, err := m.standingsOf(ctx, asked)
+	if err != nil && unlisted {
 		return goal, fmt.Errorf("it was reset or restored, and waits for the map and the deletions of shard 1: %w", err)
+	}
+	if err != nil && m.Relays() {
+		own := func(shard placement.Number) bool { return shard == d.Shard() }
+		answers, _ = m.standingsOf(ctx, slices.DeleteFunc(slices.Clone(d.Newest().Serving()[1:]), own))
+		logged = math.MaxUint64 // Only the first shard delivers deletions of series.
 	}
 	for _, one := range answers {
 		goal.revision = max(goal.revision, one.revision)
@@ -135,6 +168,20 @@ func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 		}
 	}
 	return goal, nil
+}
+
+// standingsOf asks some shards at once. The standing of a silent one is empty.
+func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]standing, error) {
+	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	defer cancel()
+	answers := make([]standing, len(shards))
+	failures := make([]error, len(shards))
+	var all sync.WaitGroup
+	for i, shard := range shards {
+		all.Go(func() { answers[i], failures[i] = m.standingOf(ctx, shard) })
+	}
+	all.Wait()
+	return answers, errors.Join(failures...)
 }
 
 // reach takes the steps 2 to 4, or returns what it waits for.

@@ -237,8 +237,10 @@ func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
 	withFleet(t, l, func(f *fleet) {
 		f.declareAt(1, "stays", `{"shard":2}`)
 		f.demand(1, http.MethodPut, "/kv/v1/stays/k", "old")
+		f.declareAt(1, "gone", `{"shard":2}`)
 		f.awaitKeysAtRest()
 		back := comeback{shard: 2, how: byFolder}.keep(f, place)
+		f.demand(1, http.MethodDelete, "/kv/spaces/gone", "")
 		f.declareAt(1, "came", `{"shard":2}`)
 		f.awaitKeysAtRest()
 		f.stop(1)
@@ -249,5 +251,74 @@ func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
 		f.awaitReady(1)
 		f.await("the keyspace that came", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/came/k", "new").code == http.StatusCreated })
 		f.contains("the log", f.log.String(), "keys are lost")
+		told := func() bool {
+			return strings.Contains(f.get(2, "/api/v1/status/cluster").body, "delete them again: gone")
+		}
+		f.await("the problem", told)
+		f.demand(1, http.MethodDelete, "/kv/spaces/gone", "")
+		f.await("the end of the problem", func() bool { return !told() })
 	})
+}
+
+func TestAnOlderFolderTakesTheMapFromAThirdShard(t *testing.T) {
+	l, place := backedUp(t, 0, 1, 1, 1)
+	l.reference = false
+	withFleet(t, l, func(f *fleet) {
+		f.declareAt(1, "again", `{"shard":2}`)
+		f.demand(1, http.MethodPut, "/kv/v1/again/k", "old")
+		f.awaitKeysAtRest()
+		back := comeback{shard: 2, how: byFolder}.keep(f, place)
+		f.demand(1, http.MethodDelete, "/kv/spaces/again", "")
+		f.declareAt(1, "again", `{"shard":2}`)
+		f.awaitKeysAtRest()
+		f.bring()
+		f.stop(1)
+		back()
+		f.awaitReady(2)
+		f.contains("the deleted key", f.firstAnswer(2, "/kv/v1/again/k"), "404")
+	})
+}
+
+func TestDeletedKeyspacesWithCopiesOrRegionsStayDeleted(t *testing.T) {
+	for _, c := range []comeback{comebacks[0], comebacks[2]} {
+		t.Run(c.name, func(t *testing.T) {
+			l, place := backedUp(t, 0, 1, 1)
+			l.reference = false
+			withRegions(t, atlas{sites: []site{{name: "eu", layout: l}}}, func(w *globe) { c.repeatReplicatedDrops(w.fleets[0], place) })
+		})
+	}
+}
+
+func (c comeback) repeatReplicatedDrops(f *fleet, place backup.Location) {
+	spaces := []string{"copies", "regions"}
+	declare := func(space string) {
+		sites := map[string]string{"copies": "1", "regions": `["eu"]`}[space]
+		f.await("the policy of "+space, func() bool {
+			return f.ask(1, http.MethodPut, "/kv/spaces/"+space, fmt.Sprintf(`{"shard":%d,%q:%s}`, c.shard, space, sites)).code/100 == 2
+		})
+	}
+	put := func(space, key string) {
+		f.await("a write to "+space, func() bool { return f.ask(1, http.MethodPut, "/kv/v1/"+space+"/"+key, "v").code/100 == 2 })
+	}
+	for _, space := range spaces {
+		declare(space)
+		put(space, "old")
+	}
+	f.awaitKeysAtRest()
+	back := c.keep(f, place)
+	for _, space := range spaces {
+		f.demand(1, http.MethodDelete, "/kv/spaces/"+space+"?force=true", "")
+		declare(space)
+	}
+	f.awaitKeysAtRest()
+	back()
+	f.awaitReady(c.shard)
+	for _, space := range spaces {
+		if r := f.get(1, "/kv/v1/"+space+"/old"); r.code == http.StatusOK {
+			f.t.Errorf("the deleted key of %s is back", space)
+		}
+		declare(space)
+		put(space, "new")
+		f.contains("the deleted key of "+space, f.firstAnswer(1, "/kv/v1/"+space+"/old"), "404")
+	}
 }
