@@ -217,6 +217,7 @@ soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
 	VARVE_PLANTED=1 VARVE_ROWS=1000000 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Vanished' ./cluster/follow
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./cluster/control
+	VARVE_ACCOUNTS_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 
 # go test fuzzes one target of one package at a time.
