@@ -216,7 +216,12 @@ func (t *oldTable) readOthers(s *Salvage, layout *sstable.Layout) {
 		}
 		if _, err := t.readBlock(handle, nil); err != nil {
 			t.crippled = true
-			s.lose(Lost{File: t.name, Offset: int64(handle.Offset), Reason: what + " cannot be read"})
+			lost := Lost{File: t.name, Offset: int64(handle.Offset), Reason: what + " cannot be read"}
+			samples := len(t.since) > 0 && len(t.until) > 0 && t.since[0] == keyspace.Partitions && t.until[0] == keyspace.Partitions
+			if handle == layout.RangeDel && !samples { // The rows that it has deleted come back.
+				lost.Acknowledged, lost.From, lost.To = true, t.since, t.until
+			}
+			s.lose(lost)
 		}
 	}
 }

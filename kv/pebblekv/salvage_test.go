@@ -2,6 +2,7 @@ package pebblekv
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"path"
@@ -213,6 +214,42 @@ func TestSalvageTables(t *testing.T) {
 	}
 	if gone == 0 || gone > len(want)/2 {
 		t.Errorf("%d of %d rows are gone", gone, len(want))
+	}
+}
+
+func TestSalvageNamesTheKeysOfLostDeletions(t *testing.T) {
+	files := vfs.NewMem()
+	s := mustOpen(t, testDir, testOptions(t, files))
+	ingestOne(t, s, "K1", "stays", "K3", "deleted", "K5", "stays")
+	var b kv.Batch
+	b.DeleteRange([]byte("K2"), []byte("K4"))
+	b.Set([]byte("K2"), []byte("new"))
+	if err := cmp.Or(s.Apply(&b, kv.Sync), s.db.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	mustClose(t, s)
+	whole, err := Examine(t.Context(), testDir, testOptions(t, files))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, table := range whole.tables {
+		if err := whole.openTable(t.Context(), table); err != nil {
+			t.Fatal(err)
+		}
+		layout, err := table.reader.Layout()
+		if err = cmp.Or(err, table.close()); err != nil {
+			t.Fatal(err)
+		}
+		if layout.RangeDel.Length > 0 {
+			spoil(t, files, table.name, int(layout.RangeDel.Offset))
+		}
+	}
+	if err := whole.Close(); err != nil {
+		t.Fatal(err)
+	}
+	lost, _ := salvage(t, files)
+	if len(lost) != 1 || !lost[0].Acknowledged || string(lost[0].From) > "K3" || string(lost[0].To) < "K3" {
+		t.Errorf("lost: %+v", lost)
 	}
 }
 
