@@ -193,7 +193,13 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the keys of shard %d return to the time of the backup: "+
 				"later transactions over shards keep only their writes on the other shards", n))
 		}
-		if _, whole := m.DropsSince(source.then); !whole {
+		drops, whole := m.DropsSince(source.then)
+		for _, d := range drops {
+			if name := (placement.Name{Kind: placement.Keyspace, Name: d.Keyspace}); !source.then.SlotsOf(name, n).Empty() {
+				plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s was deleted since, and will be empty on shard %d", name, n))
+			}
+		}
+		if !whole {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d repeats only the last %d deletions of keyspaces: "+
 				"a keyspace that was deleted earlier and declared again gets its old keys back", n, placement.DropsMax))
 		}
