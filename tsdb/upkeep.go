@@ -62,13 +62,19 @@ type flushing struct {
 
 // sealing is what seals keep from one to the next.
 type sealing struct {
-	sealMu    sync.Mutex // one seal at a time
+	sealMu    longLock // one seal at a time
 	lastSeal  map[view.Partition]time.Time
 	sealRests map[view.Partition]time.Time // those whose seal failed: not before this time
 	// jobs is what seals, deletions and downsampling share; sealMu does not guard it.
 	jobs compact.Env
 	rows rowRemover
 }
+
+// longLock is a mutex whose holder may wait for other nodes. Virtual time stands still for a waiter of a sync.Mutex.
+type longLock chan struct{}
+
+func (l longLock) Lock()   { l <- struct{}{} }
+func (l longLock) Unlock() { <-l }
 
 // dropping guards what drops take away.
 type dropping struct {
@@ -81,6 +87,7 @@ type dropping struct {
 func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
+	u.sealMu = make(longLock, 1)
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
 	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable
