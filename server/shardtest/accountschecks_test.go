@@ -49,6 +49,9 @@ func (s *story) audit(when string) {
 			if len(nodes) > 0 {
 				err = s.check(nodes[len(s.script)%len(nodes)])
 			}
+			if err != nil && strings.Contains(err.Error(), "the folders of shard 1 are older than the map") {
+				s.resetOlder()
+			}
 			return err == nil
 		}
 		if !s.within(90*time.Second, answers) {

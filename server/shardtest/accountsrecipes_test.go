@@ -185,6 +185,17 @@ func (s *story) resetSurvivor() {
 	s.found(next, complete, "the reset has named the age of the data")
 }
 
+// resetOlder follows the advice of a shard 1 whose only folder is older than the map. That loses nothing more.
+func (s *story) resetOlder() {
+	if nodes := s.nodesOf(placement.First); len(nodes) == 1 && s.older != nil {
+		s.note("n%d is reset, as it demands", nodes[0])
+		s.older = nil
+		s.stop(nodes[0])
+		s.must(s.reset(nodes[0], false))
+		s.start(nodes[0])
+	}
+}
+
 // restoreShard takes shard 1's recipe for shard 1.
 func (s *story) restoreShard() {
 	next := s.suspect(false)
