@@ -59,6 +59,10 @@ func decoding[T any](v *Mover, serve func(context.Context, *call.Call, T) error)
 		if err := errors.Join(v.o.Unfit(), v.o.Group.Barrier(ctx)); err != nil {
 			return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 		}
+		// The old nodes may yet keep the shard. They have samples that this store lacks, and would lack what it adopts.
+		if v.o.Directory.Unlisted() && c.Method != methodErased {
+			return fmt.Errorf("%w: this store was reset or restored, and the map does not list it yet", call.ErrUnavailable)
+		}
 		if v.o.Directory.Logged().Version != c.Version {
 			return call.ErrOtherMap
 		}
