@@ -38,6 +38,8 @@ type bookedDeletion struct {
 	witnesses []string
 	// excuse says why it may be undone.
 	excuse string
+	// pending says that its response has named a shard that has yet to carry it out.
+	pending bool
 }
 
 func (b *booking) id() string {
@@ -99,6 +101,19 @@ func (l *books) delete(group string, d *bookedDeletion) {
 	}
 }
 
+// callIn has the pending deletions count.
+func (l *books) callIn() {
+	for _, b := range l.entries {
+		if b.deletion != nil {
+			b.deletion.pending = false
+		}
+	}
+}
+
+func (l *books) hasPending() bool {
+	return slices.ContainsFunc(l.entries, func(b *booking) bool { return b.deletion != nil && b.deletion.pending })
+}
+
 // lose lets those entries of a shard be missing that a loss covers.
 func (l *books) lose(shard placement.Number, why string, covers func(*booking) bool) {
 	for _, b := range l.entries {
@@ -137,7 +152,7 @@ func (l *books) compare(got reading, covers func(*booking) bool) map[string][]st
 			kind = "twice"
 		case values[0] != b.value:
 			kind = "changed"
-		case b.deletion != nil && b.deletion.excuse == "":
+		case b.deletion != nil && b.deletion.excuse == "" && !b.deletion.pending:
 			kind = "deleted and back"
 		}
 		if delete(got, id); kind != "" {

@@ -180,6 +180,7 @@ func (s *story) deleteSeries() {
 	var d *bookedDeletion
 	if r := s.command(nodes[0], http.MethodPost, path, ""); r.code/100 == 2 {
 		d = s.witnessed(r.code == http.StatusNoContent)
+		d.pending = r.code == http.StatusAccepted && len(s.severed) > 0 // A node that starts has to catch up before it serves.
 	}
 	s.books.delete(group, d)
 	time.Sleep(10 * time.Millisecond)
@@ -335,7 +336,10 @@ func (s *story) heal() {
 			s.start(i + 1)
 		}
 	}
-	s.within(15*time.Second, func() bool { return s.successor == nil && len(s.serving()) == len(s.nodes)-1 })
+	s.within(15*time.Second, func() bool {
+		return s.successor == nil && !s.books.hasPending() && len(s.serving()) == len(s.nodes)-1
+	})
+	s.books.callIn()
 	for i, n := range s.nodes[1:] {
 		if n.end == nil && n.folder != "" && s.known.ShardOf(n.name) != nil {
 			s.note("%s starts with an empty folder", n.name)
