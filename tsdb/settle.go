@@ -251,7 +251,7 @@ func (s *settlement) rewrite(ctx context.Context, p view.Partition) error {
 	}
 	loss.Samples -= min(loss.Samples, c.samples)
 	loss.Exemplars -= min(loss.Exemplars, c.exemplars)
-	if loss.Samples+loss.Exemplars > 0 || len(loss.Metrics) > 0 {
+	if loss.Samples+loss.Exemplars > 0 { // A metric whose index was damaged may be whole.
 		l := s.lose(block.ID{Tenant: p.Tenant, Start: p.Start})
 		l.Samples, l.Exemplars, l.Metrics = loss.Samples, loss.Exemplars, append(l.Metrics, loss.Metrics...)
 	}

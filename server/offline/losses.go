@@ -231,7 +231,7 @@ func describeLoss(l tsdb.Loss) string {
 		what = "all " + unit
 	case l.Uncounted && l.Samples > 0:
 		what = "at least " + what
-	case l.Uncounted, l.Samples+l.Exemplars == 0:
+	case l.Uncounted:
 		what = "an unknown number of " + unit
 	}
 	if l.Exemplars > 0 {
