@@ -113,9 +113,17 @@ func (p *placer) repeatDrop(ctx context.Context, d placement.Drop) error {
 		return keyspaces.NewEngine(p.values.keyspaces).Drop(ctx, d.Keyspace, forget)
 	}
 	err := p.values.kinds[placement.Keyspace].Clear(ctx, fence, unit.Unit{Name: space.Unit(), Slots: placement.Everything})
-	// A keyspace that the map places was declared again. Without a policy it would move to the first shard.
-	if placed := p.Map().PlaceOf(space.Unit()); err == nil && own && (placed == nil || placed.Wanted == placement.First) {
+	if err != nil || !own {
+		return err
+	}
+	placed := p.Map().PlaceOf(space.Unit())
+	if placed == nil || placed.Wanted == placement.First {
 		return forget()
 	}
-	return err
+	// It was declared again, and stays where it is. The rest of the deleted policy, such as a ttl, must not apply to its keys.
+	bare := policy.Policy{Shard: policy.Shard(placed.Wanted)}
+	if placed.Wanted == placement.All {
+		bare.Shard = policy.Split
+	}
+	return p.values.keys.Records().CopyPolicy(ctx, space, &bare)
 }

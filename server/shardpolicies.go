@@ -133,6 +133,9 @@ func (p *placer) listPolicies() (list policyList, hash []byte, err error) {
 }
 
 func (p *placer) servePolicies(ctx context.Context, c *call.Call) error {
+	if p.Shards().Unsure() { // It may have yet to repeat the deletion of a keyspace.
+		return fmt.Errorf("%w: shard 1 was reset or restored, and has not heard all shards", call.ErrUnavailable)
+	}
 	if err := p.values.own.Barrier(ctx); err != nil {
 		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}

@@ -72,7 +72,8 @@ func (d *Directory) displaced() error {
 
 func (d *Directory) whyUnsure(m *placement.Map) error {
 	if absent := m.Absent(); len(absent) > 0 {
-		return fmt.Errorf("the restored cluster lacks %s: start spares, and run varve cluster restore", named(absent))
+		return fmt.Errorf("the restored cluster lacks %s: wait if its nodes run, or else start spares, and run varve cluster restore",
+			named(absent))
 	}
 	whom := "the other shards"
 	if a := d.awaited.Load(); a != nil && len(a.shards) > 0 {

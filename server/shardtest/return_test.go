@@ -211,6 +211,24 @@ func TestShard1LearnsOfADeletionFromAShardThatBeganAfterIt(t *testing.T) {
 	})
 }
 
+func TestARestoredShard1DropsThePolicyOfADeletedKeyspace(t *testing.T) {
+	l, place := backedUp(t, 0, 1, 1)
+	l.reference = false
+	withFleet(t, l, func(f *fleet) {
+		f.declareAt(1, "again", `{"shard":2,"ttl":"5s"}`)
+		back := comeback{shard: 1, how: byRestore}.keep(f, place)
+		f.demand(1, http.MethodDelete, "/kv/spaces/again", "")
+		f.declareAt(1, "again", `{"shard":2}`)
+		back()
+		f.await("the map", func() bool { return f.member(1) != nil && f.member(1).Serves() == nil })
+		time.Sleep(15 * time.Second) // in which shard 2 fetches the policies
+		f.demand(2, http.MethodPut, "/kv/v1/again/k", "new")
+		time.Sleep(7 * time.Second)
+		f.contains("the key", f.get(2, "/kv/v1/again/k"), "200 new")
+		f.contains("the policy", f.get(1, "/kv/spaces/again"), `"shard":2`)
+	})
+}
+
 func TestShard1WithOlderFoldersAsksForAReset(t *testing.T) {
 	l, place := backedUp(t, 0, 1, 1)
 	withFleet(t, l, func(f *fleet) {
