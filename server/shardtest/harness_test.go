@@ -141,7 +141,11 @@ func (f *fleet) begin() {
 	}
 	f.awaitReady(shards[0]...)
 	f.await("the votes of the first shard", func() bool {
-		s := f.member(1).Status()
+		m := f.member(1)
+		if m == nil { // It responds as ready a moment earlier.
+			return false
+		}
+		s := m.Status()
 		return s.Complete && len(s.Nodes) == len(shards[0]) && s.Voters >= len(shards[0])-1
 	})
 	time.Sleep(100 * time.Millisecond) // The founder takes writes a moment after it is complete.
