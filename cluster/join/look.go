@@ -20,7 +20,7 @@ func Look(folder string, store kv.Store) (c Copy, replicated bool, err error) {
 		return c, false, err
 	}
 	if row.Complete != 0 {
-		c.Complete = time.UnixMilli(row.Complete)
+		c.Complete = time.UnixMilli(row.Complete).Add(-silentAfter)
 	}
 	c.Membership, err = Read(folder)
 	return c, len(groups) > 0, err

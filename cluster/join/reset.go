@@ -81,7 +81,7 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 	}
 	c.Shard = row.Shard
 	if row.Complete != 0 {
-		c.Complete = time.UnixMilli(row.Complete)
+		c.Complete = time.UnixMilli(row.Complete).Add(-silentAfter)
 	}
 	i := identity{Stage: stageMember, Cluster: newCluster(o.Random), Name: old.Name, ID: newID(o.Random), Mark: 1, Leaving: o.Alone, Reset: true}
 	i.Shard = row.Shard
