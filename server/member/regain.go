@@ -3,8 +3,10 @@ package member
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/join"
@@ -12,6 +14,9 @@ import (
 )
 
 const methodStanding = "standing"
+
+// strangersWait is how long a first shard waits for others, if all that it knows have ended. Only they know its address.
+const strangersWait = 15 * time.Second
 
 // standing is what a shard has of the first shard's decisions.
 type standing struct {
@@ -48,6 +53,12 @@ func (m *Member) regain(ctx context.Context) error {
 	if newest := m.shards.Newest(); newest.Revision > logged.Revision {
 		m.options.Log.Info("shard 1 takes a newer map from another shard", "revision", newest.Revision, "own_revision", logged.Revision)
 		return m.shards.Regain(ctx)
+	}
+	if m.shards.regaining.IsZero() {
+		m.shards.regaining = m.options.Now()
+	}
+	if len(logged.Serving()) == 1 && len(logged.Shards) > 1 && m.options.Now().Sub(m.shards.regaining) < strangersWait {
+		return errors.New("shards that were formed after its map may yet report")
 	}
 	var awaited []placement.Number
 	for i := range settled {

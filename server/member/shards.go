@@ -29,6 +29,8 @@ type Shards struct {
 	Client *call.Client
 	Server *call.Server
 
+	regaining time.Time // since when; see regain.go
+
 	keys   Keys                   // see back.go
 	others others                 // see shardrelay.go
 	mover  *move.Mover            // see shardmoves.go
