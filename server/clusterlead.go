@@ -135,6 +135,21 @@ func (c *clustered) staleAllowed(ctx *fasthttp.RequestCtx) (time.Duration, error
 	return time.Duration(d), err
 }
 
+// deletionWait is how long a read at a follower waits for a deletion.
+const deletionWait = time.Second
+
+var errDeleting = errors.New("this node is still carrying out a deletion, so its answer may have deleted samples")
+
+// deletedHere returns nil unless the leader may have responded to a deletion that this node has yet to carry out.
+// It follows a barrier.
+func (c *clustered) deletedHere(ctx context.Context) error {
+	r := c.Replica()
+	if !r.Deletions().Busy || c.Group(join.GroupSamples).View().Address == "" || r.AwaitDeletions(ctx, deletionWait) {
+		return nil
+	}
+	return errDeleting
+}
+
 // soundSamples has another replica answer a read of samples that meets damage here.
 func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
@@ -145,6 +160,9 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 				comeAgain(ctx, "a read across tenants needs this version on all nodes: "+err.Error())
 				return
 			}
+		}
+		if err := c.deletedHere(context.Background()); err != nil {
+			ctx.SetUserValue(api.Note{}, err)
 		}
 		who := func() member.Caller { return forwardedCaller(ctx) }
 		if err := c.ReadSound(ctx, forwarded(ctx), who, func() { handle(ctx) }); err != nil {

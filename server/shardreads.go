@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -169,7 +170,8 @@ func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Du
 	var err error
 	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
 		if err = c.Barrier(ctx, group); err == nil {
-			return 0, c.Shards().Closed() // The shard may have got its first leader meanwhile.
+			// The shard may have got its first leader meanwhile. After an error another replica answers.
+			return 0, cmp.Or(c.Shards().Closed(), c.deletedHere(ctx))
 		}
 	}
 	lag := c.Age(group)

@@ -192,6 +192,24 @@ func (r *Replica) AwaitDeletion(ctx context.Context, number uint64) Numbers {
 	}
 }
 
+// AwaitDeletions reports whether this replica has carried out the deletions that it has applied, and waits a while for that.
+func (r *Replica) AwaitDeletions(ctx context.Context, most time.Duration) bool {
+	now, changed := r.ledger.numbers()
+	if !now.Busy {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	for ; now.Busy; now, changed = r.ledger.numbers() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
 // KeptDeletion returns the deletion with a number, or kv.ErrNotFound.
 func (r *Replica) KeptDeletion(number uint64) (Deletion, error) {
 	_, d, err := r.ledger.kept(number)

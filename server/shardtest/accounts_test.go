@@ -48,7 +48,8 @@ const accountSeedsVariable = "VARVE_ACCOUNTS_SEEDS"
 func accountSeeds(t *testing.T) (seeds []uint64) {
 	text := os.Getenv(accountSeedsVariable)
 	if text == "" {
-		return []uint64{12, 20, 36, 84, 117} // a shard is given up, a folder is older, shard 1 is restored, two resets in a cut
+		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
+		return []uint64{12, 20, 36, 84, 117, 238, 282}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
