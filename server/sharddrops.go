@@ -125,5 +125,8 @@ func (p *placer) repeatDrop(ctx context.Context, d placement.Drop) error {
 	if placed.Wanted == placement.All {
 		bare.Shard = policy.Split
 	}
+	if bare, err = bare.Complete(d.Keyspace); err != nil { // A database of Redis takes no shard without regions.
+		return forget()
+	}
 	return p.values.keys.Records().CopyPolicy(ctx, space, &bare)
 }
