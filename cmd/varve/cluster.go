@@ -313,6 +313,7 @@ func (c *clusterReset) agree(out io.Writer, ask func(question string) (bool, err
 		if !c.Alone {
 			fmt.Fprintln(out, "the other old nodes of its shard must be stopped: "+
 				"a majority that is only cut off may still acknowledge writes, and the new cluster will lack those")
+			fmt.Fprintln(out, "with several shards, the history and the keys that have moved to this one since then are lost too")
 			question = "Are they stopped, and do you want to go on with this data?"
 		}
 		if c.yes {

@@ -241,6 +241,8 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 	if !whole {
 		m.options.Log.Error("deleted keys may be back: the map keeps fewer deletions of keyspaces than this store has missed",
 			"shard", own, "limit", placement.DropsMax)
+		m.SetProblem(problemDeleted, fmt.Sprintf("its store has missed more than %d deletions of keyspaces, so deleted keys may be back. "+
+			"Delete those keyspaces again, and restart the node", placement.DropsMax))
 	}
 	adopted := next.Adopted(present, own)
 	if s := present.Shard(own); s != nil && !m.shards.Unlisted() { // A shard that was only away has adopted nothing else.

@@ -371,6 +371,7 @@ func (r Restore) nextSteps(report backup.Report) string {
 	}
 	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
 If the other shards still run, leave them and their folders alone, and take only step 1.
+Shard 1 lacks what it got since the backup, also the history and the keys that other shards have moved to it.
 All policies of keyspaces, such as a ttl, return to the backup: declare later ones again.
   1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
   2. Only if no other shard is left: start their nodes with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
