@@ -164,14 +164,14 @@ func (r *sampleReads) tenantName(id series.TenantID) (string, error) {
 // Barrier implements spread.Replica.
 func (r *sampleReads) Barrier(ctx context.Context, stale time.Duration) (time.Duration, error) {
 	c, group := r.common, join.GroupSamples
-	if err := c.Shards().Closed(); err != nil {
+	if err := c.Shards().AwaitOpen(ctx); err != nil {
 		return 0, err
 	}
 	var err error
 	if stale == 0 || !c.Leaderless(group) || c.Age(group) > stale {
 		if err = c.Barrier(ctx, group); err == nil {
 			// The shard may have got its first leader meanwhile. After an error another replica answers.
-			return 0, cmp.Or(c.Shards().Closed(), c.deletedHere(ctx))
+			return 0, cmp.Or(c.Shards().AwaitOpen(ctx), c.deletedHere(ctx))
 		}
 	}
 	lag := c.Age(group)

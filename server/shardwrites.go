@@ -40,7 +40,7 @@ type unlessClosed struct {
 
 // AppendAt implements route.Store.
 func (u unlessClosed) AppendAt(ctx context.Context, version uint64, id series.TenantID, b *series.Batch) (series.Outcome, error) {
-	if err := u.directory.Closed(); err != nil {
+	if err := u.directory.AwaitOpen(ctx); err != nil {
 		return series.Outcome{}, fmt.Errorf("%w: %w", route.ErrRetry, err)
 	}
 	return u.Store.AppendAt(ctx, version, id, b)

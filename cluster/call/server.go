@@ -219,7 +219,7 @@ func (s *Server) handle(ctx context.Context, m Method, c *Call) error {
 		if err := s.compare(ctx, c.Version); err != nil {
 			return err
 		}
-		if err := s.directory.Closed(); err != nil {
+		if err := s.directory.AwaitOpen(ctx); err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}

@@ -3,6 +3,7 @@ package directory
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -36,6 +37,25 @@ func (d *Directory) Behind() error {
 		return l.why
 	}
 	return nil
+}
+
+// behindWait is how long a request waits for a node that catches up. Most take a few round trips.
+const behindWait = time.Second
+
+// AwaitOpen is Closed, after a short wait for a node that is Behind.
+func (d *Directory) AwaitOpen(ctx context.Context) error {
+	if d.Behind() == nil {
+		return d.Closed()
+	}
+	ctx, cancel := context.WithTimeout(ctx, behindWait)
+	defer cancel()
+	for changed := d.Changed(); d.Behind() != nil && ctx.Err() == nil; changed = d.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return d.Closed()
 }
 
 // Withheld returns the error of Lapsed or Behind. Each request for keys has to ask.
