@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
@@ -21,6 +22,9 @@ type Copies = copies.Keyspace
 
 // singleSite is the name under which a single node holds copies.
 const singleSite = "single"
+
+// replacedMemoryBytes is the memory that a replaced store may use while its copies are read.
+const replacedMemoryBytes = 64 << 20
 
 // copiesPart serves the keyspaces with copies. They need no log, so it starts early.
 func (v *values) copiesPart(context.Context) (part, error) {
@@ -76,7 +80,10 @@ func (v *values) copiesCluster() *copies.Cluster {
 // keepCopies gives a store that was just copied from another member this node's own copies of keyspaces.
 func (c *clustered) keepCopies(store kv.Store) error {
 	if replaced, untaken := c.Replaced(); untaken && replaced != "" {
-		return copies.Carry(replaced, store, c.node.log)
+		open := func() (kv.Store, error) {
+			return pebblekv.Open(replaced, pebblekv.Options{ReadOnly: true, MemoryBytes: replacedMemoryBytes})
+		}
+		return copies.Carry(open, store, c.node.log)
 	}
 	return nil
 }

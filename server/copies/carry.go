@@ -8,22 +8,18 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/cells"
 )
 
-const (
-	// carryBatchBytes bounds a batch of Carry, and carryMemoryBytes what the old store may take.
-	carryBatchBytes  = 4 << 20
-	carryMemoryBytes = 64 << 20
-)
+// carryBatchBytes bounds a batch of Carry.
+const carryBatchBytes = 4 << 20
 
 var familyLower, familyUpper = []byte{keyspace.Copies}, []byte{keyspace.Copies + 1}
 
-// Carry gives a new copy of another member's store the rows that this node had in the store at folder, in place
+// Carry gives a new copy of another member's store the rows that this node had in its replaced store, in place
 // of the copied ones. Only those may have its last writes. It can be repeated after a crash.
-func Carry(folder string, store kv.Store, log *slog.Logger) error {
-	old, damage := pebblekv.Open(folder, pebblekv.Options{ReadOnly: true, MemoryBytes: carryMemoryBytes})
+func Carry(openReplaced func() (kv.Store, error), store kv.Store, log *slog.Logger) error {
+	old, damage := openReplaced()
 	var err error
 	if damage == nil {
 		damage, err = carry(old, store)

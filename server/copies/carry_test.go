@@ -59,7 +59,8 @@ func TestCarryPrefersTheOwnRows(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := errors.Join(writeAs("copied", store), Carry(folder, store, slog.New(slog.DiscardHandler)))
+		open := func() (kv.Store, error) { return pebblekv.Open(folder, pebblekv.Options{ReadOnly: true}) }
+		err := errors.Join(writeAs("copied", store), Carry(open, store, slog.New(slog.DiscardHandler)))
 		err = errors.Join(err, cellsOn(store).View(t.Context(), "s", func(tx *cells.Tx) error {
 			p, err := tx.Part("")
 			if err != nil {
