@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv"
@@ -14,7 +15,6 @@ import (
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
-	"github.com/varve-db/varve/server/copies"
 )
 
 // Copies is how the copies of one keyspace stand, for varve kv repair.

@@ -9,9 +9,9 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/control"
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/model/commit"
-	"github.com/varve-db/varve/server/copies"
 	"github.com/varve-db/varve/server/member"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/region/catchup"
+	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/region"
-	"github.com/varve-db/varve/server/region/catchup"
-	"github.com/varve-db/varve/server/region/samples"
 )
 
 const methodRegionStatus = "region-status"

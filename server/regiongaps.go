@@ -20,8 +20,8 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/region/catchup"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/region/catchup"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )

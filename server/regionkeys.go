@@ -14,7 +14,7 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/record"
-	"github.com/varve-db/varve/server/region/homes"
+	"github.com/varve-db/varve/region/homes"
 )
 
 // promoteMax bounds a promotion, with the search for its shard's leader.

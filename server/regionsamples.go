@@ -10,9 +10,9 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/region/samples"
 )
 
 const methodRegionSharing = "region-sharing" // samples.Service.Exchange

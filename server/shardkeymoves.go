@@ -13,7 +13,7 @@ import (
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/model/unit"
-	"github.com/varve-db/varve/server/region/homes"
+	"github.com/varve-db/varve/region/homes"
 )
 
 // keyMovesPart moves keyspaces and databases between shards. The builders before it have added their kinds.

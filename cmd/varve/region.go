@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/terminal"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const regionHelp = `See and change how a region exchanges samples and keys with others.

@@ -17,7 +17,7 @@ import (
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/terminal"
-	"github.com/varve-db/varve/server/region/catchup"
+	"github.com/varve-db/varve/region/catchup"
 )
 
 const regionCopyHelp = `Copy a tenant's older samples from another region into this one, and show the progress.

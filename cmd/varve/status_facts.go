@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/member"
-	"github.com/varve-db/varve/server/region"
 )
 
 // The thresholds are those of the front page of the web UI.

@@ -18,15 +18,17 @@ type layer struct {
 
 // layers is the table of the house style.
 var layers = []layer{
-	{path: "e2e", row: 7},
-	{path: "cmd", row: 6, may: []string{"server", "bench", "transfer", "internal"}},
-	{path: "server/lifetest", row: 6}, // a test that calls what the commands call
-	{path: "server/shardtest", row: 6},
-	{path: "server", row: 5},
-	{path: "server/local", row: 5, tests: true},
-	{path: "transfer", row: 5},
+	{path: "e2e", row: 8},
+	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "internal"}},
+	{path: "server/lifetest", row: 7}, // a test that calls what the commands call
+	{path: "server/shardtest", row: 7},
+	{path: "server", row: 6},
+	{path: "server/local", row: 6, tests: true},
+	{path: "transfer", row: 6},
 	// The load generator sits beside the server and knows only its wire formats.
-	{path: "bench", row: 5, may: []string{"series", "ingest/remotewrite", "internal"}, tests: true},
+	{path: "bench", row: 6, may: []string{"series", "ingest/remotewrite", "internal"}, tests: true},
+
+	{path: "region", row: 5},
 
 	{path: "ingest", row: 4, step: 2},
 	{path: "ingest/ha", row: 4, step: 3},
@@ -69,6 +71,7 @@ var layers = []layer{
 	{path: "web", row: 4},
 	{path: "cluster/mend", row: 4},
 	{path: "cluster/follow", row: 4},
+	{path: "cluster/copies", row: 4, step: 1},
 	{path: "cluster/replica", row: 4, step: 1},
 	{path: "cluster/join", row: 4, step: 2},
 	{path: "cluster/deletion", row: 4, step: 2},

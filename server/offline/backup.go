@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
@@ -21,7 +22,6 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/copies"
 	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"

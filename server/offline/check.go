@@ -29,10 +29,10 @@ import (
 	"github.com/varve-db/varve/model/revision"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/model/unit"
+	"github.com/varve-db/varve/region/catchup"
+	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/region/catchup"
-	"github.com/varve-db/varve/server/region/samples"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/web/views"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/server/region/catchup"
+	"github.com/varve-db/varve/region/catchup"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/region"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 // site is a region with which a test begins. Without layout.shards it is a single node, n1.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/cells"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 // promoteWait is how long a promotion waits for the last writes of the former home.

@@ -17,7 +17,7 @@ import (
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/policy/sites"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

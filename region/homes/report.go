@@ -14,7 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/model/cells"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 // The routes of the link. Each names a keyspace, at whose shard it is served.

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/region"
 	"github.com/varve-db/varve/tenant"
 )
 

@@ -15,7 +15,7 @@
 //  2. Regions pull those that they lack, and carry out each once.
 //  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
 //
-// Above: server. Below: server/region, cluster/route for the form of rows, tsdb, query and kv.
+// Above: server. Below: region, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
 // The order of its locks is deleting, writing, mu.
 // Read service.go first, then gaps.go, copy.go and deletions.go.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/model/cells"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

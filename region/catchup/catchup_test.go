@@ -16,8 +16,8 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/region"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/read"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/region"
 )
 
 // The reply to a read is a stream of frames. The first byte of each says what follows.

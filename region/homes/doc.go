@@ -6,7 +6,7 @@
 // It lies on the keyspace's shard and moves with the keys, so a change of it and of the parts is one
 // transaction. The leader of that shard asks the peers for reports each second, and has cluster/follow pull.
 //
-// Above: server. Below: server/region, cluster/follow and model/cells.
+// Above: server. Below: region, cluster/follow and model/cells.
 // Concurrency: a Service may be used together. Its locks are channels, in the order declaring, changing,
 // holding. Nothing is called under its mutex. A state is never changed once it is shared.
 //

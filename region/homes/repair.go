@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/model/cells"
-	"github.com/varve-db/varve/server/copies"
 )
 
 // repairRun is the last requested comparison of a keyspace. Service.mu guards it.

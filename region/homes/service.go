@@ -27,7 +27,7 @@ import (
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/policy/sites"
 	"github.com/varve-db/varve/model/unit"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 // Options connect a Service to its node.

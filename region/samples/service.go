@@ -21,7 +21,7 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/server/region"
 	"github.com/varve-db/varve/tsdb"
 )
 

@@ -7,7 +7,7 @@
 // leader also decides from the hellos who shares a tenant, and stores the decision before anybody acts on
 // it. All other nodes fetch it. A node without a recent decision neither sends nor drops anything.
 //
-// Above: server. Below: server/region, forward, ingest and kv.
+// Above: server. Below: region, forward, ingest and kv.
 // Concurrency: all methods may be called together. Service.mu is a leaf.
 // Read share.go first, then service.go, write.go and hello.go.
 package samples

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 // A slice is as wide as keeps its samples between sliceSamplesMin and sliceSamplesMax. A job resumes at a slice.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/model/policy"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -19,8 +20,7 @@ import (
 	"github.com/varve-db/varve/model/policy/sites"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
-	"github.com/varve-db/varve/server/copies"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/query/api"
-	"github.com/varve-db/varve/server/region"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/tsdb"
 )
 
