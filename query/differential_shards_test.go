@@ -111,7 +111,7 @@ func newCluster(t testing.TB, m *placement.Map, load func(placement.Number) quer
 				return []call.Replica{{Node: placement.Node{Address: addresses[n-1]}, Self: n == shard}}
 			},
 		})
-		server := call.NewServer(d, lead.Alone)
+		server := call.NewServer(d, lead.Alone, lead.Alone)
 		c.nodes = append(c.nodes, spread.New(spread.Options{
 			Directory: d, Caller: countedCaller{client, &c.calls}, Serve: server.Handle,
 			Replica: replica{from}, Pulls: query.New(query.Options{}),

@@ -160,7 +160,7 @@ func (l *Link) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer end()
-	server := call.NewServer(nil, lead.Alone)
+	server := call.NewServer(nil, lead.Alone, lead.Alone)
 	server.Handle(method, call.Method{Serve: l.serveEntered})
 	failed := make(chan error, 1)
 	all.Go(func() { failed <- server.Run(ctx, l.lane) })

@@ -348,7 +348,7 @@ func (r *rig) port(i int) *wire.Port {
 func (r *rig) member(i int, leader *atomic.Int64) *node {
 	port := r.port(i)
 	shards := map[placement.Number][]int{1: {2, 3}, 2: {4}}
-	c := &Cluster{Shard: placement.Number(max(i-2, 1)), Server: call.NewServer(nil, lead.Alone), Samples: lead.Alone, Keys: lead.Alone}
+	c := &Cluster{Shard: placement.Number(max(i-2, 1)), Server: call.NewServer(nil, lead.Alone, lead.Alone), Samples: lead.Alone, Keys: lead.Alone}
 	if c.Shard == placement.First {
 		c.Keys = leadership{host: i, leader: leader}
 		c.Samples = c.Keys

@@ -48,9 +48,9 @@ func backupsPart(on *base, group lead.Group, a *admin) part {
 	}
 	if on.common != nil {
 		calls := on.common.Shards().Server
-		calls.Handle(methodBackup, call.Method{AtLeader: true, Serve: b.serveBackup})
+		calls.Handle(methodBackup, call.Method{At: call.Leader, Serve: b.serveBackup})
 		calls.Handle(methodBackupPart, call.Method{Serve: b.servePart})
-		calls.Handle(methodRestore, call.Method{AtLeader: true, Serve: b.serveRestore})
+		calls.Handle(methodRestore, call.Method{At: call.Leader, Serve: b.serveRestore})
 	}
 	on.node.registry.MustRegister(b.job.Collectors()...)
 	return p

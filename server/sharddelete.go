@@ -28,7 +28,7 @@ func (b *base) shardDeletions() ([]job, func(tenant string) api.Deleter) {
 		Tenant: b.tenantNumber, Reports: b.db.Deletions, Now: b.node.options.Now, Logger: b.node.log, Registerer: b.node.registry,
 		Find: b.common.Replica().FindDeletion,
 	})
-	shards.Server.Handle(deletions.Method, call.Method{AtLeader: true, Serve: func(ctx context.Context, c *call.Call) error {
+	shards.Server.Handle(deletions.Method, call.Method{At: call.Leader, Serve: func(ctx context.Context, c *call.Call) error {
 		reply, err := all.Serve(ctx, c.Body)
 		if err != nil {
 			return err

@@ -77,7 +77,7 @@ func (p *placer) jobs() []job {
 	p.serveAtKeyspaces(methodPoliciesChange, func(ctx context.Context, _ *call.Call) error { return p.copyPolicies(ctx) })
 	p.serveAtKeyspaces(methodClear, p.serveClear)
 	p.Shards().Server.Handle(methodCollections, call.Method{Serve: p.serveCollections})
-	p.Shards().Server.Handle(methodWant, call.Method{AtLeader: true, Serve: func(ctx context.Context, c *call.Call) error {
+	p.Shards().Server.Handle(methodWant, call.Method{At: call.Leader, Serve: func(ctx context.Context, c *call.Call) error {
 		if len(c.Body) > 0 {
 			return p.serveDropped(ctx, c)
 		}

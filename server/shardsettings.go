@@ -60,7 +60,7 @@ type decided struct {
 
 // serveAtLeader has this node answer a method in JSON whenever it leads its shard.
 func serveAtLeader[Q, R any](c *clustered, method string, answer func(context.Context, Q) (R, error)) {
-	c.Shards().Server.Handle(method, call.Method{AtLeader: true, Serve: func(ctx context.Context, asked *call.Call) error {
+	c.Shards().Server.Handle(method, call.Method{At: call.Leader, Serve: func(ctx context.Context, asked *call.Call) error {
 		var question Q
 		if err := json.Unmarshal(asked.Body, &question); err != nil {
 			return err

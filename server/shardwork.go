@@ -76,8 +76,8 @@ func (c *clustered) leaders(ruler *ruling) api.Leaders {
 func (c *clustered) serveWork(ruler *ruling, reads *api.API) job {
 	return job{"shares", func(ctx context.Context) error {
 		if c != nil {
-			c.Shards().Server.Handle(methodRules, call.Method{AtLeader: true, Serve: ruler.serveCall})
-			c.Shards().Server.Handle(methodShare, call.Method{AtLeader: true, Serve: func(ctx context.Context, q *call.Call) error {
+			c.Shards().Server.Handle(methodRules, call.Method{At: call.Leader, Serve: ruler.serveCall})
+			c.Shards().Server.Handle(methodShare, call.Method{At: call.Leader, Serve: func(ctx context.Context, q *call.Call) error {
 				reply, err := reads.DescribeShare(ctx, q.Body)
 				if err != nil {
 					return tryAgainIfInactive(err)

@@ -52,7 +52,7 @@ func start(t *testing.T, g lead.Group, m Method) (address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewServer(directoryOf(t, 1), g)
+	s := NewServer(directoryOf(t, 1), g, g)
 	s.Handle("m", m)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(t.Context(), l) })
@@ -82,7 +82,7 @@ func clientOf(t *testing.T, d *directory.Directory, addresses ...string) (*Clien
 func echo(_ context.Context, c *Call) error { return c.Reply(c.Body) }
 
 func TestCallsFindTheLeaderAndShareAConnection(t *testing.T) {
-	m := Method{AtLeader: true, Versioned: true, Serve: echo}
+	m := Method{At: Leader, Versioned: true, Serve: echo}
 	leader := start(t, lead.Alone, m)
 	c, dials := clientOf(t, directoryOf(t, 1), start(t, follower{lead.Alone, leader}, m), leader)
 	for _, size := range []int{0, 5, 3 << 20, 7} {

@@ -27,10 +27,19 @@ const (
 	stalledMax = 5 * time.Minute
 )
 
+// Place says which nodes of a shard serve a method. The others return ErrNotLeader.
+type Place uint8
+
+// The places. One node leads both logs of a shard, except while the lead changes.
+const (
+	AnyNode    Place = iota
+	Leader           // of the samples
+	KeysLeader       // of the keys
+)
+
 // Method says how a call is served.
 type Method struct {
-	// AtLeader serves it only on the shard's leader.
-	AtLeader bool
+	At Place
 	// Versioned serves it only if this replica has logged the caller's version of the map. The map may
 	// change while Serve runs: a handler compares again, and returns ErrOtherMap.
 	Versioned bool
@@ -87,20 +96,21 @@ func (c *Call) Receive(ctx context.Context) ([]byte, error) {
 // Server serves the calls of other nodes.
 type Server struct {
 	directory *directory.Directory
-	group     lead.Group
+	samples   lead.Group
+	keys      lead.Group
 
 	mu      sync.RWMutex
 	methods map[string]Method
 }
 
-// NewServer returns a server for a replica of group, the log of its shard's samples. Without a directory
+// NewServer returns a server for a replica of its shard's two logs. Without a directory
 // it knows neither shards nor versions.
-func NewServer(d *directory.Directory, group lead.Group) *Server {
-	s := &Server{directory: d, group: group, methods: map[string]Method{}}
+func NewServer(d *directory.Directory, samples, keys lead.Group) *Server {
+	s := &Server{directory: d, samples: samples, keys: keys, methods: map[string]Method{}}
 	if d == nil {
 		return s
 	}
-	s.Handle(methodMap, Method{AtLeader: true, Serve: func(ctx context.Context, c *Call) error {
+	s.Handle(methodMap, Method{At: Leader, Serve: func(ctx context.Context, c *Call) error {
 		m, err := placement.Decode(c.Body)
 		if err != nil {
 			return err
@@ -189,7 +199,7 @@ func (s *Server) start(ctx context.Context, c *Call) context.CancelFunc {
 	s.mu.RUnlock()
 	run := func(ctx context.Context) {
 		defer close(c.ended)
-		kind, body := s.lastFrame(s.handle(ctx, m, c))
+		kind, body := s.lastFrame(m.At, s.handle(ctx, m, c))
 		c.link.shrink()
 		_ = c.link.SetDeadline(time.Now().Add(idleMax))
 		if c.link.send(kind, body, nil) != nil {
@@ -213,7 +223,7 @@ func (s *Server) handle(ctx context.Context, m Method, c *Call) error {
 		return fmt.Errorf("%w: it is of shard %d, not of shard %d", ErrUnavailable, s.directory.Shard(), c.shard)
 	case m.Serve == nil:
 		return fmt.Errorf("%w: it does not serve %q", ErrUnavailable, c.Method)
-	case m.AtLeader && !s.group.View().Here:
+	case m.At != AnyNode && !s.group(m.At).View().Here:
 		return ErrNotLeader
 	case m.Versioned:
 		if err := s.compare(ctx, c.Version); err != nil {
@@ -226,10 +236,17 @@ func (s *Server) handle(ctx context.Context, m Method, c *Call) error {
 	return m.Serve(ctx, c)
 }
 
+func (s *Server) group(at Place) lead.Group {
+	if at == KeysLeader {
+		return s.keys
+	}
+	return s.samples
+}
+
 // compare returns nil if this replica has logged a version.
 func (s *Server) compare(ctx context.Context, version uint64) error {
 	if s.directory.Logged().Version < version {
-		if err := s.group.Barrier(ctx); err != nil {
+		if err := s.samples.Barrier(ctx); err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
@@ -242,7 +259,7 @@ func (s *Server) compare(ctx context.Context, version uint64) error {
 	return nil
 }
 
-func (s *Server) lastFrame(err error) (kind byte, body []byte) {
+func (s *Server) lastFrame(at Place, err error) (kind byte, body []byte) {
 	if err == nil {
 		return kindComplete, nil
 	}
@@ -254,7 +271,7 @@ func (s *Server) lastFrame(err error) (kind byte, body []byte) {
 	case errors.Is(err, ErrOtherMap) && s.directory != nil:
 		f.Map = s.directory.Newest().Encode()
 	case errors.Is(err, ErrNotLeader):
-		v := s.group.View()
+		v := s.group(at).View()
 		f.Leader = v.Address
 		if v.Err != nil {
 			f.Text = v.Err.Error()

@@ -22,6 +22,7 @@ type Stream struct {
 	link    *link
 	unwatch func() bool  // of the caller's context, whose end cuts the connection
 	cause   func() error // why that context has ended, or nil
+	closed  func()       // nil, or ends that context
 
 	pending bool   // Receive has not returned the first frame yet
 	ended   bool   // the last frame was read, so the connection is free
@@ -126,6 +127,9 @@ func (s *Stream) Close() {
 		s.client.keep(s.address, l)
 	case cut || s.err != nil || !s.client.background(func() { s.drain(l) }):
 		l.abort()
+	}
+	if s.closed != nil {
+		s.closed()
 	}
 	s.pending = false
 	s.err = fmt.Errorf("%w: the call was closed", ErrBroken)

@@ -115,7 +115,11 @@ func New(o Options) *Control { return &Control{options: o} }
 // Handle has a server pass its calls to c.
 func (c *Control) Handle(s *call.Server) {
 	for _, method := range []string{methodReport, methodCommand} {
-		s.Handle(method, call.Method{AtLeader: method == methodCommand, Serve: func(ctx context.Context, in *call.Call) error {
+		at := call.AnyNode
+		if method == methodCommand {
+			at = call.Leader
+		}
+		s.Handle(method, call.Method{At: at, Serve: func(ctx context.Context, in *call.Call) error {
 			reply, err := c.serve(ctx, in.Request)
 			if err != nil {
 				return err

@@ -170,7 +170,7 @@ func (s *shard) newNode(ip string, m *placement.Map) *node {
 		Disk:     func() (free, reserve int64) { return s.free.Load(), 100 },
 		Upgraded: func() error { return nil }, Leftover: blob.Retired, Rate: rate.NewLimiter(rate.Inf, unit.FrameBytes), Log: logger,
 	})
-	n.server = call.NewServer(n.directory, &n.group)
+	n.server = call.NewServer(n.directory, &n.group, &n.group)
 	n.mover.Handle(n.server)
 	return n
 }

@@ -36,10 +36,10 @@ func (v *Mover) Handle(s *call.Server) {
 	} {
 		s.Handle(name, call.Method{Versioned: true, Serve: serve})
 	}
-	s.Handle(methodBegin, call.Method{AtLeader: true, Versioned: true, Serve: decoding(v, v.serveBegin)})
-	s.Handle(methodAdopt, call.Method{AtLeader: true, Versioned: true, Serve: decoding(v, v.propose)})
-	s.Handle(methodMetadata, call.Method{AtLeader: true, Versioned: true, Serve: decoding(v, v.serveMetadata)})
-	s.Handle(methodProgress, call.Method{AtLeader: true, Serve: func(_ context.Context, c *call.Call) error {
+	s.Handle(methodBegin, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.serveBegin)})
+	s.Handle(methodAdopt, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.propose)})
+	s.Handle(methodMetadata, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.serveMetadata)})
+	s.Handle(methodProgress, call.Method{At: call.Leader, Serve: func(_ context.Context, c *call.Call) error {
 		j := v.job.Load()
 		if j == nil {
 			return call.ErrUnavailable

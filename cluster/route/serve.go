@@ -41,9 +41,9 @@ type Handlers interface {
 // Serve lets other nodes send their parts here. It comes before the first Append.
 func (r *Router) Serve(to Handlers, ingest Ingest) {
 	r.ingest = ingest
-	to.Handle(methodWrite, call.Method{AtLeader: true, Versioned: true, Serve: replying(r.serveWrite)})
-	to.Handle(methodTenant, call.Method{AtLeader: true, Serve: replying(r.serveTenant)})
-	to.Handle(methodLimits, call.Method{AtLeader: true, Serve: replying(r.serveLimits)})
+	to.Handle(methodWrite, call.Method{At: call.Leader, Versioned: true, Serve: replying(r.serveWrite)})
+	to.Handle(methodTenant, call.Method{At: call.Leader, Serve: replying(r.serveTenant)})
+	to.Handle(methodLimits, call.Method{At: call.Leader, Serve: replying(r.serveLimits)})
 }
 
 func replying(serve func(context.Context, call.Request) (any, error)) func(context.Context, *call.Call) error {

@@ -69,9 +69,9 @@ func (t *Tracker) call(ctx context.Context, shard placement.Number, r call.Reque
 
 // Serve lets other nodes call this one.
 func (t *Tracker) Serve(handle func(name string, m call.Method)) {
-	handle(methodWrite, call.Method{AtLeader: true, Versioned: true, Serve: t.serveWrite})
-	handle(methodRow, call.Method{AtLeader: true, Serve: t.serveRow})
-	handle(methodStatus, call.Method{AtLeader: true, Serve: func(_ context.Context, c *call.Call) error {
+	handle(methodWrite, call.Method{At: call.Leader, Versioned: true, Serve: t.serveWrite})
+	handle(methodRow, call.Method{At: call.Leader, Serve: t.serveRow})
+	handle(methodStatus, call.Method{At: call.Leader, Serve: func(_ context.Context, c *call.Call) error {
 		pairs, err := t.known(string(c.Body))
 		if err != nil {
 			return err

@@ -67,6 +67,8 @@ var layers = []layer{
 	{path: "notify", row: 4},
 	{path: "alertmanager", row: 4},
 	{path: "backup", row: 4},
+	{path: "backup/snapshot", row: 4, step: 1},
+	{path: "backup/shards", row: 4, step: 2},
 	{path: "downsample", row: 4},
 	{path: "web", row: 4},
 	{path: "cluster/mend", row: 4},
@@ -79,6 +81,8 @@ var layers = []layer{
 	{path: "cluster/route", row: 4, step: 2, testsMay: []string{"ingest", "ingest/remotewrite"}},
 	{path: "cluster/move", row: 4, step: 2},
 	{path: "cluster/keymove", row: 4, step: 2},
+	{path: "cluster/relay", row: 4, step: 2},
+	{path: "cluster/policies", row: 4, step: 2},
 	{path: "cluster/control", row: 4, step: 3},
 
 	{path: "model/policy", row: 3, step: 1},
@@ -113,6 +117,7 @@ var layers = []layer{
 	{path: "cluster/log", row: 2},
 	{path: "cluster/directory", row: 2, step: 1},
 	{path: "cluster/call", row: 2, step: 2},
+	{path: "cluster/call/calltest", row: 2, step: 3, tests: true},
 	{path: "cluster/strong", row: 2, testsMay: []string{"model/record", "model/policy"}},
 	{path: "internal/sim", row: 2, tests: true},
 

@@ -184,7 +184,7 @@ func evenNodes(t *testing.T, m *placement.Map, replicas ...*evenReplica) (first 
 			Dial: dial,
 		})
 		t.Cleanup(client.Close)
-		server := call.NewServer(d, lead.Alone)
+		server := call.NewServer(d, lead.Alone, lead.Alone)
 		first = New(Options{
 			Directory: d, Caller: client, Serve: server.Handle, Replica: replica, Pulls: query.New(query.Options{ConcurrentMax: 1}),
 			Logger: slog.New(slog.DiscardHandler),

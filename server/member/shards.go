@@ -70,11 +70,11 @@ func (m *Member) openShards() error {
 	m.shards = &Shards{
 		Directory: d,
 		Client:    call.NewClient(call.Options{Directory: d, Dial: dial, Replicas: m.replicas, Registerer: m.options.Registerer}),
-		Server:    call.NewServer(d, m.group(join.GroupSamples)),
+		Server:    call.NewServer(d, m.group(join.GroupSamples), m.group(join.GroupValues)),
 	}
 	m.openRelay()
-	m.shards.Server.Handle(methodListing, call.Method{AtLeader: true, Serve: m.serveListing})
-	m.shards.Server.Handle(methodStanding, call.Method{AtLeader: true, Serve: m.serveStanding})
+	m.shards.Server.Handle(methodListing, call.Method{At: call.Leader, Serve: m.serveListing})
+	m.shards.Server.Handle(methodStanding, call.Method{At: call.Leader, Serve: m.serveStanding})
 	return nil
 }
 

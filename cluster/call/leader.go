@@ -1,0 +1,138 @@
+package call
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+const (
+	// leaderWait is how long a call looks for a shard's leader.
+	leaderWait = 4 * time.Second
+	// A search pauses for retryMin after its first round, and then ever longer.
+	retryMin, retryMax = 10 * time.Millisecond, 200 * time.Millisecond
+	// silenceInterval is how often a call that waits looks whether its node has fallen silent.
+	silenceInterval = 250 * time.Millisecond
+)
+
+// Leader is Node for a shard's leader. It tries the shard's nodes for four seconds while the
+// connection fails or they return ErrNotLeader or ErrUnavailable. Then its error wraps lead.ErrNoLeader.
+func (c *Client) Leader(ctx context.Context, shard placement.Number, r Request) (reply []byte, err error) {
+	err = c.findLeader(ctx, shard, r.Once, func(address string) (leader string, err error) {
+		ctx, cancel := c.WhileHeard(ctx, shard, address)
+		defer cancel()
+		reply, leader, err = c.node(ctx, shard, address, r)
+		return leader, err
+	})
+	return reply, err
+}
+
+// OpenLeader is Open for a shard's leader, which it looks for as Leader does. The stream breaks when that node falls silent.
+func (c *Client) OpenLeader(ctx context.Context, shard placement.Number, r Request) (s *Stream, err error) {
+	err = c.findLeader(ctx, shard, r.Once, func(address string) (leader string, err error) {
+		ctx, cancel := c.WhileHeard(ctx, shard, address)
+		s, leader, err = c.open(ctx, shard, address, r)
+		if err != nil {
+			cancel()
+			return leader, err
+		}
+		s.closed = cancel
+		return "", nil
+	})
+	return s, err
+}
+
+// findLeader tries a shard's nodes until one serves the call. A node that refuses may name the leader.
+func (c *Client) findLeader(ctx context.Context, shard placement.Number, once bool, try func(address string) (string, error)) error {
+	until := time.Now().Add(leaderWait)
+	last := errors.New("none of its nodes is known")
+	for pause := retryMin; ; pause = min(2*pause, retryMax) {
+		candidates := c.candidates(shard)
+		for i := 0; i < len(candidates) && ctx.Err() == nil && time.Now().Before(until); i++ {
+			leader, err := try(candidates[i])
+			switch broken := errors.Is(err, ErrBroken); {
+			case broken && once && !errors.Is(err, ErrUnsent):
+				return err
+			case !broken && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnavailable):
+				c.setLeader(shard, candidates[i])
+				return err
+			}
+			last = err
+			if leader != "" && !slices.Contains(candidates[:i+1], leader) {
+				candidates = slices.Insert(candidates, i+1, leader)
+			}
+		}
+		if !time.Now().Before(until) || !sleep.For(ctx, pause) {
+			return &Unreached{Shard: shard, Last: last}
+		}
+	}
+}
+
+// Unreached says that no leader of a shard has served a call. It wraps lead.ErrNoLeader.
+type Unreached struct {
+	Shard placement.Number
+	Last  error // of the last try
+}
+
+// Error implements error.
+func (u *Unreached) Error() string {
+	return fmt.Sprintf("shard %d has no leader that responds: %v", u.Shard, u.Last)
+}
+
+// Unwrap returns lead.ErrNoLeader.
+func (u *Unreached) Unwrap() error { return lead.ErrNoLeader }
+
+// candidates returns the addresses to try: the last leader, those that say that they lead, and the
+// others. Silent nodes are tried only if no other is known.
+func (c *Client) candidates(shard placement.Number) []string {
+	c.mu.Lock()
+	last := c.leaders[shard]
+	c.mu.Unlock()
+	replicas := c.Replicas(shard)
+	anyHeard := slices.ContainsFunc(replicas, func(r Replica) bool { return !r.Silent })
+	addresses := make([]string, 0, len(replicas))
+	for _, r := range replicas {
+		switch {
+		case r.Silent && anyHeard:
+		case r.Address == last, r.Leads && (len(addresses) == 0 || addresses[0] != last):
+			addresses = slices.Insert(addresses, 0, r.Address)
+		default:
+			addresses = append(addresses, r.Address)
+		}
+	}
+	return addresses
+}
+
+func (c *Client) setLeader(shard placement.Number, address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leaders[shard] = address
+}
+
+var errSilent = errors.New("the node has fallen silent")
+
+// WhileHeard returns a context that ends when a node misses its heartbeats.
+func (c *Client) WhileHeard(ctx context.Context, shard placement.Number, address string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var look func()
+	look = func() {
+		switch {
+		case ctx.Err() != nil:
+		case slices.ContainsFunc(c.Replicas(shard), func(r Replica) bool { return r.Address == address && r.Silent }):
+			cancel(errSilent)
+		default:
+			time.AfterFunc(silenceInterval, look)
+		}
+	}
+	first := time.AfterFunc(silenceInterval, look)
+	return ctx, func() {
+		first.Stop()
+		cancel(nil)
+	}
+}

@@ -1,0 +1,98 @@
+package call
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// Send delivers a request to a shard and returns the reply. Client.Leader and Client.To are such functions.
+type Send func(ctx context.Context, shard placement.Number, r Request) ([]byte, error)
+
+// Under returns a Send whose requests carry a version of the map.
+func Under(version uint64, send Send) Send {
+	return func(ctx context.Context, shard placement.Number, r Request) ([]byte, error) {
+		r.Version = version
+		return send(ctx, shard, r)
+	}
+}
+
+// Registry takes the methods that a node serves. Server is one.
+type Registry interface {
+	Handle(name string, m Method)
+}
+
+// None is the question or reply of a method that has none. No bytes are sent for it, and any that arrive are ignored.
+type None struct{}
+
+// Raw is a question or reply that travels as it is. A question is valid until the handler returns.
+type Raw []byte
+
+// JSONMethod describes a method for both ends: its question is a Q and its reply an R. Both travel
+// as JSON, unless they are None or Raw.
+type JSONMethod[Q, R any] struct {
+	Name string
+	// At and Versioned are those of Method. The caller of a versioned method uses Under.
+	At        Place
+	Versioned bool
+}
+
+// Serve has a node answer the method.
+func (m JSONMethod[Q, R]) Serve(to Registry, answer func(context.Context, Q) (R, error)) {
+	to.Handle(m.Name, Method{At: m.At, Versioned: m.Versioned, Serve: func(ctx context.Context, c *Call) error {
+		return Answer(c.Body, c.Reply, func(question Q) (R, error) { return answer(ctx, question) })
+	}})
+}
+
+// Ask calls the method at a shard.
+func (m JSONMethod[Q, R]) Ask(ctx context.Context, send Send, shard placement.Number, question Q) (reply R, err error) {
+	body, err := Encode(question)
+	if err != nil {
+		return reply, err
+	}
+	return JSON[R](send(ctx, shard, Request{Method: m.Name, Body: body}))
+}
+
+// Answer decodes a question, and sends the encoded reply unless that is empty.
+func Answer[Q, R any](body []byte, send func([]byte) error, answer func(Q) (R, error)) error {
+	question, err := JSON[Q](body, nil)
+	if err != nil {
+		return err
+	}
+	reply, err := answer(question)
+	if err != nil {
+		return err
+	}
+	frame, err := Encode(reply)
+	if err != nil || len(frame) == 0 {
+		return err
+	}
+	return send(frame)
+}
+
+// Encode returns the bytes of a question or reply.
+func Encode(value any) ([]byte, error) {
+	switch v := value.(type) {
+	case None:
+		return nil, nil
+	case Raw:
+		return v, nil
+	}
+	return json.Marshal(value)
+}
+
+// JSON decodes what Encode has returned: value, err := JSON[T](client.Leader(ctx, shard, r)).
+func JSON[T any](body []byte, err error) (value T, _ error) {
+	if err != nil {
+		return value, err
+	}
+	switch v := any(&value).(type) {
+	case *None:
+	case *Raw:
+		*v = body
+	default:
+		err = json.Unmarshal(body, v)
+	}
+	return value, err
+}
