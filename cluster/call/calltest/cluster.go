@@ -3,6 +3,7 @@ package calltest
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -88,7 +89,7 @@ func (c *Cluster) open(shard placement.Number) *directory.Directory {
 		c.applying.Lock()
 		defer c.applying.Unlock()
 		for _, n := range c.shards[shard] {
-			void, err = n.Apply(&log.Entry{}, data[len(entry.Begin(nil, entry.Map)):])
+			void, err = n.Apply(Entry(), data[len(entry.Begin(nil, entry.Map)):])
 		}
 		return void, err
 	}
@@ -102,4 +103,12 @@ func (c *Cluster) must(err error) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+}
+
+// Entry returns an entry of no log, which can be marked as applied.
+func Entry() *log.Entry {
+	e := new(log.Entry)
+	group := reflect.ValueOf(e).Elem().FieldByName("group")
+	reflect.NewAt(group.Type(), group.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(new(log.Group)))
+	return e
 }
