@@ -32,6 +32,7 @@ type sighting struct {
 	who                string // user, scopes and tenant
 	passed             bool
 	forged             []string // headers of another node's request that have the client's value
+	headers            []string // all of them, as lines
 }
 
 // forgedValue is in all values that no other node may get.
@@ -70,6 +71,7 @@ func (w *witness) note(ctx *fasthttp.RequestCtx, r *door.Route) {
 		s.who = fmt.Sprint(c.identity.Name, " ", uint8(c.identity.Scopes), " ", c.name, " ", c.several)
 	}
 	for name, value := range ctx.Request.Header.All() {
+		s.headers = append(s.headers, fmt.Sprintf("%s: %s\n", name, value))
 		if s.passed && strings.Contains(string(value), forgedValue) {
 			s.forged = append(s.forged, string(name))
 		}
@@ -249,6 +251,7 @@ func TestNoHeaderOfAClientDecidesWhatTheNextNodeBelieves(t *testing.T) {
 	}
 	seed := seeds.Of(t)
 	k := startKindsOfNodes(t)
+	k.compareHeaders(t)
 	for i, kind := range []string{"single", "leader", "follower", "other shard"} {
 		random := rand.New(rand.NewPCG(seed, uint64(i)))
 		passed := 0
