@@ -119,16 +119,28 @@ var errSilent = errors.New("the node has fallen silent")
 
 // WhileHeard returns a context that ends when a node misses its heartbeats.
 func (c *Client) WhileHeard(ctx context.Context, shard placement.Number, address string) (context.Context, context.CancelFunc) {
+	return c.WhileHeardWithin(ctx, shard, address, 0)
+}
+
+// WhileHeardWithin is WhileHeard for a long call, which outlasts a silence of up to patience. Its node has to
+// be listed: one that leaves the shard counts as silent.
+func (c *Client) WhileHeardWithin(ctx context.Context, shard placement.Number, address string, patience time.Duration,
+) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	heard := time.Now()
 	var look func()
 	look = func() {
-		switch {
-		case ctx.Err() != nil:
-		case slices.ContainsFunc(c.Replicas(shard), func(r Replica) bool { return r.Address == address && r.Silent }):
-			cancel(errSilent)
-		default:
-			time.AfterFunc(silenceInterval, look)
+		if ctx.Err() != nil {
+			return
 		}
+		replicas := c.Replicas(shard)
+		switch i := slices.IndexFunc(replicas, func(r Replica) bool { return r.Address == address }); {
+		case i >= 0 && !replicas[i].Silent, i < 0 && patience == 0:
+			heard = time.Now()
+		case time.Since(heard) >= patience:
+			cancel(errSilent)
+		}
+		time.AfterFunc(silenceInterval, look)
 	}
 	first := time.AfterFunc(silenceInterval, look)
 	return ctx, func() {
