@@ -119,3 +119,15 @@ func Send(ctx *fasthttp.RequestCtx, status int, body []byte) {
 	ctx.SetContentType("application/json")
 	ctx.Response.SetBodyRaw(body)
 }
+
+// Argument returns the zero value for an absent argument. It sets wrong if parse fails.
+func Argument[T any](args *fasthttp.Args, name string, parse func(string) (T, error), wrong *error) (value T) {
+	if !args.Has(name) {
+		return value
+	}
+	value, err := parse(string(args.Peek(name)))
+	if err != nil {
+		*wrong = fmt.Errorf("%s cannot be %.40q", name, args.Peek(name))
+	}
+	return value
+}

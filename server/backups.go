@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
@@ -57,7 +58,7 @@ func backupsPart(on *base, group lead.Group, a *admin) part {
 }
 
 func (b *backups) run(ctx context.Context) error {
-	ctx, end := until(ctx, b.stopping, errStopping)
+	ctx, end := sleep.Until(ctx, b.stopping, errStopping)
 	defer end()
 	b.job.Run(ctx)
 	return nil
@@ -122,7 +123,7 @@ func (b *backups) lend(ctx *fasthttp.RequestCtx) {
 		failAPICode(ctx, fasthttp.StatusConflict, kindBadData, errOneShard.Error())
 		return
 	}
-	running, end := until(context.Background(), b.stopping, errStopping)
+	running, end := sleep.Until(context.Background(), b.stopping, errStopping)
 	defer end()
 	running, cancel := context.WithCancel(running)
 	defer cancel()
@@ -152,7 +153,7 @@ func (b *backups) list(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, errNoBackupTo.Error())
 		return
 	}
-	running, end := until(context.Background(), b.stopping, errStopping)
+	running, end := sleep.Until(context.Background(), b.stopping, errStopping)
 	defer end()
 	running, cancel := context.WithTimeout(running, listMax)
 	defer cancel()
@@ -191,7 +192,7 @@ func (b *backups) backUpNow(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, err.Error())
 		return
 	}
-	running, end := until(context.Background(), b.stopping, errStopping)
+	running, end := sleep.Until(context.Background(), b.stopping, errStopping)
 	defer end()
 	backUp := b.backUp
 	if several {

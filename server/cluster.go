@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/route"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
@@ -42,7 +43,7 @@ func (n *Node) Member() *member.Member { return n.health.member.Load() }
 // openMember waits until there is a store to go on with, and opens it as a member of the cluster.
 func (b *base) openMember(ctx context.Context) (err error) {
 	n := b.node
-	entering, end := until(ctx, n.quit, errQuit)
+	entering, end := sleep.Until(ctx, n.quit, errQuit)
 	m, err := member.Enter(entering, member.Options{
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,

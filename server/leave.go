@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
@@ -11,24 +12,11 @@ import (
 
 // leaveCluster makes a store that was a cluster's that of a single node.
 func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv.Store) error {
-	ctx, end := until(ctx, n.quit, errQuit)
+	ctx, end := sleep.Until(ctx, n.quit, errQuit)
 	defer end()
 	o := member.Options{Folder: c.Storage.Path, Now: n.options.Now, Random: n.options.Random, Log: n.log}
 	remember(ctx, n, c, store)
 	return member.Leave(ctx, o, store, func(log tsdb.SharedLog) (*tsdb.DB, error) {
 		return openDB(ctx, n, c, store, tsdb.Options{Shared: log})
 	})
-}
-
-// until returns a context that also ends, with cause, when done is closed.
-func until(ctx context.Context, done <-chan struct{}, cause error) (context.Context, func()) {
-	ctx, end := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-done:
-			end(cause)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() { end(nil) }
 }

@@ -111,7 +111,7 @@ func (b *backups) serveBackup(_ context.Context, c *call.Call) error {
 	if b.job == nil {
 		return c.ReplyJSON(backupReply{Error: "back up: " + errShardsNeed.Error()})
 	}
-	running, end := until(context.Background(), b.stopping, errStopping)
+	running, end := sleep.Until(context.Background(), b.stopping, errStopping)
 	defer end()
 	return c.ReplyJSON(b.backUp(running, allowed))
 }
@@ -296,7 +296,7 @@ func (b *backups) servePart(ctx context.Context, c *call.Call) error {
 	if err := json.Unmarshal(c.Body, &allowed); err != nil {
 		return err
 	}
-	ctx, end := until(ctx, b.stopping, errStopping)
+	ctx, end := sleep.Until(ctx, b.stopping, errStopping)
 	defer end()
 	if err := b.fit(ctx, allowed); err != nil {
 		return err

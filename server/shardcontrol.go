@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -186,24 +185,12 @@ func readCommand(verb control.Verb, args *fasthttp.Args) (control.Command, error
 		Node:     string(args.Peek("node")),
 		History:  placement.History(args.Peek("history")),
 		Spares:   strings.FieldsFunc(string(args.Peek("spares")), func(r rune) bool { return r == ',' }),
-		DryRun:   readArgument(args, "dry_run", strconv.ParseBool, &wrong),
-		LoseData: readArgument(args, "lose_data", strconv.ParseBool, &wrong),
-		Shard:    placement.Number(readArgument(args, "shard", count, &wrong)),
-		Replicas: int(readArgument(args, "replicas", count, &wrong)),
-		Nodes:    int(readArgument(args, "nodes", count, &wrong)),
-		Price:    readArgument(args, "price", amount, &wrong),
+		DryRun:   door.Argument(args, "dry_run", strconv.ParseBool, &wrong),
+		LoseData: door.Argument(args, "lose_data", strconv.ParseBool, &wrong),
+		Shard:    placement.Number(door.Argument(args, "shard", count, &wrong)),
+		Replicas: int(door.Argument(args, "replicas", count, &wrong)),
+		Nodes:    int(door.Argument(args, "nodes", count, &wrong)),
+		Price:    door.Argument(args, "price", amount, &wrong),
 	}
 	return command, wrong
-}
-
-// readArgument returns the zero value for an absent argument. It sets wrong if parse fails.
-func readArgument[T any](args *fasthttp.Args, name string, parse func(string) (T, error), wrong *error) (value T) {
-	if !args.Has(name) {
-		return value
-	}
-	value, err := parse(string(args.Peek(name)))
-	if err != nil {
-		*wrong = fmt.Errorf("%s cannot be %.40q", name, args.Peek(name))
-	}
-	return value
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -65,8 +66,8 @@ func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
 	args := request.QueryArgs()
 	count := func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 16) }
 	o := restoreOrder{
-		Shard: placement.Number(readArgument(args, "shard", count, &wrong)), Backup: string(args.Peek("backup")),
-		Replicas: int(readArgument(args, "replicas", count, &wrong)), DryRun: readArgument(args, "dry_run", strconv.ParseBool, &wrong),
+		Shard: placement.Number(door.Argument(args, "shard", count, &wrong)), Backup: string(args.Peek("backup")),
+		Replicas: int(door.Argument(args, "replicas", count, &wrong)), DryRun: door.Argument(args, "dry_run", strconv.ParseBool, &wrong),
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, o.Replicas) {
 		wrong = errors.New("replicas has to be 1, 3 or 5")

@@ -14,3 +14,16 @@ func For(ctx context.Context, d time.Duration) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// Until returns a context that also ends, with cause, when done is closed.
+func Until(ctx context.Context, done <-chan struct{}, cause error) (context.Context, func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	go func() {
+		select {
+		case <-done:
+			end(cause)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() { end(nil) }
+}
