@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
@@ -16,30 +15,22 @@ import (
 
 // admin serves what may change or copy the whole database.
 type admin struct {
-	enabled  bool
-	folder   string         // where snapshots go
-	member   replicated     // nil: the node is alone
-	first    []func() error // run before a snapshot, to bring into the store what parts hold in memory
-	snapshot func(dir string) error
-	flush    func(ctx context.Context) error
-	seal     func(ctx context.Context) ([]tsdb.SealReport, error)
-	thin     func(ctx context.Context) ([]tsdb.DownsampleReport, error)
-	blocks   func() ([]tsdb.Block, error)
-	digest   func() (string, error)
-	damage   func() (damageStatus, error)
-	verify   func(ctx context.Context) error // reads all tables, and queues their damage
-	pending  func() error                    // the queued damage; it may be nil
-	lacks    func() []string                 // what only other nodes have; it may be nil
-	now      func() time.Time
-	random   func() uint64
-	log      *slog.Logger
+	enabled bool
+	taker   *Taker
+	flush   func(ctx context.Context) error
+	seal    func(ctx context.Context) ([]tsdb.SealReport, error)
+	thin    func(ctx context.Context) ([]tsdb.DownsampleReport, error)
+	blocks  func() ([]tsdb.Block, error)
+	digest  func() (string, error)
+	damage  func() (damageStatus, error)
+	log     *slog.Logger
 }
 
 func (a *admin) routes() []door.Route {
 	blocks := nodeStatus.On("GET", "/api/v1/status/tsdb/blocks", a.listBlocks)
 	blocks.Foreign = true
 	return []door.Route{
-		foreignAdmin.On("POST PUT", "/api/v1/admin/tsdb/snapshot", adminAPI(a.enabled, a.takeSnapshot)),
+		foreignAdmin.On("POST PUT", "/api/v1/admin/tsdb/snapshot", adminAPI(a.enabled, answerAPI(a.taker.ServeTake))),
 		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/flush", adminAPI(a.enabled, a.flushNow)),
 		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/seal", adminAPI(a.enabled, a.sealNow)),
 		nodeAdmin.On("POST PUT", "/api/v1/admin/tsdb/downsample", adminAPI(a.enabled, a.downsampleNow)),

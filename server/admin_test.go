@@ -17,13 +17,16 @@ func TestAdmin(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "snapshots")
 	flushed := 0
 	broken := error(nil)
-	a := &admin{
-		folder: folder, random: func() uint64 { return 7 }, log: slog.New(slog.DiscardHandler),
-		now:      func() time.Time { return time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC) },
-		damage:   func() (damageStatus, error) { return damageStatus{}, nil },
-		flush:    func(context.Context) error { flushed++; return broken },
-		snapshot: func(dir string) error { return errors.Join(broken, os.Mkdir(dir, 0o750)) },
-	}
+	random := uint64(7)
+	a := &admin{log: slog.New(slog.DiscardHandler), flush: func(context.Context) error { flushed++; return broken }}
+	a.taker = NewTaker(TakerOptions{
+		Folder: folder, Random: func() uint64 { return random }, Log: a.log,
+		Now:    func() time.Time { return time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC) },
+		Damage: func() ([]string, error) { return nil, nil },
+		Checkpoint: func(dir string) error {
+			return errors.Join(broken, os.Mkdir(filepath.Join(dir, config.StoreFolder), 0o750))
+		},
+	})
 	disabled := openNode(t, nil, fakeParts(a.routes()...)).serve().awaitReady()
 	for _, path := range []string{"/api/v1/admin/tsdb/snapshot", "/api/v1/admin/tsdb/flush"} {
 		disabled.do("POST", path, "").want(t, "disabled", 503, `{"error":"admin APIs disabled","errorType":"unavailable","status":"error"}`)
@@ -47,7 +50,7 @@ func TestAdmin(t *testing.T) {
 	}
 
 	broken = errors.New("no space")
-	a.random = func() uint64 { return 8 }
+	random = 8
 	n.do("POST", "/api/v1/admin/tsdb/snapshot", "").want(t, "failing snapshot", 500, "no space")
 	n.do("POST", "/api/v1/admin/tsdb/flush", "").want(t, "failing flush", 500, "no space")
 	if left, err := os.ReadDir(folder); err != nil || len(left) != 1 {

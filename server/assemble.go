@@ -90,8 +90,9 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	if err != nil {
 		return nil, errors.Join(err, all.close())
 	}
-	operate := newAdmin(b, all.savers())
-	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, operate)}.ownedBy(join.GroupSamples)...)
+	taker := newTaker(b, all.savers())
+	operate := newAdmin(b, taker)
+	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, taker)}.ownedBy(join.GroupSamples)...)
 	all = append(append(all, b.relayPart()), reloads...)
 	all = append(all, parts{takeoverPart(b)}.ownedBy(join.GroupSamples)...)
 	all = append(all, parts{controlPart(b), forwardPart(b)}.ownedBy(join.GroupSamples)...)
@@ -261,14 +262,10 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	return append(all, catchUpPart(b, group, ruler, deleters)), kept.forget.Believed
 }
 
-// newAdmin takes the functions that run before each snapshot.
-func newAdmin(b *base, first []func() error) *admin {
+func newAdmin(b *base, taker *Taker) *admin {
 	a := &admin{
-		enabled: b.config.Web.EnableAdminAPI, folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder),
-		first: first, snapshot: b.store.Checkpoint, flush: b.db.Flush, seal: b.db.Seal, thin: b.db.Downsample,
-		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), pending: b.damage.queue.Err,
-		verify: func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
-		now:    b.node.options.Now, random: b.node.options.Random, log: b.node.log,
+		enabled: b.config.Web.EnableAdminAPI, taker: taker, flush: b.db.Flush, seal: b.db.Seal, thin: b.db.Downsample,
+		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), log: b.node.log,
 	}
 	if b.common != nil {
 		b.common.admin(a, b.db)

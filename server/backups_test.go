@@ -65,7 +65,7 @@ func TestServerBacksItselfUp(t *testing.T) {
 	}
 	n.stop()
 
-	left := filepath.Join(folder, config.SnapshotFolder, ownPrefix+"20300102T030405Z-1f0e3dad99908345")
+	left := filepath.Join(folder, config.SnapshotFolder, OwnPrefix+"20300102T030405Z-1f0e3dad99908345")
 	if err := os.MkdirAll(left, 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -154,10 +154,10 @@ func TestLentSnapshotsAreBoundedAndExpire(t *testing.T) {
 		c.Web.EnableAdminAPI = true
 		o.Now = func() time.Time { return noon.Add(time.Duration(minutes.Load()) * time.Minute) }
 	})
-	var kept, lent takenSnapshot
+	var kept, lent Taken
 	n.do("POST", snapshotPath, "").data(t, &kept)
 	n.do("DELETE", loansPath+"/"+kept.Name, "").want(t, "a snapshot of the admin API", 404, "has not lent")
-	for range loansMax {
+	for range 4 { // the limit
 		n.do("POST", loansPath, "").data(t, &lent)
 	}
 	n.do("POST", loansPath, "").want(t, "one more", 503, "which is the limit")

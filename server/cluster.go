@@ -200,8 +200,6 @@ const commitMax = 5 * time.Second
 
 // admin has flushes and seals write out what the open epoch has too: its leader ends it.
 func (c *clustered) admin(a *admin, db *tsdb.DB) {
-	a.member = c.Member
-	a.lacks = c.node.health.copies.Load().Lacks
 	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), db.Flush(ctx)) }
 	a.seal = func(ctx context.Context) ([]tsdb.SealReport, error) {
 		if err := c.EndEpoch(ctx); err != nil {

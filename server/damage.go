@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -88,4 +90,15 @@ func damageOf(store *pebblekv.Store, db *tsdb.DB) func() (damageStatus, error) {
 		parts, err := db.DamagedParts()
 		return damageStatus{parts, store.DamagedBlocks(), store.SetAsideBytes()}, err
 	}
+}
+
+func (d damageStatus) places() (places []string) {
+	for _, p := range d.Parts {
+		start := time.UnixMilli(p.Start).UTC().Format(time.RFC3339)
+		places = append(places, fmt.Sprintf("partition %s of tenant %d (%s)", start, p.Tenant, p.Part))
+	}
+	for _, b := range d.Blocks {
+		places = append(places, fmt.Sprintf("%d bytes at %d in %s", b.Bytes, b.Offset, b.File))
+	}
+	return places
 }

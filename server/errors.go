@@ -71,6 +71,22 @@ func succeedWarning(ctx *fasthttp.RequestCtx, data any, warnings []string) {
 	ctx.SetBody(body)
 }
 
+// answerAPI answers what serve returns in the notation of Prometheus's API, or with 204 if that is nothing.
+func answerAPI(serve func(*fasthttp.RequestCtx) (any, *door.Refusal)) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		switch data, refused := serve(ctx); {
+		case refused == nil && data == nil:
+			ctx.SetStatusCode(fasthttp.StatusNoContent)
+		case refused == nil:
+			succeedAPI(ctx, data)
+		case refused.Status == fasthttp.StatusServiceUnavailable:
+			comeAgain(ctx, refused.Message)
+		default:
+			failAPICode(ctx, refused.Status, errorKind(refused.Kind), refused.Message)
+		}
+	}
+}
+
 func failText(ctx *fasthttp.RequestCtx, code int, message string) {
 	ctx.SetStatusCode(code)
 	ctx.SetContentType("text/plain; charset=utf-8")

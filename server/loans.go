@@ -15,56 +15,47 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/door"
 )
 
-// Snapshots that the node removes by itself begin with these, or with config.LentPrefix.
+// The names of snapshots that the node removes by itself begin with these.
 const (
-	ownPrefix     = "own-"     // of the node's own backup
+	OwnPrefix     = "own-"     // of the node's own backup
+	LentPrefix    = "lent-"    // under a lease
 	removedPrefix = "removed-" // on their way out
 )
 
 const (
-	loansMax = 4
-	loanLife = 5 * time.Minute // without renewal
-	loanLook = time.Minute
+	leasesMax      = 4
+	leaseLife      = 5 * time.Minute // without renewal
+	expiryInterval = time.Minute
 )
 
-// loans are the snapshots that varve backup copies. One that is not renewed is removed, so a
+// Leases are the snapshots that varve backup copies. One that is not renewed is removed, so a
 // command that is killed leaves nothing. The folder's time of change is that of the last renewal,
 // which survives a restart.
-type loans struct {
-	admin   *admin
-	cluster *clustered // nil: the node is alone
-	mu      sync.Mutex // held while a loan is made, renewed or removed
+type Leases struct {
+	taker   *Taker
+	several func() bool // BackupOptions.SeveralShards
+	mu      sync.Mutex  // held while a lease is granted, renewed or ended
 }
 
-func (l *loans) lend(ctx *fasthttp.RequestCtx) {
-	allowed, err := parseTolerance(ctx)
-	if err != nil {
-		failAPI(ctx, kindBadData, err.Error())
-		return
-	}
-	taken, err := l.take(allowed)
-	l.admin.answerSnapshot(ctx, taken, err)
-}
-
-func (l *loans) take(allowed tolerance) (taken takenSnapshot, err error) {
+func (l *Leases) grant(allowed Tolerance) (taken Taken, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
-	if len(l.names(config.LentPrefix)) >= loansMax {
-		return taken, fmt.Errorf("%w: %d backups of this node are running, which is the limit; one that was killed counts for %s", errNoSnapshot, loansMax, loanLife)
+	if len(l.names(LentPrefix)) >= leasesMax {
+		return taken, fmt.Errorf("%w: %d backups of this node are running, which is the limit; one that was killed counts for %s", ErrNotTaken, leasesMax, leaseLife)
 	}
-	folder, err := filepath.Abs(l.admin.folder)
+	folder, err := filepath.Abs(l.taker.options.Folder)
 	if err != nil {
 		return taken, err
 	}
-	if taken, err = l.admin.take(context.Background(), allowed, config.LentPrefix); err != nil {
+	if taken, err = l.taker.Take(context.Background(), allowed, LentPrefix); err != nil {
 		return taken, err
 	}
 	taken.Path = filepath.Join(folder, taken.Name)
-	if l.cluster.severalShards() { // It has grown meanwhile.
+	if l.several() { // It has grown meanwhile.
 		return taken, errors.Join(errOneShard, l.remove(taken.Name))
 	}
 	if err := l.touch(taken.Name); err != nil {
@@ -73,27 +64,32 @@ func (l *loans) take(allowed tolerance) (taken takenSnapshot, err error) {
 	return taken, nil
 }
 
-func (l *loans) renew(ctx *fasthttp.RequestCtx)    { l.change(ctx, l.touch) }
-func (l *loans) takeBack(ctx *fasthttp.RequestCtx) { l.change(ctx, l.remove) }
-
-// change applies do to the loan that a request names.
-func (l *loans) change(ctx *fasthttp.RequestCtx, do func(name string) error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	name, _ := ctx.UserValue("name").(string)
-	if !slices.Contains(l.names(config.LentPrefix), name) {
-		failAPICode(ctx, fasthttp.StatusNotFound, "not_found", fmt.Sprintf("this node has not lent the snapshot %.80q, or it has expired", name))
-		return
-	}
-	if err := do(name); err != nil {
-		failAPI(ctx, kindInternal, err.Error())
-		return
-	}
-	ctx.SetStatusCode(fasthttp.StatusNoContent)
+// ServeRenew extends the lease that a request names.
+func (l *Leases) ServeRenew(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+	return nil, l.change(request, l.touch)
 }
 
-func (l *loans) run(ctx context.Context) error {
-	lead.Every(ctx, lead.Alone, loanLook, nil, func(context.Context) {
+// ServeRelease ends the lease that a request names.
+func (l *Leases) ServeRelease(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+	return nil, l.change(request, l.remove)
+}
+
+func (l *Leases) change(request *fasthttp.RequestCtx, do func(name string) error) *door.Refusal {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	name, _ := request.UserValue("name").(string)
+	if !slices.Contains(l.names(LentPrefix), name) {
+		return door.Refuse(fasthttp.StatusNotFound, "not_found", "this node has not lent the snapshot %.80q, or it has expired", name)
+	}
+	if err := do(name); err != nil {
+		return door.Refuse(fasthttp.StatusInternalServerError, "internal", "%v", err)
+	}
+	return nil
+}
+
+// Run removes the snapshots whose leases expire, until ctx ends.
+func (l *Leases) Run(ctx context.Context) error {
+	lead.Every(ctx, lead.Alone, expiryInterval, nil, func(context.Context) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.expireLocked()
@@ -101,41 +97,41 @@ func (l *loans) run(ctx context.Context) error {
 	return nil
 }
 
-func (l *loans) expireLocked() {
+func (l *Leases) expireLocked() {
 	l.removeAll(removedPrefix)
-	for _, name := range l.names(config.LentPrefix) {
-		info, err := os.Stat(filepath.Join(l.admin.folder, name))
-		if err == nil && l.admin.now().Sub(info.ModTime()).Abs() > loanLife {
-			l.admin.log.Warn("snapshot of an abandoned backup is removed", "name", name)
-			l.report(name, l.remove(name))
+	for _, name := range l.names(LentPrefix) {
+		info, err := os.Stat(l.taker.Path(name))
+		if err == nil && l.taker.options.Now().Sub(info.ModTime()).Abs() > leaseLife {
+			l.taker.options.Log.Warn("snapshot of an abandoned backup is removed", "name", name)
+			l.taker.report(name, l.remove(name))
 		}
 	}
 }
 
-func (l *loans) touch(name string) error {
-	return os.Chtimes(filepath.Join(l.admin.folder, name), time.Time{}, l.admin.now())
+func (l *Leases) touch(name string) error {
+	return os.Chtimes(l.taker.Path(name), time.Time{}, l.taker.options.Now())
 }
 
 // remove renames the folder first, so that no command takes a part of it for the whole.
-func (l *loans) remove(name string) error {
-	removed := filepath.Join(l.admin.folder, removedPrefix+name)
-	if err := os.Rename(filepath.Join(l.admin.folder, name), removed); err != nil {
+func (l *Leases) remove(name string) error {
+	removed := l.taker.Path(removedPrefix + name)
+	if err := os.Rename(l.taker.Path(name), removed); err != nil {
 		return err
 	}
 	return os.RemoveAll(removed)
 }
 
-func (l *loans) removeAll(prefix string) {
+func (l *Leases) removeAll(prefix string) {
 	for _, name := range l.names(prefix) {
-		l.report(name, os.RemoveAll(filepath.Join(l.admin.folder, name)))
+		l.taker.Discard(name)
 	}
 }
 
 // names lists the snapshots that the node has made with a prefix.
-func (l *loans) names(prefix string) (names []string) {
-	entries, err := os.ReadDir(l.admin.folder)
+func (l *Leases) names(prefix string) (names []string) {
+	entries, err := os.ReadDir(l.taker.options.Folder)
 	if !errors.Is(err, fs.ErrNotExist) {
-		l.report(prefix, err)
+		l.taker.report(prefix, err)
 	}
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), prefix) && snapshotName.MatchString(entry.Name()) {
@@ -143,10 +139,4 @@ func (l *loans) names(prefix string) (names []string) {
 		}
 	}
 	return names
-}
-
-func (l *loans) report(name string, err error) {
-	if err != nil {
-		l.admin.log.Warn("snapshot could not be removed", "name", name, "err", err)
-	}
 }

@@ -3,18 +3,17 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -32,31 +31,77 @@ import (
 // A node's checkpoint lives as long as its call.
 
 const (
-	methodBackup     = "backup"
-	methodBackupPart = "backup.part"
-	// momentMax is how long a backup repeats step 2, and momentPause lies between two tries.
-	momentMax, momentPause = 2 * time.Minute, 2 * time.Second
+	// cutMax is how long a backup repeats step 2, and cutInterval lies between two tries.
+	cutMax, cutInterval = 2 * time.Minute, 2 * time.Second
 	// checkpointMax bounds one try, once it has the turn.
 	checkpointMax = time.Minute
 	// partSilentMax is how long a backup waits for a node that misses its heartbeats.
 	partSilentMax = 30 * time.Second
 )
 
-var (
-	errNoBackupTo = errors.New("this server has no backup.to: set it, or name a place with varve backup --to=/mnt/backups")
-	errShardsNeed = errors.New("a cluster with several shards needs backup.to on all its nodes: one bucket, or one shared folder")
-	errOneShard   = errors.New("this node has only one shard of its cluster: set backup.to on all nodes, and run varve backup without --to")
-)
+const methodPart = "backup.part"
 
-// moment is what all checkpoints of a backup have in common.
-type moment struct {
+var methodBackup = call.JSONMethod[Tolerance, Outcome]{Name: "backup", At: call.Leader}
+
+// ShardMember is this node's part in its cluster.
+type ShardMember interface {
+	Term() uint64                  // in which this node leads, or 0
+	CatchUp(context.Context) error // returns once this node has all that its shard has acknowledged
+	Heard() []cluster.Member       // the nodes that the gossip knows
+	Describe(next *placement.Map)  // records the first shard's id and members
+	// Absent returns an error if any node reaches a shard, or its node with a name.
+	Absent(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
+}
+
+// ShardOptions connect a Service to its node. All must be set.
+type ShardOptions struct {
+	To           backup.Location                               // Its Where is empty without backup.to.
+	Barrier      func(context.Context) error                   // of the samples' log
+	Deletions    func() (logged uint64, busy bool)             // the last one's number, and whether any is yet to be carried out
+	KeptDeletion func(number uint64) error                     // nil if this replica still has that deletion
+	Unlisted     func(shard placement.Number, node string) int // counts the keyspaces of which a node has no copy
+	Spares       func() []placement.Spare
+	StopFirst    func(*placement.Shard) []string // the warning about the old nodes of a shard
+	Stopping     <-chan struct{}                 // closed as soon as the node begins to stop
+	Log          *slog.Logger
+	// Hold finishes and holds back the transactions of shards. Release fails if a hold has lapsed.
+	Hold func(context.Context, []placement.Number) (release func() error, err error)
+}
+
+// Service is one node's part in the backups and restores of shards.
+type Service struct {
+	member    ShardMember
+	directory *directory.Directory
+	client    *call.Client
+	taker     *Taker
+	options   ShardOptions
+}
+
+// NewService returns a Service that other nodes can call after Serve.
+func NewService(m ShardMember, d *directory.Directory, c *call.Client, t *Taker, o ShardOptions) *Service {
+	return &Service{member: m, directory: d, client: c, taker: t, options: o}
+}
+
+// Serve registers the methods. The leader calls backUp for AskLeader, and goes on if the caller leaves.
+func (s *Service) Serve(calls call.Registry, backUp func(context.Context, Tolerance) Outcome) {
+	calls.Handle(methodPart, call.Method{Serve: s.servePart})
+	methodRestore.Serve(calls, s.restore)
+	methodBackup.Serve(calls, func(_ context.Context, allowed Tolerance) (Outcome, error) {
+		ctx, end := sleep.Until(context.Background(), s.options.Stopping, ErrStopping)
+		defer end()
+		return backUp(ctx, allowed), nil
+	})
+}
+
+// Cut is what all checkpoints of a backup have in common.
+type Cut struct {
 	Revision  uint64 `json:"revision"`
 	Deletions uint64 `json:"deletions"`
 }
 
-// partStep is a frame to a node: it is to take a checkpoint at a moment, or without one to upload the last.
+// partStep is a frame to a node: it is to take a checkpoint at a cut, or without one to upload the last.
 type partStep struct {
-	At *moment `json:"at,omitempty"`
+	At *Cut `json:"at,omitempty"`
 }
 
 // partReply is a node's frame.
@@ -66,54 +111,24 @@ type partReply struct {
 	Uploaded backup.Uploaded `json:"uploaded,omitzero"`
 }
 
-// backupReply is the end of a backup that another node has asked for.
-type backupReply struct {
-	Result backup.Result `json:"result"`
-	Error  string        `json:"error,omitempty"`
-	Again  bool          `json:"again,omitempty"` // a later request may succeed
-}
-
-// severalShards reports whether this node's store is not all of its cluster's data. A single node's is.
-func (c *clustered) severalShards() bool {
-	return c != nil && (c.Relays() || len(c.Shards().Newest().Serving()) > 1)
-}
-
-func (c *clustered) moment() moment {
-	return moment{c.Shards().Logged().Revision, c.Replica().Deletions().Logged}
-}
-
-// stands returns nil if this replica is at a moment, and has no deletion to carry out.
-func (c *clustered) stands(at moment) error {
-	switch now := c.moment(); {
-	case now.Revision != at.Revision:
+// standsAt returns nil if this replica is at a cut, and has no deletion to carry out.
+func (s *Service) standsAt(at Cut) error {
+	switch logged, busy := s.options.Deletions(); {
+	case s.directory.Logged().Revision != at.Revision:
 		return errors.New("the map of shards changes")
-	case now.Deletions != at.Deletions, c.Replica().Deletions().Busy:
+	case logged != at.Deletions, busy:
 		return errors.New("a deletion is under way")
 	}
 	return nil
 }
 
-// askLeader has the first shard's leader make a backup.
-func (b *backups) askLeader(ctx context.Context, allowed tolerance) backupReply {
-	body, _ := json.Marshal(allowed) // No field can fail.
-	r, err := call.JSON[backupReply](b.cluster.Shards().Client.Leader(ctx, placement.First, call.Request{Method: methodBackup, Body: body}))
+// AskLeader has the first shard's leader make a backup.
+func (s *Service) AskLeader(ctx context.Context, allowed Tolerance) Outcome {
+	r, err := methodBackup.Ask(ctx, s.client.Leader, placement.First, allowed)
 	if err != nil {
-		return backupReply{Error: "back up: " + err.Error(), Again: true}
+		return Outcome{Error: "back up: " + err.Error(), Again: true}
 	}
 	return r
-}
-
-func (b *backups) serveBackup(_ context.Context, c *call.Call) error {
-	var allowed tolerance
-	if err := json.Unmarshal(c.Body, &allowed); err != nil {
-		return err
-	}
-	if b.job == nil {
-		return c.ReplyJSON(backupReply{Error: "back up: " + errShardsNeed.Error()})
-	}
-	running, end := sleep.Until(context.Background(), b.stopping, errStopping)
-	defer end()
-	return c.ReplyJSON(b.backUp(running, allowed))
 }
 
 // partCall is the call to the node that backs up one shard.
@@ -128,8 +143,10 @@ type partCall struct {
 // step sends a frame, and waits for the reply. If ctx ends first, so does the call.
 func (p *partCall) step(ctx context.Context, s partStep) error {
 	defer context.AfterFunc(ctx, p.end)()
-	frame, _ := json.Marshal(s) // No field can fail.
-	err := p.stream.Send(frame)
+	frame, err := call.Encode(s)
+	if err == nil {
+		err = p.stream.Send(frame)
+	}
 	if err == nil {
 		p.last, err = call.JSON[partReply](p.stream.Receive())
 	}
@@ -141,74 +158,65 @@ func (p *partCall) upload(ctx context.Context) (backup.Uploaded, error) {
 	return p.last.Uploaded, err
 }
 
+// lacks names the shard in an error, which may be nil.
 func (p *partCall) lacks(err error) error {
+	if err == nil {
+		return nil
+	}
 	return fmt.Errorf("the backup lacks shard %d: %w", p.shard, err)
 }
 
-// onParts calls f for all parts at once.
-func onParts(parts []*partCall, f func(*partCall) error) error {
-	failures := make([]error, len(parts))
-	var all sync.WaitGroup
-	for i, p := range parts {
-		all.Go(func() {
-			if err := f(p); err != nil {
-				failures[i] = p.lacks(err)
-			}
-		})
-	}
-	all.Wait()
-	return errors.Join(failures...)
-}
-
-// takeShards takes steps 1 to 3.
-func (b *backups) takeShards(ctx context.Context, allowed tolerance) (s backup.Snapshot, err error) {
-	if err := b.cluster.Shards().Closed(); err != nil {
-		return s, fmt.Errorf("%w: %w", errNoSnapshot, err)
+// Take takes steps 1 to 3 at the first shard's leader.
+func (s *Service) Take(ctx context.Context, allowed Tolerance) (all backup.Snapshot, err error) {
+	if err := s.directory.Closed(); err != nil {
+		return all, fmt.Errorf("%w: %w", ErrNotTaken, err)
 	}
 	var parts []*partCall
-	for _, n := range b.cluster.Shards().Logged().Serving() {
+	for _, n := range s.directory.Logged().Serving() {
 		parts = append(parts, &partCall{shard: n})
 	}
-	s.Remove = func() error {
-		return onParts(parts, func(p *partCall) error {
+	all.Remove = func() error {
+		for _, p := range parts {
 			if p.stream != nil {
 				p.stream.Close()
 				p.end()
 			}
-			return nil
-		})
+		}
+		return nil
 	}
-	err = onParts(parts, func(p *partCall) error { return b.openPart(ctx, p, allowed) })
-	for until, again := time.Now().Add(momentMax), err == nil; again; {
-		s.Shards, again, err = b.checkpoints(ctx, parts)
-		again = again && time.Now().Before(until) && sleep.For(ctx, momentPause)
+	err = call.All(ctx, parts, func(ctx context.Context, p *partCall) error { return p.lacks(s.openPart(ctx, p, allowed)) })
+	for until, again := time.Now().Add(cutMax), err == nil; again; {
+		all.Shards, again, err = s.checkpoints(ctx, parts)
+		again = again && time.Now().Before(until) && sleep.For(ctx, cutInterval)
 	}
 	if err != nil {
-		return backup.Snapshot{}, errors.Join(fmt.Errorf("%w: %w", errNoSnapshot, err), s.Remove())
+		return backup.Snapshot{}, errors.Join(fmt.Errorf("%w: %w", ErrNotTaken, err), all.Remove())
 	}
 	for _, p := range parts {
-		s.Shards.Parts = append(s.Shards.Parts, backup.Part{Shard: uint16(p.shard), Node: p.node, Upload: p.upload})
+		all.Shards.Parts = append(all.Shards.Parts, backup.Part{Shard: uint16(p.shard), Node: p.node, Upload: p.upload})
 		for _, warning := range p.last.Warnings {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("shard %d: %s", p.shard, warning))
+			all.Warnings = append(all.Warnings, fmt.Sprintf("shard %d: %s", p.shard, warning))
 		}
 	}
-	return s, nil
+	return all, nil
 }
 
 // openPart calls a shard's nodes by name until one has a sound store. So the same node makes each backup,
 // and the repository has most of its files. Nodes that lack copies of keyspaces come last.
-func (b *backups) openPart(ctx context.Context, p *partCall, allowed tolerance) error {
-	client := b.cluster.Shards().Client
-	body, _ := json.Marshal(allowed) // No field can fail.
-	replicas := slices.DeleteFunc(client.Replicas(p.shard), func(r call.Replica) bool { return r.Silent })
-	unlisted := b.cluster.node.health.copies.Load().Unlisted
+func (s *Service) openPart(ctx context.Context, p *partCall, allowed Tolerance) error {
+	body, err := call.Encode(allowed)
+	if err != nil {
+		return err
+	}
+	replicas := slices.DeleteFunc(s.client.Replicas(p.shard), func(r call.Replica) bool { return r.Silent })
+	unlisted := s.options.Unlisted
 	slices.SortFunc(replicas, func(a, b call.Replica) int {
 		return cmp.Or(cmp.Compare(unlisted(p.shard, a.Name), unlisted(p.shard, b.Name)), cmp.Compare(a.Name, b.Name))
 	})
 	var failed error
 	for _, r := range replicas {
-		heard, end := b.whileHeard(ctx, p.shard, r.Name)
-		stream, err := client.Open(heard, p.shard, r.Address, call.Request{Method: methodBackupPart, Body: body})
+		heard, end := s.client.WhileHeardWithin(ctx, p.shard, r.Address, partSilentMax)
+		stream, err := s.client.Open(heard, p.shard, r.Address, call.Request{Method: methodPart, Body: body})
 		if err == nil {
 			if _, err = stream.Receive(); err == nil {
 				*p = partCall{shard: p.shard, node: r.Name, stream: stream, end: end}
@@ -222,90 +230,84 @@ func (b *backups) openPart(ctx context.Context, p *partCall, allowed tolerance) 
 	return cmp.Or(failed, errors.New("none of its nodes responds"))
 }
 
-// whileHeard returns a context that ends when a node has missed its heartbeats for long.
-func (b *backups) whileHeard(ctx context.Context, shard placement.Number, node string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		up := func(r call.Replica) bool { return r.Name == node && !r.Silent }
-		for heard := time.Now(); sleep.For(ctx, momentPause); {
-			if slices.ContainsFunc(b.cluster.Shards().Client.Replicas(shard), up) {
-				heard = time.Now()
-			} else if time.Since(heard) > partSilentMax {
-				cancel(errors.New("the node has fallen silent"))
-			}
-		}
-	})
-	return ctx, func() {
-		cancel(nil)
-		watching.Wait()
-	}
-}
-
 // checkpoints is one try of steps 2 and 3. Again says that another try may succeed.
-func (b *backups) checkpoints(ctx context.Context, parts []*partCall) (_ *backup.Shards, again bool, err error) {
-	shards := b.cluster.Shards()
-	done, err := shards.Turn(ctx)
+func (s *Service) checkpoints(ctx context.Context, parts []*partCall) (_ *backup.Shards, again bool, err error) {
+	done, err := s.directory.Turn(ctx)
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
-	keysMayMove, err := shards.KeyTurn(ctx, true)
+	keysMayMove, err := s.directory.KeyTurn(ctx, true)
 	if err != nil {
 		return nil, false, err
 	}
 	defer keysMayMove()
 	ctx, cancel := context.WithTimeout(ctx, checkpointMax)
 	defer cancel()
-	term := b.cluster.Term()
-	m := shards.Logged()
-	at := moment{m.Revision, b.cluster.Replica().Deletions().Logged}
+	term := s.member.Term()
+	m := s.directory.Logged()
+	deletions, _ := s.options.Deletions()
+	at := Cut{m.Revision, deletions}
 	if !slices.EqualFunc(m.Serving(), parts, func(n placement.Number, p *partCall) bool { return n == p.shard }) {
 		return nil, false, errors.New("a shard has begun or ended during the backup")
 	}
-	release, err := b.holdTransactions(ctx, m)
+	release, err := s.holdTransactions(ctx, m)
 	if err != nil {
 		return nil, true, err
 	}
-	err = onParts(parts, func(p *partCall) error {
-		_ = shards.Client.Bring(ctx, p.shard) // A node that lacks the map refuses.
-		return p.step(ctx, partStep{At: &at})
+	err = call.All(ctx, parts, func(ctx context.Context, p *partCall) error {
+		_ = s.client.Bring(ctx, p.shard) // A node that lacks the map refuses.
+		return p.lacks(p.step(ctx, partStep{At: &at}))
 	})
 	lapsed := release()
 	if err == nil {
-		err = b.cluster.Barrier(ctx, join.GroupSamples)
+		err = s.options.Barrier(ctx)
 	}
-	if err == nil && (term == 0 || b.cluster.Term() != term) {
+	if err == nil && (term == 0 || s.member.Term() != term) {
 		err = errors.New("the leader of shard 1 has changed during the backup")
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	err = cmp.Or(onParts(parts, func(p *partCall) error {
+	for _, p := range parts {
 		if p.last.Refusal != "" {
-			return fmt.Errorf("%s: %s", p.node, p.last.Refusal)
+			err = errors.Join(err, p.lacks(fmt.Errorf("%s: %s", p.node, p.last.Refusal)))
 		}
-		return nil
-	}), b.cluster.stands(at), lapsed)
+	}
+	err = cmp.Or(err, s.standsAt(at), lapsed)
 	return &backup.Shards{Map: m.Encode(), Deletions: at.Deletions}, err != nil, err
 }
 
+// holdTransactions keeps transactions whole in the checkpoints that are taken under a map before release.
+func (s *Service) holdTransactions(ctx context.Context, m *placement.Map) (release func() error, err error) {
+	if len(m.Placed) == 0 { // All keys lie on the first shard, and the others may be of an older version.
+		return func() error { return nil }, nil
+	}
+	return s.options.Hold(ctx, m.Serving())
+}
+
 // servePart takes and uploads this node's checkpoint, as the caller's frames say.
-func (b *backups) servePart(ctx context.Context, c *call.Call) error {
-	var allowed tolerance
-	if err := json.Unmarshal(c.Body, &allowed); err != nil {
+func (s *Service) servePart(ctx context.Context, c *call.Call) error {
+	if s.options.To.Where == "" {
+		return ErrNoSharedPlace
+	}
+	allowed, err := call.JSON[Tolerance](c.Body, nil)
+	if err = cmp.Or(err, s.directory.Closed()); err != nil {
 		return err
 	}
-	ctx, end := sleep.Until(ctx, b.stopping, errStopping)
+	ctx, end := sleep.Until(ctx, s.options.Stopping, ErrStopping)
 	defer end()
-	if err := b.fit(ctx, allowed); err != nil {
+	if err := s.taker.Check(ctx, allowed); err != nil {
 		return err
 	}
-	var taken takenSnapshot
-	defer func() { b.discard(taken) }()
+	var taken Taken
+	defer func() { s.taker.Discard(taken.Name) }()
 	for reply := (partReply{}); ; {
-		frame, _ := json.Marshal(reply) // No field can fail.
-		if err := c.Send(frame); err != nil {
+		frame, err := call.Encode(reply)
+		if err == nil {
+			err = c.Send(frame)
+		}
+		if err != nil {
 			return err
 		}
 		step, err := call.JSON[partStep](c.Receive(ctx))
@@ -313,59 +315,39 @@ func (b *backups) servePart(ctx context.Context, c *call.Call) error {
 		case err != nil:
 			return err
 		case step.At == nil:
-			return b.uploadPart(ctx, c, taken)
+			return s.uploadPart(ctx, c, taken)
 		}
-		b.discard(taken)
-		if taken, reply, err = b.checkpoint(ctx, *step.At, allowed); err != nil {
+		s.taker.Discard(taken.Name)
+		if taken, reply, err = s.checkpoint(ctx, *step.At, allowed); err != nil {
 			return err
 		}
 	}
 }
 
-// fit returns nil if this node can give its shard's part.
-func (b *backups) fit(ctx context.Context, allowed tolerance) error {
-	if b.settings.To == "" {
-		return errShardsNeed
-	}
-	if err := b.cluster.Shards().Closed(); err != nil {
-		return err
-	}
-	if err := b.admin.verify(ctx); err != nil {
-		return err
-	}
-	return cmp.Or(b.admin.checkAge(ctx, allowed.Stale, new(takenSnapshot)), b.admin.checkDamage(allowed.Damaged, new(takenSnapshot)))
-}
-
 // checkpoint compares before and after: a restored store has no log that would finish a deletion.
-func (b *backups) checkpoint(ctx context.Context, at moment, allowed tolerance) (taken takenSnapshot, reply partReply, err error) {
-	_ = b.cluster.CatchUp(ctx) // take judges a failure
-	refusal := b.cluster.stands(at)
+func (s *Service) checkpoint(ctx context.Context, at Cut, allowed Tolerance) (taken Taken, r partReply, err error) {
+	_ = s.member.CatchUp(ctx) // Take judges a failure.
+	refusal := s.standsAt(at)
 	if refusal == nil {
-		taken, err = b.admin.take(ctx, allowed, ownPrefix)
-		refusal = b.cluster.stands(at)
+		taken, err = s.taker.Take(ctx, allowed, OwnPrefix)
+		refusal = s.standsAt(at)
 	}
 	if refusal != nil {
-		reply.Refusal = refusal.Error()
+		r.Refusal = refusal.Error()
 	}
-	reply.Warnings = taken.Warnings
-	return taken, reply, err
+	r.Warnings = taken.Warnings
+	return taken, r, err
 }
 
-func (b *backups) discard(taken takenSnapshot) {
-	if taken.Name != "" {
-		b.loans.report(taken.Name, os.RemoveAll(filepath.Join(b.admin.folder, taken.Name)))
-	}
-}
-
-func (b *backups) uploadPart(ctx context.Context, c *call.Call, taken takenSnapshot) error {
+func (s *Service) uploadPart(ctx context.Context, c *call.Call, taken Taken) error {
 	if taken.Name == "" {
-		return errNoSnapshot
+		return ErrNotTaken
 	}
-	to, done, err := b.settings.Location().Open(true)
+	to, done, err := s.options.To.Open(true)
 	if err != nil {
 		return err
 	}
-	files := os.DirFS(filepath.Join(b.admin.folder, taken.Name))
+	files := os.DirFS(s.taker.Path(taken.Name))
 	uploaded, err := backup.Upload(ctx, files, to, backup.Options{Parallel: backup.JobParallel})
 	if err = errors.Join(err, done()); err != nil {
 		return err

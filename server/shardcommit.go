@@ -83,11 +83,3 @@ func undecidedBy(anchor placement.Number, all []commit.Waiting) (warnings []stri
 	}
 	return warnings
 }
-
-// holdTransactions keeps transactions whole in the checkpoints that are taken under a map before release.
-func (b *backups) holdTransactions(ctx context.Context, m *placement.Map) (release func() error, err error) {
-	if len(m.Placed) == 0 { // All keys lie on the first shard, and the others may be of an older version.
-		return func() error { return nil }, nil
-	}
-	return b.commits.Hold(ctx, m.Serving())
-}

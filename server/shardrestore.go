@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -16,11 +15,8 @@ import (
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/control"
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/server/config"
 )
 
 // A further shard returns from a backup in these steps. Each follows from the map alone.
@@ -30,7 +26,10 @@ import (
 //  3. The shard logs the present map, erases what it has given away, and carries out the deletions since.
 //  4. Its listing takes the backup's name out of the map. Only then does it serve samples.
 
-const methodRestore = "restore"
+var methodRestore = call.JSONMethod[restoreOrder, restoreReply]{Name: "restore", At: call.Leader}
+
+// orderMax bounds a request to restore shards.
+const orderMax = time.Minute
 
 // restoreOrder is a request to restore shards. Zero values stand for the defaults.
 type restoreOrder struct {
@@ -40,8 +39,8 @@ type restoreOrder struct {
 	DryRun   bool             `json:"dryRun"`
 }
 
-// RestoredShard says how a shard is restored.
-type RestoredShard struct {
+// Plan says how a shard is restored.
+type Plan struct {
 	Shard    placement.Number `json:"shard"`
 	Backup   string           `json:"backup"`
 	Taken    time.Time        `json:"taken"`
@@ -52,15 +51,14 @@ type RestoredShard struct {
 
 // restoreReply is the leader's answer to an order.
 type restoreReply struct {
-	Shards  []RestoredShard `json:"shards"`
-	Refusal string          `json:"refusal,omitempty"`
+	Shards  []Plan `json:"shards"`
+	Refusal string `json:"refusal,omitempty"`
 }
 
-// restoreShards serves the route, which any node takes.
-func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
-	if b.cluster == nil {
-		failAPICode(request, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
-		return
+// ServeRestore takes an order at any node. A nil Service is that of a single node.
+func (s *Service) ServeRestore(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+	if s == nil {
+		return nil, door.Refuse(fasthttp.StatusNotFound, "bad_data", "this node is of no cluster")
 	}
 	var wrong error
 	args := request.QueryArgs()
@@ -73,96 +71,86 @@ func (b *backups) restoreShards(request *fasthttp.RequestCtx) {
 		wrong = errors.New("replicas has to be 1, 3 or 5")
 	}
 	if wrong != nil {
-		failAPI(request, kindBadData, wrong.Error())
-		return
+		return nil, door.BadRequest("%v", wrong)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	ctx, cancel := context.WithTimeout(context.Background(), orderMax)
 	defer cancel()
-	warnings, err := b.lost(ctx, o) // The leader asks too, unless it runs an older release.
+	warnings, err := s.lost(ctx, o) // The leader asks too, unless it runs an older release.
 	if err != nil {
-		failAPICode(request, fasthttp.StatusConflict, kindBadData, err.Error())
-		return
+		return nil, door.Refuse(fasthttp.StatusConflict, "bad_data", "%v", err)
 	}
-	body, _ := json.Marshal(o) // No field can fail.
-	client := b.cluster.Shards().Client
-	switch r, err := call.JSON[restoreReply](client.Leader(ctx, placement.First, call.Request{Method: methodRestore, Body: body})); {
+	r, err := methodRestore.Ask(ctx, s.client.Leader, placement.First, o)
+	switch {
 	case err != nil:
-		comeAgain(request, err.Error())
+		return nil, door.Unavailable("%v", err)
 	case r.Refusal != "":
-		failAPICode(request, fasthttp.StatusConflict, kindBadData, r.Refusal)
-	default:
-		for i := range r.Shards {
-			s := &r.Shards[i]
-			said := func(warning string) bool { return slices.Contains(s.Warnings, warning) }
-			s.Warnings = append(s.Warnings, slices.DeleteFunc(warnings[s.Shard], said)...)
-		}
-		succeedAPI(request, r)
+		return nil, door.Refuse(fasthttp.StatusConflict, "bad_data", "%s", r.Refusal)
 	}
+	for i, plan := range r.Shards {
+		said := func(warning string) bool { return slices.Contains(plan.Warnings, warning) }
+		r.Shards[i].Warnings = append(plan.Warnings, slices.DeleteFunc(warnings[plan.Shard], said)...)
+	}
+	return r, nil
 }
 
 // lost returns an error if any node reaches a shard that the order would restore. It returns the warnings by shard.
-func (b *backups) lost(ctx context.Context, o restoreOrder) (map[placement.Number][]string, error) {
-	m := b.cluster.Shards().Newest()
+func (s *Service) lost(ctx context.Context, o restoreOrder) (map[placement.Number][]string, error) {
+	m := s.directory.Newest()
 	warnings := map[placement.Number][]string{}
 	for _, n := range m.Serving() {
 		if n == placement.First || n != o.Shard && (o.Shard != 0 || !slices.Contains(m.Absent(), n)) {
 			continue
 		}
-		untold, err := b.cluster.Absent(ctx, n, "")
+		untold, err := s.member.Absent(ctx, n, "")
 		if err != nil {
 			return nil, err
 		}
 		warnings[n] = untold
-		if s := m.Shard(n); s.Restore == "" { // Else the map lists the nodes that restore it.
-			warnings[n] = append(untold, control.StopFirst(s)...)
+		if shard := m.Shard(n); shard.Restore == "" { // Else the map lists the nodes that restore it.
+			warnings[n] = append(untold, s.options.StopFirst(shard)...)
 		}
 	}
 	return warnings, nil
 }
 
-func (b *backups) serveRestore(ctx context.Context, c *call.Call) error {
-	var o restoreOrder
-	if err := json.Unmarshal(c.Body, &o); err != nil {
-		return err
+// restore takes step 1 at the leader.
+func (s *Service) restore(ctx context.Context, o restoreOrder) (reply restoreReply, err error) {
+	if s.options.To.Where == "" {
+		return restoreReply{Refusal: ErrNoSharedPlace.Error()}, nil
 	}
-	if b.settings.To == "" {
-		return c.ReplyJSON(restoreReply{Refusal: errShardsNeed.Error()})
-	}
-	from, done, err := b.settings.Location().Open(false)
+	from, done, err := s.options.To.Open(false)
 	if err != nil {
-		return c.ReplyJSON(restoreReply{Refusal: err.Error()})
+		return restoreReply{Refusal: err.Error()}, nil
 	}
 	defer func() { _ = done() }() // Nothing is written.
-	warnings, err := b.lost(ctx, o)
+	warnings, err := s.lost(ctx, o)
 	if err != nil {
-		return c.ReplyJSON(restoreReply{Refusal: err.Error()})
+		return restoreReply{Refusal: err.Error()}, nil
 	}
-	var reply restoreReply
 	edit := func(next *placement.Map) (err error) {
-		if reply.Shards, err = b.planRestore(ctx, from, next, o); err != nil {
+		if reply.Shards, err = s.planRestore(ctx, from, next, o); err != nil {
 			reply = restoreReply{Refusal: err.Error()}
 		}
-		for i := range reply.Shards {
-			s := &reply.Shards[i]
-			s.Warnings = slices.Concat(s.Warnings, warnings[s.Shard])
+		for i, plan := range reply.Shards {
+			reply.Shards[i].Warnings = slices.Concat(plan.Warnings, warnings[plan.Shard])
 		}
 		return err
 	}
 	if o.DryRun {
-		_, err = b.cluster.Shards().Logged().Next(edit)
-	} else if _, err = b.cluster.Shards().Change(ctx, edit); err == nil {
-		for _, s := range reply.Shards {
-			b.admin.log.Warn("a shard is being restored", "shard", s.Shard, "backup", s.Backup, "nodes", s.Nodes, "warnings", s.Warnings)
+		_, err = s.directory.Logged().Next(edit)
+	} else if _, err = s.directory.Change(ctx, edit); err == nil {
+		for _, p := range reply.Shards {
+			s.options.Log.Warn("a shard is being restored", "shard", p.Shard, "backup", p.Backup, "nodes", p.Nodes, "warnings", p.Warnings)
 		}
 	}
 	if err != nil && reply.Refusal == "" {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return reply, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return c.ReplyJSON(reply)
+	return reply, nil
 }
 
 // planRestore edits the map by an order.
-func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *placement.Map, o restoreOrder) ([]RestoredShard, error) {
+func (s *Service) planRestore(ctx context.Context, from backup.Repository, m *placement.Map, o restoreOrder) ([]Plan, error) {
 	numbers := []placement.Number{o.Shard}
 	switch {
 	case o.Shard == placement.First:
@@ -174,18 +162,18 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 	case !slices.Contains(m.Serving(), o.Shard):
 		return nil, fmt.Errorf("the cluster has no shard %d that serves", o.Shard)
 	}
-	b.cluster.Describe(m)
-	var plans []RestoredShard
+	s.member.Describe(m)
+	var plans []Plan
 	for _, n := range numbers {
-		source, err := b.findBackup(ctx, from, n, o.Backup)
+		source, err := s.findBackup(ctx, from, n, o.Backup)
 		if err != nil {
 			return nil, err
 		}
-		nodes, err := b.restorers(m, n, cmp.Or(o.Replicas, source.then.Shard(n).Size()))
+		nodes, err := s.restorers(m, n, cmp.Or(o.Replicas, source.then.Shard(n).Size()))
 		if err != nil {
 			return nil, err
 		}
-		plan := RestoredShard{n, source.Name, source.Taken, source.Bytes(), nodes, source.Warnings}
+		plan := Plan{n, source.Name, source.Taken, source.Bytes(), nodes, source.Warnings}
 		if adopted := m.Restore(n, nodes, source.Name, source.then); !adopted.Empty() {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d may have got the history of %d slots from other shards "+
 				"since the backup: that history is not restored", n, adopted.Len()))
@@ -213,26 +201,21 @@ func (b *backups) planRestore(ctx context.Context, from backup.Repository, m *pl
 }
 
 // restorers returns the nodes that restore a shard: spares, or else those that the map lists.
-func (b *backups) restorers(m *placement.Map, n placement.Number, count int) ([]placement.Node, error) {
-	s := m.Shard(n)
+func (s *Service) restorers(m *placement.Map, n placement.Number, count int) ([]placement.Node, error) {
+	shard := m.Shard(n)
 	waiting := 0
-	for _, h := range b.cluster.Heard() {
-		if h.State == cluster.Up && h.Place.Spare && m.ShardOf(h.Name) == s {
+	for _, h := range s.member.Heard() {
+		if h.State == cluster.Up && h.Place.Spare && m.ShardOf(h.Name) == shard {
 			waiting++
 		}
 	}
-	if waiting == count && len(s.Nodes) == count { // The order is repeated.
-		return s.Nodes, nil
+	if waiting == count && len(shard.Nodes) == count { // The order is repeated.
+		return shard.Nodes, nil
 	}
-	var open []placement.Spare
-	for _, spare := range b.cluster.spares() {
-		if m.ShardOf(spare.Name) == nil {
-			open = append(open, spare.Spare)
-		}
-	}
-	nodes, err := s.Pick(open, count)
-	if err != nil && len(s.Nodes) == count {
-		return s.Nodes, nil
+	open := slices.DeleteFunc(s.options.Spares(), func(spare placement.Spare) bool { return m.ShardOf(spare.Name) != nil })
+	nodes, err := shard.Pick(open, count)
+	if err != nil && len(shard.Nodes) == count {
+		return shard.Nodes, nil
 	}
 	return nodes, err
 }
@@ -244,8 +227,8 @@ type shardSource struct {
 }
 
 // findBackup returns the backup with a name, or the newest from which a shard can return.
-func (b *backups) findBackup(ctx context.Context, from backup.Repository, n placement.Number, name string) (shardSource, error) {
-	m := b.cluster.Shards().Logged()
+func (s *Service) findBackup(ctx context.Context, from backup.Repository, n placement.Number, name string) (shardSource, error) {
+	m := s.directory.Logged()
 	if name == backup.Latest {
 		name = ""
 	}
@@ -267,7 +250,7 @@ func (b *backups) findBackup(ctx context.Context, from backup.Repository, n plac
 		if err != nil { // An older backup must not stand in for it in silence.
 			return shardSource{}, err
 		}
-		source, err := b.sourceOf(whole, m, n)
+		source, err := s.sourceOf(whole, m, n)
 		if err == nil {
 			return source, nil
 		}
@@ -277,7 +260,7 @@ func (b *backups) findBackup(ctx context.Context, from backup.Repository, n plac
 }
 
 // sourceOf returns an error unless a shard of the map m can return from a backup.
-func (b *backups) sourceOf(whole *backup.Manifest, m *placement.Map, n placement.Number) (source shardSource, err error) {
+func (s *Service) sourceOf(whole *backup.Manifest, m *placement.Map, n placement.Number) (source shardSource, err error) {
 	if source.Manifest, err = whole.Part(uint16(n), ""); err != nil {
 		return source, err
 	}
@@ -287,50 +270,56 @@ func (b *backups) sourceOf(whole *backup.Manifest, m *placement.Map, n placement
 	if source.then, err = placement.Decode(whole.Shards.Map); err != nil {
 		return source, fmt.Errorf("read backup %s: %w", whole.Name, err)
 	}
-	was, s := source.then.Shard(n), m.Shard(n)
-	own := whole.Name == m.Backup || whole.Name == s.Restore || source.then.Shards[0].ID == m.Shards[0].ID
-	logged := b.cluster.Replica().Deletions().Logged
+	was, shard := source.then.Shard(n), m.Shard(n)
+	own := whole.Name == m.Backup || whole.Name == shard.Restore || source.then.Shards[0].ID == m.Shards[0].ID
+	logged, _ := s.options.Deletions()
 	switch {
-	case was == nil || !own && was.ID != s.ID:
+	case was == nil || !own && was.ID != shard.ID:
 		return source, fmt.Errorf("backup %s is of another cluster", whole.Name)
-	case !slices.Equal(was.Retired, s.Retired):
+	case !slices.Equal(was.Retired, shard.Retired):
 		return source, fmt.Errorf("backup %s is of an earlier shard %d, which has ended", whole.Name, n)
 	case source.then.Version > m.Version || whole.Shards.Deletions > logged:
 		return source, fmt.Errorf("backup %s is newer than the data of shard 1: restore the whole cluster", whole.Name)
 	case whole.Shards.Deletions < logged:
-		if _, err := b.cluster.Replica().KeptDeletion(whole.Shards.Deletions + 1); err != nil {
+		if err := s.options.KeptDeletion(whole.Shards.Deletions + 1); err != nil {
 			return source, fmt.Errorf("shard 1 lacks a deletion since the backup %s, so deleted samples would return: %w", whole.Name, err)
 		}
 	}
 	return source, nil
 }
 
-// downloader returns join.ShardOptions.Download.
-func downloader(settings config.Backup) func(context.Context, join.Download) error {
-	return func(ctx context.Context, d join.Download) (err error) {
-		if settings.To == "" {
-			return errShardsNeed
-		}
-		from, done, err := settings.Location().Open(false)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, done()) }()
-		m, err := backup.Load(ctx, from, d.Backup)
-		if err == nil {
-			m, err = m.Part(uint16(d.Shard), config.StoreFolder+"/")
-		}
-		if err == nil {
-			err = os.MkdirAll(d.Folder, 0o750)
-		}
-		if err != nil {
-			return err
-		}
-		root, err := os.OpenRoot(d.Folder)
-		if err != nil {
-			return err
-		}
-		_, err = backup.Restore(ctx, from, m, root, backup.Options{Progress: d.Progress})
-		return errors.Join(err, root.Close())
+// Download is one shard's store in a backup, and where it goes.
+type Download struct {
+	Backup   string
+	Shard    placement.Number
+	Folder   string
+	Progress func(done, total int64)
+}
+
+// Run downloads the store for step 2. In the shard's snapshot it lies in storeFolder.
+func (d Download) Run(ctx context.Context, at backup.Location, storeFolder string) (err error) {
+	if at.Where == "" {
+		return ErrNoSharedPlace
 	}
+	from, done, err := at.Open(false)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, done()) }()
+	m, err := backup.Load(ctx, from, d.Backup)
+	if err == nil {
+		m, err = m.Part(uint16(d.Shard), storeFolder+"/")
+	}
+	if err == nil {
+		err = os.MkdirAll(d.Folder, 0o750)
+	}
+	if err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(d.Folder)
+	if err != nil {
+		return err
+	}
+	_, err = backup.Restore(ctx, from, m, root, backup.Options{Progress: d.Progress})
+	return errors.Join(err, root.Close())
 }

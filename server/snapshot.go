@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,11 +16,11 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/door"
 )
 
-// replicated is what a snapshot asks of a cluster's member.
-type replicated interface {
+// Member is what a snapshot asks of a cluster's member.
+type Member interface {
 	// CatchUp returns once this node has all that the cluster has acknowledged.
 	CatchUp(ctx context.Context) error
 	// Staleness returns how long ago this node was last known to have it all.
@@ -27,14 +29,14 @@ type replicated interface {
 	Faults() []string
 }
 
-// tolerance is what a snapshot of a cluster's member may lack. The zero value allows nothing.
-type tolerance struct {
+// Tolerance is what a snapshot of a cluster's member may lack. The zero value allows nothing.
+type Tolerance struct {
 	Stale   time.Duration `json:"stale"`
 	Damaged bool          `json:"damaged"`
 }
 
-// takenSnapshot describes a snapshot.
-type takenSnapshot struct {
+// Taken describes a snapshot.
+type Taken struct {
 	Name string `json:"name"`
 	Path string `json:"path,omitempty"` // of one that is lent
 	// Stale is the time of which it may lack the writes; empty: it is current.
@@ -42,42 +44,60 @@ type takenSnapshot struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// errNoSnapshot means that this node cannot give the snapshot that is asked for. Another may.
-var errNoSnapshot = errors.New("no snapshot taken")
+// ErrNotTaken means that this node cannot give the snapshot that is asked for. Another may.
+var ErrNotTaken = errors.New("no snapshot taken")
 
-// snapshotName matches the end of the names that take makes.
+// snapshotName matches the end of the names that Take makes.
 var snapshotName = regexp.MustCompile(`\d{8}T\d{6}Z-[0-9a-f]{16}$`)
 
 // damageNamedMax is how many damaged places a message names.
 const damageNamedMax = 5
 
-// takeSnapshot answers a request for a snapshot.
-func (a *admin) takeSnapshot(ctx *fasthttp.RequestCtx) {
-	allowed, err := parseTolerance(ctx)
+// TakerOptions connect a Taker to its node.
+type TakerOptions struct {
+	Folder     string                      // where snapshots go
+	Member     Member                      // nil: the node is alone
+	Save       []func() error              // bring into the store what the node holds in memory
+	Checkpoint func(dir string) error      // copies the store into a snapshot's folder
+	Verify     func(context.Context) error // reads all tables, and queues their damage
+	Damage     func() ([]string, error)    // the damaged places that the store knows
+	Pending    func() error                // the queued damage; it may be nil
+	Lacks      func() []string             // what only other nodes have; it may be nil
+	Now        func() time.Time
+	Random     func() uint64
+	Log        *slog.Logger
+}
+
+// Taker takes the snapshots of one node.
+type Taker struct{ options TakerOptions }
+
+// NewTaker returns a Taker. The first snapshot creates its folder.
+func NewTaker(o TakerOptions) *Taker { return &Taker{o} }
+
+// ServeTake answers a request for a snapshot that stays until the operator removes it.
+func (t *Taker) ServeTake(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+	return t.serve(request, func(allowed Tolerance) (Taken, error) { return t.Take(context.Background(), allowed, "") })
+}
+
+func (t *Taker) serve(request *fasthttp.RequestCtx, take func(Tolerance) (Taken, error)) (any, *door.Refusal) {
+	allowed, err := parseTolerance(request)
 	if err != nil {
-		failAPI(ctx, kindBadData, err.Error())
-		return
+		return nil, door.BadRequest("%v", err)
 	}
-	taken, err := a.take(context.Background(), allowed, "")
-	a.answerSnapshot(ctx, taken, err)
-}
-
-func (a *admin) answerSnapshot(ctx *fasthttp.RequestCtx, taken takenSnapshot, err error) {
+	taken, err := take(allowed)
 	switch {
-	case errors.Is(err, errNoSnapshot):
-		comeAgain(ctx, err.Error())
+	case errors.Is(err, ErrNotTaken):
+		return nil, door.Unavailable("%v", err)
 	case err != nil:
-		a.log.Error("snapshot failed", "name", taken.Name, "err", err)
-		failAPI(ctx, kindInternal, "create snapshot: "+err.Error())
-	default:
-		if taken.Stale != "" {
-			ctx.Response.Header.Set(staleHeader, taken.Stale)
-		}
-		succeedAPI(ctx, taken)
+		t.options.Log.Error("snapshot failed", "name", taken.Name, "err", err)
+		return nil, door.Refuse(fasthttp.StatusInternalServerError, "internal", "create snapshot: %v", err)
+	case taken.Stale != "":
+		request.Response.Header.Set(door.HeaderStale, taken.Stale)
 	}
+	return taken, nil
 }
 
-func parseTolerance(ctx *fasthttp.RequestCtx) (t tolerance, err error) {
+func parseTolerance(ctx *fasthttp.RequestCtx) (t Tolerance, err error) {
 	if said := ctx.QueryArgs().Peek("stale"); len(said) > 0 {
 		d, err := model.ParseDuration(string(said))
 		if err != nil {
@@ -93,49 +113,67 @@ func parseTolerance(ctx *fasthttp.RequestCtx) (t tolerance, err error) {
 	return t, nil
 }
 
-// take copies the database into a folder of its own, which can be served as it is.
-func (a *admin) take(ctx context.Context, allowed tolerance, prefix string) (taken takenSnapshot, err error) {
-	if err := a.checkAge(ctx, allowed.Stale, &taken); err != nil {
+// Check verifies the store, which takes long, and returns nil if Take would accept its age and its damage.
+func (t *Taker) Check(ctx context.Context, allowed Tolerance) error {
+	if err := t.options.Verify(ctx); err != nil {
+		return err
+	}
+	return cmp.Or(t.checkAge(ctx, allowed.Stale, new(Taken)), t.checkDamage(allowed.Damaged, new(Taken)))
+}
+
+// Take copies the database into a folder of its own, which can be served as it is.
+func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (taken Taken, err error) {
+	if err := t.checkAge(ctx, allowed.Stale, &taken); err != nil {
 		return taken, err
 	}
-	if err := a.checkDamage(allowed.Damaged, &taken); err != nil {
+	if err := t.checkDamage(allowed.Damaged, &taken); err != nil {
 		return taken, err
 	}
-	if a.lacks != nil {
-		taken.Warnings = append(taken.Warnings, a.lacks()...)
+	if t.options.Lacks != nil {
+		taken.Warnings = append(taken.Warnings, t.options.Lacks()...)
 	}
-	for _, save := range a.first {
+	for _, save := range t.options.Save {
 		if err := save(); err != nil {
-			return taken, fmt.Errorf("%w: %w", errNoSnapshot, err)
+			return taken, fmt.Errorf("%w: %w", ErrNotTaken, err)
 		}
 	}
-	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, a.now().UTC().Format("20060102T150405Z0700"), a.random())
-	if err := a.copyInto(filepath.Join(a.folder, taken.Name)); err != nil {
+	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, t.options.Now().UTC().Format("20060102T150405Z0700"), t.options.Random())
+	if err := t.copyInto(t.Path(taken.Name)); err != nil {
 		return taken, err
 	}
-	a.log.Info("snapshot taken", "name", taken.Name)
+	t.options.Log.Info("snapshot taken", "name", taken.Name)
 	for _, warning := range taken.Warnings {
-		a.log.Warn("snapshot is incomplete", "name", taken.Name, "reason", warning)
+		t.options.Log.Warn("snapshot is incomplete", "name", taken.Name, "reason", warning)
 	}
 	return taken, nil
 }
 
+// Path returns the folder of a snapshot.
+func (t *Taker) Path(name string) string { return filepath.Join(t.options.Folder, name) }
+
+// Discard removes a snapshot, unless the name is empty. It logs a failure.
+func (t *Taker) Discard(name string) {
+	if name != "" {
+		t.report(name, os.RemoveAll(t.Path(name)))
+	}
+}
+
 // checkAge waits until a member is current, or notes how old its data is.
-func (a *admin) checkAge(ctx context.Context, allowed time.Duration, taken *takenSnapshot) error {
-	if a.member == nil {
+func (t *Taker) checkAge(ctx context.Context, allowed time.Duration, taken *Taken) error {
+	if t.options.Member == nil {
 		return nil
 	}
-	cause := a.member.CatchUp(ctx)
+	cause := t.options.Member.CatchUp(ctx)
 	if cause == nil {
 		return nil
 	}
-	age, known := a.member.Staleness()
+	age, known := t.options.Member.Staleness()
 	if !known {
-		return fmt.Errorf("%w: %w; this node has never had all data of its cluster: back up another node", errNoSnapshot, cause)
+		return fmt.Errorf("%w: %w; this node has never had all data of its cluster: back up another node", ErrNotTaken, cause)
 	}
 	age = age.Truncate(time.Second) + time.Second
 	if age > allowed {
-		return fmt.Errorf("%w: %w; this node may lack the writes of the last %s: back up another node, or accept that age with stale (varve backup --stale)", errNoSnapshot, cause, age)
+		return fmt.Errorf("%w: %w; this node may lack the writes of the last %s: back up another node, or accept that age with stale (varve backup --stale)", ErrNotTaken, cause, age)
 	}
 	taken.Stale = age.String()
 	taken.Warnings = append(taken.Warnings, fmt.Sprintf("the snapshot may lack the writes of the last %s: %v", age, cause))
@@ -144,23 +182,16 @@ func (a *admin) checkAge(ctx context.Context, allowed time.Duration, taken *take
 
 // checkDamage refuses a member's snapshot with known damage. A single node has no better copy,
 // so its snapshot only names the damage.
-func (a *admin) checkDamage(allowed bool, taken *takenSnapshot) error {
-	known, err := a.damage()
+func (t *Taker) checkDamage(allowed bool, taken *Taken) error {
+	places, err := t.options.Damage()
 	if err != nil {
 		return fmt.Errorf("list damaged data: %w", err)
 	}
-	var places []string
-	for _, p := range known.Parts {
-		places = append(places, fmt.Sprintf("partition %s of tenant %d (%s)", time.UnixMilli(p.Start).UTC().Format(time.RFC3339), p.Tenant, p.Part))
+	if t.options.Member != nil {
+		places = append(t.options.Member.Faults(), places...)
 	}
-	for _, b := range known.Blocks {
-		places = append(places, fmt.Sprintf("%d bytes at %d in %s", b.Bytes, b.Offset, b.File))
-	}
-	if a.member != nil {
-		places = append(a.member.Faults(), places...)
-	}
-	if len(places) == 0 && a.pending != nil {
-		if err := a.pending(); err != nil {
+	if len(places) == 0 && t.options.Pending != nil {
+		if err := t.options.Pending(); err != nil {
 			places = []string{err.Error()}
 		}
 	}
@@ -171,23 +202,29 @@ func (a *admin) checkDamage(allowed bool, taken *takenSnapshot) error {
 		places = append(places[:damageNamedMax], fmt.Sprintf("and %d more", more))
 	}
 	list := strings.TrimPrefix(strings.Join(places, "; "), "this node has damaged data: ") // the queue says that too
-	if a.member != nil && !allowed {
-		return fmt.Errorf("%w: this node has damaged data: %s: back up another node, wait for the repair, or accept it with damaged=true (varve backup --damaged)", errNoSnapshot, list)
+	if t.options.Member != nil && !allowed {
+		return fmt.Errorf("%w: this node has damaged data: %s: back up another node, wait for the repair, or accept it with damaged=true (varve backup --damaged)", ErrNotTaken, list)
 	}
 	taken.Warnings = append(taken.Warnings, "the snapshot has damaged data: "+list)
 	return nil
 }
 
 // copyInto leaves nothing behind when it fails.
-func (a *admin) copyInto(dir string) error {
+func (t *Taker) copyInto(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
-	if err := a.snapshot(filepath.Join(dir, config.StoreFolder)); err != nil {
+	if err := t.options.Checkpoint(dir); err != nil {
 		if removeErr := os.RemoveAll(dir); removeErr != nil {
-			a.log.Warn("remains of a failed snapshot could not be removed", "folder", dir, "err", removeErr)
+			t.options.Log.Warn("remains of a failed snapshot could not be removed", "folder", dir, "err", removeErr)
 		}
 		return err
 	}
 	return nil
+}
+
+func (t *Taker) report(name string, err error) {
+	if err != nil {
+		t.options.Log.Warn("snapshot could not be removed", "name", name, "err", err)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -85,13 +84,13 @@ func TestBackupOfAMemberIsCurrentOrFails(t *testing.T) {
 }
 
 func TestSnapshotOfASingleNodeNamesDamage(t *testing.T) {
-	a := &admin{
-		enabled: true, folder: t.TempDir(), random: func() uint64 { return 7 }, log: slog.New(slog.DiscardHandler), now: time.Now,
-		snapshot: func(dir string) error { return os.Mkdir(dir, 0o750) },
-		damage: func() (damageStatus, error) {
-			return damageStatus{Blocks: []pebblekv.DamagedBlock{{File: "000007.sst", Offset: 64, Bytes: 4096}}}, nil
+	a := &admin{enabled: true, taker: NewTaker(TakerOptions{
+		Folder: t.TempDir(), Random: func() uint64 { return 7 }, Log: slog.New(slog.DiscardHandler), Now: time.Now,
+		Checkpoint: func(string) error { return nil },
+		Damage: func() ([]string, error) {
+			return damageStatus{Blocks: []pebblekv.DamagedBlock{{File: "000007.sst", Offset: 64, Bytes: 4096}}}.places(), nil
 		},
-	}
+	})}
 	n := openNode(t, nil, fakeParts(a.routes()...)).serve().awaitReady()
 	n.do("POST", snapshotPath, "").want(t, "snapshot", 200, "damaged data: 4096 bytes at 64 in 000007.sst")
 	n.do("POST", snapshotPath+"?stale=soon", "").want(t, "a wrong age", 400, "stale: ")
