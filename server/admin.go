@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -16,7 +17,7 @@ import (
 // admin serves what may change or copy the whole database.
 type admin struct {
 	enabled bool
-	taker   *Taker
+	taker   *snapshot.Taker
 	flush   func(ctx context.Context) error
 	seal    func(ctx context.Context) ([]tsdb.SealReport, error)
 	thin    func(ctx context.Context) ([]tsdb.DownsampleReport, error)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -19,7 +20,7 @@ func TestAdmin(t *testing.T) {
 	broken := error(nil)
 	random := uint64(7)
 	a := &admin{log: slog.New(slog.DiscardHandler), flush: func(context.Context) error { flushed++; return broken }}
-	a.taker = NewTaker(TakerOptions{
+	a.taker = snapshot.NewTaker(snapshot.Options{
 		Folder: folder, Random: func() uint64 { return random }, Log: a.log,
 		Now:    func() time.Time { return time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC) },
 		Damage: func() ([]string, error) { return nil, nil },

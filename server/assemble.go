@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
@@ -262,7 +263,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	return append(all, catchUpPart(b, group, ruler, deleters)), kept.forget.Believed
 }
 
-func newAdmin(b *base, taker *Taker) *admin {
+func newAdmin(b *base, taker *snapshot.Taker) *admin {
 	a := &admin{
 		enabled: b.config.Web.EnableAdminAPI, taker: taker, flush: b.db.Flush, seal: b.db.Seal, thin: b.db.Downsample,
 		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), log: b.node.log,

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/backup/shards"
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
@@ -15,7 +17,7 @@ import (
 )
 
 // RestoredShard says how a shard is restored.
-type RestoredShard = Plan
+type RestoredShard = shards.Plan
 
 // severalShards reports whether this node's store is not all of its cluster's data. A single node's is.
 func (c *clustered) severalShards() bool {
@@ -23,8 +25,8 @@ func (c *clustered) severalShards() bool {
 }
 
 // newTaker takes the functions that run before each snapshot.
-func newTaker(b *base, save []func() error) *Taker {
-	o := TakerOptions{
+func newTaker(b *base, save []func() error) *snapshot.Taker {
+	o := snapshot.Options{
 		Folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder), Save: save, Pending: b.damage.queue.Err,
 		Now: b.node.options.Now, Random: b.node.options.Random, Log: b.node.log,
 		Checkpoint: func(dir string) error { return b.store.Checkpoint(filepath.Join(dir, config.StoreFolder)) },
@@ -38,13 +40,13 @@ func newTaker(b *base, save []func() error) *Taker {
 		o.Member = b.common.Member
 		o.Lacks = b.node.health.copies.Load().Lacks
 	}
-	return NewTaker(o)
+	return snapshot.NewTaker(o)
 }
 
-func backupsPart(b *base, group lead.Group, taker *Taker) part {
+func backupsPart(b *base, group lead.Group, taker *snapshot.Taker) part {
 	n, c := b.node, b.common
 	stopping := make(chan struct{})
-	o := BackupOptions{
+	o := snapshot.BackupOptions{
 		To: b.config.Backup.Location(), DataFolder: b.config.Storage.Path, InFirstShard: c == nil || !c.Relays(),
 		SeveralShards: c.severalShards, Watch: watch.New(watch.Options{}).Conn, Stopping: stopping,
 		Job: backup.JobOptions{
@@ -53,7 +55,7 @@ func backupsPart(b *base, group lead.Group, taker *Taker) part {
 			Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log,
 		},
 	}
-	var sharded *Service
+	var sharded *shards.Service
 	if c != nil {
 		sharded = newShardBackups(b, group, taker, stopping)
 		o.Shards = sharded
@@ -62,7 +64,7 @@ func backupsPart(b *base, group lead.Group, taker *Taker) part {
 		o.Job.Yields = func() bool { return !c.severalShards() && len(n.health.copies.Load().Lacks()) > 0 }
 		o.Job.Abstains = func() bool { return c.severalShards() && (!group.View().Here || c.Shards().Unsure()) }
 	}
-	backups := OpenBackups(taker, o)
+	backups := snapshot.OpenBackups(taker, o)
 	if c != nil {
 		sharded.Serve(c.Shards().Server, backups.BackUp)
 	}
@@ -86,9 +88,9 @@ func backupsPart(b *base, group lead.Group, taker *Taker) part {
 	return p
 }
 
-func newShardBackups(b *base, group lead.Group, taker *Taker, stopping <-chan struct{}) *Service {
+func newShardBackups(b *base, group lead.Group, taker *snapshot.Taker, stopping <-chan struct{}) *shards.Service {
 	c := b.common
-	return NewService(c.Member, c.Shards().Directory, c.Shards().Client, taker, ShardOptions{
+	return shards.New(c.Member, c.Shards().Directory, c.Shards().Client, taker, shards.Options{
 		To: b.config.Backup.Location(), Barrier: group.Barrier, StopFirst: control.StopFirst, Stopping: stopping, Log: b.node.log,
 		Hold: b.node.health.commits.Load().Hold, Unlisted: b.node.health.copies.Load().Unlisted,
 		Deletions: func() (uint64, bool) {
@@ -111,6 +113,6 @@ func newShardBackups(b *base, group lead.Group, taker *Taker, stopping <-chan st
 // downloader returns join.ShardOptions.Download.
 func downloader(settings config.Backup) func(context.Context, join.Download) error {
 	return func(ctx context.Context, d join.Download) error {
-		return Download(d).Run(ctx, settings.Location(), config.StoreFolder)
+		return shards.Download(d).Run(ctx, settings.Location(), config.StoreFolder)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
 )
@@ -65,7 +66,7 @@ func TestServerBacksItselfUp(t *testing.T) {
 	}
 	n.stop()
 
-	left := filepath.Join(folder, config.SnapshotFolder, OwnPrefix+"20300102T030405Z-1f0e3dad99908345")
+	left := filepath.Join(folder, config.SnapshotFolder, snapshot.OwnPrefix+"20300102T030405Z-1f0e3dad99908345")
 	if err := os.MkdirAll(left, 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +155,7 @@ func TestLentSnapshotsAreBoundedAndExpire(t *testing.T) {
 		c.Web.EnableAdminAPI = true
 		o.Now = func() time.Time { return noon.Add(time.Duration(minutes.Load()) * time.Minute) }
 	})
-	var kept, lent Taken
+	var kept, lent snapshot.Taken
 	n.do("POST", snapshotPath, "").data(t, &kept)
 	n.do("DELETE", loansPath+"/"+kept.Name, "").want(t, "a snapshot of the admin API", 404, "has not lent")
 	for range 4 { // the limit

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
@@ -84,7 +85,7 @@ func TestBackupOfAMemberIsCurrentOrFails(t *testing.T) {
 }
 
 func TestSnapshotOfASingleNodeNamesDamage(t *testing.T) {
-	a := &admin{enabled: true, taker: NewTaker(TakerOptions{
+	a := &admin{enabled: true, taker: snapshot.NewTaker(snapshot.Options{
 		Folder: t.TempDir(), Random: func() uint64 { return 7 }, Log: slog.New(slog.DiscardHandler), Now: time.Now,
 		Checkpoint: func(string) error { return nil },
 		Damage: func() ([]string, error) {

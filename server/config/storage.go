@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/backup/snapshot"
 )
 
 // Folders in Storage.Path.
@@ -12,7 +14,7 @@ const (
 	StoreFolder    = "store"
 	SnapshotFolder = "snapshots"
 	// LentPrefix begins the name of a snapshot that varve backup is copying.
-	LentPrefix = "lent-"
+	LentPrefix = snapshot.LentPrefix
 )
 
 // Storage is where and how samples are stored.

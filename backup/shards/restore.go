@@ -1,4 +1,4 @@
-package server
+package shards
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
@@ -116,7 +117,7 @@ func (s *Service) lost(ctx context.Context, o restoreOrder) (map[placement.Numbe
 // restore takes step 1 at the leader.
 func (s *Service) restore(ctx context.Context, o restoreOrder) (reply restoreReply, err error) {
 	if s.options.To.Where == "" {
-		return restoreReply{Refusal: ErrNoSharedPlace.Error()}, nil
+		return restoreReply{Refusal: snapshot.ErrNoSharedPlace.Error()}, nil
 	}
 	from, done, err := s.options.To.Open(false)
 	if err != nil {
@@ -299,7 +300,7 @@ type Download struct {
 // Run downloads the store for step 2. In the shard's snapshot it lies in storeFolder.
 func (d Download) Run(ctx context.Context, at backup.Location, storeFolder string) (err error) {
 	if at.Where == "" {
-		return ErrNoSharedPlace
+		return snapshot.ErrNoSharedPlace
 	}
 	from, done, err := at.Open(false)
 	if err != nil {

@@ -1,4 +1,4 @@
-package server
+package snapshot
 
 import (
 	"cmp"
@@ -53,8 +53,8 @@ var snapshotName = regexp.MustCompile(`\d{8}T\d{6}Z-[0-9a-f]{16}$`)
 // damageNamedMax is how many damaged places a message names.
 const damageNamedMax = 5
 
-// TakerOptions connect a Taker to its node.
-type TakerOptions struct {
+// Options connect a Taker to its node.
+type Options struct {
 	Folder     string                      // where snapshots go
 	Member     Member                      // nil: the node is alone
 	Save       []func() error              // bring into the store what the node holds in memory
@@ -69,10 +69,10 @@ type TakerOptions struct {
 }
 
 // Taker takes the snapshots of one node.
-type Taker struct{ options TakerOptions }
+type Taker struct{ options Options }
 
 // NewTaker returns a Taker. The first snapshot creates its folder.
-func NewTaker(o TakerOptions) *Taker { return &Taker{o} }
+func NewTaker(o Options) *Taker { return &Taker{o} }
 
 // ServeTake answers a request for a snapshot that stays until the operator removes it.
 func (t *Taker) ServeTake(request *fasthttp.RequestCtx) (any, *door.Refusal) {

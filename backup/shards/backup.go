@@ -1,4 +1,4 @@
-package server
+package shards
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
@@ -41,10 +42,10 @@ const (
 
 const methodPart = "backup.part"
 
-var methodBackup = call.JSONMethod[Tolerance, Outcome]{Name: "backup", At: call.Leader}
+var methodBackup = call.JSONMethod[snapshot.Tolerance, snapshot.Outcome]{Name: "backup", At: call.Leader}
 
-// ShardMember is this node's part in its cluster.
-type ShardMember interface {
+// Member is this node's part in its cluster.
+type Member interface {
 	Term() uint64                  // in which this node leads, or 0
 	CatchUp(context.Context) error // returns once this node has all that its shard has acknowledged
 	Heard() []cluster.Member       // the nodes that the gossip knows
@@ -53,8 +54,8 @@ type ShardMember interface {
 	Absent(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
 }
 
-// ShardOptions connect a Service to its node. All must be set.
-type ShardOptions struct {
+// Options connect a Service to its node. All must be set.
+type Options struct {
 	To           backup.Location                               // Its Where is empty without backup.to.
 	Barrier      func(context.Context) error                   // of the samples' log
 	Deletions    func() (logged uint64, busy bool)             // the last one's number, and whether any is yet to be carried out
@@ -70,24 +71,24 @@ type ShardOptions struct {
 
 // Service is one node's part in the backups and restores of shards.
 type Service struct {
-	member    ShardMember
+	member    Member
 	directory *directory.Directory
 	client    *call.Client
-	taker     *Taker
-	options   ShardOptions
+	taker     *snapshot.Taker
+	options   Options
 }
 
-// NewService returns a Service that other nodes can call after Serve.
-func NewService(m ShardMember, d *directory.Directory, c *call.Client, t *Taker, o ShardOptions) *Service {
+// New returns a Service that other nodes can call after Serve.
+func New(m Member, d *directory.Directory, c *call.Client, t *snapshot.Taker, o Options) *Service {
 	return &Service{member: m, directory: d, client: c, taker: t, options: o}
 }
 
 // Serve registers the methods. The leader calls backUp for AskLeader, and goes on if the caller leaves.
-func (s *Service) Serve(calls call.Registry, backUp func(context.Context, Tolerance) Outcome) {
+func (s *Service) Serve(calls call.Registry, backUp func(context.Context, snapshot.Tolerance) snapshot.Outcome) {
 	calls.Handle(methodPart, call.Method{Serve: s.servePart})
 	methodRestore.Serve(calls, s.restore)
-	methodBackup.Serve(calls, func(_ context.Context, allowed Tolerance) (Outcome, error) {
-		ctx, end := sleep.Until(context.Background(), s.options.Stopping, ErrStopping)
+	methodBackup.Serve(calls, func(_ context.Context, allowed snapshot.Tolerance) (snapshot.Outcome, error) {
+		ctx, end := sleep.Until(context.Background(), s.options.Stopping, snapshot.ErrStopping)
 		defer end()
 		return backUp(ctx, allowed), nil
 	})
@@ -123,10 +124,10 @@ func (s *Service) standsAt(at Cut) error {
 }
 
 // AskLeader has the first shard's leader make a backup.
-func (s *Service) AskLeader(ctx context.Context, allowed Tolerance) Outcome {
+func (s *Service) AskLeader(ctx context.Context, allowed snapshot.Tolerance) snapshot.Outcome {
 	r, err := methodBackup.Ask(ctx, s.client.Leader, placement.First, allowed)
 	if err != nil {
-		return Outcome{Error: "back up: " + err.Error(), Again: true}
+		return snapshot.Outcome{Error: "back up: " + err.Error(), Again: true}
 	}
 	return r
 }
@@ -167,9 +168,9 @@ func (p *partCall) lacks(err error) error {
 }
 
 // Take takes steps 1 to 3 at the first shard's leader.
-func (s *Service) Take(ctx context.Context, allowed Tolerance) (all backup.Snapshot, err error) {
+func (s *Service) Take(ctx context.Context, allowed snapshot.Tolerance) (all backup.Snapshot, err error) {
 	if err := s.directory.Closed(); err != nil {
-		return all, fmt.Errorf("%w: %w", ErrNotTaken, err)
+		return all, fmt.Errorf("%w: %w", snapshot.ErrNotTaken, err)
 	}
 	var parts []*partCall
 	for _, n := range s.directory.Logged().Serving() {
@@ -190,7 +191,7 @@ func (s *Service) Take(ctx context.Context, allowed Tolerance) (all backup.Snaps
 		again = again && time.Now().Before(until) && sleep.For(ctx, cutInterval)
 	}
 	if err != nil {
-		return backup.Snapshot{}, errors.Join(fmt.Errorf("%w: %w", ErrNotTaken, err), all.Remove())
+		return backup.Snapshot{}, errors.Join(fmt.Errorf("%w: %w", snapshot.ErrNotTaken, err), all.Remove())
 	}
 	for _, p := range parts {
 		all.Shards.Parts = append(all.Shards.Parts, backup.Part{Shard: uint16(p.shard), Node: p.node, Upload: p.upload})
@@ -203,7 +204,7 @@ func (s *Service) Take(ctx context.Context, allowed Tolerance) (all backup.Snaps
 
 // openPart calls a shard's nodes by name until one has a sound store. So the same node makes each backup,
 // and the repository has most of its files. Nodes that lack copies of keyspaces come last.
-func (s *Service) openPart(ctx context.Context, p *partCall, allowed Tolerance) error {
+func (s *Service) openPart(ctx context.Context, p *partCall, allowed snapshot.Tolerance) error {
 	body, err := call.Encode(allowed)
 	if err != nil {
 		return err
@@ -289,18 +290,18 @@ func (s *Service) holdTransactions(ctx context.Context, m *placement.Map) (relea
 // servePart takes and uploads this node's checkpoint, as the caller's frames say.
 func (s *Service) servePart(ctx context.Context, c *call.Call) error {
 	if s.options.To.Where == "" {
-		return ErrNoSharedPlace
+		return snapshot.ErrNoSharedPlace
 	}
-	allowed, err := call.JSON[Tolerance](c.Body, nil)
+	allowed, err := call.JSON[snapshot.Tolerance](c.Body, nil)
 	if err = cmp.Or(err, s.directory.Closed()); err != nil {
 		return err
 	}
-	ctx, end := sleep.Until(ctx, s.options.Stopping, ErrStopping)
+	ctx, end := sleep.Until(ctx, s.options.Stopping, snapshot.ErrStopping)
 	defer end()
 	if err := s.taker.Check(ctx, allowed); err != nil {
 		return err
 	}
-	var taken Taken
+	var taken snapshot.Taken
 	defer func() { s.taker.Discard(taken.Name) }()
 	for reply := (partReply{}); ; {
 		frame, err := call.Encode(reply)
@@ -325,11 +326,11 @@ func (s *Service) servePart(ctx context.Context, c *call.Call) error {
 }
 
 // checkpoint compares before and after: a restored store has no log that would finish a deletion.
-func (s *Service) checkpoint(ctx context.Context, at Cut, allowed Tolerance) (taken Taken, r partReply, err error) {
+func (s *Service) checkpoint(ctx context.Context, at Cut, allowed snapshot.Tolerance) (taken snapshot.Taken, r partReply, err error) {
 	_ = s.member.CatchUp(ctx) // Take judges a failure.
 	refusal := s.standsAt(at)
 	if refusal == nil {
-		taken, err = s.taker.Take(ctx, allowed, OwnPrefix)
+		taken, err = s.taker.Take(ctx, allowed, snapshot.OwnPrefix)
 		refusal = s.standsAt(at)
 	}
 	if refusal != nil {
@@ -339,9 +340,9 @@ func (s *Service) checkpoint(ctx context.Context, at Cut, allowed Tolerance) (ta
 	return taken, r, err
 }
 
-func (s *Service) uploadPart(ctx context.Context, c *call.Call, taken Taken) error {
+func (s *Service) uploadPart(ctx context.Context, c *call.Call, taken snapshot.Taken) error {
 	if taken.Name == "" {
-		return ErrNotTaken
+		return snapshot.ErrNotTaken
 	}
 	to, done, err := s.options.To.Open(true)
 	if err != nil {
