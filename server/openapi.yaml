@@ -802,6 +802,18 @@ paths:
         - {name: database, in: query, required: true, schema: {type: string}, example: shop}
         - {name: shard, in: query, required: true, schema: {type: integer, minimum: 1}, example: 2}
       responses: *shardCommand
+  /api/v1/admin/cluster/quarantine:
+    post:
+      tags: [admin]
+      summary: Lists, keeps or deletes the keys that a shard has in quarantine
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/quarantine?shard=2'''
+      x-answer: 409
+      parameters:
+        - {name: shard, in: query, required: true, schema: {type: integer, minimum: 1}, example: 2}
+        - {name: name, in: query, description: 'A name of the list, or all.', schema: {type: string}}
+        - {name: keys, in: query, schema: {type: string, enum: [keep, delete]}}
+        - {name: lose_data, in: query, description: Lets keep remove the keys that belong to another shard by now., schema: {type: boolean}}
+      responses: *shardCommand
   /api/v1/admin/cluster/pause:
     post:
       tags: [admin]

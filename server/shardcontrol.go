@@ -63,6 +63,8 @@ func controlPart(b *base) part {
 		change(control.Drain).Accepting("shard node spares lose_data dry_run"),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/place", adminAPI(b.config.Web.EnableAdminAPI, b.common.placeDatabase)).
 			Accepting("database shard").At(door.AtLeader).OnShard1(),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(b.config.Web.EnableAdminAPI, b.common.decideQuarantine)).
+			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", b.shardCommand(c, control.Plan)).Accepting("nodes price history replicas"),

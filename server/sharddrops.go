@@ -2,14 +2,16 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
@@ -18,7 +20,8 @@ import (
 
 // The map records the deletion of a keyspace after its keys are gone. The client gets its answer once the
 // keyspace's shards have logged that map. So a store whose map lacks the record has no key that was written
-// after the deletion, and removes all that it has.
+// after the deletion, and removes all that it has. A store quarantines a keyspace instead if it has served
+// under its outdated map, or if the newest map may have forgotten the record.
 
 // Dropped implements keys.Drops.
 func (p *placer) Dropped(ctx context.Context, space record.Keyspace) error {
@@ -63,7 +66,10 @@ func (p *placer) serveDropped(ctx context.Context, c *call.Call) error {
 }
 
 // KnowsDrops implements keys.Drops.
-func (p *placer) KnowsDrops() error {
+func (p *placer) KnowsDrops(space record.Keyspace) error {
+	if p.values.units.Quarantined(space.Unit()) {
+		return unit.ErrQuarantined
+	}
 	closed := p.Shards().Closed
 	if p.Relays() { // Only the first shard has memory keyspaces, and copies need no lease.
 		closed = p.Shards().Behind
@@ -77,40 +83,152 @@ func (p *placer) KnowsDrops() error {
 // Align implements member.Keys.
 func (p *placer) Align(ctx context.Context) error { return p.keyMoves.Align(ctx) }
 
+// returnStep is what a node that returns asks of the leader of its shard's keys.
+type returnStep struct {
+	// Next is the map whose deletions the shard repeats. Without it the shard logs Unchecked.
+	Next json.RawMessage `json:"next,omitempty"`
+	// Unchecked says that the node serves without an answer of the first shard.
+	Unchecked bool `json:"unchecked,omitempty"`
+}
+
 // Repeat implements member.Keys.
-func (p *placer) Repeat(ctx context.Context, d placement.Drop) error {
-	question := keyspacePart{Name: d.Keyspace, Repeat: d.Revision}
-	repeated, err := askLeader[cleared](ctx, p.clustered, p.Shards().Shard(), methodClear, question)
-	if errors.Is(err, errKeysMoved) || err == nil && !repeated.Repeated {
-		p.node.log.Error("deleted keys may be back: the leader of this shard's keys runs an older release", "keyspace", d.Keyspace)
+func (p *placer) Repeat(ctx context.Context, present, next *placement.Map) error {
+	if drops, _ := next.DropsSince(present); len(drops) == 0 {
 		return nil
+	}
+	known, err := p.askReturn(ctx, &returnStep{Next: next.Encode(), Unchecked: !p.Shards().Returning()})
+	if err == nil && !known {
+		p.node.log.Error("deleted keys may be back: the leader of this shard's keys runs an older release")
 	}
 	return err
 }
 
-// repeatDrop removes a keyspace from this shard, unless its map has the deletion. This node leads its keys.
-func (p *placer) repeatDrop(ctx context.Context, d placement.Drop) error {
-	fence := p.values.transactions.Replicated().Fence()
-	if err := p.Barrier(ctx, join.GroupSamples); err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
-	}
-	if logged := p.Shards().Logged(); logged.Revision >= d.Revision {
+// SetUnchecked implements member.Keys.
+func (p *placer) SetUnchecked(ctx context.Context, is bool) error {
+	if p.Shards().Logged().Attempts == 0 { // No further shard has had keys.
 		return nil
 	}
-	space := record.NewKeyspace([]byte(d.Keyspace))
-	had, declared, damage := p.values.policies.Get(d.Keyspace)
+	if err := p.values.own.Barrier(ctx); err != nil {
+		return err
+	}
+	if rows, _, _ := p.values.units.Rows(); len(rows) == 0 || p.keyMoves.Unchecked() == is { // Damaged rows serve no key.
+		return nil
+	}
+	_, err := p.askReturn(ctx, &returnStep{Unchecked: is})
+	return err
+}
+
+// askReturn reports whether the leader knows such steps. One of release 0.3.0 takes the call, and clears no slots.
+func (p *placer) askReturn(ctx context.Context, step *returnStep) (known bool, err error) {
+	reply, err := askLeader[cleared](ctx, p.clustered, p.Shards().Shard(), methodClear, keyspacePart{Return: step})
+	if errors.Is(err, errKeysMoved) {
+		return false, nil
+	}
+	return reply.Repeated, err
+}
+
+// currentFence returns the fence of this node, which leads its shard's keys, once it has applied both logs.
+func (p *placer) currentFence(ctx context.Context) (kv.Store, error) {
+	fence := p.values.transactions.Replicated().Fence()
+	if err := p.CatchUp(ctx); err != nil {
+		return nil, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	}
+	return fence, nil
+}
+
+func (p *placer) serveReturn(ctx context.Context, step *returnStep) error {
+	fence, err := p.currentFence(ctx)
+	if err != nil {
+		return err
+	}
+	if step.Next == nil {
+		return p.keyMoves.SetUnchecked(ctx, fence, step.Unchecked)
+	}
+	next, err := placement.Decode(step.Next)
+	if err != nil {
+		return err
+	}
+	served := step.Unchecked || p.keyMoves.Unchecked()
+	drops, whole := next.DropsSince(p.Shards().Logged())
+	for _, d := range drops {
+		switch name := (placement.Name{Kind: placement.Keyspace, Name: d.Keyspace}); {
+		case p.Shards().Logged().Revision >= d.Revision, p.values.units.Quarantined(name):
+		case !served:
+			err = p.dropHere(ctx, fence, d.Keyspace)
+		case p.mayServe(fence, name, placement.Everything):
+			err = p.keyMoves.Quarantine(ctx, fence, name, nil)
+		}
+		if err != nil {
+			return fmt.Errorf("repeat the deletion of the keyspace %s: %w", d.Keyspace, err)
+		}
+	}
+	if whole {
+		return nil
+	}
+	return p.quarantineUnproven(ctx, fence, next, served)
+}
+
+// quarantineUnproven quarantines each keyspace whose deletion the map next may have forgotten.
+func (p *placer) quarantineUnproven(ctx context.Context, fence kv.Store, next *placement.Map, served bool) error {
+	declared, err := p.values.policies.Names()
+	if err != nil {
+		return err
+	}
+	names := slices.Clone(declared)
+	err = p.values.keys.Records().Names("", func(name string) bool {
+		names = append(names, name)
+		return true
+	})
+	present, narrowed := p.Shards().Logged(), next
+	if served {
+		narrowed = nil
+	}
+	for i := 0; err == nil && i < len(names) && present.Revision < next.Revision; i++ {
+		name := placement.Name{Kind: placement.Keyspace, Name: names[i]}
+		repeated := slices.ContainsFunc(next.Drops, func(d placement.Drop) bool { return d.Keyspace == name.Name })
+		ownsPolicy := !p.Relays() && i < len(declared)
+		if !repeated && !next.Kept(name, present) && (ownsPolicy || p.mayServe(fence, name, next.SlotsOf(name, p.Shards().Shard()))) {
+			err = p.keyMoves.Quarantine(ctx, fence, name, narrowed)
+		}
+	}
+	return err
+}
+
+// mayServe reports whether this shard owns one of some slots of a keyspace, and may have keys of it in its logs.
+func (p *placer) mayServe(store kv.Reader, name placement.Name, slots placement.Set) bool {
+	if row, damage := p.values.units.Stored(name); damage == nil && row.Owned.Intersect(slots).Empty() {
+		return false
+	}
+	for _, family := range []byte{keyspace.Generic, keyspace.Regional} {
+		prefix := keyspace.AppendString([]byte{family}, name.Name)
+		found := false
+		err := unit.Walk(store, unit.Span{Lower: prefix, Upper: keyspace.PrefixEnd(prefix)}, func(_, _ []byte) (bool, error) {
+			found = true
+			return false, nil
+		})
+		if found || err != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// dropHere removes a keyspace from this shard, whose keys this node leads.
+func (p *placer) dropHere(ctx context.Context, fence kv.Store, name string) error {
+	space := record.NewKeyspace([]byte(name))
+	had, declared, damage := p.values.policies.Get(name)
 	own := !p.Relays() && declared && damage == nil // A further shard has only copies of the policies.
 	forget := func() error { return p.values.keys.Records().CopyPolicy(ctx, space, nil) }
-	_, database := policy.Database(d.Keyspace)
+	_, database := policy.Database(name)
 	switch {
 	case own && had.Copies > 0: // The policy names the deleted copies. Those of a later declaration have another id.
-		return p.values.sites.Drop(ctx, d.Keyspace, true, forget)
+		return p.values.sites.Drop(ctx, name, true, forget)
 	case had.Copies > 0:
 		if err := p.copyPolicies(ctx); err != nil {
 			return err
 		}
 	case own && had.Engine == policy.Memory && !database:
-		return keyspaces.NewEngine(p.values.keyspaces).Drop(ctx, d.Keyspace, forget)
+		return keyspaces.NewEngine(p.values.keyspaces).Drop(ctx, name, forget)
 	}
 	err := p.values.kinds[placement.Keyspace].Clear(ctx, fence, unit.Unit{Name: space.Unit(), Slots: placement.Everything})
 	if err != nil || !own {
@@ -125,7 +243,7 @@ func (p *placer) repeatDrop(ctx context.Context, d placement.Drop) error {
 	if placed.Wanted == placement.All {
 		bare.Shard = policy.Split
 	}
-	if bare, err = bare.Complete(d.Keyspace); err != nil { // A database of Redis takes no shard without regions.
+	if bare, err = bare.Complete(name); err != nil { // A database of Redis takes no shard without regions.
 		return forget()
 	}
 	return p.values.keys.Records().CopyPolicy(ctx, space, &bare)

@@ -59,8 +59,8 @@ type policyList struct {
 type keyspacePart struct {
 	Name  string        `json:"name"`
 	Slots placement.Set `json:"slots"`
-	// Repeat is the revision of a placement.Drop that a store which returns has missed. The call then has no slots.
-	Repeat uint64 `json:"repeat,omitempty"`
+	// Return is set by a store that returns. The call then has no name and no slots.
+	Return *returnStep `json:"return,omitempty"`
 }
 
 // cleared is the reply to methodClear.
@@ -76,6 +76,7 @@ func (p *placer) jobs() []job {
 	p.serveAtKeyspaces(methodPolicies, p.servePolicies)
 	p.serveAtKeyspaces(methodPoliciesChange, func(ctx context.Context, _ *call.Call) error { return p.copyPolicies(ctx) })
 	p.serveAtKeyspaces(methodClear, p.serveClear)
+	p.serveAtKeyspaces(methodQuarantine, p.serveQuarantine)
 	p.Shards().Server.Handle(methodCollections, call.Method{Serve: p.serveCollections})
 	p.Shards().Server.Handle(methodWant, call.Method{At: call.Leader, Serve: func(ctx context.Context, c *call.Call) error {
 		if len(c.Body) > 0 {
@@ -90,7 +91,7 @@ func (p *placer) jobs() []job {
 	if p.Relays() {
 		group, step = p.values.own, p.copyPolicies
 	}
-	return []job{{"places of keyspaces", func(ctx context.Context) error {
+	return []job{{"quarantine", p.reportQuarantine}, {"places of keyspaces", func(ctx context.Context) error {
 		failing := false
 		lead.Every(ctx, group, settingsLook, nil, func(ctx context.Context) {
 			err := step(ctx)
@@ -117,12 +118,20 @@ func (p *placer) serveAtKeyspaces(method string, serve func(context.Context, *ca
 	}})
 }
 
+// soundPolicy takes a policy that the first shard has in quarantine for damaged, so that nothing follows it.
+func (p *placer) soundPolicy(name string) (one policy.Policy, declared bool, damage error) {
+	if !p.Relays() && p.values.units.Quarantined(placement.Name{Kind: placement.Keyspace, Name: name}) {
+		return one, true, unit.ErrQuarantined
+	}
+	return p.values.policies.Get(name)
+}
+
 // listPolicies returns the policies of this node, and their hash.
 func (p *placer) listPolicies() (list policyList, hash []byte, err error) {
 	names, err := p.values.policies.Names()
 	list.All = make(map[string]*policy.Policy, len(names))
 	for _, name := range names {
-		if one, declared, damage := p.values.policies.Get(name); damage != nil {
+		if one, declared, damage := p.soundPolicy(name); damage != nil {
 			list.All[name] = nil
 		} else if declared {
 			list.All[name] = &one
@@ -200,7 +209,7 @@ func (p *placer) misplaced(m *placement.Map) map[placement.Name]placement.Number
 		}
 	}
 	for _, name := range names {
-		one, _, damage := p.values.policies.Get(name)
+		one, _, damage := p.soundPolicy(name)
 		id, wanted, present := placement.Name{Kind: placement.Keyspace, Name: name}, one.Shard.Number(), placement.First
 		if placed := m.PlaceOf(id); placed != nil {
 			present = placed.Wanted
@@ -355,17 +364,18 @@ func (p *placer) serveClear(ctx context.Context, c *call.Call) error {
 	if err := json.Unmarshal(c.Body, &asked); err != nil {
 		return err
 	}
-	var err error
-	if asked.Repeat > 0 {
-		err = p.repeatDrop(ctx, placement.Drop{Keyspace: asked.Name, Revision: asked.Repeat})
-	} else {
-		err = p.values.keys.Records().Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
+	if asked.Return != nil {
+		if err := p.serveReturn(ctx, asked.Return); err != nil {
+			return err
+		}
+		return c.ReplyJSON(cleared{Repeated: true})
 	}
-	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) {
+	err := p.values.keys.Records().Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
+	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) && !errors.Is(err, unit.ErrQuarantined) {
 		return errKeysMoved
 	}
 	if err != nil {
 		return err
 	}
-	return c.ReplyJSON(cleared{Repeated: asked.Repeat > 0})
+	return c.ReplyJSON(cleared{})
 }

@@ -75,10 +75,13 @@ func (d *Directory) Unlisted() bool {
 // Returning reports whether this node's store may be of the past.
 func (d *Directory) Returning() bool { return d.lag.Load() != nil || d.Unlisted() }
 
+// RepeatLate says whether Options.Repeat precedes each map although this node serves.
+func (d *Directory) RepeatLate(late bool) { d.late.Store(late) }
+
 // take logs a map that others have decided. A store that returns first repeats the deletions of keyspaces
 // that it lacks. So the logged map says which ones are done, also after a crash.
 func (d *Directory) take(ctx context.Context, m *placement.Map) error {
-	if d.options.Repeat == nil || !d.Returning() {
+	if d.options.Repeat == nil || !d.Returning() && !d.late.Load() {
 		return d.propose(ctx, m)
 	}
 	select {

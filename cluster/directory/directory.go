@@ -57,6 +57,7 @@ type Directory struct {
 	awaited atomic.Pointer[awaited] // see regain.go
 	fence   atomic.Pointer[Lease]   // see fence.go
 	lag     atomic.Pointer[lag]     // see behind.go
+	late    atomic.Bool             // likewise
 	hidden  atomic.Pointer[placement.Set]
 	turn    chan struct{}       // has an element while a job has its turn
 	keyTurn *semaphore.Weighted // see keys.go

@@ -48,5 +48,5 @@ func (v *Mover) outdated(m *placement.Map, name placement.Name) bool {
 		return false
 	}
 	row, err := v.o.Units.Stored(name)
-	return err == nil && (row.Owned != m.SlotsOf(name, shard) || !row.Frozen.Empty() || row.Attempt != 0 || row.Stale)
+	return err == nil && !row.Quarantined && (row.Owned != m.SlotsOf(name, shard) || !row.Frozen.Empty() || row.Attempt != 0 || row.Stale)
 }

@@ -219,6 +219,9 @@ func (v *Mover) enter(s *step, check func(unit.Row) bool) error {
 // editRow logs a changed row. The caller has the name's lock.
 func (v *Mover) editRow(s *step, name placement.Name, edit func(*unit.Row) error) error {
 	row, err := v.o.Units.Stored(name)
+	if row.Quarantined {
+		return unit.ErrQuarantined
+	}
 	if err == nil {
 		err = edit(&row)
 	}

@@ -38,8 +38,11 @@ func (v *Mover) settleName(ctx context.Context, s *step, m *placement.Map, name 
 	if p := m.PlaceOf(name); p != nil && p.Move.Involves(shard) {
 		return fmt.Errorf("a move of %s is not decided", name)
 	}
+	if err := v.keepStrays(s.fence, m, name); err != nil {
+		return err
+	}
 	row, err := v.o.Units.Stored(name)
-	if err != nil {
+	if err != nil || row.Quarantined {
 		return err
 	}
 	clearSlots := func(slots placement.Set) error {
@@ -79,6 +82,9 @@ func (v *Mover) settleName(ctx context.Context, s *step, m *placement.Map, name 
 func (v *Mover) vacate(ctx context.Context, s *step) error {
 	if err := s.fence.Apply(&kv.Batch{}, kv.Sync); err != nil {
 		return err
+	}
+	if names, _ := v.Quarantined(); len(names) > 0 {
+		return unit.ErrQuarantined
 	}
 	snapshot := s.fence.Snapshot()
 	defer func() { _ = snapshot.Close() }() // It was only read.

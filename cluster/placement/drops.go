@@ -15,6 +15,15 @@ type Drop struct {
 func (m *Map) Drop(keyspace string) {
 	m.Drops = slices.DeleteFunc(m.Drops, func(d Drop) bool { return d.Keyspace == keyspace })
 	m.Drops = append(m.Drops[max(len(m.Drops)+1-DropsMax, 0):], Drop{keyspace, m.Revision + 1})
+	if p := m.PlaceOf(Name{Keyspace, keyspace}); p != nil {
+		p.Since = m.Revision + 1
+	}
+}
+
+// Kept reports whether m proves that a keyspace was not deleted since an earlier map, however many others were.
+func (m *Map) Kept(n Name, then *Map) bool {
+	now, before := m.PlaceOf(n), then.PlaceOf(n)
+	return now != nil && before != nil && now.Since <= before.Since
 }
 
 // DropsSince returns the deletions that an earlier map lacks. Whole is false if m may have forgotten some.

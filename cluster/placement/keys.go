@@ -54,6 +54,8 @@ type Placed struct {
 	Move *KeyMove `json:"move,omitempty"`
 	// Settling are the shards whose rows have yet to follow Parts. No further move begins before they have.
 	Settling []Number `json:"settling,omitempty"`
+	// Since is the revision that has made this entry or has last deleted its keyspace. Release 0.3.0 leaves it 0.
+	Since uint64 `json:"since,omitempty"`
 }
 
 // Everything has all slots.
@@ -141,7 +143,7 @@ func (m *Map) Want(n Name, shard Number) error {
 		return fmt.Errorf("%d keyspaces and databases are placed, which is the limit", PlacedMax)
 	}
 	if !found {
-		m.Placed = slices.Insert(m.Placed, i, Placed{Name: n, Parts: slices.Clone(onFirst)})
+		m.Placed = slices.Insert(m.Placed, i, Placed{Name: n, Parts: slices.Clone(onFirst), Since: m.Revision + 1})
 	}
 	m.Placed[i].Wanted = shard
 	return nil

@@ -47,7 +47,7 @@ func (h *Handler) findPolicy(t *target) (err error) {
 		return err
 	}
 	if drops := h.options.Cluster.Drops; drops != nil && (needsEngine(t.space, t.policy) || t.policy.Copies > 0) {
-		if err := drops.KnowsDrops(); err != nil {
+		if err := drops.KnowsDrops(t.space); err != nil {
 			return err
 		}
 	}

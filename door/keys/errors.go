@@ -124,7 +124,7 @@ func (h *Handler) fail(ctx *fasthttp.RequestCtx, err error) {
 	case errors.Is(err, unit.ErrElsewhere):
 		ctx.Response.Header.Set(door.HeaderMoved, "1")
 	case errors.Is(err, kv.ErrNotLeader): // The next leader gets the request.
-	case sitesUnavailable(err):
+	case sitesUnavailable(err), errors.Is(err, unit.ErrQuarantined):
 	case errors.Is(err, kv.ErrUnconfirmed), errors.Is(err, record.ErrUnknown):
 		h.options.Log.Warn("request failed", "method", string(ctx.Method()), "path", h.loggedPath(ctx), "error", err)
 	case r.Status >= fasthttp.StatusInternalServerError && r.Status != fasthttp.StatusInsufficientStorage:

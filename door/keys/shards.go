@@ -41,8 +41,8 @@ type Placer interface {
 type Drops interface {
 	// Dropped records that a keyspace was deleted, so that no shard that returns from the past keeps its keys.
 	Dropped(ctx context.Context, space record.Keyspace) error
-	// KnowsDrops fails while this node's store may have keyspaces that were deleted. It does not block.
-	KnowsDrops() error
+	// KnowsDrops fails while this node's store may have deleted keys of a keyspace. It does not block.
+	KnowsDrops(space record.Keyspace) error
 }
 
 func (h *Handler) placed() *placement.Map {

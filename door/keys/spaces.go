@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/model/unit"
 )
 
 const (
@@ -48,6 +49,9 @@ func (h *Handler) routeSpaces(ctx *fasthttp.RequestCtx) error {
 	space, err := namedSpace(ctx, spacesPath)
 	if err != nil {
 		return err
+	}
+	if (ctx.IsPut() || ctx.IsDelete()) && h.options.Cluster.Units.Quarantined(space.Unit()) {
+		return unit.ErrQuarantined
 	}
 	switch string(ctx.Method()) {
 	case fasthttp.MethodGet, fasthttp.MethodHead:

@@ -133,7 +133,7 @@ func (c *session) redirection(cmd *command) string {
 		return ""
 	case g.err == nil, errors.Is(g.err, unit.ErrElsewhere):
 		return c.moved(g.slot, g.err == nil)
-	case errors.Is(g.err, unit.ErrFrozen):
+	case errors.Is(g.err, unit.ErrFrozen) && !errors.Is(g.err, unit.ErrQuarantined):
 		return slotMoves
 	default:
 		return "CLUSTERDOWN " + g.err.Error()

@@ -37,6 +37,8 @@ type Row struct {
 	Attempt uint64 `json:"attempt,omitempty"`
 	// Stale says that keys of slots that are not owned may have yet to be cleared.
 	Stale bool `json:"stale,omitempty"`
+	// Quarantined says that no key is served, moved or cleared until the operator decides.
+	Quarantined bool `json:"quarantined,omitempty"`
 
 	whole  bool // It owns all slots, and none is frozen.
 	damage error
@@ -58,6 +60,8 @@ func (r *Row) Key(key []byte) error {
 	switch slot := placement.KeySlot(key); {
 	case r.damage != nil:
 		return r.damage
+	case r.Quarantined:
+		return ErrQuarantined
 	case !r.Owned.Has(slot):
 		return ErrElsewhere
 	case r.Frozen.Has(slot):
@@ -75,6 +79,8 @@ func (r *Row) Slots(slots *placement.Set) error {
 	case r.whole:
 	case r.damage != nil:
 		return r.damage
+	case r.Quarantined:
+		return ErrQuarantined
 	case !slots.Without(r.Owned).Empty():
 		return ErrElsewhere
 	case !slots.Intersect(r.Frozen).Empty():
@@ -235,7 +241,7 @@ func (c *Catalog) Store(fence kv.Store, name placement.Name, row Row) error {
 	var b kv.Batch
 	Set(&b, name, row)
 	key := b.Ops()[0].Key
-	if row.Owned == c.absent.Owned && row.Frozen.Empty() && row.Attempt == 0 && !row.Stale {
+	if row.Owned == c.absent.Owned && row.Frozen.Empty() && row.Attempt == 0 && !row.Stale && !row.Quarantined {
 		b.Reset()
 		b.Delete(key)
 	}
@@ -272,7 +278,7 @@ func (shutError) Is(target error) bool { return target == ErrFrozen }
 // Await runs try again while it returns ErrFrozen, for five seconds or until ctx ends.
 func (c *Catalog) Await(ctx context.Context, try func() error) error {
 	err := try()
-	if !errors.Is(err, ErrFrozen) {
+	if !errors.Is(err, ErrFrozen) || errors.Is(err, ErrQuarantined) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, frozenWait)
@@ -321,7 +327,7 @@ func Disowns(r kv.Reader, name placement.Name, key []byte) bool {
 		return false
 	}
 	_, row, err := decode(rowKey(name), value)
-	return err == nil && errors.Is(row.Key(key), ErrElsewhere)
+	return err == nil && !row.Owned.Has(placement.KeySlot(key))
 }
 
 // CheckRow reports damage in a row of the family.
@@ -341,6 +347,6 @@ func decode(key, value []byte) (name placement.Name, row *Row, err error) {
 	if err != nil || json.Unmarshal(value, row) != nil {
 		return name, nil, fmt.Errorf("%w: the row %q does not say which keys this shard has", kv.ErrCorrupt, key)
 	}
-	row.whole = row.Owned == placement.Everything && row.Frozen.Empty()
+	row.whole = row.Owned == placement.Everything && row.Frozen.Empty() && !row.Quarantined
 	return name, row, nil
 }

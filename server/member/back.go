@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -25,7 +24,8 @@ import (
 //  3. It waits until it has carried out the deletions of series that it lacked.
 //  4. Its shard makes its rows of keys say what the map says.
 //
-// A store whose logs the map lists does without an answer, since a sound shard outlives the others.
+// A store whose logs the map lists does without an answer, since a sound shard outlives the others. It takes the steps
+// again when the first shard answers. It may have newer keys by then, so it quarantines what it would have removed.
 
 const (
 	// standingWait is how long a node whose logs the map lists waits for the other shards.
@@ -36,13 +36,12 @@ const (
 	returnRest = time.Second
 )
 
-// problemDeleted is about keyspaces whose deletion a store has missed.
-const problemDeleted = "deleted"
-
-// Keys is what the keys of a shard do when its store returns. Both methods may be called again.
+// Keys is what the keys of a shard do when its store returns. All methods may be called again.
 type Keys interface {
-	// Repeat deletes the keys of a keyspace that this shard has from before a deletion.
-	Repeat(ctx context.Context, d placement.Drop) error
+	// Repeat deletes the keyspaces that were deleted between two maps. It quarantines those that may have sound keys.
+	Repeat(ctx context.Context, present, next *placement.Map) error
+	// SetUnchecked has a further shard log whether it serves without an answer of the first one.
+	SetUnchecked(ctx context.Context, is bool) error
 	// Align returns nil once this node's rows of keys agree with its map.
 	Align(ctx context.Context) error
 }
@@ -72,9 +71,7 @@ func (m *Member) hadLeader() bool {
 func (m *Member) comeBack(ctx context.Context) {
 	d := m.shards.Directory
 	var goal standing
-	began := d.Logged()
-	returns := d.Returning() && !d.Unsure() // Else see regain.
-	if returns {
+	if d.Returning() && !d.Unsure() { // Else see regain.
 		m.persist(ctx, func() (err error) {
 			goal, err = m.goal(ctx)
 			return err
@@ -82,10 +79,11 @@ func (m *Member) comeBack(ctx context.Context) {
 		m.persist(ctx, func() error { return m.reach(ctx, goal) })
 	}
 	if ctx.Err() == nil {
+		d.RepeatLate(goal.unchecked)
 		d.Withhold(nil, nil)
 	}
-	if returns && m.Relays() && goal.revision == 0 {
-		m.catchUpLate(ctx, began)
+	if goal.unchecked {
+		m.catchUpLate(ctx)
 	}
 	for !m.Relays() && ctx.Err() == nil {
 		changed := d.Changed()
@@ -99,33 +97,12 @@ func (m *Member) comeBack(ctx context.Context) {
 	}
 }
 
-// catchUpLate takes the steps for a store that has begun to serve without an answer. It clears no keyspace, which may have
-// newer keys by now. The status names each one that was deleted since the store's map, until it is deleted again.
-func (m *Member) catchUpLate(ctx context.Context, began *placement.Map) {
-	d := m.shards.Directory
-	for late := true; late && sleep.For(ctx, returnRest); {
-		goal, err := m.goal(ctx)
-		late = err != nil || goal.revision == 0 || m.reach(ctx, goal) != nil
-	}
-	missed, _ := d.Logged().DropsSince(began)
-	for ctx.Err() == nil {
-		changed := d.Changed()
-		var names []string
-		for _, drop := range missed {
-			had := began.SlotsOf(placement.Name{Kind: placement.Keyspace, Name: drop.Keyspace}, d.Shard())
-			if !had.Empty() && slices.Contains(d.Logged().Drops, drop) {
-				names = append(names, drop.Keyspace)
-			}
-		}
-		if len(names) == 0 {
-			m.SetProblem(problemDeleted, "")
+// catchUpLate takes the steps again, for a store that has begun to serve without an answer of the first shard.
+func (m *Member) catchUpLate(ctx context.Context) {
+	for sleep.For(ctx, returnRest) {
+		if goal, err := m.goal(ctx); err == nil && goal.revision > 0 && m.reach(ctx, goal) == nil && !goal.unchecked {
+			m.shards.RepeatLate(false)
 			return
-		}
-		m.SetProblem(problemDeleted, "it began with an older folder while no other shard answered, so deleted keys may be back. "+
-			"Export what you need of these keyspaces, and delete them again: "+strings.Join(names, ", "))
-		select {
-		case <-changed:
-		case <-ctx.Done():
 		}
 	}
 }
@@ -142,7 +119,7 @@ func (m *Member) persist(ctx context.Context, step func() error) {
 	}
 }
 
-// goal takes step 1. Its Deletions is 0 if the store has missed none. It is empty if no shard has answered.
+// goal takes step 1. Its Deletions is 0 if the store has missed none. Its revision is 0 if no shard has answered.
 func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
 		return goal, err
@@ -159,6 +136,7 @@ func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 	if err != nil && m.Relays() {
 		own := func(shard placement.Number) bool { return shard == d.Shard() }
 		answers, _ = m.standingsOf(ctx, slices.DeleteFunc(slices.Clone(d.Newest().Serving()[1:]), own))
+		goal.unchecked = true
 		logged = math.MaxUint64 // Only the first shard delivers deletions of series.
 	}
 	for _, one := range answers {
@@ -178,7 +156,12 @@ func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]
 	failures := make([]error, len(shards))
 	var all sync.WaitGroup
 	for i, shard := range shards {
-		all.Go(func() { answers[i], failures[i] = m.standingOf(ctx, shard) })
+		all.Go(func() {
+			answers[i], failures[i] = m.standingOf(ctx, shard)
+			if failures[i] == nil && !m.Relays() && answers[i].revision <= m.shards.Logged().Revision {
+				_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
+			}
+		})
 	}
 	all.Wait()
 	return answers, errors.Join(failures...)
@@ -213,7 +196,10 @@ func (m *Member) reach(ctx context.Context, goal standing) error {
 	if m.shards.keys == nil {
 		return nil
 	}
-	return m.shards.keys.Align(ctx)
+	if err := m.shards.keys.Align(ctx); err != nil || !m.Relays() {
+		return err
+	}
+	return m.shards.keys.SetUnchecked(ctx, goal.unchecked)
 }
 
 // hasOldFolders reports whether this node is of a first shard that another one has a newer map of.
@@ -232,17 +218,10 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 	if !slices.Contains(next.Serving(), own) {
 		return nil
 	}
-	drops, whole := next.DropsSince(present)
-	for i := 0; i < len(drops) && m.shards.keys != nil; i++ {
-		if err := m.shards.keys.Repeat(ctx, drops[i]); err != nil {
-			return fmt.Errorf("repeat the deletion of the keyspace %s: %w", drops[i].Keyspace, err)
+	if m.shards.keys != nil {
+		if err := m.shards.keys.Repeat(ctx, present, next); err != nil {
+			return err
 		}
-	}
-	if !whole {
-		m.options.Log.Error("deleted keys may be back: the map keeps fewer deletions of keyspaces than this store has missed",
-			"shard", own, "limit", placement.DropsMax)
-		m.SetProblem(problemDeleted, fmt.Sprintf("its store has missed more than %d deletions of keyspaces, so deleted keys may be back. "+
-			"Delete those keyspaces again, and restart the node", placement.DropsMax))
 	}
 	adopted := next.Adopted(present, own)
 	if s := present.Shard(own); s != nil && !m.shards.Unlisted() { // A shard that was only away has adopted nothing else.

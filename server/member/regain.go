@@ -23,7 +23,8 @@ type standing struct {
 	Map       json.RawMessage `json:"map"`
 	Deletions uint64          `json:"deletions"`
 
-	revision uint64 // of Map
+	revision  uint64 // of Map
+	unchecked bool   // of a goal: the first shard has not answered
 }
 
 func (m *Member) serveStanding(ctx context.Context, c *call.Call) error {

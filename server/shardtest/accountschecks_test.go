@@ -52,6 +52,9 @@ func (s *story) audit(when string) {
 			if err != nil && strings.Contains(err.Error(), "the folders of shard 1 are older than the map") {
 				s.resetOlder()
 			}
+			if err != nil && strings.Contains(err.Error(), "in quarantine") {
+				s.endQuarantine()
+			}
 			return err == nil
 		}
 		if !s.within(90*time.Second, answers) {

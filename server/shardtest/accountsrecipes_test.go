@@ -196,6 +196,22 @@ func (s *story) resetOlder() {
 	}
 }
 
+// endQuarantine deletes what an older folder has in quarantine. Any other quarantine is wrong, and stays.
+func (s *story) endQuarantine() {
+	if s.older == nil {
+		return
+	}
+	at, path := s.outside(s.victim), fmt.Sprint(commands, "quarantine?shard=", s.victim)
+	list := s.command(at, http.MethodPost, path, "")
+	if list.code != http.StatusOK {
+		return
+	}
+	s.books.lose(s.victim, "the quarantine has named it", func(b *booking) bool {
+		return b.key && strings.Contains(list.body, `"keyspace/`+b.group+`"`)
+	})
+	s.command(at, http.MethodPost, path+"&name=all&keys=delete", "")
+}
+
 // restoreShard takes shard 1's recipe for shard 1.
 func (s *story) restoreShard() {
 	next := s.suspect(false)

@@ -255,10 +255,8 @@ func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
 	withFleet(t, l, func(f *fleet) {
 		f.declareAt(1, "stays", `{"shard":2}`)
 		f.demand(1, http.MethodPut, "/kv/v1/stays/k", "old")
-		f.declareAt(1, "gone", `{"shard":2}`)
 		f.awaitKeysAtRest()
 		back := comeback{shard: 2, how: byFolder}.keep(f, place)
-		f.demand(1, http.MethodDelete, "/kv/spaces/gone", "")
 		f.declareAt(1, "came", `{"shard":2}`)
 		f.awaitKeysAtRest()
 		f.stop(1)
@@ -269,12 +267,6 @@ func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
 		f.awaitReady(1)
 		f.await("the keyspace that came", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/came/k", "new").code == http.StatusCreated })
 		f.contains("the log", f.log.String(), "keys are lost")
-		told := func() bool {
-			return strings.Contains(f.get(2, "/api/v1/status/cluster").body, "delete them again: gone")
-		}
-		f.await("the problem", told)
-		f.demand(1, http.MethodDelete, "/kv/spaces/gone", "")
-		f.await("the end of the problem", func() bool { return !told() })
 	})
 }
 
