@@ -1,6 +1,7 @@
 package pebblekv
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -95,6 +96,7 @@ type shownTable struct {
 	file     uint64
 	part     bool
 	from, to []byte // the first and the last key of a part
+	end      []byte // the first key behind it. That is to, if it ends with a deleted range.
 	sequence uint64 // of all rows, as in tables that were ingested
 	fixed    bool   // there is such a one
 }
@@ -157,7 +159,8 @@ func (v *inventory) readTable(r *fields.Reader) {
 	number := r.Uvarint()
 	t := shownTable{file: number}
 	r.Uvarint() // size
-	t.from, t.to = userKey(r), userKey(r)
+	t.from, _ = userKey(r)
+	t.to, t.end = userKey(r)
 	first, last := r.Uvarint(), r.Uvarint()
 	t.sequence, t.fixed = first, first == last
 	for !r.Bad() {
@@ -181,9 +184,15 @@ func (v *inventory) readTable(r *fields.Reader) {
 }
 
 // userKey reads a key, behind which there are 8 bytes for its version.
-func userKey(r *fields.Reader) []byte {
-	key := r.Take(r.Uvarint())
-	return slices.Clone(key[:max(len(key)-8, 0)])
+// End is the first key that it excludes as an upper bound.
+func userKey(r *fields.Reader) (key, end []byte) {
+	const exclusive = "\xff\xff\xff\xff\xff\xff\xff" // the highest sequence number
+	whole := r.Take(r.Uvarint())
+	key = slices.Clone(whole[:max(len(whole)-8, 0)])
+	if bytes.HasSuffix(whole, []byte(exclusive)) {
+		return key, key
+	}
+	return key, append(slices.Clip(key), 0)
 }
 
 // rowKind is what a row of a table or a log does.
@@ -255,7 +264,7 @@ func (l *loggedRows) add(batch []byte) {
 		}
 		if does, ok := kindOf(kind); ok {
 			l.rows = append(l.rows, row{key: key, value: value, sequence: sequence, kind: does})
-		} else if kind == pebble.InternalKeyKindRangeDelete {
+		} else if kind == pebble.InternalKeyKindRangeDelete || kind == pebble.InternalKeyKindExcise {
 			l.deleted = append(l.deleted, deletedSpan{key, value, sequence})
 		} else if kind == pebble.InternalKeyKindIngestSST {
 			file, _ := binary.Uvarint(key)

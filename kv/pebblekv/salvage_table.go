@@ -289,7 +289,16 @@ func (t *oldTable) deleted(ctx context.Context) (spans []deletedSpan, err error)
 	span, err := it.First()
 	for ; span != nil && err == nil; span, err = it.Next() {
 		for _, key := range span.Keys {
-			spans = append(spans, deletedSpan{slices.Clone(span.Start), slices.Clone(span.End), uint64(key.SeqNum())})
+			whole := deletedSpan{slices.Clone(span.Start), slices.Clone(span.End), uint64(key.SeqNum())}
+			if t.parts == nil {
+				spans = append(spans, whole)
+			}
+			for _, p := range t.parts { // What was cut out must not delete the rows that took its place.
+				from := slices.MaxFunc([][]byte{whole.from, p.from}, slices.Compare)
+				if to := slices.MinFunc([][]byte{whole.to, p.end}, slices.Compare); slices.Compare(from, to) < 0 {
+					spans = append(spans, deletedSpan{from, to, whole.sequence})
+				}
+			}
 		}
 	}
 	return spans, err
@@ -298,7 +307,7 @@ func (t *oldTable) deleted(ctx context.Context) (spans []deletedSpan, err error)
 // shows reports whether the row of a key is in use.
 func (t *oldTable) shows(key []byte) bool {
 	return t.parts == nil || slices.ContainsFunc(t.parts, func(p shownTable) bool {
-		return slices.Compare(p.from, key) <= 0 && slices.Compare(key, p.to) <= 0
+		return slices.Compare(p.from, key) <= 0 && slices.Compare(key, p.end) < 0
 	})
 }
 
