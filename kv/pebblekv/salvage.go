@@ -235,6 +235,33 @@ func (s *Salvage) doubtOrder() {
 	}
 }
 
+// DoubtReplaced adds all rows of some families to Lost if the MANIFEST is damaged. Replace leaves the old rows
+// in their files, and only the MANIFEST tells them from those in use.
+func (s *Salvage) DoubtReplaced(families []byte) {
+	i := slices.IndexFunc(s.lost, func(l Lost) bool { return strings.HasPrefix(l.File, "MANIFEST") })
+	if i < 0 || !s.inventory.damaged {
+		return
+	}
+	var keys [][]byte
+	for _, t := range s.tables {
+		keys = append(keys, t.first, t.last)
+		for k := 0; t.crippled && k < len(t.runs); k++ {
+			keys = append(keys, t.runs[k].after, t.runs[k].until)
+		}
+	}
+	for _, r := range s.logged.rows { // A log may be older than a replacement.
+		keys = append(keys, r.key)
+	}
+	slices.SortFunc(keys, slices.Compare)
+	for _, prefix := range families {
+		from, _ := slices.BinarySearchFunc(keys, []byte{prefix}, slices.Compare)
+		if to, _ := slices.BinarySearchFunc(keys, []byte{prefix + 1}, slices.Compare); from < to {
+			reason := fmt.Sprintf("rows of the family %c that a replica had replaced may be back", prefix)
+			s.lose(Lost{File: s.lost[i].File, Offset: s.lost[i].Offset, Reason: reason, Acknowledged: true, From: keys[from], To: keys[to-1]})
+		}
+	}
+}
+
 // rewritten reports whether it matters which version of a family's row wins.
 func rewritten(family byte) bool {
 	return !slices.Contains([]byte{keyspace.Partitions, keyspace.Generations, keyspace.FlushedEpochs, keyspace.MetricMetadata}, family)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -76,13 +77,23 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		}
 		return r.Inspection.Run(ctx)
 	}
-	report := repairReport{Damage: old.Lost(), Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}}
-	gone, options := weighLoss(old.Lost())
+	report := repairReport{Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}}
+	gone := false
 	fmt.Fprintf(r.Progress, "\rrepairing, which takes up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
 	err = old.Build(ctx, func(store *pebblekv.Store) error {
 		if _, err := keyspaces.CopyTail(store, filepath.Join(r.Path, config.StoreFolder)); err != nil {
 			return err
 		}
+		replica, err := join.WasReplica(r.Path, store)
+		if err != nil {
+			return err
+		}
+		if replica {
+			old.DoubtReplaced(spans.Families())
+		}
+		report.Damage = old.Lost()
+		var options tsdb.SettleOptions
+		gone, options = weighLoss(old.Lost())
 		if gone { // watchers may have seen what is lost
 			err := errors.Join(store.MarkRestored(), cells.Uncheck(store, keyspace.Regional), cells.Uncheck(store, keyspace.Copies))
 			if err != nil {

@@ -181,6 +181,9 @@ var logged = []byte{
 	keyspace.Changes, keyspace.Revisions, keyspace.Policies, keyspace.Regional, keyspace.Units,
 }
 
+// Families returns the families in which a repair replaces rows.
+func Families() []byte { return append([]byte{keyspace.Catalog, keyspace.Structures}, logged...) }
+
 // Memory returns the spans of the memory keyspaces. Each node folds its log into these rows at
 // its own pace, so they are compared by their content, and replaced only together.
 func Memory() []strong.Span {
