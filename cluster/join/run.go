@@ -20,7 +20,7 @@ const (
 	lookPause = 250 * time.Millisecond
 	// markPause lies between two marks. A store that is older is noticed.
 	markPause = 20 * time.Second
-	// notePause lies between two notes of how complete a store is, while entries come.
+	// notePause lies between two notes of how complete a store is.
 	notePause = 2 * time.Second
 	// movedPause lies between two requests to be known at this node's present address.
 	movedPause = 2 * time.Second
@@ -155,7 +155,6 @@ type watcher struct {
 
 	began    time.Time
 	noted    time.Time // when note last looked
-	applied  uint64    // the sum over all groups, at that time
 	misnamed string    // the problem that is published, see name
 }
 
@@ -348,22 +347,16 @@ func (w *watcher) completeAt(now time.Time) int64 {
 	return 0
 }
 
-// note keeps membership.Complete fresh between two marks, for a process that is killed. The next sync of the logs takes
-// the row along, so an idle member writes nothing.
+// note keeps membership.Complete fresh between two marks, for a process that is killed. It syncs the row, because
+// the logs of an idle member do not.
 func (w *watcher) note(now time.Time) {
-	before := w.applied
 	w.noted = now
-	w.applied = 0
-	for _, g := range w.parts.Groups {
-		w.applied += g.Status().Applied
-	}
-	if w.applied == before {
-		return
-	}
 	var b kv.Batch
+	b.UseReserve()
 	row, err := readMembership(w.parts.Store)
-	row.Complete = cmp.Or(w.completeAt(now), row.Complete)
-	if err == nil && row.set(&b) == nil {
-		_ = w.parts.Store.Apply(&b, kv.NoSync) // The next mark reports a store that fails.
+	before := row.Complete
+	row.Complete = cmp.Or(w.completeAt(now), before)
+	if err == nil && row.Complete != before && row.set(&b) == nil {
+		_ = w.parts.Store.Apply(&b, kv.Sync) // The next mark reports a store that fails.
 	}
 }
