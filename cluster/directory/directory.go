@@ -130,7 +130,11 @@ func (d *Directory) Sharded() bool {
 // Foreign returns ErrForeign if a map has other logs in the place of this node's. Logs that were
 // reset or restored have a new id, and are known by the one that they have logged.
 func (d *Directory) Foreign(m *placement.Map) error {
-	listed, logged := m.Shard(d.Shard()), d.Logged().Shard(d.Shard())
+	present := d.Logged()
+	if m.Revision < present.Revision { // The caller has read m before the shard logged its new id.
+		return nil
+	}
+	listed, logged := m.Shard(d.Shard()), present.Shard(d.Shard())
 	if d.options.ID == "" || listed == nil || listed.ID == "" || listed.ID == d.options.ID || logged != nil && listed.ID == logged.ID {
 		return nil
 	}
