@@ -257,7 +257,7 @@ func (s *Salvage) DoubtReplaced(families []byte) {
 		from, _ := slices.BinarySearchFunc(keys, []byte{prefix}, slices.Compare)
 		if to, _ := slices.BinarySearchFunc(keys, []byte{prefix + 1}, slices.Compare); from < to {
 			reason := fmt.Sprintf("rows of the family %c that a replica had replaced may be back", prefix)
-			s.lose(Lost{File: s.lost[i].File, Offset: s.lost[i].Offset, Reason: reason, Acknowledged: true, From: keys[from], To: keys[to-1]})
+			s.lose(Lost{File: s.lost[i].File, Reason: reason, Acknowledged: true, From: keys[from], To: keys[to-1]})
 		}
 	}
 }
