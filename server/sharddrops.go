@@ -120,7 +120,7 @@ func (p *placer) SetUnchecked(ctx context.Context, is bool) error {
 
 // askReturn reports whether the leader knows such steps. One of release 0.3.0 takes the call, and clears no slots.
 func (p *placer) askReturn(ctx context.Context, step *returnStep) (known bool, err error) {
-	reply, err := askLeader[cleared](ctx, p.clustered, p.Shards().Shard(), methodClear, keyspacePart{Return: step})
+	reply, err := askLeader[cleared](ctx, p.clustered, p.Shards().Shard(), methodClear, keyspacePart{Name: "-", Return: step})
 	if errors.Is(err, errKeysMoved) {
 		return false, nil
 	}

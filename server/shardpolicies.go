@@ -59,7 +59,7 @@ type policyList struct {
 type keyspacePart struct {
 	Name  string        `json:"name"`
 	Slots placement.Set `json:"slots"`
-	// Return is set by a store that returns. The call then has no name and no slots.
+	// Return is set by a store that returns. The call then has any name, and no slots.
 	Return *returnStep `json:"return,omitempty"`
 }
 
