@@ -202,6 +202,15 @@ func (l *Link) Call(ctx context.Context, peer string, r Request) (reply []byte, 
 	return reply, err
 }
 
+// Ask is Call for a question and a reply in JSON. The handler's end is call.Answer.
+func Ask[R any](ctx context.Context, l *Link, peer string, r Request, question any) (reply R, err error) {
+	r.Body, err = call.Encode(question)
+	if err != nil {
+		return reply, err
+	}
+	return call.JSON[R](l.Call(ctx, peer, r))
+}
+
 // Stream sends a request to a peer once, and calls each with the handler's frames. A frame is valid until
 // each returns. Stream returns nil only if the handler has. It fails at once while the peer's pings fail,
 // and gives up when one does. It has no other time limit than that of ctx.

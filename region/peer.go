@@ -349,14 +349,6 @@ func (l *Link) Level(peer string) int {
 	return 0
 }
 
-// ClockOffset returns how far a peer's clock is ahead of this node's, or 0 while the peer does not answer.
-func (l *Link) ClockOffset(peer string) time.Duration {
-	if c := l.answered(peer); c != nil {
-		return c.offset
-	}
-	return 0
-}
-
 // RTT returns the duration of the last ping of a peer, or 0 while the peer does not answer.
 func (l *Link) RTT(peer string) time.Duration {
 	if c := l.answered(peer); c != nil {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -208,15 +207,16 @@ func (l *Link) serveInCluster(ctx context.Context, r Route, h *head, out *call.C
 	if shard == c.Shard && c.leads(r.Runs) {
 		return l.serveHere(ctx, r, h, out)
 	}
-	replicas := slices.DeleteFunc(c.Client.Replicas(shard), func(n call.Replica) bool { return n.Self || n.Silent })
-	if i := slices.IndexFunc(replicas, func(n call.Replica) bool { return n.Leads }); i > 0 {
-		replicas[0], replicas[i] = replicas[i], replicas[0]
-	}
 	passed := call.Request{Method: method, Body: h.encode(), Once: true}
-	for _, n := range replicas {
-		if err := c.pass(ctx, shard, n.Address, passed, out); !errors.Is(err, ErrNotLeader) {
-			return err
+	again, err := c.Client.Round(shard, func(n call.Replica) (bool, error) {
+		if n.Self || n.Silent {
+			return true, nil
 		}
+		err := c.pass(ctx, shard, n.Address, passed, out)
+		return errors.Is(err, ErrNotLeader), err
+	})
+	if !again {
+		return err
 	}
 	return &Error{Code: codeNotLeader, Text: fmt.Sprintf("shard %d of %s has no leader that responds", shard, l.o.Name)}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/route"
@@ -39,6 +41,22 @@ type clustered struct {
 
 // Member returns the node's part in its cluster, or nil. All of it works once the node is ready.
 func (n *Node) Member() *member.Member { return n.health.member.Load() }
+
+// directory returns nil on a single node.
+func (c *clustered) directory() *directory.Directory {
+	if c == nil {
+		return nil
+	}
+	return c.Shards().Directory
+}
+
+// calls returns nil on a single node.
+func (c *clustered) calls() *call.Client {
+	if c == nil {
+		return nil
+	}
+	return c.Shards().Client
+}
 
 // openMember waits until there is a store to go on with, and opens it as a member of the cluster.
 func (b *base) openMember(ctx context.Context) (err error) {

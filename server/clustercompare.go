@@ -27,15 +27,15 @@ func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 		comeAgain(ctx, err.Error())
 		return
 	}
-	for _, other := range askOtherShards[comparisonReport](c, reportMax, methodCompare, struct{}{}) {
-		if other.err != nil {
-			other.reply = comparisonReport{Keys: spans.Report{Skipped: fmt.Sprintf("shard %d: %v", other.shard, other.err)}}
-			for _, n := range c.Shards().Newest().Shard(other.shard).Nodes {
-				other.reply.Missing = append(other.reply.Missing, n.Name)
+	for _, other := range methodCompare.AskOthers(c.calls(), reportMax, struct{}{}) {
+		if other.Err != nil {
+			other.Reply = comparisonReport{Keys: spans.Report{Skipped: fmt.Sprintf("shard %d: %v", other.From, other.Err)}}
+			for _, n := range c.Shards().Newest().Shard(other.From).Nodes {
+				other.Reply.Missing = append(other.Reply.Missing, n.Name)
 			}
 		}
-		report.Merge(other.reply.Report)
-		report.Keys.Merge(other.reply.Keys)
+		report.Merge(other.Reply.Report)
+		report.Keys.Merge(other.Reply.Keys)
 	}
 	succeedAPI(ctx, report)
 }

@@ -240,7 +240,7 @@ func (k *keeping) settle(ctx *fasthttp.RequestCtx) {
 		comeAgain(ctx, err.Error())
 		return
 	}
-	askOtherShards[struct{}](k.common, settingsMax, methodSettingsChange, struct{}{}) // A shard that is away fetches them later.
+	methodSettingsChange.AskOthers(k.common.calls(), settingsMax, struct{}{}) // A shard that is away fetches them later.
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 

@@ -143,10 +143,10 @@ type forwardStatus struct {
 func (b *base) tellForwarding(ctx *fasthttp.RequestCtx) {
 	s := forwardStatus{Destinations: append([]forward.Status{}, b.common.withShard(b.forwarder.Status())...), Warnings: []string{}}
 	s.Warnings = append(s.Warnings, b.node.Config().ForwardWarnings()...)
-	for _, other := range askOtherShards[[]forward.Status](b.common, settingsMax, methodForwardStatus, struct{}{}) {
-		s.Destinations = append(s.Destinations, other.reply...)
-		if other.err != nil {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("The destinations of shard %d are not known: %v", other.shard, other.err))
+	for _, other := range methodForwardStatus.AskOthers(b.common.calls(), settingsMax, struct{}{}) {
+		s.Destinations = append(s.Destinations, other.Reply...)
+		if other.Err != nil {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("The destinations of shard %d are not known: %v", other.From, other.Err))
 		}
 	}
 	succeedAPI(ctx, s)

@@ -5,16 +5,17 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
 )
 
 // The calls by which shards keep the order of what they forward.
-const (
-	methodForwardSince   = "forward-since"
-	methodForwardReached = "forward-reached"
-	methodForwardStatus  = "forward-status"
+var (
+	methodForwardSince   = call.JSONMethod[string, int64]{Name: "forward-since", At: call.Leader}
+	methodForwardReached = call.JSONMethod[reachedQuestion, struct{}]{Name: "forward-reached", At: call.Leader}
+	methodForwardStatus  = call.JSONMethod[struct{}, []forward.Status]{Name: "forward-status", At: call.Leader}
 )
 
 // reachedQuestion has the arguments of forward.Forwarder.Reached.
@@ -24,11 +25,13 @@ type reachedQuestion struct {
 }
 
 func (c *clustered) serveForwarding(f *forward.Forwarder) {
-	serveAtLeader(c, methodForwardSince, func(_ context.Context, name string) (int64, error) { return f.Since(name) })
-	serveAtLeader(c, methodForwardReached, func(_ context.Context, q reachedQuestion) (struct{}, error) {
+	methodForwardSince.Serve(c.Shards().Server, func(_ context.Context, name string) (int64, error) { return f.Since(name) })
+	methodForwardReached.Serve(c.Shards().Server, func(_ context.Context, q reachedQuestion) (struct{}, error) {
 		return struct{}{}, f.Reached(q.Name, q.Revision)
 	})
-	serveAtLeader(c, methodForwardStatus, func(context.Context, struct{}) ([]forward.Status, error) { return c.withShard(f.Status()), nil })
+	methodForwardStatus.Serve(c.Shards().Server, func(context.Context, struct{}) ([]forward.Status, error) {
+		return c.withShard(f.Status()), nil
+	})
 }
 
 // withShard names this node's shard in a status, if there are several.
@@ -48,7 +51,7 @@ func (c *clustered) forwardedAll(ctx context.Context, shard placement.Number) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	_, err := askLeader[struct{}](ctx, c, shard, methodForwardReached, reachedQuestion{Revision: c.Shards().Logged().Revision})
+	_, err := methodForwardReached.Ask(ctx, c.calls().Leader, shard, reachedQuestion{Revision: c.Shards().Logged().Revision})
 	return err
 }
 
@@ -68,18 +71,15 @@ func (c forwardCluster) Since(ctx context.Context, name string, own int64) (int6
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	return askLeader[int64](ctx, c.clustered, placement.First, methodForwardSince, name)
+	return methodForwardSince.Ask(ctx, c.calls().Leader, placement.First, name)
 }
 
 // Reached implements forward.Cluster.
 func (c forwardCluster) Reached(ctx context.Context, name string, revision uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, workCallMax)
 	defer cancel()
-	for _, shard := range c.Shards().Newest().Serving() {
-		if shard == c.Shards().Shard() {
-			continue
-		}
-		_, err := askLeader[struct{}](ctx, c.clustered, shard, methodForwardReached, reachedQuestion{name, revision})
+	for _, shard := range c.Shards().Others() {
+		_, err := methodForwardReached.Ask(ctx, c.calls().Leader, shard, reachedQuestion{name, revision})
 		if err != nil && (!errors.Is(err, lead.ErrNoLeader) || ctx.Err() != nil) {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}

@@ -63,7 +63,7 @@ func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing
 	}
 	p.Tracker = ha.New(o)
 	if b.common != nil {
-		p.Serve(b.common.Shards().Server.Handle)
+		p.Serve(b.common.Shards().Server)
 	}
 	return p
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -22,8 +21,9 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
+var methodRefused = call.JSONMethod[[]string, refused.List]{Name: "refused"}
+
 const (
-	methodRefused = "refused"
 	// refusedCallMax is how long the list waits for another node.
 	refusedCallMax = 3 * time.Second
 	// unadmitted stands for the tenant of requests that were admitted to none. No tenant has this name.
@@ -98,13 +98,9 @@ func (s *refusedSenders) list(tenants []string) refused.List {
 func (b *base) refusedRoute() door.Route {
 	own := b.node.access.refused
 	if b.common != nil {
-		b.common.Shards().Server.Handle(methodRefused, call.Method{Serve: func(_ context.Context, c *call.Call) error {
-			tenants, err := call.JSON[[]string](c.Body, nil)
-			if err != nil {
-				return err
-			}
-			return c.ReplyJSON(own.list(tenants))
-		}})
+		methodRefused.Serve(b.common.Shards().Server, func(_ context.Context, tenants []string) (refused.List, error) {
+			return own.list(tenants), nil
+		})
 	}
 	return tenantStatus.On("GET", "/api/v1/status/refused", func(ctx *fasthttp.RequestCtx) {
 		who := callerOf(ctx)
@@ -124,30 +120,28 @@ func (c *clustered) refusedElsewhere(tenants []string) (lists []refused.List, wa
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), refusedCallMax)
 	defer cancel()
-	body, _ := json.Marshal(tenants) // Strings cannot fail.
-	client := c.Shards().Client
-	ask := func(shard placement.Number, r call.Replica) (refused.List, error) {
-		if r.Silent {
+	type node struct {
+		call.Replica
+		shard placement.Number
+	}
+	var nodes []node
+	for _, shard := range c.Shards().Newest().Serving() {
+		for _, r := range slices.DeleteFunc(c.calls().Replicas(shard), func(r call.Replica) bool { return r.Self }) {
+			nodes = append(nodes, node{r, shard})
+		}
+	}
+	ask := func(ctx context.Context, n node) (refused.List, error) {
+		if n.Silent {
 			return refused.List{}, errors.New("it does not respond")
 		}
-		return call.JSON[refused.List](client.Node(ctx, shard, r.Address, call.Request{Method: methodRefused, Body: body}))
+		return methodRefused.Ask(ctx, c.calls().To(n.Address), n.shard, tenants)
 	}
-	var all sync.WaitGroup
-	var mu sync.Mutex
-	for _, shard := range c.Shards().Newest().Serving() {
-		for _, r := range slices.DeleteFunc(client.Replicas(shard), func(r call.Replica) bool { return r.Self }) {
-			all.Go(func() {
-				list, err := ask(shard, r)
-				mu.Lock()
-				defer mu.Unlock()
-				lists = append(lists, list)
-				if err != nil {
-					warnings = append(warnings, fmt.Sprintf("what the node %s has refused is missing: %v", r.Name, err))
-				}
-			})
+	for _, r := range call.Each(ctx, nodes, ask) {
+		lists = append(lists, r.Reply)
+		if r.Err != nil {
+			warnings = append(warnings, fmt.Sprintf("what the node %s has refused is missing: %v", r.From.Name, r.Err))
 		}
 	}
-	all.Wait()
 	slices.Sort(warnings)
 	return lists, warnings
 }

@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/region"
@@ -19,7 +18,7 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-const methodRegionStatus = "region-status"
+var methodRegionStatus = call.JSONMethod[struct{}, region.Status]{Name: "region-status", At: call.Leader}
 
 // regions is what the parts for regions and quorums share.
 type regions struct {
@@ -79,7 +78,7 @@ func (b *base) newLink() {
 func regionPart(ctx context.Context, b *base) (part, error) {
 	p := part{name: "regions", routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/regions", b.tellRegions)}}
 	if b.common != nil {
-		serveAtLeader(b.common, methodRegionStatus, func(ctx context.Context, _ struct{}) (region.Status, error) {
+		methodRegionStatus.Serve(b.common.Shards().Server, func(ctx context.Context, _ struct{}) (region.Status, error) {
 			return b.regions.board.Share(ctx), nil
 		})
 	}
@@ -107,26 +106,12 @@ func (b *base) tellRegions(request *fasthttp.RequestCtx) {
 	if b.common == nil {
 		s.Add(b.regions.board.Share(ctx))
 	} else if b.common.AllRegions() == nil { // Else no shard has anything to tell.
-		for _, share := range b.common.regionShares(ctx) {
-			s.Add(share)
+		for _, r := range methodRegionStatus.AskEach(ctx, b.common.calls().Leader, b.common.Shards().Newest().Serving(), struct{}{}) {
+			if r.Err != nil {
+				r.Reply.Warnings = []string{fmt.Sprintf("The lags and keyspaces of shard %d are not known: %v", r.From, r.Err)}
+			}
+			s.Add(r.Reply)
 		}
 	}
 	succeedAPI(request, s)
-}
-
-func (c *clustered) regionShares(ctx context.Context) []region.Status {
-	shards := c.Shards().Newest().Serving()
-	shares := make([]region.Status, len(shards))
-	var all sync.WaitGroup
-	ask := func(i int, shard placement.Number) {
-		var err error
-		if shares[i], err = askLeader[region.Status](ctx, c, shard, methodRegionStatus, struct{}{}); err != nil {
-			shares[i].Warnings = []string{fmt.Sprintf("The lags and keyspaces of shard %d are not known: %v", shard, err)}
-		}
-	}
-	for i, shard := range shards {
-		all.Go(func() { ask(i, shard) })
-	}
-	all.Wait()
-	return shares
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
@@ -26,11 +27,10 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-const (
-	methodCatchUp = "region-catch-up" // catchup.Service.Answer
-	// copyReadMax bounds the read of one slice by another region.
-	copyReadMax = 30 * time.Minute
-)
+var methodCatchUp = call.JSONMethod[catchup.Question, catchup.Reply]{Name: "region-catch-up", At: call.Leader}
+
+// copyReadMax bounds the read of one slice by another region.
+const copyReadMax = 30 * time.Minute
 
 // regionStore implements catchup.Samples, catchup.Shard and catchup.Cluster.
 type regionStore struct {
@@ -68,7 +68,7 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 	}
 	s := catchup.New(o)
 	if b.common != nil {
-		serveAtLeader(b.common, methodCatchUp, s.Answer)
+		methodCatchUp.Serve(b.common.Shards().Server, s.Answer)
 	}
 	b.regions.catchUp = s
 	b.regions.board.Report(s.Report)
@@ -222,7 +222,7 @@ func (s regionStore) Shards() (own placement.Number, others []placement.Number, 
 
 // Ask implements catchup.Cluster.
 func (s regionStore) Ask(ctx context.Context, shard placement.Number, q catchup.Question) (catchup.Reply, error) {
-	return askLeader[catchup.Reply](ctx, s.b.common, shard, methodCatchUp, q)
+	return methodCatchUp.Ask(ctx, s.b.common.calls().Leader, shard, q)
 }
 
 // copyHistory begins or cancels a copy from another region, and lists the copies of the caller's tenant.

@@ -34,7 +34,7 @@ func (v *values) regionKeysPart(context.Context) (part, error) {
 	}
 	if b.common != nil {
 		shards := b.common.Shards()
-		o.Shards = &homes.Shards{Map: shards.Newest, Client: shards.Client, Server: shards.Server}
+		o.Shards = &homes.Shards{Directory: shards.Directory, Client: shards.Client, Server: shards.Server}
 	}
 	service := homes.New(o)
 	v.sites.regions = service

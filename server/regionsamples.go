@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
@@ -15,7 +16,7 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-const methodRegionSharing = "region-sharing" // samples.Service.Exchange
+var methodRegionSharing = call.JSONMethod[samples.Report, *samples.Sharing]{Name: "region-sharing", At: call.Leader}
 
 // regionSamplesParts exchanges samples with other regions. A node without a region has no such part.
 func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler *ruling, alerts *alerting) parts {
@@ -51,13 +52,13 @@ func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler
 		o.Cluster = &samples.Cluster{
 			Shard: c.Shards().Shard(), Serving: func() []placement.Number { return c.Shards().Newest().Serving() },
 			Exchange: func(ctx context.Context, r samples.Report) (*samples.Sharing, error) {
-				return askLeader[*samples.Sharing](ctx, c, placement.First, methodRegionSharing, r)
+				return methodRegionSharing.Ask(ctx, c.calls().Leader, placement.First, r)
 			},
 		}
 	}
 	s := samples.New(o)
 	if b.common != nil {
-		serveAtLeader(b.common, methodRegionSharing, s.Exchange)
+		methodRegionSharing.Serve(b.common.Shards().Server, s.Exchange)
 	}
 	b.regions.samples = s
 	b.regions.board.Report(s.Report)

@@ -29,10 +29,10 @@ func (k *keeping) status(ctx *fasthttp.RequestCtx) {
 	for _, f := range k.common.obeyed(k.node.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
-	for _, other := range askOtherShards[[]retain.Waiting](k.common, settingsMax, methodGrace, struct{}{}) {
-		s.Grace = append(s.Grace, other.reply...)
-		if other.err != nil {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("What waits to be dropped on shard %d is not known: %v", other.shard, other.err))
+	for _, other := range methodGrace.AskOthers(k.common.calls(), settingsMax, struct{}{}) {
+		s.Grace = append(s.Grace, other.Reply...)
+		if other.Err != nil {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("What waits to be dropped on shard %d is not known: %v", other.From, other.Err))
 		}
 	}
 	succeedAPI(ctx, s)
@@ -66,12 +66,12 @@ func (k *keeping) dryRun(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindInternal, "dry run of retention: "+err.Error())
 		return
 	}
-	for _, other := range askOtherShards[retain.Report](k.common, reportMax, methodDryRun, policies) {
-		if other.err == nil {
-			other.err = report.Add(&other.reply)
+	for _, other := range methodDryRun.AskOthers(k.common.calls(), reportMax, policies) {
+		if other.Err == nil {
+			other.Err = report.Add(&other.Reply)
 		}
-		if other.err != nil {
-			comeAgain(ctx, fmt.Sprintf("dry run of retention on shard %d: %v", other.shard, other.err))
+		if other.Err != nil {
+			comeAgain(ctx, fmt.Sprintf("dry run of retention on shard %d: %v", other.From, other.Err))
 			return
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -50,11 +49,8 @@ func (v *values) commitsPart(context.Context) (part, error) {
 		return p, nil
 	}
 	v.base.node.health.commits.Store(commits)
-	// AtLeader would be the leader of the samples.
-	method := call.Method{Serve: func(ctx context.Context, c *call.Call) error {
+	method := call.Method{At: call.KeysLeader, Serve: func(ctx context.Context, c *call.Call) error {
 		switch reply, err := commits.Serve(ctx, c.Method, c.Body); {
-		case errors.Is(err, kv.ErrNotLeader):
-			return fmt.Errorf("%w: %w", call.ErrNotLeader, err)
 		case errors.Is(err, unit.ErrElsewhere): // The anchor gets this node's map with it.
 			return call.ErrOtherMap
 		case err != nil:

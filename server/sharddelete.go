@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/cluster/call"
 	deletions "github.com/varve-db/varve/cluster/deletion"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/query/api"
@@ -28,13 +27,7 @@ func (b *base) shardDeletions() ([]job, func(tenant string) api.Deleter) {
 		Tenant: b.tenantNumber, Reports: b.db.Deletions, Now: b.node.options.Now, Logger: b.node.log, Registerer: b.node.registry,
 		Find: b.common.Replica().FindDeletion,
 	})
-	shards.Server.Handle(deletions.Method, call.Method{At: call.Leader, Serve: func(ctx context.Context, c *call.Call) error {
-		reply, err := all.Serve(ctx, c.Body)
-		if err != nil {
-			return err
-		}
-		return c.Reply(reply)
-	}})
+	all.Handle(shards.Server)
 	return []job{{"deletions", all.Run}}, func(tenant string) api.Deleter { return clusterDeleter{b, all, tenant} }
 }
 

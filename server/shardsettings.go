@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,13 +29,15 @@ import (
 //  3. Each leader tells the first shard its horizon, and all refuse samples before the newest one. Only under
 //     retention.size do they drop up to it: what a shard has acknowledged may lie within the retention.
 
-const (
-	methodSettings       = "settings"
-	methodSettingsChange = "settings-changed"
-	methodGrace          = "retention-grace"
-	methodDryRun         = "retention-dry-run"
-	methodCompare        = "compare"
+var (
+	methodSettings       = call.JSONMethod[int64, decided]{Name: "settings", At: call.Leader}
+	methodSettingsChange = call.JSONMethod[struct{}, struct{}]{Name: "settings-changed", At: call.Leader}
+	methodGrace          = call.JSONMethod[struct{}, []retain.Waiting]{Name: "retention-grace", At: call.Leader}
+	methodDryRun         = call.JSONMethod[[]byte, retain.Report]{Name: "retention-dry-run", At: call.Leader}
+	methodCompare        = call.JSONMethod[struct{}, comparisonReport]{Name: "compare", At: call.Leader}
+)
 
+const (
 	settingsLook = 2 * time.Second
 	// settingsMax bounds a call about settings, with the search for a leader.
 	settingsMax = 6 * time.Second
@@ -81,49 +82,22 @@ func askLeader[R any](ctx context.Context, c *clustered, shard placement.Number,
 	return call.JSON[R](c.Shards().Client.Leader(ctx, shard, call.Request{Method: method, Body: body}))
 }
 
-// shardReply is the reply of one shard's leader.
-type shardReply[R any] struct {
-	shard placement.Number
-	reply R
-	err   error
-}
-
-// askOtherShards asks the leaders of all serving shards but this node's at once. A single node asks none.
-func askOtherShards[R any](c *clustered, limit time.Duration, method string, question any) []shardReply[R] {
-	if c == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	others := slices.DeleteFunc(c.Shards().Newest().Serving(), func(n placement.Number) bool { return n == c.Shards().Shard() })
-	replies := make([]shardReply[R], len(others))
-	var all sync.WaitGroup
-	for i, shard := range others {
-		all.Go(func() {
-			reply, err := askLeader[R](ctx, c, shard, method, question)
-			replies[i] = shardReply[R]{shard, reply, err}
-		})
-	}
-	all.Wait()
-	return replies
-}
-
 // shardJobs lets other shards ask this node about retention, and returns the job that follows the first one.
 func (k *keeping) shardJobs(b *base) []job {
 	c := k.common
 	if c == nil {
 		return nil
 	}
-	serveAtLeader(c, methodGrace, func(context.Context, struct{}) ([]retain.Waiting, error) { return k.waiting(k.forget.History()) })
-	serveAtLeader(c, methodDryRun, k.report)
-	serveAtLeader(c, methodCompare, func(ctx context.Context, _ struct{}) (comparisonReport, error) {
+	methodGrace.Serve(c.Shards().Server, func(context.Context, struct{}) ([]retain.Waiting, error) { return k.waiting(k.forget.History()) })
+	methodDryRun.Serve(c.Shards().Server, k.report)
+	methodCompare.Serve(c.Shards().Server, func(ctx context.Context, _ struct{}) (comparisonReport, error) {
 		report, err := c.compareShard(ctx)
 		report.Nodes = append(report.Nodes, c.Name())
 		return report, err
 	})
 	if !c.Relays() {
 		var deciding sync.Mutex // The floor only rises.
-		serveAtLeader(c, methodSettings, func(ctx context.Context, horizon int64) (decided, error) {
+		methodSettings.Serve(c.Shards().Server, func(ctx context.Context, horizon int64) (decided, error) {
 			deciding.Lock()
 			k.refuseBefore(max(horizon, k.db.Floor()))
 			deciding.Unlock()
@@ -137,7 +111,7 @@ func (k *keeping) shardJobs(b *base) []job {
 		defer one.Unlock()
 		return struct{}{}, k.followFirst(ctx, b)
 	}
-	serveAtLeader(c, methodSettingsChange, follow)
+	methodSettingsChange.Serve(c.Shards().Server, follow)
 	return []job{{"settings of shard 1", func(ctx context.Context) error {
 		failing := false
 		lead.Every(ctx, c.Group(join.GroupSamples), settingsLook, nil, func(ctx context.Context) {
@@ -178,7 +152,7 @@ func (k *keeping) refuseBefore(floor int64) {
 
 // askFirst tells the first shard a horizon, and takes the floor from its reply.
 func (k *keeping) askFirst(ctx context.Context, horizon int64) (decided, error) {
-	d, err := askLeader[decided](ctx, k.common, placement.First, methodSettings, horizon)
+	d, err := methodSettings.Ask(ctx, k.common.calls().Leader, placement.First, horizon)
 	if err == nil {
 		k.refuseBefore(*cmp.Or(d.Floor, &d.Horizon))
 	}

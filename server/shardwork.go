@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -19,9 +17,9 @@ import (
 )
 
 // The calls by which shards share scraping and rules.
-const (
-	methodRules = "rules" // rules.Ruler.Serve
-	methodShare = "share" // api.API.DescribeShare
+var (
+	methodRules = call.JSONMethod[rules.Request, rules.Reply]{Name: "rules", At: call.Leader}
+	methodShare = call.JSONMethod[call.Raw, call.Raw]{Name: "share", At: call.Leader} // api.API.DescribeShare
 )
 
 const (
@@ -47,13 +45,9 @@ func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
 	}
 	shards := c.Shards()
 	ask := func(ctx context.Context, q rules.Request) (rules.Reply, error) {
-		body, err := json.Marshal(q)
-		if err != nil {
-			return rules.Reply{}, err
-		}
 		ctx, cancel := context.WithTimeout(ctx, workCallMax)
 		defer cancel()
-		return call.JSON[rules.Reply](shards.Client.Leader(ctx, placement.First, call.Request{Method: methodRules, Body: body}))
+		return methodRules.Ask(ctx, shards.Client.Leader, placement.First, q)
 	}
 	return rules.Shards{Own: shards.Shard(), Sharded: shards.Sharded, Working: c.working, Ask: ask, Receive: alerts.receive}
 }
@@ -76,30 +70,18 @@ func (c *clustered) leaders(ruler *ruling) api.Leaders {
 func (c *clustered) serveWork(ruler *ruling, reads *api.API) job {
 	return job{"shares", func(ctx context.Context) error {
 		if c != nil {
-			c.Shards().Server.Handle(methodRules, call.Method{At: call.Leader, Serve: ruler.serveCall})
-			c.Shards().Server.Handle(methodShare, call.Method{At: call.Leader, Serve: func(ctx context.Context, q *call.Call) error {
-				reply, err := reads.DescribeShare(ctx, q.Body)
-				if err != nil {
-					return tryAgainIfInactive(err)
-				}
-				return q.Reply(reply)
-			}})
+			methodRules.Serve(c.Shards().Server, func(ctx context.Context, q rules.Request) (rules.Reply, error) {
+				reply, err := ruler.Serve(ctx, q)
+				return reply, tryAgainIfInactive(err)
+			})
+			methodShare.Serve(c.Shards().Server, func(ctx context.Context, q call.Raw) (call.Raw, error) {
+				reply, err := reads.DescribeShare(ctx, q)
+				return reply, tryAgainIfInactive(err)
+			})
 		}
 		<-ctx.Done()
 		return nil
 	}}
-}
-
-func (r *ruling) serveCall(ctx context.Context, c *call.Call) error {
-	q, err := call.JSON[rules.Request](c.Body, nil)
-	if err != nil {
-		return err
-	}
-	reply, err := r.Serve(ctx, q)
-	if err != nil {
-		return tryAgainIfInactive(err)
-	}
-	return c.ReplyJSON(reply)
 }
 
 func tryAgainIfInactive(err error) error {
@@ -120,21 +102,13 @@ func (l leaders) Ask(ctx context.Context, request []byte) (replies [][]byte, mis
 	ctx, cancel := context.WithTimeout(ctx, workCallMax)
 	defer cancel()
 	working, _ := l.common.working()
-	var all sync.WaitGroup
-	var mu sync.Mutex
-	for _, shard := range working {
-		all.Go(func() {
-			reply, err := l.common.Shards().Client.Leader(ctx, shard, call.Request{Method: methodShare, Body: request})
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				missing = append(missing, fmt.Errorf("the targets and rule groups of shard %d are missing: %w", shard, err))
-			} else {
-				replies = append(replies, reply)
-			}
-		})
+	for _, r := range methodShare.AskEach(ctx, l.common.calls().Leader, working, request) {
+		if r.Err != nil {
+			missing = append(missing, fmt.Errorf("the targets and rule groups of shard %d are missing: %w", r.From, r.Err))
+		} else {
+			replies = append(replies, r.Reply)
+		}
 	}
-	all.Wait()
 	return replies, missing
 }
 

@@ -64,72 +64,62 @@ func (c *Client) Replicas(shard placement.Number) []Replica { return c.options.R
 
 // Open calls one node of a shard, and returns once its first frame is there. The stream ends with ctx.
 func (c *Client) Open(ctx context.Context, shard placement.Number, address string, r Request) (*Stream, error) {
-	s, _, err := c.open(ctx, shard, address, r)
+	s, err := c.try(ctx, shard, address, r)
+	if errors.Is(err, errBehind) && c.options.Directory != nil {
+		if err = c.Bring(ctx, shard); err == nil {
+			s, err = c.try(ctx, shard, address, r)
+		}
+	}
 	return s, err
 }
 
-func (c *Client) open(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, leader string, err error) {
-	s, leader, err = c.try(ctx, shard, address, r)
-	if errors.Is(err, errBehind) && c.options.Directory != nil {
-		if err = c.Bring(ctx, shard); err == nil {
-			s, leader, err = c.try(ctx, shard, address, r)
-		}
-	}
-	return s, leader, err
-}
-
 // try sends a request. An idle connection may have been closed by its peer, so a new one gets a second try.
-func (c *Client) try(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, leader string, err error) {
+func (c *Client) try(ctx context.Context, shard placement.Number, address string, r Request) (s *Stream, err error) {
 	for l := c.take(address); ; l = nil {
 		fresh := l == nil
 		if fresh {
 			if l, err = c.dial(ctx, address); err != nil {
-				return nil, "", err
+				return nil, err
 			}
 		}
 		s = &Stream{client: c, address: address, link: l}
 		if err = s.begin(ctx, shard, r); err == nil {
-			return s, "", nil
+			return s, nil
 		}
 		s.Close()
 		if fresh || !errors.Is(err, ErrBroken) || ctx.Err() != nil {
-			return nil, s.leader, err
+			return nil, err
 		}
 		c.Drop(address)
 		if r.Once {
-			return nil, "", err
+			return nil, err
 		}
 	}
 }
 
 // Node calls one node of a shard, and returns the handler's frames joined.
-func (c *Client) Node(ctx context.Context, shard placement.Number, address string, r Request) ([]byte, error) {
-	reply, _, err := c.node(ctx, shard, address, r)
-	return reply, err
+func (c *Client) Node(ctx context.Context, shard placement.Number, address string, r Request) (reply []byte, _ error) {
+	s, err := c.Open(ctx, shard, address, r)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	for {
+		frame, err := s.Receive()
+		if errors.Is(err, io.EOF) {
+			return reply, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		reply = append(reply, frame...)
+	}
 }
 
 // To returns Node for one address.
 func (c *Client) To(address string) Send {
 	return func(ctx context.Context, shard placement.Number, r Request) ([]byte, error) {
 		return c.Node(ctx, shard, address, r)
-	}
-}
-
-func (c *Client) node(ctx context.Context, shard placement.Number, address string, r Request) (reply []byte, leader string, err error) {
-	s, leader, err := c.open(ctx, shard, address, r)
-	if err != nil {
-		return nil, leader, err
-	}
-	defer s.Close()
-	for {
-		frame, err := s.Receive()
-		if errors.Is(err, io.EOF) {
-			return reply, "", nil
-		}
-		if err != nil {
-			return nil, s.leader, err
-		}
-		reply = append(reply, frame...)
 	}
 }
 

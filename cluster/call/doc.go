@@ -8,7 +8,11 @@
 // the newer map and gets ErrOtherMap. A newer caller first brings its map to the shard. A node
 // refuses a call that is meant for another shard, as addresses change hands.
 //
-// Above: cluster/route, cluster/control, cluster/move and query/spread. Below: cluster/directory,
+// A JSONMethod describes a method once for both ends. Client.Leader and Client.OpenLeader find a shard's
+// leader, and give up on a node that misses its heartbeats. Each asks several shards at once, and Follow
+// repeats a call under a changed map.
+//
+// Above: all that spans shards, such as cluster/route and query/spread. Below: cluster/directory,
 // cluster/lead, and connections.
 // Concurrency: a Client and a Server may be used by many goroutines, and a Stream by one.
 //
@@ -21,5 +25,5 @@
 //	bytes  body; of a request: u64 version of the map, u16 shard, u8 length of the method, method, body;
 //	       of an error: JSON with code, text, leader and map
 //
-// Read client.go first, then server.go and stream.go.
+// Read method.go first, then client.go, leader.go, server.go and stream.go.
 package call

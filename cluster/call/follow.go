@@ -16,10 +16,13 @@ type Maps interface {
 }
 
 // Follow calls try again while it returns ErrOtherMap, at once if the map has changed. After wait, or when
-// ctx ends, it returns the last error. Each try has to route by the newest map.
+// ctx ends, it returns the last error. Each try has to route by the newest map. A single node has no maps.
 func Follow(ctx context.Context, maps Maps, wait time.Duration, try func() error) error {
 	for until := time.Now().Add(wait); ; {
-		changed := maps.Changed()
+		var changed <-chan struct{}
+		if maps != nil {
+			changed = maps.Changed()
+		}
 		err := try()
 		if !errors.Is(err, ErrOtherMap) || time.Now().After(until) {
 			return err

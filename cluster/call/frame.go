@@ -36,6 +36,8 @@ const (
 type Error struct {
 	Code string `json:"code"`
 	Text string `json:"text"`
+
+	leader string // whom the node takes for its leader, after ErrNotLeader
 }
 
 // Error implements error.
@@ -50,17 +52,17 @@ func (e *Error) Is(target error) bool {
 // What callers branch on. A handler may wrap these, or errors with codes of its own.
 var (
 	// ErrOtherMap means that the shard serves another version of the map. The directory has heard it.
-	ErrOtherMap error = &Error{"other-map", "the map of shards has changed"}
+	ErrOtherMap error = &Error{Code: "other-map", Text: "the map of shards has changed"}
 	// ErrNotLeader means that the node does not lead its shard. Client.Leader tries another.
-	ErrNotLeader error = &Error{"not-leader", "the node does not lead its shard"}
+	ErrNotLeader error = &Error{Code: "not-leader", Text: "the node does not lead its shard"}
 	// ErrUnavailable means that the node cannot serve the call now, while another replica may.
-	ErrUnavailable error = &Error{"unavailable", "the node cannot serve the call now"}
+	ErrUnavailable error = &Error{Code: "unavailable", Text: "the node cannot serve the call now"}
 	// ErrBroken means that the connection failed. The call may have been carried out.
 	ErrBroken = errors.New("the connection to the node failed")
 	// ErrUnsent comes with ErrBroken if no connection could be opened. The last try has sent nothing.
 	ErrUnsent = errors.New("nothing was sent")
 
-	errBehind = &Error{"behind", "the shard has not logged the caller's map"}
+	errBehind = &Error{Code: "behind", Text: "the shard has not logged the caller's map"}
 )
 
 // unsent adds ErrUnsent to an error, and leaves its text alone.

@@ -24,54 +24,70 @@ const (
 // Leader is Node for a shard's leader. It tries the shard's nodes for four seconds while the
 // connection fails or they return ErrNotLeader or ErrUnavailable. Then its error wraps lead.ErrNoLeader.
 func (c *Client) Leader(ctx context.Context, shard placement.Number, r Request) (reply []byte, err error) {
-	err = c.findLeader(ctx, shard, r.Once, func(address string) (leader string, err error) {
+	err = c.findLeader(ctx, shard, r.Once, func(address string) (err error) {
 		ctx, cancel := c.WhileHeard(ctx, shard, address)
 		defer cancel()
-		reply, leader, err = c.node(ctx, shard, address, r)
-		return leader, err
+		reply, err = c.Node(ctx, shard, address, r)
+		return err
 	})
 	return reply, err
 }
 
 // OpenLeader is Open for a shard's leader, which it looks for as Leader does. The stream breaks when that node falls silent.
 func (c *Client) OpenLeader(ctx context.Context, shard placement.Number, r Request) (s *Stream, err error) {
-	err = c.findLeader(ctx, shard, r.Once, func(address string) (leader string, err error) {
+	err = c.findLeader(ctx, shard, r.Once, func(address string) (err error) {
 		ctx, cancel := c.WhileHeard(ctx, shard, address)
-		s, leader, err = c.open(ctx, shard, address, r)
+		s, err = c.Open(ctx, shard, address, r)
 		if err != nil {
 			cancel()
-			return leader, err
+			return err
 		}
 		s.closed = cancel
-		return "", nil
+		return nil
 	})
 	return s, err
 }
 
-// findLeader tries a shard's nodes until one serves the call. A node that refuses may name the leader.
-func (c *Client) findLeader(ctx context.Context, shard placement.Number, once bool, try func(address string) (string, error)) error {
+// findLeader repeats Round until a node serves the call, or the time is over.
+func (c *Client) findLeader(ctx context.Context, shard placement.Number, once bool, try func(address string) error) error {
 	until := time.Now().Add(leaderWait)
 	last := errors.New("none of its nodes is known")
 	for pause := retryMin; ; pause = min(2*pause, retryMax) {
-		candidates := c.candidates(shard)
-		for i := 0; i < len(candidates) && ctx.Err() == nil && time.Now().Before(until); i++ {
-			leader, err := try(candidates[i])
-			switch broken := errors.Is(err, ErrBroken); {
-			case broken && once && !errors.Is(err, ErrUnsent):
-				return err
-			case !broken && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnavailable):
-				c.setLeader(shard, candidates[i])
-				return err
+		again, err := c.Round(shard, func(r Replica) (bool, error) {
+			if ctx.Err() != nil || !time.Now().Before(until) {
+				return true, nil
 			}
-			last = err
-			if leader != "" && !slices.Contains(candidates[:i+1], leader) {
-				candidates = slices.Insert(candidates, i+1, leader)
+			last = try(r.Address)
+			if errors.Is(last, ErrBroken) {
+				return !once || errors.Is(last, ErrUnsent), last
 			}
+			return errors.Is(last, ErrNotLeader) || errors.Is(last, ErrUnavailable), last
+		})
+		if !again {
+			return err
 		}
 		if !time.Now().Before(until) || !sleep.For(ctx, pause) {
 			return &Unreached{Shard: shard, Last: last}
 		}
 	}
+}
+
+// Round offers a call to a shard's nodes while try asks for another, the likeliest leader first. A node that
+// refuses may name the next one. Again says that no node has taken the call.
+func (c *Client) Round(shard placement.Number, try func(Replica) (again bool, err error)) (again bool, err error) {
+	candidates := c.candidates(shard)
+	for i := 0; i < len(candidates); i++ {
+		again, err = try(candidates[i])
+		if !again {
+			c.setLeader(shard, candidates[i].Address)
+			return false, err
+		}
+		refusal, ok := errors.AsType[*Error](err)
+		if ok && refusal.leader != "" && !slices.ContainsFunc(candidates[:i+1], func(r Replica) bool { return r.Address == refusal.leader }) {
+			candidates = slices.Insert(candidates, i+1, Replica{Node: placement.Node{Address: refusal.leader}})
+		}
+	}
+	return true, err
 }
 
 // Unreached says that no leader of a shard has served a call. It wraps lead.ErrNoLeader.
@@ -88,25 +104,25 @@ func (u *Unreached) Error() string {
 // Unwrap returns lead.ErrNoLeader.
 func (u *Unreached) Unwrap() error { return lead.ErrNoLeader }
 
-// candidates returns the addresses to try: the last leader, those that say that they lead, and the
+// candidates returns the nodes to try: the last leader, those that say that they lead, and the
 // others. Silent nodes are tried only if no other is known.
-func (c *Client) candidates(shard placement.Number) []string {
+func (c *Client) candidates(shard placement.Number) []Replica {
 	c.mu.Lock()
 	last := c.leaders[shard]
 	c.mu.Unlock()
 	replicas := c.Replicas(shard)
 	anyHeard := slices.ContainsFunc(replicas, func(r Replica) bool { return !r.Silent })
-	addresses := make([]string, 0, len(replicas))
+	nodes := make([]Replica, 0, len(replicas))
 	for _, r := range replicas {
 		switch {
 		case r.Silent && anyHeard:
-		case r.Address == last, r.Leads && (len(addresses) == 0 || addresses[0] != last):
-			addresses = slices.Insert(addresses, 0, r.Address)
+		case r.Address == last, r.Leads && (len(nodes) == 0 || nodes[0].Address != last):
+			nodes = slices.Insert(nodes, 0, r)
 		default:
-			addresses = append(addresses, r.Address)
+			nodes = append(nodes, r)
 		}
 	}
-	return addresses
+	return nodes
 }
 
 func (c *Client) setLeader(shard placement.Number, address string) {
@@ -126,21 +142,32 @@ func (c *Client) WhileHeard(ctx context.Context, shard placement.Number, address
 // be listed: one that leaves the shard counts as silent.
 func (c *Client) WhileHeardWithin(ctx context.Context, shard placement.Number, address string, patience time.Duration,
 ) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
 	heard := time.Now()
-	var look func()
-	look = func() {
-		if ctx.Err() != nil {
-			return
-		}
+	return While(ctx, func() error {
 		replicas := c.Replicas(shard)
 		switch i := slices.IndexFunc(replicas, func(r Replica) bool { return r.Address == address }); {
 		case i >= 0 && !replicas[i].Silent, i < 0 && patience == 0:
 			heard = time.Now()
 		case time.Since(heard) >= patience:
-			cancel(errSilent)
+			return errSilent
 		}
-		time.AfterFunc(silenceInterval, look)
+		return nil
+	})
+}
+
+// While returns a context that ends with the first error of heard, which it calls at intervals.
+func While(ctx context.Context, heard func() error) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var look func()
+	look = func() {
+		if ctx.Err() != nil {
+			return
+		}
+		if err := heard(); err != nil {
+			cancel(err)
+		} else {
+			time.AfterFunc(silenceInterval, look)
+		}
 	}
 	first := time.AfterFunc(silenceInterval, look)
 	return ctx, func() {

@@ -3,6 +3,7 @@ package call
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -41,8 +42,19 @@ type JSONMethod[Q, R any] struct {
 // Serve has a node answer the method.
 func (m JSONMethod[Q, R]) Serve(to Registry, answer func(context.Context, Q) (R, error)) {
 	to.Handle(m.Name, Method{At: m.At, Versioned: m.Versioned, Serve: func(ctx context.Context, c *Call) error {
+		if m.Versioned {
+			ctx = context.WithValue(ctx, versionKey{}, c.Version)
+		}
 		return Answer(c.Body, c.Reply, func(question Q) (R, error) { return answer(ctx, question) })
 	}})
+}
+
+type versionKey struct{}
+
+// Version returns the caller's version of the map to the handler of a versioned JSONMethod.
+func Version(ctx context.Context) uint64 {
+	version, _ := ctx.Value(versionKey{}).(uint64)
+	return version
 }
 
 // Ask calls the method at a shard.
@@ -52,6 +64,21 @@ func (m JSONMethod[Q, R]) Ask(ctx context.Context, send Send, shard placement.Nu
 		return reply, err
 	}
 	return JSON[R](send(ctx, shard, Request{Method: m.Name, Body: body}))
+}
+
+// AskEach calls the method at several shards at once.
+func (m JSONMethod[Q, R]) AskEach(ctx context.Context, send Send, shards []placement.Number, question Q) []Result[placement.Number, R] {
+	return Each(ctx, shards, func(ctx context.Context, shard placement.Number) (R, error) { return m.Ask(ctx, send, shard, question) })
+}
+
+// AskOthers calls the method at the leaders of all serving shards but the client's own. A single node passes nil, and asks none.
+func (m JSONMethod[Q, R]) AskOthers(c *Client, limit time.Duration, question Q) []Result[placement.Number, R] {
+	if c == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return m.AskEach(ctx, c.Leader, c.options.Directory.Others(), question)
 }
 
 // Answer decodes a question, and sends the encoded reply unless that is empty.

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/kv"
 )
 
 const (
@@ -34,7 +35,7 @@ type Place uint8
 const (
 	AnyNode    Place = iota
 	Leader           // of the samples
-	KeysLeader       // of the keys
+	KeysLeader       // of the keys; a handler's kv.ErrNotLeader counts as ErrNotLeader
 )
 
 // Method says how a call is served.
@@ -233,7 +234,11 @@ func (s *Server) handle(ctx context.Context, m Method, c *Call) error {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
-	return m.Serve(ctx, c)
+	err := m.Serve(ctx, c)
+	if m.At == KeysLeader && errors.Is(err, kv.ErrNotLeader) {
+		return fmt.Errorf("%w: %w", ErrNotLeader, err)
+	}
+	return err
 }
 
 func (s *Server) group(at Place) lead.Group {

@@ -24,10 +24,9 @@ type Stream struct {
 	cause   func() error // why that context has ended, or nil
 	closed  func()       // nil, or ends that context
 
-	pending bool   // Receive has not returned the first frame yet
-	ended   bool   // the last frame was read, so the connection is free
-	err     error  // io.EOF after a complete call
-	leader  string // whom the node takes for its leader, after ErrNotLeader
+	pending bool  // Receive has not returned the first frame yet
+	ended   bool  // the last frame was read, so the connection is free
+	err     error // io.EOF after a complete call
 }
 
 // begin sends the request and waits for the first frame.
@@ -104,7 +103,7 @@ func (s *Stream) refusal(body []byte) error {
 	if err := json.Unmarshal(body, &f); err != nil {
 		return broken(err)
 	}
-	s.leader = f.Leader
+	f.leader = f.Leader
 	if f.Map != nil && s.client.options.Directory != nil {
 		m, err := placement.Decode(f.Map)
 		if err != nil {

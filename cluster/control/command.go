@@ -185,11 +185,7 @@ func refuse(err error) error { return &call.Error{Code: "control-refused", Text:
 
 // send returns the outcome of an order, and the map that the leader had afterwards.
 func (c *Control) send(ctx context.Context, o order) (Outcome, *placement.Map, error) {
-	body, err := json.Marshal(o)
-	if err != nil {
-		return Outcome{}, nil, err
-	}
-	r, err := call.JSON[receipt](c.options.Calls.Leader(ctx, placement.First, call.Request{Method: methodCommand, Body: body}))
+	r, err := methodCommand.Ask(ctx, c.options.Calls.Leader, placement.First, o)
 	if err != nil {
 		return Outcome{}, nil, err
 	}

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -15,9 +14,9 @@ import (
 )
 
 // The methods of calls.
-const (
-	methodReport  = "control.report"
-	methodCommand = "control.command"
+var (
+	methodReport  = call.JSONMethod[call.Raw, report]{Name: "control.report"}
+	methodCommand = call.JSONMethod[order, receipt]{Name: "control.command", At: call.Leader}
 )
 
 // Maps is the node's directory.
@@ -114,30 +113,12 @@ func New(o Options) *Control { return &Control{options: o} }
 
 // Handle has a server pass its calls to c.
 func (c *Control) Handle(s *call.Server) {
-	for _, method := range []string{methodReport, methodCommand} {
-		at := call.AnyNode
-		if method == methodCommand {
-			at = call.Leader
-		}
-		s.Handle(method, call.Method{At: at, Serve: func(ctx context.Context, in *call.Call) error {
-			reply, err := c.serve(ctx, in.Request)
-			if err != nil {
-				return err
-			}
-			return in.ReplyJSON(reply)
-		}})
-	}
+	methodReport.Serve(s, c.serveReport)
+	methodCommand.Serve(s, c.obey)
 }
 
-func (c *Control) serve(ctx context.Context, r call.Request) (reply any, err error) {
-	if r.Method == methodReport {
-		return c.report(string(r.Body) == withDays)
-	}
-	var o order
-	if err := json.Unmarshal(r.Body, &o); err != nil {
-		return nil, err
-	}
-	return c.obey(ctx, o)
+func (c *Control) serveReport(_ context.Context, q call.Raw) (report, error) {
+	return c.report(string(q) == withDays)
 }
 
 // planner returns a planner for what a survey found.

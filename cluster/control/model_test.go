@@ -526,7 +526,11 @@ func (w *world) Node(ctx context.Context, n placement.Number, address string, r 
 }
 
 func (w *world) pass(ctx context.Context, node int, r call.Request) ([]byte, error) {
-	reply, err := w.nodes[node].serve(ctx, r)
+	o, err := call.JSON[order](r.Body, nil)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := w.nodes[node].obey(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -72,7 +72,7 @@ type reply struct {
 
 // survey asks the nodes of all serving shards at once. It passes over those that are silent.
 func (c *Control) survey(ctx context.Context, m *placement.Map, days bool) survey {
-	request := call.Request{Method: methodReport}
+	request := call.Request{Method: methodReport.Name}
 	wait := reportWait
 	if days {
 		request.Body = []byte(withDays)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -172,36 +171,25 @@ func (s *Service) ask(ctx context.Context, nodes []string, q question) reports {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
 	nodes = slices.Compact(slices.Sorted(slices.Values(nodes)))
-	replies := make([]report, len(nodes))
 	body, _ := json.Marshal(q) // It has only strings.
 	own := q
 	own.Leaving = ""
-	var calls sync.WaitGroup
-	for i, name := range nodes {
-		calls.Go(func() {
-			var err error
-			if name == s.options.Name {
-				replies[i] = s.answer(ctx, name, own)
-			} else {
-				replies[i], err = call.JSON[report](s.network.call(ctx, methodState, envelope{to: name}, body))
-			}
-			replies[i].err = err
-		})
+	ask := func(ctx context.Context, name string) (report, error) {
+		if name == s.options.Name {
+			return s.answer(ctx, name, own), nil
+		}
+		return call.JSON[report](s.network.call(ctx, methodState, envelope{to: name}, body))
 	}
-	calls.Wait()
 	all := reports{}
-	for i, name := range nodes {
-		all[name] = replies[i]
+	for _, r := range call.Each(ctx, nodes, ask) {
+		r.Reply.err = r.Err
+		all[r.From] = r.Reply
 	}
 	return all
 }
 
 func (s *Service) serveState(ctx context.Context, c *call.Call, e envelope) error {
-	q, err := call.JSON[question](c.Body, nil)
-	if err != nil {
-		return err
-	}
-	return c.ReplyJSON(s.answer(ctx, e.from, q))
+	return call.Answer(c.Body, c.Reply, func(q question) (report, error) { return s.answer(ctx, e.from, q), nil })
 }
 
 func (s *Service) answer(ctx context.Context, from string, q question) (r report) {

@@ -2,7 +2,6 @@ package deletion
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -73,7 +72,7 @@ type Deleter struct {
 	done map[placement.Number]uint64 // what each shard has reported last to this node
 }
 
-// New returns a deleter. The caller has the calls named Method served by Serve.
+// New returns a deleter. It serves calls after Handle.
 func New(o Options) *Deleter {
 	return &Deleter{options: o, done: map[placement.Number]uint64{}, waiting: promauto.With(o.Registerer).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "varve_deletion_waiting_seconds",
@@ -90,7 +89,7 @@ func (d *Deleter) Delete(ctx context.Context, tenant string, wanted tsdb.Deletio
 	if err := d.number(ctx, &next); err != nil {
 		return tsdb.DeletionReport{}, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	shares := onShards(d.options.Directory.Logged(), func(shard placement.Number) share { return d.await(ctx, shard, &next) })
+	shares := onShards(ctx, d.options.Directory.Logged(), func(shard placement.Number) share { return d.await(ctx, shard, &next) })
 	report := sum(&next, shares)
 	if report.State == tsdb.DeletionFailed {
 		return report, fmt.Errorf("delete series: %s", report.Error)
@@ -212,10 +211,7 @@ func (d *Deleter) ask(ctx context.Context, shard placement.Number, q request) (r
 	defer cancel()
 	q.Shard = shard
 	q.ID = d.options.Directory.Logged().Shard(shard).ID
-	body, err := json.Marshal(q)
-	if err == nil {
-		r, err = call.JSON[reply](d.options.Call(ctx, shard, call.Request{Method: Method, Body: body}))
-	}
+	r, err = method.Ask(ctx, d.options.Call, shard, q)
 	if err == nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -225,15 +221,9 @@ func (d *Deleter) ask(ctx context.Context, shard placement.Number, q request) (r
 }
 
 // onShards calls f for all serving shards at once.
-func onShards[T any](m *placement.Map, f func(placement.Number) T) []T {
-	shards := m.Serving()
-	results := make([]T, len(shards))
-	var all sync.WaitGroup
-	for i, shard := range shards {
-		all.Go(func() { results[i] = f(shard) })
-	}
-	all.Wait()
-	return results
+func onShards(ctx context.Context, m *placement.Map, f func(placement.Number) share) []share {
+	shares, _ := call.Replies(call.Each(ctx, m.Serving(), func(_ context.Context, n placement.Number) (share, error) { return f(n), nil }))
+	return shares
 }
 
 // Run brings all shards their deletions whenever this node leads the first one, until ctx ends. It
@@ -267,7 +257,7 @@ func (d *Deleter) Run(ctx context.Context) error {
 
 // step logs a shard's failure once, and notes that in failing.
 func (d *Deleter) step(ctx context.Context, m *placement.Map, failing map[placement.Number]bool) {
-	shares := onShards(m, func(shard placement.Number) share { return share{shard: shard, err: d.bring(ctx, shard)} })
+	shares := onShards(ctx, m, func(shard placement.Number) share { return share{shard: shard, err: d.bring(ctx, shard)} })
 	d.forgo(ctx, shares)
 	for _, s := range m.Shards {
 		if s.State == placement.Ended {

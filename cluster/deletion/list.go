@@ -24,7 +24,7 @@ type share struct {
 // lead the first shard.
 func (d *Deleter) List(ctx context.Context, tenant string) ([]tsdb.DeletionReport, error) {
 	logged := d.options.Log.Deletions().Logged
-	shares := onShards(d.options.Directory.Logged(), func(shard placement.Number) share {
+	shares := onShards(ctx, d.options.Directory.Logged(), func(shard placement.Number) share {
 		s := share{shard: shard}
 		s.reply, s.err = d.ask(ctx, shard, request{Tenant: tenant})
 		s.Done = d.doneBy(shard)

@@ -2,7 +2,6 @@ package deletion
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,8 +14,7 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// Method is the name of the calls that Serve answers, on a shard's leader.
-const Method = "deletion"
+var method = call.JSONMethod[request, reply]{Name: "deletion", At: call.Leader}
 
 // awaitMax is how long one call waits for a deletion.
 const awaitMax = 2 * time.Second
@@ -42,26 +40,20 @@ type reply struct {
 	Reports []tsdb.DeletionReport `json:"reports,omitempty"`
 }
 
-// Serve answers the body of a call.
-func (d *Deleter) Serve(ctx context.Context, body []byte) ([]byte, error) {
-	var q request
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, err
-	}
+// Handle lets the first shard's leader call this node.
+func (d *Deleter) Handle(s call.Registry) { method.Serve(s, d.serve) }
+
+func (d *Deleter) serve(ctx context.Context, q request) (none reply, _ error) {
 	own := d.options.Directory.Shard()
 	if s := d.options.Directory.Logged().Shard(own); own != q.Shard || s == nil || s.ID != q.ID {
-		return nil, fmt.Errorf("%w: it is not of the shard %d that the caller knows", call.ErrUnavailable, q.Shard)
+		return none, fmt.Errorf("%w: it is not of the shard %d that the caller knows", call.ErrUnavailable, q.Shard)
 	}
 	if q.Deliver != nil {
 		if err := d.take(ctx, *q.Deliver); err != nil {
-			return nil, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+			return none, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 		}
 	}
-	r, err := d.answer(ctx, &q)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(r)
+	return d.answer(ctx, &q)
 }
 
 // take logs another shard's deletion, if it is the next one here.

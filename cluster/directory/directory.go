@@ -122,11 +122,6 @@ func (d *Directory) Excess(m *placement.Map) (slots placement.Set) {
 	return slots
 }
 
-// Sharded reports whether this node has to ask other shards for samples.
-func (d *Directory) Sharded() bool {
-	return d.options.Shard != placement.First || !d.Newest().Single() || d.Closed() != nil
-}
-
 // Foreign returns ErrForeign if a map has other logs in the place of this node's. Logs that were
 // reset or restored have a new id, and are known by the one that they have logged.
 func (d *Directory) Foreign(m *placement.Map) error {

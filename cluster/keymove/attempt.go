@@ -282,12 +282,12 @@ func (j *job) conclude(ctx context.Context, name placement.Name, served func()) 
 }
 
 // settleAll asks shards side by side, so that one that is away keeps no other frozen.
-func (j *job) settleAll(ctx context.Context, shards []placement.Number, o order) error {
-	failures := make([]error, len(shards))
-	var all sync.WaitGroup
-	for i, n := range shards {
-		all.Go(func() { failures[i] = j.ask(ctx, n, methodSettle, o) })
+func (j *job) settleAll(ctx context.Context, shards []placement.Number, o order) (first error) {
+	settle := func(ctx context.Context, n placement.Number) (none call.None, _ error) {
+		return none, j.ask(ctx, n, methodSettle, o)
 	}
-	all.Wait()
-	return cmp.Or(failures...)
+	for _, r := range call.Each(ctx, shards, settle) {
+		first = cmp.Or(first, r.Err)
+	}
+	return first
 }

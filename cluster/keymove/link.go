@@ -3,21 +3,11 @@ package keymove
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/sleep"
-)
-
-const (
-	// leaderWait is how long a stream looks for a shard's leader, and leaderLook lies between two rounds.
-	leaderWait, leaderLook = 4 * time.Second, 100 * time.Millisecond
-	// silenceLook is how often a stream looks whether its node has fallen silent.
-	silenceLook = 250 * time.Millisecond
 )
 
 // request brings this node's map to a shard, and returns a call that needs that map.
@@ -48,38 +38,8 @@ func (v *Mover) open(ctx context.Context, shard placement.Number, method string,
 	if err != nil {
 		return nil, err
 	}
-	last := errors.New("none of its nodes responds")
-	for until := time.Now().Add(leaderWait); ; {
-		for _, replica := range v.o.Client.Replicas(shard) {
-			if replica.Silent {
-				continue
-			}
-			l, err := v.openAt(ctx, shard, replica, r)
-			if !errors.Is(err, call.ErrBroken) && !errors.Is(err, call.ErrNotLeader) && !errors.Is(err, call.ErrUnavailable) {
-				return l, err
-			}
-			last = err
-		}
-		if !time.Now().Before(until) || !sleep.For(ctx, leaderLook) {
-			return nil, &call.Unreached{Shard: shard, Last: last}
-		}
-	}
-}
-
-func (v *Mover) openAt(ctx context.Context, shard placement.Number, to call.Replica, r call.Request) (*link, error) {
 	ctx, cut := context.WithCancelCause(ctx)
-	var look func()
-	look = func() {
-		switch {
-		case ctx.Err() != nil:
-		case slices.ContainsFunc(v.o.Client.Replicas(shard), func(r call.Replica) bool { return r.Name == to.Name && r.Silent }):
-			cut(fmt.Errorf("%s has fallen silent", to.Name))
-		default:
-			time.AfterFunc(silenceLook, look)
-		}
-	}
-	look()
-	stream, err := v.o.Client.Open(ctx, shard, to.Address, r)
+	stream, err := v.o.Client.OpenLeader(ctx, shard, r)
 	if err != nil {
 		cut(nil)
 		return nil, err

@@ -78,7 +78,9 @@ func (v *Mover) Handle(s *call.Server) {
 	for method, serve := range map[string]func(context.Context, *step) error{
 		methodGive: v.give, methodTake: v.take, methodSettle: v.settle, methodVacate: v.vacate, methodRetire: v.retire,
 	} {
-		s.Handle(method, call.Method{Serve: func(ctx context.Context, c *call.Call) error { return v.serve(ctx, c, serve) }})
+		s.Handle(method, call.Method{At: call.KeysLeader, Serve: func(ctx context.Context, c *call.Call) error {
+			return v.serve(ctx, c, serve)
+		}})
 	}
 }
 
@@ -124,13 +126,9 @@ type step struct {
 }
 
 func (v *Mover) serve(ctx context.Context, c *call.Call, serve func(context.Context, *step) error) error {
-	view := v.o.Keys.View()
-	if !view.Here {
-		return call.ErrNotLeader
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer view.OnChange(cancel)()
+	defer v.o.Keys.View().OnChange(cancel)()
 	s := &step{call: c, fence: v.o.Replicated.Fence()}
 	if err := json.Unmarshal(c.Body, &s.order); err != nil {
 		return err

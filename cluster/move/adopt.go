@@ -82,32 +82,30 @@ func (v *Mover) apply(index uint64, mark func(*kv.Batch), body []byte) (result a
 }
 
 // propose logs an attempt, and replies with it as the log has it.
-func (v *Mover) propose(ctx context.Context, c *call.Call, a attempt) error {
+func (v *Mover) propose(ctx context.Context, a attempt) (attempt, error) {
 	result, err := v.o.Propose(ctx, append(entry.Begin(nil, entry.Adopt), encode(a)...), nil)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return a, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	case result == nil:
-		return fmt.Errorf("%w: a deletion, a map or another attempt came first", tsdb.ErrAttemptOver)
+		return a, fmt.Errorf("%w: a deletion, a map or another attempt came first", tsdb.ErrAttemptOver)
 	}
-	return c.ReplyJSON(result)
+	return result.(attempt), nil
 }
 
 // serveBegin opens an attempt for a partition of a tenant, which may be new here.
-func (v *Mover) serveBegin(ctx context.Context, c *call.Call, p Partition) error {
+func (v *Mover) serveBegin(ctx context.Context, p Partition) (attempt, error) {
 	t, err := v.o.Tenants.Adopt(p.Tenant)
 	if err != nil {
-		return fmt.Errorf("register tenant %q: %w", p.Tenant, err)
+		return attempt{}, fmt.Errorf("register tenant %q: %w", p.Tenant, err)
 	}
 	logged, _ := v.o.Deletions()
-	return v.propose(ctx, c, attempt{Version: c.Version, Deletions: logged, PartitionKey: tsdb.PartitionKey{Tenant: t.ID, Start: p.Start}})
+	key := tsdb.PartitionKey{Tenant: t.ID, Start: p.Start}
+	return v.propose(ctx, attempt{Version: call.Version(ctx), Deletions: logged, PartitionKey: key})
 }
 
 // serveSettle replies with what this replica reads of an attempt that its log has adopted.
-func (v *Mover) serveSettle(ctx context.Context, c *call.Call, a attempt) error {
+func (v *Mover) serveSettle(ctx context.Context, a attempt) (call.Raw, error) {
 	adopted, err := v.o.DB.Settled(ctx, a.Number, a.PartitionKey)
-	if err != nil {
-		return err
-	}
-	return c.ReplyJSON(adopted)
+	return encode(adopted), err
 }

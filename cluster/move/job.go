@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -165,19 +166,13 @@ func (j *Job) change(ctx context.Context, m *placement.Map, edit func(next *plac
 }
 
 // askAll asks shards side by side, unless they have just failed, and returns the answers that came.
-func askAll[T any](j *Job, shards []placement.Number, why purpose, ask func(placement.Number) (T, error)) map[placement.Number]T {
+func askAll[T any](ctx context.Context, j *Job, shards []placement.Number, why purpose, ask func(placement.Number) (T, error),
+) map[placement.Number]T {
 	shards = slices.DeleteFunc(shards, func(n placement.Number) bool { return j.rests(route{n, 0, why}) })
-	answers := make([]T, len(shards))
-	failures := make([]error, len(shards))
-	var all sync.WaitGroup
-	for i, n := range shards {
-		all.Go(func() { answers[i], failures[i] = ask(n) })
-	}
-	all.Wait()
 	got := map[placement.Number]T{}
-	for i, n := range shards {
-		if j.succeeded(route{n, 0, why}, failures[i]) {
-			got[n] = answers[i]
+	for _, r := range call.Each(ctx, shards, func(_ context.Context, n placement.Number) (T, error) { return ask(n) }) {
+		if j.succeeded(route{r.From, 0, why}, r.Err) {
+			got[r.From] = r.Reply
 		}
 	}
 	return got
@@ -198,7 +193,7 @@ func unbounded(h *placement.Hold) bool { return h.Before == placement.Unbounded 
 // bound bounds the holds of the shards that respond. A holder responds only once it has logged m,
 // so it takes no further sample of these slots.
 func (j *Job) bound(ctx context.Context, m *placement.Map) bool {
-	newest := askAll(j, holders(m, unbounded), bounding, func(n placement.Number) (int64, error) { return j.shards.Newest(ctx, m, n) })
+	newest := askAll(ctx, j, holders(m, unbounded), bounding, func(n placement.Number) (int64, error) { return j.shards.Newest(ctx, m, n) })
 	if len(newest) == 0 {
 		return false
 	}
@@ -228,7 +223,8 @@ func (j *Job) survey(ctx context.Context, m *placement.Map) {
 		p := j.plans[h.Shard]
 		return !unbounded(h) && (p == nil || now.Sub(p.surveyed) >= surveyEvery && !slices.ContainsFunc(p.pairs, (*pair).moving))
 	})
-	for n, parts := range askAll(j, due, surveying, func(n placement.Number) ([]Partition, error) { return j.shards.Survey(ctx, m, n) }) {
+	survey := func(n placement.Number) ([]Partition, error) { return j.shards.Survey(ctx, m, n) }
+	for n, parts := range askAll(ctx, j, due, surveying, survey) {
 		j.plans[n] = newPlan(m, n, parts, now)
 	}
 }
@@ -321,7 +317,7 @@ func (j *Job) record(ctx context.Context, m *placement.Map, busy bool) bool {
 	if busy && len(lowered) == 0 {
 		return false
 	}
-	erased := askAll(j, erasing(m), awaitingErasure, func(n placement.Number) (bool, error) { return j.shards.Erased(ctx, m, n) })
+	erased := askAll(ctx, j, erasing(m), awaitingErasure, func(n placement.Number) (bool, error) { return j.shards.Erased(ctx, m, n) })
 	maps.DeleteFunc(erased, func(_ placement.Number, done bool) bool { return !done })
 	if len(lowered)+len(erased) == 0 {
 		return false

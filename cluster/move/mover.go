@@ -174,5 +174,5 @@ func (v *Mover) Progress(ctx context.Context) ([]Progress, error) {
 	if v.o.Directory.Newest().Revision == 0 {
 		return nil, nil
 	}
-	return call.JSON[[]Progress](v.o.Caller.Leader(ctx, placement.First, call.Request{Method: methodProgress}))
+	return methodProgress.Ask(ctx, v.o.Caller.Leader, placement.First, call.None{})
 }

@@ -6,18 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tsdb"
 )
 
 const (
-	// silenceLook is how often a call that waits looks whether a member has fallen silent.
-	silenceLook = 500 * time.Millisecond
 	// questionMax is how long a node may take for a call that reads no samples.
 	questionMax = 10 * time.Second
 	// surveyMax allows for a flush.
@@ -27,8 +23,15 @@ const (
 // remote implements Shards by calls.
 type remote struct{ Caller }
 
-func request(m *placement.Map, method string, body any) call.Request {
-	return call.Request{Method: method, Version: m.Version, Body: encode(body)}
+// at sends to one member under a map.
+func (r remote) at(m *placement.Map, member call.Replica) call.Send {
+	return call.Under(m.Version, func(ctx context.Context, shard placement.Number, q call.Request) ([]byte, error) {
+		reply, err := r.Node(ctx, shard, member.Address, q)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", member.Name, err)
+		}
+		return reply, nil
+	})
 }
 
 // allUp returns nil if all members of the shards are heard.
@@ -50,17 +53,8 @@ func (r remote) whileUp(ctx context.Context, work func(context.Context) error, s
 	if err := r.allUp(shards...); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	defer cancel(nil)
-	watching.Go(func() {
-		for sleep.For(ctx, silenceLook) {
-			if err := r.allUp(shards...); err != nil {
-				cancel(err)
-			}
-		}
-	})
+	ctx, cancel := call.While(ctx, func() error { return r.allUp(shards...) })
+	defer cancel()
 	err := work(ctx)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -69,61 +63,50 @@ func (r remote) whileUp(ctx context.Context, work func(context.Context) error, s
 }
 
 // askMembers calls all members of a shard side by side, and returns their replies.
-func (r remote) askMembers(ctx context.Context, shard placement.Number, q call.Request) (replies [][]byte, err error) {
-	err = r.whileUp(ctx, func(ctx context.Context) error {
-		members := r.Replicas(shard)
-		replies = make([][]byte, len(members))
-		failures := make([]error, len(members))
-		var all sync.WaitGroup
-		for i, m := range members {
-			all.Go(func() { replies[i], failures[i] = r.Node(ctx, shard, m.Address, q) })
+func askMembers[R any](ctx context.Context, r remote, shard placement.Number, ask func(context.Context, call.Replica) (R, error),
+) (replies []R, err error) {
+	err = r.whileUp(ctx, func(ctx context.Context) (err error) {
+		for _, one := range call.Each(ctx, r.Replicas(shard), ask) {
+			replies = append(replies, one.Reply)
+			err = cmp.Or(err, one.Err)
 		}
-		all.Wait()
-		if i := slices.IndexFunc(failures, func(err error) bool { return err != nil }); i >= 0 {
-			return fmt.Errorf("%s: %w", members[i].Name, failures[i])
-		}
-		return nil
+		return err
 	}, shard)
 	return replies, err
 }
 
-// askAny calls the members of a shard that are heard, until one replies.
-func (r remote) askAny(ctx context.Context, shard placement.Number, q call.Request, wait time.Duration) (reply []byte, err error) {
-	err = fmt.Errorf("all nodes of shard %d are down", shard)
-	for _, m := range r.Replicas(shard) {
-		if m.Silent {
-			continue
+// anyMember sends to the members of a shard that are heard, until one replies.
+func (r remote) anyMember(m *placement.Map, wait time.Duration) call.Send {
+	return func(ctx context.Context, shard placement.Number, q call.Request) (reply []byte, err error) {
+		err = fmt.Errorf("all nodes of shard %d are down", shard)
+		for _, member := range r.Replicas(shard) {
+			if err != nil && !member.Silent {
+				asking, cancel := context.WithTimeout(ctx, wait)
+				reply, err = r.at(m, member)(asking, shard, q)
+				cancel()
+			}
 		}
-		asking, cancel := context.WithTimeout(ctx, wait)
-		reply, err = r.Node(asking, shard, m.Address, q)
-		cancel()
-		if err == nil {
-			break
-		}
-		err = fmt.Errorf("%s: %w", m.Name, err)
+		return reply, err
 	}
-	return reply, err
 }
 
 // Newest implements Shards.
 func (r remote) Newest(ctx context.Context, m *placement.Map, holder placement.Number) (int64, error) {
-	return call.JSON[int64](r.askAny(ctx, holder, request(m, methodNewest, struct{}{}), questionMax))
+	return methodNewest.Ask(ctx, r.anyMember(m, questionMax), holder, struct{}{})
 }
 
 // Survey implements Shards. Replicas drop expired partitions by their own clocks, so it asks all.
 func (r remote) Survey(ctx context.Context, m *placement.Map, holder placement.Number) (all []Partition, err error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyMax)
 	defer cancel()
-	replies, err := r.askMembers(ctx, holder, request(m, methodSurvey, struct{}{}))
+	replies, err := askMembers(ctx, r, holder, func(ctx context.Context, member call.Replica) ([]Partition, error) {
+		return methodSurvey.Ask(ctx, r.at(m, member), holder, struct{}{})
+	})
 	if err != nil {
 		return nil, err
 	}
 	seen := map[Partition]bool{}
-	for _, reply := range replies {
-		list, err := call.JSON[[]Partition](reply, nil)
-		if err != nil {
-			return nil, err
-		}
+	for _, list := range replies {
 		for _, p := range list {
 			if key := (Partition{Tenant: p.Tenant, Start: p.Start}); !seen[key] {
 				seen[key] = true
@@ -137,7 +120,8 @@ func (r remote) Survey(ctx context.Context, m *placement.Map, holder placement.N
 // Copy implements Shards.
 func (r remote) Copy(ctx context.Context, m *placement.Map, u Unit) error {
 	return r.whileUp(ctx, func(ctx context.Context) error {
-		a, err := call.JSON[attempt](r.Leader(ctx, u.To, request(m, methodBegin, u.Partition)))
+		leader := call.Under(m.Version, r.Leader)
+		a, err := methodBegin.Ask(ctx, leader, u.To, u.Partition)
 		if err != nil {
 			return err
 		}
@@ -148,10 +132,12 @@ func (r remote) Copy(ctx context.Context, m *placement.Map, u Unit) error {
 		if err != nil {
 			return err
 		}
-		if _, err := r.Leader(ctx, u.To, request(m, methodAdopt, a)); err != nil {
+		if _, err := methodAdopt.Ask(ctx, leader, u.To, a); err != nil {
 			return err
 		}
-		adopted, err := r.askMembers(ctx, u.To, request(m, methodSettle, a))
+		adopted, err := askMembers(ctx, r, u.To, func(ctx context.Context, member call.Replica) (call.Raw, error) {
+			return methodSettle.Ask(ctx, r.at(m, member), u.To, a)
+		})
 		if err != nil {
 			return err
 		}
@@ -161,7 +147,7 @@ func (r remote) Copy(ctx context.Context, m *placement.Map, u Unit) error {
 
 // prove returns nil if each member of the owner has replied with the holder's count. A node of an older
 // release replies with nothing, and is believed.
-func prove(u Unit, sent []byte, adopted [][]byte) error {
+func prove(u Unit, sent []byte, adopted []call.Raw) error {
 	if len(sent) == 0 {
 		return nil
 	}
@@ -202,12 +188,12 @@ func (r remote) send(ctx context.Context, m *placement.Map, s sending) (reply []
 		sources = slices.Concat(sources[:i], sources[i+1:], sources[i:i+1])
 	}
 	for _, source := range sources {
-		reply, err := r.Node(ctx, s.Unit.From, source.Address, request(m, methodSend, s))
+		reply, err := methodSend.Ask(ctx, r.at(m, source), s.Unit.From, s)
 		if err == nil {
 			return reply, nil
 		}
 		if failed == nil && !errors.Is(err, errAbsent) {
-			failed = fmt.Errorf("%s: %w", source.Name, err)
+			failed = err
 		}
 	}
 	if len(sources) == 0 {
@@ -218,7 +204,7 @@ func (r remote) send(ctx context.Context, m *placement.Map, s sending) (reply []
 
 // Describe implements Shards.
 func (r remote) Describe(ctx context.Context, m *placement.Map, u Unit) error {
-	_, err := r.askAny(ctx, u.From, request(m, methodDescribe, u), time.Minute)
+	_, err := methodDescribe.Ask(ctx, r.anyMember(m, time.Minute), u.From, u)
 	return err
 }
 
@@ -226,14 +212,8 @@ func (r remote) Describe(ctx context.Context, m *placement.Map, u Unit) error {
 func (r remote) Erased(ctx context.Context, m *placement.Map, shard placement.Number) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, questionMax)
 	defer cancel()
-	replies, err := r.askMembers(ctx, shard, request(m, methodErased, struct{}{}))
-	if err != nil {
-		return false, err
-	}
-	for _, reply := range replies {
-		if erased, err := call.JSON[bool](reply, nil); !erased || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
+	erased, err := askMembers(ctx, r, shard, func(ctx context.Context, member call.Replica) (bool, error) {
+		return methodErased.Ask(ctx, r.at(m, member), shard, struct{}{})
+	})
+	return err == nil && !slices.Contains(erased, false), err
 }

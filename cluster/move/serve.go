@@ -2,7 +2,6 @@ package move
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,90 +11,89 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// The methods. Their bodies and replies are JSON.
-const (
-	methodNewest   = "move.newest"   // a holder's replica: its newest time
-	methodSurvey   = "move.survey"   // a holder's replica: its partitions
-	methodBegin    = "move.begin"    // the owner's leader opens an attempt
-	methodSend     = "move.send"     // a holder's replica exports a unit to all members of the owner
-	methodStage    = "move.stage"    // a member of the owner takes the export; see transfer.go
-	methodAdopt    = "move.adopt"    // the owner's leader logs the adoption
-	methodSettle   = "move.settle"   // a member of the owner makes it readable
-	methodDescribe = "move.describe" // a holder's replica sends a tenant's metadata
-	methodMetadata = "move.metadata" // the owner's leader takes some of it
-	methodErased   = "move.erased"   // a holder's replica: whether it has erased all
-	methodProgress = "move.progress" // the first shard's leader
+// The methods. An older release replies to methodSend and methodSettle with nothing, and this one with a tsdb.Tally.
+var (
+	// A holder's replica tells its newest time, its partitions, and whether it has erased all.
+	methodNewest = call.JSONMethod[struct{}, int64]{Name: "move.newest", Versioned: true}
+	methodSurvey = call.JSONMethod[struct{}, []Partition]{Name: "move.survey", Versioned: true}
+	methodErased = call.JSONMethod[struct{}, bool]{Name: "move.erased", Versioned: true}
+	// The owner's leader opens an attempt. A holder's replica exports the unit to all members of the owner.
+	// The leader logs the adoption, and each member makes it readable.
+	methodBegin  = call.JSONMethod[Partition, attempt]{Name: "move.begin", At: call.Leader, Versioned: true}
+	methodSend   = call.JSONMethod[sending, call.Raw]{Name: "move.send", Versioned: true}
+	methodAdopt  = call.JSONMethod[attempt, attempt]{Name: "move.adopt", At: call.Leader, Versioned: true}
+	methodSettle = call.JSONMethod[attempt, call.Raw]{Name: "move.settle", Versioned: true}
+	// A holder's replica sends a tenant's metadata, and the owner's leader takes it in pieces.
+	methodDescribe = call.JSONMethod[Unit, call.None]{Name: "move.describe", Versioned: true}
+	methodMetadata = call.JSONMethod[described, call.None]{Name: "move.metadata", At: call.Leader, Versioned: true}
+
+	methodProgress = call.JSONMethod[call.None, []Progress]{Name: "move.progress", At: call.Leader} // of the first shard
 )
+
+// methodStage has a member of the owner take an export; see transfer.go.
+const methodStage = "move.stage"
 
 // Handle has s serve this node's part.
 func (v *Mover) Handle(s *call.Server) {
-	for name, serve := range map[string]func(context.Context, *call.Call) error{
-		methodNewest: decoding(v, v.serveNewest), methodSurvey: decoding(v, v.serveSurvey), methodErased: decoding(v, v.serveErased),
-		methodSend: decoding(v, v.serveSend), methodStage: decoding(v, v.serveStage), methodSettle: decoding(v, v.serveSettle),
-		methodDescribe: decoding(v, v.serveDescribe),
-	} {
-		s.Handle(name, call.Method{Versioned: true, Serve: serve})
-	}
-	s.Handle(methodBegin, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.serveBegin)})
-	s.Handle(methodAdopt, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.propose)})
-	s.Handle(methodMetadata, call.Method{At: call.Leader, Versioned: true, Serve: decoding(v, v.serveMetadata)})
-	s.Handle(methodProgress, call.Method{At: call.Leader, Serve: func(_ context.Context, c *call.Call) error {
-		j := v.job.Load()
-		if j == nil {
-			return call.ErrUnavailable
+	current := afterBarrier{v, s}
+	methodNewest.Serve(current, func(ctx context.Context, _ struct{}) (int64, error) { return v.o.DB.Newest(ctx) })
+	methodSurvey.Serve(current, v.serveSurvey)
+	methodErased.Serve(current, func(context.Context, struct{}) (bool, error) { return len(v.noted().Cuts) == 0, nil })
+	methodBegin.Serve(current, v.serveBegin)
+	methodSend.Serve(current, v.serveSend)
+	current.Handle(methodStage, call.Method{Versioned: true, Serve: v.serveStage})
+	methodAdopt.Serve(current, v.propose)
+	methodSettle.Serve(current, v.serveSettle)
+	methodDescribe.Serve(current, v.serveDescribe)
+	methodMetadata.Serve(current, v.serveMetadata)
+	methodProgress.Serve(s, func(context.Context, call.None) ([]Progress, error) {
+		if j := v.job.Load(); j != nil {
+			return j.Progress(), nil
 		}
-		return c.ReplyJSON(j.Progress())
-	}})
+		return nil, call.ErrUnavailable
+	})
 }
 
-// decoding passes a barrier before it serves. After a start the stored map is ahead of the samples
-// that the log brings back, and a replica may lack the last entry of an attempt.
-func decoding[T any](v *Mover, serve func(context.Context, *call.Call, T) error) func(context.Context, *call.Call) error {
-	return func(ctx context.Context, c *call.Call) error {
-		var body T
-		if err := json.Unmarshal(c.Body, &body); err != nil {
-			return fmt.Errorf("decode the call %s: %w", c.Method, err)
-		}
+// afterBarrier has methods pass a barrier before they are served. After a start the stored map is ahead of
+// the samples that the log brings back, and a replica may lack the last entry of an attempt.
+type afterBarrier struct {
+	*Mover
+	server *call.Server
+}
+
+// Handle implements call.Registry.
+func (v afterBarrier) Handle(name string, m call.Method) {
+	serve := m.Serve
+	m.Serve = func(ctx context.Context, c *call.Call) error {
 		if err := errors.Join(v.o.Unfit(), v.o.Group.Barrier(ctx)); err != nil {
 			return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 		}
 		// The old nodes may yet keep the shard. They have samples that this store lacks, and would lack what it adopts.
-		if v.o.Directory.Unlisted() && c.Method != methodErased {
+		if v.o.Directory.Unlisted() && name != methodErased.Name {
 			return fmt.Errorf("%w: this store was reset or restored, and the map does not list it yet", call.ErrUnavailable)
 		}
 		if v.o.Directory.Logged().Version != c.Version {
 			return call.ErrOtherMap
 		}
-		return serve(ctx, c, body)
+		return serve(ctx, c)
 	}
+	v.server.Handle(name, m)
 }
 
-func (v *Mover) serveNewest(ctx context.Context, c *call.Call, _ struct{}) error {
-	newest, err := v.o.DB.Newest(ctx)
-	if err != nil {
-		return err
-	}
-	return c.ReplyJSON(newest)
-}
-
-func (v *Mover) serveSurvey(ctx context.Context, c *call.Call, _ struct{}) error {
+func (v *Mover) serveSurvey(ctx context.Context, _ struct{}) ([]Partition, error) {
 	held, err := v.o.DB.Holdings(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list := make([]Partition, 0, len(held))
 	for p, bytes := range held {
 		t := v.o.Tenants.ByID(p.Tenant)
 		if t == nil {
-			return fmt.Errorf("tenant %d has samples and no name", p.Tenant)
+			return nil, fmt.Errorf("tenant %d has samples and no name", p.Tenant)
 		}
 		list = append(list, Partition{Tenant: t.Name, Start: p.Start, End: p.Start + v.o.DB.Width().Milliseconds(), Bytes: int64(bytes)})
 	}
-	return c.ReplyJSON(list)
-}
-
-func (v *Mover) serveErased(_ context.Context, c *call.Call, _ struct{}) error {
-	return c.ReplyJSON(len(v.noted().Cuts) == 0)
+	return list, nil
 }
 
 // described is some of a tenant's metadata.
@@ -107,33 +105,32 @@ type described struct {
 // describedMax is how many metrics one call describes.
 const describedMax = 1000
 
-func (v *Mover) serveDescribe(ctx context.Context, c *call.Call, u Unit) error {
+func (v *Mover) serveDescribe(ctx context.Context, u Unit) (none call.None, _ error) {
 	t, ok := v.o.Tenants.Find(u.Tenant)
 	if !ok {
-		return nil
+		return none, nil
 	}
 	for some := range slices.Chunk(v.o.DB.Metadata(t.ID, "", 0), describedMax) {
-		r := call.Request{Method: methodMetadata, Version: c.Version, Body: encode(described{u.Tenant, some})}
-		if _, err := v.o.Caller.Leader(ctx, u.To, r); err != nil {
-			return err
+		if _, err := methodMetadata.Ask(ctx, call.Under(call.Version(ctx), v.o.Caller.Leader), u.To, described{u.Tenant, some}); err != nil {
+			return none, err
 		}
 	}
-	return nil
+	return none, nil
 }
 
 // serveMetadata takes what this shard does not know: its own metadata is the newer one.
-func (v *Mover) serveMetadata(ctx context.Context, c *call.Call, d described) error {
+func (v *Mover) serveMetadata(ctx context.Context, d described) (none call.None, _ error) {
 	t, err := v.o.Tenants.Adopt(d.Tenant)
 	if err != nil {
-		return err
+		return none, err
 	}
 	var batch series.Batch
 	batch.Metadata = slices.DeleteFunc(d.Metrics, func(m series.Metadata) bool { return len(v.o.DB.Metadata(t.ID, m.Metric, 1)) > 0 })
 	if len(batch.Metadata) == 0 {
-		return nil
+		return none, nil
 	}
-	if _, err = v.o.DB.AppendAt(ctx, c.Version, t.ID, &batch); errors.Is(err, tsdb.ErrFollowing) {
-		return call.ErrNotLeader
+	if _, err = v.o.DB.AppendAt(ctx, call.Version(ctx), t.ID, &batch); errors.Is(err, tsdb.ErrFollowing) {
+		return none, call.ErrNotLeader
 	}
-	return err
+	return none, err
 }

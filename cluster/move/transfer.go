@@ -52,26 +52,26 @@ func (v *Mover) sameDeletions(a *attempt) error {
 	return nil
 }
 
-func (v *Mover) serveSend(ctx context.Context, c *call.Call, s sending) error {
+func (v *Mover) serveSend(ctx context.Context, s sending) (call.Raw, error) {
 	t, ok := v.o.Tenants.Find(s.Unit.Tenant)
 	if !ok {
-		return fmt.Errorf("the node does not know tenant %q", s.Unit.Tenant)
+		return nil, fmt.Errorf("the node does not know tenant %q", s.Unit.Tenant)
 	}
 	if err := v.sameDeletions(&s.Attempt); err != nil {
-		return err
+		return nil, err
 	}
 	out := sender{mover: v, streams: map[string]*call.Stream{}, frame: []byte{frameRows}}
 	defer out.close()
-	stage := call.Request{Method: methodStage, Version: c.Version, Body: encode(s.Attempt)}
+	stage := call.Request{Method: methodStage, Version: call.Version(ctx), Body: encode(s.Attempt)}
 	for name, address := range s.Members {
 		stream, err := v.o.Caller.Open(ctx, s.Unit.To, address, stage)
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		out.streams[name] = stream
 		refusal, err := stream.Receive()
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		if len(refusal) > 0 {
 			out.refusal = fmt.Errorf("%s cannot take %s: %s; %s", name, s.Unit.name(), refusal, wayOn)
@@ -81,14 +81,14 @@ func (v *Mover) serveSend(ctx context.Context, c *call.Call, s sending) error {
 	sent, err := v.o.DB.Export(ctx, p, sieve(t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
 	switch {
 	case errors.Is(err, tsdb.ErrNoPartition):
-		return errAbsent
+		return nil, errAbsent
 	case err != nil:
-		return cmp.Or(out.refusal, err)
+		return nil, cmp.Or(out.refusal, err)
 	}
 	if err := out.end(ctx, sent.Incomplete); err != nil {
-		return err
+		return nil, err
 	}
-	return c.ReplyJSON(sent.Tally)
+	return encode(sent.Tally), nil
 }
 
 // sender sends an export to several nodes.
@@ -163,7 +163,11 @@ func (s *sender) close() {
 	}
 }
 
-func (v *Mover) serveStage(ctx context.Context, c *call.Call, a attempt) error {
+func (v *Mover) serveStage(ctx context.Context, c *call.Call) error {
+	a, err := call.JSON[attempt](c.Body, nil)
+	if err != nil {
+		return err
+	}
 	open := func() bool { return v.isOpen(a.Number) }
 	if !open() {
 		return tsdb.ErrAttemptOver

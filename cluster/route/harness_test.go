@@ -175,14 +175,23 @@ func (n *node) Leader(ctx context.Context, shard placement.Number, r call.Reques
 	}
 	to := f.nodes[shard-1]
 	bringing.Lock()
-	if r.Method == methodWrite && to.Logged().Version < r.Version {
+	if r.Method == methodWrite.Name && to.Logged().Version < r.Version {
 		to.follow(n.Newest())
 	}
 	bringing.Unlock()
-	serve := map[string]func(context.Context, call.Request) (any, error){
-		methodWrite: to.serveWrite, methodTenant: to.serveTenant, methodLimits: to.serveLimits,
+	var reply any
+	var err error
+	switch r.Method {
+	case methodWrite.Name:
+		reply, err = to.serveWrite(ctx, r.Version, r.Body)
+	case methodTenant.Name:
+		reply, err = to.serveTenant(ctx, r.Body)
+	case methodLimits.Name:
+		var from report
+		if from, err = call.JSON[report](r.Body, nil); err == nil {
+			reply, err = to.serveLimits(ctx, from)
+		}
 	}
-	reply, err := serve[r.Method](ctx, r)
 	if err == call.ErrOtherMap {
 		n.newest.Store(to.Newest())
 	}

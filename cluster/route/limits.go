@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"math"
 	"sync"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
@@ -132,10 +130,9 @@ func (s *reporter) step(ctx context.Context) {
 		mine.Series = s.countOwn(m, limited)
 	}
 	mine.Demand = s.measureDemand(limited)
-	body, _ := json.Marshal(mine) // No field can fail.
 	brief, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
-	others, err := call.JSON[total](s.options.Caller.Leader(brief, placement.First, call.Request{Method: methodLimits, Body: body}))
+	others, err := methodLimits.Ask(brief, s.options.Caller.Leader, placement.First, mine)
 	if err != nil && !s.failing && ctx.Err() == nil {
 		s.options.Log.Warn("the tenants' limits go by old figures of the other nodes", "err", err)
 	}

@@ -197,7 +197,6 @@ func (r *Router) send(ctx context.Context, version uint64, w *write, p *part) (s
 // call sends a part to the leader of its shard.
 func (r *Router) call(ctx context.Context, version uint64, h head, p *part) (series.Outcome, error) {
 	p.packed = appendPart(p.packed[:0], h, p.plain)
-	request := call.Request{Method: methodWrite, Version: version, Body: p.packed}
-	reply, err := call.JSON[receipt](r.options.Caller.Leader(ctx, p.shard, request))
+	reply, err := methodWrite.Ask(ctx, call.Under(version, r.options.Caller.Leader), p.shard, p.packed)
 	return reply.outcome(), err
 }

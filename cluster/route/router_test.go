@@ -174,7 +174,7 @@ func TestFailuresNameTheShard(t *testing.T) {
 func TestLeaderRefusesSeriesOfOtherShards(t *testing.T) {
 	f := newFleet(t, evenMap(1, 2, 2), 2, ingest.Options{})
 	part := appendPart(nil, head{form: formVersion1, tenant: tenant.Default}, remotewrite.AppendV1(nil, numbered("m", 0, 20)))
-	_, err := f.nodes[0].Leader(t.Context(), 2, call.Request{Method: methodWrite, Version: 1, Body: part})
+	_, err := f.nodes[0].Leader(t.Context(), 2, call.Request{Method: methodWrite.Name, Version: 1, Body: part})
 	if !strings.Contains(fmt.Sprint(err), "which shard 1 owns") || len(f.stored(nil)) > 0 {
 		t.Errorf("%v, and %d samples are stored", err, len(f.stored(nil)))
 	}

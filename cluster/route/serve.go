@@ -17,10 +17,10 @@ import (
 )
 
 // The methods that a Router serves. All may come late or twice.
-const (
-	methodWrite  = "write"
-	methodTenant = "tenant"
-	methodLimits = "limits"
+var (
+	methodWrite  = call.JSONMethod[call.Raw, receipt]{Name: "write", At: call.Leader, Versioned: true}
+	methodTenant = call.JSONMethod[call.Raw, decision]{Name: "tenant", At: call.Leader}
+	methodLimits = call.JSONMethod[report, total]{Name: "limits", At: call.Leader}
 )
 
 const (
@@ -33,27 +33,14 @@ const (
 // errBusy means that the leader takes no samples at present, and that no other node of its shard does.
 var errBusy error = &call.Error{Code: "busy", Text: "it takes no samples at present"}
 
-// Handlers takes the methods that a node serves; see call.Server.
-type Handlers interface {
-	Handle(name string, m call.Method)
-}
-
 // Serve lets other nodes send their parts here. It comes before the first Append.
-func (r *Router) Serve(to Handlers, ingest Ingest) {
+func (r *Router) Serve(to call.Registry, ingest Ingest) {
 	r.ingest = ingest
-	to.Handle(methodWrite, call.Method{At: call.Leader, Versioned: true, Serve: replying(r.serveWrite)})
-	to.Handle(methodTenant, call.Method{At: call.Leader, Serve: replying(r.serveTenant)})
-	to.Handle(methodLimits, call.Method{At: call.Leader, Serve: replying(r.serveLimits)})
-}
-
-func replying(serve func(context.Context, call.Request) (any, error)) func(context.Context, *call.Call) error {
-	return func(ctx context.Context, c *call.Call) error {
-		reply, err := serve(ctx, c.Request)
-		if err != nil {
-			return err
-		}
-		return c.ReplyJSON(reply)
-	}
+	methodWrite.Serve(to, func(ctx context.Context, part call.Raw) (receipt, error) {
+		return r.serveWrite(ctx, call.Version(ctx), part)
+	})
+	methodTenant.Serve(to, r.serveTenant)
+	methodLimits.Serve(to, r.serveLimits)
 }
 
 // form says how the series of a part are encoded.
@@ -84,16 +71,16 @@ func appendPart(dst []byte, h head, plain []byte) []byte {
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], plain))]
 }
 
-func (r *Router) serveWrite(ctx context.Context, c call.Request) (any, error) {
-	if len(c.Body) < 2 || len(c.Body) < 2+int(c.Body[1]) {
-		return nil, fmt.Errorf("%w: it is cut short", errCorrupt)
+func (r *Router) serveWrite(ctx context.Context, version uint64, part []byte) (none receipt, _ error) {
+	if len(part) < 2 || len(part) < 2+int(part[1]) {
+		return none, fmt.Errorf("%w: it is cut short", errCorrupt)
 	}
-	end := 2 + int(c.Body[1])
-	h := head{form(c.Body[0] & (1<<sourceShift - 1)), string(c.Body[2:end]), series.Source(c.Body[0] >> sourceShift)}
+	end := 2 + int(part[1])
+	h := head{form(part[0] & (1<<sourceShift - 1)), string(part[2:end]), series.Source(part[0] >> sourceShift)}
 	if h.source.Base() > series.FromLocal {
-		return nil, fmt.Errorf("%w: it has the source %d", errCorrupt, h.source)
+		return none, fmt.Errorf("%w: it has the source %d", errCorrupt, h.source)
 	}
-	outcome, err := r.land(ctx, c.Version, h, c.Body[end:], true)
+	outcome, err := r.land(ctx, version, h, part[end:], true)
 	return newReceipt(outcome), err
 }
 

@@ -35,7 +35,7 @@ func (r *Router) register(name string) (*tenant.Tenant, error) {
 		return fmt.Errorf("shard %d has not registered the tenant %q (%s): %w", shard, name, err.Error(), ErrRetry)
 	}
 	for _, shard := range slices.Compact([]placement.Number{placement.First, own}) {
-		d, err := call.JSON[decision](r.options.Caller.Leader(ctx, shard, call.Request{Method: methodTenant, Body: []byte(name)}))
+		d, err := methodTenant.Ask(ctx, r.options.Caller.Leader, shard, call.Raw(name))
 		if err != nil {
 			return nil, failed(shard, err)
 		}
@@ -50,12 +50,12 @@ func (r *Router) register(name string) (*tenant.Tenant, error) {
 	return nil, failed(own, errors.Join(errors.New("this node is behind"), err))
 }
 
-func (r *Router) serveTenant(_ context.Context, c call.Request) (any, error) {
+func (r *Router) serveTenant(_ context.Context, name call.Raw) (decision, error) {
 	register := r.options.Tenants.Adopt
 	if r.options.Directory.Shard() == placement.First {
 		register = r.options.Tenants.Decide
 	}
-	_, err := register(string(c.Body))
+	_, err := register(string(name))
 	if errors.Is(err, tenant.ErrTooMany) {
 		return decision{strings.TrimPrefix(err.Error(), tenant.ErrTooMany.Error()+": ")}, nil
 	}

@@ -2,12 +2,10 @@ package route
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"sync"
 	"time"
 
-	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -49,12 +47,9 @@ type totals struct {
 	byShard map[placement.Number]*report
 }
 
-func (r *Router) serveLimits(_ context.Context, c call.Request) (any, error) {
-	from := &report{at: time.Now()}
-	if err := json.Unmarshal(c.Body, from); err != nil {
-		return nil, err
-	}
-	return r.totals.exchange(from, slotOwners(r.options.Directory.Logged())), nil
+func (r *Router) serveLimits(_ context.Context, from report) (total, error) {
+	from.at = time.Now()
+	return r.totals.exchange(&from, slotOwners(r.options.Directory.Logged())), nil
 }
 
 // exchange keeps a report, and adds up the others.

@@ -11,30 +11,31 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/ingest"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 )
 
 // The methods that a Tracker serves. All may come late or twice.
-const (
-	methodWrite  = "ha-write"  // an envelope in JSON, a line feed, and the body in snappy
-	methodRow    = "ha-row"    // a change
-	methodStatus = "ha-status" // the name of a tenant
+var (
+	// A write is an envelope in JSON, a line feed, and the body in snappy.
+	methodWrite  = call.JSONMethod[call.Raw, reply]{Name: "ha-write", At: call.Leader, Versioned: true}
+	methodRow    = call.JSONMethod[change, row]{Name: "ha-row", At: call.Leader}
+	methodStatus = call.JSONMethod[call.Raw, []Pair]{Name: "ha-status", At: call.Leader} // of the tenant with that name
 )
 
-// A request follows maps that keep changing for otherMapWait, and pauses between its tries.
-const otherMapWait, otherMapPause = 4 * time.Second, 20 * time.Millisecond
+// otherMapWait is how long a request follows maps that keep changing.
+const otherMapWait = 4 * time.Second
 
 // Shards is a member's way to the others.
 type Shards struct {
 	// Directory is the node's knowledge of the map; see directory.Directory.
 	Directory interface {
+		call.Maps
 		Shard() placement.Number
 		Newest() *placement.Map
 	}
 	// Leader calls the leader of a shard; see call.Client.
-	Leader func(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
+	Leader call.Send
 }
 
 // tenure is a time in which no other node was a pair's home.
@@ -68,16 +69,10 @@ func (t *Tracker) call(ctx context.Context, shard placement.Number, r call.Reque
 }
 
 // Serve lets other nodes call this one.
-func (t *Tracker) Serve(handle func(name string, m call.Method)) {
-	handle(methodWrite, call.Method{At: call.Leader, Versioned: true, Serve: t.serveWrite})
-	handle(methodRow, call.Method{At: call.Leader, Serve: t.serveRow})
-	handle(methodStatus, call.Method{At: call.Leader, Serve: func(_ context.Context, c *call.Call) error {
-		pairs, err := t.known(string(c.Body))
-		if err != nil {
-			return err
-		}
-		return c.ReplyJSON(pairs)
-	}})
+func (t *Tracker) Serve(to call.Registry) {
+	methodWrite.Serve(to, t.serveWrite)
+	methodRow.Serve(to, t.serveRow)
+	methodStatus.Serve(to, func(_ context.Context, tenant call.Raw) ([]Pair, error) { return t.known(string(tenant)) })
 }
 
 // askRow has the first shard carry out a change.
@@ -85,12 +80,11 @@ func (t *Tracker) askRow(ctx context.Context, c change) (stored row, err error) 
 	if t.leads(placement.First) {
 		stored, err = t.changeRow(ctx, c)
 	} else {
-		body, _ := json.Marshal(c) // No field can fail.
 		leader := t.call
 		if c.Lease != nil && !c.Lease.Home && t.options.Shards.Leader != nil { // A former home, as in passOn.
 			leader = t.options.Shards.Leader
 		}
-		stored, err = call.JSON[row](leader(ctx, placement.First, call.Request{Method: methodRow, Body: body}))
+		stored, err = methodRow.Ask(ctx, leader, placement.First, c)
 	}
 	if err != nil && !errors.Is(err, errTooManyPairs) {
 		err = tryAgain("the election of the HA pair %s is not confirmed (%s), send the samples again", c.Pair, err.Error())
@@ -98,19 +92,12 @@ func (t *Tracker) askRow(ctx context.Context, c change) (stored row, err error) 
 	return stored, err
 }
 
-func (t *Tracker) serveRow(ctx context.Context, c *call.Call) error {
-	wanted, err := call.JSON[change](c.Body, nil)
-	if err != nil {
-		return err
-	}
+func (t *Tracker) serveRow(ctx context.Context, wanted change) (row, error) {
 	stored, err := t.changeRow(ctx, wanted)
 	if errors.Is(err, kv.ErrNotLeader) {
-		return call.ErrNotLeader
+		err = call.ErrNotLeader
 	}
-	if err != nil {
-		return err
-	}
-	return c.ReplyJSON(stored)
+	return stored, err
 }
 
 // envelope precedes a request on its way to the home.
@@ -134,58 +121,57 @@ var classes = map[string]error{
 }
 
 // sendHome has the pair's home serve a request.
-func (t *Tracker) sendHome(ctx context.Context, r *request) (ingest.Receipt, error) {
+func (t *Tracker) sendHome(ctx context.Context, r *request) (receipt ingest.Receipt, refusal error) {
 	t.describe(r)
-	for until := time.Now().Add(otherMapWait); ; {
+	_ = call.Follow(ctx, t.options.Shards.Directory, otherMapWait, func() error { // Each try leaves its refusal.
 		shard, now, here := t.home(r.key())
 		if here {
-			return t.serve(ctx, r, now)
+			receipt, refusal = t.serve(ctx, r, now)
+			return nil
 		}
 		got, err := t.tell(ctx, t.call, shard, now, r)
-		if err == nil {
-			return got.receipt()
-		}
-		if !errors.Is(err, call.ErrOtherMap) || time.Now().After(until) || !sleep.For(ctx, otherMapPause) {
-			return ingest.Receipt{}, tryAgain("shard %d has not confirmed the samples of the HA pair %s (%s), send the samples again",
+		if err != nil {
+			refusal = tryAgain("shard %d has not confirmed the samples of the HA pair %s (%s), send the samples again",
 				shard, r.Pair, err.Error())
+			return err
 		}
-	}
+		receipt, refusal = got.receipt()
+		return nil
+	})
+	return receipt, refusal
 }
 
-// caller calls the leader of a shard.
-type caller = func(ctx context.Context, shard placement.Number, r call.Request) ([]byte, error)
-
 // tell sends a request to its home on another node.
-func (t *Tracker) tell(ctx context.Context, leader caller, shard placement.Number, now tenure, r *request) (reply, error) {
+func (t *Tracker) tell(ctx context.Context, leader call.Send, shard placement.Number, now tenure, r *request) (reply, error) {
 	w := t.workers.Get().(*worker)
 	defer t.putWorker(w)
 	text, _ := json.Marshal(envelope{r.head, r.tenant.Name, t.labels()}) // No field can fail.
 	w.sent = append(append(append(w.sent[:0], text...), '\n'), w.compressed(r)...)
-	return call.JSON[reply](leader(ctx, shard, call.Request{Method: methodWrite, Version: now.version, Body: w.sent}))
+	return methodWrite.Ask(ctx, call.Under(now.version, leader), shard, w.sent)
 }
 
-func (t *Tracker) serveWrite(ctx context.Context, c *call.Call) error {
-	text, body, _ := bytes.Cut(c.Body, []byte{'\n'})
+func (t *Tracker) serveWrite(ctx context.Context, write call.Raw) (none reply, _ error) {
+	text, body, _ := bytes.Cut(write, []byte{'\n'})
 	e, err := call.JSON[envelope](text, nil)
 	if err != nil {
-		return err
+		return none, err
 	}
 	if e.Labels != t.labels() {
-		return errors.New("its leader has another ha.replica-label or other ha.pair-labels: give all nodes the same")
+		return none, errors.New("its leader has another ha.replica-label or other ha.pair-labels: give all nodes the same")
 	}
 	_, now, here := t.home(key{e.Tenant, e.Pair})
 	if now.term == 0 {
-		return call.ErrNotLeader
+		return none, call.ErrNotLeader
 	}
 	if !here {
-		return call.ErrOtherMap
+		return none, call.ErrOtherMap
 	}
 	owner, err := t.options.Tenants.Adopt(e.Tenant) // The caller knows it, so the first shard has admitted it.
 	if err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return none, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	defer t.charge(len(c.Body))()
-	return c.ReplyJSON(newReply(t.serve(ctx, &request{head: e.head, tenant: owner, snappy: body}, now)))
+	defer t.charge(len(write))()
+	return newReply(t.serve(ctx, &request{head: e.head, tenant: owner, snappy: body}, now)), nil
 }
 
 func newReply(r ingest.Receipt, err error) reply {

@@ -92,7 +92,7 @@ func (n *node) behindOldFirstShard() {
 	first := New(Options{Group: &n.group, Rows: n.store, Upgraded: n.options.Upgraded, Now: n.now})
 	m := &placement.Map{Revision: 1, Shards: []placement.Shard{{Number: 2, Slots: placement.Range(0, placement.Slots)}}}
 	n.options.Shards = Shards{secondShard{m}, func(ctx context.Context, _ placement.Number, r call.Request) ([]byte, error) {
-		if r.Method == methodStatus {
+		if r.Method == methodStatus.Name {
 			return []byte("[]"), nil
 		}
 		c, err := call.JSON[change](r.Body, nil)
@@ -123,3 +123,5 @@ func TestNoTrailingFillThatTheRowHasNotKept(t *testing.T) {
 	w.expect(one("a", 75, 90, 105), 204)
 	w.has("a0 a15 b24 a45 a60 a75 a90 a105")
 }
+
+func (secondShard) Changed() <-chan struct{} { return nil }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/storage"
@@ -56,19 +55,16 @@ func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warning
 	if d := t.options.Shards.Directory; d != nil {
 		shards = slices.Compact(append(shards, d.Newest().Working()...))
 	}
-	lists, errs := make([][]Pair, len(shards)), make([]error, len(shards))
-	var asking sync.WaitGroup
-	for i, shard := range shards {
-		asking.Go(func() { lists[i], errs[i] = t.pairsAt(ctx, shard, tenant) })
+	ask := func(ctx context.Context, shard placement.Number) ([]Pair, error) {
+		return t.pairsAt(ctx, shard, tenant)
 	}
-	asking.Wait()
 	byLabels := map[string]Pair{}
-	for i, list := range lists { // The rows come first, and homes know more.
-		for _, p := range list {
+	for _, r := range call.Each(ctx, shards, ask) { // The rows come first, and homes know more.
+		for _, p := range r.Reply {
 			byLabels[p.Labels] = p
 		}
-		if errs[i] != nil {
-			warnings = append(warnings, fmt.Sprintf("the HA pairs of shard %d are missing: %v", shards[i], errs[i]))
+		if r.Err != nil {
+			warnings = append(warnings, fmt.Sprintf("the HA pairs of shard %d are missing: %v", r.From, r.Err))
 		}
 	}
 	all = slices.AppendSeq([]Pair{}, maps.Values(byLabels))
@@ -87,7 +83,7 @@ func (t *Tracker) pairsAt(ctx context.Context, shard placement.Number, tenant st
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
-	return call.JSON[[]Pair](t.call(ctx, shard, call.Request{Method: methodStatus, Body: []byte(tenant)}))
+	return methodStatus.Ask(ctx, t.call, shard, call.Raw(tenant))
 }
 
 // known returns the pairs of a tenant whose rows this node has, and then those whose home it is.

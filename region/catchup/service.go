@@ -2,7 +2,6 @@ package catchup
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
@@ -134,19 +134,11 @@ func New(o Options) *Service {
 // handle adds a route whose request and reply are JSON.
 func handle[Q, R any](s *Service, route string, open bool, serve func(t *term, ctx context.Context, peer string, q Q) (R, error)) {
 	s.o.Link.Handle(route, region.Route{Open: open, Serve: func(ctx context.Context, c *region.Call) error {
-		var q Q
-		if err := json.Unmarshal(c.Body, &q); err != nil {
-			return err
-		}
 		t, err := s.leading(ctx)
 		if err != nil {
 			return err
 		}
-		reply, err := serve(t, ctx, c.Peer, q)
-		if err != nil {
-			return err
-		}
-		return c.ReplyJSON(reply)
+		return call.Answer(c.Body, c.Reply, func(q Q) (R, error) { return serve(t, ctx, c.Peer, q) })
 	}})
 }
 
@@ -154,14 +146,7 @@ func handle[Q, R any](s *Service, route string, open bool, serve func(t *term, c
 func callPeer[R any](ctx context.Context, link *region.Link, peer, route string, q any) (reply R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	body, err := json.Marshal(q)
-	if err == nil {
-		body, err = link.Call(ctx, peer, region.Request{Route: route, Body: body})
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &reply)
-	}
-	return reply, err
+	return region.Ask[R](ctx, link, peer, region.Request{Route: route}, q)
 }
 
 // leading returns the term once a majority has confirmed it.

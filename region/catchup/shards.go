@@ -2,10 +2,10 @@ package catchup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
+	"slices"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -131,19 +131,14 @@ func (s *Service) askFirst(ctx context.Context, q Question) (Reply, error) {
 func (t *term) askShards(ctx context.Context, others []placement.Number, q Question) ([]Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	replies := make([]Reply, len(others)+1)
-	failures := make([]error, len(others))
-	var all sync.WaitGroup
-	for i, shard := range others {
-		all.Go(func() {
-			var err error
-			if replies[i+1], err = t.o.Cluster.Ask(ctx, shard, q); err != nil {
-				failures[i] = fmt.Errorf("shard %d of %s: %s", shard, t.o.Link.Name(), err.Error())
-			}
-		})
-	}
-	all.Wait()
-	err := errors.Join(failures...)
+	replies, err := call.Replies(call.Each(ctx, others, func(ctx context.Context, shard placement.Number) (Reply, error) {
+		reply, err := t.o.Cluster.Ask(ctx, shard, q)
+		if err != nil {
+			err = fmt.Errorf("shard %d of %s: %s", shard, t.o.Link.Name(), err.Error())
+		}
+		return reply, err
+	}))
+	replies = slices.Insert(replies, 0, Reply{})
 	if err == nil {
 		replies[0], err = t.Answer(ctx, q)
 	}

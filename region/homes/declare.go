@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -23,8 +22,9 @@ import (
 	"github.com/varve-db/varve/region"
 )
 
+var methodOrder = call.JSONMethod[order, orderReply]{Name: "region-keyspace", At: call.KeysLeader}
+
 const (
-	methodOrder = "region-keyspace"
 	// partsMax bounds the parts of all keyspaces with regions.
 	partsMax = 256
 	// leaveWait is how long a region that leaves waits for a peer to have its last change.
@@ -102,7 +102,7 @@ func (s *Service) onOtherShards(name string) bool {
 	if s.o.Shards == nil {
 		return false
 	}
-	m := s.o.Shards.Map()
+	m := s.o.Shards.Newest()
 	placed := m.PlaceOf(unitOf(name))
 	return placed != nil && (placed.Wanted != placement.First || !m.Arrived(placed.Name))
 }
@@ -144,36 +144,30 @@ func (s *Service) ask(ctx context.Context, o order) (orderReply, error) {
 	if s.o.Shards == nil {
 		return s.answer(ctx, o)
 	}
-	body, _ := json.Marshal(o) // No field can fail.
-	for until := time.Now().Add(movedWait); ; {
-		shard := s.o.Shards.Map().PartsOf(unitOf(o.Space))[0].Shard
-		reply, err := call.JSON[orderReply](s.o.Shards.Client.Leader(ctx, shard, call.Request{Method: methodOrder, Body: body}))
+	var reply orderReply
+	err := call.Follow(ctx, s.o.Shards, movedWait, func() (err error) {
+		shard := s.o.Shards.Newest().PartsOf(unitOf(o.Space))[0].Shard
+		reply, err = methodOrder.Ask(ctx, s.o.Shards.Client.Leader, shard, o)
 		switch {
 		case err != nil:
-			return reply, cells.Refuse(cells.ErrUnavailable,
-				"shard %d, which has %s, has not confirmed the change: %v", shard, o.Space, err)
-		case !reply.Moved:
-			return reply, reply.Failure.Err()
-		case time.Now().After(until) || !sleep.For(ctx, lookEvery):
-			return reply, cells.Refuse(cells.ErrUnavailable, "%s is moving to another shard", o.Space)
+			return cells.Refuse(cells.ErrUnavailable, "shard %d, which has %s, has not confirmed the change: %v", shard, o.Space, err)
+		case reply.Moved:
+			return call.ErrOtherMap
 		}
+		return reply.Failure.Err()
+	})
+	if errors.Is(err, call.ErrOtherMap) {
+		err = cells.Refuse(cells.ErrUnavailable, "%s is moving to another shard", o.Space)
 	}
+	return reply, err
 }
 
-func (s *Service) serveOrder(ctx context.Context, c *call.Call) error {
-	var o order
-	if err := json.Unmarshal(c.Body, &o); err != nil {
-		return err
-	}
-	var reply orderReply
-	err := kv.ErrNotLeader
-	if s.o.Group.View().Here {
-		reply, err = s.answer(ctx, o)
-	}
+func (s *Service) serveOrder(ctx context.Context, o order) (orderReply, error) {
+	reply, err := s.answer(ctx, o)
 	if errors.Is(err, kv.ErrNotLeader) {
-		return call.ErrNotLeader
+		return reply, err
 	}
-	return c.ReplyJSON(orderReply{cells.FailureOf(err), rerouted(err), reply.Repair})
+	return orderReply{cells.FailureOf(err), rerouted(err), reply.Repair}, nil
 }
 
 func (s *Service) answer(ctx context.Context, o order) (reply orderReply, err error) {
@@ -356,7 +350,7 @@ func (s *Service) awaitCopies(ctx context.Context, name string, st *state, prefi
 	for again := s.site != nil; again && len(open) > 0; again = len(open) > 0 && sleep.For(ctx, lookEvery) {
 		for _, peer := range st.peers() {
 			// A peer that does not answer has nothing.
-			reports, _ := callJSON[map[string]report](ctx, s, peer, region.Request{Route: routeReports, Args: about(name)}, q)
+			reports, _ := region.Ask[map[string]report](ctx, s.o.Link, peer, region.Request{Route: routeReports, Args: about(name)}, q)
 			maps.DeleteFunc(open, func(prefix string, own cells.Clock) bool {
 				theirs := reports[name].Parts[prefix].Clock
 				return theirs != nil && len(own) > 0 && theirs.Includes(own)

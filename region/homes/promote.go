@@ -103,7 +103,7 @@ func (s *Service) takeOver(ctx context.Context, name, prefix string, st *state) 
 	asking, cancel := context.WithTimeout(ctx, callWait)
 	defer cancel()
 	request := region.Request{Route: routeHandOver, Args: about(name)}
-	reply, err := callJSON[handOverReply](asking, s, old, request, handOver{prefix, digest(st.Sites)})
+	reply, err := region.Ask[handOverReply](asking, s.o.Link, old, request, handOver{prefix, digest(st.Sites)})
 	if err != nil {
 		return cells.Refuse(cells.ErrUnavailable, "the home %s has not handed over: try again, or use --force if it is lost: %v", old, err)
 	}

@@ -100,7 +100,7 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 		if _, open := q.Digests[first]; !open {
 			continue
 		}
-		reports, err := callJSON[map[string]report](round, s, peer, region.Request{Route: routeReports, Args: about(first)}, q)
+		reports, err := region.Ask[map[string]report](round, s.o.Link, peer, region.Request{Route: routeReports, Args: about(first)}, q)
 		if err != nil {
 			s.look(first, func(sp *space) { sp.asked[peer] = err })
 		}
@@ -118,17 +118,6 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 }
 
 func about(name string) map[string]string { return map[string]string{argSpace: name} }
-
-func callJSON[R any](ctx context.Context, s *Service, peer string, r region.Request, question any) (reply R, err error) {
-	if r.Body, err = json.Marshal(question); err != nil {
-		return reply, err
-	}
-	body, err := s.o.Link.Call(ctx, peer, r)
-	if err == nil {
-		err = json.Unmarshal(body, &reply)
-	}
-	return reply, err
-}
 
 // hear stores a peer's report, which was given for prefixes with a digest. It reports whether that is news.
 func (s *Service) hear(ctx context.Context, name, peer string, prefixes uint64, r report) (news bool) {

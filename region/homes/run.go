@@ -302,7 +302,7 @@ func (s *Service) mayPass(st *state, name, peer string, prefixes []string) error
 }
 
 func (s *Service) send(ctx context.Context, peer string, p *passed) (*cells.Answer, error) {
-	reply, err := callJSON[passedReply](ctx, s, peer, region.Request{Route: routeKeys, Args: about(p.Request.Space)}, p)
+	reply, err := region.Ask[passedReply](ctx, s.o.Link, peer, region.Request{Route: routeKeys, Args: about(p.Request.Space)}, p)
 	undone := errors.Is(err, region.ErrUnreachable) || errors.Is(err, region.ErrUnavailable) || errors.Is(err, region.ErrForbidden)
 	switch {
 	case err != nil && (undone || !p.Request.Writes()):

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
@@ -51,7 +52,7 @@ type Options struct {
 
 // Shards is how a member reaches the shard of a keyspace.
 type Shards struct {
-	Map    func() *placement.Map
+	*directory.Directory
 	Client *call.Client
 	Server *call.Server
 }
@@ -114,7 +115,7 @@ func New(o Options) *Service {
 		joining: semaphore.NewWeighted(joinsMax), wakes: map[string]chan bool{}, lacked: map[lacked]time.Time{},
 	}
 	if o.Shards != nil {
-		o.Shards.Server.Handle(methodOrder, call.Method{Serve: s.serveOrder})
+		methodOrder.Serve(o.Shards.Server, s.serveOrder)
 	}
 	return s
 }
@@ -151,7 +152,7 @@ func rerouted(err error) bool {
 func unitOf(name string) placement.Name { return placement.Name{Kind: placement.Keyspace, Name: name} }
 
 func (s *Service) shardOf(_ context.Context, r region.Request) (placement.Number, error) {
-	return s.o.Shards.Map().PartsOf(unitOf(r.Args[argSpace]))[0].Shard, nil
+	return s.o.Shards.Newest().PartsOf(unitOf(r.Args[argSpace]))[0].Shard, nil
 }
 
 // Lead follows the peers whenever this node leads its shard's keyspaces, until ctx ends.

@@ -31,7 +31,6 @@ import (
 // Afterwards the leader sends a listing whenever the map differs from the shard's members.
 
 const (
-	methodListing = "listing"
 	// listingLook is the interval at which a leader compares its shard with the map.
 	listingLook = time.Second
 	// listingMax bounds one attempt to correct the map.
@@ -317,14 +316,10 @@ func (m *Member) list(ctx context.Context) error {
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil { // A leader that was deposed has old members.
 		return err
 	}
-	body, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
 	if s.Number == placement.First { // The map may have none of its present addresses.
 		return m.takeListing(ctx, &l)
 	}
-	reply, err := m.shards.Client.Leader(ctx, placement.First, call.Request{Method: methodListing, Body: body})
+	reply, err := methodListing.Ask(ctx, m.shards.Client.Leader, placement.First, l)
 	if err != nil {
 		return err
 	}
@@ -351,14 +346,12 @@ func (m *Member) takeListing(ctx context.Context, l *listing) error {
 	return err
 }
 
-// serveListing replies with the map.
-func (m *Member) serveListing(ctx context.Context, c *call.Call) error {
-	var l listing
-	if err := json.Unmarshal(c.Body, &l); err != nil {
-		return err
-	}
+// methodListing has the first shard list another one, and replies with the map.
+var methodListing = call.JSONMethod[listing, call.Raw]{Name: "listing", At: call.Leader}
+
+func (m *Member) serveListing(ctx context.Context, l listing) (call.Raw, error) {
 	if err := m.takeListing(ctx, &l); err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return c.Reply(m.shards.Logged().Encode())
+	return m.shards.Logged().Encode(), nil
 }

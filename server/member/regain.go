@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -13,7 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 )
 
-const methodStanding = "standing"
+var methodStanding = call.JSONMethod[call.None, standing]{Name: "standing", At: call.Leader}
 
 // strangersWait is how long a first shard waits for others, if all that it knows have ended. Only they know its address.
 const strangersWait = 15 * time.Second
@@ -27,11 +26,11 @@ type standing struct {
 	unchecked bool   // of a goal: the first shard has not answered
 }
 
-func (m *Member) serveStanding(ctx context.Context, c *call.Call) error {
+func (m *Member) serveStanding(ctx context.Context, _ call.None) (standing, error) {
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return standing{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return c.ReplyJSON(standing{Map: m.shards.Newest().Encode(), Deletions: m.samples.Deletions().Logged})
+	return standing{Map: m.shards.Newest().Encode(), Deletions: m.samples.Deletions().Logged}, nil
 }
 
 // regain takes one step for a first shard that was reset or restored; see directory.Unsure. This node has
@@ -41,16 +40,10 @@ func (m *Member) regain(ctx context.Context) error {
 		return err
 	}
 	logged := m.shards.Logged()
-	settled := make([]bool, len(logged.Shards))
-	var all sync.WaitGroup
-	for i := range logged.Shards {
-		s := &logged.Shards[i]
-		settled[i] = s.Number == placement.First || s.State == placement.Ended || s.Restore != ""
-		if !settled[i] && len(s.Nodes) > 0 {
-			all.Go(func() { settled[i] = m.hasAllOf(ctx, s.Number) })
-		}
-	}
-	all.Wait()
+	settled := call.Each(ctx, logged.Shards, func(ctx context.Context, s placement.Shard) (bool, error) {
+		unasked := s.Number == placement.First || s.State == placement.Ended || s.Restore != ""
+		return unasked || len(s.Nodes) > 0 && m.hasAllOf(ctx, s.Number), nil
+	})
 	if newest := m.shards.Newest(); newest.Revision > logged.Revision {
 		m.options.Log.Info("shard 1 takes a newer map from another shard", "revision", newest.Revision, "own_revision", logged.Revision)
 		return m.shards.Regain(ctx)
@@ -63,7 +56,7 @@ func (m *Member) regain(ctx context.Context) error {
 	}
 	var awaited []placement.Number
 	for i := range settled {
-		if !settled[i] {
+		if !settled[i].Reply {
 			awaited = append(awaited, logged.Shards[i].Number)
 		}
 	}
@@ -79,7 +72,7 @@ func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
 
 // standingOf asks a shard, and hears its map.
 func (m *Member) standingOf(ctx context.Context, shard placement.Number) (standing, error) {
-	s, err := call.JSON[standing](m.shards.Client.Leader(ctx, shard, call.Request{Method: methodStanding}))
+	s, err := methodStanding.Ask(ctx, m.shards.Client.Leader, shard, call.None{})
 	if err != nil {
 		return standing{}, err
 	}

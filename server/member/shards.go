@@ -73,8 +73,8 @@ func (m *Member) openShards() error {
 		Server:    call.NewServer(d, m.group(join.GroupSamples), m.group(join.GroupValues)),
 	}
 	m.openRelay()
-	m.shards.Server.Handle(methodListing, call.Method{At: call.Leader, Serve: m.serveListing})
-	m.shards.Server.Handle(methodStanding, call.Method{At: call.Leader, Serve: m.serveStanding})
+	methodListing.Serve(m.shards.Server, m.serveListing)
+	methodStanding.Serve(m.shards.Server, m.serveStanding)
 	return nil
 }
 
