@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/agree"
@@ -175,7 +176,7 @@ func (a *agreement) propose(own config.Config) error {
 	}
 	nodes, all := a.common.PublishedSettings()
 	taken, err := a.common.Shared()
-	if err != nil || !all || a.common.AllMend() != nil {
+	if err != nil || !all || a.common.Has(feature.Repairs) != nil {
 		return err
 	}
 	next := agree.Next(nodes, taken, own)

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/route"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -228,7 +229,7 @@ func (c *clustered) admin(a *admin, db *tsdb.DB) {
 }
 
 // hasOldNodes reports whether a member may be of a release that takes a next for a key.
-func (c *clustered) hasOldNodes() bool { return c != nil && c.AllMend() != nil }
+func (c *clustered) hasOldNodes() bool { return c != nil && c.Has(feature.Repairs) != nil }
 
 // replicatedRows reads the local store, where damage is an error, and writes through the samples' log.
 type replicatedRows struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/server/member"
 )
@@ -155,7 +156,7 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 	return func(ctx *fasthttp.RequestCtx) {
 		// A replica of an older version would take the names for that of one empty tenant.
 		if readsSeveral(ctx) {
-			if err := c.AllFleet(); err != nil {
+			if err := c.Has(feature.Fleet); err != nil {
 				ctx.SetConnectionClose() // nobody has read the body
 				comeAgain(ctx, "a read across tenants needs this version on all nodes: "+err.Error())
 				return
@@ -176,7 +177,9 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 func (c *clustered) soundKeys(log uint16, here fasthttp.RequestHandler) fasthttp.RequestHandler {
 	atLeader := c.lead(log, here)
 	// A leader of an older version would send an answer of any size.
-	passes := func() bool { return c.KeysDamaged() && c.Group(log).View().Address != "" && c.AllMend() == nil }
+	passes := func() bool {
+		return c.KeysDamaged() && c.Group(log).View().Address != "" && c.Has(feature.Repairs) == nil
+	}
 	return func(ctx *fasthttp.RequestCtx) {
 		switch {
 		case forwarded(ctx):

@@ -6,6 +6,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door/documents"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
@@ -27,7 +28,7 @@ func (v *values) documentsPart(context.Context) (part, error) {
 		options.Everywhere = v.placer.collections
 	}
 	if v.base.common != nil {
-		options.MayExtend = v.base.common.UseDocuments
+		options.MayExtend = feature.ExtendedDocuments.Bind(v.base.common.Use)
 	}
 	store := document.New(v.transactions, options)
 	v.documents = store

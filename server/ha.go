@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/ingest/ha"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
@@ -58,7 +59,7 @@ func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing
 		o.Memory = b.memory.Use("HA pairs").Lasting()
 	}
 	if b.common != nil {
-		o.Upgraded = b.common.UseFleet
+		o.Upgraded = feature.Fleet.Bind(b.common.Use)
 		o.Shards = ha.Shards{Directory: b.common.Shards().Directory, Leader: b.common.Shards().Client.Leader}
 	}
 	p.Tracker = ha.New(o)

@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/region/catchup"
 	"github.com/varve-db/varve/region/samples"
@@ -35,7 +36,7 @@ type regions struct {
 // While a node of any shard is older, the error wraps member.ErrMixedVersions.
 func (b *base) useRegions() error {
 	if b.common != nil {
-		if err := b.common.UseRegions(); err != nil {
+		if err := b.common.Use(feature.Regions); err != nil {
 			return err
 		}
 	}
@@ -105,7 +106,7 @@ func (b *base) tellRegions(request *fasthttp.RequestCtx) {
 	s := b.regions.link.Status()
 	if b.common == nil {
 		s.Add(b.regions.board.Share(ctx))
-	} else if b.common.AllRegions() == nil { // Else no shard has anything to tell.
+	} else if b.common.Has(feature.Regions) == nil { // Else no shard has anything to tell.
 		for _, r := range methodRegionStatus.AskEach(ctx, b.common.calls().Leader, b.common.Shards().Newest().Serving(), struct{}{}) {
 			if r.Err != nil {
 				r.Reply.Warnings = []string{fmt.Sprintf("The lags and keyspaces of shard %d are not known: %v", r.From, r.Err)}

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
@@ -78,8 +79,9 @@ func newControl(b *base) *control.Control {
 	shards := m.Shards()
 	return control.New(control.Options{
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
-		Measure: b.measure, Spares: m.spares, Upgraded: m.AllShard, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
-		Replaces: m.AllFleet, Roster: m.Roster, KeyMoves: m.keyMoves.Progress, Pinned: b.pinned,
+		Measure: b.measure, Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
+		Upgraded: feature.Shards.Bind(m.Has), Replaces: feature.Fleet.Bind(m.Has),
+		Roster: m.Roster, KeyMoves: m.keyMoves.Progress, Pinned: b.pinned,
 		Inquiry: control.Inquiry{Absent: m.Absent, Alone: func(node string) []string { return n.health.copies.Load().Alone(node) }},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/unit"
@@ -157,7 +158,7 @@ func (c *clustered) placeDatabase(ctx *fasthttp.RequestCtx) {
 	limited, cancel := context.WithTimeout(context.Background(), settingsMax)
 	defer cancel()
 	name, shard := document.Unit(database), placement.Number(number)
-	refused := c.UseFleet()
+	refused := c.Use(feature.Fleet)
 	if refused == nil {
 		_, err = c.Shards().Change(limited, func(next *placement.Map) error {
 			refused = next.Want(name, shard)

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door/mongo"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/commit"
@@ -36,7 +37,7 @@ func (v *values) keyMovesPart(context.Context) (part, error) {
 			return v.placer.copyPolicies(ctx)
 		},
 		Disk:     func() (free, reserve int64) { return v.base.store.Needs(kv.Plenty) },
-		Upgraded: c.UseFleet, Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
+		Upgraded: feature.Fleet.Bind(c.Use), Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
 	})
 	c.keyMoves.Handle(shards.Server)
 	shards.ReturnKeys(v.placer)

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/policy"
@@ -233,7 +234,7 @@ func (p *placer) want(ctx context.Context) error {
 	if len(p.misplaced(p.Shards().Logged())) == 0 {
 		return nil
 	}
-	if err := p.UseFleet(); err != nil {
+	if err := p.Use(feature.Fleet); err != nil {
 		return err
 	}
 	var refused error
@@ -259,7 +260,7 @@ func (p *placer) want(ctx context.Context) error {
 func (p *placer) Map() *placement.Map { return p.Shards().Newest() }
 
 // MayPlace implements keys.Placer.
-func (p *placer) MayPlace() error { return p.UseFleet() }
+func (p *placer) MayPlace() error { return p.Use(feature.Fleet) }
 
 // Count implements keys.Placer.
 func (p *placer) Count(space record.Keyspace, key []byte) {

@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/server/auth"
@@ -30,8 +31,8 @@ func viewRoutes(b *base) []door.Route {
 	allow := func() error { return nil } // The store raises its format by itself.
 	upgraded := allow
 	if b.common != nil {
-		allow = b.common.UseViews
-		upgraded = b.common.AllViews
+		allow = feature.Views.Bind(b.common.Use)
+		upgraded = feature.Views.Bind(b.common.Has)
 	}
 	v := viewing{views.New(b.rows, allow, b.node.options.Now), b.known, b.node.log}
 	const all, one = "/api/v1/views", "/api/v1/views/{name}"

@@ -13,44 +13,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// The formats of a data folder. A store has the lowest one that its rows allow, so that older
-// versions open it for as long as they can.
-const (
-	formatFirst  = 1
-	formatShards = 2 // it has rows of keyspace.Shards
-	formatKeys   = 3 // it has rows of keyspace.Units or keyspace.Commits
-	// formatRegions has rows of replicated keys, or log records with the flags of regions.
-	formatRegions = 4
-	formatViews   = 5 // it has rows of keyspace.Views
-	// formatExtended has keyspace.ExtendedKey.
-	formatExtended = 6
-	// formatDocuments has keyspace.DocumentsExtendedKey.
-	formatDocuments = 7
-	// formatVersion is the newest that this version reads and writes.
-	formatVersion = formatDocuments
-)
-
-// formatCauses says what raises a store to each format.
-var formatCauses = [formatVersion + 1]string{
-	formatShards:    "the cluster has shards",
-	formatKeys:      "keys are placed on shards, or a transaction spans shards",
-	formatRegions:   "the cluster has a region or a keyspace with copies, or uses a feature of a later format",
-	formatViews:     "a view was saved",
-	formatExtended:  "a hash field expires, a string has more than 64 MiB, or the folder is new and serves Redis clients",
-	formatDocuments: "a collection has a collation, a hidden index, a long _id or index entry, or a schema that is off or has a new operator",
-}
+// formatFirst is the format of a new data folder. A store has the lowest one that its rows allow, so that
+// older versions open it for as long as they can.
+const formatFirst = 1
 
 // formatOfKey returns the format that a row needs. The key is not empty.
 func formatOfKey(key []byte) int {
 	switch string(key) {
 	case keyspace.ExtendedKey:
-		return formatExtended
+		return feature.ExtendedKeys.Format()
 	case keyspace.DocumentsExtendedKey:
-		return formatDocuments
+		return feature.ExtendedDocuments.Format()
 	}
 	return formatOfFamily(key[0])
 }
@@ -59,13 +37,13 @@ func formatOfKey(key []byte) int {
 func formatOfFamily(family byte) int {
 	switch family {
 	case keyspace.Shards:
-		return formatShards
+		return feature.Shards.Format()
 	case keyspace.Units, keyspace.Commits:
-		return formatKeys
+		return feature.Fleet.Format()
 	case keyspace.Copies, keyspace.Regional:
-		return formatRegions
+		return feature.Regions.Format()
 	case keyspace.Views:
-		return formatViews
+		return feature.Views.Format()
 	}
 	return formatFirst
 }
@@ -111,9 +89,9 @@ func checkFormat(files vfs.FS, dir string) (formatted bool, err error) {
 	if err != nil {
 		return false, damaged(path, err.Error())
 	}
-	if record.Format > formatVersion {
+	if record.Format > feature.Newest.Format() {
 		return false, fmt.Errorf("file %s says format %d, this version reads up to %d: %w (%s)",
-			path, record.Format, formatVersion, kv.ErrNewerFormat, adviceNewer)
+			path, record.Format, feature.Newest.Format(), kv.ErrNewerFormat, adviceNewer)
 	}
 	return true, checkEngineFormat(files, dir)
 }
@@ -152,7 +130,7 @@ func statedFormat(files vfs.FS, dir string) int {
 		return 0
 	}
 	record, err := decodeFormat(text)
-	if err != nil || record.Format > formatVersion {
+	if err != nil || record.Format > feature.Newest.Format() {
 		return 0
 	}
 	return record.Format
@@ -174,13 +152,13 @@ func (s *Store) formatOfRows() int {
 			_ = row.Close() // Nothing was read from it.
 			return formatOfKey([]byte(key))
 		} else if !errors.Is(err, pebble.ErrNotFound) {
-			return formatVersion
+			return feature.Newest.Format()
 		}
 	}
 	for _, family := range []byte{keyspace.Views, keyspace.Copies, keyspace.Regional, keyspace.Units, keyspace.Commits, keyspace.Shards} {
 		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{family}, UpperBound: []byte{family + 1}})
 		if err != nil {
-			return formatVersion
+			return feature.Newest.Format()
 		}
 		if found := it.First(); it.Close() != nil || found {
 			return formatOfFamily(family)
@@ -196,7 +174,7 @@ func (s *Store) AllowRegions() error {
 		return err
 	}
 	defer s.leave()
-	return wrap("raise the format", s.raiseFormat(formatRegions))
+	return wrap("raise the format", s.raiseFormat(feature.Regions.Format()))
 }
 
 // raiseFormat makes FORMAT say at least this number, durably. It comes before the rows that need it.
@@ -212,7 +190,7 @@ func (s *Store) raiseFormat(least int) error {
 	}
 	if least > present {
 		s.log.Info("data format raised; releases that lack it cannot open this folder",
-			"from", present, "to", least, "cause", formatCauses[least])
+			"from", present, "to", least, "cause", feature.Cause(least))
 	}
 	return nil
 }

@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
 func TestEachRiseOfTheFormatIsLoggedOnce(t *testing.T) {
-	for format := formatFirst + 1; format <= formatVersion; format++ {
-		if formatCauses[format] == "" {
+	for format := formatFirst + 1; format <= feature.Newest.Format(); format++ {
+		if feature.Cause(format) == "" {
 			t.Errorf("format %d has no cause", format)
 		}
 	}

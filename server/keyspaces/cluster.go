@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door/redis"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/port"
@@ -130,7 +131,7 @@ func (c *clusterPort) serveClient(ctx context.Context, conn net.Conn) {
 // allowed returns nil once all nodes know the database.
 func (c *clusterPort) allowed() error {
 	if m := c.service.options.Member; m != nil {
-		return m.UseFleet()
+		return m.Use(feature.Fleet)
 	}
 	return nil
 }

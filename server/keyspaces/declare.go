@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/space"
@@ -22,7 +23,7 @@ func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, stor
 		return err
 	}
 	if m := e.service.options.Member; m != nil {
-		if err := m.StoresNamedKeyspaces(); err != nil { // an older node would take their log for damage
+		if err := m.Has(feature.NamedKeyspaces); err != nil { // an older node would take their log for damage
 			return fmt.Errorf("%w: %w", keys.ErrUnavailable, err)
 		}
 	}

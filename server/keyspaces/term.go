@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/door/redis"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/cells"
@@ -204,7 +205,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 			return nil, err
 		}
 		options.Replicas = t.lead
-		options.MayExtend = o.Member.UseExtended
+		options.MayExtend = feature.ExtendedKeys.Bind(o.Member.Use)
 		t.rows = o.Member.Rows().Lease()
 		store = t.rows
 	} else {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -51,7 +52,7 @@ func (m *Member) sources() (up []mend.Peer, all bool) {
 	for _, member := range members {
 		for _, other := range others {
 			if other.RaftID == member.ID && member.ID != m.node.ID() && other.State == cluster.Up {
-				up = append(up, mend.Peer{Name: other.Name, Address: other.Address, Old: other.Level < mendLevel})
+				up = append(up, mend.Peer{Name: other.Name, Address: other.Address, Old: other.Level < feature.Repairs.Level()})
 				break
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -29,45 +30,6 @@ type fleet struct {
 type fleetRow struct {
 	stored atomic.Pointer[fleet] // replaced, never changed
 	used   atomic.Uint32         // ahead of the row
-}
-
-// AllFleet returns nil if every node of every shard has fleetLevel, also those that are down, or if the
-// level is in use. Any node may call it once Open has returned. The error wraps ErrMixedVersions.
-func (m *Member) AllFleet() error { return m.fleetHas(fleetLevel) }
-
-func (m *Member) fleetHas(needed uint32) error {
-	if m.keys.levels.fleet.used.Load() >= needed {
-		return nil
-	}
-	if err := allHave(needed, m.logMembers(), m.lastLevels()); err != nil {
-		return err
-	}
-	newest := m.shards.Newest()
-	return m.lastFleet(newest).allHave(needed, otherNodes(newest, m.shards.Shard()))
-}
-
-// UseFleet is AllFleet for a part that is about to write what needs fleetLevel. Once it has returned nil
-// the level is in use for good: all nodes learn that, and no older node may join. It then costs two atomic loads.
-func (m *Member) UseFleet() error { return m.useLevel(fleetLevel) }
-
-// AllViews is AllFleet for viewLevel.
-func (m *Member) AllViews() error { return m.fleetHas(viewLevel) }
-
-// UseViews is UseFleet for viewLevel.
-func (m *Member) UseViews() error { return m.useLevel(viewLevel) }
-
-// UseExtended is UseFleet for extendedLevel.
-func (m *Member) UseExtended() error { return m.useLevel(extendedLevel) }
-
-// UseDocuments is UseFleet for documentsLevel.
-func (m *Member) UseDocuments() error { return m.useLevel(documentsLevel) }
-
-func (m *Member) useLevel(needed uint32) error {
-	err := m.fleetHas(needed)
-	if err == nil {
-		m.keys.levels.fleet.raise(needed)
-	}
-	return err
 }
 
 // raise never lowers the level in use.
@@ -109,7 +71,7 @@ func (m *Member) lastFleet(newest *placement.Map) fleet {
 	last := stored.merge(otherNodes(newest, m.shards.Shard()), m.Heard())
 	last.Used = max(last.Used, row.used.Load())
 	if slices.ContainsFunc(newest.Shards, func(s placement.Shard) bool { return s.Succession != nil }) {
-		last.Used = max(last.Used, fleetLevel)
+		last.Used = max(last.Used, feature.Fleet.Level())
 	}
 	return last
 }
@@ -142,9 +104,11 @@ func (m *Member) readFleet() {
 	}
 	m.keys.levels.fleet.stored.Store(&stored)
 	m.keys.levels.fleet.used.Store(stored.Used)
-	for key, needed := range map[string]uint32{keyspace.ExtendedKey: extendedLevel, keyspace.DocumentsExtendedKey: documentsLevel} {
+	for key, needed := range map[string]feature.Feature{
+		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments,
+	} {
 		if _, err := m.store.Get([]byte(key)); err == nil { // from a single node or a backup
-			m.keys.levels.fleet.raise(needed)
+			m.keys.levels.fleet.raise(needed.Level())
 		}
 	}
 }
@@ -155,7 +119,7 @@ func (m *Member) keepFleet() {
 	stored := row.stored.Load()
 	last := m.lastFleet(m.shards.Newest())
 	row.raise(last.Used)
-	if last.Used >= regionLevel && stored.Used < regionLevel && m.allowRegions() != nil {
+	if last.Used >= feature.Regions.Level() && stored.Used < feature.Regions.Level() && m.allowRegions() != nil {
 		return
 	}
 	if (last.Used != stored.Used || !maps.Equal(last.Others, stored.Others)) && m.storeOwn(fleetKey, last) == nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/server/config"
 )
@@ -54,7 +55,7 @@ func (m *Member) Form(ctx context.Context, number placement.Number, names []stri
 }
 
 func (m *Member) form(ctx context.Context, number placement.Number, names []string, edits []func(*placement.Map) error) error {
-	if err := m.AllShard(); err != nil {
+	if err := m.Has(feature.Shards); err != nil {
 		return err
 	}
 	nodes, err := sparesNamed(m.Spares(), number, names)
@@ -93,7 +94,7 @@ func sparesNamed(spares []cluster.Member, number placement.Number, names []strin
 		switch {
 		case i < 0 || spares[i].Place.For != 0 && spares[i].Place.For != uint16(number):
 			return nil, fmt.Errorf("%w: %s", ErrNoSpare, name)
-		case spares[i].Level < shardLevel:
+		case spares[i].Level < feature.Shards.Level():
 			return nil, fmt.Errorf("%w: %s runs %s", ErrMixedVersions, name, spares[i].Version)
 		}
 		nodes = append(nodes, placement.Node{Name: name, Address: spares[i].Address, Zone: spares[i].Place.Zone})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 func TestListings(t *testing.T) {
@@ -43,9 +44,9 @@ func TestListings(t *testing.T) {
 
 func TestUnfitSparesFormNoShard(t *testing.T) {
 	spares := []cluster.Member{
-		{Node: cluster.Node{Name: "fit", Level: shardLevel, Place: cluster.Place{For: 2}}},
-		{Node: cluster.Node{Name: "old", Level: shardLevel - 1}},
-		{Node: cluster.Node{Name: "reserved", Level: shardLevel, Place: cluster.Place{For: 3}}},
+		{Node: cluster.Node{Name: "fit", Level: feature.Shards.Level(), Place: cluster.Place{For: 2}}},
+		{Node: cluster.Node{Name: "old", Level: feature.Shards.Level() - 1}},
+		{Node: cluster.Node{Name: "reserved", Level: feature.Shards.Level(), Place: cluster.Place{For: 3}}},
 	}
 	for name, want := range map[string]error{"fit": nil, "old": ErrMixedVersions, "reserved": ErrNoSpare, "unknown": ErrNoSpare} {
 		if _, err := sparesNamed(spares, 2, []string{"fit", name}); !errors.Is(err, want) {

@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 const (
@@ -29,7 +30,7 @@ type keysPart struct {
 func (m *Member) openKeys() error {
 	o, queue := &m.options, m.Damage()
 	m.keys.keeper = spans.New(spans.Options{
-		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Local: m.store, Upgraded: m.AllMend,
+		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Local: m.store, Upgraded: feature.Repairs.Bind(m.Has),
 		Folder: filepath.Join(o.Folder, outvotedFolder), Now: o.Now, Log: o.Log,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, spans.Protocol)
@@ -64,7 +65,7 @@ func (m *Member) repairKeys(ctx context.Context, d mend.Damage) (source string, 
 	switch {
 	case !errors.Is(err, spans.ErrNoSource):
 		return source, err
-	case m.LevelFloor() < mendLevel:
+	case m.LevelFloor() < feature.Repairs.Level():
 		return "", fmt.Errorf("%w: %w", mend.ErrWholeStore, err)
 	}
 	return "", fmt.Errorf("%w: %w", mend.ErrWait, err)

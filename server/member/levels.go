@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -31,20 +32,33 @@ type levels struct {
 	fleet  fleetRow          // see fleet.go
 }
 
-// AllMend returns nil if every member has mendLevel, also those that are down. The error wraps
-// ErrMixedVersions.
-func (m *Member) AllMend() error { return m.allHave(mendLevel) }
+// level is what this node tells the others.
+const level = uint32(feature.Newest)
 
-// AllShard returns nil if every node of every shard has shardLevel, also those that are down. This node
-// is of the first shard. A store of a further shard opens at no lower level. The error wraps ErrMixedVersions.
-func (m *Member) AllShard() error { return m.allHave(shardLevel) }
-
-// allHave needs no member's level below the one in use. That of a node which copies its store is not known.
-func (m *Member) allHave(needed uint32) error {
-	if m.keys.levels.fleet.used.Load() >= needed {
+// Has returns nil if all nodes in a feature's scope understand it. The error wraps ErrMixedVersions.
+// It may be called once Open has returned.
+func (m *Member) Has(f feature.Feature) error {
+	if f.Scope() == feature.HeardMembers {
+		return m.allUnderstand(f.Level())
+	}
+	if m.keys.levels.fleet.used.Load() >= f.Level() { // The level of a node that copies its store is not known.
 		return nil
 	}
-	return allHave(needed, m.logMembers(), m.lastLevels())
+	if err := allHave(f.Level(), m.logMembers(), m.lastLevels()); err != nil || f.Scope() == feature.AllMembers {
+		return err
+	}
+	newest := m.shards.Newest()
+	return m.lastFleet(newest).allHave(f.Level(), otherNodes(newest, m.shards.Shard()))
+}
+
+// Use is Has for a part that is about to write what needs a feature of all shards. Once it has returned nil the
+// level is in use for good: all nodes learn that, and no older node may join. It then costs two atomic loads.
+func (m *Member) Use(f feature.Feature) error {
+	err := m.Has(f)
+	if err == nil {
+		m.keys.levels.fleet.raise(f.Level())
+	}
+	return err
 }
 
 // LevelFloor returns the lowest level among the members whose level is known, or the level in use. The logs
@@ -56,7 +70,7 @@ func (m *Member) LevelFloor() uint32 {
 	}
 	floor = max(floor, m.keys.levels.fleet.used.Load())
 	if m.shards.Newest().Revision > 0 {
-		return max(floor, shardLevel)
+		return max(floor, feature.Shards.Level())
 	}
 	return floor
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 func TestLevelOfAMemberThatIsDownCounts(t *testing.T) {
@@ -13,20 +14,20 @@ func TestLevelOfAMemberThatIsDownCounts(t *testing.T) {
 	gossip := func(id uint64, has uint32) cluster.Member {
 		return cluster.Member{Node: cluster.Node{RaftID: id, Level: has}}
 	}
-	first := gossip(1, mendLevel)
+	first := gossip(1, feature.Repairs.Level())
 	for name, c := range map[string]struct {
 		stored map[uint64]uint32
 		heard  []cluster.Member
 		all    bool
 	}{
 		"never heard":      {nil, []cluster.Member{first}, false},
-		"down and old":     {map[uint64]uint32{2: graceLevel}, []cluster.Member{first}, false},
-		"down and new":     {map[uint64]uint32{2: mendLevel}, []cluster.Member{first}, true},
-		"upgraded":         {map[uint64]uint32{2: graceLevel}, []cluster.Member{first, gossip(2, mendLevel)}, true},
-		"taken back":       {map[uint64]uint32{2: mendLevel}, []cluster.Member{first, gossip(2, graceLevel)}, false},
-		"an old one, gone": {map[uint64]uint32{2: mendLevel, 3: graceLevel}, []cluster.Member{first}, true},
+		"down and old":     {map[uint64]uint32{2: feature.Grace.Level()}, []cluster.Member{first}, false},
+		"down and new":     {map[uint64]uint32{2: feature.Repairs.Level()}, []cluster.Member{first}, true},
+		"upgraded":         {map[uint64]uint32{2: feature.Grace.Level()}, []cluster.Member{first, gossip(2, feature.Repairs.Level())}, true},
+		"taken back":       {map[uint64]uint32{2: feature.Repairs.Level()}, []cluster.Member{first, gossip(2, feature.Grace.Level())}, false},
+		"an old one, gone": {map[uint64]uint32{2: feature.Repairs.Level(), 3: feature.Grace.Level()}, []cluster.Member{first}, true},
 	} {
-		err := allHave(mendLevel, members, mergeLevels(members, c.stored, c.heard))
+		err := allHave(feature.Repairs.Level(), members, mergeLevels(members, c.stored, c.heard))
 		if c.all != (err == nil) || err != nil && !errors.Is(err, ErrMixedVersions) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -35,8 +36,19 @@ func TestLevelOfAMemberThatIsDownCounts(t *testing.T) {
 
 func TestAMemberThatHasLeftIsJudgedByItsLastLevel(t *testing.T) {
 	members := []log.MemberStatus{{Member: log.Member{ID: 1}}, {Member: log.Member{ID: 2}}, {Member: log.Member{ID: 3}}}
-	doubted := inDoubt(members, map[uint64]uint32{1: rowsLevel, 2: rowsLevel - 1}, rowsLevel)
+	doubted := inDoubt(members, map[uint64]uint32{1: feature.Rows.Level(), 2: feature.Rows.Level() - 1}, feature.Rows.Level())
 	if len(doubted) != 2 || doubted[0].ID != 2 || doubted[1].ID != 3 {
 		t.Errorf("in doubt are %v, want the older member and the unknown one", doubted)
+	}
+}
+
+func TestFeaturesKeepTheNumbersOfTheReleases(t *testing.T) {
+	for f, want := range map[feature.Feature][2]int{
+		feature.Rows: {2, 1}, feature.NamedKeyspaces: {3, 1}, feature.Grace: {4, 1}, feature.Repairs: {5, 1}, feature.Shards: {6, 2},
+		feature.Fleet: {7, 3}, feature.Regions: {8, 4}, feature.Views: {9, 5}, feature.ExtendedKeys: {10, 6}, feature.ExtendedDocuments: {11, 7},
+	} {
+		if got := [2]int{int(f.Level()), f.Format()}; got != want {
+			t.Errorf("a feature has the level and format %d, want %d", got, want)
+		}
 	}
 }

@@ -229,23 +229,6 @@ func (m *Member) Run(ctx context.Context) error {
 	return errors.Join(err, members.Close())
 }
 
-// Levels say what a version understands of formats between nodes.
-const (
-	rowsLevel  = 2 // rows in the samples' log
-	namedLevel = 3 // named keyspaces in the log of the memory keyspaces
-	graceLevel = 4 // retention.grace
-	mendLevel  = 5 // digests of keys, repairs, and the settings of keyspaces
-	shardLevel = 6 // the map of shards, and all that goes by it
-	fleetLevel = 7 // keys over shards, forwarding, HA pairs, and replacements
-
-	regionLevel = 8 // regions, and keyspaces with copies
-	viewLevel   = 9 // saved views
-
-	extendedLevel  = 10 // the effects and rows of memory keyspaces that need format 6
-	documentsLevel = 11 // the rows of collections that need format 7
-	level          = documentsLevel
-)
-
 // Drive runs the logs until ctx ends, or the store fails.
 func (m *Member) Drive(ctx context.Context) error {
 	if err := m.host.Run(ctx); err != nil {

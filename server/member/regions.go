@@ -2,12 +2,6 @@ package member
 
 import "github.com/varve-db/varve/kv/pebblekv"
 
-// AllRegions is AllFleet for regionLevel.
-func (m *Member) AllRegions() error { return m.fleetHas(regionLevel) }
-
-// UseRegions is UseFleet for regionLevel.
-func (m *Member) UseRegions() error { return m.useLevel(regionLevel) }
-
 // allowRegions raises the store's format, since the leader's log records may have the flags of regions.
 func (m *Member) allowRegions() error {
 	if store, ok := m.store.(*pebblekv.Store); ok {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 // Why a node is not removed.
@@ -34,7 +35,7 @@ func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error
 	}
 	for _, other := range m.heardInShard() {
 		// An older leader would ignore the choice.
-		if keepVoters && other.Name != name && other.Level < mendLevel {
+		if keepVoters && other.Name != name && other.Level < feature.Repairs.Level() {
 			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, ErrMixedVersions, other.Name, other.Version)
 		}
 	}

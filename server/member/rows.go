@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -37,12 +38,6 @@ func (m *Member) Term() uint64 {
 	}
 	return before
 }
-
-// Upgraded returns nil if all members understand the entries of WriteRows.
-func (m *Member) Upgraded() error { return m.allUnderstand(rowsLevel) }
-
-// StoresNamedKeyspaces returns nil if all members can store memory keyspaces with a name.
-func (m *Member) StoresNamedKeyspaces() error { return m.allUnderstand(namedLevel) }
 
 // allUnderstand returns nil if all members have a level. A member that is down and unknown to
 // the gossip is passed over: it must not block the others.
@@ -85,7 +80,7 @@ func (m *Member) WriteRows(b *kv.Batch) error {
 	if term == 0 {
 		return kv.ErrNotLeader
 	}
-	if err := m.Upgraded(); err != nil {
+	if err := m.Has(feature.Rows); err != nil {
 		return err
 	}
 	if err := m.samples.Log().Room(); err != nil && !b.Relieves() {

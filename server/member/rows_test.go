@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 func TestRowsWaitForOlderMembers(t *testing.T) {
@@ -22,7 +23,7 @@ func TestRowsWaitForOlderMembers(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
 	}
-	if err := peerUpgraded(known, rowsLevel, 1, "peer", 0); err != nil {
+	if err := peerUpgraded(known, feature.Rows.Level(), 1, "peer", 0); err != nil {
 		t.Errorf("a member without named keyspaces stops the rules: %v", err)
 	}
 }

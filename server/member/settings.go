@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -164,7 +165,7 @@ func (m *Member) GrantsGrace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, meetMax)
 	defer cancel()
 	for {
-		err := m.allUnderstand(graceLevel)
+		err := m.Has(feature.Grace)
 		r := m.running.Load()
 		met := r != nil && m.options.Now().Sub(r.since) > meetMax
 		if err == nil || met || !sleep.For(ctx, leaderLook) {
