@@ -13,16 +13,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 )
 
 // tenantHeader names the tenant of a request, as Mimir, Loki and Grafana send it.
-const tenantHeader = member.HeaderTenant
+const tenantHeader = relay.HeaderTenant
 
 // thanosTenantHeader stands in for it at the path of Thanos's receiver.
 const thanosTenantHeader = "THANOS-TENANT"

@@ -34,7 +34,7 @@ type clustered struct {
 	*member.Member
 	node  *Node
 	http  *fasthttp.Server
-	relay *relay // nil on the first shard
+	relay *shardRelay // nil on the first shard
 
 	router   *route.Router  // nil until the parts are built
 	keyMoves *keymove.Mover // likewise

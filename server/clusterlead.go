@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query/api"
@@ -165,7 +166,7 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 		if err := c.deletedHere(context.Background()); err != nil {
 			ctx.SetUserValue(api.Note{}, err)
 		}
-		who := func() member.Caller { return forwardedCaller(ctx) }
+		who := func() relay.Caller { return forwardedCaller(ctx) }
 		if err := c.ReadSound(ctx, forwarded(ctx), who, func() { handle(ctx) }); err != nil {
 			ctx.SetConnectionClose() // the body may not have been read
 			comeAgain(ctx, err.Error())

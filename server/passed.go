@@ -10,9 +10,9 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -22,7 +22,7 @@ type passedKey struct{}
 // passed is what another node says of a request. A request from another shard enters this shard
 // as a client's does, but is identified.
 type passed struct {
-	member.Caller
+	relay.Caller
 	err error // why it cannot be believed
 }
 
@@ -41,7 +41,7 @@ func forwarded(ctx *fasthttp.RequestCtx) bool {
 // handlePassed serves a request that another node has sent on: that one has found out who asks.
 func (f *front) handlePassed(ctx *fasthttp.RequestCtx) {
 	p := new(passed)
-	p.Caller, p.err = member.ReadCaller(&ctx.Request.Header)
+	p.Caller, p.err = relay.ReadCaller(&ctx.Request.Header)
 	if p.Relayed {
 		address, _ := netip.ParseAddrPort(p.Address) // Clients without an IP address count as one.
 		ctx.SetRemoteAddr(net.TCPAddrFromAddrPort(address))
@@ -58,7 +58,7 @@ func (a *access) distrust(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	switch p := passedOf(ctx); {
 	case p == nil:
 		return nil
-	case errors.Is(p.err, member.ErrHops):
+	case errors.Is(p.err, relay.ErrHops):
 		return &refusal{fasthttp.StatusServiceUnavailable, kindUnavailable, p.err.Error()}
 	case p.err != nil:
 		return a.denyPassed(p.err.Error())
@@ -96,8 +96,8 @@ func (a *access) adopt(ctx *fasthttp.RequestCtx, p *passed, r *door.Route) *refu
 }
 
 // forwardedCaller describes the caller of a request to another node.
-func forwardedCaller(ctx *fasthttp.RequestCtx) member.Caller {
-	who := member.Caller{Tenant: tenant.Default}
+func forwardedCaller(ctx *fasthttp.RequestCtx) relay.Caller {
+	who := relay.Caller{Tenant: tenant.Default}
 	if p := passedOf(ctx); p != nil {
 		who.Own = p.Own
 		who.Hops = p.Hops

@@ -23,7 +23,7 @@ import (
 
 // relay passes requests to another shard. This node identifies the client, and that shard does all else.
 // Bodies stream in both directions.
-type relay struct {
+type shardRelay struct {
 	common  *clustered
 	limits  config.HTTP
 	clients *watch.Watch
@@ -39,7 +39,7 @@ func (b *base) relayPart() part {
 	if b.common == nil {
 		return part{name: "relay"}
 	}
-	r := &relay{
+	r := &shardRelay{
 		common: b.common, limits: b.config.HTTP, clients: watch.New(watch.Options{Every: readersLook}),
 		streams: sse.New(sse.Options{Permit: b.node.access.permitStream}),
 	}
@@ -67,7 +67,7 @@ func (c *clustered) ofThisNode(routes []door.Route) []door.Route {
 }
 
 // serve has the first shard serve a request.
-func (r *relay) serve(ctx *fasthttp.RequestCtx) {
+func (r *shardRelay) serve(ctx *fasthttp.RequestCtx) {
 	if ctx.UserValue(passedKey{}) != nil && !forwarded(ctx) {
 		ctx.SetConnectionClose()
 		comeAgain(ctx, "the node that was taken for one of shard 1 is of another shard")
@@ -79,7 +79,7 @@ func (r *relay) serve(ctx *fasthttp.RequestCtx) {
 // relayFunc is Member.Relay or Member.RelayRead.
 type relayFunc func(context.Context, *member.Relayed) (*http.Response, error)
 
-func (r *relay) to(ctx *fasthttp.RequestCtx, shard placement.Number, by relayFunc) {
+func (r *shardRelay) to(ctx *fasthttp.RequestCtx, shard placement.Number, by relayFunc) {
 	life := r.requests
 	polls := ctx.QueryArgs().Has("wait") && ctx.IsGet()
 	if polls {
@@ -113,7 +113,7 @@ func (r *relay) to(ctx *fasthttp.RequestCtx, shard placement.Number, by relayFun
 }
 
 // send returns once nothing reads the client's request any more.
-func (r *relay) send(life context.Context, cancel func(), request *member.Relayed, by relayFunc) (*http.Response, error) {
+func (r *shardRelay) send(life context.Context, cancel func(), request *member.Relayed, by relayFunc) (*http.Response, error) {
 	ctx := request.From
 	size := ctx.Request.Header.ContentLength()
 	if ctx.Request.IsBodyStream() && (size > 0 || size == -1) {
@@ -142,7 +142,7 @@ func (r *relay) send(life context.Context, cancel func(), request *member.Relaye
 	return by(life, request)
 }
 
-func (r *relay) serveEvents(ctx *fasthttp.RequestCtx, body *relayedResponse) {
+func (r *shardRelay) serveEvents(ctx *fasthttp.RequestCtx, body *relayedResponse) {
 	err := r.streams.Serve(ctx, func(streaming context.Context, out *sse.Stream) error {
 		defer func() { _ = body.Close() }() // the stream ends either way
 		defer context.AfterFunc(streaming, body.cancel)()

@@ -17,7 +17,7 @@ import (
 )
 
 func TestARelayKeepsTheHeadersOfEventsAndTrailers(t *testing.T) {
-	r := &relay{clients: watch.New(watch.Options{Every: readersLook}), streams: sse.New(sse.Options{}), requests: t.Context()}
+	r := &shardRelay{clients: watch.New(watch.Options{Every: readersLook}), streams: sse.New(sse.Options{}), requests: t.Context()}
 	defer r.streams.Close()
 	shard := func(_ context.Context, request *member.Relayed) (*http.Response, error) {
 		response := &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: io.NopCloser(strings.NewReader("id: 7\n\n"))}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/mend"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/query/api"
 )
@@ -22,7 +23,7 @@ import (
 // one has damage or meets some. If no other replica can, the answer of this one stands, which says
 // what it lacks. Passed says that another node has sent the request on: then an answer that would
 // lack something is an error, and that node asks the next.
-func (m *Member) ReadSound(ctx *fasthttp.RequestCtx, passed bool, who func() Caller, handle func()) error {
+func (m *Member) ReadSound(ctx *fasthttp.RequestCtx, passed bool, who func() relay.Caller, handle func()) error {
 	r := passage{group: m.group(join.GroupSamples), ctx: ctx}
 	defer func() { r.release() }()
 	if err := r.keep(); err != nil {
@@ -54,7 +55,7 @@ func (m *Member) ReadSound(ctx *fasthttp.RequestCtx, passed bool, who func() Cal
 }
 
 // askOthers replaces the response by that of the first other replica that has a whole one.
-func (m *Member) askOthers(ctx *fasthttp.RequestCtx, c Caller, body []byte) (answered bool) {
+func (m *Member) askOthers(ctx *fasthttp.RequestCtx, c relay.Caller, body []byte) (answered bool) {
 	if m.running.Load() == nil {
 		return false
 	}
@@ -68,7 +69,7 @@ func (m *Member) askOthers(ctx *fasthttp.RequestCtx, c Caller, body []byte) (ans
 			m.options.Log.Debug("another replica did not respond to a read", "node", peer.Name, "error", err)
 			continue
 		}
-		relay(response, &ctx.Response)
+		copyResponse(response, &ctx.Response)
 		return true
 	}
 	return false
@@ -82,11 +83,11 @@ const (
 )
 
 // askOther streams the answer, as an export may be of any size.
-func (m *Member) askOther(ctx *fasthttp.RequestCtx, address string, c Caller, body []byte) (*http.Response, error) {
+func (m *Member) askOther(ctx *fasthttp.RequestCtx, address string, c relay.Caller, body []byte) (*http.Response, error) {
 	// The answer outlasts the handler. Until it begins, the client may leave.
 	life, cancel := context.WithCancel(context.Background())
 	defer m.leading.clients.Conn(ctx.Conn(), cancel)()
-	request, err := c.request(life, ctx, destination{address: address}, bytes.NewReader(body))
+	request, err := c.Request(life, ctx, relay.Destination{Address: address}, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -111,8 +112,8 @@ func (m *Member) dialOther(ctx context.Context, _, address string) (net.Conn, er
 	return mend.Patient(conn, answerMax), nil
 }
 
-// relay makes from the response to the client.
-func relay(from *http.Response, to *fasthttp.Response) {
+// copyResponse makes from the response to the client.
+func copyResponse(from *http.Response, to *fasthttp.Response) {
 	to.Reset()
 	to.SetStatusCode(from.StatusCode)
 	from.Header.Del(fasthttp.HeaderConnection)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 )
@@ -23,7 +24,7 @@ const gatheredBytesMax = 16 << 20
 // Fetch has the leader of the keyspaces answer a request without a body. Unlike Lead it returns
 // once the headers are there, and the leader notices the end of ctx. The response is nil if this
 // node leads. Its body breaks off when the leader is lost.
-func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed bool, c Caller) (response *http.Response, err error) {
+func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed bool, c relay.Caller) (response *http.Response, err error) {
 	g := m.group(join.GroupValues)
 	err = lead.Do(ctx, g, leaderWait, func(v lead.View) (again bool, err error) {
 		switch {
@@ -51,8 +52,8 @@ func (m *Member) Fetch(ctx context.Context, request *fasthttp.RequestCtx, passed
 	return response, err
 }
 
-func (w *way) fetch(ctx context.Context, from *fasthttp.RequestCtx, c Caller) (*http.Response, error) {
-	request, err := c.request(ctx, from, destination{address: w.client.Addr}, nil)
+func (w *way) fetch(ctx context.Context, from *fasthttp.RequestCtx, c relay.Caller) (*http.Response, error) {
+	request, err := c.Request(ctx, from, relay.Destination{Address: w.client.Addr}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func download(ctx context.Context, client *http.Client, url string) []byte {
 	if err != nil {
 		return nil
 	}
-	itself().introduce(request.Header.Add)
+	relay.Itself().Introduce(request.Header.Add)
 	response, err := client.Do(request)
 	if err != nil {
 		return nil

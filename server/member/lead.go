@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -36,7 +37,7 @@ const leaderWait = 4 * time.Second
 
 // Lead serves a request where its group's leader is: here by handle, or there. Passed says
 // that another node has sent it on already.
-func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c Caller, handle func()) error {
+func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c relay.Caller, handle func()) error {
 	g := m.group(group)
 	if g.View().Here && !passed {
 		handle()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/remotewrite"
@@ -44,7 +45,7 @@ const (
 type passage struct {
 	group  *group
 	ctx    *fasthttp.RequestCtx
-	caller Caller
+	caller relay.Caller
 	// repeatable says that it may be carried out twice: it only reads, or it brings samples,
 	// which are a set.
 	repeatable bool
@@ -160,13 +161,13 @@ func (g *group) to(v lead.View) *way {
 
 // pass has the leader answer a request, for a user with scopes and a tenant. It returns
 // ErrUnreached if the leader has got nothing of it.
-func (w *way) pass(ctx *fasthttp.RequestCtx, c Caller, body []byte) error {
+func (w *way) pass(ctx *fasthttp.RequestCtx, c relay.Caller, body []byte) error {
 	request := fasthttp.AcquireRequest()
 	defer fasthttp.ReleaseRequest(request)
 	h := &request.Header
 	h.SetNoDefaultContentType(true)
 	h.SetMethodBytes(ctx.Method())
-	c.describe(ctx, headerSender, h.Add)
+	c.Describe(ctx, relay.HeaderSender, h.Add)
 	uri := request.URI()
 	uri.DisablePathNormalizing = true // A path that is normalized could be that of another route.
 	uri.SetHost(w.client.Addr)
@@ -262,7 +263,7 @@ func (m *Member) ask(ctx context.Context, path string, request *fasthttp.Request
 		return ErrNoLeader
 	}
 	request.SetRequestURI("http://" + v.Address + path)
-	itself().introduce(request.Header.Add)
+	relay.Itself().Introduce(request.Header.Add)
 	until, ok := ctx.Deadline()
 	if !ok {
 		until = m.options.Now().Add(askMax)

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
@@ -173,7 +174,7 @@ func (m *Member) findLeader(ctx context.Context, shard placement.Number, last st
 type Relayed struct {
 	Shard  placement.Number
 	From   *fasthttp.RequestCtx
-	Caller Caller
+	Caller relay.Caller
 	// Body is nil, or has Size bytes; -1 is an unknown size.
 	Body io.Reader
 	Size int
@@ -188,7 +189,7 @@ func (r *Relayed) request(ctx context.Context, address string) (*http.Request, e
 		r.Reading.Lock()
 		defer r.Reading.Unlock()
 	}
-	request, err := r.Caller.request(ctx, r.From, destination{address: address, otherShard: true}, r.Body)
+	request, err := r.Caller.Request(ctx, r.From, relay.Destination{Address: address, OtherShard: true}, r.Body)
 	if err != nil {
 		return nil, err
 	}

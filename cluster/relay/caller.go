@@ -1,4 +1,4 @@
-package member
+package relay
 
 import (
 	"bytes"
@@ -12,8 +12,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -30,7 +28,7 @@ const (
 	headerEvery  = "Varve-Passed-Every-Tenant"
 	headerHops   = "Varve-Passed-Hops" // Release 0.3.0 does not count.
 	// The client's address has one name within a shard, and another between shards.
-	headerSender = "Varve-Passed-Sender"
+	HeaderSender = "Varve-Passed-Sender"
 	headerClient = "Varve-Relayed-Client"
 )
 
@@ -48,7 +46,7 @@ var clientHeaders = canonical(
 	fasthttp.HeaderOrigin, fasthttp.HeaderAccessControlRequestMethod, fasthttp.HeaderAccessControlRequestHeaders,
 	fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch, fasthttp.HeaderIfRange, fasthttp.HeaderRange, "Varve-TTL",
 	"X-Prometheus-Remote-Write-Version", "X-Prometheus-Use-Start-Timestamps", "X-Varve-Accept-Partial",
-	remotewrite.HeaderImport, forward.HeaderForwardedBy,
+	"X-Varve-Import", "X-Varve-Forwarded-By",
 	"X-Grafana-User", "X-Dashboard-Uid", "X-Panel-Id", "X-Datasource-Uid", "X-Rule-Uid", "X-Rule-Name", "X-Rule-Folder",
 )
 
@@ -80,8 +78,8 @@ type Caller struct {
 	Relayed bool
 }
 
-// describe gives add the headers with which another node gets the request of from.
-func (c *Caller) describe(from *fasthttp.RequestCtx, addressHeader string, add func(name, value string)) {
+// Describe gives add the headers with which another node gets the request of from.
+func (c *Caller) Describe(from *fasthttp.RequestCtx, addressHeader string, add func(name, value string)) {
 	for name, value := range from.Request.Header.All() { // Trailers are not among them.
 		if allowed, ok := clientHeaders[string(name)]; ok {
 			add(allowed, string(value))
@@ -89,7 +87,7 @@ func (c *Caller) describe(from *fasthttp.RequestCtx, addressHeader string, add f
 			add(door.HeaderSlots, string(value))
 		}
 	}
-	c.introduce(add)
+	c.Introduce(add)
 	if c.Own {
 		return
 	}
@@ -100,8 +98,8 @@ func (c *Caller) describe(from *fasthttp.RequestCtx, addressHeader string, add f
 	add(addressHeader, address)
 }
 
-// introduce gives add the headers that ReadCaller demands.
-func (c *Caller) introduce(add func(name, value string)) {
+// Introduce gives add the headers that ReadCaller demands.
+func (c *Caller) Introduce(add func(name, value string)) {
 	add(headerUser, c.User)
 	add(HeaderTenant, c.Tenant)
 	add(headerHops, strconv.Itoa(c.Hops+1))
@@ -113,33 +111,33 @@ func (c *Caller) introduce(add func(name, value string)) {
 	}
 }
 
-// itself is the caller of a node's own requests.
-func itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
+// Itself is the caller of a node's own requests.
+func Itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
 
-// request returns the request of from, for the node at an address.
-func (c *Caller) request(ctx context.Context, from *fasthttp.RequestCtx, to destination, body io.Reader) (*http.Request, error) {
-	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+to.address, body)
+// Request returns the request of from, for the node at an address.
+func (c *Caller) Request(ctx context.Context, from *fasthttp.RequestCtx, to Destination, body io.Reader) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+to.Address, body)
 	if err != nil {
 		return nil, err
 	}
 	// A path that is normalized could be that of another route.
 	request.URL.Opaque = string(from.URI().PathOriginal())
 	request.URL.RawQuery = string(from.URI().QueryString())
-	addressHeader := headerSender
-	if to.otherShard {
+	addressHeader := HeaderSender
+	if to.OtherShard {
 		addressHeader = headerClient
 	}
-	c.describe(from, addressHeader, request.Header.Add)
+	c.Describe(from, addressHeader, request.Header.Add)
 	if request.UserAgent() == "" {
 		request.Header.Set(fasthttp.HeaderUserAgent, "") // Else net/http names itself.
 	}
 	return request, nil
 }
 
-// destination is a node that gets a request.
-type destination struct {
-	address    string
-	otherShard bool
+// Destination is a node that gets a request.
+type Destination struct {
+	Address    string
+	OtherShard bool
 }
 
 // ReadCaller returns the caller of a request that another node has sent. After an error the request must be refused.
@@ -169,7 +167,7 @@ func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 	_, c.Every = read(headerEvery)
 	c.Address, c.Relayed = read(headerClient)
 	if !c.Relayed {
-		c.Address, _ = read(headerSender)
+		c.Address, _ = read(HeaderSender)
 	}
 	if err != nil {
 		return c, err
