@@ -75,6 +75,9 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	b.config = n.Config() // with the retention that the store holds
 	b.memory = newMemory(n, b.config)
 	b.db.ChargeIndexTo(b.memory.Use("index"))
+	if b.common != nil {
+		b.common.relay = newRelay(n, b.common.Member, b.memory)
+	}
 	b.newLink()
 
 	group := b.common.group(join.GroupSamples)
@@ -94,7 +97,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	taker := newTaker(b, all.savers())
 	operate := newAdmin(b, taker)
 	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, taker)}.ownedBy(join.GroupSamples)...)
-	all = append(append(all, b.relayPart()), reloads...)
+	all = append(append(all, b.common.relayPart()), reloads...)
 	all = append(all, parts{takeoverPart(b)}.ownedBy(join.GroupSamples)...)
 	all = append(all, parts{controlPart(b), forwardPart(b)}.ownedBy(join.GroupSamples)...)
 	if b.config.SelfScrape.Interval > 0 {
@@ -126,10 +129,10 @@ func (b *base) mount(log uint16, routes []door.Route) {
 		for i, r := range routes {
 			routes[i].Handle = b.reads.unlessSharded(r, b.common.place(log, r))
 			if r.Over != nil {
-				routes[i].Handle = b.overShards(r, routes[i].Handle)
+				routes[i].Handle = b.common.relay.OverShards(r, routes[i].Handle)
 				routes[i].Admit = nil
 			} else if b.common.Relays() && atShard1(log, &r) {
-				routes[i].Handle = b.common.relay.serve
+				routes[i].Handle = b.common.relay.AtFirstShard
 				routes[i].Admit = nil
 			}
 		}

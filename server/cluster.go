@@ -7,13 +7,17 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/route"
+	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -34,7 +38,7 @@ type clustered struct {
 	*member.Member
 	node  *Node
 	http  *fasthttp.Server
-	relay *shardRelay // nil on the first shard
+	relay *relay.Relay
 
 	router   *route.Router  // nil until the parts are built
 	keyMoves *keymove.Mover // likewise
@@ -164,7 +168,7 @@ func lastEpoch(ctx context.Context, n *Node, c config.Config, store tsdb.Store) 
 // serve answers requests that other nodes pass on.
 func (c *clustered) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
-	go func() { failed <- c.http.Serve(c.Requests()) }()
+	go func() { failed <- c.http.Serve(c.Door(wire.ProtocolHTTP)) }()
 	select {
 	case err := <-failed:
 		return err
@@ -183,10 +187,28 @@ type sending struct {
 
 // Append implements Appender.
 func (s sending) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
-	if s.routesWrites() || s.Leads(join.GroupSamples) {
+	if s.directory().Sharded() || s.Leads(join.GroupSamples) {
 		return s.next.Append(ctx, id, b)
 	}
-	return s.Send(ctx, b)
+	header := map[string]string{
+		"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy", "X-Prometheus-Remote-Write-Version": "0.1.0",
+	}
+	body := s2.EncodeSnappy(nil, remotewrite.AppendV1(nil, b))
+	if err := s.relay.Post(ctx, s.Group(join.GroupSamples), "/api/v1/write", header, body); err != nil {
+		return series.Outcome{}, err
+	}
+	return series.Outcome{Samples: len(b.Timestamps)}, nil
+}
+
+// endEpoch has the leader end the open epoch of samples, so that all nodes can write it out.
+func (c *clustered) endEpoch(ctx context.Context) error {
+	if c.Leads(join.GroupSamples) {
+		return nil // a flush does it
+	}
+	if err := c.relay.Post(ctx, c.Group(join.GroupSamples), "/api/v1/admin/tsdb/flush", nil, nil); err != nil {
+		return err
+	}
+	return c.Barrier(ctx, join.GroupSamples)
 }
 
 // take makes an opened store this member's.
@@ -219,9 +241,9 @@ const commitMax = 5 * time.Second
 
 // admin has flushes and seals write out what the open epoch has too: its leader ends it.
 func (c *clustered) admin(a *admin, db *tsdb.DB) {
-	a.flush = func(ctx context.Context) error { return errors.Join(c.EndEpoch(ctx), db.Flush(ctx)) }
+	a.flush = func(ctx context.Context) error { return errors.Join(c.endEpoch(ctx), db.Flush(ctx)) }
 	a.seal = func(ctx context.Context) ([]tsdb.SealReport, error) {
-		if err := c.EndEpoch(ctx); err != nil {
+		if err := c.endEpoch(ctx); err != nil {
 			return nil, err
 		}
 		return db.Seal(ctx)

@@ -14,7 +14,10 @@ import (
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -32,6 +35,36 @@ func (c *clustered) keyspaces() lead.Group {
 		return lead.Alone
 	}
 	return c.Keyspaces()
+}
+
+// newRelay returns a member's way to the routes of other nodes.
+func newRelay(n *Node, m *member.Member, shared *memory.Budget) *relay.Relay {
+	limits := n.Config().HTTP
+	return relay.New(relay.Options{
+		Leaders: m.Shards().Leaders, Dial: m.Dial(), Caller: forwardedCaller, Unavailable: comeAgain, RetryAfter: retryAfter,
+		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Bodies: shared.Use("bodies"),
+		Streams: sse.New(sse.Options{Permit: n.access.permitStream}), ReadTimeout: limits.ReadTimeout, WriteTimeout: limits.WriteTimeout,
+	})
+}
+
+func (c *clustered) relayPart() part {
+	if c == nil {
+		return part{name: "relay"}
+	}
+	return part{name: "relay", drain: c.relay.Drain, cancel: c.relay.Close, close: infallible(c.relay.Close)}
+}
+
+// ofThisNode has routes say that they leave out the samples of other shards.
+func (c *clustered) ofThisNode(routes []door.Route) []door.Route {
+	for i, r := range routes {
+		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
+			if r.Handle(ctx); c.directory().Sharded() {
+				text := fmt.Sprintf("this covers only the node %s, which has the samples of shard %d", c.Name(), c.Shards().Shard())
+				ctx.Response.Header.Set("Varve-Warning", text)
+			}
+		}
+	}
+	return routes
 }
 
 // place returns a handler that serves a route on the node that the route names. The log owns its data.
@@ -78,10 +111,7 @@ func (c *clustered) place(log uint16, r door.Route) fasthttp.RequestHandler {
 // lead has the leader of a group serve a route.
 func (c *clustered) lead(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
-		if err := c.Lead(ctx, group, forwarded(ctx), forwardedCaller(ctx), func() { handle(ctx) }); err != nil {
-			ctx.SetConnectionClose() // nobody has read the body
-			comeAgain(ctx, err.Error())
-		}
+		c.relay.AtLeader(ctx, c.Group(group), group == join.GroupSamples, handle)
 	}
 }
 
@@ -166,8 +196,7 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 		if err := c.deletedHere(context.Background()); err != nil {
 			ctx.SetUserValue(api.Note{}, err)
 		}
-		who := func() relay.Caller { return forwardedCaller(ctx) }
-		if err := c.ReadSound(ctx, forwarded(ctx), who, func() { handle(ctx) }); err != nil {
+		if err := c.ReadSound(ctx, forwarded(ctx), c.relay, handle); err != nil {
 			ctx.SetConnectionClose() // the body may not have been read
 			comeAgain(ctx, err.Error())
 		}

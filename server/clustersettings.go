@@ -215,7 +215,7 @@ func (k *keeping) change(ctx *fasthttp.RequestCtx) {
 		ctx.Request.SetBody(body)
 	}
 	if k.common.Relays() {
-		k.common.relay.serve(ctx)
+		k.common.relay.AtFirstShard(ctx)
 	} else {
 		k.common.lead(join.GroupSamples, k.settle)(ctx)
 	}

@@ -114,7 +114,7 @@ func (b *base) storeID() string {
 		id := b.db.Node().ID
 		return hex.EncodeToString(id[:])
 	}
-	if b.common.inFirstShard() {
+	if b.common.directory().InFirstShard() {
 		return b.common.ClusterID()
 	}
 	return b.common.Shards().Newest().Shard(placement.First).ID

@@ -67,7 +67,7 @@ func (c forwardCluster) Revision() uint64 { return c.Shards().Logged().Revision 
 
 // Since implements forward.Cluster.
 func (c forwardCluster) Since(ctx context.Context, name string, own int64) (int64, error) {
-	if c.inFirstShard() {
+	if c.directory().InFirstShard() {
 		return own, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)

@@ -99,7 +99,7 @@ func (p pairing) part() part {
 	status := tenantStatus.On("GET", "/api/v1/status/ha", p.tell)
 	out := part{name: "HA pairs", jobs: []job{{"replica labels", p.watchLabels}}}
 	if p.on() {
-		status.AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !p.base.common.routesWrites() }
+		status.AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !p.base.common.directory().Sharded() }
 		out.earlyJobs = []job{{"HA pairs", p.Run}}
 		out.leave = func() {
 			ctx, cancel := context.WithTimeout(context.Background(), lastFillMax)

@@ -42,7 +42,7 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
 		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
-	if b.common.inFirstShard() {
+	if b.common.directory().InFirstShard() {
 		a.embedded = a.newEmbedded(b, group)
 	} else {
 		a.elsewhere = b.config.Alertmanager.Loaded != nil

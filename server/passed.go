@@ -102,6 +102,7 @@ func forwardedCaller(ctx *fasthttp.RequestCtx) relay.Caller {
 		who.Own = p.Own
 		who.Hops = p.Hops
 		who.Address = p.Address
+		who.Relayed = p.Relayed
 	}
 	if c := callerOf(ctx); c != nil {
 		who.User = c.identity.Name

@@ -98,7 +98,7 @@ func TestAFollowerPassesOnRefusalsAndDepartures(t *testing.T) {
 			case <-t.Context().Done():
 			}
 		}
-		handle := (&clustered{Member: m}).lead(join.GroupSamples, wait)
+		handle := (&clustered{Member: m, relay: newRelay(n.Node, m, nil)}).lead(join.GroupSamples, wait)
 		n.front.routes.Store(newTable([]door.Route{{Methods: post, Path: "/wait", Needs: door.Read, Runs: door.Here, Handle: handle}}, notFound))
 	}
 	conn, err := net.Dial("tcp", follower.Address())

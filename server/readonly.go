@@ -161,7 +161,8 @@ func (r *readOnly) route(route door.Route) door.Route {
 		route.Admit = nil
 		route.Handle = func(ctx *fasthttp.RequestCtx) {
 			ctx.SetConnectionClose() // The body stays unread.
-			fetchedRefusal(errReadOnly).Send(ctx)
+			why := errReadOnly
+			door.Send(ctx, why.Status, why.JSON())
 		}
 	case r.samples != "" && slices.Contains(historyPaths, route.Path):
 		note := errors.New(r.samples)

@@ -45,7 +45,7 @@ func (k *keeping) waiting(h retention.History) ([]retain.Waiting, error) {
 	}
 	parts, err := k.db.Partitions()
 	waiting := k.keeper.Waiting(h, retain.Partitions(parts, k.known), k.forget.Clocks(), k.node.options.Now())
-	if k.common.routesWrites() {
+	if k.common.directory().Sharded() {
 		for i := range waiting {
 			waiting[i].Shard = int(k.common.Shards().Shard())
 			waiting[i].Text = fmt.Sprintf("Shard %d: %s", waiting[i].Shard, waiting[i].Text)

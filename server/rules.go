@@ -49,7 +49,9 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	n := s.node
 	c := s.config
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
-	r := &ruling{node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.inFirstShard(), sentByPeer: s.sentByPeer()}
+	r := &ruling{
+		node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.directory().InFirstShard(), sentByPeer: s.sentByPeer(),
+	}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
 	r.engine = r.newEngine(c)
 	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}

@@ -151,7 +151,7 @@ func (c *clustered) placeDatabase(ctx *fasthttp.RequestCtx) {
 	case err != nil || number == 0:
 		failAPI(ctx, kindBadData, "shard takes the number of a shard: a database lies whole on one")
 		return
-	case !c.grown():
+	case !c.directory().Grown():
 		failAPICode(ctx, fasthttp.StatusConflict, "conflict", "there is only one shard: varve cluster grow adds another")
 		return
 	}

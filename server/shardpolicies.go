@@ -225,7 +225,7 @@ func (p *placer) misplaced(m *placement.Map) map[placement.Name]placement.Number
 
 // want has the map, which this node decides, want each keyspace where its policy says.
 func (p *placer) want(ctx context.Context) error {
-	if !p.grown() {
+	if !p.directory().Grown() {
 		return nil
 	}
 	if err := p.values.own.Barrier(ctx); err != nil {
@@ -271,7 +271,7 @@ func (p *placer) Count(space record.Keyspace, key []byte) {
 
 // Settle implements keys.Placer.
 func (p *placer) Settle(ctx context.Context, space record.Keyspace) error {
-	if !p.grown() {
+	if !p.directory().Grown() {
 		return nil
 	}
 	client := p.Shards().Client
@@ -380,3 +380,6 @@ func (p *placer) serveClear(ctx context.Context, c *call.Call) error {
 	}
 	return c.ReplyJSON(cleared{})
 }
+
+// A call follows keys that move for movedWait, and pauses between two tries.
+const movedWait, movedPause = 6 * time.Second, 20 * time.Millisecond

@@ -61,11 +61,6 @@ func newSampleReads(b *base) *sampleReads {
 	return r
 }
 
-// sharded reports whether this node's database may lack samples that other shards have.
-func (r *sampleReads) sharded() bool {
-	return r.spread != nil && (r.common.Shards().Sharded() || !r.common.Shards().Logged().Single())
-}
-
 // unfenced is the user value of a request that has not passed this node's barrier.
 type unfenced struct{}
 
@@ -75,7 +70,7 @@ func (r *sampleReads) unlessSharded(route door.Route, placed fasthttp.RequestHan
 		return placed
 	}
 	return func(ctx *fasthttp.RequestCtx) {
-		if !r.sharded() {
+		if !r.common.directory().SpreadsReads() {
 			placed(ctx)
 			return
 		}
@@ -88,7 +83,7 @@ func (r *sampleReads) unlessSharded(route door.Route, placed fasthttp.RequestHan
 // map after it has the view, since a newer map may have erased samples before.
 func (r *sampleReads) Querier(id series.TenantID, mint, maxt int64) (*read.Querier, error) {
 	q, err := r.db.Querier(id, mint, maxt)
-	if err == nil && r.sharded() {
+	if err == nil && r.common.directory().SpreadsReads() {
 		return nil, errors.Join(api.ErrSourceChanged, q.Close())
 	}
 	return q, err
@@ -97,7 +92,7 @@ func (r *sampleReads) Querier(id series.TenantID, mint, maxt int64) (*read.Queri
 // source is what a request may read: the samples of its tenants alone.
 func (r *sampleReads) source(ctx *fasthttp.RequestCtx) api.Source {
 	id := tenantOf(ctx)
-	switch spreads := r.spread != nil && (r.sharded() || ctx.UserValue(unfenced{}) != nil); {
+	switch spreads := r.spread != nil && (r.common.directory().SpreadsReads() || ctx.UserValue(unfenced{}) != nil); {
 	case readsSeveral(ctx) && spreads:
 		return r.acrossShards(ctx)
 	case readsSeveral(ctx):
@@ -126,7 +121,7 @@ func (r *sampleReads) through(o read.Opener, id series.TenantID) api.Source {
 // run calls f with a tenant's samples, and again if the read has to start again. The answer is neither
 // partial nor stale.
 func (r *sampleReads) run(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
-	if !r.sharded() {
+	if !r.common.directory().SpreadsReads() {
 		if err := f(local.Through(r.db, r, id)); !errors.Is(err, api.ErrSourceChanged) {
 			return err
 		}

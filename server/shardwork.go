@@ -29,9 +29,6 @@ const (
 	followMax = time.Second
 )
 
-// inFirstShard reports whether this node has the stored rules and the Alertmanager. A single node does.
-func (c *clustered) inFirstShard() bool { return c == nil || c.Shards().Shard() == placement.First }
-
 // working returns the shards that share targets and rule groups.
 func (c *clustered) working() ([]placement.Number, <-chan struct{}) {
 	changed := c.Shards().Changed()
@@ -115,7 +112,7 @@ func (l leaders) Ask(ctx context.Context, request []byte) (replies [][]byte, mis
 // Rules implements api.Leaders.
 func (l leaders) Rules(ctx context.Context, name string) (status.Report, error) {
 	r := l.ruler
-	if l.common.inFirstShard() {
+	if l.common.directory().InFirstShard() {
 		t, ok := r.known.Find(name)
 		if !ok {
 			return status.Report{}, nil

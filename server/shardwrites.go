@@ -55,9 +55,6 @@ func (b *base) appender() appender {
 	return a
 }
 
-// routesWrites reports whether this node sends samples to the shards itself. A single node does not.
-func (c *clustered) routesWrites() bool { return c != nil && c.Shards().Sharded() }
-
 // forwardFunc may store an uncompressed request of remote write without decoding it.
 type forwardFunc = func(ctx context.Context, id series.TenantID, version int, body []byte) (stored series.Outcome, took bool, err error)
 
@@ -69,7 +66,7 @@ func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 	}
 	rules := labelRules(b.config)
 	return func(ctx context.Context, id series.TenantID, version int, body []byte) (series.Outcome, bool, error) {
-		if !b.common.routesWrites() || relabeler.HasRules() {
+		if !b.common.directory().Sharded() || relabeler.HasRules() {
 			return series.Outcome{}, false, nil
 		}
 		request := route.Request{
@@ -98,7 +95,7 @@ func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
 			continue
 		}
 		routes[i].Runs = door.Here
-		routes[i].AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !b.common.routesWrites() }
+		routes[i].AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !b.common.directory().Sharded() }
 	}
 	return routes
 }

@@ -132,7 +132,7 @@ func recognition(b *base) func(*fasthttp.RequestCtx) series.Known {
 }
 
 func (b *base) recognize(id series.TenantID) series.Known {
-	if id != tenant.None && !b.common.routesWrites() {
+	if id != tenant.None && !b.common.directory().Sharded() {
 		return b.db.Recognize(id)
 	}
 	return nil

@@ -62,7 +62,5 @@ func (c *clustered) relayToLeader() func(context.Context, *fasthttp.RequestCtx) 
 	if c == nil {
 		return nil
 	}
-	return func(ctx context.Context, request *fasthttp.RequestCtx) (*http.Response, error) {
-		return c.Fetch(ctx, request, forwarded(request), forwardedCaller(request))
-	}
+	return c.relay.Poll
 }

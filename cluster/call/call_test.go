@@ -130,7 +130,7 @@ func TestANodeOfAnotherShardRefuses(t *testing.T) {
 }
 
 func TestACutStreamIsNotComplete(t *testing.T) {
-	own := &Error{"own", "refused"}
+	own := &Error{Code: "own", Text: "refused"}
 	address := start(t, lead.Alone, Method{Serve: func(_ context.Context, c *Call) error {
 		err := c.Send([]byte("first"))
 		switch string(c.Body) {

@@ -83,7 +83,8 @@ func (c *Client) Round(shard placement.Number, try func(Replica) (again bool, er
 			return false, err
 		}
 		refusal, ok := errors.AsType[*Error](err)
-		if ok && refusal.leader != "" && !slices.ContainsFunc(candidates[:i+1], func(r Replica) bool { return r.Address == refusal.leader }) {
+		named := func(r Replica) bool { return r.Address == refusal.leader }
+		if ok && refusal.leader != "" && !slices.ContainsFunc(candidates[:i+1], named) {
 			candidates = slices.Insert(candidates, i+1, Replica{Node: placement.Node{Address: refusal.leader}})
 		}
 	}

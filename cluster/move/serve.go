@@ -110,8 +110,9 @@ func (v *Mover) serveDescribe(ctx context.Context, u Unit) (none call.None, _ er
 	if !ok {
 		return none, nil
 	}
+	leader := call.Under(call.Version(ctx), v.o.Caller.Leader)
 	for some := range slices.Chunk(v.o.DB.Metadata(t.ID, "", 0), describedMax) {
-		if _, err := methodMetadata.Ask(ctx, call.Under(call.Version(ctx), v.o.Caller.Leader), u.To, described{u.Tenant, some}); err != nil {
+		if _, err := methodMetadata.Ask(ctx, leader, u.To, described{u.Tenant, some}); err != nil {
 			return none, err
 		}
 	}

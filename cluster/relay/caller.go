@@ -2,10 +2,8 @@ package relay
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 
@@ -28,7 +26,7 @@ const (
 	headerEvery  = "Varve-Passed-Every-Tenant"
 	headerHops   = "Varve-Passed-Hops" // Release 0.3.0 does not count.
 	// The client's address has one name within a shard, and another between shards.
-	HeaderSender = "Varve-Passed-Sender"
+	headerSender = "Varve-Passed-Sender"
 	headerClient = "Varve-Relayed-Client"
 )
 
@@ -78,8 +76,11 @@ type Caller struct {
 	Relayed bool
 }
 
-// Describe gives add the headers with which another node gets the request of from.
-func (c *Caller) Describe(from *fasthttp.RequestCtx, addressHeader string, add func(name, value string)) {
+// Forwarded reports whether another node of this shard has sent the request.
+func (c Caller) Forwarded() bool { return c.Hops > 0 && !c.Relayed }
+
+// describe gives add the headers with which another node gets the request of from.
+func (c *Caller) describe(from *fasthttp.RequestCtx, otherShard bool, add func(name, value string)) {
 	for name, value := range from.Request.Header.All() { // Trailers are not among them.
 		if allowed, ok := clientHeaders[string(name)]; ok {
 			add(allowed, string(value))
@@ -87,7 +88,7 @@ func (c *Caller) Describe(from *fasthttp.RequestCtx, addressHeader string, add f
 			add(door.HeaderSlots, string(value))
 		}
 	}
-	c.Introduce(add)
+	c.introduce(add)
 	if c.Own {
 		return
 	}
@@ -95,11 +96,15 @@ func (c *Caller) Describe(from *fasthttp.RequestCtx, addressHeader string, add f
 	if address == "" {
 		address = from.RemoteAddr().String()
 	}
-	add(addressHeader, address)
+	if otherShard {
+		add(headerClient, address)
+	} else {
+		add(headerSender, address)
+	}
 }
 
-// Introduce gives add the headers that ReadCaller demands.
-func (c *Caller) Introduce(add func(name, value string)) {
+// introduce gives add the headers that ReadCaller demands.
+func (c *Caller) introduce(add func(name, value string)) {
 	add(headerUser, c.User)
 	add(HeaderTenant, c.Tenant)
 	add(headerHops, strconv.Itoa(c.Hops+1))
@@ -111,34 +116,8 @@ func (c *Caller) Introduce(add func(name, value string)) {
 	}
 }
 
-// Itself is the caller of a node's own requests.
-func Itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
-
-// Request returns the request of from, for the node at an address.
-func (c *Caller) Request(ctx context.Context, from *fasthttp.RequestCtx, to Destination, body io.Reader) (*http.Request, error) {
-	request, err := http.NewRequestWithContext(ctx, string(from.Method()), "http://"+to.Address, body)
-	if err != nil {
-		return nil, err
-	}
-	// A path that is normalized could be that of another route.
-	request.URL.Opaque = string(from.URI().PathOriginal())
-	request.URL.RawQuery = string(from.URI().QueryString())
-	addressHeader := HeaderSender
-	if to.OtherShard {
-		addressHeader = headerClient
-	}
-	c.Describe(from, addressHeader, request.Header.Add)
-	if request.UserAgent() == "" {
-		request.Header.Set(fasthttp.HeaderUserAgent, "") // Else net/http names itself.
-	}
-	return request, nil
-}
-
-// Destination is a node that gets a request.
-type Destination struct {
-	Address    string
-	OtherShard bool
-}
+// itself is the caller of a node's own requests.
+func itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
 
 // ReadCaller returns the caller of a request that another node has sent. After an error the request must be refused.
 //
@@ -167,7 +146,7 @@ func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 	_, c.Every = read(headerEvery)
 	c.Address, c.Relayed = read(headerClient)
 	if !c.Relayed {
-		c.Address, _ = read(HeaderSender)
+		c.Address, _ = read(headerSender)
 	}
 	if err != nil {
 		return c, err

@@ -18,5 +18,5 @@
 //
 // Concurrency: Enter, Take and Open are called in this order, all else may be called
 // together.
-// Read member.go first, then pass.go.
+// Read member.go first, then group.go.
 package member

@@ -10,12 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/query/watch"
 )
 
 const (
@@ -30,10 +28,8 @@ const (
 
 // leading is what a member needs to find the leaders, and to leave the lead to others.
 type leading struct {
-	groups  [2]*group // by number, from 1
-	reach   reach
-	held    atomic.Int64 // bytes of bodies that are kept for another try
-	clients *watch.Watch // of requests that are with another node
+	groups [2]*group // by number, from 1
+	reach  reach
 
 	mu      sync.Mutex
 	host    *log.Host // nil until the logs are open
@@ -46,7 +42,6 @@ type group struct {
 	name   string
 	source *lead.Source
 	log    atomic.Pointer[log.Group]
-	way    atomic.Pointer[way] // to the leader, see pass.go
 
 	mu         sync.Mutex
 	announced  lead.View // by the log
@@ -56,7 +51,6 @@ type group struct {
 
 func (l *leading) init(m *Member) {
 	l.reach.wake = make(chan struct{}, 1)
-	l.clients = watch.New(watch.Options{Every: clientsLook})
 	for i := range l.groups {
 		g := &group{m: m, name: groupNames[uint16(i+1)]}
 		g.source = lead.NewSource(func(address string) bool { return g.log.Load().Silence(address) >= lostAfter })
@@ -111,10 +105,15 @@ func (m *Member) Group(id uint16) lead.Group {
 
 // Keyspaces returns the log that has the cluster's keyspaces, which is the first shard's.
 func (m *Member) Keyspaces() lead.Group {
-	if m.Relays() {
-		return m.keyspacesOf(placement.First)
+	if m == nil {
+		return lead.Alone
 	}
-	return m.Group(join.GroupValues)
+	return m.KeyspacesOf(placement.First)
+}
+
+// KeyspacesOf returns the log that has a shard's keyspaces.
+func (m *Member) KeyspacesOf(shard placement.Number) lead.Group {
+	return m.shards.Leaders.Of(shard)
 }
 
 func (m *Member) group(id uint16) *group { return m.leading.groups[id-1] }

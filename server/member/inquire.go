@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/varve-db/varve/cluster/control"
@@ -43,9 +42,8 @@ func (m *Member) gossipers() (all []join.Gossiper) {
 
 // askOlder implements join.ShardOptions.AskOlder. The status of release 0.3.0 says which nodes respond to it.
 func (m *Member) askOlder(ctx context.Context, address string, shard placement.Number) ([]join.Sighting, error) {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.dialOther}}
-	body := download(ctx, client, "http://"+address+"/api/v1/status/cluster")
-	if body == nil {
+	body, err := m.Dial().Get(ctx, address, "/api/v1/status/cluster")
+	if err != nil {
 		return nil, errors.New("it runs an older release, and gives no status")
 	}
 	return sightingsIn(body, shard)

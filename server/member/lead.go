@@ -7,12 +7,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/cluster/relay"
-	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -20,51 +16,12 @@ import (
 var (
 	ErrNoLeader   = lead.ErrNoLeader
 	ErrIncomplete = lead.ErrIncomplete
-	ErrUnreached  = lead.ErrUnreached
-	// ErrUnanswered means that the leader may have carried out a request or not.
-	ErrUnanswered = errors.New("the leader did not respond, so it is not known whether the request was carried out")
 	// ErrBehind means that there is a leader, and that this node lacks entries of its log.
 	ErrBehind = errors.New("this node is behind")
 )
 
-var (
-	errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or use another node", ErrBehind)
-	errMoved      = errors.New("the leader has just changed")
-)
-
-// leaderWait is how long a request waits for a leader.
-const leaderWait = 4 * time.Second
-
-// Lead serves a request where its group's leader is: here by handle, or there. Passed says
-// that another node has sent it on already.
-func (m *Member) Lead(ctx *fasthttp.RequestCtx, group uint16, passed bool, c relay.Caller, handle func()) error {
-	g := m.group(group)
-	if g.View().Here && !passed {
-		handle()
-		return nil
-	}
-	r := passage{group: g, ctx: ctx, caller: c, repeatable: group == join.GroupSamples || ctx.IsGet() || ctx.IsHead()}
-	defer r.release()
-	waited := false
-	return lead.Do(context.Background(), g, leaderWait, func(v lead.View) (again bool, err error) {
-		switch {
-		case v.Here:
-			r.here(handle)
-			if passed && r.repeatable && ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable && !g.View().Here {
-				ctx.Response.Header.Set(door.HeaderUndone, "1")
-			}
-			return false, nil
-		case v.Err != nil:
-			waited = true
-			return !errors.Is(v.Err, ErrIncomplete), v.Err
-		case passed && (!waited || r.small()):
-			// The first node sends it again. It has not kept a large body, so that goes on from here.
-			ctx.Response.Header.Set(door.HeaderUndone, "1")
-			return false, errMoved
-		}
-		return r.there(v)
-	})
-}
+var errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or use another node",
+	ErrBehind)
 
 // Leads reports whether this node leads a group now, as far as it knows. One that hands over does
 // not. A founder does, although it takes no writes of clients before its cluster is complete.

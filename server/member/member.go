@@ -215,7 +215,7 @@ func (m *Member) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
-	jobs = append(jobs, m.followShards, m.shards.mover.Run, m.yieldToSuccessor)
+	jobs = append(jobs, m.shards.Leaders.Run, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
 		all.Go(func() { failed <- run(ctx) })

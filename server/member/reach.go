@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -47,7 +48,7 @@ func (r *reach) failure(address string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.failed[address]; err != nil {
-		return fmt.Errorf("%w at %s: %w", ErrUnreached, address, err)
+		return fmt.Errorf("%w at %s: %w", lead.ErrUnreached, address, err)
 	}
 	return nil
 }

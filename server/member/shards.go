@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/kv"
 )
@@ -26,21 +27,24 @@ const unheardAfter = 2500 * time.Millisecond
 // Shards is how a member knows and reaches all shards, its own among them.
 type Shards struct {
 	*directory.Directory
-	Client *call.Client
-	Server *call.Server
+	Client  *call.Client
+	Server  *call.Server
+	Leaders *relay.Leaders
 
 	regaining time.Time // since when; see regain.go
 
-	keys   Keys                   // see back.go
-	others others                 // see shardrelay.go
-	mover  *move.Mover            // see shardmoves.go
-	redis  atomic.Pointer[string] // see keyspaces.go
+	keys  Keys                   // see back.go
+	mover *move.Mover            // see shardmoves.go
+	redis atomic.Pointer[string] // see keyspaces.go
 
 	process atomic.Uint64 // see regions.go
 }
 
 // Shards may be called once Take has returned.
 func (m *Member) Shards() *Shards { return m.shards }
+
+// Relays reports whether this node is of another shard than the first. A single node is not.
+func (m *Member) Relays() bool { return m != nil && !m.shards.InFirstShard() }
 
 // Replica returns this node's copy of its shard's samples.
 func (m *Member) Replica() *replica.Replica { return m.samples }
@@ -72,7 +76,7 @@ func (m *Member) openShards() error {
 		Client:    call.NewClient(call.Options{Directory: d, Dial: dial, Replicas: m.replicas, Registerer: m.options.Registerer}),
 		Server:    call.NewServer(d, m.group(join.GroupSamples), m.group(join.GroupValues)),
 	}
-	m.openRelay()
+	m.shards.Leaders = relay.NewLeaders(d, m.shards.Client, m.shards.Server, m.group(join.GroupValues))
 	methodListing.Serve(m.shards.Server, m.serveListing)
 	methodStanding.Serve(m.shards.Server, m.serveStanding)
 	return nil
