@@ -526,11 +526,13 @@ func (w *world) Node(ctx context.Context, n placement.Number, address string, r 
 }
 
 func (w *world) pass(ctx context.Context, node int, r call.Request) ([]byte, error) {
+	var reply any
 	o, err := call.JSON[order](r.Body, nil)
-	if err != nil {
-		return nil, err
+	if r.Method == methodReport.Name {
+		reply, err = w.nodes[node].serveReport(ctx, r.Body)
+	} else if err == nil {
+		reply, err = w.nodes[node].obey(ctx, o)
 	}
-	reply, err := w.nodes[node].obey(ctx, o)
 	if err != nil {
 		return nil, err
 	}
