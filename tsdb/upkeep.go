@@ -53,7 +53,7 @@ type resources struct {
 
 // flushing is what flushes keep from one to the next.
 type flushing struct {
-	flushMu     sync.Mutex // one flush at a time
+	flushMu     longLock // one flush at a time
 	generations openGenerations
 	flushed     atomic.Uint64 // the last flushed epoch
 	unsettled   bool          // the epoch flushed next may be stored already, by a flush that failed
@@ -88,6 +88,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
 	u.sealMu = make(longLock, 1)
+	u.flushMu = make(longLock, 1)
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
 	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable
