@@ -233,7 +233,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	samples := part{
 		name:        "samples",
 		earlyRoutes: b.writeRoutes(writes),
-		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", pace{n.resources.Cores}.run}},
+		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", n.runPace}},
 		routes:      slices.Concat(kept.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},

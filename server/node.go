@@ -35,6 +35,8 @@ type Options struct {
 	Root fs.FS
 	// KeepMemoryLimit leaves the garbage collector's limit as it is.
 	KeepMemoryLimit bool
+	// KeepPace leaves GOGC as it is. Several nodes in one process would each lower it further.
+	KeepPace bool
 	// Now and Random are the clock and the source of names; defaults: the
 	// process's.
 	Now    func() time.Time

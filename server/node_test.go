@@ -58,7 +58,7 @@ func openNode(t *testing.T, change func(*config.Config, *Options), assemble func
 	c.HTTP.ShutdownTimeout = 5 * time.Second
 	c.Storage.Path = t.TempDir()
 	log := &logBuffer{}
-	o := Options{KeepMemoryLimit: true, Log: slog.New(slog.NewTextHandler(log, nil)), Build: Build{Version: "1.2.3"}}
+	o := Options{KeepMemoryLimit: true, KeepPace: true, Log: slog.New(slog.NewTextHandler(log, nil)), Build: Build{Version: "1.2.3"}}
 	if change != nil {
 		change(&c, &o)
 	}

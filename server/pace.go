@@ -24,6 +24,13 @@ const (
 	paceChange = 8
 )
 
+func (n *Node) runPace(ctx context.Context) error {
+	if n.options.KeepPace {
+		return nil
+	}
+	return pace{n.resources.Cores}.run(ctx)
+}
+
 // run sets the pace until ctx ends, and then what it found. A user who turned the
 // collector off by GOGC keeps it off.
 func (p pace) run(ctx context.Context) error {

@@ -35,7 +35,7 @@ func serveVarve(t *testing.T, edits ...func(*config.Config)) string {
 	for _, edit := range edits {
 		edit(&c)
 	}
-	node, err := server.Open(t.Context(), c, server.Options{KeepMemoryLimit: true, Log: slog.New(slog.DiscardHandler)})
+	node, err := server.Open(t.Context(), c, server.Options{KeepMemoryLimit: true, KeepPace: true, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -132,7 +132,7 @@ func (c *trio) start(i int) {
 		c.t.Fatal(err)
 	}
 	opened, err := server.Open(c.t.Context(), settings, server.Options{
-		Log: slog.New(slog.NewTextHandler(&c.log, nil)).With("node", n.name), KeepMemoryLimit: true,
+		Log: slog.New(slog.NewTextHandler(&c.log, nil)).With("node", n.name), KeepMemoryLimit: true, KeepPace: true,
 		Network: uplink{c.network.Host(n.name, n.address), c, i},
 	})
 	if err != nil {

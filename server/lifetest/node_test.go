@@ -72,7 +72,7 @@ func (l *life) serve(n *node) {
 	c, err := load()
 	l.must(err)
 	opened, err := server.Open(l.t.Context(), c, server.Options{
-		Log: slog.New(slog.NewTextHandler(&l.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true,
+		Log: slog.New(slog.NewTextHandler(&l.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true, KeepPace: true,
 		Now: l.clock, Network: l.network.Host(n.name, n.address),
 	})
 	l.must(err)

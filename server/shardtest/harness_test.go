@@ -105,8 +105,7 @@ func inBubble(t *testing.T, test func(t *testing.T)) {
 	// Two collections empty the pools, which hold timers and channels of the last bubble.
 	runtime.GC()
 	runtime.GC()
-	// Each node lowers GOGC, and restores what it has found, which another node may have lowered.
-	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	bubble.Test(t, test)
 }
 
@@ -231,7 +230,7 @@ func (f *fleet) start(nodes ...int) {
 		c, err := load()
 		f.must(err)
 		o := server.Options{
-			Log: slog.New(slog.NewTextHandler(&f.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true,
+			Log: slog.New(slog.NewTextHandler(&f.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true, KeepPace: true,
 			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
 		}
 		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i]) }
