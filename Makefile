@@ -12,13 +12,14 @@
 #                  the first time it is compiled, which takes minutes
 #   make types     the types of the pages' source; needs Node.js
 #   make test      every test, long ones in their short form; RACE=1 adds the race
-#                  detector, which needs a C compiler, here and in check, lint and e2e
+#                  detector, which needs a C compiler
 #   make e2e       the built binary against real senders and clients, some minutes
 #   make clients   the client libraries of the protocols against the built binary
 #   make overload  ten times the admitted load for a minute
 #   make soak      long: every test whole, end to end with kills, power losses, fuzzing
 #   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
 #                  OLDER, simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
+#   make soak-race  the last step of soak-cluster: all tests of shards under the race detector
 #   make fuzz      every fuzz target for FUZZTIME
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
@@ -46,13 +47,18 @@ BINARY  := bin/varve
 TAGS    :=
 TARGETS :=
 
-# Checks and tests are built with one set of flags, so that they share the build cache.
-# Without the race detector these are the flags of the static binary.
+# Checks and tests are built with the flags of the binary, so that they share the build cache.
+FLAGS := $(shell go env GOFLAGS) -trimpath
+STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
+
 RACE ?=
 DETECTOR := $(if $(filter-out 0,$(RACE)),-race)
-FLAGS := $(shell go env GOFLAGS) -trimpath
-TEST := CGO_ENABLED=$(if $(DETECTOR),1,0) GOFLAGS="$(FLAGS)"
-STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
+# Beside -race: only our own code has its unsafe pointers checked, and the arithmetic of
+# ciphers and compressors is not watched. For each package the last match counts.
+RACEFLAGS := '-gcflags=all=-dwarf=false -d=checkptr=0' -gcflags=github.com/varve-db/varve/...=-dwarf=false \
+	-gcflags=crypto/internal/fips140/...=-race=false -gcflags=github.com/klauspost/compress/...=-race=false
+# Tests keep their folders in memory where 8 GB are free, so that they wait for no fsync.
+GOTMPDIR ?= $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -n 1 | awk '$$1 > 8e9 && !/noexec/ { print "/dev/shm" }')
 
 FUZZTIME ?= 20s
 ROUNDS   ?= 20
@@ -66,26 +72,6 @@ FIRST    := b9fae1b
 FUZZRUNS ?= 3400000x
 PROMQLTIME ?= 14400
 PACKAGES ?= ./...
-# Packages whose tests take longest: they start first.
-LONGEST := ./server ./tsdb ./query
-# Many tests wait for timers, so more packages run at once than there are cores. With the
-# race detector they keep the cores busy.
-PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + $(if $(DETECTOR),0,2))
-# The race detector makes some tests ten times slower for little: they have one goroutine, or
-# other tests race their code. When it takes all packages, these run afterwards without it.
-# With UNRACED= UNRACED_TESTS= it takes them too.
-UNRACED ?= ./chunks/... ./ingest/csv ./ingest/influx ./ingest/text ./ingest/remotewrite ./query/exec/... ./server/lifetest ./server/twin \
-	./cluster/placement ./door/redis/lua ./ingest/otlp/reference ./model/document/documenttest ./server/config ./door/mongo/twin
-UNRACED_TESTS ?= $(shell sed 's/\#.*//' .ci/unraced)
-# Packages with tests that skip the race detector by themselves: they run a second time.
-SEQUENTIAL ?= ./tsdb ./query
-ALLRACED = $(and $(DETECTOR),$(filter ./...,$(PACKAGES)))
-SPARED = $(if $(and $(ALLRACED),$(UNRACED)),$(shell go list $(UNRACED)))
-# A pattern for UNRACED_TESTS, and the packages that have such a test and would not run it otherwise.
-SPARED_TESTS = $(if $(and $(ALLRACED),$(UNRACED_TESTS)),($(shell echo $(UNRACED_TESTS) | tr ' ' '|')))
-SPARED_TESTS_IN = $(filter-out $(SPARED) $(shell go list $(SEQUENTIAL) ./server/shardtest), \
-	$(shell go list -f '{{.ImportPath}} {{.Dir}}' ./... | \
-		while read -r name folder; do grep -qsE '^func $(SPARED_TESTS)\b' "$$folder"/*_test.go && echo "$$name"; done))
 BENCH    ?= .
 PEERS    ?= bin/peers
 
@@ -94,7 +80,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release chart-files test-release test-kubernetes check lint types test test-shards test-unraced e2e overload clients soak soak-cluster fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
+.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -126,15 +112,14 @@ check:
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	# chunkenc.Iterator's Seek is not io.Seeker's, as stdmethods believes.
-	$(TEST) go vet $(DETECTOR) -stdmethods=false ./...
-	$(TEST) go vet $(DETECTOR) -tags e2e ./e2e/...
-	$(TEST) go run $(DETECTOR) ./internal/repolint
+	$(STATIC) go vet -stdmethods=false ./...
+	$(STATIC) go vet -tags e2e ./e2e/...
+	$(STATIC) go run ./internal/repolint
 	go mod verify
 	go mod tidy -diff
 
-# With the flags of the tests, whose compiled packages it reads.
 lint:
-	$(TEST) GOFLAGS="$(FLAGS) $(DETECTOR)" .ci/lint/run
+	$(STATIC) .ci/lint/run
 
 types: web/ui/node_modules/.package-lock.json
 	cd web/ui && node_modules/.bin/tsc --noEmit
@@ -142,27 +127,16 @@ types: web/ui/node_modules/.package-lock.json
 web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 	cd web/ui && npm ci --ignore-scripts --no-audit --no-fund
 
-# make check has vet.
+# docs/internals/TESTING.md says which tests are short, raced or long.
 test:
-	$(TEST) GOGC=$${GOGC:-200} go test $(DETECTOR) -short -vet=off -p $(PARALLEL) -timeout 45m $(if $(SPARED_TESTS),-skip '^$(SPARED_TESTS)$$') \
-		$(if $(filter ./...,$(PACKAGES)),$(LONGEST)) $(if $(SPARED),$(filter-out $(SPARED),$(shell go list ./...)),$(PACKAGES))
-	$(if $(ALLRACED),$(MAKE) --no-print-directory -k -j2 test-shards test-unraced)
-
-# Most tests of whole shards skip -short.
-test-shards:
-	$(STATIC) GOGC=$${GOGC:-200} go test -vet=off -timeout 25m ./server/shardtest
-
-test-unraced:
-	$(if $(SPARED_TESTS),$(STATIC) GOGC=$${GOGC:-200} go test -short -vet=off -timeout 25m -run '^$(SPARED_TESTS)$$' \
-		$(filter %/server,$(SPARED_TESTS_IN)) $(filter-out %/server,$(SPARED_TESTS_IN)))
-	$(STATIC) GOGC=$${GOGC:-200} go test -short -vet=off -timeout 25m $(SEQUENTIAL) $(SPARED)
+	$(STATIC) GOGC=$${GOGC:-300} GOTMPDIR='$(GOTMPDIR)' go run ./internal/testrun $(DETECTOR) $(PACKAGES) $(if $(DETECTOR),-- $(RACEFLAGS))
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
 e2e soak soak-cluster: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
 # One package at a time: job queues would take the processor from scrapes with deadlines.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(TEST) go test $(DETECTOR) -vet=off -tags e2e -p 1 -count=1 -timeout 25m ./e2e/...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -tags e2e -p 1 -count=1 -timeout 25m ./e2e/...
 	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -count=1 ./...
 
 overload: build
@@ -176,10 +150,10 @@ soak: build soak-mongo
 	GOFLAGS="$(FLAGS)" go test -vet=off -count=1 -timeout 24h ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/...
 	VARVE_SEED=random VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
-		$(TEST) go test -timeout 24h -count=1 ./tsdb/...
+		$(STATIC) go test -timeout 24h -count=1 ./tsdb/...
 	VARVE_COMMANDS=1000000 $(STATIC) go test -tags e2e -count=1 -timeout 1h -run 'SameAnswers|Reproduce' ./e2e/answers ./model/memory
-	VARVE_SEED=random $(TEST) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./model/... ./door/...
-	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(TEST) go test -timeout 24h -count=1 ./model/space
+	VARVE_SEED=random $(STATIC) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./model/... ./door/...
+	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 ./model/space
 	VARVE_FILTERS=50000 VARVE_SHORTCUTS=300 VARVE_STREAM_SEEDS=200 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
@@ -214,11 +188,15 @@ bin/varve-%:
 soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
 		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v -p 1 ./e2e/storm ./e2e/regions
-	VARVE_SIM_SEEDS=$(SEEDS) $(TEST) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
+	VARVE_SIM_SEEDS=$(SEEDS) $(STATIC) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
 	VARVE_PLANTED=1 VARVE_ROWS=1000000 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Vanished' ./cluster/follow
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./cluster/control
 	VARVE_ACCOUNTS_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
+	$(MAKE) soak-race
+
+soak-race:
+	CGO_ENABLED=1 GOFLAGS="$(FLAGS)" go test -race $(RACEFLAGS) -vet=off -timeout 2h -count=1 ./server/shardtest
 
 # go test fuzzes one target of one package at a time.
 fuzz:

@@ -175,6 +175,7 @@ func TestFleetIsReproducibleAndSeedsDiffer(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestFleetChurn(t *testing.T) {
 	o := testFleet(2000)
 	o.ChurnPerMinute = 800 // a fifth of the series each two passes

@@ -79,6 +79,8 @@ func parseLabels(text string) (ls []Label) {
 }
 
 // TestLateSamples counts how many samples come after a later one of their series.
+//
+//test:unraced
 func TestLateSamples(t *testing.T) {
 	o := testFleet(10_000)
 	o.SamplesPerRequest, o.Connections, o.Late = 100, 1, 10

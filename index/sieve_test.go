@@ -54,6 +54,7 @@ func randomPattern(r *rand.Rand, depth int) string {
 	return b.String()
 }
 
+//test:unraced
 func TestTesterEqualsMatcher(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
 	values := []string{"", "\xff", "a\xffk"}

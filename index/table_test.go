@@ -50,6 +50,8 @@ func batchOf(t *testing.T, sets ...labels.Labels) *series.Batch {
 }
 
 // TestTableIsAMap runs random requests, matches and sweeps against a plain map.
+//
+//test:unraced
 func TestTableIsAMap(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 3))

@@ -13,6 +13,8 @@ import (
 
 // TestBurstsLeaveNoMemory has many series come and go beside few that stay, again and
 // again: these keep their references and labels, and the table becomes small.
+//
+//test:unraced
 func TestBurstsLeaveNoMemory(t *testing.T) {
 	const steady, burst = 3000, 90_000
 	table := New(Options{Seed: 3})

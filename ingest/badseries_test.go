@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 )
 
+//test:unraced
 func TestBadSeriesAreRefusedAndGoodOnesKept(t *testing.T) {
 	million := make([]prompb.Label, 1<<20)
 	for i := range million {

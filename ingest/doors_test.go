@@ -259,6 +259,8 @@ func (c *counter) Append(_ context.Context, tenant series.TenantID, b *series.Ba
 
 // TestLongBodiesTakeLittleMemory streams bodies that are far larger than what may
 // be in flight.
+//
+//test:unraced
 func TestLongBodiesTakeLittleMemory(t *testing.T) {
 	const lines = 30_000
 	var influxBody, textBody, jsonBody bytes.Buffer

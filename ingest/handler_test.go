@@ -287,6 +287,8 @@ func TestChunkedBodies(t *testing.T) {
 
 // TestSeriesShareALongLabel sends as many series as Prometheus does at once, all with
 // the command line of a process: version 2 names it once.
+//
+//test:unraced
 func TestSeriesShareALongLabel(t *testing.T) {
 	d := open(t, true, Options{})
 	for length, status := range map[int]int{8_000: 204, 60_000: 400} {

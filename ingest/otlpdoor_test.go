@@ -130,6 +130,8 @@ func TestOTLP(t *testing.T) {
 
 // TestHistogramsOfALongResource has the command line of a process, which Java's agent
 // sends with each resource, on every series of some histograms.
+//
+//test:unraced
 func TestHistogramsOfALongResource(t *testing.T) {
 	d := open(t, true, Options{OTLP: otlp.Options{PromoteAll: true}})
 	m := pmetric.NewMetrics()

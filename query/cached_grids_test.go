@@ -49,6 +49,8 @@ func exactly(text string, want, got *Result, wantErr, gotErr error) string {
 // grid, and compares with what comes without the cache: a step's result must not
 // depend on the other steps. The states of the database do not change here.
 // VARVE_CACHE_SECONDS says for how long, VARVE_CACHE_SEED repeats one world.
+//
+//test:unraced
 func TestKeptStepsOfAnyGrid(t *testing.T) {
 	seconds := 5
 	if n, err := strconv.Atoi(os.Getenv("VARVE_CACHE_SECONDS")); err == nil {

@@ -85,6 +85,8 @@ func censusQuery(r *rand.Rand) string {
 // TestCensusEqualsListing counts the series of made-up worlds with and without
 // listing them: the results, their order, and what is charged are equal, and equal
 // to those of Prometheus's engine.
+//
+//test:unraced
 func TestCensusEqualsListing(t *testing.T) {
 	worlds, queries := 40, 60
 	switch {

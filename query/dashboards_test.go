@@ -26,6 +26,8 @@ import (
 //	query EXPR
 //
 // A line with <<a b>> stands for one line with a and one with b. Equal groups change together.
+//
+//test:unraced
 func TestPublicDashboards(t *testing.T) {
 	for _, name := range []string{"node", "kubernetes"} {
 		t.Run(name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
+//test:unraced
 func TestDeepQueriesAreRefused(t *testing.T) {
 	e := New(Options{})
 	for _, q := range []struct{ name, text string }{

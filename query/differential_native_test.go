@@ -27,6 +27,8 @@ import (
 // most series of its worlds can take that form, and all queries ask for their rates. The
 // samples and points that a query counts must be those of the path with objects.
 // VARVE_NATIVE_WORLDS says how many worlds there are.
+//
+//test:unraced
 func TestDifferentialOfNativeRates(t *testing.T) {
 	worlds, err := strconv.ParseUint(os.Getenv("VARVE_NATIVE_WORLDS"), 10, 64)
 	if err != nil {

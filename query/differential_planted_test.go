@@ -59,8 +59,9 @@ func (r plantedReader) Read(ctx context.Context, i int) (*chunks.Columns, error)
 
 // TestDifferentialSees plants bugs under the columnar executor, each of which must
 // show, and still show once the query and the data are made small.
+//
+//test:unraced
 func TestDifferentialSees(t *testing.T) {
-	skipUnderRace(t)
 	for name, bug := range map[string]func(*chunks.Columns){
 		"windows that are a millisecond off": func(c *chunks.Columns) {
 			times := make([]int64, len(c.Times))
@@ -110,8 +111,9 @@ func TestDifferentialSees(t *testing.T) {
 }
 
 // TestShrinkDifference makes a difference small enough to read.
+//
+//test:unraced
 func TestShrinkDifference(t *testing.T) {
-	skipUnderRace(t)
 	d := newDuel()
 	late := func(c *chunks.Columns) {
 		if n := len(c.Times); n > 0 {
@@ -141,8 +143,9 @@ func TestShrinkDifference(t *testing.T) {
 
 // TestDifferentialLongWindows asks for windows so many and so long that they are
 // evaluated in parts, which made-up worlds are too small for.
+//
+//test:unraced
 func TestDifferentialLongWindows(t *testing.T) {
-	skipUnderRace(t)
 	w := wideWorld(2, 1500)
 	db := w.load(t)
 	defer func() { _ = db.Close() }()

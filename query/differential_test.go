@@ -24,6 +24,8 @@ import (
 // whole grammar. VARVE_PROMQL_SECONDS says for how long it makes new ones, and
 // VARVE_PROMQL_SEED repeats one world; without them the worlds are always the same,
 // so that a change alone can turn the test red. A busy machine leaves out the last.
+//
+//test:both
 func TestDifferential(t *testing.T) {
 	d := newDuel()
 	if seed, err := strconv.ParseUint(os.Getenv("VARVE_PROMQL_SEED"), 10, 64); err == nil {
@@ -55,14 +57,6 @@ func TestDifferential(t *testing.T) {
 	t.Log(d)
 	if d.asked > 1000 && d.empty > d.asked*3/4 {
 		t.Errorf("%d of %d queries have no answer: they find nothing to differ in", d.empty, d.asked)
-	}
-}
-
-// skipUnderRace leaves a long comparison of answers to the pass without the race detector.
-func skipUnderRace(t *testing.T) {
-	t.Helper()
-	if raceEnabled {
-		t.Skip("make test RACE=1 runs it again without the race detector")
 	}
 }
 

@@ -135,8 +135,9 @@ func over(span string) (queries []string) {
 // TestDownsampledAnswersAsRaw has a database make windows of two weeks and drop the
 // samples of the first, and compares its answers with those of one that kept them;
 // then late samples come, and some are deleted.
+//
+//test:unraced
 func TestDownsampledAnswersAsRaw(t *testing.T) {
-	skipUnderRace(t)
 	d := newDownsampled(t)
 	start, end := thinnedFrom+2*hour, thinnedFrom+downsampledDays*day-7*hour
 	step := int64(hour)
@@ -205,6 +206,8 @@ func TestDownsampledAnswersAsRaw(t *testing.T) {
 
 // TestDownsampledTellsResolutions looks at what is said of the days, and asks for
 // samples alone.
+//
+//test:unraced
 func TestDownsampledTellsResolutions(t *testing.T) {
 	d := newDownsampled(t)
 	thin, whole := Local(d.thin, series.DefaultTenant), Local(d.whole, series.DefaultTenant)
@@ -234,6 +237,8 @@ func TestDownsampledTellsResolutions(t *testing.T) {
 
 // TestOffsetsWithinWindows compares a series by the hour with what it was some minutes
 // before, where there are samples.
+//
+//test:unraced
 func TestOffsetsWithinWindows(t *testing.T) {
 	d := newDownsampled(t)
 	start, end := thinnedFrom+(rawFromDay+1)*day, thinnedFrom+downsampledDays*day-7*hour
@@ -413,6 +418,8 @@ func TestLongerLifetimeAfterSamplesWent(t *testing.T) {
 
 // TestSeriesOutlastSamples asks what there is in days of which only windows are left, as
 // variables of a dashboard do.
+//
+//test:unraced
 func TestSeriesOutlastSamples(t *testing.T) {
 	d := newDownsampled(t)
 	about := labels.MustNewMatcher(labels.MatchRegexp, "__name__", "gauge|level")

@@ -164,8 +164,9 @@ func TestReferenceWarnsBelowASubquery(t *testing.T) {
 // TestAnswersAreExactOrSaySo asks at random times for random ranges, over days with samples,
 // with two widths of windows and with one. An answer without a warning is that of the samples,
 // and one whose ends have samples has no warning.
+//
+//test:unraced
 func TestAnswersAreExactOrSaySo(t *testing.T) {
-	skipUnderRace(t)
 	d := newDownsampled(t)
 	thin, whole := Local(d.thin, series.DefaultTenant), Local(d.whole, series.DefaultTenant)
 	r := rand.New(rand.NewPCG(3, 3))

@@ -44,6 +44,8 @@ type lifetimes struct {
 // too, deletions, changing lifetimes, seals, windows being made, rewrites, drops, and
 // power that fails in the midst of these, and compares answers by the hour with those of a
 // database that keeps all samples: windows tell the same, as long as there are any.
+//
+//test:unraced
 func TestAnswersOutliveSamples(t *testing.T) {
 	first := seeds.Of(t)
 	crashes, windows, dropped := 0, 0, 0

@@ -156,6 +156,8 @@ func (m *monthTwins) compare(state string, months int) {
 
 // TestMonthsAnswerAsDays follows a whole month of two tenants through its life.
 // VARVE_MONTH_QUERIES raises the number of queries in each state.
+//
+//test:unraced
 func TestMonthsAnswerAsDays(t *testing.T) {
 	m := &monthTwins{
 		T: t, random: rand.New(rand.NewPCG(1, 2)), files: vfs.NewMem(),

@@ -113,6 +113,8 @@ var windowQueries = []string{
 // TestWindowsAnswerAsSamples compares answers from windows with those from samples,
 // where steps are at the ends of windows: they are equal but for rounding, wherever
 // there are windows, and whether there are samples too.
+//
+//test:unraced
 func TestWindowsAnswerAsSamples(t *testing.T) {
 	engine := New(Options{})
 	raw := newThinned(t)

@@ -12,6 +12,8 @@ import (
 
 // TestRulesChangeNoAnswer asks queries that the planner's rules rewrite of made-up
 // series, and compares with Prometheus's engine, which knows no rules.
+//
+//test:both
 func TestRulesChangeNoAnswer(t *testing.T) {
 	budget := 6 * time.Second
 	if testing.Short() || raceEnabled {

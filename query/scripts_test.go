@@ -79,6 +79,8 @@ func (q *scriptQuery) Stats() *stats.Statistics { return q.Query.Stats() }
 // executor, and on mixes in which it may take only a part of each expression. In the
 // short form and under the race detector each script runs in one of the states of
 // storage, and otherwise in all.
+//
+//test:unraced
 func TestPrometheusScripts(t *testing.T) {
 	t.Run("columnar", func(t *testing.T) {
 		if raceEnabled || testing.Short() {

@@ -122,6 +122,8 @@ func rhythmic(t *testing.T, r *rand.Rand, sealed, flushed int) *tsdb.DB {
 
 // TestSieve compares the executors where samples keep a rhythm, at steps that are a
 // multiple of it and at others.
+//
+//test:unraced
 func TestSieve(t *testing.T) {
 	for _, places := range [][2]int{{1500, 1500}, {1100, 1300}, {1400, 1400}, {0, 700}} {
 		t.Run(fmt.Sprint(places), func(t *testing.T) { sieve(t, places[0], places[1]) })

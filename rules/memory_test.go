@@ -90,6 +90,7 @@ func TestStoredAlertsDoNotOutgrowASmallerNode(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestLargeDefinitionsAreRefused(t *testing.T) {
 	mapping := func(count int) string {
 		var text strings.Builder
@@ -114,6 +115,7 @@ func TestLargeDefinitionsAreRefused(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestPatternsOfTemplatesAreBounded(t *testing.T) {
 	costly := strings.Repeat("(.*0){900}", 10) + "b"
 	for _, bounded := range []bool{false, true} {

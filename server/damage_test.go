@@ -208,6 +208,7 @@ func agreed(n *testNode, reads []reading) (s mend.Status) {
 	return s
 }
 
+//test:unraced
 func TestHundredDamagedBlocksAreRepaired(t *testing.T) {
 	c := startCuttableCluster(t, func(_ string, settings *config.Config) {
 		withRedis(settings, nil)

@@ -45,6 +45,8 @@ func fillVariables(expr, instances string) string {
 
 // TestDashboardsAreSound checks each panel's description and metrics, and that no panel draws a
 // reassuring zero when no instance reports.
+//
+//test:unraced
 func TestDashboardsAreSound(t *testing.T) {
 	n := startFull(t, t.TempDir(), nil)
 	paths, err := filepath.Glob(dashboardFolder + "*.json")

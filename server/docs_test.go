@@ -74,6 +74,8 @@ func TestSettingsAreDocumented(t *testing.T) {
 }
 
 // TestRoutesAreDocumented lists every route with what openapi.yaml says of it.
+//
+//test:unraced
 func TestRoutesAreDocumented(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnablePprof = true })
 	for path, m := range routesOf(n) {

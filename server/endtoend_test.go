@@ -259,6 +259,8 @@ func TestStopCancelsNothingThatFinishes(t *testing.T) {
 }
 
 // TestMetricsAreDocumented lists every metric that the parts of a node register.
+//
+//test:unraced
 func TestMetricsAreDocumented(t *testing.T) {
 	n := startFull(t, t.TempDir(), withAlertmanager(t, func(c *config.Config, o *Options) {
 		aloneInCluster(t)(c, o)

@@ -14,6 +14,8 @@ import (
 
 // TestExportHasNoDeadline takes an export slowly, but steadily, for longer than the answer
 // to another request may take.
+//
+//test:unraced
 func TestExportHasNoDeadline(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.HTTP.WriteTimeout = time.Second })
 	const series, samples = 80, 10_000

@@ -14,6 +14,8 @@ import (
 
 // TestTwoThousandDays writes a sample of each day in one request, more than are taken at a
 // time, and two that no clock ever showed.
+//
+//test:unraced
 func TestTwoThousandDays(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Retention.Time = 0 })
 	s := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "days"}}}

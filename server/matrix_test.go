@@ -129,6 +129,8 @@ func checkRoutes(routes []*door.Route, host string, do func(method, path, body s
 }
 
 // TestEveryCallerOnEveryRoute holds the routes of a complete node against what they state.
+//
+//test:unraced
 func TestEveryCallerOnEveryRoute(t *testing.T) {
 	// Lifecycle and administration stay off, which is looked at behind the scope: the
 	// routes do what they say.

@@ -25,6 +25,8 @@ import (
 // for 10 days, windows of 5 minutes for 40 and those of an hour for 120, and expects
 // each day the partitions that the rules leave, and of a query over them the infos that say
 // so; then the clock is a year ahead for an hour, and a year behind, which takes nothing.
+//
+//test:unraced
 func TestMonthsOfResolutions(t *testing.T) {
 	rules, err := retention.ParseText([]byte("[{resolution: raw, keep: 10d}, {resolution: 5m, keep: 40d}, {resolution: 1h, keep: 120d}]"))
 	if err != nil {

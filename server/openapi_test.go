@@ -195,6 +195,8 @@ func checkReference(t *testing.T, reference string, whole map[string]any) {
 
 // TestOpenAPIExamples sends every example and compares the status with those that
 // are described. Where x-answer does not name one, it is a good one.
+//
+//test:unraced
 func TestOpenAPIExamples(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
 		c.Web.EnablePprof, c.Web.EnableAdminAPI, c.Retention.Time = true, true, 0

@@ -42,6 +42,8 @@ func describeParts(all parts) map[string]string {
 }
 
 // TestOrderOfParts states in which order a single node and a member start and stop their parts.
+//
+//test:unraced
 func TestOrderOfParts(t *testing.T) {
 	everything := withAlertmanager(t, func(c *config.Config, _ *Options) {
 		c.Redis.Listen = "127.0.0.1:0"

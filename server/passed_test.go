@@ -244,6 +244,7 @@ func (k *kindsOfNodes) try(t *testing.T, random *rand.Rand, kind, method, line s
 	return hops
 }
 
+//test:unraced
 func TestNoHeaderOfAClientDecidesWhatTheNextNodeBelieves(t *testing.T) {
 	list, err := os.ReadFile("testdata/routes.txt")
 	if err != nil {

@@ -163,8 +163,9 @@ func compareCensus(q *read.Querier, r *rand.Rand, names []string, to int64, ms [
 }
 
 // TestCensusModel takes censuses of databases to which random things happen.
+//
+//test:unraced
 func TestCensusModel(t *testing.T) {
-	Sequential(t)
 	first := seeds.Of(t)
 	seeds := 40
 	if testing.Short() {
@@ -210,8 +211,9 @@ func (m *dbModel) compareCensus() (bool, error) {
 
 // TestCensusFleet takes censuses of a fleet of targets in all states: of the
 // present and of days that are sealed.
+//
+//test:unraced
 func TestCensusFleet(t *testing.T) {
-	Sequential(t)
 	first := seeds.Of(t)
 	seeds := 6
 	if testing.Short() {
@@ -297,8 +299,9 @@ func censusDB(t testing.TB, label string) (db *DB, now, sealed int64) {
 }
 
 // TestCensusLarge takes censuses of series that several workers share.
+//
+//test:unraced
 func TestCensusLarge(t *testing.T) {
-	Sequential(t)
 	for _, label := range []string{"A", "zone"} {
 		censusOfLarge(t, label)
 	}

@@ -51,6 +51,8 @@ func appendPods(t *testing.T, db *DB, r *rand.Rand, n, samples int) (pods []podL
 
 // TestChurnedDay selects from short-lived series in flushes, sealed, and without room for
 // facts. Exactly the series of the range must be found and charged.
+//
+//test:unraced
 func TestChurnedDay(t *testing.T) {
 	for name, size := range map[string]struct{ series, samples int }{"many series": {4700, 2}, "several slices": {10, 3000}} {
 		t.Run(name, func(t *testing.T) {
@@ -175,6 +177,8 @@ func TestChurningEpochs(t *testing.T) {
 
 // TestChurnGetsSlices seals short-lived series by the hour, also when it merges a sealed
 // generation again. Series that go on keep one slice.
+//
+//test:unraced
 func TestChurnGetsSlices(t *testing.T) {
 	store := memkv.New(memkv.Options{})
 	db, r := openDB(t, store, testOptions()), rand.New(rand.NewPCG(24, 7))

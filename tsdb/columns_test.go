@@ -175,8 +175,9 @@ func firstDifference(got, want []chunks.Sample) string {
 
 // TestColumnsModel does random things to databases, and reads them in columns
 // and by iterators.
+//
+//test:unraced
 func TestColumnsModel(t *testing.T) {
-	Sequential(t)
 	first := seeds.Of(t)
 	seeds := 40
 	if testing.Short() {
@@ -224,8 +225,9 @@ func (m *dbModel) checkColumns() error {
 }
 
 // TestColumnsFleet scrapes a fleet, seals, and reads in columns and by iterators.
+//
+//test:unraced
 func TestColumnsFleet(t *testing.T) {
-	Sequential(t)
 	first := seeds.Of(t)
 	seeds := 6
 	if testing.Short() {
@@ -333,6 +335,8 @@ func TestColumnsTogether(t *testing.T) {
 // TestColumnsDamaged cuts rows off and flips bits in them. Of a row that is cut
 // off, what is missing is warned of, and nothing is made up; a flip may go
 // unnoticed, as rows are checked below, but nothing may panic.
+//
+//test:unraced
 func TestColumnsDamaged(t *testing.T) {
 	seed := seeds.Of(t)
 	r := rand.New(rand.NewPCG(seed, 1))

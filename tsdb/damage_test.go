@@ -71,6 +71,8 @@ func mustBePart(t *testing.T, got, truth map[string][]chunks.Sample) (n int) {
 // TestDamagedBlockCostsItself damages each large table of a day at a few places. Nearly all
 // of the day is still read, with a warning if anything is missing, and is there as well when
 // the day has been sealed.
+//
+//test:unraced
 func TestDamagedBlockCostsItself(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.Of(t), 1))
 	for _, sealed := range []bool{false, true} {

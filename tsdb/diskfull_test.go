@@ -32,6 +32,8 @@ import (
 // wrong, and that the job goes on afterwards. A disk that is full for the log or the
 // manifest ends the process: then the next one does. VARVE_FULL_DISK=all tries every
 // write, otherwise some are.
+//
+//test:both
 func TestFullDisk(t *testing.T) {
 	origin := newFullDiskOrigin(t)
 	for _, job := range fullDiskJobs {

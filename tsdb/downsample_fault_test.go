@@ -67,6 +67,8 @@ func TestDownsamplePowerLoss(t *testing.T) {
 
 // TestDownsampleFaults lets the writes of the job fail one after the other, before or
 // after they took effect: what is read stays right, and the next run makes what lacks.
+//
+//test:unraced
 func TestDownsampleFaults(t *testing.T) {
 	ctx := context.Background()
 	mint, maxt := testNow.Add(-5*24*time.Hour).UnixMilli(), testNow.UnixMilli()

@@ -145,6 +145,8 @@ func (m downsampleModel) appendRandom(t testing.TB, db *DB, r *rand.Rand) {
 // TestDownsampledIsAggregated compares windows with those of a plain map while random
 // samples, late ones too, are written, deleted, sealed, downsampled, and the database
 // is opened again.
+//
+//test:unraced
 func TestDownsampledIsAggregated(t *testing.T) {
 	ctx := context.Background()
 	stored := 0

@@ -113,8 +113,9 @@ func TestLiveIsSealedAsEver(t *testing.T) {
 
 // TestImportOfDays takes in ten days, a day each second in order; then series by
 // series, each with all days. When it has been over for a minute all days are merged.
+//
+//test:unraced
 func TestImportOfDays(t *testing.T) {
-	Sequential(t)
 	const day = 24 * time.Hour
 	days := 10
 	if testing.Short() {

@@ -29,6 +29,8 @@ import (
 // drops, restarts, stores that fail and crashes in the midst of any of these, and
 // compares samples and windows with a plain map. VARVE_LIFETIMES_ROUNDS sets the
 // number of seeds, VARVE_LIFETIMES_SEED the first one.
+//
+//test:unraced
 func TestLifetimesModel(t *testing.T) {
 	rounds, first := 3, seeds.Of(t)
 	if n, err := strconv.Atoi(os.Getenv("VARVE_LIFETIMES_ROUNDS")); err == nil {
@@ -51,8 +53,9 @@ func TestLifetimesModel(t *testing.T) {
 }
 
 // TestLifetimesModelFindsBugs shows that the test above can fail.
+//
+//test:unraced
 func TestLifetimesModelFindsBugs(t *testing.T) {
-	Sequential(t)
 	for name, bug := range map[string]lifetimeBug{"commits are not synced": bugUnsynced, "a clock ahead is believed": bugClock, "samples go before their windows are made": bugEager} {
 		seed, found := seeds.Of(t), false
 		for i := uint64(0); i < 60 && !found; i++ {

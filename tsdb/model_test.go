@@ -29,8 +29,9 @@ import (
 // TestModel does random things to a database and to a plain map, and compares.
 // VARVE_SOAK_SECONDS makes it go on with further seeds for that long;
 // VARVE_MODEL_SEED runs one seed alone.
+//
+//test:unraced
 func TestModel(t *testing.T) {
-	Sequential(t)
 	if seed, err := strconv.ParseUint(os.Getenv("VARVE_MODEL_SEED"), 10, 64); err == nil {
 		runModel(t, seed, 500)
 		return

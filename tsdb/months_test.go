@@ -160,6 +160,8 @@ func (f *monthFixture) delete(name string, from, to int64) {
 }
 
 // TestMonthsModel mixes late samples, deletions, drops, restarts and failing writes.
+//
+//test:unraced
 func TestMonthsModel(t *testing.T) {
 	used := 0
 	for seed := range uint64(3) {

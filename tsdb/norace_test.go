@@ -2,9 +2,4 @@
 
 package tsdb
 
-import "testing"
-
 const raceEnabled = false
-
-// Sequential does nothing: see race_test.go.
-func Sequential(*testing.T) {}

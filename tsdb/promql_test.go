@@ -6,15 +6,15 @@ import (
 	"github.com/prometheus/prometheus/promql/promqltest"
 	"github.com/prometheus/prometheus/storage"
 
-	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/tsdbtest"
 )
 
 // TestPrometheusScripts runs all of Prometheus's own test scripts on this
 // storage; each load is appended, flushed and reopened before it is evaluated.
 // The short form leaves out the states on the way to a sealed partition.
+//
+//test:unraced
 func TestPrometheusScripts(t *testing.T) {
-	tsdb.Sequential(t)
 	modes := tsdbtest.Modes
 	if testing.Short() {
 		modes = []string{"reopened", "sealed"}

@@ -32,8 +32,9 @@ const daySeries = 2000
 
 // TestDayOfWrites takes in a day in compressed time, with flushes and seals as
 // they fall due, and counts what is written to the device for a sample.
+//
+//test:unraced
 func TestDayOfWrites(t *testing.T) {
-	Sequential(t)
 	bytes, sealed := day(t, daySeries, false)
 	total := 0.0
 	for _, part := range dayParts {

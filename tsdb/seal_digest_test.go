@@ -80,6 +80,8 @@ func digestsOf(t *testing.T, truth sealTruth, byName map[string]labels.Labels, r
 
 // TestDigestsTellContents expects equal contents to have equal digests, however
 // they were written, and a changed bit to change that of its two hours alone.
+//
+//test:unraced
 func TestDigestsTellContents(t *testing.T) {
 	seed := seeds.Of(t)
 	r := rand.New(rand.NewPCG(seed, 1))

@@ -132,8 +132,9 @@ func sealContent(t *testing.T, seed uint64) (*memkv.Store, sealTruth) {
 }
 
 // TestSealFaults lets every write of a seal fail in turn, in every way.
+//
+//test:unraced
 func TestSealFaults(t *testing.T) {
-	Sequential(t)
 	content, truth := sealContent(t, 1)
 	stride := 1
 	if testing.Short() {

@@ -67,8 +67,9 @@ func readFlipped(t *testing.T, store kv.Store, truth sealTruth) flipOutcome {
 // Nothing may panic. Columns carry checksums of their own, so a check finds every
 // flip in them; the other families have none, and what is promised there is what
 // the shape of a row or its neighbours give away.
+//
+//test:unraced
 func TestSealFlippedRows(t *testing.T) {
-	Sequential(t)
 	seed := seeds.Of(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	content, truth := sealContent(t, 3)
@@ -131,8 +132,9 @@ func hasHistograms(t *testing.T, store kv.Reader, key []byte) bool {
 // TestSealFlippedFiles flips bits in the table files of a closed store: every
 // answer is right or says that something is missing, and a check finds what a
 // read met. VARVE_FLIPS sets the number of flips.
+//
+//test:unraced
 func TestSealFlippedFiles(t *testing.T) {
-	Sequential(t)
 	seed := seeds.Of(t)
 	r := rand.New(rand.NewPCG(seed, 2))
 	flips := 20

@@ -128,6 +128,8 @@ func TestGroupSealBesideDropAndWrite(t *testing.T) {
 
 // TestGroupSealSurvivesPowerLoss cuts the power before writes of a flush and a group seal. The
 // log is compressed, and read without that option.
+//
+//test:both
 func TestGroupSealSurvivesPowerLoss(t *testing.T) {
 	files := fault.NewCrashableFS()
 	hooks, round := fault.NewWriteHooks(files), powerLossRound{t: t}

@@ -62,8 +62,9 @@ const sealHeapMax = 100 << 20
 // TestSealHeapIsBounded seals series that share no timestamps, so that the
 // dictionary of timestamp columns is filled more than twice, out of two
 // generations with the same series. Then it makes windows of them.
+//
+//test:unraced
 func TestSealHeapIsBounded(t *testing.T) {
-	Sequential(t)
 	if !cgoEnabled {
 		t.Skip("without cgo the memory of the store is in Go's heap as well")
 	}

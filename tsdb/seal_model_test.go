@@ -21,6 +21,8 @@ import (
 
 // TestSealModel scrapes a fleet under a clock of its own, and expects a database
 // that seals, one that never does, and a plain map to answer alike.
+//
+//test:unraced
 func TestSealModel(t *testing.T) {
 	first := seeds.Of(t)
 	seeds := 6
@@ -360,6 +362,8 @@ func (m *sealModel) compareExemplars(db *DB, tenant series.TenantID, from, to in
 
 // TestSealDense seals series with more samples than all slices together hold in
 // a column each.
+//
+//test:unraced
 func TestSealDense(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 5))
 	o := testOptions()

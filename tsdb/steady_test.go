@@ -44,6 +44,8 @@ func encodedSeries(set string, n int) []series.Labels {
 
 // TestSteadyAppendsAllocateNothing expects that appends of known series allocate
 // per request, not per sample.
+//
+//test:unraced
 func TestSteadyAppendsAllocateNothing(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")

@@ -605,6 +605,8 @@ func TestWindowsOfAFormerWidthStayWhole(t *testing.T) {
 
 // TestChangingSettingsCountOnce sends random samples, many of them again, while widths and the
 // lifetimes of samples change. Whatever Coverage calls whole must have each accepted sample once.
+//
+//test:unraced
 func TestChangingSettingsCountOnce(t *testing.T) {
 	refused := 0
 	for seed := range uint64(40) {

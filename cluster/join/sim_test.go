@@ -253,6 +253,8 @@ func (c *trial) begin() {
 
 // TestLostDisksInStorms has nodes lose their disks one after the other, beside power
 // losses and cuts: what was acknowledged stays, and three nodes vote in the end.
+//
+//test:unraced
 func TestLostDisksInStorms(t *testing.T) {
 	lost, acked := 0, 0
 	for seed := range uint64(10) {

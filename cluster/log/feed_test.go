@@ -340,6 +340,7 @@ func TestManyWritersShareARound(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestSimulationWithBatches(t *testing.T) {
 	more := func(c *trial) {
 		if l := c.leader(0); l != nil && len(c.asked) <= 30 {

@@ -20,6 +20,7 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
+//test:unraced
 func TestDamagedTableIsReplaced(t *testing.T) {
 	places := map[string]func(size int64) int64{
 		"first block": func(int64) int64 { return 10 },

@@ -51,6 +51,8 @@ var (
 
 // TestCommandsOfDocumentsExist parses every command of the product that the
 // documents show, in blocks and in the text, and looks for every target of make.
+//
+//test:unraced
 func TestCommandsOfDocumentsExist(t *testing.T) {
 	makefile, err := os.ReadFile(root + "/Makefile")
 	if err != nil {

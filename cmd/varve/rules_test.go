@@ -29,6 +29,8 @@ func wantRules(t *testing.T, code int, text string, args ...string) {
 }
 
 // TestPromtoolsTestFiles wants promtool's verdict on its own files, and failures for its reasons.
+//
+//test:unraced
 func TestPromtoolsTestFiles(t *testing.T) {
 	module, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/prometheus/prometheus").Output()
 	if err != nil {
@@ -70,6 +72,7 @@ func TestCheckConfigWarnsOfAPatternWithoutRuleFiles(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestShippedAlerts(t *testing.T) {
 	wantRules(t, 0, "ok (tests: 10)", "test", "testdata/alerts_test.yml")
 }

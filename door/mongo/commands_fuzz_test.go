@@ -69,6 +69,7 @@ func (c rawClient) expectAnswer(command bson.Raw) {
 	}
 }
 
+//test:unraced
 func TestEveryFieldTakesEveryType(t *testing.T) {
 	c := start(t, Options{CursorsMax: 10}).dial()
 	odd := parse(`{'0':null,'1':'','2':'a\u0000.$','3':-1,'4':1e300,'5':{},'6':[],'7':[null],'8':{'$numberLong':'9223372036854775807'},'9':true}`)

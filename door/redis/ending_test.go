@@ -88,6 +88,7 @@ func TestStoredLibrariesThatDoNotLoadLetTheServerStart(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestCostlyPatternsEnd(t *testing.T) {
 	f := start(t, Options{})
 	c, plain, costly := f.dial(), f.dial(), f.dial()
@@ -101,6 +102,7 @@ func TestCostlyPatternsEnd(t *testing.T) {
 	c.Expect("limit of 134217728 steps", "PUBSUB", "CHANNELS", pattern)
 }
 
+//test:unraced
 func TestPatternsWithOneBeginningLeaveInAnyOrder(t *testing.T) {
 	f := start(t, Options{})
 	c, few := f.dial(), f.dial()

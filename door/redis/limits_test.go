@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+//test:unraced
 func TestOversizedTransactionRunsNothing(t *testing.T) {
 	c, value := start(t, Options{}).dial(), strings.Repeat("v", 1<<20)
 	c.Expect("+OK", "MULTI")

@@ -97,6 +97,8 @@ func fillVaried(random *rand.Rand, m pmetric.Metric) {
 
 // TestUsualPointsDecodeAsAllOthers compares with a decoder that takes the general path. Equal
 // batches store the same, whatever relabelling, tenants and their limits do with them later.
+//
+//test:unraced
 func TestUsualPointsDecodeAsAllOthers(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for i, o := range []Options{

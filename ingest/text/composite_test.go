@@ -1,3 +1,4 @@
+//test:unraced
 package text
 
 import (

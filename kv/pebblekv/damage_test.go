@@ -197,6 +197,8 @@ func TestDeletionBesideDamage(t *testing.T) {
 }
 
 // TestIngestBesideDamage is likewise for a table that comes between rows of another.
+//
+//test:unraced
 func TestIngestBesideDamage(t *testing.T) {
 	for _, key := range []string{"a0199x", "a020"} { // below and above the damaged block's end in the index
 		s, pairs := openDamagedAt(t, 199, 2*blockBytes)

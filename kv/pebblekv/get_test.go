@@ -60,6 +60,7 @@ func absentBlockReads(t *testing.T, s *Store, r kv.Reader, family byte) float64 
 	return float64(s.db.Metrics().BlockCache.Misses-before) / reads
 }
 
+//test:unraced
 func TestAbsentKeysReadNoBlocks(t *testing.T) {
 	const readsMax = 0.02
 	s := closeAtEnd(t, mustOpen(t, testDir, testOptions(t, vfs.NewMem())))
@@ -121,6 +122,7 @@ func ingestKeys(t *testing.T, s *Store, keys ...string) {
 	}
 }
 
+//test:unraced
 func TestOnlyKeyValueTablesGetFilters(t *testing.T) {
 	s := closeAtEnd(t, mustOpen(t, testDir, testOptions(t, vfs.NewMem())))
 	ingestKeys(t, s, "Pa", "Pb")
@@ -143,6 +145,8 @@ func TestOnlyKeyValueTablesGetFilters(t *testing.T) {
 }
 
 // TestOldTablesKeepTheirFilters reads tables that were written with the first release's options.
+//
+//test:unraced
 func TestOldTablesKeepTheirFilters(t *testing.T) {
 	files := vfs.NewMem()
 	mustClose(t, mustOpen(t, testDir, testOptions(t, files)))
@@ -263,6 +267,7 @@ func TestFilterBytes(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestFalsePositives(t *testing.T) {
 	const keys = 50_000
 	for level, percentMax := range map[int]float64{0: 0.1, levels - 1: 0.7} {
@@ -288,6 +293,8 @@ func TestFalsePositives(t *testing.T) {
 }
 
 // TestFilteredReadsMissNoRow compares point reads with a model, in the store and in snapshots.
+//
+//test:unraced
 func TestFilteredReadsMissNoRow(t *testing.T) {
 	const keys = 200
 	s := closeAtEnd(t, mustOpen(t, testDir, testOptions(t, vfs.NewMem())))

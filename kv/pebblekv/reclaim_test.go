@@ -158,6 +158,8 @@ func TestOldLogsFreeSpace(t *testing.T) {
 
 // TestDeletedValuesFreeSpace deletes many values while there is plenty of space. Those
 // that are left are not written anew for it, but for some beside the gap.
+//
+//test:unraced
 func TestDeletedValuesFreeSpace(t *testing.T) {
 	clock := &testClock{}
 	s := closeAtEnd(t, mustOpen(t, testDir, testOptions(t, vfs.NewMem())))

@@ -74,6 +74,7 @@ func TestConformanceInMemory(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestConformanceOnDisk(t *testing.T) {
 	kvtest.Run(t, func(t *testing.T) kv.Store {
 		return closeAtEnd(t, mustOpen(t, t.TempDir(), testOptions(t, nil)))

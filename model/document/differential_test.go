@@ -170,6 +170,8 @@ func (w *world) compare(q Query, got, want []bson.Raw) {
 }
 
 // VARVE_FILTERS is how many filters have to go through an index.
+//
+//test:unraced
 func TestIndexedQueriesEqualTheNaiveMatcher(t *testing.T) {
 	seed, wanted := seeds.Of(t), scaled("VARVE_FILTERS", 400)
 	filters, indexed, plans := 0, 0, 0

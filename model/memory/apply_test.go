@@ -18,6 +18,8 @@ import (
 
 // A replica with another clock, seed and limit gets only effects, and so do the rows.
 // The leader expires, evicts, and restarts from the rows without loading them first.
+//
+//test:unraced
 func TestEffectsReproduceTheKeyspace(t *testing.T) {
 	const roundCommands = 500
 	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))

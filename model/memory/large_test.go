@@ -40,6 +40,8 @@ func TestLargeCollectionsAreFreedLater(t *testing.T) {
 }
 
 // One keyspace cuts ranges and frees them late. The other deletes each element.
+//
+//test:unraced
 func TestCutRangesAreGoneAtOnce(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.Of(t), 0))
 	for fill, reads := range map[string][]string{

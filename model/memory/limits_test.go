@@ -78,6 +78,7 @@ func TestTransactionCannotLogWithoutEnd(t *testing.T) {
 	s.script("rename a b")
 }
 
+//test:unraced
 func TestWorkThatRepeatsIsBounded(t *testing.T) {
 	s, long := newSession(t, Options{}), strings.Repeat("0", 1<<20)
 	s.script("sadd set " + long + "\nset w " + long + "\nrpush list" + strings.Repeat(" w", 5000))

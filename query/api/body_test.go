@@ -208,6 +208,8 @@ func (b *blocksOf) next(dst []byte) ([]byte, bool, error) {
 
 // A long body of digits is compressed in another way than one of words; both
 // are what clients read as gzip.
+//
+//test:unraced
 func TestLongBodiesAreCompressedAsTheyPay(t *testing.T) {
 	digits, _ := matrixText(matrixOf(matrices[0].value), nil)
 	flat, _ := matrixText(matrixOf(func(*rand.Rand, int) float64 { return 1 }), nil)

@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+//test:unraced
 func TestLargeQueriesAreExplainedWithinBounds(t *testing.T) {
 	s := explaining(t)
 	explain := func(text string) reply {

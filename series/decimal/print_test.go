@@ -29,6 +29,7 @@ func checkValue(t testing.TB, v float64) {
 	}
 }
 
+//test:unraced
 func TestValuesAreThoseOfStrconv(t *testing.T) {
 	for exponent := -30; exponent < 40; exponent++ {
 		power := math.Pow(10, float64(exponent))

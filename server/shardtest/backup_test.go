@@ -226,6 +226,7 @@ func TestScheduledBackupsAreWholeOrFail(t *testing.T) {
 	})
 }
 
+//test:raced
 func TestABackupDuringAMove(t *testing.T) {
 	l, place := backedUp(t, 0, 1, 1)
 	l.flags = append(l.flags, "--cluster.copy-rate=1KiB")

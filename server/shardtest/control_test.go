@@ -115,6 +115,7 @@ func (f *fleet) atRest(i, shards int) bool {
 	return shards == 0
 }
 
+//test:raced
 func TestGrowEvensOutSamplesAndDisks(t *testing.T) {
 	withFleet(t, layout{shards: []int{1}, spares: 1, reference: true}, func(f *fleet) {
 		const series = 1000

@@ -46,6 +46,7 @@ func (f *fleet) listedDeletions(i int, headers ...string) []tsdb.DeletionReport 
 	return list.Data.Deletions
 }
 
+//test:raced
 func TestDeletionsReachEachShardOnce(t *testing.T) {
 	withFleet(t, layout{shards: []int{1}, spares: 2}, func(f *fleet) {
 		now := time.Now()

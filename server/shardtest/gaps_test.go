@@ -195,6 +195,7 @@ func TestADeletionGoesAheadOfSamples(t *testing.T) {
 	}
 }
 
+//test:raced
 func TestARestoredRegionIsBroughtForward(t *testing.T) {
 	for _, from := range []string{"backup", "folder", "nothing"} {
 		t.Run(from, func(t *testing.T) {

@@ -182,6 +182,7 @@ func TestAPairThroughAChangeOfLeader(t *testing.T) {
 	})
 }
 
+//test:raced
 func TestAPairOverShardsAndHomes(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 1}, file: pairFile}, func(f *fleet) {
 		f.share(false)

@@ -1,3 +1,4 @@
+//test:unraced
 package shardtest
 
 import (
@@ -76,15 +77,6 @@ type node struct {
 	failure error // with which it has ended by itself
 }
 
-// shortTests run with -short, and so under the race detector, where whole nodes are slow.
-var shortTests = []string{
-	"TestRedisClusterGrowsLosesAMasterAndDrains",
-	"TestGrowEvensOutSamplesAndDisks", "TestWritesAtAnyNodeDuringSwitches", "TestPushedQueriesEqualOneNodes",
-	"TestDeletionsReachEachShardOnce", "TestKeysAndRulesLieOnShard1", "TestABackupDuringAMove",
-	"TestAPairOverShardsAndHomes", "TestSamplesCrossOnceAmongThreeRegions",
-	"TestARestoredRegionIsBroughtForward", "TestAHomeWritesAndHandsOver",
-}
-
 // withFleet runs a test once all members of a layout are ready.
 func withFleet(t *testing.T, l layout, test func(f *fleet)) {
 	inBubble(t, func(t *testing.T) {
@@ -97,9 +89,6 @@ func withFleet(t *testing.T, l layout, test func(f *fleet)) {
 }
 
 func inBubble(t *testing.T, test func(t *testing.T)) {
-	if name, _, _ := strings.Cut(t.Name(), "/"); testing.Short() && !slices.Contains(shortTests, name) {
-		t.Skip("it runs without -short")
-	}
 	// The first response starts a goroutine that never ends. It must not belong to a bubble.
 	new(fasthttp.ResponseHeader).Header()
 	// Two collections empty the pools, which hold timers and channels of the last bubble.

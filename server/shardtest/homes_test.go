@@ -221,6 +221,7 @@ func TestKeysOfRegionsConvergeAfterACutWithKills(t *testing.T) {
 	})
 }
 
+//test:raced
 func TestAHomeWritesAndHandsOver(t *testing.T) {
 	withRegions(t, atlas{sites: twoSingleNodes}, func(w *globe) {
 		eu, us := w.region("eu"), w.region("us")

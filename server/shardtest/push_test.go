@@ -11,6 +11,8 @@ import (
 )
 
 // TestPushedQueriesEqualOneNodes writes before and after a switch, so that evaluators pull a part of their samples.
+//
+//test:raced
 func TestPushedQueriesEqualOneNodes(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 1}, reference: true}, func(f *fleet) {
 		start := time.Now().Add(-20 * time.Minute).Truncate(time.Minute)

@@ -150,6 +150,7 @@ func (f *fleet) awaitRedisOn(shards int) {
 	})
 }
 
+//test:raced
 func TestRedisClusterGrowsLosesAMasterAndDrains(t *testing.T) {
 	withFleet(t, withRedisListeners(layout{shards: []int{1}, spares: 3, flags: []string{"--cluster.copy-rate=1MiB"}}, 4), func(f *fleet) {
 		first, blocked := f.redisAt(1), f.redisAt(1)

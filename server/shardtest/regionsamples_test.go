@@ -78,6 +78,8 @@ func richRequest(at time.Time) string {
 }
 
 // The receivers have a relabelling and a rate that would drop what a client sends.
+//
+//test:raced
 func TestSamplesCrossOnceAmongThreeRegions(t *testing.T) {
 	const all = "region: {tenants: '*: *'}\n"
 	const strict = all + "write_relabel_configs: [{source_labels: [__name__], regex: old, action: drop}]\n" +

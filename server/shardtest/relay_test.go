@@ -66,6 +66,7 @@ func TestRoutesRunWhereTheListSays(t *testing.T) {
 	})
 }
 
+//test:raced
 func TestKeysAndRulesLieOnShard1(t *testing.T) {
 	withFleet(t, layout{shards: []int{3, 1}, flags: []string{"--rules.enable-api"}}, func(f *fleet) {
 		const group = "name: g\nrules: [{record: r, expr: vector(1)}]"

@@ -43,6 +43,7 @@ func (f *fleet) tenantFigure(metric, tenant string, nodes ...int) (sum int) {
 	return sum
 }
 
+//test:raced
 func TestWritesAtAnyNodeDuringSwitches(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 3}, flags: []string{"--tenants.max=1", "--cluster.detour-after=0"}}, func(f *fleet) {
 		var writers sync.WaitGroup

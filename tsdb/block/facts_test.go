@@ -54,6 +54,8 @@ func fleetStore(t testing.TB, pods int) (*memkv.Store, Generation) {
 
 // TestFactsAnswerAlike asks readers with and without facts the same, several times,
 // with room for all and for little.
+//
+//test:unraced
 func TestFactsAnswerAlike(t *testing.T) {
 	store, g := fleetStore(t, 200)
 	plain := NewReader(store, g)

@@ -220,6 +220,8 @@ func TestSealedHistogramsInChunksStayReadable(t *testing.T) {
 
 // TestSealedHistogramsShowDamage changes bytes of runs and of what they refer to:
 // the check reports each, and reading never gives other histograms.
+//
+//test:unraced
 func TestSealedHistogramsShowDamage(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 1))
 	whole, _ := histogramStore(t)

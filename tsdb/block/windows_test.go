@@ -140,6 +140,8 @@ func TestVerifyOfOutdatedWindows(t *testing.T) {
 
 // TestVerifyOfWindows changes a byte of each row in turn: either the row is damaged,
 // or figures do not fit.
+//
+//test:unraced
 func TestVerifyOfWindows(t *testing.T) {
 	store := memkv.New(memkv.Options{})
 	g, _ := writeWindows(t, store, 200)

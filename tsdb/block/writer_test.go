@@ -35,6 +35,8 @@ func floats(t *testing.T, list []chunks.Chunk) (out []chunks.Sample) {
 
 // TestCutter compares the part of a series in a window with what filtering its
 // samples gives.
+//
+//test:unraced
 func TestCutter(t *testing.T) {
 	var cut cutter
 	for seed := range uint64(3000) {

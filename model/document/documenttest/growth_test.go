@@ -1,3 +1,4 @@
+//test:unraced
 package documenttest_test
 
 import (

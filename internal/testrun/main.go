@@ -1,0 +1,134 @@
+// Command testrun runs the short form of each test, and lists the slowest packages and tests.
+//
+//	testrun [-race] PACKAGE... [-- FLAG...]
+//
+// With -race there are two passes. The second has no race detector, and runs the tests that
+// are marked for it. The flags go to go test in the first pass.
+//
+// Above: make test. Below: go test.
+// Concurrency: single-threaded.
+// Read marks.go first.
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+func main() {
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) > 1 && (args[0] == racedMark || args[0] == unracedMark):
+		err = runBinary(args[0], args[1], args[2:])
+	case len(args) > 0 && args[0] == "-race":
+		err = runPackages(true, args[1:])
+	default:
+		err = runPackages(false, args)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "testrun:", err)
+		os.Exit(1)
+	}
+}
+
+func runPackages(race bool, patterns []string) error {
+	var flags []string
+	if i := slices.Index(patterns, "--"); i >= 0 {
+		flags = patterns[i+1:]
+		patterns = patterns[:i]
+	}
+	suites, err := listSuites(patterns)
+	if err != nil {
+		return err
+	}
+	r := newReport(os.Stdout)
+	defer r.printSlowest()
+	if !race {
+		return runPass(r, suites, "", flags)
+	}
+	return errors.Join(runPass(r, suites, racedMark, flags), runPass(r, suites, unracedMark, nil))
+}
+
+// listSuites returns the packages that have tests. The largest come first, as they take longest.
+func listSuites(patterns []string) (suites []suite, err error) {
+	const format = "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}"
+	list := exec.Command("go", append([]string{"list", "-find", "-f", format}, patterns...)...)
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("list packages: %w", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		path, folder, _ := strings.Cut(strings.TrimSpace(line), " ")
+		s, err := readSuite(os.DirFS(folder))
+		if err != nil {
+			return nil, fmt.Errorf("read the tests of %s: %w", path, err)
+		}
+		s.path = path
+		suites = append(suites, s)
+	}
+	if len(suites) == 0 {
+		return nil, fmt.Errorf("no package of %v has tests", patterns)
+	}
+	slices.SortStableFunc(suites, func(a, b suite) int { return cmp.Compare(b.sourceBytes, a.sourceBytes) })
+	return suites, nil
+}
+
+// runPass runs the tests of a mark, or all tests if the mark is empty.
+func runPass(r *report, suites []suite, mark string, flags []string) error {
+	var paths []string
+	for _, s := range suites {
+		if mark == "" || len(s.tests[mark])+len(s.tests[bothMark]) > 0 {
+			paths = append(paths, s.path)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	// Many tests wait for timers, so more packages run at once than there are cores.
+	parallel := runtime.GOMAXPROCS(0) + 2
+	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=20m")
+	if mark != "" {
+		self, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		test.Args = append(test.Args, "-exec='"+self+"' "+mark)
+		fmt.Fprintf(r.out, "== %s tests\n", mark)
+	}
+	if mark == racedMark {
+		parallel--
+		test.Args = append(test.Args, "-race")
+		// The detector otherwise waits a second at the end of each package.
+		test.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	}
+	test.Args = slices.Concat(test.Args, []string{fmt.Sprint("-p=", parallel)}, flags, paths)
+	test.Stderr = os.Stderr
+	events, err := test.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := test.Start(); err != nil {
+		return err
+	}
+	return errors.Join(r.read(events, mark), test.Wait())
+}
+
+// runBinary is what go test calls in the folder of a package. A pattern for all packages would
+// also match tests of the same name elsewhere.
+func runBinary(mark, binary string, args []string) error {
+	s, err := readSuite(os.DirFS("."))
+	if err != nil {
+		return err
+	}
+	test := exec.Command(binary, append(args, s.skipFlag(mark))...)
+	test.Stdout = os.Stdout
+	test.Stderr = os.Stderr
+	return test.Run()
+}

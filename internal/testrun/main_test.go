@@ -1,0 +1,70 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestMarksChooseThePass(t *testing.T) {
+	const tests = "package p\nfunc TestMain(m)\nfunc TestA(t)\n//test:unraced\nfunc FuzzB(f)\n//test:raced\nfunc Example()\n"
+	for other, want := range map[string]string{
+		"//test:both\nfunc TestC(t)\n":  "-test.skip=^(FuzzB)$ -test.skip=^(Example|TestA)$",
+		"//test:unraced\npackage p\n":   "-test.skip=^(FuzzB|TestA)$ -test.skip=^(Example)$",
+		"//test:unraced\nfunc open()\n": "b_test.go: //test:unraced must stand right above a test or the package clause",
+		"//test:slow\nfunc TestC(t)\n":  "b_test.go: unknown mark //test:slow",
+	} {
+		s, err := readSuite(fstest.MapFS{"a_test.go": {Data: []byte(tests)}, "b_test.go": {Data: []byte(other)}})
+		got := s.skipFlag(racedMark) + " " + s.skipFlag(unracedMark)
+		if err != nil {
+			got = err.Error()
+		}
+		if got != want {
+			t.Errorf("beside %q: got %s, want %s", other, got, want)
+		}
+	}
+}
+
+func TestReportShowsFailuresAndTimes(t *testing.T) {
+	const events = `no event
+{"Action":"build-output","Output":"undefined: x\n"}
+{"Action":"output","Package":"b","Test":"TestA","Output":"=== RUN   TestA\n"}
+{"Action":"output","Package":"b","Test":"TestA/1","Output":"got 2\n"}
+{"Action":"output","Package":"a","Test":"TestA","Output":"a seed\n"}
+{"Action":"pass","Package":"a","Test":"TestA","Elapsed":1}
+{"Action":"output","Package":"a","Output":"PASS\n"}
+{"Action":"output","Package":"a","Output":"ok  \ta\n"}
+{"Action":"pass","Package":"a","Elapsed":2}
+{"Action":"fail","Package":"b","Test":"TestA/1","Elapsed":3}
+{"Action":"fail","Package":"b","Test":"TestA","Elapsed":3}
+{"Action":"output","Package":"b","Test":"TestB","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"b","Elapsed":9}
+`
+	const want = `no event
+undefined: x
+ok  	a
+got 2
+panic: test timed out
+
+== the slowest of 2 packages
+    9.0 s  b raced
+    2.0 s  a raced
+
+== the slowest of 2 tests
+    3.0 s  b TestA raced
+    1.0 s  a TestA raced
+
+== failed
+b TestA raced
+b raced
+`
+	var out strings.Builder
+	r := newReport(&out)
+	if err := r.read(strings.NewReader(events), racedMark); err != nil {
+		t.Fatal(err)
+	}
+	r.printSlowest()
+	if out.String() != want {
+		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
+	}
+}

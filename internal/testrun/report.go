@@ -1,0 +1,120 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+const (
+	slowestMax = 20
+	// failureLinesMax bounds what a failed test prints, which may be the log of a cluster.
+	failureLinesMax = 600
+)
+
+// event is a line of go test -json.
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64
+}
+
+type timing struct {
+	name    string
+	seconds float64
+}
+
+// report prints events as go test does without -v, and keeps the times.
+type report struct {
+	out io.Writer
+	// pending has the output of each running package, without that of tests that have ended.
+	pending         map[string][]event
+	packages, tests []timing
+	failed          []string
+}
+
+func newReport(out io.Writer) *report {
+	return &report{out: out, pending: map[string][]event{}}
+}
+
+func (r *report) read(events io.Reader, pass string) error {
+	lines := bufio.NewReader(events)
+	for {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) == nil {
+			r.handle(e, pass)
+		} else {
+			fmt.Fprintf(r.out, "%s", line)
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (r *report) handle(e event, pass string) {
+	switch e.Action {
+	case "build-output":
+		fmt.Fprint(r.out, e.Output)
+	case "output":
+		if !strings.HasPrefix(e.Output, "=== ") {
+			r.pending[e.Package] = append(r.pending[e.Package], e)
+		}
+	case "pass", "skip", "fail":
+		name := strings.Join(strings.Fields(e.Package+" "+e.Test+" "+pass), " ")
+		r.printEnded(e)
+		switch {
+		case e.Test == "":
+			r.packages = append(r.packages, timing{name, e.Elapsed})
+		case strings.Contains(e.Test, "/"):
+			return
+		default:
+			r.tests = append(r.tests, timing{name, e.Elapsed})
+		}
+		if e.Action == "fail" {
+			r.failed = append(r.failed, name)
+		}
+	}
+}
+
+// printEnded prints what a test or a package has left. A package takes over the output of tests
+// that never ended, such as the stacks of a timeout.
+func (r *report) printEnded(end event) {
+	var lines []string
+	r.pending[end.Package] = slices.DeleteFunc(r.pending[end.Package], func(e event) bool {
+		ended := end.Test == "" || e.Test == end.Test
+		if ended && (end.Action == "fail" || e.Test == "" && strings.HasPrefix(e.Output, "ok  \t")) {
+			lines = append(lines, e.Output)
+		}
+		return ended
+	})
+	if surplus := len(lines) - failureLinesMax; surplus > 0 && end.Test != "" {
+		lines = slices.Replace(lines, failureLinesMax/2, failureLinesMax/2+surplus, fmt.Sprintf("    ... %d more lines\n", surplus))
+	}
+	fmt.Fprint(r.out, strings.Join(lines, ""))
+}
+
+// printSlowest ends with the failures, so that the lists do not hide them.
+func (r *report) printSlowest() {
+	r.printTimings("packages", r.packages)
+	r.printTimings("tests", r.tests)
+	if len(r.failed) > 0 {
+		fmt.Fprintf(r.out, "\n== failed\n%s\n", strings.Join(r.failed, "\n"))
+	}
+}
+
+func (r *report) printTimings(what string, all []timing) {
+	slices.SortStableFunc(all, func(a, b timing) int { return cmp.Compare(b.seconds, a.seconds) })
+	fmt.Fprintf(r.out, "\n== the slowest of %d %s\n", len(all), what)
+	for _, t := range all[:min(len(all), slowestMax)] {
+		fmt.Fprintf(r.out, "%7.1f s  %s\n", t.seconds, t.name)
+	}
+}
