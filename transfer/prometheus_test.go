@@ -245,11 +245,7 @@ func TestSamplesOutOfOrder(t *testing.T) {
 // TestTemporaryFolderOnAnotherDisk reads a head while what it needs for a time is on
 // another file system, as /tmp often is.
 func TestTemporaryFolderOnAnotherDisk(t *testing.T) {
-	other := "/dev/shm"
-	if strings.HasPrefix(t.TempDir(), other) {
-		other = os.TempDir()
-	}
-	temporary, err := os.MkdirTemp(other, "varve-")
+	temporary, err := os.MkdirTemp("/dev/shm", "varve-")
 	if err != nil {
 		t.Skip("there is no other file system")
 	}
