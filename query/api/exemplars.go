@@ -33,7 +33,7 @@ func (a *API) queryExemplars(ctx context.Context, c *call) (answer, error) {
 	}
 	selectors := parser.ExtractSelectors(expr)
 	if len(selectors) == 0 || c.from.Exemplars == nil {
-		return answer{data: &exemplarsPart{}}, nil
+		return answer{data: newListPart(nil, appendExemplars)}, nil
 	}
 	ctx, _, leave, err := a.deps.Engine.Admit(ctx, timeout)
 	if err != nil {
@@ -48,30 +48,7 @@ func (a *API) queryExemplars(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{data: &exemplarsPart{list: found}}, nil
-}
-
-// exemplarsPart writes exemplars by series.
-type exemplarsPart struct {
-	list []exemplar.QueryResult
-	at   int
-}
-
-func (p *exemplarsPart) next(dst []byte) ([]byte, bool) {
-	if p.at == 0 {
-		dst = append(dst, '[')
-	}
-	for limit := len(dst) + blockBytes; p.at < len(p.list); {
-		if p.at > 0 {
-			dst = append(dst, ',')
-		}
-		dst = appendExemplars(dst, p.list[p.at])
-		p.at++
-		if len(dst) > limit && p.at < len(p.list) {
-			return dst, false
-		}
-	}
-	return append(dst, ']'), true
+	return answer{data: newListPart(found, appendExemplars)}, nil
 }
 
 func appendExemplars(dst []byte, of exemplar.QueryResult) []byte {

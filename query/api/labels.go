@@ -119,7 +119,8 @@ func (a *API) list(ctx context.Context, c *call, l lookup, ask func(context.Cont
 	if limit > 0 && len(list) > limit {
 		list, warnings = list[:limit], warnings.Add(errTruncated)
 	}
-	return answer{data: &stringsPart{list: list}, warnings: warnings}, nil
+	quote := func(dst []byte, s string) []byte { return appendString(dst, s, escapeHTML) }
+	return answer{data: newListPart(list, quote), warnings: warnings}, nil
 }
 
 // labelNames lists label names.
@@ -163,27 +164,4 @@ func labelInPath(path string) (string, error) {
 		return "", badData(fmt.Errorf("invalid label name: %q", name))
 	}
 	return name, nil
-}
-
-// stringsPart writes an array of strings.
-type stringsPart struct {
-	list []string
-	at   int
-}
-
-func (p *stringsPart) next(dst []byte) ([]byte, bool) {
-	if p.at == 0 {
-		dst = append(dst, '[')
-	}
-	for limit := len(dst) + blockBytes; p.at < len(p.list); {
-		if p.at > 0 {
-			dst = append(dst, ',')
-		}
-		dst = appendString(dst, p.list[p.at], escapeHTML)
-		p.at++
-		if len(dst) > limit && p.at < len(p.list) {
-			return dst, false
-		}
-	}
-	return append(dst, ']'), true
 }

@@ -54,7 +54,7 @@ func (a *API) series(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{data: &labelSetsPart{list: found}, warnings: warnings}, nil
+	return answer{data: newListPart(found, appendLabels), warnings: warnings}, nil
 }
 
 // collect takes label sets from a set, at most limit unless that is 0, until
@@ -75,27 +75,4 @@ func collect(set storage.SeriesSet, limit int, ended func() error) ([]labels.Lab
 		}
 	}
 	return found, set.Warnings(), set.Err()
-}
-
-// labelSetsPart writes an array of label sets.
-type labelSetsPart struct {
-	list []labels.Labels
-	at   int
-}
-
-func (p *labelSetsPart) next(dst []byte) ([]byte, bool) {
-	if p.at == 0 {
-		dst = append(dst, '[')
-	}
-	for limit := len(dst) + blockBytes; p.at < len(p.list); {
-		if p.at > 0 {
-			dst = append(dst, ',')
-		}
-		dst = appendLabels(dst, p.list[p.at])
-		p.at++
-		if len(dst) > limit && p.at < len(p.list) {
-			return dst, false
-		}
-	}
-	return append(dst, ']'), true
 }

@@ -234,7 +234,7 @@ func (a *API) eachFamily(targets []Target, f familyFilter, visit func(Target, []
 	}
 	count := 0
 	for _, t := range targets {
-		if !matchAll(t.Labels, matchers) {
+		if !labels.Selector(matchers).Matches(t.Labels) {
 			continue
 		}
 		families := t.Families(f.Metric)
@@ -246,15 +246,6 @@ func (a *API) eachFamily(targets []Target, f familyFilter, visit func(Target, []
 		visit(t, families)
 	}
 	return nil
-}
-
-func matchAll(set labels.Labels, matchers []*labels.Matcher) bool {
-	for _, m := range matchers {
-		if !m.Matches(set.Get(m.Name)) {
-			return false
-		}
-	}
-	return true
 }
 
 func appendFamily(dst []byte, f *family) []byte {

@@ -21,6 +21,34 @@ type text func(dst []byte) []byte
 
 func (t text) next(dst []byte) ([]byte, bool) { return t(dst), true }
 
+// listPart writes an array.
+type listPart[T any] struct {
+	list       []T
+	appendItem func(dst []byte, item T) []byte
+	at         int
+}
+
+func newListPart[T any](list []T, appendItem func([]byte, T) []byte) *listPart[T] {
+	return &listPart[T]{list: list, appendItem: appendItem}
+}
+
+func (p *listPart[T]) next(dst []byte) ([]byte, bool) {
+	if p.at == 0 {
+		dst = append(dst, '[')
+	}
+	for limit := len(dst) + blockBytes; p.at < len(p.list); {
+		if p.at > 0 {
+			dst = append(dst, ',')
+		}
+		dst = p.appendItem(dst, p.list[p.at])
+		p.at++
+		if len(dst) > limit && p.at < len(p.list) {
+			return dst, false
+		}
+	}
+	return append(dst, ']'), true
+}
+
 // blockBytes is about how much a part appends before it pauses.
 const blockBytes = 64 << 10
 
