@@ -99,7 +99,7 @@ func (p *program) clusterCommand() *cobra.Command {
 		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
-// clusterStatus are the flags of varve cluster status.
+// clusterStatus are the flags of varve cluster status and of similar reports.
 type clusterStatus struct {
 	url   string
 	json  bool
@@ -107,9 +107,14 @@ type clusterStatus struct {
 }
 
 func (p *program) clusterStatusCommand() *cobra.Command {
+	return newReportCommand("status", "show the leader and each node's lag", clusterStatusHelp, p.clusterStatus)
+}
+
+// newReportCommand returns a command that asks one node, and reports as text or in JSON.
+func newReportCommand(name, short, help string, run func(context.Context, *clusterStatus) error) *cobra.Command {
 	var c clusterStatus
-	cmd := newCommand("status", "show the leader and each node's lag", clusterStatusHelp, func(ctx context.Context, _ []string) error {
-		return p.clusterStatus(ctx, &c)
+	cmd := newCommand(name, short, help, func(ctx context.Context, _ []string) error {
+		return run(ctx, &c)
 	})
 	set := cmd.Flags()
 	bindAddress(set, &c.url, "address of a node")

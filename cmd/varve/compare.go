@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -29,23 +28,8 @@ varve scrub looks for damage of samples.
 
 `
 
-// clusterCompare are the flags of varve cluster compare.
-type clusterCompare struct {
-	url   string
-	json  bool
-	reach connect.Options
-}
-
 func (p *program) clusterCompareCommand() *cobra.Command {
-	var c clusterCompare
-	cmd := newCommand("compare", "report whether all nodes have the same data", clusterCompareHelp, func(ctx context.Context, _ []string) error {
-		return p.clusterCompare(ctx, &c)
-	})
-	set := cmd.Flags()
-	bindAddress(set, &c.url, "address of a node")
-	set.BoolVar(&c.json, "json", false, "report in JSON")
-	bindReach(set, &c.reach)
-	return cmd
+	return newReportCommand("compare", "report whether all nodes have the same data", clusterCompareHelp, p.clusterCompare)
 }
 
 // comparison is what a node has found.
@@ -77,7 +61,7 @@ type keysComparison struct {
 	}
 }
 
-func (p *program) clusterCompare(ctx context.Context, c *clusterCompare) error {
+func (p *program) clusterCompare(ctx context.Context, c *clusterStatus) error {
 	data, err := callNode(ctx, &c.reach, http.MethodPost, c.url, "/api/v1/admin/cluster/compare")
 	if err != nil {
 		return err
