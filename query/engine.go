@@ -53,7 +53,7 @@ func New(options Options) *Engine {
 	if e.memory = o.MemoryUse; e.memory == nil {
 		e.memory = o.Memory.Use("queries")
 	}
-	e.ledger = ledger.New(e.parser, ledger.Options{EntriesMax: o.LedgerMax, Now: o.Now})
+	e.ledger = ledger.New(e.parser, ledger.Options{EntriesMax: o.LedgerMax})
 	if o.CacheBytes > 0 {
 		e.results = newResults(o.CacheBytes, max(o.CacheCostMin, 0), o.Registerer)
 	}

@@ -77,8 +77,6 @@ type Options struct {
 	ReferenceOnly bool
 	Claims        func(parser.Expr) bool
 
-	// Now is the time of entries in the ledger; default time.Now.
-	Now        func() time.Time
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -98,9 +96,6 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.CacheCostMin, time.Millisecond)
 	if o.SubqueryStep == nil {
 		o.SubqueryStep = func() time.Duration { return time.Minute }
-	}
-	if o.Now == nil {
-		o.Now = time.Now
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -51,8 +51,6 @@ type Options struct {
 	// Current waits until the policy is known to be the newest one, and reports whether it
 	// is; nil: it always is. Nothing is removed by a policy that may have been replaced.
 	Current func(ctx context.Context) bool
-	// Every is the time between two steps of Run; default one minute.
-	Every time.Duration
 	// Now is the wall clock and Elapsed the monotonic one, which counts from
 	// any moment; defaults: those of the process.
 	Now     func() time.Time
@@ -65,7 +63,6 @@ type Options struct {
 type Job struct {
 	store   Store
 	doubts  Doubts
-	every   time.Duration
 	now     func() time.Time
 	elapsed func() time.Duration
 	log     *slog.Logger
@@ -92,9 +89,6 @@ type Reading struct {
 
 // New returns a job over store.
 func New(store Store, o Options) *Job {
-	if o.Every <= 0 {
-		o.Every = time.Minute
-	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -109,7 +103,7 @@ func New(store Store, o Options) *Job {
 		o.Current = func(context.Context) bool { return true }
 	}
 	j := &Job{
-		store: store, doubts: o.Doubts, every: o.Every, now: o.Now, elapsed: o.Elapsed, log: o.Log,
+		store: store, doubts: o.Doubts, now: o.Now, elapsed: o.Elapsed, log: o.Log,
 		metrics: newMetrics(o.Metrics), current: o.Current, changed: make(chan struct{}, 1),
 	}
 	j.grace = &grace{keeper: o.Keeper, log: o.Log, metrics: &j.metrics, history: o.History}
@@ -137,10 +131,13 @@ func (j *Job) Inherit(other History) { j.grace.inherit(other.Formers) }
 // History returns the policy with the earlier ones whose grace runs.
 func (j *Job) History() History { return j.grace.snapshot() }
 
+// stepInterval is the time between two steps of Run.
+const stepInterval = time.Minute
+
 // Run steps until ctx ends. A step that fails is logged and counted, and tried
 // again by the next.
 func (j *Job) Run(ctx context.Context) error {
-	ticker := time.NewTicker(j.every)
+	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
 	for {
 		if err := j.Step(ctx, j.now()); err != nil && ctx.Err() == nil {

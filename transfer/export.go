@@ -36,7 +36,7 @@ type Exported struct {
 func Export(ctx context.Context, from *Target, f Filter, path string, stdout io.Writer) (Exported, error) {
 	began := time.Now()
 	mint, maxt := f.bounds()
-	reply, err := export(ctx, from.HTTP, strings.TrimSuffix(from.URL, "/"), from.Header, exportForm(f.Selectors, mint, maxt))
+	reply, err := export(ctx, from.HTTP, strings.TrimSuffix(from.URL, "/"), nil, exportForm(f.Selectors, mint, maxt))
 	if err != nil {
 		return Exported{}, fmt.Errorf("export from %s: %w", from.URL, err)
 	}

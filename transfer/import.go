@@ -94,15 +94,11 @@ type Options struct {
 	State string
 	// Progress gets a line that rewrites itself; nil for none.
 	Progress io.Writer
-	Now      func() time.Time // default time.Now
 }
 
 func (o Options) withDefaults() Options {
 	if o.Connections <= 0 {
 		o.Connections = 2
-	}
-	if o.Now == nil {
-		o.Now = time.Now
 	}
 	return o
 }
@@ -137,11 +133,11 @@ type run struct {
 // with an error; without one something may still have been refused.
 func Import(ctx context.Context, from Source, to *Target, o Options) (Report, error) {
 	o = o.withDefaults()
-	began := o.Now()
+	began := time.Now()
 	c := newCounts(from.Name(), to.URL)
 	err := runImport(ctx, from, to, o, c)
 	report := c.report()
-	report.Took = o.Now().Sub(began)
+	report.Took = time.Since(began)
 	if cause := context.Cause(ctx); err != nil && cause != nil && errors.Is(err, context.Canceled) {
 		err = cause
 	}
@@ -161,7 +157,7 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	defer cancel(nil)
 	r := &run{
 		target: to, queue: make(chan request, o.Connections), ctx: inner, cancel: cancel, counts: c,
-		progress: newProgress(o.Progress, o.Now, parts, c), duplicates: newDuplicates(),
+		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(),
 	}
 	defer r.duplicates.ledger.close()
 	var senders sync.WaitGroup

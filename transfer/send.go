@@ -20,9 +20,8 @@ import (
 
 // Target is the server that samples are sent to.
 type Target struct {
-	URL    string // base, such as http://127.0.0.1:7480
-	HTTP   *http.Client
-	Header http.Header // of every request
+	URL  string // base, such as http://127.0.0.1:7480
+	HTTP *http.Client
 	// Retries is how often a request is repeated that the server cannot take now,
 	// or does not answer; default 10. The pause doubles from half a second to 30.
 	Retries int
@@ -137,9 +136,6 @@ func (t *Target) once(ctx context.Context, body []byte) (a answered, err error) 
 	q, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(t.URL, "/")+"/api/v1/write", bytes.NewReader(body))
 	if err != nil {
 		return a, err
-	}
-	for name, values := range t.Header {
-		q.Header[name] = values
 	}
 	q.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
 	q.Header.Set(remotewrite.HeaderImport, "true")

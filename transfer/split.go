@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -132,7 +131,6 @@ func (t *Target) ask(ctx context.Context, route string, form url.Values, data an
 	if err != nil {
 		return err
 	}
-	maps.Copy(q.Header, t.Header)
 	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	reply, err := t.HTTP.Do(q)
 	if err != nil {

@@ -18,6 +18,9 @@ import (
 // Group is the number of the samples' log.
 const Group uint16 = 1
 
+// commitMax is how long a batch waits for a majority.
+const commitMax = 5 * time.Second
+
 // Options tune a Replica. The zero value works.
 type Options struct {
 	Log *slog.Logger
@@ -27,8 +30,6 @@ type Options struct {
 	// Turning are like Others, and an epoch opens after each of their entries: also after a void one,
 	// and in a replay.
 	Turning map[entry.Kind]func(e *log.Entry, body []byte) (result any, err error)
-	// CommitMax is how long a batch waits for a majority. Default 5 s.
-	CommitMax time.Duration
 }
 
 // Replica is a node's copy. It is the tsdb.SharedLog of its DB.
@@ -60,9 +61,6 @@ type Replica struct {
 func New(o Options) *Replica {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.CommitMax <= 0 {
-		o.CommitMax = 5 * time.Second
 	}
 	r := &Replica{options: o, log: o.Log, opened: make(chan struct{}), proposed: sync.Pool{New: func() any { return new([]byte) }}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -139,7 +137,7 @@ func takesSpace(data []byte) bool {
 
 // Commit implements tsdb.SharedLog.
 func (r *Replica) Commit(ctx context.Context, epoch uint64, record []byte, own *tsdb.Own) error {
-	ctx, cancel := context.WithTimeout(ctx, r.options.CommitMax)
+	ctx, cancel := context.WithTimeout(ctx, commitMax)
 	defer cancel()
 	buffer := r.proposed.Get().(*[]byte)
 	defer r.proposed.Put(buffer)

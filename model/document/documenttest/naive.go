@@ -22,9 +22,6 @@ type reached struct {
 	sealed bool
 }
 
-// Matches judges a filter of the Generator slowly, on decoded values.
-func Matches(filter, doc bson.Raw) bool { return MatchesDecoded(Decode(filter), Decode(doc)) }
-
 // Decode decodes a document once for many calls of MatchesDecoded.
 func Decode(raw bson.Raw) bson.D {
 	var doc bson.D
@@ -34,7 +31,7 @@ func Decode(raw bson.Raw) bson.D {
 	return doc
 }
 
-// MatchesDecoded is Matches for what Decode has returned.
+// MatchesDecoded judges a filter of the Generator slowly, on what Decode has returned.
 func MatchesDecoded(filter, doc bson.D) bool {
 	return every(filter, func(e bson.E) bool {
 		parts, _ := e.Value.(bson.A)
