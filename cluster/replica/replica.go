@@ -99,16 +99,6 @@ func (r *Replica) Log() *log.Group {
 	}
 }
 
-// Leads reports whether this node takes writes now, as far as it knows.
-func (r *Replica) Leads() bool {
-	group := r.Log()
-	if group == nil {
-		return false
-	}
-	leader, term := group.Leader()
-	return leader != 0 && term == r.term.Load()
-}
-
 // Propose adds an entry to the log and returns what the replica here made of it. Where too
 // few nodes have disk space it takes only what frees some, or is needed for that.
 func (r *Replica) Propose(ctx context.Context, data []byte, local any) (any, error) {
@@ -158,15 +148,6 @@ func (r *Replica) Turn(ctx context.Context, epoch uint64) error {
 	}
 	_, err := r.Propose(ctx, entry.Begin(nil, entry.Epoch), nil)
 	return err
-}
-
-// Barrier returns once everything is applied here that was acknowledged by any node before.
-func (r *Replica) Barrier(ctx context.Context) error {
-	group := r.Log()
-	if group == nil {
-		return tsdb.ErrRecovering
-	}
-	return group.Barrier(ctx)
 }
 
 // releaseLook is how often Run tells the log what is not needed any more.

@@ -101,13 +101,6 @@ func NewDeltas(o DeltaOptions) *Deltas {
 	return &Deltas{options: o, streams: map[string]*stream{}, past: map[moment]pastHistogram{}}
 }
 
-// Len returns how many series are being added up.
-func (x *Deltas) Len() int {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return len(x.streams)
-}
-
 // add adds v to a series and returns the sum and its start, or why it does not.
 // A stale marker ends the series and is returned as it is.
 func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, v float64) (float64, int64, series.Reason) {

@@ -7,8 +7,9 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// V1 decodes body, a prometheus.WriteRequest, into dst as DecodeV1 does. Series
-// that dst recognizes are not decoded.
+// V1 decodes body, a prometheus.WriteRequest, into dst, which should be empty.
+// Series that break rules are counted in dst.Refused. Series that
+// dst recognizes are not decoded.
 func (d *Decoder) V1(dst *series.Batch, body []byte, rules series.LabelRules) error {
 	if err := d.begin(dst, body, rules, growthV1); err != nil {
 		return err

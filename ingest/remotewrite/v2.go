@@ -8,7 +8,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// V2 decodes body, an io.prometheus.write.v2.Request, into dst as DecodeV2 does.
+// V2 decodes body, an io.prometheus.write.v2.Request, into dst as V1 does.
 func (d *Decoder) V2(dst *series.Batch, body []byte, rules series.LabelRules) error {
 	if err := d.begin(dst, body, rules, growthV2); err != nil {
 		return err

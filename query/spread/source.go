@@ -90,9 +90,6 @@ func (s *Source) begin() {
 	s.views = v
 }
 
-// Views returns those of the present attempt.
-func (s *Source) Views() *Views { return s.views }
-
 // Columns implements query.Columnar.
 func (s *Source) Columns(mint, maxt int64) (exec.Querier, error) {
 	q := s.views.querier(nil, times{mint, maxt})

@@ -76,13 +76,8 @@ type compiler struct {
 	line    int
 }
 
-// Compile returns source as a function; name appears in its error messages.
-func Compile(name, source string) (Value, error) {
-	compiled, _, err := CompileWithin(name, source, nil)
-	return compiled, err
-}
-
-// CompileWithin is Compile that tells hold, which may be nil, of the memory that parsing takes.
+// CompileWithin returns source as a function; name appears in its error messages.
+// It tells hold, which may be nil, of the memory that parsing takes.
 // It also returns the bytes of the compiled code.
 func CompileWithin(name, source string, hold func(bytes int) error) (compiled Value, bytes int, err error) {
 	if len(source) > SourceBytesMax {
