@@ -95,7 +95,6 @@ func (id *identity) verify(chain []*x509.Certificate) error {
 // prover gives the identity of the moment.
 type prover struct {
 	files Credentials
-	read  func(name string) ([]byte, error)
 	now   func() time.Time
 	// root is what keys are derived from; nil with the operator's certificates.
 	root []byte
@@ -107,12 +106,9 @@ type prover struct {
 	looked  time.Time
 }
 
-func newProver(files Credentials, read func(string) ([]byte, error), now func() time.Time) (*prover, error) {
-	if read == nil {
-		read = os.ReadFile
-	}
+func newProver(files Credentials, now func() time.Time) (*prover, error) {
 	files.Of = cmp.Or(files.Of, "cluster")
-	p := &prover{files: files, read: read, now: now}
+	p := &prover{files: files, now: now}
 	own := files.CertFile != "" || files.KeyFile != "" || files.CAFile != ""
 	switch {
 	case own && files.SecretFile != "":
@@ -155,7 +151,7 @@ func (p *prover) secret() ([]byte, error) {
 
 // text returns the content of a file however an editor saved it.
 func (p *prover) text(name string) ([]byte, error) {
-	content, err := p.read(name)
+	content, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}

@@ -43,10 +43,9 @@ type Options struct {
 	// NoPackets opens the port for connections only. Packets then returns nil.
 	NoPackets bool
 
-	Network  Network                           // default: TCP
-	ReadFile func(name string) ([]byte, error) // default: os.ReadFile
-	Now      func() time.Time                  // judges the operator's certificates; default: time.Now
-	Log      *slog.Logger                      // default: none
+	Network Network          // default: TCP
+	Now     func() time.Time // judges the operator's certificates; default: time.Now
+	Log     *slog.Logger     // default: none
 }
 
 // Port is the one address by which other nodes reach this one.
@@ -78,7 +77,7 @@ func Listen(ctx context.Context, o Options) (*Port, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	prover, err := newProver(o.Credentials, o.ReadFile, o.Now)
+	prover, err := newProver(o.Credentials, o.Now)
 	if err != nil {
 		return nil, err
 	}

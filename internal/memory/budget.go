@@ -32,8 +32,6 @@ type Options struct {
 	WaitMax time.Duration
 	// WaitersMax is how many requests wait at once; default 1,024.
 	WaitersMax int
-	// After is time.After, unless a test has its own clock.
-	After func(time.Duration) <-chan time.Time
 }
 
 func (o Options) withDefaults() Options {
@@ -42,9 +40,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.WaitersMax == 0 {
 		o.WaitersMax = 1024
-	}
-	if o.After == nil {
-		o.After = time.After
 	}
 	return o
 }

@@ -3,6 +3,7 @@ package memory
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Requests that need little pass large ones: those that hold at most a part in 256 of the
@@ -58,7 +59,7 @@ func (b *Budget) take(a *Account) error {
 		return err
 	case <-a.done:
 		return b.giveUp(w, ErrEnded)
-	case <-b.options.After(b.options.WaitMax):
+	case <-time.After(b.options.WaitMax):
 		return b.giveUp(w, ErrBusy)
 	}
 }

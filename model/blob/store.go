@@ -3,7 +3,6 @@ package blob
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"log/slog"
@@ -56,9 +55,7 @@ type Options struct {
 	// ChunkBytes is the size of new chunks, 4 MiB at most.
 	ChunkBytes int
 
-	Now func() time.Time
-	// Random makes ids unique. It must be safe for concurrent use.
-	Random     io.Reader
+	Now        func() time.Time
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -69,9 +66,6 @@ func (o Options) withDefaults() Options {
 	o.ChunkBytes = min(cmp.Or(o.ChunkBytes, ChunkBytes), chunkBytesMax)
 	if o.Now == nil {
 		o.Now = time.Now
-	}
-	if o.Random == nil {
-		o.Random = rand.Reader
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

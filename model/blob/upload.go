@@ -3,6 +3,7 @@ package blob
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func (s *Store) Upload(ctx context.Context, v Value) (u *Upload, err error) {
 func (s *Store) begin(v Value) (*Upload, error) {
 	u := &Upload{store: s, fenced: s.fence(), row: bytes.Clone(v.Row), head: Head{ContentType: v.ContentType, chunkBytes: int64(s.options.ChunkBytes)}}
 	binary.BigEndian.PutUint64(u.head.id[:], uint64(s.options.Now().UnixMicro()))
-	if _, err := io.ReadFull(s.options.Random, u.head.id[8:]); err != nil {
+	if _, err := io.ReadFull(rand.Reader, u.head.id[8:]); err != nil {
 		return nil, fmt.Errorf("make id: %w", err)
 	}
 	return u, s.register(func() { s.uploads[u.head.id] = struct{}{} })
