@@ -25,12 +25,11 @@ type Stats struct {
 	// CopiedBytes are those of UsedBytes that a move is bringing. MaxMemory leaves them out.
 	CopiedBytes int64
 
-	Hits, Misses, Expired, Evicted, Changes, Damaged int64
+	Hits, Misses, Expired, Evicted, Changes int64
 	// ExpiringHashes have a field with an expiry time. ExpiredFields counts the fields that reached it.
 	ExpiringHashes, ExpiredFields int64
 
-	Eviction Eviction
-	Types    [effect.Types]TypeStats
+	Types [effect.Types]TypeStats
 }
 
 // TypeStats describes the keys of one type.
@@ -75,8 +74,8 @@ func (db *DB) Stats() Stats {
 		Keys: db.keyCount(), Expiring: int64(db.expiries.Len()),
 		Stored: max(db.loader.remaining, 0), Loads: s.loads, Drops: s.drops,
 		UsedBytes: db.used(), MappedBytes: db.arena.Mapped(),
-		MaxMemory: db.options.MaxMemory, Eviction: db.options.Eviction, CopiedBytes: db.stats.copies.bytes,
-		Hits: s.hits, Misses: s.misses, Expired: s.expired, Evicted: s.evicted, Changes: s.changes, Damaged: s.damaged,
+		MaxMemory: db.options.MaxMemory, CopiedBytes: db.stats.copies.bytes,
+		Hits: s.hits, Misses: s.misses, Expired: s.expired, Evicted: s.evicted, Changes: s.changes,
 		ExpiringHashes: int64(len(db.timers.hashes)), ExpiredFields: s.expiredFields,
 	}
 	for kind, total := range s.types {

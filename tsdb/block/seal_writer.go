@@ -28,7 +28,6 @@ const (
 // the order of CompareSealed, then Finish.
 type SealWriter struct {
 	id     ID
-	width  int64
 	prefix []byte
 	slices Slices
 
@@ -57,7 +56,7 @@ type sealFamilies struct{ values, times, labels, postings, histograms, exemplars
 // milliseconds long and whose columns are encoded at level.
 func NewSealWriter(ingester kv.Ingester, id ID, width int64, s Slices, level column.Level) *SealWriter {
 	w := &SealWriter{
-		id: id, width: width, prefix: id.Prefix(), slices: s,
+		id: id, prefix: id.Prefix(), slices: s,
 		sealFamilies: sealFamilies{
 			values: NewWriter(ingester), times: NewWriter(ingester), labels: NewWriter(ingester),
 			postings: NewWriter(ingester), histograms: NewWriter(ingester), exemplars: NewWriter(ingester),

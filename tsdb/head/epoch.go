@@ -24,7 +24,6 @@ type Epoch struct {
 	samples          atomic.Int64
 	extraBytes       atomic.Int64
 	stripeBytes      atomic.Int64
-	duplicates       atomic.Int64
 	conflicts        atomic.Int64
 }
 
@@ -155,7 +154,6 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 					continue
 				}
 				if t == c.state.Time && bits == c.state.Bits {
-					e.duplicates.Add(1)
 					continue
 				}
 			}

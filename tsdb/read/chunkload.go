@@ -31,7 +31,6 @@ type loader struct {
 	sealed block.SealedReader
 	number int // of the loaded block, -1 for none
 	lists  [][]chunks.Chunk
-	err    error
 }
 
 func newLoader(ctx context.Context, q *Querier, s *selection, mint, maxt int64) *loader {
