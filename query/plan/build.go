@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -78,12 +79,7 @@ func Build(expr parser.Expr, grid Grid, options Options) *Tree {
 }
 
 func (t *Tree) leavesOut(rule string) bool {
-	for _, name := range t.options.Without {
-		if name == rule {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(t.options.Without, rule)
 }
 
 // resolve replaces what depends on the grid of the whole query by what it comes
