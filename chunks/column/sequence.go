@@ -14,9 +14,6 @@ type Sequence struct {
 // Open makes s read the columns in src.
 func (s *Sequence) Open(src []byte) { s.c = cursor{src: src} }
 
-// Len returns how many bytes are left.
-func (s *Sequence) Len() int { return len(s.c.src) - s.c.off }
-
 // holds fails unless n samples fit a column.
 func (s *Sequence) holds(n int) bool {
 	if n < 1 || n > SamplesMax {

@@ -86,14 +86,6 @@ func (s *storedSummary) settle(by scaling) {
 	}
 }
 
-// Describe returns what src, a column of n values, says about itself. For the
-// columns of a cell use CellReader.Info, which follows references.
-func Describe(src []byte, n int) (Info, error) {
-	c := cursor{src: src}
-	info := c.info(n)
-	return info, c.result()
-}
-
 func (c *cursor) info(n int) Info {
 	start := c.off
 	kind := c.head(n)

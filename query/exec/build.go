@@ -15,12 +15,6 @@ import (
 // that results in a range vector or a string.
 var ErrUnclaimed = errors.New("left to Prometheus's engine")
 
-// Build plans an expression that promql.PreprocessExpr has prepared and returns
-// its operator. claims is as for Plan.
-func Build(q *Query, expr parser.Expr, grid Grid, claims func(parser.Expr) bool) (Operator, error) {
-	return FromPlan(q, Plan(q, expr, grid, claims))
-}
-
 // Plan returns the plan of an expression that promql.PreprocessExpr has prepared.
 // claims, if it is not nil, says which subexpressions the operators of this
 // package may evaluate; the rest goes to Query.Reference.

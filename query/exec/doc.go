@@ -5,7 +5,7 @@
 //
 // Above: query, which falls back on Prometheus's engine for what no operator
 // claims. Below: chunks (decoded columns) and a Querier, which server/local makes of
-// tsdb's. Beside it: query/plan, which makes the trees that Build takes.
+// tsdb's. Beside it: query/plan, which makes the trees that FromPlan takes.
 // Concurrency: a Query belongs to one goroutine, which starts up to
 // Query.Workers more while an operator runs and waits for them.
 // Invariants: rows reach a sink in the order of Series, from one goroutine at a

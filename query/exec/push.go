@@ -39,7 +39,7 @@ type Replies interface {
 	Discard()
 }
 
-// BuildPushed is Build for series that lie with several evaluators.
+// BuildPushed is FromPlan for series that lie with several evaluators.
 func BuildPushed(q *Query, tree *plan.Tree, to Pusher) (Operator, error) {
 	MarkPushed(tree)
 	return fromPlan(q, tree, to)

@@ -63,10 +63,8 @@ func (v *Validator) step() {
 	}
 }
 
-// Compile reads a validator. It returns nil for an empty one.
-func Compile(validator bson.Raw) (*Validator, error) { return CompileIn(validator, expr.Scope{}) }
-
-// CompileIn is Compile with a scope. $jsonSchema ignores its collation, as in MongoDB.
+// CompileIn reads a validator. It returns nil for an empty one.
+// $jsonSchema ignores the scope's collation, as in MongoDB.
 // Under scope.Legacy, $jsonSchema has the meaning of JSON Schema and not that of MongoDB.
 func CompileIn(validator bson.Raw, scope expr.Scope) (*Validator, error) {
 	if len(validator) > BytesMax {

@@ -58,9 +58,6 @@ func (b *Bounds) EvaluatedAt(start, step int64) {
 	}
 }
 
-// Steps returns the number of steps.
-func (b *Bounds) Steps() int { return len(b.From) }
-
 // Set computes the bounds of n steps over the times of s.
 func (b *Bounds) Set(s Samples, start, step, span int64, n int) {
 	b.Start, b.Step, b.Range = start, step, span
