@@ -11,7 +11,7 @@
 #   make lint      golangci-lint on code that is new or changed since .ci/lint/since;
 #                  the first time it is compiled, which takes minutes
 #   make types     the types of the pages' source; needs Node.js
-#   make test      every test, long ones in their short form; RACE=1 adds the race
+#   make test      tests in their short form; RACE=1 adds the slow ones and the race
 #                  detector, which needs a C compiler
 #   make e2e       the built binary against real senders and clients, some minutes
 #   make clients   the client libraries of the protocols against the built binary

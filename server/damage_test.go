@@ -208,7 +208,7 @@ func agreed(n *testNode, reads []reading) (s mend.Status) {
 	return s
 }
 
-//test:unraced
+//test:slow
 func TestHundredDamagedBlocksAreRepaired(t *testing.T) {
 	c := startCuttableCluster(t, func(_ string, settings *config.Config) {
 		withRedis(settings, nil)

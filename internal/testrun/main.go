@@ -1,4 +1,4 @@
-// Command testrun runs the short form of each test, and lists the slowest packages and tests.
+// Command testrun runs the short forms of tests, and lists the slowest packages and tests.
 //
 //	testrun [-race] PACKAGE... [-- FLAG...]
 //
@@ -24,7 +24,7 @@ import (
 func main() {
 	var err error
 	switch args := os.Args[1:]; {
-	case len(args) > 1 && (args[0] == racedMark || args[0] == unracedMark):
+	case len(args) > 1 && (args[0] == racedPass || args[0] == unracedPass):
 		err = runBinary(args[0], args[1], args[2:])
 	case len(args) > 0 && args[0] == "-race":
 		err = runPackages(true, args[1:])
@@ -50,9 +50,9 @@ func runPackages(race bool, patterns []string) error {
 	r := newReport(os.Stdout)
 	defer r.printSlowest()
 	if !race {
-		return runPass(r, suites, "", flags)
+		return runPass(r, suites, plainPass, flags)
 	}
-	return errors.Join(runPass(r, suites, racedMark, flags), runPass(r, suites, unracedMark, nil))
+	return errors.Join(runPass(r, suites, racedPass, flags), runPass(r, suites, unracedPass, nil))
 }
 
 // listSuites returns the packages that have tests. The largest come first, as they take longest.
@@ -80,11 +80,11 @@ func listSuites(patterns []string) (suites []suite, err error) {
 	return suites, nil
 }
 
-// runPass runs the tests of a mark, or all tests if the mark is empty.
-func runPass(r *report, suites []suite, mark string, flags []string) error {
+// runPass runs the packages that have a test for the pass.
+func runPass(r *report, suites []suite, pass string, flags []string) error {
 	var paths []string
 	for _, s := range suites {
-		if mark == "" || len(s.tests[mark])+len(s.tests[bothMark]) > 0 {
+		if run, _ := s.split(pass); len(run) > 0 {
 			paths = append(paths, s.path)
 		}
 	}
@@ -94,15 +94,17 @@ func runPass(r *report, suites []suite, mark string, flags []string) error {
 	// Many tests wait for timers, so more packages run at once than there are cores.
 	parallel := runtime.GOMAXPROCS(0) + 2
 	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=20m")
-	if mark != "" {
+	if pass == plainPass { // With -exec, go test would cache no result.
+		test.Args = append(test.Args, skipFlag(pass, suites...))
+	} else {
 		self, err := os.Executable()
 		if err != nil {
 			return err
 		}
-		test.Args = append(test.Args, "-exec='"+self+"' "+mark)
-		fmt.Fprintf(r.out, "== %s tests\n", mark)
+		test.Args = append(test.Args, "-exec='"+self+"' "+pass)
+		fmt.Fprintf(r.out, "== %s tests\n", pass)
 	}
-	if mark == racedMark {
+	if pass == racedPass {
 		parallel--
 		test.Args = append(test.Args, "-race")
 		// The detector otherwise waits a second at the end of each package.
@@ -117,17 +119,17 @@ func runPass(r *report, suites []suite, mark string, flags []string) error {
 	if err := test.Start(); err != nil {
 		return err
 	}
-	return errors.Join(r.read(events, mark), test.Wait())
+	return errors.Join(r.read(events, pass), test.Wait())
 }
 
 // runBinary is what go test calls in the folder of a package. A pattern for all packages would
 // also match tests of the same name elsewhere.
-func runBinary(mark, binary string, args []string) error {
+func runBinary(pass, binary string, args []string) error {
 	s, err := readSuite(os.DirFS("."))
 	if err != nil {
 		return err
 	}
-	test := exec.Command(binary, append(args, s.skipFlag(mark))...)
+	test := exec.Command(binary, append(args, skipFlag(pass, s))...)
 	test.Stdout = os.Stdout
 	test.Stderr = os.Stderr
 	return test.Run()

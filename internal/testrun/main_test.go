@@ -9,13 +9,14 @@ import (
 func TestMarksChooseThePass(t *testing.T) {
 	const tests = "package p\nfunc TestMain(m)\nfunc TestA(t)\n//test:unraced\nfunc FuzzB(f)\n//test:raced\nfunc Example()\n"
 	for other, want := range map[string]string{
-		"//test:both\nfunc TestC(t)\n":  "-test.skip=^(FuzzB)$ -test.skip=^(Example|TestA)$",
-		"//test:unraced\npackage p\n":   "-test.skip=^(FuzzB|TestA)$ -test.skip=^(Example)$",
+		"//test:slow\npackage p\n":      "^(TestA)$^(FuzzB|TestA)$^(Example)$",
+		"//test:both\nfunc TestC(t)\n":  "^()$^(FuzzB)$^(Example|TestA)$",
+		"//test:unraced\npackage p\n":   "^()$^(FuzzB|TestA)$^(Example)$",
 		"//test:unraced\nfunc open()\n": "b_test.go: //test:unraced must stand right above a test or the package clause",
-		"//test:slow\nfunc TestC(t)\n":  "b_test.go: unknown mark //test:slow",
+		"//test:fast\nfunc TestC(t)\n":  "b_test.go: unknown mark //test:fast",
 	} {
 		s, err := readSuite(fstest.MapFS{"a_test.go": {Data: []byte(tests)}, "b_test.go": {Data: []byte(other)}})
-		got := s.skipFlag(racedMark) + " " + s.skipFlag(unracedMark)
+		got := strings.ReplaceAll(skipFlag(plainPass, s)+skipFlag(racedPass, s)+skipFlag(unracedPass, s), "-test.skip=", "")
 		if err != nil {
 			got = err.Error()
 		}
@@ -60,7 +61,7 @@ b raced
 `
 	var out strings.Builder
 	r := newReport(&out)
-	if err := r.read(strings.NewReader(events), racedMark); err != nil {
+	if err := r.read(strings.NewReader(events), racedPass); err != nil {
 		t.Fatal(err)
 	}
 	r.printSlowest()

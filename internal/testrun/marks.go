@@ -5,18 +5,31 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// A test is raced unless the line above it is "//test:unraced". Above the package clause of one
-// test file that mark counts for the whole folder, and "//test:raced" makes an exception.
-// "//test:both" is for a test that has a smaller form under the race detector.
+// A mark is a line such as "//test:unraced" above a test. Above the package clause of one test
+// file it counts for all tests of the folder that have none.
 const (
 	markPrefix  = "//test:"
-	racedMark   = "raced"
-	unracedMark = "unraced"
-	bothMark    = "both"
+	defaultMark = "raced"
 )
+
+// plainPass is the only pass without -race.
+const (
+	plainPass   = ""
+	racedPass   = "raced"
+	unracedPass = "unraced"
+)
+
+// passesByMark says which passes run a test.
+var passesByMark = map[string][]string{
+	"raced":   {plainPass, racedPass},
+	"unraced": {plainPass, unracedPass},
+	"both":    {plainPass, racedPass, unracedPass},
+	"slow":    {unracedPass},
+}
 
 var testFunction = regexp.MustCompile(`^func ((?:Test|Fuzz|Example)[^(]*)\(`)
 
@@ -33,7 +46,7 @@ func readSuite(folder fs.FS) (suite, error) {
 	if err != nil {
 		return s, err
 	}
-	usual := racedMark
+	usual := defaultMark
 	for _, file := range files {
 		source, err := fs.ReadFile(folder, file)
 		if err != nil {
@@ -65,7 +78,7 @@ func (s *suite) addFile(source string) (packageMark string, err error) {
 		mark = ""
 		if rest, found := strings.CutPrefix(line, markPrefix); found {
 			mark = strings.TrimSpace(rest)
-			if mark != racedMark && mark != unracedMark && mark != bothMark {
+			if passesByMark[mark] == nil {
 				return "", fmt.Errorf("unknown mark %s%s", markPrefix, mark)
 			}
 		}
@@ -73,11 +86,27 @@ func (s *suite) addFile(source string) (packageMark string, err error) {
 	return packageMark, nil
 }
 
-// skipFlag leaves out the tests of the other pass.
-func (s *suite) skipFlag(mark string) string {
-	other := racedMark
-	if mark == racedMark {
-		other = unracedMark
+// split returns the tests that a pass runs, and the others.
+func (s *suite) split(pass string) (run, skipped []string) {
+	for mark, names := range s.tests {
+		if slices.Contains(passesByMark[mark], pass) {
+			run = append(run, names...)
+		} else {
+			skipped = append(skipped, names...)
+		}
 	}
-	return "-test.skip=^(" + strings.Join(s.tests[other], "|") + ")$"
+	return run, skipped
+}
+
+// skipFlag leaves out the tests that a pass runs in none of the suites.
+func skipFlag(pass string, suites ...suite) string {
+	var run, skipped []string
+	for _, s := range suites {
+		in, out := s.split(pass)
+		run = append(run, in...)
+		skipped = append(skipped, out...)
+	}
+	skipped = slices.DeleteFunc(skipped, func(name string) bool { return slices.Contains(run, name) })
+	slices.Sort(skipped)
+	return "-test.skip=^(" + strings.Join(skipped, "|") + ")$"
 }

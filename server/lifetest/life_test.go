@@ -32,6 +32,7 @@ var fixedSeeds = []uint64{1, 19, 490, 511}
 
 const stepsPerLife = 30
 
+//test:slow
 func TestLife(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small, and collecting it took a third of the time
 	list, fixed := seedsToLive(t)

@@ -1,4 +1,4 @@
-//test:unraced
+//test:slow
 package shardtest
 
 import (

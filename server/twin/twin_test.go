@@ -39,6 +39,8 @@ const childSeed = "VARVE_TWIN_CHILD"
 
 // TestTwins runs each seed in a process of its own. Libraries keep channels in package variables,
 // and a channel belongs to one bubble.
+//
+//test:slow
 func TestTwins(t *testing.T) {
 	if text := os.Getenv(childSeed); text != "" {
 		runChild(t, text)
