@@ -54,8 +54,10 @@ STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
 RACE ?=
 DETECTOR := $(if $(filter-out 0,$(RACE)),-race)
 # Beside -race: only our own code has its unsafe pointers checked, and the arithmetic of
-# ciphers and compressors is not watched. For each package the last match counts.
-RACEFLAGS := '-gcflags=all=-dwarf=false -d=checkptr=0' -gcflags=github.com/varve-db/varve/...=-dwarf=false \
+# ciphers and compressors is not watched. For each package the last match counts. The generic
+# map swiss is compiled into our packages, so it needs their flags.
+RACEFLAGS := '-gcflags=all=-dwarf=false -d=checkptr=0' \
+	-gcflags=github.com/varve-db/varve/...=-dwarf=false -gcflags=github.com/cockroachdb/swiss=-dwarf=false \
 	-gcflags=crypto/internal/fips140/...=-race=false -gcflags=github.com/klauspost/compress/...=-race=false
 # Tests keep their folders in memory where 8 GB are free, so that they wait for no fsync.
 GOTMPDIR ?= $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -n 1 | awk '$$1 > 8e9 && !/noexec/ { print "/dev/shm" }')
