@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/csv"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -103,9 +102,9 @@ func TestTwoServers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.write([]prompb.TimeSeries{{Labels: labelsOf("e2e_kept"), Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: 1}}}})
-	varve(t, flags(n.folder, processtest.FreeAddress(t))...).want(t, "a second server on a folder", 1,
+	varve(t, append(n.Arguments(flags...), "--http.listen="+processtest.FreeAddress(t))...).want(t, "a second server on a folder", 1,
 		"in use", "another process has the data folder open", "--storage.path")
-	varve(t, flags(filepath.Join(t.TempDir(), "data"), n.address)...).want(t, "a second server on a port", 1, n.address, "another process has the port", "--http.listen")
+	varve(t, append(n.Arguments(flags...), "--storage.path="+t.TempDir())...).want(t, "a second server on a port", 1, n.HTTP, "another process has the port", "--http.listen")
 	if kept := n.vector("e2e_kept"); len(kept) != 1 {
 		t.Errorf("after the second servers the first one has %v", kept)
 	}

@@ -159,17 +159,16 @@ func measureForwarding(b *testing.B, program, version string) (c forwardCost) {
 		section = fmt.Sprintf("global: {external_labels: {site: a}}\nremote_write: [{url: '%s', protobuf_message: %s, "+
 			"queue_config: {max_backoff: 100ms}}]", server.URL, forwardProtocols[version])
 	}
-	address := processtest.FreeAddress(b)
-	n := &node{t: b, folder: b.TempDir(), address: address, endpoint: endpoint{b, "http://" + address}}
-	n.more = []string{"--agent", "--config.file=" + configFile(b, "%s", section)}
+	n := nodeOf(b, processtest.NewNode(b))
+	n.Flags = []string{"--agent", "--config.file=" + configFile(b, "%s", section)}
 	if program == "varve" {
 		n.start()
 	} else {
-		n.Process = processtest.Start(b, program, append(n.more, "--storage.agent.path="+n.folder, "--web.listen-address="+address,
+		n.Process = processtest.Start(b, program, append(n.Flags, "--storage.agent.path="+n.Folder, "--web.listen-address="+n.HTTP,
 			"--web.enable-remote-write-receiver", "--log.level=error")...)
 	}
 	defer n.Kill()
-	n.awaitReady()
+	n.AwaitReady()
 	time.Sleep(time.Second) // Prometheus sends only what is newer than the start of its queue.
 	l := newLoader(n.endpoint)
 	delivered := func() {

@@ -178,17 +178,17 @@ func TestAnUpgradeStartsNoSending(t *testing.T) {
 	defer server.Close()
 	section := fmt.Sprintf("remote_write: [{url: '%s', queue_config: {batch_send_deadline: 10ms}}]\n", server.URL)
 	file := configFile(t, "%s", section)
-	address := processtest.FreeAddress(t)
-	n := &node{t: t, folder: unpack(t, "testdata/release-6c0f1dd.tar.zst"), address: address, endpoint: endpoint{t, "http://" + address}}
+	n := nodeOf(t, processtest.NewNode(t))
+	n.Folder = unpack(t, "testdata/release-6c0f1dd.tar.zst")
 
-	n.more = []string{"--config.file=" + file, "--agent"}
+	n.Flags = []string{"--config.file=" + file, "--agent"}
 	n.start()
 	wait(t, "the agent ends", n.Ended)
 	if !strings.Contains(n.Output(), "was not begun with --agent") {
 		t.Errorf("an agent on this folder said:\n%s", n.Output())
 	}
 
-	n.more = []string{"--config.file=" + file, "--retention.time=0", "--web.enable-lifecycle"}
+	n.Flags = []string{"--config.file=" + file, "--retention.time=0", "--web.enable-lifecycle"}
 	n.restart()
 	write := func(metric string) {
 		n.write([]prompb.TimeSeries{{Labels: labelsOf(metric), Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli()}}}})

@@ -41,16 +41,19 @@ func TestPairOfPrometheusServers(t *testing.T) {
 	if os.Getenv("VARVE_HA_ROUNDS") != "" {
 		pace = pairPace{15 * time.Second, 5 * time.Second, 30 * time.Second, processtest.Number(t, "VARVE_HA_ROUNDS", 0), 150 * time.Second}
 	}
-	flags := []string{"--ha.replica-label=prometheus_replica", "--ha.failover=" + pace.failover.String()}
+	pair := []string{"--ha.replica-label=prometheus_replica", "--ha.failover=" + pace.failover.String()}
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
-		n := newNode(t, flags...)
+		n := newNode(t, pair...)
 		failPair(t, pace, n, n)
 	})
 	t.Run("two shards", func(t *testing.T) {
 		t.Parallel()
-		c := startCluster(t, flags...)
-		failPair(t, pace, c.nodes[1], c.addShard())
+		c := startCluster(t, pair...)
+		spares := c.Add(3)
+		c.Start(flags...)
+		c.Grow()
+		failPair(t, pace, c.nodes[1], nodeOf(t, spares[2]))
 	})
 }
 
@@ -84,28 +87,6 @@ func TestPairOfPrometheusServersFillsAShortStop(t *testing.T) {
 	checkPair(t, pace, n)
 }
 
-// addShard grows the cluster, and returns a node of the second shard.
-func (c *cluster) addShard() (last *node) {
-	for i := range 3 {
-		last = &node{t: c.t, folder: filepath.Join(c.t.TempDir(), "data"), address: processtest.FreeAddress(c.t)}
-		last.endpoint = endpoint{c.t, "http://" + last.address}
-		for _, flag := range c.nodes[0].more {
-			if !strings.HasPrefix(flag, "--cluster.listen") && !strings.HasPrefix(flag, "--cluster.name") {
-				last.more = append(last.more, flag)
-			}
-		}
-		inner := processtest.FreeAddress(c.t)
-		last.more = append(last.more, "--cluster.spare", "--cluster.listen="+inner, "--cluster.address="+inner, fmt.Sprint("--cluster.name=spare", i))
-		last.start()
-	}
-	wait(c.t, "the cluster grows", func() bool {
-		time.Sleep(time.Second)
-		return c.nodes[0].post("/api/v1/admin/cluster/grow", "", nil).status/100 == 2
-	})
-	last.awaitReady()
-	return last
-}
-
 // replica is a Prometheus whose way to Varve can be cut.
 type replica struct {
 	*processtest.Process
@@ -128,7 +109,7 @@ scrape_configs:
 
 func startReplica(t *testing.T, name string, pace pairPace, to *node, target string) *replica {
 	r, folder := new(replica), t.TempDir()
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: to.address})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: to.HTTP})
 	way := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		if r.cut.Load() {
 			panic(http.ErrAbortHandler)

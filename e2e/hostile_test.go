@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -36,20 +35,19 @@ const (
 // newBesieged starts a server with few files and small limits.
 func newBesieged(t testing.TB) *node {
 	t.Helper()
-	address := processtest.FreeAddress(t)
-	n := &node{t: t, folder: filepath.Join(t.TempDir(), "data"), address: address, endpoint: endpoint{t, "http://" + address}}
+	n := nodeOf(t, processtest.NewNode(t))
 	args := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, siegeFiles), processtest.Binary(t)}
-	n.Process = processtest.Start(t, "/bin/sh", append(append(args, flags(n.folder, address)...),
+	n.Process = processtest.Start(t, "/bin/sh", append(append(args, n.Arguments(flags...)...),
 		"--http.max-connections-per-address="+strconv.Itoa(siegeAddressMax), "--http.read-header-timeout=1s", "--http.read-timeout=2s", "--http.idle-timeout=1s",
 		"--ingest.max-body-bytes=1MiB", "--ingest.max-decoded-bytes=4MiB", "--ingest.max-line-bytes=1MiB")...)
-	n.awaitReady()
+	n.AwaitReady()
 	return n
 }
 
 // dialFrom connects from one of the loopback network's addresses.
 func (n *node) dialFrom(address string) (net.Conn, error) {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}, Timeout: siegePatience}
-	return dialer.Dial("tcp", n.address)
+	return dialer.Dial("tcp", n.HTTP)
 }
 
 // raw sends bytes, closes its half of the connection if asked to, and returns all

@@ -167,12 +167,11 @@ func TestIndexesEqualARebuildAfterTheLeaderIsKilled(t *testing.T) {
 	c := startCluster(t)
 	l := newIndexedLoad(t, c.nodes[0])
 	for range max(killRounds(t)/5, 1) {
-		var leader *node
-		wait(t, "a node leads", func() bool { leader = c.leader("keyspaces"); return leader != nil })
+		leader := c.leader("keyspaces")
 		l.killUnderLoad(leader, c.nodes)
 		l.check(c.other(leader))
 		leader.start()
-		c.awaitReady()
+		c.AwaitWrites()
 		l.check(leader)
 	}
 	l.finish(c.nodes...)

@@ -101,7 +101,7 @@ func (n *node) wantLarge(v largeValue) {
 // beginTransfer sends a request's headers. The caller goes on with the connection.
 func (n *node) beginTransfer(method, headers string) net.Conn {
 	n.t.Helper()
-	conn, err := net.Dial("tcp", n.address)
+	conn, err := net.Dial("tcp", n.HTTP)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -238,8 +238,7 @@ func TestLargeValueInS3(t *testing.T) {
 
 func TestLargeValueInCluster(t *testing.T) {
 	c := startCluster(t)
-	var leader *node
-	wait(t, "a node leads", func() bool { leader = c.leader("keyspaces"); return leader != nil })
+	leader := c.leader("keyspaces")
 	follower := c.other(leader)
 	follower.declareFiles(`{"value_max":"2GiB"}`)
 	for _, v := range []largeValue{{1, 1000}, {2, 3 * mebibyte}} {

@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"net/http"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -15,63 +13,35 @@ import (
 // node is a Varve server that can be killed and started again: its folder and
 // its address stay.
 type node struct {
-	*processtest.Process
+	*processtest.Node
 	endpoint
-	t       testing.TB
-	folder  string
-	address string
-	more    []string // flags beyond those of all servers
+	t testing.TB
 }
+
+func nodeOf(t testing.TB, n *processtest.Node) *node { return &node{n, endpoint{t, n.URL()}, t} }
 
 // newNode chooses a folder and an address, and starts a server there, with more flags.
 func newNode(t testing.TB, more ...string) *node {
 	t.Helper()
-	address := processtest.FreeAddress(t)
-	n := &node{t: t, folder: filepath.Join(t.TempDir(), "data"), address: address, endpoint: endpoint{t, "http://" + address}, more: more}
-	n.start()
-	n.awaitReady()
+	n := nodeOf(t, processtest.NewNode(t, more...))
+	n.restart()
 	return n
 }
 
 // flags are those of the servers: nothing is stored but what tests send.
-func flags(folder, address string) []string {
-	return []string{
-		"serve", "--storage.path=" + folder, "--http.listen=" + address,
-		"--self-scrape.interval=0s", "--web.enable-admin-api=true", "--storage.memory=512MiB",
-	}
-}
+var flags = []string{"--self-scrape.interval=0s", "--web.enable-admin-api=true", "--storage.memory=512MiB"}
 
 // start starts the server, which may have run before.
 func (n *node) start() {
 	n.t.Helper()
-	n.Process = processtest.Start(n.t, processtest.Binary(n.t), append(flags(n.folder, n.address), n.more...)...)
-}
-
-// ready reports whether the server says that it is. It fails the test if the
-// server has ended.
-func (n *node) ready() bool {
-	n.t.Helper()
-	if n.Ended() {
-		n.t.Fatalf("the server ended: %v", n.Err)
-	}
-	response, err := client.Get(n.url + "/-/ready")
-	if err != nil {
-		return false
-	}
-	response.Body.Close()
-	return response.StatusCode == http.StatusOK
-}
-
-func (n *node) awaitReady() {
-	n.t.Helper()
-	wait(n.t, "the server is ready", n.ready)
+	n.Start(flags...)
 }
 
 // restart starts a server that has ended, and waits until it is ready.
 func (n *node) restart() {
 	n.t.Helper()
 	n.start()
-	n.awaitReady()
+	n.AwaitReady()
 }
 
 func (n *node) signal(s syscall.Signal) {

@@ -106,10 +106,10 @@ func TestAmtoolMovesSilencesThatABackupKeeps(t *testing.T) {
 	n.stopGracefully()
 
 	repository, restored := filepath.Join(folder, "backups"), filepath.Join(folder, "restored")
-	varve(t, "backup", "--offline", "--storage.path="+n.folder, "--to="+repository).want(t, "backup", 0)
+	varve(t, "backup", "--offline", "--storage.path="+n.Folder, "--to="+repository).want(t, "backup", 0)
 	varve(t, "restore", "--from="+repository, "--storage.path="+restored).want(t, "restore", 0)
 	varve(t, "check", "--storage.path="+restored).want(t, "check", 0)
-	n.folder = restored
+	n.Folder = restored
 	n.restart()
 	for command, want := range map[string]string{"alert query": "Loud", "alert query --silenced": "Muted", "silence query": id, "config show": "receiver: hook"} {
 		if got := amtool(t, own, strings.Fields(command)...); !strings.Contains(got, want) {
@@ -189,7 +189,7 @@ func TestNotificationsOnAFullDisk(t *testing.T) {
 	n.setTrouble("during", 2)
 	hook.await("firing", "before")
 	n.stopGracefully()
-	n.more = append(n.more, "--storage.disk-reserve=1000TiB")
+	n.Flags = append(n.Flags, "--storage.disk-reserve=1000TiB")
 	n.restart()
 	n.post("/api/v1/import/prometheus", "text/plain", []byte("a 1\n")).want(t, "a write", http.StatusServiceUnavailable)
 	n.slowSince()
@@ -206,11 +206,11 @@ func TestAClusterNotifiesOnce(t *testing.T) {
 	hook := newWebhook(t)
 	c := startCluster(t, troubleFlags(t, t.TempDir(), hook, "")...)
 	var leader *node
-	findLeader := func() bool { leader = c.leader("samples"); return leader != nil }
 	silence := func(id string) {
 		body := fmt.Appendf(nil, `{"matchers":[{"name":"id","value":%q,"isRegex":false}],"startsAt":"2000-01-01T00:00:00Z","endsAt":"2999-01-01T00:00:00Z","createdBy":"test","comment":"work"}`, id)
 		wait(t, "a follower takes a silence", func() bool {
-			return findLeader() && c.other(leader).post("/alertmanager/api/v2/silences", "application/json", body).status == http.StatusOK
+			leader = c.leader("samples")
+			return c.other(leader).post("/alertmanager/api/v2/silences", "application/json", body).status == http.StatusOK
 		})
 	}
 	signalFollowers := func(s syscall.Signal) {

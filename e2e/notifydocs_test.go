@@ -48,7 +48,7 @@ func TestTheDocumentedExternalRules(t *testing.T) {
 			path, hook := alertingProgram(t, name), newWebhook(t)
 			n := newNode(t, "--alertmanager.config.file="+hook.config())
 			n.setTrouble("db", 1)
-			processtest.Start(t, path, arguments(t, n.address, saveFile(t, t.TempDir(), "rules.yml", troubleRules))...)
+			processtest.Start(t, path, arguments(t, n.HTTP, saveFile(t, t.TempDir(), "rules.yml", troubleRules))...)
 			hook.await("firing", "db")
 			wait(t, "ALERTS is stored", func() bool { return bytes.Contains(n.ask("/api/v1/query", "query", "ALERTS").body, []byte("Trouble")) })
 		})

@@ -32,9 +32,8 @@ type pod struct {
 }
 
 func newPod(t *testing.T) pod {
-	address := processtest.FreeAddress(t)
-	p := pod{&node{t: t, address: address, endpoint: endpoint{t, "http://" + address}}, t.TempDir()}
-	p.folder = filepath.Join(p.root, "prometheus")
+	p := pod{nodeOf(t, processtest.NewNode(t)), t.TempDir()}
+	p.Folder = filepath.Join(p.root, "prometheus")
 	p.put("web-config.yaml", "")
 	return p
 }
@@ -51,11 +50,11 @@ func (p pod) run(line ...string) {
 	p.t.Helper()
 	cmd := processtest.Command(p.t.Context(), line[0], append(line[1:],
 		"--config.file="+filepath.Join(p.root, "prometheus.env.yaml"), "--web.enable-lifecycle", "--web.route-prefix=/",
-		"--web.external-url=http://prometheus-k8s.monitoring:9090", "--storage.tsdb.path="+p.folder, "--storage.tsdb.wal-compression",
-		"--web.config.file="+filepath.Join(p.root, "web-config.yaml"), "--web.listen-address="+p.address)...)
+		"--web.external-url=http://prometheus-k8s.monitoring:9090", "--storage.tsdb.path="+p.Folder, "--storage.tsdb.wal-compression",
+		"--web.config.file="+filepath.Join(p.root, "web-config.yaml"), "--web.listen-address="+p.HTTP)...)
 	cmd.Env = append(cmd.Env, "TMPDIR="+filepath.Join(p.root, "missing"), "VARVE_STORAGE_MEMORY=512MiB")
 	p.Process = processtest.StartCommand(p.t, cmd)
-	p.awaitReady()
+	p.AwaitReady()
 }
 
 func (p pod) shows(path, text string) bool { return strings.Contains(string(p.get(path).body), text) }
@@ -76,7 +75,7 @@ func (p pod) scrapingItself(replica string) string {
 rule_files: [%s/*.rules]
 scrape_configs:
 - {job_name: serviceMonitor/monitoring/prometheus-k8s/0, static_configs: [{targets: ["%s"]}]}
-`, replica, p.root, p.address)
+`, replica, p.root, p.HTTP)
 }
 
 func TestOperatorRunsVarve(t *testing.T) {
@@ -121,7 +120,7 @@ func TestOperatorRunsAnAgent(t *testing.T) {
 	p := newPod(t)
 	file := strings.Replace(p.scrapingItself("0"), "rule_files", "# rule_files", 1)
 	p.put("prometheus.env.yaml", file+"remote_write: [{url: "+store.url+"/api/v1/write, queue_config: {batch_send_deadline: 100ms}}]\n")
-	p.run(processtest.Binary(t), "prometheus", "--agent", "--storage.agent.path="+p.folder)
+	p.run(processtest.Binary(t), "prometheus", "--agent", "--storage.agent.path="+p.Folder)
 	wait(t, "the samples arrive", func() bool {
 		return strings.Contains(string(store.get("/api/v1/query?query=up").body), `"prometheus":"monitoring/k8s"`)
 	})
@@ -132,11 +131,11 @@ func TestOperatorRunsAnAgent(t *testing.T) {
 func (p pod) filesOfPrometheus() map[string]string {
 	p.t.Helper()
 	all := map[string]string{}
-	err := filepath.WalkDir(p.folder, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || path == p.folder {
+	err := filepath.WalkDir(p.Folder, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || path == p.Folder {
 			return err
 		}
-		if path == filepath.Join(p.folder, "varve") {
+		if path == filepath.Join(p.Folder, "varve") {
 			return fs.SkipDir
 		}
 		info, err := e.Info()
@@ -178,7 +177,7 @@ func TestVolumeGoesBackAndForth(t *testing.T) {
 	for day := range 3 {
 		start := time.Now().AddDate(0, 0, -day-2).UnixMilli()
 		old := storage.NewListSeries(labels.FromStrings("__name__", "old"), chunks.GenerateSamples(int(start), 500))
-		if _, err := tsdb.CreateBlock([]storage.Series{old}, p.folder, 0, slog.New(slog.DiscardHandler)); err != nil {
+		if _, err := tsdb.CreateBlock([]storage.Series{old}, p.Folder, 0, slog.New(slog.DiscardHandler)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -81,7 +81,7 @@ func varveServer(b *testing.B, name string, s *documentServer, more ...string) (
 	}
 	return func() *node {
 		n.Kill()
-		mustWork(b, os.RemoveAll(n.folder))
+		mustWork(b, os.RemoveAll(n.Folder))
 		n.restart()
 		s.pid = n.Pid()
 		n.post(peoplePath+"/_indexes", "", []byte(peopleIndexes)).want(b, "create indexes", 201)
@@ -96,7 +96,7 @@ func httpServer(b *testing.B, lines []byte) *documentServer {
 	var response fasthttp.Response
 	s.load = func() func() {
 		n := renew()
-		host = &fasthttp.HostClient{Addr: n.address}
+		host = &fasthttp.HostClient{Addr: n.HTTP}
 		return func() { mustWork(b, postLong(host, peoplePath+"/_import", lines, &response)) }
 	}
 	s.find = func(q peopleQuery) func() int {

@@ -65,7 +65,7 @@ func startSenders(t testing.TB, to *node) *senders {
 	processtest.Start(t, exporter, "--web.listen-address="+exporterAddress, "--collector.textfile.directory="+filepath.Dir(s.textfile),
 		"--log.level=error", "--no-collector.systemd")
 	wait(t, "the node exporter answers", func() bool { return answers("http://" + exporterAddress + "/metrics") })
-	s.configure(fmt.Sprintf(senderConfig, to.url) + fmt.Sprintf(scrapeConfig, address, exporterAddress, to.address))
+	s.configure(fmt.Sprintf(senderConfig, to.url) + fmt.Sprintf(scrapeConfig, address, exporterAddress, to.HTTP))
 	s.process = processtest.Start(t, prometheus, "--config.file="+s.config, "--storage.tsdb.path="+filepath.Join(folder, "data"),
 		"--web.listen-address="+address)
 	wait(t, "Prometheus is ready", func() bool { return answers(s.url + "/-/ready") })

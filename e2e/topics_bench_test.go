@@ -37,7 +37,7 @@ func BenchmarkTopicsAtScale(b *testing.B) {
 	s.phase("take without an ack, a message", n/2, func() { s.take("big", "g", n/2) })
 	s.Kill()
 	s.start()
-	s.phase("restart, a message", n, func() { s.awaitReady(); s.awaitLength("big", n) })
+	s.phase("restart, a message", n, func() { s.AwaitReady(); s.awaitLength("big", n) })
 	s.phase("create, a topic", n/100, func() {
 		s.each(n/100, func(i int) error { return s.call(http.MethodPost, fmt.Sprint("small", i, "/messages"), "m", nil) })
 	})
@@ -135,7 +135,7 @@ func (s *topicScale) awaitLength(topic string, want int) {
 
 // open returns a stream of events whose head has arrived.
 func (s *topicScale) open(path string) (net.Conn, *bufio.Scanner) {
-	conn, err := new(net.Dialer).DialContext(s.b.Context(), "tcp", s.address)
+	conn, err := new(net.Dialer).DialContext(s.b.Context(), "tcp", s.HTTP)
 	s.must(err)
 	_, err = io.WriteString(conn, "GET /kv/topics/"+path+" HTTP/1.1\r\nHost: varve\r\nAccept: text/event-stream\r\n\r\n")
 	s.must(err)

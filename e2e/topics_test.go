@@ -263,8 +263,7 @@ func TestTopicsSurviveKills(t *testing.T) {
 // TestHotKeysInACluster makes a key hot at one follower, whose cache must follow all writes.
 func TestHotKeysInACluster(t *testing.T) {
 	nodes := startCluster(t)
-	var leader *node
-	wait(t, "a node leads", func() bool { leader = nodes.leader("keyspaces"); return leader != nil })
+	leader := nodes.leader("keyspaces")
 	follower := nodes.other(leader)
 	wait(t, "the follower caches the key, and the leader shows it", func() bool {
 		for range 100 {

@@ -85,7 +85,7 @@ func TestRetentionCommand(t *testing.T) {
 	n.writeDays("e2e_short", 40)
 	n.writeDays("e2e_long", 40)
 	n.stopGracefully()
-	n.more = append(n.more, "--config.file="+own)
+	n.Flags = append(n.Flags, "--config.file="+own)
 	n.restart()
 	ask := func(args ...string) outcome {
 		return varve(t, append([]string{"retention", "--dry-run"}, args...)...)
@@ -117,7 +117,7 @@ func TestRetentionCommand(t *testing.T) {
 		t.Errorf("after the questions there are %s and %s samples", short, long)
 	}
 	n.stopGracefully()
-	folder := "--storage.path=" + n.folder
+	folder := "--storage.path=" + n.Folder
 	expect("a folder, by the policies of a file", ask(folder, "--json", "--config.file="+planned), 29)
 	ask(folder).want(t, "a folder, by the defaults", 0, "90d")
 	ask("--storage.path="+filepath.Join(t.TempDir(), "none")).want(t, "no folder", 1, "open data folder")
@@ -132,7 +132,7 @@ func TestBackupCommand(t *testing.T) {
 	n.writeDays("e2e_backed_up", 20)
 	repository, from := filepath.Join(t.TempDir(), "backups"), filepath.Join(t.TempDir(), "restored")
 	to := "--to=" + repository
-	server := []string{"backup", to, "--storage.path=" + n.folder, "--url=" + n.url}
+	server := []string{"backup", to, "--storage.path=" + n.Folder, "--url=" + n.url}
 	varve(t, server...).want(t, "without a token", 1, "401")
 	o, screen := onTerminal(t, append(server, "--auth.token-file="+s.admin)...)
 	o.want(t, "backup", 0, "backup   ", "copied   ")
@@ -158,7 +158,7 @@ func TestBackupCommand(t *testing.T) {
 	}
 	varve(t, "restore", "--from="+repository, "--storage.path="+from).want(t, "restore into a store", 1, from)
 	n.stopGracefully()
-	n.folder = from
+	n.Folder = from
 	n.restart()
 	if got, later := n.count("e2e_backed_up"), n.count("e2e_backed_up_later"); got != "20" || later != "" {
 		t.Errorf("the restored server has %q and %q samples", got, later)

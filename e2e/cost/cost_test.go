@@ -56,7 +56,7 @@ func samples(each, count int, step time.Duration) load {
 	send := func(b *testing.B, all nodes, to *node, share float64) {
 		from := cmp.Or(next[all[0]], time.Now().Add(-(roundsMax+1)*step))
 		next[all[0]] = from.Add(step)
-		run(b, processtest.Binary(b), "bench", "ingest", "--url="+to.url+"/api/v1/write", "--start="+from.Format(time.RFC3339),
+		run(b, processtest.Binary(b), "bench", "ingest", "--url="+to.URL()+"/api/v1/write", "--start="+from.Format(time.RFC3339),
 			"--series=100000", fmt.Sprint("--samples-per-request=", each), fmt.Sprint("--samples=", int(share*float64(count))))
 	}
 	return load{log: "samples", units: count, requests: count / each, send: send}
@@ -117,7 +117,7 @@ func put(name string, clients, count int) load {
 type cost struct{ micros, fsyncs, wakeups, wallMillis float64 }
 
 func (l load) measure(b *testing.B, all nodes) cost {
-	to := all.pick(b, l.log, !l.follower)
+	to := all.pick(l.log, !l.follower)
 	fsyncs := all.fsyncs(b)
 	wakeups := all.wakeups(b)
 	micros := all.processorMicros(b)
@@ -143,13 +143,13 @@ func (l load) compare(b *testing.B, rounds int) (one, three cost) {
 	}
 	sides := []nodes{start(b, first, count), start(b, processtest.Binary(b), 3)}
 	for _, all := range sides {
-		l.send(b, all, all.pick(b, l.log, !l.follower), 0.1)
+		l.send(b, all, all.pick(l.log, !l.follower), 0.1)
 	}
 	for range rounds {
 		results = append(results, [2]cost{l.measure(b, sides[0]), l.measure(b, sides[1])})
 	}
 	for _, n := range slices.Concat(sides...) {
-		n.process.Kill()
+		n.Kill()
 	}
 	slices.SortFunc(results, func(x, y [2]cost) int { return cmp.Compare(x[1].micros/x[0].micros, y[1].micros/y[0].micros) })
 	return results[rounds/2][0], results[rounds/2][1]

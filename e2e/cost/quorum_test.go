@@ -21,7 +21,7 @@ import (
 // With w=1 a PUT stores the same three copies without any round trip, so that is the floor.
 func BenchmarkQuorumCost(b *testing.B) {
 	all := startWithQuorum(b)
-	to := all.pick(b, "keyspaces", true)
+	to := all.pick("keyspaces", true)
 	value := strings.Repeat("v", 100)
 	measure := func(space, query string, clients, count, round int) float64 {
 		micros := all.processorMicros(b)
@@ -53,7 +53,7 @@ func BenchmarkQuorumCost(b *testing.B) {
 // BenchmarkQuorumHints prints how long a node takes to catch up with 100,000 writes that it has missed.
 func BenchmarkQuorumHints(b *testing.B) {
 	all := startWithQuorum(b)
-	all[2].process.Kill()
+	all[2].Kill()
 	for batch := range 100 {
 		var operations []string
 		for i := range 1000 {
@@ -63,8 +63,8 @@ func BenchmarkQuorumHints(b *testing.B) {
 		check(b, err)
 	}
 	began := time.Now()
-	all[2].process = processtest.Start(b, processtest.Binary(b), all[2].flags...)
-	await(b, "all three have the keys", func() bool {
+	all[2].Start()
+	processtest.Await(b, "all three have the keys", func() bool {
 		status, _ := all[0].call(http.MethodGet, "/kv/repair/quorum") // An error shows no keys.
 		return strings.Count(string(status), `"keys":100000`) == 3
 	})
@@ -77,7 +77,7 @@ func startWithQuorum(b *testing.B) nodes {
 		b.Skip("VARVE_BINARY has to name the server")
 	}
 	all := start(b, processtest.Binary(b), 3)
-	await(b, "the keyspace has three copies", func() bool {
+	processtest.Await(b, "the keyspace has three copies", func() bool {
 		_, err := all[0].send(http.MethodPut, "/kv/spaces/quorum", `{"copies":3}`)
 		status, _ := all[0].call(http.MethodGet, "/kv/repair/quorum") // An error shows no copies.
 		return err == nil && strings.Count(string(status), `"state":"ok"`) == 1+3+6

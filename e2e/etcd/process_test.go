@@ -2,14 +2,12 @@ package etcd
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -99,16 +97,14 @@ func (s *server) awaitPort() *server {
 	return s
 }
 
-func newVarve(t testing.TB, flags ...string) *server {
+func startVarve(t testing.TB, flags ...string) *server {
 	t.Helper()
-	binary, address := processtest.Binary(t), processtest.FreeAddress(t)
-	return newServer(t, address, append([]string{
-		binary, "serve", "--storage.path", t.TempDir(), "--http.listen", processtest.FreeAddress(t), "--etcd.listen", address,
-	}, flags...)...)
+	return startNode(t, processtest.NewNode(t, flags...)).awaitPort()
 }
 
-func startVarve(t testing.TB, flags ...string) *server {
-	return newVarve(t, flags...).start().awaitPort()
+func startNode(t testing.TB, n *processtest.Node) *server {
+	address := n.Listen("--etcd.listen")
+	return newServer(t, address, append([]string{n.Binary}, n.Arguments()...)...).start()
 }
 
 func startEtcd(t testing.TB) *server {
@@ -126,10 +122,10 @@ func startEtcd(t testing.TB) *server {
 
 // startCluster starts three nodes and waits until each takes writes.
 func startCluster(t testing.TB, flags ...string) (nodes []*server) {
-	inner := []string{processtest.FreeAddress(t), processtest.FreeAddress(t), processtest.FreeAddress(t)}
-	for i := range inner {
-		own := []string{"--cluster.join", strings.Join(inner, ","), "--cluster.listen", inner[i], "--cluster.name", fmt.Sprint("node", i)}
-		nodes = append(nodes, newVarve(t, append(own, flags...)...).start())
+	c := processtest.NewCluster(t, 3, flags...)
+	c.SecretFile = ""
+	for _, n := range c.Nodes {
+		nodes = append(nodes, startNode(t, n))
 	}
 	for _, n := range nodes {
 		n.awaitWrites()

@@ -5,7 +5,6 @@ package mongo
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -33,18 +32,8 @@ func run(t *testing.T, line ...string) string {
 
 // startNode returns the address for drivers. It does not wait: they do.
 func startNode(t *testing.T, flags ...string) string {
-	address := processtest.FreeAddress(t)
-	processtest.Start(t, processtest.Binary(t), append([]string{
-		"serve", "--storage.path=" + t.TempDir(), "--http.listen=" + processtest.FreeAddress(t), "--mongo.listen=" + address,
-		"--self-scrape.interval=0s",
-	}, flags...)...)
+	n := processtest.NewNode(t, flags...)
+	address := n.Listen("--mongo.listen")
+	n.Start("--self-scrape.interval=0s")
 	return address
-}
-
-func writeFile(t *testing.T, text string) string {
-	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }

@@ -20,7 +20,7 @@ func installModules(t *testing.T) {
 func TestDriversRunUnchanged(t *testing.T) {
 	installModules(t)
 	varve := processtest.Binary(t)
-	web := writeFile(t, run(t, varve, "password", "alice", "--password-file="+writeFile(t, "wonder\n")))
+	web := processtest.File(t, run(t, varve, "password", "alice", "--password-file="+processtest.File(t, "wonder\n")))
 	url := "mongodb://alice:wonder@" + startNode(t, "--web.config.file="+web) + "/?serverSelectionTimeoutMS=120000"
 	for name, program := range map[string][]string{
 		"node": {"node", "driver.mjs"}, "mongoose": {"node", "models.mjs"}, "pymongo": {"/usr/bin/python3", "driver.py"},

@@ -3,10 +3,7 @@
 package mongo
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,30 +25,13 @@ func TestMongooseApplicationRunsUnchanged(t *testing.T) {
 	})
 	t.Run("one node", func(t *testing.T) { runShop(t, startNode(t), patience, func() {}) })
 	t.Run("three nodes lose their leader", func(t *testing.T) {
-		var between, doors []string
-		for range 3 {
-			between = append(between, processtest.FreeAddress(t))
-			doors = append(doors, processtest.FreeAddress(t))
-		}
-		nodes, secret := map[string]*processtest.Process{}, writeFile(t, strings.Repeat("secret", 8))
-		var web, leader string
-		for i := range between {
-			name := fmt.Sprint("node", i)
-			web = processtest.FreeAddress(t)
-			nodes[name] = processtest.Start(t, processtest.Binary(t), "serve", "--storage.path="+t.TempDir(), "--http.listen="+web,
-				"--mongo.listen="+doors[i], "--self-scrape.interval=0s", "--cluster.name="+name, "--cluster.listen="+between[i],
-				"--cluster.join="+strings.Join(between, ","), "--cluster.secret-file="+secret)
-		}
-		formed := func() bool {
-			leader = leaderOfThree(web)
-			return leader != ""
-		}
-		awaitShop(t, "three nodes vote", formed)
+		c := processtest.NewCluster(t, 3, "--self-scrape.interval=0s")
+		doors := c.Listen("--mongo.listen")
+		c.Start()
+		leader := func() *processtest.Node { return c.Nodes[c.Leader("samples", "keyspaces")] }
+		leader() // It waits until all three vote.
 		// If the stream has used the dead node, the driver looks for that one so long before it resumes.
-		runShop(t, strings.Join(doors, ","), 8*time.Second, func() {
-			awaitShop(t, "a node leads", formed)
-			nodes[leader].Kill()
-		})
+		runShop(t, strings.Join(doors, ","), 8*time.Second, func() { leader().Kill() })
 	})
 }
 
@@ -62,38 +42,10 @@ func runShop(t *testing.T, hosts string, selection time.Duration, meanwhile func
 	input, err := cmd.StdinPipe()
 	mustWork(t, err)
 	shop := processtest.StartCommand(t, cmd)
-	awaitShop(t, "it sells", func() bool { return shop.Ended() || strings.Contains(shop.Output(), "selling\n") })
+	processtest.Await(t, "it sells", func() bool { return shop.Ended() || strings.Contains(shop.Output(), "selling\n") })
 	meanwhile()
 	input.Close()
-	if awaitShop(t, "it ends", shop.Ended); !strings.HasSuffix(shop.Output(), "passed\n") {
+	if processtest.Await(t, "it ends", shop.Ended); !strings.HasSuffix(shop.Output(), "passed\n") {
 		t.Error("the application did not reach its end")
 	}
-}
-
-func awaitShop(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("waited in vain until " + what)
-		}
-	}
-}
-
-// leaderOfThree returns the node that leads all logs once three nodes vote, and else "".
-func leaderOfThree(address string) string {
-	response, err := (&http.Client{Timeout: patience}).Get("http://" + address + "/api/v1/status/cluster")
-	if err != nil {
-		return ""
-	}
-	defer response.Body.Close()
-	type entry struct{ Leader, Role string }
-	var status struct {
-		Data struct{ Groups, Nodes []entry }
-	}
-	err = json.NewDecoder(response.Body).Decode(&status)
-	leaders := slices.Compact(status.Data.Groups)
-	if err != nil || len(leaders) != 1 || !slices.Equal(status.Data.Nodes, slices.Repeat([]entry{{Role: "voter"}}, 3)) {
-		return ""
-	}
-	return leaders[0].Leader
 }

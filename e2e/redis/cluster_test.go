@@ -4,7 +4,6 @@ package redis
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,50 +43,36 @@ func clusterClients(t *testing.T, s *server, change func()) (pause time.Duration
 	return pause
 }
 
-func newClusterNode(t *testing.T, flags ...string) (s *server, command []string) {
-	s = &server{port: freePort(t), httpPort: freePort(t)}
-	return s, append([]string{
-		processtest.Binary(t), "serve", "--storage.path=" + t.TempDir(), "--http.listen=127.0.0.1:" + s.httpPort,
-		"--self-scrape.interval=0s", "--storage.memory=512MiB", "--web.enable-admin-api", "--redis.cluster-listen=" + s.address(),
-	}, flags...)
-}
+var clusterFlags = []string{"--self-scrape.interval=0s", "--storage.memory=512MiB", "--web.enable-admin-api"}
 
-func (s *server) ask(method, path string) (ok bool) {
-	request, err := http.NewRequestWithContext(s.t.Context(), method, "http://127.0.0.1:"+s.httpPort+path, nil)
-	check(s.t, err)
-	response, err := http.DefaultClient.Do(request)
-	return err == nil && response.Body.Close() == nil && response.StatusCode/100 == 2
+// startCluster returns each node with its port for Redis Cluster.
+func startCluster(t *testing.T, c *processtest.Cluster) (nodes []*server) {
+	addresses := c.Listen("--redis.cluster-listen")
+	c.Start(clusterFlags...)
+	for i, n := range c.Nodes {
+		nodes = append(nodes, &server{process: &process{n.Process, t}, port: portOf(addresses[i])})
+	}
+	return nodes
 }
 
 func TestOneNodeIsAClusterOfOneMaster(t *testing.T) {
-	s, command := newClusterNode(t)
-	clusterClients(t, s.start(t, command), func() {})
+	n := processtest.NewNode(t, clusterFlags...)
+	s := startNode(t, n, "--redis.cluster-listen")
+	clusterClients(t, s, func() {})
 	keys := s.dial().Do("DBSIZE")
 	s.killAndRestart()
 	s.dial().Expect(keys, "DBSIZE")
 	s.stop(syscall.SIGTERM)
-	spawn(t, nil, command[0], "check", command[2]).succeed()
+	spawn(t, nil, n.Binary, "check", "--storage.path="+n.Folder).succeed()
 }
 
 // With VARVE_SHARD_LONG=1 there are 300,000 keys, and the pause is bounded.
 func TestClusterClientsLoseNoWriteDuringAGrow(t *testing.T) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(secret, []byte("known to the nodes of this test"), 0o600))
-	var inner [6]string
-	for i := range inner {
-		inner[i] = processtest.FreeAddress(t)
-	}
-	var nodes []*server
-	for i, address := range inner {
-		s, command := newClusterNode(t, "--cluster.join="+strings.Join(inner[:3], ","), "--cluster.listen="+address,
-			fmt.Sprint("--cluster.name=n", i+1), "--cluster.secret-file="+secret, fmt.Sprint("--cluster.spare=", i >= 3))
-		s.process = spawn(t, nil, command...)
-		nodes = append(nodes, s)
-	}
+	cluster := processtest.NewCluster(t, 3)
+	cluster.Add(3)
+	nodes := startCluster(t, cluster)
 	first := nodes[0]
-	await(t, "the first shard serves", func() bool {
-		return first.ask(http.MethodGet, "/-/ready") && strings.Contains(first.dial().Do("CLUSTER", "INFO"), "known_nodes:3")
-	})
+	await(t, "the first shard serves", func() bool { return strings.Contains(first.dial().Do("CLUSTER", "INFO"), "known_nodes:3") })
 	keys, long := 20_000, os.Getenv("VARVE_SHARD_LONG") != ""
 	if long {
 		keys = 300_000
@@ -97,9 +82,8 @@ func TestClusterClientsLoseNoWriteDuringAGrow(t *testing.T) {
 		filler.Expect("nil", "EVAL", "for i = ARGV[1], ARGV[1] + 9999 do redis.call('SET', i, string.rep('x', 100)) end", "0", fmt.Sprint(from))
 	}
 	pause := clusterClients(t, first, func() {
-		await(t, "the cluster grows", func() bool { return first.ask(http.MethodPost, "/api/v1/admin/cluster/grow") })
+		cluster.Grow()
 		for _, s := range nodes {
-			await(t, "the node is ready", func() bool { return s.ask(http.MethodGet, "/-/ready") })
 			c := s.dial()
 			await(t, "the node knows the slots and nodes of both shards", func() bool {
 				list := c.Do("CLUSTER", "NODES")

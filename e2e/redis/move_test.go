@@ -4,7 +4,6 @@ package redis
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -244,23 +243,11 @@ func TestKeysMoveThroughAnyNode(t *testing.T) {
 	m := &move{t: t, binary: processtest.Binary(t), program: newerServer(t, "VARVE_REDIS")}
 	m.source = m.startReal()
 	m.overKeys(m.source, fillScript, 100)
-	secret := filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(secret, []byte("known to the nodes of this test"), 0o600))
-	inner := []string{processtest.FreeAddress(t), processtest.FreeAddress(t), processtest.FreeAddress(t)}
-	var nodes []*server
-	var ports []string
-	for i, address := range inner {
-		ports = append(ports, freePort(t))
-		s, command := newClusterNode(t, "--cluster.join="+strings.Join(inner, ","), "--cluster.listen="+address,
-			fmt.Sprint("--cluster.name=n", i+1), "--cluster.secret-file="+secret, "--redis.listen=127.0.0.1:"+ports[i])
-		s.process = spawn(t, nil, command...)
-		nodes = append(nodes, s)
-	}
-	for _, s := range nodes {
-		await(t, "the node is ready", func() bool { return s.ask(http.MethodGet, "/-/ready") })
-	}
-	for _, port := range append(ports, masterOf(nodes[0], nodes[0].dial().Do("CLUSTER", "SLOTS")).port) {
-		m.varve = &server{process: nodes[0].process, port: port}
+	cluster := processtest.NewCluster(t, 3)
+	addresses := cluster.Listen("--redis.listen")
+	first := startCluster(t, cluster)[0]
+	for _, address := range append(addresses, masterOf(first, first.dial().Do("CLUSTER", "SLOTS")).address()) {
+		m.varve = &server{process: first.process, port: portOf(address)}
 		m.varve.dial().Await(":1", "HSETEX", "all nodes know this", "EX", "9", "FIELDS", "1", "f", "v")
 		m.varve.dial().Expect("OK", "FLUSHALL")
 		m.startImport().succeed()

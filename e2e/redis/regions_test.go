@@ -4,11 +4,8 @@ package redis
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -21,8 +18,7 @@ import (
 
 // startRegions starts two single nodes that replicate database 0.
 func startRegions(t testing.TB) (eu, us *server) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(secret, []byte(strings.Repeat("secret", 8)), 0o600))
+	secret := processtest.File(t, strings.Repeat("secret", 8))
 	links := map[string]string{"eu": processtest.FreeAddress(t), "us": processtest.FreeAddress(t)}
 	start := func(name string) *server {
 		s := startVarve(t, processtest.Binary(t), "--region.name="+name, "--region.listen="+links[name], "--region.secret-file="+secret,
@@ -40,15 +36,8 @@ func startRegions(t testing.TB) (eu, us *server) {
 
 // respond returns the status and the body of a response, or the error.
 func (s *server) respond(method, path, body string) string {
-	request, err := http.NewRequestWithContext(s.t.Context(), method, "http://127.0.0.1:"+s.httpPort+path, strings.NewReader(body))
-	check(s.t, err)
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err.Error()
-	}
-	defer response.Body.Close()
-	text, _ := io.ReadAll(response.Body) // The caller misses the rest.
-	return fmt.Sprint(response.StatusCode, " ", string(text))
+	status, reply := s.node.Do(method, path, body)
+	return fmt.Sprint(status, " ", reply)
 }
 
 func (s *server) client() (*resp.Client, net.Conn) {

@@ -83,19 +83,23 @@ func build(t testing.TB, module string, arguments ...string) string {
 // server is Varve or Redis.
 type server struct {
 	*process
-	port, httpPort string
+	port string
+	node *processtest.Node // for requests over HTTP
 }
 
-func freePort(t testing.TB) string {
-	return strings.TrimPrefix(processtest.FreeAddress(t), "127.0.0.1:")
-}
+func portOf(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
+func freePort(t testing.TB) string { return portOf(processtest.FreeAddress(t)) }
 
 func startVarve(t testing.TB, binary string, flags ...string) *server {
-	s := &server{port: freePort(t), httpPort: freePort(t)}
-	return s.start(t, append([]string{
-		binary, "serve", "--storage.path=" + t.TempDir(), "--http.listen=127.0.0.1:" + s.httpPort,
-		"--self-scrape.interval=0s", "--redis.listen=" + s.address(),
-	}, flags...))
+	n := processtest.NewNode(t, flags...)
+	n.Binary = binary
+	return startNode(t, n, "--redis.listen")
+}
+
+// startNode starts a single node, and talks to the listener that a flag names.
+func startNode(t testing.TB, n *processtest.Node, listener string) *server {
+	s := &server{node: n, port: portOf(n.Listen(listener))}
+	return s.start(t, append([]string{n.Binary}, n.Arguments("--self-scrape.interval=0s")...))
 }
 
 // newerServer returns the binary that VARVE_VALKEY or VARVE_REDIS names, or skips the test.

@@ -74,7 +74,7 @@ func (l *load) wait() {
 
 // demand sends a request that has to succeed.
 func (n *node) demand(method, path, body string) error {
-	if code, reply := n.do(method, path, body); code/100 != 2 {
+	if code, reply := n.Do(method, path, body); code/100 != 2 {
 		return fmt.Errorf("%s %s: %d %.300s", method, path, code, reply)
 	}
 	return nil
@@ -83,7 +83,7 @@ func (n *node) demand(method, path, body string) error {
 // awaitText asks for a path until its reply has a text.
 func (n *node) awaitText(path, want string) error {
 	for until := time.Now().Add(patience); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
-		if code, reply := n.do(http.MethodGet, path, ""); code == http.StatusOK && strings.Contains(reply, want) {
+		if code, reply := n.Do(http.MethodGet, path, ""); code == http.StatusOK && strings.Contains(reply, want) {
 			return nil
 		}
 	}
@@ -99,11 +99,11 @@ func benchRegions(b *testing.B, size int) (eu, us *node) {
 // declare returns once both regions have declared a keyspace and read its key.
 func declare(eu, us *node, keyspace, policy, key string) {
 	for _, n := range []*node{eu, us} {
-		n.insist(http.MethodPut, "/kv/spaces/"+keyspace, policy, "")
+		n.Insist(http.MethodPut, "/kv/spaces/"+keyspace, policy, "")
 	}
 	if key != "" {
-		us.insist(http.MethodPut, "/kv/v1/"+keyspace+"/"+key, value, "")
-		eu.insist(http.MethodGet, "/kv/v1/"+keyspace+"/"+key, "", value)
+		us.Insist(http.MethodPut, "/kv/v1/"+keyspace+"/"+key, value, "")
+		eu.Insist(http.MethodGet, "/kv/v1/"+keyspace+"/"+key, "", value)
 	}
 }
 
@@ -138,8 +138,8 @@ func BenchmarkLag(b *testing.B) {
 	const imports, samplesEach = 20, 1000 // per second, and in one import
 	eu, us := benchRegions(b, 3)
 	declare(eu, us, "carts", shared, "ready")
-	us.insist(http.MethodPost, "/api/v1/import/prometheus", "ready 1", "")
-	eu.insist(http.MethodGet, "/api/v1/query?query=ready", "", `"1"]`)
+	us.Insist(http.MethodPost, "/api/v1/import/prometheus", "ready 1", "")
+	eu.Insist(http.MethodGet, "/api/v1/query?query=ready", "", `"1"]`)
 	l := newLoad(b)
 	for name, way := range map[string][2]*node{"eu": {eu, us}, "us": {us, eu}} {
 		from, to := way[0], way[1]
@@ -176,8 +176,8 @@ func BenchmarkRedisSets(b *testing.B) {
 	declare(eu, us, "redis:0", shared, "")
 	own, far := eu.dialRedis(), us.dialRedis()
 	arrives := func(key string) {
-		wait(b, "eu takes a write", func() bool { reply, _ := own.Do("SET", key, "1"); return string(reply) == "+OK\r\n" })
-		wait(b, "us has it", func() bool { reply, _ := far.Do("GET", key); return string(reply) == "$1\r\n1\r\n" })
+		processtest.Await(b, "eu takes a write", func() bool { reply, _ := own.Do("SET", key, "1"); return string(reply) == "+OK\r\n" })
+		processtest.Await(b, "us has it", func() bool { reply, _ := far.Do("GET", key); return string(reply) == "$1\r\n1\r\n" })
 	}
 	arrives("first")
 	l := newLoad(b)

@@ -23,7 +23,7 @@ func TestStatusTellsOfACutAndAWrongSecret(t *testing.T) {
 		t.Helper()
 		var out string
 		var got int
-		if !eventually(func() bool {
+		if !processtest.Eventually(func() bool {
 			out, got = eu.command("region", "status")
 			return got == code && regexp.MustCompile(pattern).MatchString(out)
 		}) {
@@ -33,9 +33,9 @@ func TestStatusTellsOfACutAndAWrongSecret(t *testing.T) {
 	says(`\nus +up +\d\d+ ms `, 0)
 	w.line("eu", "us").cut(true)
 	says(`\nus +unreachable `, 3)
-	us.kill()
+	us.Kill()
 	w.line("eu", "us").cut(false)
-	us.regionFlags = append(us.regionFlags, "--region.secret-file="+secretFile(t, "another secret than that of eu"))
+	us.regionFlags = append(us.regionFlags, "--region.secret-file="+processtest.File(t, "another secret than that of eu"))
 	us.start()
 	says(`us: .*another secret`, 3)
 }
@@ -52,23 +52,23 @@ func TestUpgradeThenRegions(t *testing.T) {
 	for _, n := range eu {
 		later[n] = n.regionFlags
 		n.regionFlags = nil
-		n.binary = older
+		n.Binary = older
 		n.start()
 	}
 	us.start()
-	eu[0].insist(http.MethodPut, "/kv/v1/plain/ready", "yes", "")
+	eu[0].Insist(http.MethodPut, "/kv/v1/plain/ready", "yes", "")
 	written := writeUntil(eu)
 	restart := func(n *node, flags []string) {
 		time.Sleep(2 * time.Second)
 		n.stop()
-		n.binary = processtest.Binary(t)
+		n.Binary = processtest.Binary(t)
 		n.regionFlags = flags
 		n.start()
-		n.awaitReady()
+		n.AwaitReady()
 	}
 	restart(eu[0], later[eu[0]]) // too early
-	eu[0].insist(http.MethodGet, "/api/v1/status/regions", "", "runs an older version")
-	us.insist(http.MethodGet, "/api/v1/status/regions", "", `"state":"unreachable"`)
+	eu[0].Insist(http.MethodGet, "/api/v1/status/regions", "", "runs an older version")
+	us.Insist(http.MethodGet, "/api/v1/status/regions", "", `"state":"unreachable"`)
 	if format := formatOf(t, eu[0]); !strings.Contains(format, `"format":1`) {
 		t.Errorf("beside older nodes the store has %s", format)
 	}
@@ -81,11 +81,11 @@ func TestUpgradeThenRegions(t *testing.T) {
 	t.Logf("%d keys and samples were acknowledged", len(numbers))
 	for i, number := range numbers {
 		n := eu[i%len(eu)]
-		n.insist(http.MethodGet, fmt.Sprint("/kv/v1/plain/", number), "", "kept")
-		n.insist(http.MethodGet, fmt.Sprintf("/api/v1/query?query=last_over_time(kept%d[1h])", number), "", `"1"]`)
+		n.Insist(http.MethodGet, fmt.Sprint("/kv/v1/plain/", number), "", "kept")
+		n.Insist(http.MethodGet, fmt.Sprintf("/api/v1/query?query=last_over_time(kept%d[1h])", number), "", `"1"]`)
 	}
-	eu[1].insist(http.MethodPost, "/api/v1/import/prometheus", "after 1", "")
-	us.insist(http.MethodGet, "/api/v1/query?query=after", "", `"1"]`)
+	eu[1].Insist(http.MethodPost, "/api/v1/import/prometheus", "after 1", "")
+	us.Insist(http.MethodGet, "/api/v1/query?query=after", "", `"1"]`)
 	for _, n := range eu {
 		if format := formatOf(t, n); !strings.Contains(format, `"format":4`) {
 			t.Errorf("with regions the store has %s", format)
@@ -109,8 +109,8 @@ func writeUntil(nodes []*node) (end func() []int) {
 			case <-time.After(20 * time.Millisecond):
 			}
 			n := nodes[i%len(nodes)]
-			key, _ := n.do(http.MethodPut, fmt.Sprint("/kv/v1/plain/", i), "kept")
-			sample, _ := n.do(http.MethodPost, "/api/v1/import/prometheus", fmt.Sprintf("kept%d 1", i))
+			key, _ := n.Do(http.MethodPut, fmt.Sprint("/kv/v1/plain/", i), "kept")
+			sample, _ := n.Do(http.MethodPost, "/api/v1/import/prometheus", fmt.Sprintf("kept%d 1", i))
 			if key/100 == 2 && sample/100 == 2 {
 				numbers = append(numbers, i)
 			}
@@ -124,7 +124,7 @@ func writeUntil(nodes []*node) (end func() []int) {
 }
 
 func formatOf(t *testing.T, n *node) string {
-	text, err := os.ReadFile(filepath.Join(n.folder, "store", "FORMAT"))
+	text, err := os.ReadFile(filepath.Join(n.Folder, "store", "FORMAT"))
 	if err != nil {
 		t.Fatal(err)
 	}

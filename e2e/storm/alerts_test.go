@@ -71,7 +71,7 @@ func (a *alerts) prepare(ctx context.Context, n *node) error {
 func (a *alerts) setRules(text string) {
 	a.s.save("rules.yml", text)
 	for _, n := range a.s.nodes {
-		if n.process != nil {
+		if n.Process != nil {
 			a.s.signal(n, syscall.SIGHUP)
 		}
 	}

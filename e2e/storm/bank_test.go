@@ -151,7 +151,7 @@ func audit(ctx context.Context, n *node) (map[account]int, error) {
 
 // expectReconciled checks that the receipts explain each balance. It needs a bank without transfers under way.
 func (s *storm) expectReconciled(n *node) {
-	s.expect("the receipts explain the balances at "+n.name, patience/3, func() error {
+	s.expect("the receipts explain the balances at "+n.Name, patience/3, func() error {
 		balances, err := audit(s.t.Context(), n)
 		if err != nil {
 			return err

@@ -32,22 +32,22 @@ func (s *storm) begin() {
 func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	s.load = newLoad(s, doors)
 	founder := s.nodes[0]
-	founder.program = single
-	founder.alone = true
+	founder.Binary = single
+	founder.Cluster = nil
 	s.start(founder)
 	s.start(s.far...)
 	s.await("the single node is ready", founder.ready)
 	// Gaps leave out the times that were sealed before the first contact. A copy ends only after it.
 	for _, far := range s.far {
-		s.await("the regions have met", func() error { return s.varve("region", "copy", "--from=near", "--start=1m", "--url="+far.url()) })
+		s.await("the regions have met", func() error { return s.varve("region", "copy", "--from=near", "--start=1m", "--url="+far.URL()) })
 	}
 	s.load.start()
 	s.awaitService(founder)
 	s.await("the single node seals", func() error { return founder.admin("seal") })
 	s.awaitService(founder)
 	s.kill(founder)
-	founder.program = program
-	founder.alone = false
+	founder.Binary = program
+	founder.Cluster = s.nodes[1].Cluster
 	founder.plain = false
 	s.start(s.nodes...)
 	s.settle()
@@ -78,10 +78,10 @@ func (s *storm) others(not ...*node) []*node {
 func (s *storm) leaders() (leaders []*node) {
 	s.await("each log has a leader", func() error {
 		nodes := s.shard(s.aimsAtSecond)
-		status, err := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.process != nil })].status()
+		status, err := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.Process != nil })].status()
 		leaders = nil
 		for _, g := range status.Groups {
-			i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.name == g.Leader })
+			i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.Name == g.Leader })
 			if i < 0 {
 				return fmt.Errorf("nobody leads %s", g.Name)
 			}
@@ -123,7 +123,7 @@ func (n *node) status() (status, error) {
 // sees returns an error unless the node gives another one this state.
 func (n *node) sees(other *node, state string) error {
 	status, err := n.status()
-	if err == nil && !slices.ContainsFunc(status.Nodes, func(m member) bool { return m.Name == other.name && m.State == state }) {
+	if err == nil && !slices.ContainsFunc(status.Nodes, func(m member) bool { return m.Name == other.Name && m.State == state }) {
 		return fmt.Errorf("%s sees %v", n, status.Nodes)
 	}
 	return err
@@ -133,7 +133,7 @@ func (n *node) sees(other *node, state string) error {
 func (n *node) seesOthersLead(deposed *node) error {
 	status, err := n.status()
 	for _, g := range status.Groups {
-		if g.Leader == deposed.name || g.Leader == "" {
+		if g.Leader == deposed.Name || g.Leader == "" {
 			return fmt.Errorf("the logs are %v", status.Groups)
 		}
 	}
@@ -177,7 +177,7 @@ func (n *node) compare() error {
 func (s *storm) awaitWhole() {
 	for _, n := range s.serving() {
 		size := len(s.shard(n.second))
-		s.await(n.name+" is ready and sees a whole cluster", func() error {
+		s.await(n.Name+" is ready and sees a whole cluster", func() error {
 			status, err := n.status()
 			voters := 0
 			for _, m := range status.Nodes {
@@ -195,8 +195,8 @@ func (s *storm) awaitWhole() {
 		})
 		n.exits = 0
 	}
-	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.program == program && !n.spare.Load() }); i >= 0 {
-		s.await("varve cluster status exits with 0", func() error { return s.varve("cluster", "status", "--url="+s.nodes[i].url()) })
+	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.Binary == program && !n.spare.Load() }); i >= 0 {
+		s.await("varve cluster status exits with 0", func() error { return s.varve("cluster", "status", "--url="+s.nodes[i].URL()) })
 	}
 }
 
@@ -210,7 +210,7 @@ func (s *storm) settle() {
 func (s *storm) seal() {
 	for _, action := range []string{"flush", "seal"} {
 		for _, n := range s.serving() {
-			s.await(n.name+" can "+action, func() error { return n.admin(action) })
+			s.await(n.Name+" can "+action, func() error { return n.admin(action) })
 		}
 	}
 }
@@ -249,7 +249,7 @@ func (s *storm) expectAgreement() {
 		return nil
 	})
 	n := s.any()
-	if err := errors.Join(s.varve("cluster", "compare", "--url="+n.url()), s.varve("health", "--url="+n.url())); err != nil {
+	if err := errors.Join(s.varve("cluster", "compare", "--url="+n.URL()), s.varve("health", "--url="+n.URL())); err != nil {
 		s.failf("%v", err)
 	}
 	s.awaitWhole()
@@ -264,14 +264,14 @@ func (s *storm) stopAndCheck() {
 		}
 	}
 	for _, n := range s.all() {
-		if err := s.varve("check", "--storage.path="+n.folder); err != nil {
+		if err := s.varve("check", "--storage.path="+n.Folder); err != nil {
 			s.failf("%s: %v", n, err)
 		}
 	}
 }
 
 func (s *storm) backUp(n *node, repository string) error {
-	return s.varve("backup", "--storage.path="+n.folder, "--url="+n.url(), "--to="+repository)
+	return s.varve("backup", "--storage.path="+n.Folder, "--url="+n.URL(), "--to="+repository)
 }
 
 // restoreCluster makes a new cluster of a backup of the stopped one, as the manual says.
@@ -285,7 +285,7 @@ func (s *storm) restoreCluster() {
 	for _, n := range s.nodes {
 		s.empty(n)
 	}
-	s.must(s.varve("restore", "--from="+repository, "--storage.path="+s.any().folder))
+	s.must(s.varve("restore", "--from="+repository, "--storage.path="+s.any().Folder))
 	s.start(s.nodes...)
 	s.awaitWhole()
 	s.verify(s.all()...)

@@ -36,13 +36,13 @@ func (s *storm) spoil(n *node, d damage) (flipped int) {
 	if !d.running {
 		s.start(n)
 	}
-	s.await(n.name+" is ready", n.ready)
+	s.await(n.Name+" is ready", n.ready)
 	s.verify(n)
 	mended := s.try(mendMax, func() error { return n.mendedSince(since) })
 	s.notef("  mended after %v", rounded(time.Since(since)))
 	s.awaitWhole()
 	s.stop(n)
-	if checked := s.varve("check", "--storage.path="+n.folder); mended != nil || checked != nil {
+	if checked := s.varve("check", "--storage.path="+n.Folder); mended != nil || checked != nil {
 		s.failf("%s has not mended %d bits in %s: %v; %v", n, flipped, d.kind, mended, checked)
 		s.empty(n)
 	}

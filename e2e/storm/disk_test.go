@@ -30,7 +30,7 @@ func (s *storm) newDisk() string {
 
 // fill shrinks the disk of a node until so many MiB are free.
 func (s *storm) fill(n *node, freeMiB int64) (undo func()) {
-	disk := filepath.Dir(n.folder)
+	disk := filepath.Dir(n.Folder)
 	s.await("the disk shrinks", func() error { // it fails if the node has just taken more
 		var stat unix.Statfs_t
 		s.must(unix.Statfs(disk, &stat))
@@ -47,11 +47,11 @@ func (s *storm) fill(n *node, freeMiB int64) (undo func()) {
 // delaySyncs has strace hold up each sync of a node.
 func (s *storm) delaySyncs(n *node, delay time.Duration) (undo func()) {
 	tracer := command(s.t.Context(), "strace", "-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
-		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds()), "-p", fmt.Sprint(n.process.Process.Pid))
+		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds()), "-p", fmt.Sprint(n.Process.Process.Pid))
 	tracer.Stderr = os.Stderr
 	s.must(tracer.Start())
 	s.await("strace is attached", func() error {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.Process.Pid))
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process.Process.Pid))
 		if err == nil && regexp.MustCompile(`TracerPid:\s+0\n`).Match(status) {
 			return errNotYet
 		}
@@ -74,13 +74,13 @@ var digits = regexp.MustCompile(`[0-9]+`)
 // folder with N for each number.
 func (s *storm) files(n *node) map[string][]string {
 	kinds := map[string][]string{}
-	s.must(fs.WalkDir(os.DirFS(n.folder), ".", func(name string, entry fs.DirEntry, err error) error {
+	s.must(fs.WalkDir(os.DirFS(n.Folder), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // a running node removes files
 		}
 		if info, err := entry.Info(); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
 			kind := digits.ReplaceAllString(name, "N")
-			kinds[kind] = append(kinds[kind], filepath.Join(n.folder, name))
+			kinds[kind] = append(kinds[kind], filepath.Join(n.Folder, name))
 		}
 		return nil
 	}))

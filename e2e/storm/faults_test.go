@@ -102,13 +102,13 @@ func (f fault) lacks() string {
 func (s *storm) suffer(f fault) {
 	if s.dice.IntN(3) == 0 {
 		n := s.any()
-		s.await(n.name+" flushes", func() error { return n.admin("flush") })
+		s.await(n.Name+" flushes", func() error { return n.admin("flush") })
 	}
 	victim := f.victim(s)
 	if s.untimed {
 		f.pause = 0
 	}
-	mixed := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.program != program })
+	mixed := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.Binary != program })
 	s.suffered[f.name]++
 	s.notef("%s: %s; leaders: %v", f.name, victim, s.leaders())
 	began := time.Now()
@@ -231,7 +231,7 @@ func loseNode(s *storm, n *node) {
 		state       string
 		least, most time.Duration
 	}{{"suspect", 8 * time.Second, 12 * time.Second}, {"down", 28 * time.Second, 33 * time.Second}} {
-		s.expect(n.name+" is "+step.state, step.most-time.Since(began), func() error { return watcher.sees(n, step.state) })
+		s.expect(n.Name+" is "+step.state, step.most-time.Since(began), func() error { return watcher.sees(n, step.state) })
 		if took := time.Since(began); took < step.least {
 			s.failf("%s is %s after only %v", n, step.state, rounded(took))
 		}
@@ -258,7 +258,7 @@ func returnWithBacklog(s *storm, n *node) {
 	}
 	defer s.throttle(n, "50mbit")()
 	s.start(n)
-	s.expect(n.name+" has caught up", 25*time.Second, s.load.served(n))
+	s.expect(n.Name+" has caught up", 25*time.Second, s.load.served(n))
 }
 
 // cutOff checks that a node without a majority refuses all but stale reads, and says so.
@@ -266,7 +266,7 @@ func cutOff(s *storm, n *node) {
 	s.separate(allPackets, n, s.others(n)...)
 	s.expect("the others go on", patience/3, s.load.served(s.others(n)...))
 	answered := s.readAll(n)
-	s.expect(n.name+" says that it is not ready", readyInVainMax, func() error {
+	s.expect(n.Name+" says that it is not ready", readyInVainMax, func() error {
 		if r, err := n.send(s.t.Context(), http.MethodGet, "/-/ready", ""); r.status != http.StatusServiceUnavailable {
 			return fmt.Errorf("it answers %d, %v", r.status, err)
 		}
@@ -283,7 +283,7 @@ func cutOff(s *storm, n *node) {
 		{http.MethodPut, "/kv/v1/alone/key", "no"},
 	}
 	checks := []func() error{
-		func() error { return expectError(s.varve("health", "--url="+n.url()), "varve health succeeds") },
+		func() error { return expectError(s.varve("health", "--url="+n.URL()), "varve health succeeds") },
 		func() error { return expectError(s.backUp(n, filepath.Join(s.folder, "alone")), "a backup succeeds") },
 		func() error {
 			r, err := n.call(s.t.Context(), http.MethodGet, "/api/v1/query?query="+stale, "")
@@ -311,7 +311,7 @@ func cutOff(s *storm, n *node) {
 		s.failf("%s is cut off, and answers reads of %v", n, doors)
 	}
 	s.heal()
-	s.expect(n.name+" answers after the cut", 10*time.Second, func() error {
+	s.expect(n.Name+" answers after the cut", 10*time.Second, func() error {
 		_, err := n.call(s.t.Context(), http.MethodGet, "/api/v1/query?query=vector(1)", "")
 		return err
 	})
@@ -420,7 +420,7 @@ func fillAllDisks(s *storm, n *node) {
 
 func slowDisk(s *storm, n *node) {
 	defer s.delaySyncs(n, []time.Duration{700 * time.Millisecond, 1100 * time.Millisecond}[s.dice.IntN(2)])()
-	s.expect(n.name+" hands over", 20*time.Second, func() error { return s.shard(n.second, n)[0].seesOthersLead(n) })
+	s.expect(n.Name+" hands over", 20*time.Second, func() error { return s.shard(n.second, n)[0].seesOthersLead(n) })
 	s.awaitService(s.others(n)...)
 	time.Sleep(3 * time.Second)
 }
@@ -433,14 +433,14 @@ func replaceNode(s *storm, n *node) {
 
 // putOldFolderBack gives a node a store that has forgotten what the node has confirmed since.
 func putOldFolderBack(s *storm, n *node) {
-	old := n.folder + ".old"
+	old := n.Folder + ".old"
 	s.kill(n)
-	s.must(os.CopyFS(old, os.DirFS(n.folder)))
+	s.must(os.CopyFS(old, os.DirFS(n.Folder)))
 	s.start(n)
 	s.settle()
 	s.kill(n)
 	s.empty(n)
-	s.must(os.Rename(old, n.folder))
+	s.must(os.Rename(old, n.Folder))
 	s.start(n)
 }
 
@@ -453,7 +453,7 @@ var oddFlags = []string{
 // changeFlags gives other flags to all nodes but the leader, and lets one of them lead.
 func changeFlags(s *storm, n *node) {
 	for _, o := range s.others(n) {
-		o.flags = oddFlags
+		o.Flags = oddFlags
 		s.restartCleanly(o)
 	}
 	s.stop(n)
@@ -462,7 +462,7 @@ func changeFlags(s *storm, n *node) {
 	s.start(n)
 	s.awaitWhole()
 	for _, o := range s.others(n) {
-		o.flags = nil
+		o.Flags = nil
 		s.stop(o)
 		s.start(o)
 		s.awaitWhole()
@@ -471,16 +471,15 @@ func changeFlags(s *storm, n *node) {
 
 // backUpAndRestore serves a backup as a single node, which needs all that was acknowledged before it.
 func backUpAndRestore(s *storm, n *node) {
-	restored := s.newNode("restored")
-	restored.alone = true
-	repository := restored.folder + ".backups"
+	restored := s.newSingleNode("restored")
+	repository := restored.Folder + ".backups"
 	began := time.Now()
 	err := s.backUp(n, repository)
 	if err == nil {
-		err = s.varve("restore", "--from="+repository, "--storage.path="+restored.folder)
+		err = s.varve("restore", "--from="+repository, "--storage.path="+restored.Folder)
 	}
 	if err == nil {
-		err = s.varve("check", "--storage.path="+restored.folder)
+		err = s.varve("check", "--storage.path="+restored.Folder)
 	}
 	if err != nil {
 		s.failf("%v", err)
@@ -490,5 +489,5 @@ func backUpAndRestore(s *storm, n *node) {
 	s.await("the restored node is ready", restored.ready)
 	s.verifyAsOf(restored, began)
 	s.stop(restored)
-	s.must(errors.Join(os.RemoveAll(repository), os.RemoveAll(restored.folder)))
+	s.must(errors.Join(os.RemoveAll(repository), os.RemoveAll(restored.Folder)))
 }

@@ -62,7 +62,6 @@ func newStorm(t *testing.T, seed int) *storm {
 	t.Logf("VARVE_SEED=%d, logs in %s", seed, s.folder)
 	t.Cleanup(s.report)
 	s.stalls = watchStalls(t)
-	s.save("secret", "known to the nodes of this test")
 	many := processtest.Number(t, "VARVE_STORM_NODES", 3)
 	if many < 3 {
 		t.Fatal("a storm needs three nodes or more")
@@ -70,14 +69,14 @@ func newStorm(t *testing.T, seed int) *storm {
 	if isolated {
 		s.makeSwitch()
 	}
-	for range many {
-		s.addNode()
+	for _, n := range processtest.NewCluster(t, many).Nodes {
+		s.addNode(n)
 	}
 	return s
 }
 
-func (s *storm) addNode() *node {
-	n := s.newNode(fmt.Sprint("n", len(s.nodes)+1))
+func (s *storm) addNode(server *processtest.Node) *node {
+	n := s.newNode(server)
 	n.index = len(s.nodes)
 	if isolated {
 		s.plugIn(n)

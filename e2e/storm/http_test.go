@@ -44,7 +44,7 @@ func (n *node) send(ctx context.Context, method, path, body string, headers ...s
 		ctx, cancel = context.WithTimeout(ctx, requestMax)
 		defer cancel()
 	}
-	request, err := http.NewRequestWithContext(ctx, method, n.url()+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, n.URL()+path, strings.NewReader(body))
 	if err != nil {
 		return reply{}, err
 	}

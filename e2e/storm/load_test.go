@@ -126,7 +126,7 @@ func (l *load) prepareFar() {
 	for _, n := range l.s.far {
 		for _, d := range l.doors {
 			if d.prepare != nil && d.crosses {
-				l.s.await(d.name+" is prepared at "+n.name, func() error { return attempt(d.prepare, n) })
+				l.s.await(d.name+" is prepared at "+n.Name, func() error { return attempt(d.prepare, n) })
 			}
 		}
 	}

@@ -147,7 +147,7 @@ func mongoCountersDoor(s *storm) *door {
 		judge: func() string {
 			var sum int64
 			for id, n := range s.nodes {
-				s.expect("the change stream at "+n.name+" has all increments", patience/3, func() error {
+				s.expect("the change stream at "+n.Name+" has all increments", patience/3, func() error {
 					stored, err := counters[id].read(s.t.Context(), connect(n), id)
 					if streamed := counters[id].streamed.Load(); err == nil && streamed != stored {
 						return fmt.Errorf("it has %d of %d", streamed, stored)

@@ -30,7 +30,7 @@ func mongoStagesDoor(s *storm) *door {
 	figures := d.judge
 	d.judge = func() string {
 		for i := range streams {
-			s.expect("the stream of the database at "+s.nodes[i].name+" has all documents", patience/3, func() error {
+			s.expect("the stream of the database at "+s.nodes[i].Name+" has all documents", patience/3, func() error {
 				stored, err := merged(s.nodes[i]).CountDocuments(s.t.Context(), bson.M{"n": bson.M{"$exists": true}})
 				if streamed := streams[i].count.Load(); err == nil && streamed != stored {
 					return fmt.Errorf("it has %d of %d", streamed, stored)

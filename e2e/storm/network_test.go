@@ -45,8 +45,8 @@ func (s *storm) plugIn(n *node) {
 	s.configure(nil, "ip -batch -", fmt.Sprintf("link add %s type veth peer name out netns /proc/%d/fd/%d\nlink set %[1]s master switch%[4]d up",
 		n.port(), os.Getpid(), n.network.Fd(), switches))
 	s.configure(n.network, "ip -batch -", "link set lo up\naddress add "+host+"/24 dev out\nlink set out up")
-	n.http = host + ":7480"
-	n.between = host + ":7481"
+	n.HTTP = host + ":7480"
+	n.Between = host + ":7481"
 	n.link = host + ":7482"
 	n.redis = host + ":6379"
 	n.redisCluster = host + ":6380"
@@ -55,10 +55,10 @@ func (s *storm) plugIn(n *node) {
 }
 
 // port names the node's link at the switch.
-func (n *node) port() string { return fmt.Sprintf("port%d%s", switches, n.name) }
+func (n *node) port() string { return fmt.Sprintf("port%d%s", switches, n.Name) }
 
 func (n *node) host() string {
-	host, _, _ := net.SplitHostPort(n.http) // the test has made the address
+	host, _, _ := net.SplitHostPort(n.HTTP) // the test has made the address
 	return host
 }
 

@@ -18,37 +18,37 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-// node is a server whose folder and addresses outlast its processes.
+// node adds ports, a network and a disk to a server. Without a Process it is not meant to run.
 type node struct {
-	name   string
-	index  int // among the nodes of the cluster; -1: it is none of them
-	folder string
+	*processtest.Node
+	index  int    // among the nodes of the cluster; -1: it is none of them
 	region string // "": it is of none
-	// The addresses of its ports.
-	http, redis, redisCluster, mongo, etcd, between, link string
-	network                                               *os.File // its namespace; nil: that of the test
+	// The addresses of its other ports.
+	redis, redisCluster, mongo, etcd, link string
+	network                                *os.File // its namespace; nil: that of the test
 
-	program string
-	flags   []string // beyond those of all nodes
-	alone   bool     // it starts as a single node
-	plain   bool     // it starts with only the flags that the first release knows
-	second  bool     // it starts as a spare, and is of shard 2 while there is one
+	plain  bool // it starts with only the flags that the first release knows
+	second bool // it starts as a spare, and is of shard 2 while there is one
 	// spare says that it is of no shard, or that its region is brought forward, so its clients rest.
 	spare atomic.Bool
 
-	process *processtest.Process // nil: it is not meant to run
-	exits   int                  // how often it has ended by itself since it was last ready
+	exits int // how often it has ended by itself since it was last ready
 	// older says that the process is of an earlier release, whose readiness promises less.
 	older atomic.Bool
 }
 
-func (n *node) String() string { return n.name }
+func (n *node) String() string { return n.Name }
 
-func (n *node) url() string { return "http://" + n.http }
+func (s *storm) newSingleNode(name string) *node {
+	n := s.newNode(processtest.NewNode(s.t))
+	n.Name = name
+	return n
+}
 
-func (s *storm) newNode(name string) *node {
-	n := &node{name: name, index: -1, program: program, folder: filepath.Join(s.newDisk(), "data")}
-	for _, address := range []*string{&n.http, &n.redis, &n.redisCluster, &n.mongo, &n.etcd, &n.between, &n.link} {
+func (s *storm) newNode(server *processtest.Node) *node {
+	n := &node{Node: server, index: -1}
+	n.Folder = filepath.Join(s.newDisk(), "data")
+	for _, address := range []*string{&n.redis, &n.redisCluster, &n.mongo, &n.etcd, &n.link} {
 		*address = processtest.FreeAddress(s.t)
 	}
 	s.t.Cleanup(func() { s.kill(n) })
@@ -58,11 +58,9 @@ func (s *storm) newNode(name string) *node {
 // eagerFlags make a node look for damage often. Programs that lack one do not get it.
 var eagerFlags = []string{"--storage.scrub-interval=5s", "--storage.scrub-rate=0"}
 
-func (s *storm) arguments(n *node) []string {
-	args := []string{
-		"serve", "--storage.path=" + n.folder, "--http.listen=" + n.http, "--self-scrape.interval=0s",
-		"--web.enable-admin-api=true", "--storage.memory=512MiB", "--storage.disk-reserve=128MiB",
-	}
+// flags returns the flags that the storm gives to a node. The node's own flags override them.
+func (s *storm) flags(n *node) []string {
+	args := []string{"--self-scrape.interval=0s", "--web.enable-admin-api=true", "--storage.memory=512MiB", "--storage.disk-reserve=128MiB"}
 	if n.plain {
 		return args
 	}
@@ -71,45 +69,20 @@ func (s *storm) arguments(n *node) []string {
 		args = append(args, "--redis.protected-mode=false", "--mongo.protected-mode=false", "--etcd.protected-mode=false")
 	}
 	for _, flag := range eagerFlags {
-		if name, _, _ := strings.Cut(flag, "="); (!s.untimed || !s.sharded) && s.knowsFlag(n.program, name) {
+		if name, _, _ := strings.Cut(flag, "="); (!s.untimed || !s.sharded) && n.Knows(name) {
 			args = append(args, flag)
 		}
 	}
 	if n.index >= 0 {
 		args = append(args, s.load.flags()...)
 	}
-	if !n.alone {
-		var join []string
-		for _, o := range s.nodes {
-			if !o.second {
-				join = append(join, o.between)
-			}
-		}
-		args = append(args, "--cluster.join="+strings.Join(join, ","), "--cluster.listen="+n.between, "--cluster.name="+n.name,
-			"--cluster.secret-file="+filepath.Join(s.folder, "secret"))
-	}
-	if s.sharded && n.program == program {
+	if s.sharded && n.Binary == program {
 		args = append(args, "--redis.cluster-listen="+n.redisCluster, "--backup.to="+s.backups, "--backup.schedule=none")
 	}
 	if n.region != "" {
 		args = append(args, s.regionFlags(n)...)
 	}
-	if n.second {
-		args = append(args, "--cluster.spare")
-	}
-	return append(args, n.flags...)
-}
-
-// helps has the help of each program's server.
-var helps = map[string][]byte{}
-
-func (s *storm) knowsFlag(program, name string) bool {
-	if helps[program] == nil {
-		var err error
-		helps[program], err = command(s.t.Context(), program, "serve", "--help").CombinedOutput()
-		s.must(err)
-	}
-	return bytes.Contains(helps[program], []byte(name))
+	return args
 }
 
 // command prepares a program that gets no settings from the environment, and dies with the test.
@@ -129,7 +102,7 @@ func (s *storm) varve(args ...string) error {
 	return nil
 }
 
-func (s *storm) logPath(n *node) string { return filepath.Join(s.folder, n.name+".log") }
+func (s *storm) logPath(n *node) string { return filepath.Join(s.folder, n.Name+".log") }
 
 func (s *storm) logOf(n *node) []byte {
 	text, err := os.ReadFile(s.logPath(n))
@@ -142,12 +115,12 @@ func (s *storm) start(nodes ...*node) {
 	for _, n := range nodes {
 		log, err := os.OpenFile(s.logPath(n), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 		s.must(err)
-		cmd := command(context.Background(), n.program, s.arguments(n)...)
+		cmd := command(context.Background(), n.Binary, n.Arguments(s.flags(n)...)...)
 		cmd.Stdout = log
 		cmd.Stderr = log
-		s.notef("  start %s %s", n, strings.Join(n.flags, " "))
+		s.notef("  start %s %s", n, strings.Join(n.Flags, " "))
 		fmt.Fprintf(log, "=== %s %s\n", clock(time.Now()), cmd)
-		n.older.Store(n.program != program)
+		n.older.Store(n.Binary != program)
 		var p *processtest.Process
 		s.must(cmp.Or(inNetwork(n.network, func() (err error) {
 			p, err = processtest.Launch(cmd)
@@ -158,25 +131,25 @@ func (s *storm) start(nodes ...*node) {
 			<-p.Exited
 			s.stalls.forget(p.Pid())
 		}()
-		n.process = p
+		n.Process = p
 	}
 }
 
 func (s *storm) signal(n *node, signal syscall.Signal) {
 	s.notef("  signal %s: %v", n, signal)
-	_ = n.process.Process.Signal(signal) // supervise reports a process that has ended
+	_ = n.Process.Process.Signal(signal) // supervise reports a process that has ended
 }
 
 func (s *storm) kill(nodes ...*node) {
 	for _, n := range nodes {
-		if n.process != nil {
+		if n.Process != nil {
 			s.signal(n, syscall.SIGKILL)
 		}
 	}
 	for _, n := range nodes {
-		if n.process != nil {
-			<-n.process.Exited
-			n.process = nil
+		if n.Process != nil {
+			<-n.Process.Exited
+			n.Process = nil
 		}
 	}
 }
@@ -187,12 +160,12 @@ func (s *storm) stop(nodes ...*node) {
 	s.supervise()
 	processes := make([]*processtest.Process, len(nodes))
 	for i, n := range nodes {
-		processes[i] = n.process
+		processes[i] = n.Process
 		s.signal(n, syscall.SIGTERM)
-		n.process = nil
+		n.Process = nil
 	}
 	for i, p := range processes {
-		s.expect(nodes[i].name+" ends after SIGTERM", stopMax, func() error {
+		s.expect(nodes[i].Name+" ends after SIGTERM", stopMax, func() error {
 			if !p.Ended() {
 				return errNotYet
 			}
@@ -216,7 +189,7 @@ func (s *storm) restartCleanly(n *node) {
 func (s *storm) supervise() {
 	const exitsMax = 3
 	for _, n := range s.all() {
-		if n.process == nil || !n.process.Ended() {
+		if n.Process == nil || !n.Process.Ended() {
 			continue
 		}
 		log := s.logOf(n)
@@ -226,8 +199,8 @@ func (s *storm) supervise() {
 			s.start(n)
 			continue
 		}
-		s.failf("%s ended by itself with %v: %s", n, n.process.Err, log)
-		n.process = nil
+		s.failf("%s ended by itself with %v: %s", n, n.Process.Err, log)
+		n.Process = nil
 		n.exits++
 		switch {
 		case n.exits > exitsMax:
@@ -241,5 +214,5 @@ func (s *storm) supervise() {
 
 func (s *storm) empty(n *node) {
 	s.notef("  empty the folder of %s", n)
-	s.must(os.RemoveAll(n.folder))
+	s.must(os.RemoveAll(n.Folder))
 }

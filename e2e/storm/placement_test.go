@@ -114,7 +114,7 @@ func (s *storm) backUpShards() (began time.Time) {
 	s.await("a backup succeeds", func() error {
 		began = time.Now()
 		s.load.rush(2 * time.Second)
-		err := s.varve("backup", "--url="+ofSecond(s).url())
+		err := s.varve("backup", "--url="+ofSecond(s).URL())
 		if err != nil {
 			s.notef("  %v", err)
 		}
@@ -129,9 +129,9 @@ func (s *storm) restoreShards(asOf time.Time) {
 	for _, n := range s.nodes {
 		s.empty(n)
 	}
-	s.must(s.varve("restore", "--from="+s.backups, "--storage.path="+s.nodes[0].folder))
+	s.must(s.varve("restore", "--from="+s.backups, "--storage.path="+s.nodes[0].Folder))
 	s.start(s.nodes...)
-	s.await("the restore is accepted", func() error { return s.varve("cluster", "restore", "--yes", "--url="+s.nodes[0].url()) })
+	s.await("the restore is accepted", func() error { return s.varve("cluster", "restore", "--yes", "--url="+s.nodes[0].URL()) })
 	s.awaitWhole()
 	n := ofSecond(s)
 	s.verifyAsOf(n, asOf)

@@ -234,7 +234,7 @@ func redisTransactionsDoor(s *storm) *door {
 	return &door{
 		name: "Redis transactions", every: 500 * time.Millisecond, breaks: closed, verify: verify,
 		write: func(ctx context.Context, n *node) error {
-			pad := []string{"SET", "pad " + n.name, content(n.index, 4000)} // it fills the log, for checkpoints
+			pad := []string{"SET", "pad " + n.Name, content(n.index, 4000)} // it fills the log, for checkpoints
 			number, err := run(ctx, n, time.Now(), words("INCR count"), words("APPEND tally @"), words("HINCRBY sums all 1"), pad)
 			if err != nil {
 				return err

@@ -51,9 +51,8 @@ func (s *storm) addRegion() {
 	for _, n := range s.nodes {
 		n.region = nearRegion
 	}
-	n := s.newNode(farRegion)
+	n := s.newSingleNode(farRegion)
 	n.region = farRegion
-	n.alone = true
 	if isolated {
 		s.plugIn(n)
 	}
@@ -103,7 +102,7 @@ func cutRegionsForLong(s *storm, far *node) {
 	restart := func(flags ...string) {
 		s.kill(s.all()...)
 		for _, n := range s.all() {
-			n.flags = flags
+			n.Flags = flags
 		}
 		s.start(s.all()...)
 		s.awaitWhole()
@@ -114,17 +113,17 @@ func cutRegionsForLong(s *storm, far *node) {
 	restart("--forward.max-queue-bytes=1MiB")
 	s.writeDoomed(sides, 2)
 	for _, n := range sides {
-		s.await(n.name+" deletes series", func() error {
+		s.await(n.Name+" deletes series", func() error {
 			_, err := n.call(s.t.Context(), http.MethodPost, `/api/v1/admin/tsdb/delete_series?match[]=storm_doomed{lane="`+n.region+`"}`, "")
 			return err
 		})
 	}
 	for round, end := 0, time.Now().Add(length); time.Now().Before(end); round++ {
 		for _, n := range sides {
-			s.await(n.name+" takes padding", func() error { return n.pad(s.t.Context(), round) })
+			s.await(n.Name+" takes padding", func() error { return n.pad(s.t.Context(), round) })
 		}
 		for _, n := range s.all() {
-			s.await(n.name+" flushes", func() error { return n.admin("flush") })
+			s.await(n.Name+" flushes", func() error { return n.admin("flush") })
 		}
 		s.awaitLocalService()
 		time.Sleep(length / 5)
@@ -138,7 +137,7 @@ func cutRegionsForLong(s *storm, far *node) {
 	s.settle()
 	s.verify(sides...)
 	for _, n := range sides {
-		s.expect("the deleted series are gone at "+n.name, patience, func() error {
+		s.expect("the deleted series are gone at "+n.Name, patience, func() error {
 			return n.says("/api/v1/query?query=storm_doomed[1d]", `"result":[]`)
 		})
 	}
@@ -149,7 +148,7 @@ func (s *storm) writeDoomed(sides []*node, value float64) {
 	for _, n := range sides {
 		at := time.Now().Add(-time.Minute).UnixMilli()
 		series := []prompb.TimeSeries{sample("storm_doomed", "lane", nearRegion, at, value), sample("storm_doomed", "lane", farRegion, at, value)}
-		s.await(n.name+" takes samples", func() error { return n.remoteWrite(s.t.Context(), series...) })
+		s.await(n.Name+" takes samples", func() error { return n.remoteWrite(s.t.Context(), series...) })
 	}
 }
 
@@ -186,11 +185,11 @@ func fillRegionsDisk(s *storm, far *node) {
 
 // restoreRegion gives the far node a backup that lacks writes and deletions of both regions.
 func restoreRegion(s *storm, far *node) {
-	repository := far.folder + ".backups"
+	repository := far.Folder + ".backups"
 	s.must(s.backUp(far, repository))
 	s.load.rush(2 * time.Second)
 	time.Sleep(2 * time.Second)
-	s.loseRegion(far, func() { s.must(s.varve("restore", "--from="+repository, "--storage.path="+far.folder)) })
+	s.loseRegion(far, func() { s.must(s.varve("restore", "--from="+repository, "--storage.path="+far.Folder)) })
 	s.must(os.RemoveAll(repository))
 }
 
@@ -200,13 +199,13 @@ func replaceRegion(s *storm, far *node) { s.loseRegion(far, func() {}) }
 // has brought it forward.
 func (s *storm) loseRegion(far *node, refill func()) {
 	far.spare.Store(true)
-	s.await("the clients of "+far.name+" rest", s.load.resting(far))
+	s.await("the clients of "+far.Name+" rest", s.load.resting(far))
 	s.verify(s.any())
 	s.kill(far)
 	s.empty(far)
 	refill()
 	s.start(far)
-	s.await(far.name+" is ready", far.ready)
+	s.await(far.Name+" is ready", far.ready)
 	s.load.prepareFar()
 	s.verify(far)
 	far.spare.Store(false)

@@ -37,22 +37,22 @@ func TestShards(t *testing.T) {
 	first := s.serving()
 	for _, n := range first {
 		if length > 0 {
-			n.program = cmp.Or(older, program)
+			n.Binary = cmp.Or(older, program)
 		}
 	}
-	for range 3 {
-		n := s.addNode()
+	for _, server := range s.nodes[0].Cluster.Add(3) {
+		n := s.addNode(server)
 		n.second = true
 		n.spare.Store(true)
 	}
 	more := []func(*storm) *door{flowDoor, singlesDoor, fixedDoor, bankDoor}
-	if first[0].program == program {
+	if first[0].Binary == program {
 		more = append(more, redisClusterDoor, redisHashDoor, mongoBankDoor, mongoStagesDoor)
 	}
 	s.found(more...)
 	s.seal()
 	for _, n := range first {
-		if n.program != program {
+		if n.Binary != program {
 			s.expectNoGrowth(n)
 			s.suffer(upgrade(n))
 		}
@@ -112,7 +112,7 @@ func (s *storm) shakeLeaders() {
 		s.load.rush(2 * time.Second)
 		time.Sleep(time.Duration(200+s.dice.IntN(400)) * time.Millisecond)
 		begin(n)
-		s.await(n.name+" is deposed", func() error { return s.shard(second, n)[0].seesOthersLead(n) })
+		s.await(n.Name+" is deposed", func() error { return s.shard(second, n)[0].seesOthersLead(n) })
 		end(n)
 	}
 	shake("freeze the leader of shard 2", true, func(n *node) { s.signal(n, syscall.SIGSTOP) }, func(n *node) { s.signal(n, syscall.SIGCONT) })
@@ -210,7 +210,7 @@ const halfOfSlots = 8192
 // expectNoGrowth asks the upgraded nodes to grow while an older one is left.
 func (s *storm) expectNoGrowth(older *node) {
 	for _, n := range s.serving()[:older.index] {
-		if err := s.varve("cluster", "grow", "--yes", "--url="+n.url()); err == nil || !strings.Contains(err.Error(), "upgrade") {
+		if err := s.varve("cluster", "grow", "--yes", "--url="+n.URL()); err == nil || !strings.Contains(err.Error(), "upgrade") {
 			s.failf("%s is of an older release, and grow at %s ends with %v", older, n, err)
 		}
 	}
@@ -218,7 +218,7 @@ func (s *storm) expectNoGrowth(older *node) {
 
 func (s *storm) grow() {
 	s.await("grow is accepted", func() error {
-		err := s.varve("cluster", "grow", "--yes", "--history=all", "--url="+s.any().url())
+		err := s.varve("cluster", "grow", "--yes", "--history=all", "--url="+s.any().URL())
 		if err != nil && !isolated && strings.Contains(err.Error(), "% full") {
 			s.t.Skipf("the machine's disk is too full: %v", err)
 		}
@@ -238,7 +238,7 @@ func (s *storm) grow() {
 
 // drain calls meanwhile once it is under way.
 func (s *storm) drain(meanwhile func()) {
-	s.await("drain is accepted", func() error { return s.varve("cluster", "drain", "--shard=2", "--url="+ofSecond(s).url()) })
+	s.await("drain is accepted", func() error { return s.varve("cluster", "drain", "--shard=2", "--url="+ofSecond(s).URL()) })
 	s.churn("drain", func() error {
 		meanwhile()
 		return s.rests("ended", 0)
@@ -276,7 +276,7 @@ var storedSamples = regexp.MustCompile(`(?m)^varve_tenant_samples_total\{.*\} (\
 func (s *storm) stored() (counts map[bool]float64) {
 	counts = map[bool]float64{}
 	for _, n := range s.nodes {
-		s.await(n.name+" has metrics", func() error {
+		s.await(n.Name+" has metrics", func() error {
 			r, err := n.call(s.t.Context(), http.MethodGet, "/metrics", "")
 			for _, found := range storedSamples.FindAllStringSubmatch(r.body, -1) {
 				count, _ := strconv.ParseFloat(found[1], 64) // a 0 fails the caller
@@ -377,7 +377,7 @@ func (s *storm) outlastDetour(begin, end func()) {
 	begin()
 	began := time.Now()
 	for _, n := range s.shard(false) {
-		s.expect("writes go on at "+n.name, writesWait-time.Since(began), func() error { return attempt(s.door("history").write, n) })
+		s.expect("writes go on at "+n.Name, writesWait-time.Since(began), func() error { return attempt(s.door("history").write, n) })
 	}
 	s.notef("  writes go on after %v", rounded(time.Since(began)))
 	fired := s.fired.Load()

@@ -124,7 +124,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	s := newStorm(t, 1+rand.IntN(1<<30))
 	for _, n := range s.nodes {
-		n.program = older
+		n.Binary = older
 	}
 	s.found()
 	for i, place := range s.dice.Perm(len(s.nodes)) {
@@ -143,7 +143,7 @@ func upgrade(n *node) fault {
 	return fault{name: "upgrade", victim: func(*storm) *node { return n }, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
 		s.stop(n)
 		s.awaitService(s.others(n)...)
-		n.program = program
+		n.Binary = program
 		s.start(n)
 	}}
 }
@@ -153,7 +153,7 @@ func (s *storm) letLead(wanted string) {
 	const attemptsMax = 10
 	for attempt := 0; ; attempt++ {
 		leaders := s.leaders()
-		i := slices.IndexFunc(leaders, func(n *node) bool { return n.program != wanted })
+		i := slices.IndexFunc(leaders, func(n *node) bool { return n.Binary != wanted })
 		if i < 0 {
 			break
 		}
@@ -176,7 +176,7 @@ func (s *storm) letLead(wanted string) {
 
 // elect lets the nodes with another program lag or be away, so that none of them can win.
 func (s *storm) elect(wanted string) {
-	rivals := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.program == wanted })
+	rivals := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.Binary == wanted })
 	minority := min(len(rivals), (len(s.nodes)-1)/2)
 	lagging, away := rivals[:minority], rivals[minority:]
 	s.kill(lagging...)

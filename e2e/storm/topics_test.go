@@ -119,7 +119,7 @@ func (t *topic) consumeInOrder(ctx context.Context, n *node) error {
 }
 
 func (t *topic) consumeEvents(ctx context.Context, n *node) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.url()+topicPath+"/groups/events/messages?consumer=only&limit=50", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL()+topicPath+"/groups/events/messages?consumer=only&limit=50", nil)
 	if err != nil {
 		return err
 	}

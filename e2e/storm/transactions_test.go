@@ -54,7 +54,7 @@ func transactionsDoor(s *storm) *door {
 				s.failf("transactions: %v", verdict)
 			}
 			for _, n := range s.nodes {
-				s.expect("the watcher at "+n.name+" has all changes", patience/3, func() error { return mirrors[n.index].compare(s.t.Context(), n, watched) })
+				s.expect("the watcher at "+n.Name+" has all changes", patience/3, func() error { return mirrors[n.index].compare(s.t.Context(), n, watched) })
 			}
 			return fmt.Sprintf("%d committed", w.Committed())
 		},
@@ -69,7 +69,7 @@ type mirror struct {
 }
 
 func (m *mirror) follow(ctx context.Context, n *node, space string) error {
-	w := keys.Watch{Client: &keys.Client{HTTP: web, Server: n.url(), Space: space}, After: "oldest", Event: m.apply, Lost: func(error) {}}
+	w := keys.Watch{Client: &keys.Client{HTTP: web, Server: n.URL(), Space: space}, After: "oldest", Event: m.apply, Lost: func(error) {}}
 	err := w.Run(ctx) // it connects again by itself, once it has been connected
 	if refusal, ok := errors.AsType[*keys.Refusal](err); ok && refusal.Status < 500 {
 		return wrongf("%v", refusal)
