@@ -15,7 +15,7 @@
 //	VARVE_STORM_LIGHT   a quarter of the load, and no pauses are judged
 //	VARVE_STORM_BITS    how many bits TestDamage flips
 //	VARVE_STORM_KEEP    keep the logs of a run that passes, too
-//	VARVE_OLDER         the program that TestUpgrade begins with
+//	VARVE_OLDER         the program that the upgrades begin with
 //	VARVE_FIRST         the first release, for TestFirstRelease
 //
 // As root the tests move into network and mount namespaces of their own. Each node then has
@@ -27,7 +27,7 @@
 //
 // TestShards runs the same doors and faults on two shards, through a grow, moves of keys, a drain
 // and a restore. placements says where the doors' keys lie. With VARVE_STORM and VARVE_OLDER it
-// begins as an upgrade.
+// begins as an upgrade. TestUpgradeOfShardsAndRegions upgrades two shards and another region.
 //
 // A new door is a file with a function that returns a door, and a row in doors. A new fault is
 // a function and a row in faults.

@@ -76,7 +76,7 @@ func (s *storm) flags(n *node) []string {
 	if n.index >= 0 {
 		args = append(args, s.load.flags()...)
 	}
-	if s.sharded && n.Binary == program {
+	if s.sharded && n.knowsShards() {
 		args = append(args, "--redis.cluster-listen="+n.redisCluster, "--backup.to="+s.backups, "--backup.schedule=none")
 	}
 	if n.region != "" {

@@ -108,13 +108,13 @@ func (s *storm) amidMoves(run func()) {
 }
 
 // backUpShards returns when the backup began.
-func (s *storm) backUpShards() (began time.Time) {
+func (s *storm) backUpShards(n *node) (began time.Time) {
 	s.notef("back up all shards")
 	s.suffered["back up all shards"]++
 	s.await("a backup succeeds", func() error {
 		began = time.Now()
 		s.load.rush(2 * time.Second)
-		err := s.varve("backup", "--url="+ofSecond(s).URL())
+		err := s.varve("backup", "--url="+n.URL())
 		if err != nil {
 			s.notef("  %v", err)
 		}

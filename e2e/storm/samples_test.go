@@ -49,8 +49,11 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 	if err := n.decode(ctx, http.MethodGet, path, "", &answer); err != nil {
 		return nil, err
 	}
-	// The ledgers know which samples may still be on their way from the other region.
-	if slices.ContainsFunc(answer.Warnings, func(w string) bool { return n.region == "" || !strings.Contains(w, "a gap is being copied") }) {
+	// The ledgers know which samples may still be on their way from the other region. Only tests with
+	// regions delete series, and none of those that a ledger has.
+	if slices.ContainsFunc(answer.Warnings, func(w string) bool {
+		return n.region == "" || !strings.Contains(w, "a gap is being copied") && !strings.Contains(w, "has yet to carry out a deletion")
+	}) {
 		return nil, wrongf("%s warns: %q", path, answer.Warnings)
 	}
 	points := map[int64]map[string]float64{}

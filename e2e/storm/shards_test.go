@@ -29,9 +29,8 @@ const lookback = time.Minute
 func TestShards(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
-	s.sharded = true
+	spares := s.addSpares()
 	s.untimed = length == 0 || os.Getenv("VARVE_STORM_LIGHT") != ""
-	s.backups = filepath.Join(s.newDisk(), "backups")
 	chosen := s.chooseFaults(length > 0)
 	older := os.Getenv("VARVE_OLDER")
 	first := s.serving()
@@ -40,24 +39,21 @@ func TestShards(t *testing.T) {
 			n.Binary = cmp.Or(older, program)
 		}
 	}
-	for _, server := range s.nodes[0].Cluster.Add(3) {
-		n := s.addNode(server)
-		n.second = true
-		n.spare.Store(true)
-	}
 	more := []func(*storm) *door{flowDoor, singlesDoor, fixedDoor, bankDoor}
-	if first[0].Binary == program {
+	if first[0].knowsShards() {
 		more = append(more, redisClusterDoor, redisHashDoor, mongoBankDoor, mongoStagesDoor)
 	}
 	s.found(more...)
 	s.seal()
 	for _, n := range first {
-		if n.Binary != program {
+		if !n.knowsShards() {
 			s.expectNoGrowth(n)
+		}
+		if n.Binary != program {
 			s.suffer(upgrade(n))
 		}
 	}
-	s.start(s.nodes[len(first):]...)
+	s.start(spares...)
 	leave := s.door("forwarding").leave
 	leave(true)
 	s.grow()
@@ -65,7 +61,7 @@ func TestShards(t *testing.T) {
 	var backedUp time.Time
 	s.amidMoves(func() {
 		s.shakeLeaders()
-		backedUp = s.backUpShards()
+		backedUp = s.backUpShards(ofSecond(s))
 	})
 	// A fault meets the other shard in the next round.
 	order := s.dice.Perm(len(chosen))
@@ -81,7 +77,7 @@ func TestShards(t *testing.T) {
 	}
 	s.aimsAtSecond = false
 	if length > 0 {
-		s.amidMoves(func() { backedUp = s.backUpShards() })
+		s.amidMoves(func() { backedUp = s.backUpShards(ofSecond(s)) })
 	}
 	leave(true)
 	s.drain(func() { leave(false) })
@@ -89,6 +85,21 @@ func TestShards(t *testing.T) {
 	s.finish()
 	s.restoreShards(backedUp)
 }
+
+// addSpares prepares the nodes of a second shard. It comes before any node starts.
+func (s *storm) addSpares() (spares []*node) {
+	s.sharded = true
+	s.backups = filepath.Join(s.newDisk(), "backups")
+	for _, server := range s.nodes[0].Cluster.Add(3) {
+		n := s.addNode(server)
+		n.second = true
+		n.spare.Store(true)
+		spares = append(spares, n)
+	}
+	return spares
+}
+
+func (n *node) knowsShards() bool { return n.Knows("--cluster.spare") }
 
 // withMoves allows for the requests that wait for a move which the fault has stopped, and fail after 5 s.
 func withMoves(f fault) fault {

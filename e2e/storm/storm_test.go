@@ -140,7 +140,8 @@ func TestUpgrade(t *testing.T) {
 }
 
 func upgrade(n *node) fault {
-	return fault{name: "upgrade", victim: func(*storm) *node { return n }, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
+	victim := func(*storm) *node { return n }
+	return fault{name: "upgrade", victim: victim, far: n.region == farRegion, pause: pauseMax, gentle: true, run: func(s *storm, n *node) {
 		s.stop(n)
 		s.awaitService(s.others(n)...)
 		n.Binary = program
@@ -148,8 +149,17 @@ func upgrade(n *node) fault {
 	}}
 }
 
-// letLead disturbs leaders until nodes with this program lead all logs, and lets them work.
+// letLead lets nodes with this program lead and work.
 func (s *storm) letLead(wanted string) {
+	s.makeLead(wanted)
+	time.Sleep(3 * time.Second)
+	s.seal()
+	s.settle()
+	s.verify(s.nodes...)
+}
+
+// makeLead disturbs leaders until nodes with this program lead all logs of the shard that gets the faults.
+func (s *storm) makeLead(wanted string) {
 	const attemptsMax = 10
 	for attempt := 0; ; attempt++ {
 		leaders := s.leaders()
@@ -168,16 +178,13 @@ func (s *storm) letLead(wanted string) {
 		s.suffer(f)
 	}
 	s.notef("%s leads", wanted)
-	time.Sleep(3 * time.Second)
-	s.seal()
-	s.settle()
-	s.verify(s.nodes...)
 }
 
 // elect lets the nodes with another program lag or be away, so that none of them can win.
 func (s *storm) elect(wanted string) {
-	rivals := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.Binary == wanted })
-	minority := min(len(rivals), (len(s.nodes)-1)/2)
+	shard := s.shard(s.aimsAtSecond)
+	rivals := slices.DeleteFunc(slices.Clone(shard), func(n *node) bool { return n.Binary == wanted })
+	minority := min(len(rivals), (len(shard)-1)/2)
 	lagging, away := rivals[:minority], rivals[minority:]
 	s.kill(lagging...)
 	s.awaitService(s.others(lagging...)...)
