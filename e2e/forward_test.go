@@ -95,6 +95,7 @@ func forwardedStep(begin int64, step int) []prompb.TimeSeries {
 // TestForwardingThroughKills queues samples while the receiver is away, and kills the node while it queues and while
 // it sends. The receiver is a Prometheus that takes no late samples. E2E_FORWARD_SAMPLES says how many queue.
 func TestForwardingThroughKills(t *testing.T) {
+	t.Parallel()
 	for version, message := range forwardProtocols {
 		t.Run(version, func(t *testing.T) {
 			prometheus, third := otherPrometheus(t)
@@ -173,6 +174,7 @@ func TestForwardingThroughKills(t *testing.T) {
 
 // TestAnUpgradeStartsNoSending opens a folder of the last release that left remote_write out.
 func TestAnUpgradeStartsNoSending(t *testing.T) {
+	t.Parallel()
 	var receiver forwardtest.Receiver
 	server := httptest.NewServer(&receiver)
 	defer server.Close()

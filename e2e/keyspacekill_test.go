@@ -122,6 +122,7 @@ func (c *counting) kept(address string) (n int) {
 }
 
 func TestKeyspacesSurviveKills(t *testing.T) {
+	t.Parallel()
 	for _, durability := range []string{"always", "everysec"} {
 		t.Run(durability, func(t *testing.T) {
 			address, random := processtest.FreeAddress(t), dice(t)

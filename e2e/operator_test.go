@@ -79,6 +79,7 @@ scrape_configs:
 }
 
 func TestOperatorRunsVarve(t *testing.T) {
+	t.Parallel()
 	retention := func(keep string) string { return "storage:\n  tsdb:\n    retention:\n      time: " + keep + "\n" }
 	for _, c := range []struct {
 		version, flag, file, reloaded, keeps string
@@ -116,6 +117,7 @@ func TestOperatorRunsVarve(t *testing.T) {
 }
 
 func TestOperatorRunsAnAgent(t *testing.T) {
+	t.Parallel()
 	store := newNode(t)
 	p := newPod(t)
 	file := strings.Replace(p.scrapingItself("0"), "rule_files", "# rule_files", 1)

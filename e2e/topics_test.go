@@ -247,6 +247,7 @@ func (c *topicClients) judge() {
 }
 
 func TestTopicsSurviveKills(t *testing.T) {
+	t.Parallel()
 	address, random := processtest.FreeAddress(t), dice(t)
 	n := newNode(t, "--redis.listen="+address)
 	c := startTopicClients(t, []string{n.url}, []string{address})

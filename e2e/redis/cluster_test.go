@@ -21,7 +21,7 @@ func clusterClients(t *testing.T, s *server, change func()) (pause time.Duration
 	environment := append(s.environment(), "FOLDER="+folder)
 	clients := map[string]*process{}
 	for name, command := range map[string][]string{
-		"redis-cli": {"sh", "cluster.sh"}, "go-redis": {build(t, "programs", "."), "cluster"}, "redis-py": {python, "cluster.py"},
+		"redis-cli": {"sh", "cluster.sh"}, "go-redis": {installPrograms(t), "cluster"}, "redis-py": {python, "cluster.py"},
 	} {
 		client := spawn(t, environment, command...)
 		await(t, name+" writes", func() bool {
@@ -56,6 +56,7 @@ func startCluster(t *testing.T, c *processtest.Cluster) (nodes []*server) {
 }
 
 func TestOneNodeIsAClusterOfOneMaster(t *testing.T) {
+	t.Parallel()
 	n := processtest.NewNode(t, clusterFlags...)
 	s := startNode(t, n, "--redis.cluster-listen")
 	clusterClients(t, s, func() {})

@@ -3,11 +3,13 @@
 package redis
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,16 +20,31 @@ import (
 // python is the interpreter for which Debian installs its packages.
 const python = "/usr/bin/python3"
 
+// programFolder outlasts all tests.
+var programFolder string
+
+var installOnce = sync.OnceValues(func() ([]byte, error) {
+	if _, err := os.Stat("programs/node_modules/.package-lock.json"); err != nil {
+		npm := processtest.Command(context.Background(), "npm", "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
+		npm.Dir = "programs"
+		if output, err := npm.CombinedOutput(); err != nil {
+			return output, err
+		}
+	}
+	return processtest.Build("programs", filepath.Join(programFolder, "program"), ".").CombinedOutput()
+})
+
 // installPrograms returns the path of the program that uses the Go libraries.
 func installPrograms(t *testing.T) string {
-	if _, err := os.Stat("programs/node_modules/.package-lock.json"); err != nil {
-		spawn(t, nil, "npm", "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund").succeed()
+	if output, err := installOnce(); err != nil {
+		t.Fatalf("install the programs: %v\n%s", err, output)
 	}
-	return build(t, "programs", ".")
+	return filepath.Join(programFolder, "program")
 }
 
 // Each program checks its own replies, and prints "passed" last.
 func TestClientsRunUnchanged(t *testing.T) {
+	t.Parallel()
 	s := startVarve(t, processtest.Binary(t))
 	for name, command := range map[string][]string{
 		"redis-cli":  {"sh", "cli.sh"},
@@ -76,6 +93,7 @@ func queues(goProgram string) []queue {
 }
 
 func TestQueuesLoseNoJobWhenKilled(t *testing.T) {
+	t.Parallel()
 	binary := processtest.Binary(t)
 	for _, q := range queues(installPrograms(t)) {
 		t.Run(q.name, func(t *testing.T) {

@@ -49,6 +49,7 @@ func (s *server) client() (*resp.Client, net.Conn) {
 }
 
 func TestSessionsCartsAndCountersOutliveARegion(t *testing.T) {
+	t.Parallel()
 	eu, us := startRegions(t)
 	ann := spawn(t, eu.environment(), python, "shop.py", "visit", "ann")
 	spawn(t, us.environment(), python, "shop.py", "visit", "bob").succeed()

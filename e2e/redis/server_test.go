@@ -18,7 +18,15 @@ import (
 
 const patience = 2 * time.Minute
 
-func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
+func TestMain(m *testing.M) {
+	var err error
+	if programFolder, err = os.MkdirTemp("", "varve-programs-"); err != nil {
+		panic(err)
+	}
+	code := processtest.Main(m.Run)
+	_ = os.RemoveAll(programFolder) // It is a temporary one.
+	os.Exit(code)
+}
 
 func check(t testing.TB, err error) {
 	t.Helper()
