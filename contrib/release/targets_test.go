@@ -13,11 +13,19 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
+// eachSystemOnce has all systems and both architectures. The other tests compile the host's target.
+const eachSystemOnce = "linux/arm64 darwin/arm64 windows/amd64 freebsd/amd64"
+
 // TestAllTargetsTypeCheck finds what would stop a cross build, in seconds instead of hours.
 // It checks our packages in full and the declarations of their dependencies.
+// With -short it checks each system with one architecture.
 func TestAllTargetsTypeCheck(t *testing.T) {
 	t.Parallel() // So it runs after the tests that start servers.
-	targets, err := parseTargets(allTargets)
+	list := allTargets
+	if testing.Short() {
+		list = eachSystemOnce
+	}
+	targets, err := parseTargets(list)
 	if err != nil {
 		t.Fatal(err)
 	}
