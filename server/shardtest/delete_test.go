@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/deletion"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/tenant"
@@ -67,7 +66,7 @@ func TestDeletionsReachEachShardOnce(t *testing.T) {
 		f.must(err)
 		late, err := json.Marshal(map[string]any{"shard": 2, "id": f.current().Shard(2).ID, "deliver": kept})
 		f.must(err)
-		_, err = first.Shards().Client.Leader(f.t.Context(), 2, call.Request{Method: deletion.Method, Body: late})
+		_, err = first.Shards().Client.Leader(f.t.Context(), 2, call.Request{Method: "deletion", Body: late})
 		f.must(err)
 		f.write(2, fortySeries("m", now), "X-Scope-OrgID", "later") // The row of a new tenant marks the entries as applied.
 		f.kill(2)
