@@ -24,10 +24,10 @@ const reserve = 1 << 30
 func openWithReserve(t *testing.T) (*DB, *atomic.Uint64) {
 	free := new(atomic.Uint64)
 	free.Store(10 * reserve)
-	now := testNow
+	var minutes atomic.Int64 // The store's own goroutines read the clock too.
 	store, err := pebblekv.Open("data", pebblekv.Options{
 		FS: vfs.NewMem(), Reserve: reserve, FreeBytes: func() (uint64, error) { return free.Load(), nil },
-		Now: func() time.Time { now = now.Add(time.Minute); return now },
+		Now: func() time.Time { return testNow.Add(time.Duration(minutes.Add(1)) * time.Minute) },
 	})
 	if err != nil {
 		t.Fatal(err)
