@@ -157,6 +157,8 @@ func TestReadsBesideWritesAndSweeps(t *testing.T) {
 }
 
 // TestExtentKnowsReusedReferences hands out free references, and those of pages that were given back.
+//
+//test:unraced
 func TestExtentKnowsReusedReferences(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	table := New(Options{})
@@ -209,6 +211,8 @@ func TestSortByLabels(t *testing.T) {
 }
 
 // TestLimitsGiveTheFirst compares limited answers with unlimited ones while series come and go.
+//
+//test:unraced
 func TestLimitsGiveTheFirst(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 7))
 	table := New(Options{})

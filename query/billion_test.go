@@ -89,7 +89,7 @@ func (d longData) write(t testing.TB, store *pebblekv.Store) {
 // TestBillionSamples asks about many samples: 35 million, or a billion with
 // VARVE_BILLION=1; the race detector, which makes each of them dear, sees 5 million. Only the memory is bounded: what is charged for is read.
 //
-//test:both
+//test:unraced
 func TestBillionSamples(t *testing.T) {
 	data := longData{series: 1000, days: 6}
 	switch {

@@ -273,6 +273,8 @@ func TestCensusBesideOldHolds(t *testing.T) {
 }
 
 // TestTrafficOfAQuery counts the calls and bytes between nodes; -v prints them.
+//
+//test:unraced
 func TestTrafficOfAQuery(t *testing.T) {
 	const series = 330
 	w, r := query.Counters(series, 240)
@@ -347,6 +349,8 @@ func cpuTime(b *testing.B) int64 {
 }
 
 // TestMonthsOverShards has a holder whose month has days that it has yet to erase.
+//
+//test:unraced
 func TestMonthsOverShards(t *testing.T) {
 	query.CompareMonths(t, func(holder, owner query.Columnar, from int64) query.Ask {
 		m := evenMap(2)

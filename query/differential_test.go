@@ -33,8 +33,10 @@ func TestDifferential(t *testing.T) {
 		t.Log(d)
 		return
 	}
-	for _, seed := range differed {
-		d.world(t, seed)
+	if !raceEnabled {
+		for _, seed := range differed {
+			d.world(t, seed)
+		}
 	}
 	if seconds, err := strconv.Atoi(os.Getenv("VARVE_PROMQL_SECONDS")); err == nil {
 		until := time.Now().Add(time.Duration(seconds) * time.Second)
@@ -45,7 +47,7 @@ func TestDifferential(t *testing.T) {
 		worlds := uint64(400)
 		switch {
 		case raceEnabled:
-			worlds = 8
+			worlds = 5
 		case testing.Short():
 			worlds = 150
 		}

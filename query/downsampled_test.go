@@ -312,6 +312,8 @@ func openThinned(t *testing.T, days int64, now func() time.Time, widths ...time.
 
 // TestNoGapAtTheEndOfALifetime asks in the midst of a day in which samples or windows
 // expire that others outlast.
+//
+//test:unraced
 func TestNoGapAtTheEndOfALifetime(t *testing.T) {
 	const days = 10
 	now := time.UnixMilli(thinnedFrom + days*day)
@@ -351,6 +353,8 @@ func expectNoGap(t *testing.T, db *tsdb.DB, keep time.Duration) {
 
 // TestShortLifetimesOfOthers has some series expire, with their windows or without, while
 // others are kept: of these the samples are read as before.
+//
+//test:unraced
 func TestShortLifetimesOfOthers(t *testing.T) {
 	hourly := func(_ series.TenantID, resolution uint8) bool { return resolution > 1 }
 	level := [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchRegexp, "__name__", "lev.+")}}

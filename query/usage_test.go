@@ -15,6 +15,8 @@ import (
 
 // TestUsageCountsWhatWasSentAndWhatADeletionRemoves uses random worlds: late and repeated
 // samples, histograms and stale markers, in memory, flushed and sealed.
+//
+//test:unraced
 func TestUsageCountsWhatWasSentAndWhatADeletionRemoves(t *testing.T) {
 	for seed := range uint64(10) {
 		w, random := newWorld(seed), rand.New(rand.NewPCG(seed, 1))

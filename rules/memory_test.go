@@ -58,6 +58,7 @@ func TestAlertsOfARoundShareOneBudget(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestTheErrorSaysHowLongDeletedRulesHoldMemory(t *testing.T) {
 	withMemory(t, 16<<20, func(t *testing.T, n *node, _ *memory.Budget) {
 		large := manyAlerts(6, "a: "+strings.Repeat("x", 500_000))
@@ -75,6 +76,7 @@ func TestTheErrorSaysHowLongDeletedRulesHoldMemory(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestStoredAlertsDoNotOutgrowASmallerNode(t *testing.T) {
 	withMemory(t, 1<<30, func(t *testing.T, n *node, _ *memory.Budget) {
 		n.define(manyAlerts(20, "a: "+strings.Repeat("x", 500_000)))

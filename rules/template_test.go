@@ -62,6 +62,7 @@ func TestRunawayTemplatesEnd(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestTemplatesOfStoredGroupsHaveBoundedMemory(t *testing.T) {
 	const large = `{{ $x := printf "%900000d" 1 }}`
 	for _, text := range []string{

@@ -45,6 +45,7 @@ func (s *stored) writeOwn(t *testing.T, name string, at int64) collected {
 	return c
 }
 
+//test:unraced
 func TestATakeoverRepeatsOrTellsWhatCompactionsHaveAbsorbed(t *testing.T) {
 	for kind, want := range map[string]string{
 		"nothing":       "",

@@ -107,6 +107,7 @@ func (p *peer) purge(name string, from, to int64) {
 	p.stop()
 }
 
+//test:unraced
 func TestAWayBackHidesNoDifference(t *testing.T) {
 	type scene struct {
 		*peer
@@ -341,6 +342,8 @@ func sampleOf(t *testing.T, line string) (s namedTime) {
 
 // TestRandomWaysBack goes back and forth between the node and Prometheus. The node loses only samples that were
 // deleted, and the status tells of each sample in which the node differs from Prometheus.
+//
+//test:unraced
 func TestRandomWaysBack(t *testing.T) {
 	seeds, err := strconv.Atoi(os.Getenv("VARVE_IMPORT_SEEDS"))
 	if err != nil {

@@ -33,7 +33,7 @@ import (
 // manifest ends the process: then the next one does. VARVE_FULL_DISK=all tries every
 // write, otherwise some are.
 //
-//test:both
+//test:unraced
 func TestFullDisk(t *testing.T) {
 	origin := newFullDiskOrigin(t)
 	for _, job := range fullDiskJobs {

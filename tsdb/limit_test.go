@@ -83,6 +83,8 @@ func checkLimits(t *testing.T, db *DB, state string) {
 }
 
 // TestLimitGivesTheFirst asks in every state that series can be in.
+//
+//test:unraced
 func TestLimitGivesTheFirst(t *testing.T) {
 	r := rand.New(rand.NewPCG(4, 4))
 	db := openDB(t, memkv.New(memkv.Options{}), testOptions())

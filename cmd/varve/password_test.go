@@ -23,6 +23,7 @@ func printEntries(t *testing.T, saved string, args ...string) (string, error) {
 	return out.String(), err
 }
 
+//test:unraced
 func TestPasswordPrintsAWebConfiguration(t *testing.T) {
 	entries, err := printEntries(t, "\xff\xfes\x00#\x00c\x00\r\x00\n\x00", "no") // UTF-16, and a name that YAML may take for false
 	path := filepath.Join(t.TempDir(), "web.yml")

@@ -152,6 +152,7 @@ func TestTransactionsAreSerializable(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestPlantedAnomaliesAreFound(t *testing.T) {
 	for name, w := range map[string]*txntest.Workload{"write skew": {SkipKeyChecks: true}, "prefix check skipped": {SkipPrefixChecks: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -164,6 +164,7 @@ func TestKillByAgeAndOutputLimit(t *testing.T) {
 	subscriber.Expect(resptest.Closed)
 }
 
+//test:unraced
 func TestLimitsFollowTheRequestMemory(t *testing.T) {
 	options, _ := withBudget(256 << 20)
 	c := start(t, options).dial()

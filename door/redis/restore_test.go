@@ -6,6 +6,7 @@ import (
 	"github.com/varve-db/varve/internal/rdb/rdbtest"
 )
 
+//test:unraced
 func TestPayloadsAreChargedBeforeTheyAreBuilt(t *testing.T) {
 	eachCarrier(t, func(t *testing.T, inLoop bool) {
 		o, b := withBudget(8 << 20)

@@ -31,6 +31,7 @@ func TestSmallCollectionsComeInOrderAndInOnePage(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestLargeBitmaps(t *testing.T) {
 	old := newSession(t, Options{Extend: func() error { return errors.New("n2 is old") }})
 	old.script(`

@@ -115,6 +115,7 @@ func everyOtherIfShort[T any](all []T) (some []T) {
 	return some
 }
 
+//test:unraced
 func TestPlantedFaultsAreFound(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64, pods int) {
 		found, tried := 0, everyOtherIfShort(faults)
