@@ -48,7 +48,7 @@ func etcdKeysDoor(s *storm) *door {
 	w := &revisions{acknowledged: map[int64]string{}, watched: make([][]change, len(s.nodes))}
 	d := numberedDoor("etcd", 600*time.Millisecond, shelf{
 		put: func(ctx context.Context, n *node, id int) error {
-			if id%20 == 0 {
+			if id%20 == 0 || s.untimed { // under a light load, 20 writes can outlast the lease
 				_ = renew(ctx, connect(n), lease) // the end shows whether enough of them worked
 			}
 			key := "/kept/" + keyOf(id)
