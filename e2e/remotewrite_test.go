@@ -36,7 +36,10 @@ func TestRemoteWriteThroughKills(t *testing.T) {
 	want := s.read(all, everything)
 	t.Logf("Prometheus has %d samples of %d series; the server was killed %d times", want.samples(), len(want), crashes)
 	// What the sender has counted as sent it may still be sending again.
-	if !eventually(patience/3, func() bool { return len(differences(want, n.read(all, everything))) == 0 }) {
+	if !eventually(patience/3, func() bool {
+		want = s.read(all, everything) // Prometheus sends from its log, which is ahead of its reads.
+		return len(differences(want, n.read(all, everything))) == 0
+	}) {
 		wantSame(t, "after the last kill", want, n.read(all, everything))
 	}
 	wantSame(t, "streamed chunks", want, n.readChunks(all, everything))
