@@ -269,6 +269,7 @@ func TestChartServesSendersEarlyAndDeclaresUDP(t *testing.T) {
 
 // TestChartBacksUpAndRestores runs the command lines of a pod, and of its successor on an empty volume.
 func TestChartBacksUpAndRestores(t *testing.T) {
+	t.Parallel()
 	varve, repository := artifact(t, hostName+"/varve"), t.TempDir()
 	o := render(t, "backup: {to: /backups, schedule: none, keep: 2, existingClaim: mine, existingSecret: keys, restore: latest}")
 	pod := o.statefulSet().Template.Spec

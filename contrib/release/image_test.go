@@ -43,6 +43,7 @@ func unpackImage(t *testing.T, name string) (root string, config v1.Config) {
 }
 
 func TestImageServesFromItsLayers(t *testing.T) {
+	t.Parallel()
 	root, config := unpackImage(t, hostName+".oci.tar")
 	if !x509.NewCertPool().AppendCertsFromPEM([]byte(read(t, root+"/etc/ssl/certs/ca-certificates.crt"))) {
 		t.Error("the image has no root certificates")
@@ -66,6 +67,7 @@ func TestImageServesFromItsLayers(t *testing.T) {
 
 // TestPrometheusImageTakesTheOperatorsArguments also loads the PrometheusRule, as the operator writes it into a file.
 func TestPrometheusImageTakesTheOperatorsArguments(t *testing.T) {
+	t.Parallel()
 	root, config := unpackImage(t, hostName+"_prometheus.oci.tar")
 	var object struct {
 		Kind string

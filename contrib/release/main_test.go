@@ -234,7 +234,10 @@ func TestChecksumsCoverAllFiles(t *testing.T) {
 }
 
 func TestTwoRunsGiveTheSameBytes(t *testing.T) {
-	t.Parallel() // So it runs after the tests that start servers.
+	if testing.Short() {
+		t.Skip("a second release takes half a minute")
+	}
+	t.Parallel()
 	first, again := read(t, artifact(t, "SHA256SUMS")), t.TempDir()
 	must(t, releaseForHost(again))
 	if second := read(t, again+"/SHA256SUMS"); first != second {

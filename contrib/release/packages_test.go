@@ -12,6 +12,7 @@ import (
 // TestDebFromInstallToPurge runs dpkg and the package's scripts on a scratch root, and the
 // unit's command line from there.
 func TestDebFromInstallToPurge(t *testing.T) {
+	t.Parallel()
 	root, deb := t.TempDir(), artifact(t, hostName+".deb")
 	for _, name := range []string{"/var/lib/dpkg/status", "/etc/passwd", "/etc/group"} {
 		write(t, root+name, "")

@@ -23,6 +23,7 @@ func TestChartOpensTheLinkOfARegion(t *testing.T) {
 
 // TestComposeLinksTwoRegions runs the two services' environments.
 func TestComposeLinksTwoRegions(t *testing.T) {
+	t.Parallel()
 	var file struct {
 		Services map[string]struct {
 			Hostname    string

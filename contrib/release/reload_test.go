@@ -65,6 +65,7 @@ func TestChartRestartsOnlyForWhatNoReloadTakes(t *testing.T) {
 
 // TestChartReloads changes the files of a running pod, as the kubelet does after an upgrade.
 func TestChartReloads(t *testing.T) {
+	t.Parallel()
 	const values = "{ruleConfigMaps: [team], extraArgs: [--config.auto-reload-interval=1s], %s}"
 	const group = "groups: [{name: %s, rules: [{record: one, expr: vector(1)}]}]"
 	root := t.TempDir()

@@ -20,7 +20,7 @@ const eachSystemOnce = "linux/arm64 darwin/arm64 windows/amd64 freebsd/amd64"
 // It checks our packages in full and the declarations of their dependencies.
 // With -short it checks each system with one architecture.
 func TestAllTargetsTypeCheck(t *testing.T) {
-	t.Parallel() // So it runs after the tests that start servers.
+	t.Parallel()
 	list := allTargets
 	if testing.Short() {
 		list = eachSystemOnce
