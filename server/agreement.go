@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/agree"
@@ -21,19 +20,42 @@ import (
 	"github.com/varve-db/varve/server/member"
 )
 
-// agreementLook is the interval at which a member compares settings and publishes its readiness.
-const agreementLook = 2 * time.Second
+// agreementInterval is the interval at which a member compares settings and publishes its readiness.
+const agreementInterval = 2 * time.Second
 
-// agreement has a member obey the cluster's settings for keys, and compares all other settings
+// Board is how nodes tell each other their settings. member.Member implements it.
+type Board interface {
+	Name() string
+	Shared() (config.Shared, error)
+	PublishSettings(map[string]string)
+	PublishedSettings() (byNode agree.Nodes, all bool)
+	OtherShardsSettings() agree.Nodes
+}
+
+// agreementOptions connect an Agreement to its node.
+type agreementOptions struct {
+	Board Board
+	// Keys writes through the log of the keyspaces. Decides reports whether this node may store settings there now.
+	Keys       kv.Store
+	Decides    func() bool
+	Sharded    func() bool
+	Gate       *auth.Gate
+	Memory     uint64 // all that the node has
+	Abstain    func(reason string) (withdraw func())
+	SetProblem func(kind, text string)
+	// Publish tells the other nodes whether this one is ready.
+	Publish func() (reason string)
+	Log     *slog.Logger
+}
+
+// Agreement has a member obey the cluster's settings for keys, and compares all other settings
 // with the other nodes'. It is nil on a node that is alone.
 //
 //  1. Each node publishes its own settings, at its start and after a reload.
 //  2. The leader of the keyspaces stores each shared value that all members have published.
 //  3. Each node passes the stored values to its parts: at every look, and before it serves keys.
-type agreement struct {
-	common *clustered
-	node   *Node
-	values kv.Store
+type Agreement struct {
+	o      agreementOptions
 	follow func(config.Config) error // passes settings to the parts
 
 	mu       sync.Mutex
@@ -45,20 +67,22 @@ type agreement struct {
 	failure  error             // why they cannot be obeyed
 	withdraw func()            // ends this node's abstention; nil: there is none
 
-	told []string // differences that the log has; of run's goroutine
+	told []string // differences that the log has; of Run's goroutine
 }
 
-// part has follow called with the settings in force, before the node serves and when they change.
-func (a *agreement) part(follow func(config.Config) error) part {
+// newAgreement takes the node's own settings.
+func newAgreement(own config.Config, o agreementOptions) *Agreement {
+	return &Agreement{o: o, own: own}
+}
+
+// Begin has follow called with the settings in force, now and when they change. It comes before the other methods.
+func (a *Agreement) Begin(follow func(config.Config) error) {
 	a.follow = follow
-	_ = a.reload(a.own) // the node publishes the failure and serves all else
-	return part{name: "settings", earlyJobs: []job{{"settings", a.run}}, reload: a.reload, recovered: func(context.Context) error {
-		_ = a.obey() // the log may have brought other values
-		return nil
-	}}
+	_ = a.Reload(a.own) // the node publishes the failure and serves all else
 }
 
-func (a *agreement) reload(c config.Config) error {
+// Reload takes the node's own settings anew.
+func (a *Agreement) Reload(c config.Config) error {
 	a.mu.Lock()
 	refused := needsRestart(a.own.Redis, c.Redis)
 	if refused != nil {
@@ -69,7 +93,7 @@ func (a *agreement) reload(c config.Config) error {
 	a.obeyed = nil
 	a.publishLocked()
 	a.mu.Unlock()
-	return errors.Join(refused, a.obey())
+	return errors.Join(refused, a.Obey())
 }
 
 // needsRestart refuses what a single node refuses: a reload must not empty a database.
@@ -82,25 +106,25 @@ func needsRestart(before, after config.Redis) error {
 	return space.ValidateChange(old[:min(len(old), len(next))], next)
 }
 
-func (a *agreement) publishLocked() {
-	gate := a.node.access.gate
+func (a *Agreement) publishLocked() {
+	gate := a.o.Gate
 	a.users = gate.Revision()
-	a.sharded = a.common.Shards().Sharded()
+	a.sharded = a.o.Sharded()
 	values := maps.Clone(a.compared)
 	values["users and tokens"] = config.Digest(gate.Digest())
 	values["TLS"] = fmt.Sprint(gate.TLS() != nil)
 	if a.sharded {
 		values["names of rule files"] = a.own.RuleFileNames()
 	}
-	a.common.PublishSettings(values)
+	a.o.Board.PublishSettings(values)
 }
 
-// obey passes the stored values on if they have changed. After an error this node must not serve
+// Obey passes the stored values on if they have changed. After an error this node must not serve
 // the memory keyspaces.
-func (a *agreement) obey() error {
+func (a *Agreement) Obey() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	taken, err := a.common.Shared()
+	taken, err := a.o.Board.Shared()
 	if err != nil {
 		a.obeyed = nil
 		a.judgeLocked(err, "")
@@ -120,8 +144,8 @@ func (a *agreement) obey() error {
 }
 
 // shortage says so if this node has set aside less memory for keys than the cluster's value.
-func (a *agreement) shortage(c config.Config) string {
-	all := a.node.resources.Memory + a.node.resources.KeyMemory
+func (a *Agreement) shortage(c config.Config) string {
+	all := a.o.Memory
 	has, _ := a.own.Redis.Memory(all) // the start has checked it
 	if needs, err := c.Redis.Memory(all); err == nil && needs <= has {
 		return ""
@@ -130,7 +154,7 @@ func (a *agreement) shortage(c config.Config) string {
 }
 
 // judgeLocked leaves the lead to others while this node would keep keys otherwise than they do.
-func (a *agreement) judgeLocked(failure error, reason string) {
+func (a *Agreement) judgeLocked(failure error, reason string) {
 	a.failure = nil
 	if failure != nil {
 		a.failure = fmt.Errorf("the cluster's settings for keys do not work on this node: %w", failure)
@@ -138,8 +162,8 @@ func (a *agreement) judgeLocked(failure error, reason string) {
 	}
 	switch {
 	case reason != "" && a.withdraw == nil:
-		a.node.log.Warn("this node declines leadership", "reason", reason)
-		a.withdraw = a.common.Abstain(reason)
+		a.o.Log.Warn("this node declines leadership", "reason", reason)
+		a.withdraw = a.o.Abstain(reason)
 	case reason == "" && a.withdraw != nil:
 		a.withdraw()
 		a.withdraw = nil
@@ -148,63 +172,64 @@ func (a *agreement) judgeLocked(failure error, reason string) {
 	if failure != nil {
 		text = reason
 	}
-	a.common.SetProblem("keyspaces", text)
+	a.o.SetProblem("keyspaces", text)
 }
 
-func (a *agreement) run(ctx context.Context) error {
-	lead.Every(ctx, lead.Alone, agreementLook, nil, func(context.Context) {
-		a.node.health.publish()
+// Run takes the steps at intervals, until ctx ends.
+func (a *Agreement) Run(ctx context.Context) error {
+	lead.Every(ctx, lead.Alone, agreementInterval, nil, func(context.Context) {
+		a.o.Publish()
 		a.mu.Lock()
-		if a.node.access.gate.Revision() != a.users || a.common.Shards().Sharded() != a.sharded {
+		if a.o.Gate.Revision() != a.users || a.o.Sharded() != a.sharded {
 			a.publishLocked()
 		}
 		own := a.own
 		a.mu.Unlock()
 		if err := a.propose(own); err != nil && ctx.Err() == nil {
-			a.node.log.Warn("the cluster did not take the settings that all nodes have; the attempt is repeated", "error", err)
+			a.o.Log.Warn("the cluster did not take the settings that all nodes have; the attempt is repeated", "error", err)
 		}
-		_ = a.obey() // it publishes its failure
+		_ = a.Obey() // it publishes its failure
 		a.tell()
 	})
 	return nil
 }
 
 // propose has the leader store the values that all members have.
-func (a *agreement) propose(own config.Config) error {
-	if a.common.Relays() || !a.common.Leads(join.GroupValues) || !a.common.Complete() {
+func (a *Agreement) propose(own config.Config) error {
+	if !a.o.Decides() {
 		return nil
 	}
-	nodes, all := a.common.PublishedSettings()
-	taken, err := a.common.Shared()
-	if err != nil || !all || a.common.Has(feature.Repairs) != nil {
+	nodes, all := a.o.Board.PublishedSettings()
+	taken, err := a.o.Board.Shared()
+	if err != nil || !all {
 		return err
 	}
 	next := agree.Next(nodes, taken, own)
 	if maps.Equal(next, taken) {
 		return nil
 	}
-	if err := member.WriteShared(a.values, next); err != nil {
+	if err := member.WriteShared(a.o.Keys, next); err != nil {
 		return err
 	}
 	maps.DeleteFunc(next, func(name, value string) bool {
 		before, ok := taken[name]
 		return ok && before == value
 	})
-	a.node.log.Info("the cluster takes settings that all nodes have", "settings", next)
+	a.o.Log.Info("the cluster takes settings that all nodes have", "settings", next)
 	return nil
 }
 
-// differences compares the nodes' settings with each other and with the cluster's.
-func (c *clustered) differences() (config.Shared, []agree.Difference) {
-	taken, _ := c.Shared() // obey publishes the error
+// Compare compares the nodes' settings with each other and with the cluster's.
+func Compare(c Board) (config.Shared, []agree.Difference) {
+	taken, _ := c.Shared() // Obey publishes the error
 	nodes, _ := c.PublishedSettings()
 	maps.Copy(nodes, c.OtherShardsSettings())
 	return taken, agree.Differences(nodes, taken, c.Name())
 }
 
 // tell logs each difference once, and publishes those in which this node is the odd one.
-func (a *agreement) tell() {
-	_, differences := a.common.differences()
+func (a *Agreement) tell() {
+	_, differences := Compare(a.o.Board)
 	var told, odd []string
 	for _, d := range differences {
 		line := d.Setting + " " + d.String()
@@ -212,11 +237,11 @@ func (a *agreement) tell() {
 		switch {
 		case slices.Contains(a.told, line):
 		case d.Unanimous():
-			a.node.log.Info("the cluster takes a setting once all nodes are up and have it", "setting", d.Setting, "values", d.String())
+			a.o.Log.Info("the cluster takes a setting once all nodes are up and have it", "setting", d.Setting, "values", d.String())
 		default:
-			a.node.log.Warn("nodes have different settings", "setting", d.Setting, "values", d.String())
+			a.o.Log.Warn("nodes have different settings", "setting", d.Setting, "values", d.String())
 		}
-		if slices.Contains(d.Odd, a.common.Name()) {
+		if slices.Contains(d.Odd, a.o.Board.Name()) {
 			odd = append(odd, d.Setting)
 		}
 	}
@@ -225,5 +250,5 @@ func (a *agreement) tell() {
 	if len(odd) > 0 {
 		text = "varve cluster settings shows how it differs from the cluster in: " + strings.Join(odd, ", ")
 	}
-	a.common.SetProblem(member.ProblemSettings, text)
+	a.o.SetProblem(member.ProblemSettings, text)
 }

@@ -13,7 +13,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/varve-db/varve/backup/snapshot"
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
@@ -85,21 +88,21 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	v := newValues(b, b.common.keyspaces(), believed)
 	keys, err := v.parts(ctx)
 	if b.config.Scrape.Forward.Agent {
-		keys = keys.withoutRoutes()
+		keys.all = keys.all.withoutRoutes()
 	}
 	all := slices.Concat(
-		parts{v.uploads, b.bottom.store, {name: "transactions", close: v.close}, b.bottom.log},
+		parts{keys.uploads, b.bottom.store, v.transactionsPart(keys.handler), b.bottom.log},
 		samples.ownedBy(join.GroupSamples),
-		keys.ownedBy(join.GroupValues))
+		keys.all.ownedBy(join.GroupValues))
 	if err != nil {
 		return nil, errors.Join(err, all.close())
 	}
-	taker := newTaker(b, all.savers())
-	operate := newAdmin(b, taker)
-	all = append(all, parts{operationsPart(b, operate), b.damage.part(b), backupsPart(b, group, taker)}.ownedBy(join.GroupSamples)...)
+	taker := newTaker(b, all.savers(), keys.copies)
+	operations := operationsPart(b, newAdmin(b, taker), keys.copies)
+	all = append(all, parts{operations, b.damage.part(b), backupsPart(b, group, taker, keys)}.ownedBy(join.GroupSamples)...)
 	all = append(append(all, b.common.relayPart()), reloads...)
 	all = append(all, parts{takeoverPart(b)}.ownedBy(join.GroupSamples)...)
-	all = append(all, parts{controlPart(b), forwardPart(b)}.ownedBy(join.GroupSamples)...)
+	all = append(all, parts{controlPart(b, v.placer, keys), forwardPart(b)}.ownedBy(join.GroupSamples)...)
 	if b.config.SelfScrape.Interval > 0 {
 		all = append(all, selfScrapePart(b))
 	}
@@ -131,7 +134,7 @@ func (b *base) mount(log uint16, routes []door.Route) {
 			if r.Over != nil {
 				routes[i].Handle = b.common.relay.OverShards(r, routes[i].Handle)
 				routes[i].Admit = nil
-			} else if b.common.Relays() && atShard1(log, &r) {
+			} else if !b.common.InFirstShard() && atShard1(log, &r) {
 				routes[i].Handle = b.common.relay.AtFirstShard
 				routes[i].Admit = nil
 			}
@@ -218,7 +221,8 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
 	b.openRouter(group)
 	b.reads = newSampleReads(b)
-	kept := newKeeping(ctx, b)
+	kept, following := b.retention(ctx)
+	settings := settingsDoor{kept, n, b.common}
 	relabeler := newRelabeler(n, c, b.appender())
 	scraper := newScraper(b, relabeler, group)
 	alerts := newAlerting(b, group, scraper)
@@ -234,23 +238,23 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		name:        "samples",
 		earlyRoutes: b.writeRoutes(writes),
 		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", n.runPace}},
-		routes:      slices.Concat(kept.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
+		routes:      slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},
-			{"months", tsdb.NewMonths(b.db, kept.wantsMonths).Run},
+			{"months", tsdb.NewMonths(b.db, kept.WantsMonths).Run},
 			{"downsampling", downsample.New(b.db, downsample.Options{Log: n.log}).Run},
-			{"retention", kept.forget.Run},
+			{"retention", kept.Job.Run},
 			b.common.serveWork(ruler, reads),
 		},
 		reload: func(c config.Config) error {
 			b.known.SetLimits(c.Tenants.Limits)
-			if err := kept.follow(c); err != nil {
+			if err := kept.Follow(c); err != nil {
 				return err
 			}
 			return applyScraping(c, relabeler, scraper)
 		},
 	}
-	samples.jobs = append(samples.jobs, kept.shardJobs(b)...)
+	samples.jobs = append(samples.jobs, following...)
 	queries := part{name: "queries", routes: reads.Routes(), jobs: deleting, cancel: reads.Close, close: infallible(reads.Close)}
 	for i, r := range queries.routes {
 		b.reads.paths[r.Path] = true
@@ -263,7 +267,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
 	all = parts{ruler.part(), alerts.part(b.common != nil), samples, pairs.part(), b.routerPart(), queries}
 	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
-	return append(all, catchUpPart(b, group, ruler, deleters)), kept.forget.Believed
+	return append(all, catchUpPart(b, group, ruler, deleters)), kept.Job.Believed
 }
 
 func newAdmin(b *base, taker *snapshot.Taker) *admin {
@@ -277,10 +281,11 @@ func newAdmin(b *base, taker *snapshot.Taker) *admin {
 	return a
 }
 
-func operationsPart(b *base, operate *admin) part {
+func operationsPart(b *base, operate *admin, copied *copies.Service) part {
+	remove := func(ctx *fasthttp.RequestCtx) { b.removeNode(ctx, copied) }
 	return part{name: "operations", routes: append(b.common.ofThisNode(operate.routes()),
-		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", b.node.removeNode).Accepting("keep_voters force").At(door.AtLeader),
-		nodeAdmin.On("POST", "/api/v1/admin/cluster/compare", b.common.compareNow),
+		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", remove).Accepting("keep_voters force").At(door.AtLeader),
+		b.common.compareRoute(),
 		memoryRoute(b.memory, b.node.registry, b.node.memoryBasis()),
 		diskRoute(b.config.Storage.Path, b.store, b.db.Blocks))}
 }

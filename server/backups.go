@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/backup/shards"
 	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/control"
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
@@ -19,13 +20,8 @@ import (
 // RestoredShard says how a shard is restored.
 type RestoredShard = shards.Plan
 
-// severalShards reports whether this node's store is not all of its cluster's data. A single node's is.
-func (c *clustered) severalShards() bool {
-	return c != nil && (c.Relays() || len(c.Shards().Newest().Serving()) > 1)
-}
-
 // newTaker takes the functions that run before each snapshot.
-func newTaker(b *base, save []func() error) *snapshot.Taker {
+func newTaker(b *base, save []func() error, copied *copies.Service) *snapshot.Taker {
 	o := snapshot.Options{
 		Folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder), Save: save, Pending: b.damage.queue.Err,
 		Now: b.node.options.Now, Random: b.node.options.Random, Log: b.node.log,
@@ -38,17 +34,17 @@ func newTaker(b *base, save []func() error) *snapshot.Taker {
 	}
 	if b.common != nil {
 		o.Member = b.common.Member
-		o.Lacks = b.node.health.copies.Load().Lacks
+		o.Lacks = copied.Lacks
 	}
 	return snapshot.NewTaker(o)
 }
 
-func backupsPart(b *base, group lead.Group, taker *snapshot.Taker) part {
+func backupsPart(b *base, group lead.Group, taker *snapshot.Taker, k keyParts) part {
 	n, c := b.node, b.common
 	stopping := make(chan struct{})
 	o := snapshot.BackupOptions{
-		To: b.config.Backup.Location(), DataFolder: b.config.Storage.Path, InFirstShard: c == nil || !c.Relays(),
-		SeveralShards: c.severalShards, Watch: watch.New(watch.Options{}).Conn, Stopping: stopping,
+		To: b.config.Backup.Location(), DataFolder: b.config.Storage.Path, InFirstShard: c.directory().InFirstShard(),
+		SeveralShards: c.directory().SeveralShards, Watch: watch.New(watch.Options{}).Conn, Stopping: stopping,
 		Job: backup.JobOptions{
 			Schedule: b.config.Backup.Schedule, Keep: b.config.Backup.Keep, Source: b.db.Node().String(),
 			Leads:   func() bool { return group.View().Here },
@@ -57,12 +53,12 @@ func backupsPart(b *base, group lead.Group, taker *snapshot.Taker) part {
 	}
 	var sharded *shards.Service
 	if c != nil {
-		sharded = newShardBackups(b, group, taker, stopping)
+		sharded = newShardBackups(b, group, taker, k, stopping)
 		o.Shards = sharded
 		o.Job.Source = c.ClusterID()
 		o.Job.Node = c.Name()
-		o.Job.Yields = func() bool { return !c.severalShards() && len(n.health.copies.Load().Lacks()) > 0 }
-		o.Job.Abstains = func() bool { return c.severalShards() && (!group.View().Here || c.Shards().Unsure()) }
+		o.Job.Yields = func() bool { return !c.directory().SeveralShards() && len(k.copies.Lacks()) > 0 }
+		o.Job.Abstains = func() bool { return c.directory().SeveralShards() && (!group.View().Here || c.Shards().Unsure()) }
 	}
 	backups := snapshot.OpenBackups(taker, o)
 	if c != nil {
@@ -88,11 +84,11 @@ func backupsPart(b *base, group lead.Group, taker *snapshot.Taker) part {
 	return p
 }
 
-func newShardBackups(b *base, group lead.Group, taker *snapshot.Taker, stopping <-chan struct{}) *shards.Service {
+func newShardBackups(b *base, group lead.Group, taker *snapshot.Taker, k keyParts, stopping <-chan struct{}) *shards.Service {
 	c := b.common
 	return shards.New(c.Member, c.Shards().Directory, c.Shards().Client, taker, shards.Options{
 		To: b.config.Backup.Location(), Barrier: group.Barrier, StopFirst: control.StopFirst, Stopping: stopping, Log: b.node.log,
-		Hold: b.node.health.commits.Load().Hold, Unlisted: b.node.health.copies.Load().Unlisted,
+		Hold: k.handler.Commits().Hold, Unlisted: k.copies.Unlisted,
 		Deletions: func() (uint64, bool) {
 			numbers := c.Replica().Deletions()
 			return numbers.Logged, numbers.Busy

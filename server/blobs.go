@@ -1,10 +1,8 @@
 package server
 
 import (
-	"context"
 	"fmt"
 
-	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/s3client"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/blob/s3"
@@ -12,13 +10,13 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// blobsPart stores large values.
-func (v *values) blobsPart(context.Context) (part, error) {
+// blobsParts stores large values.
+func (v *values) blobsParts() (store *blob.Store, large, uploads part, _ error) {
 	n := v.base.node
 	c := v.base.config.Blobs
 	client, err := s3client.New(c.S3.Options(c.Timeout))
 	if err != nil {
-		return part{}, fmt.Errorf("kv.s3.endpoint: %w", err)
+		return nil, large, uploads, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
 	options := blob.Options{
 		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.own,
@@ -27,17 +25,16 @@ func (v *values) blobsPart(context.Context) (part, error) {
 	if v.base.common == nil {
 		options.Disk = v.base.store
 	}
-	v.blobs = blob.New(v.base.values, options)
-	v.large = keys.NewLargeValues(v.blobs, v.base.memory, v.base.config.HTTP.ReadTimeout, v.base.config.HTTP.WriteTimeout)
-	v.uploads = part{name: "uploads", close: infallible(func() {
-		v.blobs.Wait()
+	store = blob.New(v.base.values, options)
+	uploads = part{name: "uploads", close: infallible(func() {
+		store.Wait()
 		client.Close()
 	})}
-	return part{
-		name: "large values", jobs: []job{{"large values", v.blobs.Run}}, close: infallible(v.blobs.Close),
+	return store, part{
+		name: "large values", jobs: []job{{"large values", store.Run}}, close: infallible(store.Close),
 		follow: func(c config.Config) error {
-			v.blobs.SetKeepObjects(c.Blobs.KeepObjects)
+			store.SetKeepObjects(c.Blobs.KeepObjects)
 			return nil
 		},
-	}, nil
+	}, uploads, nil
 }

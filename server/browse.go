@@ -16,8 +16,8 @@ func (v *values) admitBrowsing(ctx *fasthttp.RequestCtx) bool {
 }
 
 // etcdBrowser returns the routes that show etcd's keys to the clients that etcd's port would take.
-// Without that port both arguments are nil.
-func (v *values) etcdBrowser(store *revision.Store, p *port.Port) []door.Route {
+// Without that port store and p are nil.
+func etcdBrowser(h *keys.Handler, store *revision.Store, p *port.Port) []door.Route {
 	admit := func(ctx *fasthttp.RequestCtx) bool {
 		switch {
 		case p == nil:
@@ -29,6 +29,6 @@ func (v *values) etcdBrowser(store *revision.Store, p *port.Port) []door.Route {
 		}
 		return false
 	}
-	serve := func(ctx *fasthttp.RequestCtx) { v.keys.HandleEtcd(ctx, store) }
+	serve := func(ctx *fasthttp.RequestCtx) { h.HandleEtcd(ctx, store) }
 	return keys.EtcdRoutes(serve, admit)
 }

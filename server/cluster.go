@@ -13,7 +13,6 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/cluster/wire"
@@ -40,8 +39,7 @@ type clustered struct {
 	http  *fasthttp.Server
 	relay *relay.Relay
 
-	router   *route.Router  // nil until the parts are built
-	keyMoves *keymove.Mover // likewise
+	router *route.Router // nil until the parts are built
 }
 
 // Member returns the node's part in its cluster, or nil. All of it works once the node is ready.
@@ -54,6 +52,9 @@ func (c *clustered) directory() *directory.Directory {
 	}
 	return c.Shards().Directory
 }
+
+// shardCallMax bounds a short call to another shard, with the search for its leader.
+const shardCallMax = 6 * time.Second
 
 // calls returns nil on a single node.
 func (c *clustered) calls() *call.Client {

@@ -3,17 +3,37 @@ package server
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/mend/spans"
+	"github.com/varve-db/varve/door"
 )
 
 // comparisonReport is the report on samples, and that on keys in a field of its own.
 type comparisonReport struct {
 	compare.Report
 	Keys spans.Report `json:"keys"`
+}
+
+var methodCompare = call.JSONMethod[struct{}, comparisonReport]{Name: "compare", At: call.Leader}
+
+// compareMax bounds the comparison of another shard.
+const compareMax = 10 * time.Minute
+
+// compareRoute also lets other shards ask this one.
+func (c *clustered) compareRoute() door.Route {
+	if c != nil {
+		methodCompare.Serve(c.Shards().Server, func(ctx context.Context, _ struct{}) (comparisonReport, error) {
+			report, err := c.compareShard(ctx)
+			report.Nodes = append(report.Nodes, c.Name())
+			return report, err
+		})
+	}
+	return nodeAdmin.On("POST", "/api/v1/admin/cluster/compare", c.compareNow)
 }
 
 // compareNow compares the samples and the keys of all nodes.
@@ -27,7 +47,7 @@ func (c *clustered) compareNow(ctx *fasthttp.RequestCtx) {
 		comeAgain(ctx, err.Error())
 		return
 	}
-	for _, other := range methodCompare.AskOthers(c.calls(), reportMax, struct{}{}) {
+	for _, other := range methodCompare.AskOthers(c.calls(), compareMax, struct{}{}) {
 		if other.Err != nil {
 			other.Reply = comparisonReport{Keys: spans.Report{Skipped: fmt.Sprintf("shard %d: %v", other.From, other.Err)}}
 			for _, n := range c.Shards().Newest().Shard(other.From).Nodes {

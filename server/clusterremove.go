@@ -11,17 +11,18 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/server/member"
 )
 
 // removeNode removes a member that does not come back. It runs at the leader, which knows best who is alive.
-func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
+func (b *base) removeNode(ctx *fasthttp.RequestCtx, s *copies.Service) {
+	n, m := b.node, b.common
 	if !n.Config().Web.EnableAdminAPI {
 		failAPI(ctx, kindUnavailable, "admin APIs disabled")
 		return
 	}
-	m := n.health.member.Load()
 	if m == nil {
 		failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
 		return
@@ -37,11 +38,11 @@ func (n *Node) removeNode(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, "force has to be true or false")
 		return
 	}
-	if err := n.unreached(m, name); err != nil {
+	if err := n.unreached(m.Member, name); err != nil {
 		failAPICode(ctx, fasthttp.StatusConflict, kindBadData, err.Error())
 		return
 	}
-	if s := n.health.copies.Load(); s != nil && !force {
+	if !force {
 		if last := s.LastCopies(context.Background(), name); len(last) > 0 {
 			failAPICode(ctx, fasthttp.StatusConflict, kindBadData, fmt.Sprintf(lastCopyRefusal, name, strings.Join(last, ", ")))
 			return

@@ -7,6 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/control"
+	"github.com/varve-db/varve/cluster/copies"
+	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
 )
@@ -27,6 +30,13 @@ type clusterStatus struct {
 	Transactions []WaitingTransaction `json:"transactions,omitempty"`
 	// Copies has the keyspaces with copies, on any shard.
 	Copies []Copies `json:"copies,omitempty"`
+}
+
+// reporters are the parts that add to the status. Its route serves before they are built.
+type reporters struct {
+	control *control.Control // nil: the node is alone
+	commits *commit.Service
+	copies  *copies.Service
 }
 
 // entering takes the member that this node is, before it is one.
@@ -72,17 +82,17 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 			answer.Overruled = common.Differences(n.Config().Common())
 		}
 	}
-	if c := n.health.control.Load(); c != nil && n.health.phase().ready {
-		answer.Sharding = c.Status(context.Background())
-		answer.Transactions = n.health.commits.Load().Waiting(context.Background())
+	if r := n.health.reporters.Load(); r != nil && n.health.phase().ready {
+		answer.Sharding = r.control.Status(context.Background())
+		answer.Transactions = r.commits.Waiting(context.Background())
 	}
 	answer.Copies = n.copies()
 	succeedAPI(ctx, answer)
 }
 
 func (n *Node) copies() []Copies {
-	if s := n.health.copies.Load(); s != nil {
-		return s.Keyspaces(context.Background())
+	if r := n.health.reporters.Load(); r != nil {
+		return r.copies.Keyspaces(context.Background())
 	}
 	return nil
 }

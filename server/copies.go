@@ -8,7 +8,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/copies"
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -27,7 +26,7 @@ const singleSite = "single"
 const replacedMemoryBytes = 64 << 20
 
 // copiesPart serves the keyspaces with copies. They need no log, so it starts early.
-func (v *values) copiesPart(context.Context) (part, error) {
+func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 	b := v.base
 	n := b.node
 	o := copies.Options{
@@ -39,7 +38,7 @@ func (v *values) copiesPart(context.Context) (part, error) {
 	if c != nil {
 		o.Name = c.Name()
 		o.ID = strconv.FormatUint(c.ID(), 10)
-		o.Cluster = v.copiesCluster()
+		o.Cluster = v.copiesCluster(records)
 	}
 	s := copies.New(b.store, o)
 	if c != nil {
@@ -47,19 +46,18 @@ func (v *values) copiesPart(context.Context) (part, error) {
 		c.KeepStoreWhile(s.HasRows)
 	}
 	v.sites.copies = s
-	n.health.copies.Store(s)
 	n.registry.MustRegister(s)
-	return part{
+	return s, part{
 		name: "copies", earlyJobs: []job{{"copies", s.Maintain}}, close: infallible(s.Close),
 		routes: []door.Route{
 			nodeStatus.On("GET", "/kv/repair/{name}", v.repairHandler(s.Keyspace)),
 			nodeAdmin.On("POST", "/kv/repair/{name}", v.repairHandler(s.Repair)),
 			nodeAdmin.On("DELETE", "/kv/repair/{name}", discardHandler(s)).At(door.AtLeader),
 		},
-	}, nil
+	}
 }
 
-func (v *values) copiesCluster() *copies.Cluster {
+func (v *values) copiesCluster(records *record.Store) *copies.Cluster {
 	c := v.base.common
 	return &copies.Cluster{
 		Shard: c.Shards().Shard(), Group: v.own, Client: c.Shards().Client, Heard: c.Heard, Map: c.Shards().Newest,
@@ -69,7 +67,7 @@ func (v *values) copiesCluster() *copies.Cluster {
 			return replaced == ""
 		},
 		Store: func(ctx context.Context, name string, p policy.Policy) error {
-			return v.keys.Records().CopyPolicy(ctx, record.NewKeyspace([]byte(name)), &p)
+			return records.CopyPolicy(ctx, record.NewKeyspace([]byte(name)), &p)
 		},
 		Spread: func(ctx context.Context, name string) {
 			_ = v.placer.Settle(ctx, record.NewKeyspace([]byte(name))) // The shards also fetch the policies at intervals.
@@ -87,9 +85,6 @@ func (c *clustered) keepCopies(store kv.Store) error {
 	}
 	return nil
 }
-
-// pinned implements control.Options.Pinned.
-func (b *base) pinned(shard placement.Number) error { return b.node.health.copies.Load().Pinned(shard) }
 
 func (v *values) repairHandler(report func(ctx context.Context, name string) (Copies, error)) fasthttp.RequestHandler {
 	return func(request *fasthttp.RequestCtx) {

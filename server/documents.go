@@ -13,7 +13,7 @@ import (
 )
 
 // documentsPart opens the document store, and serves it over HTTP.
-func (v *values) documentsPart(context.Context) (part, error) {
+func (v *values) documentsPart() (store *document.Store, _ part) {
 	n := v.base.node
 	c := v.base.config.Documents
 	// A sort uses the disk only from its limit on, so the limit has to fit into the node's memory.
@@ -25,19 +25,18 @@ func (v *values) documentsPart(context.Context) (part, error) {
 		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.now, Units: v.units,
 	}
 	if v.placer != nil {
-		options.Everywhere = v.placer.collections
-	}
-	if v.base.common != nil {
+		options.Everywhere = func(ctx context.Context, database string) ([]document.Collection, error) {
+			return v.placer.Collections(ctx, store, database)
+		}
 		options.MayExtend = feature.ExtendedDocuments.Bind(v.base.common.Use)
 	}
-	store := document.New(v.transactions, options)
-	v.documents = store
+	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes, Gathered: gathered,
 		Watch: watch.New(watch.Options{}).Conn,
 	})
-	return part{
+	return store, part{
 		name: "documents", routes: h.Routes(), cancel: h.Cancel, close: infallible(h.Close),
 		jobs: []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}},
 		follow: func(c config.Config) error {
@@ -45,7 +44,7 @@ func (v *values) documentsPart(context.Context) (part, error) {
 			h.SetDatabase(c.Documents.Database)
 			return nil
 		},
-	}, nil
+	}
 }
 
 // askOtherNodes gathers the answers of the cluster to a client's request, and none to a node's.

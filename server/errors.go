@@ -79,11 +79,17 @@ func answerAPI(serve func(*fasthttp.RequestCtx) (any, *door.Refusal)) fasthttp.R
 			ctx.SetStatusCode(fasthttp.StatusNoContent)
 		case refused == nil:
 			succeedAPI(ctx, data)
-		case refused.Status == fasthttp.StatusServiceUnavailable:
-			comeAgain(ctx, refused.Message)
 		default:
-			failAPICode(ctx, refused.Status, errorKind(refused.Kind), refused.Message)
+			failRefused(ctx, refused)
 		}
+	}
+}
+
+func failRefused(ctx *fasthttp.RequestCtx, r *door.Refusal) {
+	if r.Status == fasthttp.StatusServiceUnavailable {
+		comeAgain(ctx, r.Message)
+	} else {
+		failAPICode(ctx, r.Status, errorKind(r.Kind), r.Message)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/varve-db/varve/door/etcd"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/revision"
@@ -41,11 +42,11 @@ type etcdDoor struct {
 }
 
 // etcdPart serves etcd's clients.
-func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
+func (v *values) etcdPart(ctx context.Context, browser *keys.Handler) (_ part, err error) {
 	n := v.base.node
 	c := v.base.config.Etcd
 	if !c.On() {
-		return part{name: "etcd", routes: v.etcdBrowser(nil, nil)}, nil
+		return part{name: "etcd", routes: etcdBrowser(browser, nil, nil)}, nil
 	}
 	d := &etcdDoor{gate: n.access.gate, accounts: auth.NewAccounts(n.access.gate)}
 	d.port, err = port.Open(ctx, port.Options{
@@ -81,7 +82,7 @@ func (v *values) etcdPart(ctx context.Context) (_ part, err error) {
 	revisions := revision.New(v.transactions, keys)
 	d.server = etcd.New(revisions, o)
 	return part{
-		name: "etcd", earlyJobs: []job{{"etcd", d.run}}, close: d.port.Close, routes: v.etcdBrowser(revisions, d.port),
+		name: "etcd", earlyJobs: []job{{"etcd", d.run}}, close: d.port.Close, routes: etcdBrowser(browser, revisions, d.port),
 		follow: func(c config.Config) error {
 			revisions.SetHistory(c.Etcd.History)
 			return nil

@@ -143,7 +143,7 @@ type forwardStatus struct {
 func (b *base) tellForwarding(ctx *fasthttp.RequestCtx) {
 	s := forwardStatus{Destinations: append([]forward.Status{}, b.common.withShard(b.forwarder.Status())...), Warnings: []string{}}
 	s.Warnings = append(s.Warnings, b.node.Config().ForwardWarnings()...)
-	for _, other := range methodForwardStatus.AskOthers(b.common.calls(), settingsMax, struct{}{}) {
+	for _, other := range methodForwardStatus.AskOthers(b.common.calls(), shardCallMax, struct{}{}) {
 		s.Destinations = append(s.Destinations, other.Reply...)
 		if other.Err != nil {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("The destinations of shard %d are not known: %v", other.From, other.Err))

@@ -50,7 +50,7 @@ func (c *clustered) forwardedAll(ctx context.Context, shard placement.Number) er
 	if len(c.node.Config().Forwarding(0).Destinations) == 0 || c.Has(feature.Fleet) != nil { // No shard forwards.
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, settingsMax)
+	ctx, cancel := context.WithTimeout(ctx, shardCallMax)
 	defer cancel()
 	_, err := methodForwardReached.Ask(ctx, c.calls().Leader, shard, reachedQuestion{Revision: c.Shards().Logged().Revision})
 	return err
@@ -70,7 +70,7 @@ func (c forwardCluster) Since(ctx context.Context, name string, own int64) (int6
 	if c.directory().InFirstShard() {
 		return own, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, settingsMax)
+	ctx, cancel := context.WithTimeout(ctx, shardCallMax)
 	defer cancel()
 	return methodForwardSince.Ask(ctx, c.calls().Leader, placement.First, name)
 }

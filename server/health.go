@@ -8,10 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/cluster/control"
-	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -34,11 +31,9 @@ var (
 
 // health answers whether the node lives and whether it can serve.
 type health struct {
-	current atomic.Pointer[phase]
-	member  atomic.Pointer[member.Member]   // nil: not yet, or the node is alone
-	control atomic.Pointer[control.Control] // nil: not yet, or the node is alone
-	commits atomic.Pointer[commit.Service]  // the same
-	copies  atomic.Pointer[copies.Service]  // nil: not yet
+	current   atomic.Pointer[phase]
+	member    atomic.Pointer[member.Member] // nil: not yet, or the node is alone
+	reporters atomic.Pointer[reporters]     // nil: not yet
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress

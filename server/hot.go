@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"context"
 	"net/url"
 	"strconv"
 	"strings"
@@ -15,9 +14,11 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/space"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
 // hotState counts and limits the requests to /kv/v1 that clients send to this node.
@@ -28,20 +29,24 @@ type hotState struct {
 	limited prometheus.Counter
 }
 
-// hotPart caches, counts and reports hot keys.
-func (v *values) hotPart(context.Context) (part, error) {
-	n := v.base.node
-	v.hot.cache = hot.NewCache(v.transactions.Rows(), hot.CacheOptions{
-		Family: keyspace.Generic, BytesMax: v.base.config.Hot.Cache(n.resources.Memory), Now: n.options.Now,
+func (h *hotState) init(b *base, store *txn.Store) {
+	n := b.node
+	h.cache = hot.NewCache(store.Rows(), hot.CacheOptions{
+		Family: keyspace.Generic, BytesMax: b.config.Hot.Cache(n.resources.Memory), Now: n.options.Now,
 	})
-	v.transactions.Observe(v.hot.cache.Observe)
-	v.hot.limited = promauto.With(n.registry).NewCounter(prometheus.CounterOpts{
+	store.Observe(h.cache.Observe)
+	h.limited = promauto.With(n.registry).NewCounter(prometheus.CounterOpts{
 		Name: "varve_kv_rate_limited_total", Help: "HTTP requests refused because of a keyspace's rate or client_rate.",
 	})
-	n.registry.MustRegister(hotCollector{v, v.hot.cache})
-	report := nodeStatus.On("GET", "/kv/hot", v.tellHotKeys).Accepting("limit keyspace")
+}
+
+// hotPart reports hot keys.
+func (v *values) hotPart(spaces *keyspaces.Service) part {
+	reports := hotCollector{v, spaces}
+	v.base.node.registry.MustRegister(reports)
+	report := nodeStatus.On("GET", "/kv/hot", reports.tellHotKeys).Accepting("limit keyspace")
 	report.Over = func(_ *fasthttp.RequestCtx, s door.Shards) placement.Number { return s.Own() }
-	return part{name: "hot keys", routes: []door.Route{report}}, nil
+	return part{name: "hot keys", routes: []door.Route{report}}
 }
 
 // delay counts a request to a keyspace, and returns how long a refused one has to wait.
@@ -132,13 +137,13 @@ func (v *values) admit(ctx *fasthttp.RequestCtx, name string, rates hot.Rates) *
 }
 
 // hotKeys returns this node's hot keys, in no order.
-func (v *values) hotKeys() (keys []hot.Report) {
+func (v hotCollector) hotKeys() (keys []hot.Report) {
 	for _, k := range v.hot.tracker.Hot(v.base.node.options.Now().UnixMilli()) {
 		var name string
 		name, k.Name, _ = strings.Cut(k.Name, "/")
 		keys = append(keys, hot.NewReport(name, k))
 	}
-	if term := v.keyspaces.Current(); term != nil {
+	if term := v.spaces.Current(); term != nil {
 		ofDatabases, _ := term.Server.HotKeys() // none while a slow script runs
 		for _, k := range ofDatabases {
 			keys = append(keys, hot.NewReport(space.Name(k.Database), k.Key))

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/model/hot"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
 const (
@@ -28,7 +29,7 @@ type hotAnswer struct {
 }
 
 // tellHotKeys answers with the sum of all nodes, and to another node with this one's part.
-func (v *values) tellHotKeys(ctx *fasthttp.RequestCtx) {
+func (v hotCollector) tellHotKeys(ctx *fasthttp.RequestCtx) {
 	limit, err := hotKeysDefault, error(nil)
 	if text := string(ctx.QueryArgs().Peek("limit")); text != "" {
 		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > hotKeysMax {
@@ -70,8 +71,8 @@ var (
 )
 
 type hotCollector struct {
-	values *values
-	cache  *hot.Cache
+	*values
+	spaces *keyspaces.Service
 }
 
 // Describe implements prometheus.Collector.
@@ -82,18 +83,18 @@ func (hotCollector) Describe(out chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (c hotCollector) Collect(out chan<- prometheus.Metric) {
-	stats := c.cache.Stats()
+func (v hotCollector) Collect(out chan<- prometheus.Metric) {
+	stats := v.hot.cache.Stats()
 	for source, n := range map[string]int64{"cache": stats.Cached, "shared": stats.Shared, "store": stats.Stored} {
 		out <- prometheus.MustNewConstMetric(pointReadsMetric, prometheus.CounterValue, float64(n), source)
 	}
 	out <- prometheus.MustNewConstMetric(hotCacheMetric, prometheus.GaugeValue, float64(stats.Bytes))
-	if !c.values.base.node.isReady() { // the memory keyspaces may not be built yet
+	if !v.base.node.isReady() {
 		return
 	}
 	// Keys may be secrets, and a label would stay in every system that scrapes this one.
 	ranks := map[string]int{}
-	for _, k := range hot.Rank(c.values.hotKeys(), hotKeysInMetric) {
+	for _, k := range hot.Rank(v.hotKeys(), hotKeysInMetric) {
 		ranks[k.Keyspace]++
 		out <- prometheus.MustNewConstMetric(hotKeyMetric, prometheus.GaugeValue, k.PerSecond, k.Keyspace, strconv.Itoa(ranks[k.Keyspace]))
 	}

@@ -5,12 +5,13 @@ import (
 	"os"
 
 	"github.com/varve-db/varve/door/mongo"
+	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/mongoport"
 	"github.com/varve-db/varve/server/port"
 )
 
 // mongoPart serves MongoDB's clients.
-func (v *values) mongoPart(ctx context.Context) (part, error) {
+func (v *values) mongoPart(ctx context.Context, documents *document.Store) (part, error) {
 	n := v.base.node
 	c := v.base.config.Mongo
 	if c.Listen == "" {
@@ -28,7 +29,7 @@ func (v *values) mongoPart(ctx context.Context) (part, error) {
 			Memory: v.base.memory.Use("mongo"), Host: host, ReplicaSet: c.ReplicaSet, ReplicaSetHosts: c.Hosts(),
 			Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
-		Documents: v.documents, Rows: v.transactions,
+		Documents: documents, Rows: v.transactions,
 	}
 	if v.base.common != nil {
 		options.Member = v.base.common.Member

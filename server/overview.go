@@ -36,7 +36,7 @@ const (
 // the nodes store of themselves, so any node can tell the writes of all shards.
 type overview struct {
 	base    *base
-	keeping *keeping
+	keeping *Retention
 	from    ruleBackend
 	turn    chan struct{} // one overview at a time takes a slot of the rules' engine
 }
@@ -67,7 +67,7 @@ type diskOverview struct {
 	SetAside []aside.Store `json:"setAside,omitempty"`
 }
 
-func overviewRoute(b *base, kept *keeping, ruler *ruling) door.Route {
+func overviewRoute(b *base, kept *Retention, ruler *ruling) door.Route {
 	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
 	o := &overview{base: b, keeping: kept, from: from, turn: make(chan struct{}, 1)}
 	return nodeStatus.On("GET", "/api/v1/status/overview", func(request *fasthttp.RequestCtx) {
@@ -184,7 +184,7 @@ func (o *overview) disk(ctx context.Context) diskOverview {
 	trend.hours, _ = o.value(ctx, "-86400 * deriv(varve_kv_free_bytes{$}[6h]) and varve_kv_free_bytes{$} offset 1h", o.self())
 	trend.other, _ = o.value(ctx, "-86400 * (deriv(varve_kv_free_bytes{$}[7d]) + deriv(varve_retention_partitions_bytes{$}[7d]))"+
 		" and last_over_time(varve_kv_free_bytes{$}[6d] offset 1d)", o.self())
-	trend.samples = retention.Forecast(retain.Partitions(parts, b.known), o.keeping.forget.History().Policy, b.node.options.Now())
+	trend.samples = retention.Forecast(retain.Partitions(parts, b.known), o.keeping.Job.History().Policy, b.node.options.Now())
 	return d.foresee(trend)
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -44,7 +43,7 @@ func (r Resources) spareFiles(c config.Config) int {
 }
 
 // redisPart opens the memory keyspaces, and serves them to Redis's clients.
-func (v *values) redisPart(ctx context.Context) (part, error) {
+func (v *values) redisPart(ctx context.Context) (*keyspaces.Service, part, error) {
 	n := v.base.node
 	c := v.base.config
 	options := keyspaces.Options{
@@ -60,14 +59,12 @@ func (v *values) redisPart(ctx context.Context) (part, error) {
 	if v.base.common != nil {
 		options.Files.ClientsAssured /= 2 // A relayed client takes two files.
 		options.Member = v.base.common.Member
-		options.Settle = v.agreement.obey
+		options.Settle = v.agreement.Obey
 	}
 	service, err := keyspaces.Open(ctx, options, v.units)
 	if err != nil {
-		return part{}, err
+		return nil, part{}, err
 	}
-	v.keyspaces = service
-	v.kinds[placement.Redis] = keyspaces.NewSlots(service)
 	status := nodeStatus.On("GET", "/api/v1/status/keyspaces", func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, service.Status()) })
 	if c.Redis.On() {
 		status.Runs = door.AtLeader
@@ -81,5 +78,5 @@ func (v *values) redisPart(ctx context.Context) (part, error) {
 	if v.base.common == nil {
 		p.reload = func(c config.Config) error { return service.Reload(c.Redis) }
 	}
-	return p, nil
+	return service, p, nil
 }

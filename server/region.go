@@ -101,7 +101,7 @@ func regionPart(ctx context.Context, b *base) (part, error) {
 
 // tellRegions shows the peers as this node sees them, so it also answers without a leader.
 func (b *base) tellRegions(request *fasthttp.RequestCtx) {
-	ctx, cancel := context.WithTimeout(context.Background(), settingsMax)
+	ctx, cancel := context.WithTimeout(context.Background(), shardCallMax)
 	defer cancel()
 	s := b.regions.link.Status()
 	if b.common == nil {

@@ -21,7 +21,7 @@ import (
 const promoteMax = 30 * time.Second
 
 // regionKeysPart serves the keyspaces with regions. Without a link it only reads those that a backup has brought.
-func (v *values) regionKeysPart(context.Context) (part, error) {
+func (v *values) regionKeysPart() part {
 	b, n := v.base, v.base.node
 	link := b.regions.link
 	conflicts := homes.NewConflicts(n.options.Now)
@@ -45,7 +45,7 @@ func (v *values) regionKeysPart(context.Context) (part, error) {
 	route := nodeAdmin.On("POST", "/api/v1/admin/regions/promote", promote).Accepting("keyspace prefix force").OnShard1()
 	p := part{name: "keys of regions", routes: []door.Route{route.At(door.AtLeader)}}
 	if link == nil {
-		return p, nil
+		return p
 	}
 	site := follow.New(store, service.Network(), follow.Options{
 		Name: link.Name(), Now: n.options.Now, Believed: v.clock.now, Logger: n.log, ScrubRate: int64(b.config.Storage.ScrubRate),
@@ -55,7 +55,7 @@ func (v *values) regionKeysPart(context.Context) (part, error) {
 	p.close = infallible(quorum.Close)
 	n.registry.MustRegister(site, service)
 	p.jobs = []job{{p.name, service.Lead}}
-	return p, nil
+	return p
 }
 
 // promote makes this region the home of a keyspace, or of one of its rules.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/retain"
 )
@@ -18,69 +19,66 @@ type retentionStatus struct {
 	Warnings []string          `json:"warnings"`
 }
 
-func (k *keeping) status(ctx *fasthttp.RequestCtx) {
-	h := k.forget.History()
-	waiting, err := k.waiting(h)
+// ServeStatus reports the retention of all shards.
+func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *door.Refusal) {
+	h := r.Job.History()
+	waiting, err := r.waiting(h)
 	if err != nil {
-		failAPI(ctx, kindInternal, "status of retention: "+err.Error())
-		return
+		return nil, door.Refuse(fasthttp.StatusInternalServerError, "internal", "status of retention: %v", err)
 	}
 	s := retentionStatus{Settings: retain.Settings(h.Policy), Grace: waiting, Warnings: []string{}}
-	for _, f := range k.common.obeyed(k.node.Config()).Common().Flaws() {
+	for _, f := range r.obeyed(r.o.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
-	for _, other := range methodGrace.AskOthers(k.common.calls(), settingsMax, struct{}{}) {
+	for _, other := range methodGrace.AskOthers(r.cluster.Client, settingsMax, struct{}{}) {
 		s.Grace = append(s.Grace, other.Reply...)
 		if other.Err != nil {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("What waits to be dropped on shard %d is not known: %v", other.From, other.Err))
 		}
 	}
-	succeedAPI(ctx, s)
+	return s, nil
 }
 
 // waiting returns what the formers of h hold.
-func (k *keeping) waiting(h retention.History) ([]retain.Waiting, error) {
+func (r *Retention) waiting(h retention.History) ([]retain.Waiting, error) {
 	if len(h.Formers) == 0 {
 		return []retain.Waiting{}, nil
 	}
-	parts, err := k.db.Partitions()
-	waiting := k.keeper.Waiting(h, retain.Partitions(parts, k.known), k.forget.Clocks(), k.node.options.Now())
-	if k.common.directory().Sharded() {
+	parts, err := r.keeper.DB.Partitions()
+	waiting := r.keeper.Waiting(h, retain.Partitions(parts, r.keeper.Known), r.Job.Clocks(), r.o.Now())
+	if r.cluster.Directory.Sharded() {
 		for i := range waiting {
-			waiting[i].Shard = int(k.common.Shards().Shard())
+			waiting[i].Shard = int(r.cluster.Directory.Shard())
 			waiting[i].Text = fmt.Sprintf("Shard %d: %s", waiting[i].Shard, waiting[i].Text)
 		}
 	}
 	return waiting, err
 }
 
-// dryRun takes the policies in the body, or else those in force. It adds up the reports of all shards.
-func (k *keeping) dryRun(ctx *fasthttp.RequestCtx) {
+// ServeDryRun takes the policies in the body, or else those in force. It adds up the reports of all shards.
+func (r *Retention) ServeDryRun(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	policies := ctx.PostBody()
-	if _, err := k.tried(policies); err != nil {
-		failAPI(ctx, kindBadData, err.Error())
-		return
+	if _, err := r.tried(policies); err != nil {
+		return nil, door.BadRequest("%v", err)
 	}
-	report, err := k.report(ctx, policies)
+	report, err := r.report(ctx, policies)
 	if err != nil {
-		failAPI(ctx, kindInternal, "dry run of retention: "+err.Error())
-		return
+		return nil, door.Refuse(fasthttp.StatusInternalServerError, "internal", "dry run of retention: %v", err)
 	}
-	for _, other := range methodDryRun.AskOthers(k.common.calls(), reportMax, policies) {
+	for _, other := range methodDryRun.AskOthers(r.cluster.Client, reportMax, policies) {
 		if other.Err == nil {
 			other.Err = report.Add(&other.Reply)
 		}
 		if other.Err != nil {
-			comeAgain(ctx, fmt.Sprintf("dry run of retention on shard %d: %v", other.From, other.Err))
-			return
+			return nil, door.Unavailable("dry run of retention on shard %d: %v", other.From, other.Err)
 		}
 	}
-	succeedAPI(ctx, report)
+	return report, nil
 }
 
 // tried returns the policy in force, with other rules if policies has any text.
-func (k *keeping) tried(policies []byte) (p retention.Policy, err error) {
-	p = k.forget.History().Policy
+func (r *Retention) tried(policies []byte) (p retention.Policy, err error) {
+	p = r.Job.History().Policy
 	if len(policies) > 0 {
 		p.Rules, err = retention.ParseText(policies)
 	}
@@ -88,21 +86,21 @@ func (k *keeping) tried(policies []byte) (p retention.Policy, err error) {
 }
 
 // report is the dry run of this node.
-func (k *keeping) report(ctx context.Context, policies []byte) (report retain.Report, err error) {
-	p, err := k.tried(policies)
+func (r *Retention) report(ctx context.Context, policies []byte) (report retain.Report, err error) {
+	p, err := r.tried(policies)
 	if err != nil {
 		return report, err
 	}
-	report, err = retain.ReportAt(k.forget.Clocks(), func(now time.Time) (retain.Report, error) {
-		use, err := k.db.Expired(ctx, retain.Lifetimes(p, k.known), now)
+	report, err = retain.ReportAt(r.Job.Clocks(), func(now time.Time) (retain.Report, error) {
+		use, err := r.keeper.DB.Expired(ctx, retain.Lifetimes(p, r.keeper.Known), now)
 		if err != nil {
 			return retain.Report{}, err
 		}
-		parts, err := k.db.Partitions()
-		return retain.NewReport(p, use, retain.Partitions(parts, k.known), now), err
+		parts, err := r.keeper.DB.Partitions()
+		return retain.NewReport(p, use, retain.Partitions(parts, r.keeper.Known), now), err
 	})
 	if err == nil {
-		report.Grace, err = k.waiting(k.forget.History().With(p, k.node.options.Now()))
+		report.Grace, err = r.waiting(r.Job.History().With(p, r.o.Now()))
 	}
 	return report, err
 }

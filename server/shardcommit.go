@@ -42,13 +42,11 @@ func (v *values) commitOptions() commit.Options {
 }
 
 // commitsPart serves the calls of transactions over shards, and has the leader finish them.
-func (v *values) commitsPart(context.Context) (part, error) {
-	commits := v.keys.Commits()
+func (v *values) commitsPart(commits *commit.Service) part {
 	p := part{name: "commits"}
 	if v.base.common == nil {
-		return p, nil
+		return p
 	}
-	v.base.node.health.commits.Store(commits)
 	method := call.Method{At: call.KeysLeader, Serve: func(ctx context.Context, c *call.Call) error {
 		switch reply, err := commits.Serve(ctx, c.Method, c.Body); {
 		case errors.Is(err, unit.ErrElsewhere): // The anchor gets this node's map with it.
@@ -66,7 +64,7 @@ func (v *values) commitsPart(context.Context) (part, error) {
 		lead.Every(ctx, v.own, commit.TendEvery, nil, commits.Tend)
 		return nil
 	}}}
-	return p, nil
+	return p
 }
 
 // undecidedBy returns a warning for each transaction that is aborted if its anchor is given up.

@@ -3,7 +3,9 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -19,6 +21,7 @@ import (
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -46,34 +49,36 @@ const (
 )
 
 // controlPart serves the commands for shards, and runs their job loop. A single node refuses the commands.
-func controlPart(b *base) part {
+func controlPart(b *base, placer *Placer, k keyParts) part {
 	p := part{name: "shards"}
+	enabled := b.config.Web.EnableAdminAPI
 	var c *control.Control
 	if b.common != nil {
-		c = newControl(b)
+		c = newControl(b, k)
 		c.Handle(b.common.Shards().Server)
 		b.node.registry.MustRegister(c)
-		b.node.health.control.Store(c)
 		p.jobs = []job{{"shards", c.Run}}
 	}
+	commits := k.handler.Commits()
+	b.node.health.reporters.Store(&reporters{c, commits, k.copies})
 	change := func(verb control.Verb) door.Route {
-		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(b.config.Web.EnableAdminAPI, b.shardCommand(c, verb)))
+		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(enabled, shardCommand(c, commits, verb)))
 	}
 	p.routes = []door.Route{
 		change(control.Grow).Accepting("history replicas spares dry_run"),
 		change(control.Drain).Accepting("shard node spares lose_data dry_run"),
-		nodeAdmin.On("POST", "/api/v1/admin/cluster/place", adminAPI(b.config.Web.EnableAdminAPI, b.common.placeDatabase)).
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/place", adminAPI(enabled, answerLine(placer.PlaceDatabase))).
 			Accepting("database shard").At(door.AtLeader).OnShard1(),
-		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(b.config.Web.EnableAdminAPI, b.common.decideQuarantine)).
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(enabled, answerLine(placer.DecideQuarantine))).
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
 		change(control.Pause),
 		change(control.Resume),
-		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", b.shardCommand(c, control.Plan)).Accepting("nodes price history replicas"),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).Accepting("nodes price history replicas"),
 	}
 	return p
 }
 
-func newControl(b *base) *control.Control {
+func newControl(b *base, k keyParts) *control.Control {
 	n := b.node
 	m := b.common
 	shards := m.Shards()
@@ -81,8 +86,8 @@ func newControl(b *base) *control.Control {
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
 		Measure: b.measure, Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Upgraded: feature.Shards.Bind(m.Has), Replaces: feature.Fleet.Bind(m.Has),
-		Roster: m.Roster, KeyMoves: m.keyMoves.Progress, Pinned: b.pinned,
-		Inquiry: control.Inquiry{Absent: m.Absent, Alone: func(node string) []string { return n.health.copies.Load().Alone(node) }},
+		Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
+		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done
@@ -149,7 +154,7 @@ func (b *base) measure(days bool) (u placement.Usage, full bool, err error) {
 }
 
 // shardCommand returns the handler of a command, which any node takes. A single node passes nil.
-func (b *base) shardCommand(c *control.Control, verb control.Verb) fasthttp.RequestHandler {
+func shardCommand(c *control.Control, commits *commit.Service, verb control.Verb) fasthttp.RequestHandler {
 	return func(request *fasthttp.RequestCtx) {
 		if c == nil {
 			failAPICode(request, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
@@ -164,7 +169,7 @@ func (b *base) shardCommand(c *control.Control, verb control.Verb) fasthttp.Requ
 		defer cancel()
 		var aborted []string
 		if command.LoseData { // They end with the command.
-			aborted = undecidedBy(command.Shard, b.node.health.commits.Load().Waiting(ctx))
+			aborted = undecidedBy(command.Shard, commits.Waiting(ctx))
 		}
 		switch outcome, err := c.Do(ctx, command); {
 		case err == nil:
@@ -197,4 +202,17 @@ func readCommand(verb control.Verb, args *fasthttp.Args) (control.Command, error
 		Price:    door.Argument(args, "price", amount, &wrong),
 	}
 	return command, wrong
+}
+
+// answerLine is answerAPI for routes that people call by hand: the status comes first, and a line feed last.
+func answerLine(serve func(*fasthttp.RequestCtx) (any, *door.Refusal)) fasthttp.RequestHandler {
+	return func(ctx *fasthttp.RequestCtx) {
+		data, refused := serve(ctx)
+		if refused != nil {
+			failRefused(ctx, refused)
+			return
+		}
+		text, _ := json.Marshal(data) // No field can fail.
+		door.Send(ctx, fasthttp.StatusOK, fmt.Appendf(nil, `{"status":"success","data":%s}`+"\n", text))
+	}
 }

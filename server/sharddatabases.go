@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,14 +17,15 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/feature"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/unit"
 )
 
 // methodCollections lists the collections of the database in the body. Without one it lists all that the shard serves.
-const methodCollections = "collections"
+var methodCollections = call.JSONMethod[call.Raw, shardCollections]{Name: "collections"}
+
+// placeMax bounds each step of placing a database.
+const placeMax = 6 * time.Second
 
 // shardCollections is the reply to methodCollections.
 type shardCollections struct {
@@ -34,11 +34,11 @@ type shardCollections struct {
 	Away []string `json:"away,omitempty"`
 }
 
-func (p *placer) collectionsHere(ctx context.Context, database string) (here shardCollections, err error) {
-	if here.List, err = p.values.documents.ListHere(ctx, database); err != nil || database != "" {
+func (p *Placer) collectionsHere(ctx context.Context, own *document.Store, database string) (here shardCollections, err error) {
+	if here.List, err = own.ListHere(ctx, database); err != nil || database != "" {
 		return here, err
 	}
-	rows, _, err := p.values.units.Rows()
+	rows, _, err := p.o.Units.Rows()
 	for name, row := range rows {
 		if name.Kind == placement.Database && row.Owned.Empty() {
 			here.Away = append(here.Away, name.Name)
@@ -47,23 +47,23 @@ func (p *placer) collectionsHere(ctx context.Context, database string) (here sha
 	return here, err
 }
 
-func (p *placer) serveCollections(ctx context.Context, c *call.Call) error {
-	if err := p.values.own.Barrier(ctx); err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+func (s *Shard) serveCollections(ctx context.Context, database call.Raw) (here shardCollections, err error) {
+	if err := s.o.Keys.Barrier(ctx); err != nil {
+		return here, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	here, err := p.collectionsHere(ctx, string(c.Body))
+	here, err = s.collectionsHere(ctx, s.stores.Documents, string(database))
 	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) {
-		return errKeysMoved
+		return here, errKeysMoved
 	}
 	if err != nil {
-		return err
+		return here, err
 	}
 	for _, one := range here.List {
 		for i := range one.Indexes {
 			one.Indexes[i].Uses = 0 // The caller gathers them from all nodes.
 		}
 	}
-	return c.ReplyJSON(here)
+	return here, nil
 }
 
 // placedDatabases returns the shard of each database that a map places.
@@ -77,32 +77,31 @@ func placedDatabases(m *placement.Map) map[string]placement.Number {
 	return shards
 }
 
-// collections implements document.Options.Everywhere. It asks for each placed database by name, so that
+// Collections implements document.Options.Everywhere. It asks for each placed database by name, so that
 // one which moves meanwhile is not left out.
-func (p *placer) collections(ctx context.Context, database string) ([]document.Collection, error) {
-	for until := time.Now().Add(movedWait); ; {
+func (p *Placer) Collections(ctx context.Context, own *document.Store, database string) (all []document.Collection, err error) {
+	err = p.follow(ctx, func() (err error) {
 		placed := placedDatabases(p.Map())
 		if database != "" {
 			placed = map[string]placement.Number{database: cmp.Or(placed[database], placement.First)}
 		}
-		all, err := p.collectionsBy(ctx, database == "", placed)
+		all, err = p.collectionsBy(ctx, own, database == "", placed)
 		if err == nil && database == "" && !maps.Equal(placed, placedDatabases(p.Map())) {
 			err = unit.ErrElsewhere
 		}
-		if !errors.Is(err, unit.ErrElsewhere) || time.Now().After(until) || !sleep.For(ctx, movedPause) {
-			return all, err
-		}
-	}
+		return err
+	})
+	return all, err
 }
 
-func (p *placer) collectionsBy(ctx context.Context, others bool, placed map[string]placement.Number) ([]document.Collection, error) {
+func (p *Placer) collectionsBy(ctx context.Context, own *document.Store, others bool, placed map[string]placement.Number,
+) ([]document.Collection, error) {
 	var all []document.Collection
 	ask := func(shard placement.Number, database string) (shardCollections, error) {
-		if shard == p.Shards().Shard() {
-			return p.collectionsHere(ctx, database)
+		if shard == p.o.Directory.Shard() {
+			return p.collectionsHere(ctx, own, database)
 		}
-		request := call.Request{Method: methodCollections, Body: []byte(database)}
-		there, err := call.JSON[shardCollections](p.Shards().Client.Leader(ctx, shard, request))
+		there, err := methodCollections.Ask(ctx, p.o.Client.Leader, shard, call.Raw(database))
 		if errors.Is(err, errKeysMoved) {
 			err = unit.ErrElsewhere
 		} else if err != nil {
@@ -140,49 +139,44 @@ type placedDatabase struct {
 	Empty bool `json:"empty,omitempty"`
 }
 
-// placeDatabase has the map, which this node decides, want a database on a shard.
-func (c *clustered) placeDatabase(ctx *fasthttp.RequestCtx) {
+// PlaceDatabase has the map, which this node decides, want a database on a shard. A single node passes nil.
+func (p *Placer) PlaceDatabase(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	database := string(ctx.QueryArgs().Peek("database"))
 	number, err := strconv.ParseUint(string(bytes.TrimSpace(ctx.QueryArgs().Peek("shard"))), 10, 16)
 	switch wrongName := document.CheckName(database + ".c"); {
 	case wrongName != nil || strings.Contains(database, "."):
-		failAPI(ctx, kindBadData, fmt.Sprintf("database: %.100q is no name of a database", database))
-		return
+		return nil, door.BadRequest("database: %.100q is no name of a database", database)
 	case err != nil || number == 0:
-		failAPI(ctx, kindBadData, "shard takes the number of a shard: a database lies whole on one")
-		return
-	case !c.directory().Grown():
-		failAPICode(ctx, fasthttp.StatusConflict, "conflict", "there is only one shard: varve cluster grow adds another")
-		return
+		return nil, door.BadRequest("shard takes the number of a shard: a database lies whole on one")
+	case p == nil || !p.o.Directory.Grown():
+		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "there is only one shard: varve cluster grow adds another")
 	}
-	limited, cancel := context.WithTimeout(context.Background(), settingsMax)
+	limited, cancel := context.WithTimeout(context.Background(), placeMax)
 	defer cancel()
 	name, shard := document.Unit(database), placement.Number(number)
-	refused := c.Use(feature.Fleet)
+	refused := p.o.Upgraded()
 	if refused == nil {
-		_, err = c.Shards().Change(limited, func(next *placement.Map) error {
+		_, err = p.o.Directory.Change(limited, func(next *placement.Map) error {
 			refused = next.Want(name, shard)
 			return refused
 		})
 	}
 	switch {
 	case refused != nil:
-		failAPICode(ctx, fasthttp.StatusConflict, "conflict", refused.Error())
+		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "%v", refused)
 	case err != nil:
-		comeAgain(ctx, err.Error())
+		return nil, door.Unavailable("%v", err)
 	default:
-		c.awaitArrival(context.Background(), name)
-		data, _ := json.Marshal(c.describeDatabase(name, shard)) // no field can fail
-		door.Send(ctx, fasthttp.StatusOK, fmt.Appendf(nil, `{"status":"success","data":%s}`+"\n", data))
+		p.awaitArrival(context.Background(), name)
+		return p.describeDatabase(name, shard), nil
 	}
 }
 
-func (c *clustered) describeDatabase(name placement.Name, wanted placement.Number) placedDatabase {
-	d := placedDatabase{Database: name.Name, Shard: c.Shards().Newest().OwnerOf(name, nil), Wanted: wanted}
-	ctx, cancel := context.WithTimeout(context.Background(), settingsMax)
+func (p *Placer) describeDatabase(name placement.Name, wanted placement.Number) placedDatabase {
+	d := placedDatabase{Database: name.Name, Shard: p.o.Directory.Newest().OwnerOf(name, nil), Wanted: wanted}
+	ctx, cancel := context.WithTimeout(context.Background(), placeMax)
 	defer cancel()
-	request := call.Request{Method: methodCollections, Body: []byte(name.Name)}
-	there, err := call.JSON[shardCollections](c.Shards().Client.Leader(ctx, d.Shard, request))
+	there, err := methodCollections.Ask(ctx, p.o.Client.Leader, d.Shard, call.Raw(name.Name))
 	d.Empty = err == nil && len(there.List) == 0
 	return d
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
-	"github.com/varve-db/varve/server/keyspaces"
 )
 
 // The map records the deletion of a keyspace after its keys are gone. The client gets its answer once the
@@ -24,7 +23,7 @@ import (
 // under its outdated map, or if the newest map may have forgotten the record.
 
 // Dropped implements keys.Drops.
-func (p *placer) Dropped(ctx context.Context, space record.Keyspace) error {
+func (p *Placer) Dropped(ctx context.Context, space record.Keyspace) error {
 	if len(p.Map().Serving()) == 1 {
 		return nil
 	}
@@ -34,9 +33,9 @@ func (p *placer) Dropped(ctx context.Context, space record.Keyspace) error {
 	return nil
 }
 
-func (p *placer) recordDrop(ctx context.Context, space record.Keyspace) error {
-	client := p.Shards().Client
-	reply, err := client.Leader(ctx, placement.First, call.Request{Method: methodWant, Body: []byte(space.Name())})
+func (p *Placer) recordDrop(ctx context.Context, space record.Keyspace) error {
+	client := p.o.Client
+	reply, err := methodWant.Ask(ctx, client.Leader, placement.First, call.Raw(space.Name()))
 	if err != nil {
 		return err
 	}
@@ -44,7 +43,7 @@ func (p *placer) recordDrop(ctx context.Context, space record.Keyspace) error {
 	if err != nil {
 		return err
 	}
-	p.Shards().Hear(m)
+	p.o.Directory.Hear(m)
 	parts := m.PartsOf(space.Unit())
 	if placed := m.PlaceOf(space.Unit()); placed != nil && placed.Move != nil {
 		parts = append(slices.Clip(parts), placement.Part{Shard: placed.Move.To})
@@ -54,25 +53,25 @@ func (p *placer) recordDrop(ctx context.Context, space record.Keyspace) error {
 }
 
 // serveDropped serves a call of methodWant that names a keyspace. Release 0.3.0 takes that call too, and records nothing.
-func (p *placer) serveDropped(ctx context.Context, c *call.Call) error {
-	next, err := p.Shards().Change(ctx, func(next *placement.Map) error {
-		next.Drop(string(c.Body))
+func (p *Placer) serveDropped(ctx context.Context, name string) (call.Raw, error) {
+	next, err := p.o.Directory.Change(ctx, func(next *placement.Map) error {
+		next.Drop(name)
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return c.Reply(next.Encode())
+	return next.Encode(), nil
 }
 
 // KnowsDrops implements keys.Drops.
-func (p *placer) KnowsDrops(space record.Keyspace) error {
-	if p.values.units.Quarantined(space.Unit()) {
+func (p *Placer) KnowsDrops(space record.Keyspace) error {
+	if p.o.Units.Quarantined(space.Unit()) {
 		return unit.ErrQuarantined
 	}
-	closed := p.Shards().Closed
-	if p.Relays() { // Only the first shard has memory keyspaces, and copies need no lease.
-		closed = p.Shards().Behind
+	closed := p.o.Directory.Closed
+	if !p.o.Directory.InFirstShard() { // Only the first shard has memory keyspaces, and copies need no lease.
+		closed = p.o.Directory.Behind
 	}
 	if err := closed(); err != nil {
 		return door.Unavailable("%v", err)
@@ -81,7 +80,7 @@ func (p *placer) KnowsDrops(space record.Keyspace) error {
 }
 
 // Align implements member.Keys.
-func (p *placer) Align(ctx context.Context) error { return p.keyMoves.Align(ctx) }
+func (s *Shard) Align(ctx context.Context) error { return s.stores.Mover.Align(ctx) }
 
 // returnStep is what a node that returns asks of the leader of its shard's keys.
 type returnStep struct {
@@ -92,35 +91,35 @@ type returnStep struct {
 }
 
 // Repeat implements member.Keys.
-func (p *placer) Repeat(ctx context.Context, present, next *placement.Map) error {
+func (p *Placer) Repeat(ctx context.Context, present, next *placement.Map) error {
 	if drops, _ := next.DropsSince(present); len(drops) == 0 {
 		return nil
 	}
-	known, err := p.askReturn(ctx, &returnStep{Next: next.Encode(), Unchecked: !p.Shards().Returning()})
+	known, err := p.askReturn(ctx, &returnStep{Next: next.Encode(), Unchecked: !p.o.Directory.Returning()})
 	if err == nil && !known {
-		p.node.log.Error("deleted keys may be back: the leader of this shard's keys runs an older release")
+		p.o.Log.Error("deleted keys may be back: the leader of this shard's keys runs an older release")
 	}
 	return err
 }
 
 // SetUnchecked implements member.Keys.
-func (p *placer) SetUnchecked(ctx context.Context, is bool) error {
-	if p.Shards().Logged().Attempts == 0 { // No further shard has had keys.
+func (s *Shard) SetUnchecked(ctx context.Context, is bool) error {
+	if s.o.Directory.Logged().Attempts == 0 { // No further shard has had keys.
 		return nil
 	}
-	if err := p.values.own.Barrier(ctx); err != nil {
+	if err := s.o.Keys.Barrier(ctx); err != nil {
 		return err
 	}
-	if rows, _, _ := p.values.units.Rows(); len(rows) == 0 || p.keyMoves.Unchecked() == is { // Damaged rows serve no key.
+	if rows, _, _ := s.o.Units.Rows(); len(rows) == 0 || s.stores.Mover.Unchecked() == is { // Damaged rows serve no key.
 		return nil
 	}
-	_, err := p.askReturn(ctx, &returnStep{Unchecked: is})
+	_, err := s.askReturn(ctx, &returnStep{Unchecked: is})
 	return err
 }
 
 // askReturn reports whether the leader knows such steps. One of release 0.3.0 takes the call, and clears no slots.
-func (p *placer) askReturn(ctx context.Context, step *returnStep) (known bool, err error) {
-	reply, err := askLeader[cleared](ctx, p.clustered, p.Shards().Shard(), methodClear, keyspacePart{Name: "-", Return: step})
+func (p *Placer) askReturn(ctx context.Context, step *returnStep) (known bool, err error) {
+	reply, err := methodClear.Ask(ctx, p.o.Client.Leader, p.o.Directory.Shard(), keyspacePart{Name: "-", Return: step})
 	if errors.Is(err, errKeysMoved) {
 		return false, nil
 	}
@@ -128,35 +127,35 @@ func (p *placer) askReturn(ctx context.Context, step *returnStep) (known bool, e
 }
 
 // currentFence returns the fence of this node, which leads its shard's keys, once it has applied both logs.
-func (p *placer) currentFence(ctx context.Context) (kv.Store, error) {
-	fence := p.values.transactions.Replicated().Fence()
-	if err := p.CatchUp(ctx); err != nil {
+func (s *Shard) currentFence(ctx context.Context) (kv.Store, error) {
+	fence := s.stores.Replicated.Fence()
+	if err := s.stores.CatchUp(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
 	return fence, nil
 }
 
-func (p *placer) serveReturn(ctx context.Context, step *returnStep) error {
-	fence, err := p.currentFence(ctx)
+func (s *Shard) serveReturn(ctx context.Context, step *returnStep) error {
+	fence, err := s.currentFence(ctx)
 	if err != nil {
 		return err
 	}
 	if step.Next == nil {
-		return p.keyMoves.SetUnchecked(ctx, fence, step.Unchecked)
+		return s.stores.Mover.SetUnchecked(ctx, fence, step.Unchecked)
 	}
 	next, err := placement.Decode(step.Next)
 	if err != nil {
 		return err
 	}
-	served := step.Unchecked || p.keyMoves.Unchecked()
-	drops, whole := next.DropsSince(p.Shards().Logged())
+	served := step.Unchecked || s.stores.Mover.Unchecked()
+	drops, whole := next.DropsSince(s.o.Directory.Logged())
 	for _, d := range drops {
 		switch name := (placement.Name{Kind: placement.Keyspace, Name: d.Keyspace}); {
-		case p.Shards().Logged().Revision >= d.Revision, p.values.units.Quarantined(name):
+		case s.o.Directory.Logged().Revision >= d.Revision, s.o.Units.Quarantined(name):
 		case !served:
-			err = p.dropHere(ctx, fence, d.Keyspace)
-		case p.mayServe(fence, name, placement.Everything):
-			err = p.keyMoves.Quarantine(ctx, fence, name, nil)
+			err = s.dropHere(ctx, fence, d.Keyspace)
+		case s.mayServe(fence, name, placement.Everything):
+			err = s.stores.Mover.Quarantine(ctx, fence, name, nil)
 		}
 		if err != nil {
 			return fmt.Errorf("repeat the deletion of the keyspace %s: %w", d.Keyspace, err)
@@ -165,38 +164,38 @@ func (p *placer) serveReturn(ctx context.Context, step *returnStep) error {
 	if whole {
 		return nil
 	}
-	return p.quarantineUnproven(ctx, fence, next, served)
+	return s.quarantineUnproven(ctx, fence, next, served)
 }
 
 // quarantineUnproven quarantines each keyspace whose deletion the map next may have forgotten.
-func (p *placer) quarantineUnproven(ctx context.Context, fence kv.Store, next *placement.Map, served bool) error {
-	declared, err := p.values.policies.Names()
+func (s *Shard) quarantineUnproven(ctx context.Context, fence kv.Store, next *placement.Map, served bool) error {
+	declared, err := s.o.Policies.Names()
 	if err != nil {
 		return err
 	}
 	names := slices.Clone(declared)
-	err = p.values.keys.Records().Names("", func(name string) bool {
+	err = s.stores.Records.Names("", func(name string) bool {
 		names = append(names, name)
 		return true
 	})
-	present, narrowed := p.Shards().Logged(), next
+	present, narrowed := s.o.Directory.Logged(), next
 	if served {
 		narrowed = nil
 	}
 	for i := 0; err == nil && i < len(names) && present.Revision < next.Revision; i++ {
 		name := placement.Name{Kind: placement.Keyspace, Name: names[i]}
 		repeated := slices.ContainsFunc(next.Drops, func(d placement.Drop) bool { return d.Keyspace == name.Name })
-		ownsPolicy := !p.Relays() && i < len(declared)
-		if !repeated && !next.Kept(name, present) && (ownsPolicy || p.mayServe(fence, name, next.SlotsOf(name, p.Shards().Shard()))) {
-			err = p.keyMoves.Quarantine(ctx, fence, name, narrowed)
+		ownsPolicy := s.o.Directory.InFirstShard() && i < len(declared)
+		if !repeated && !next.Kept(name, present) && (ownsPolicy || s.mayServe(fence, name, next.SlotsOf(name, s.o.Directory.Shard()))) {
+			err = s.stores.Mover.Quarantine(ctx, fence, name, narrowed)
 		}
 	}
 	return err
 }
 
 // mayServe reports whether this shard owns one of some slots of a keyspace, and may have keys of it in its logs.
-func (p *placer) mayServe(store kv.Reader, name placement.Name, slots placement.Set) bool {
-	if row, damage := p.values.units.Stored(name); damage == nil && row.Owned.Intersect(slots).Empty() {
+func (p *Placer) mayServe(store kv.Reader, name placement.Name, slots placement.Set) bool {
+	if row, damage := p.o.Units.Stored(name); damage == nil && row.Owned.Intersect(slots).Empty() {
 		return false
 	}
 	for _, family := range []byte{keyspace.Generic, keyspace.Regional} {
@@ -214,27 +213,27 @@ func (p *placer) mayServe(store kv.Reader, name placement.Name, slots placement.
 }
 
 // dropHere removes a keyspace from this shard, whose keys this node leads.
-func (p *placer) dropHere(ctx context.Context, fence kv.Store, name string) error {
+func (s *Shard) dropHere(ctx context.Context, fence kv.Store, name string) error {
 	space := record.NewKeyspace([]byte(name))
-	had, declared, damage := p.values.policies.Get(name)
-	own := !p.Relays() && declared && damage == nil // A further shard has only copies of the policies.
-	forget := func() error { return p.values.keys.Records().CopyPolicy(ctx, space, nil) }
+	had, declared, damage := s.o.Policies.Get(name)
+	own := s.o.Directory.InFirstShard() && declared && damage == nil // A further shard has only copies of the policies.
+	forget := func() error { return s.stores.Records.CopyPolicy(ctx, space, nil) }
 	_, database := policy.Database(name)
 	switch {
 	case own && had.Copies > 0: // The policy names the deleted copies. Those of a later declaration have another id.
-		return p.values.sites.Drop(ctx, name, true, forget)
+		return s.stores.DropCopies(ctx, name, true, forget)
 	case had.Copies > 0:
-		if err := p.copyPolicies(ctx); err != nil {
+		if err := s.Copy(ctx, s.stores.Records); err != nil {
 			return err
 		}
 	case own && had.Engine == policy.Memory && !database:
-		return keyspaces.NewEngine(p.values.keyspaces).Drop(ctx, name, forget)
+		return s.stores.DropMemory(ctx, name, forget)
 	}
-	err := p.values.kinds[placement.Keyspace].Clear(ctx, fence, unit.Unit{Name: space.Unit(), Slots: placement.Everything})
+	err := s.stores.Kinds[placement.Keyspace].Clear(ctx, fence, unit.Unit{Name: space.Unit(), Slots: placement.Everything})
 	if err != nil || !own {
 		return err
 	}
-	placed := p.Map().PlaceOf(space.Unit())
+	placed := s.Map().PlaceOf(space.Unit())
 	if placed == nil || placed.Wanted == placement.First {
 		return forget()
 	}
@@ -246,5 +245,5 @@ func (p *placer) dropHere(ctx context.Context, fence kv.Store, name string) erro
 	if bare, err = bare.Complete(name); err != nil { // A database of Redis takes no shard without regions.
 		return forget()
 	}
-	return p.values.keys.Records().CopyPolicy(ctx, space, &bare)
+	return s.stores.Records.CopyPolicy(ctx, space, &bare)
 }

@@ -24,7 +24,7 @@ const (
 )
 
 func (d *etcdDoor) openRelay(c *clustered) {
-	if c.Relays() {
+	if !c.InFirstShard() {
 		d.relay = &port.Relay{Section: "etcd", Gate: d.gate, Group: c.Keyspaces(), Protocol: etcdRelayProtocol, Certificates: true}
 	} else {
 		d.relayed = c.Door(etcdRelayProtocol)

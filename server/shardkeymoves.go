@@ -13,36 +13,47 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/commit"
+	"github.com/varve-db/varve/model/document"
+	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/region/homes"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
-// keyMovesPart moves keyspaces and databases between shards. The builders before it have added their kinds.
-func (v *values) keyMovesPart(context.Context) (part, error) {
+// keyMovesPart moves keyspaces and databases between shards. It also has the shards follow the policies.
+func (v *values) keyMovesPart(records *record.Store, documents *document.Store, spaces *keyspaces.Service) (*keymove.Mover, part) {
 	p := part{name: "moves of keys"}
 	c, n := v.base.common, v.base.node
 	if c == nil {
-		return p, nil
+		return nil, p
 	}
-	v.kinds[placement.Keyspace] = homes.Mover(v.keys.Records().Mover(blob.RowsOf), v.transactions)
-	v.kinds[placement.Database] = v.documents.Mover(mongo.NewerReceipt)
+	kinds := map[placement.Kind]unit.Kind{
+		placement.Keyspace: homes.Mover(records.Mover(blob.RowsOf), v.transactions),
+		placement.Database: documents.Mover(mongo.NewerReceipt),
+		placement.Redis:    keyspaces.NewSlots(spaces),
+	}
 	shards := c.Shards()
-	c.keyMoves = keymove.New(keymove.Options{
+	mover := keymove.New(keymove.Options{
 		Directory: shards.Directory, Client: shards.Client, Samples: c.group(join.GroupSamples), Keys: v.own,
-		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: v.kinds,
+		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: kinds,
 		Prepare: func(ctx context.Context, name placement.Name) error {
 			if name.Kind != placement.Keyspace {
 				return nil
 			}
-			return v.placer.copyPolicies(ctx)
+			return v.placer.Copy(ctx, records)
 		},
 		Disk:     func() (free, reserve int64) { return v.base.store.Needs(kv.Plenty) },
 		Upgraded: feature.Fleet.Bind(c.Use), Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
 	})
-	c.keyMoves.Handle(shards.Server)
-	shards.ReturnKeys(v.placer)
-	p.jobs = []job{{p.name, c.keyMoves.Run}}
-	return p, nil
+	mover.Handle(shards.Server)
+	own := v.placer.Serve(shards.Server, Stores{
+		Records: records, Documents: documents, Kinds: kinds, Mover: mover, Replicated: v.transactions.Replicated(),
+		CatchUp: c.CatchUp, DropCopies: v.sites.Drop, DropMemory: keyspaces.NewEngine(spaces).Drop,
+	})
+	shards.ReturnKeys(own)
+	report := func(ctx context.Context) error { return own.ReportQuarantine(ctx, c.SetProblem) }
+	p.jobs = []job{{"quarantine", report}, {"places of keyspaces", own.Run}, {p.name, mover.Run}}
+	return mover, p
 }
 
 // leftover implements keymove.Options.Leftover.

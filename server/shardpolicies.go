@@ -5,20 +5,20 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/feature"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
@@ -29,26 +29,69 @@ import (
 //  1. Each other shard's leader fetches them, at intervals and after a change. So no late call brings older ones.
 //  2. The first shard's leader makes the map want each keyspace where its policy says. Moves take it there.
 
-const (
-	methodPolicies       = "policies"
-	methodPoliciesChange = "policies-changed"
-	methodWant           = "want-keyspaces"
-	methodClear          = "clear-keyspace"
+var (
+	// methodPolicies takes the hash of the caller's policies.
+	methodPolicies       = call.JSONMethod[call.Raw, policyList]{Name: "policies", At: call.KeysLeader}
+	methodPoliciesChange = call.JSONMethod[call.None, call.None]{Name: "policies-changed", At: call.KeysLeader}
+	// methodWant replies with the map. It may take the name of a keyspace that was deleted.
+	methodWant  = call.JSONMethod[call.Raw, call.Raw]{Name: "want-keyspaces", At: call.Leader}
+	methodClear = call.JSONMethod[keyspacePart, cleared]{Name: "clear-keyspace", At: call.KeysLeader}
+)
 
+const (
+	// followInterval lies between two looks of a leader at the policies.
+	followInterval = 2 * time.Second
 	// arriveWait is how long a declaration waits for its keyspace to arrive.
 	arriveWait = 3 * time.Second
 	// tellWait is how long it waits for a shard that has none of the keys.
 	tellWait = time.Second
+	// movedWait is how long a call follows keys that move.
+	movedWait = 6 * time.Second
 )
 
-// errKeysMoved is unit.ErrElsewhere between nodes.
+// errKeysMoved is how these methods say call.ErrOtherMap between nodes.
 var errKeysMoved error = &call.Error{Code: "keys-moved", Text: unit.ErrElsewhere.Error()}
 
-// placer implements keys.Placer.
-type placer struct {
-	*clustered
-	values  *values
+// placerOptions connect a Placer to its node.
+type placerOptions struct {
+	Directory *directory.Directory
+	Client    *call.Client
+	// Samples and Keys are the logs of this node's shard.
+	Samples, Keys lead.Group
+	Policies      *policy.Catalog
+	Units         *unit.Catalog
+	// Upgraded returns nil once all nodes know placed keys.
+	Upgraded func() error
+	Log      *slog.Logger
+}
+
+// Placer is what doors ask of the shards. It implements keys.Placer and keys.Drops.
+type Placer struct {
+	o       placerOptions
 	copying chan struct{} // has an element while this node copies policies
+}
+
+// newPlacer returns a Placer. It needs no data model, so those can be built on it.
+func newPlacer(o placerOptions) *Placer { return &Placer{o: o, copying: make(chan struct{}, 1)} }
+
+// Stores are the keys of this node's shard.
+type Stores struct {
+	Records    *record.Store
+	Documents  *document.Store
+	Kinds      map[placement.Kind]unit.Kind
+	Mover      *keymove.Mover
+	Replicated kv.Replicated
+	// CatchUp returns once this node has applied both logs.
+	CatchUp func(context.Context) error
+	// DropCopies and DropMemory delete a keyspace of their engine, and call forget for its policy.
+	DropCopies func(ctx context.Context, name string, force bool, forget func() error) error
+	DropMemory func(ctx context.Context, name string, forget func() error) error
+}
+
+// Shard carries out at this node's shard what Placers ask. It implements member.Keys.
+type Shard struct {
+	*Placer
+	stores Stores
 }
 
 // policyList is the first shard's policies. All is nil if the caller has them.
@@ -69,67 +112,79 @@ type cleared struct {
 	Repeated bool `json:"repeated,omitempty"`
 }
 
-// jobs lets other nodes call this one, and returns what follows the policies.
-func (p *placer) jobs() []job {
-	if p == nil {
-		return nil
-	}
-	p.serveAtKeyspaces(methodPolicies, p.servePolicies)
-	p.serveAtKeyspaces(methodPoliciesChange, func(ctx context.Context, _ *call.Call) error { return p.copyPolicies(ctx) })
-	p.serveAtKeyspaces(methodClear, p.serveClear)
-	p.serveAtKeyspaces(methodQuarantine, p.serveQuarantine)
-	p.Shards().Server.Handle(methodCollections, call.Method{Serve: p.serveCollections})
-	p.Shards().Server.Handle(methodWant, call.Method{At: call.Leader, Serve: func(ctx context.Context, c *call.Call) error {
-		if len(c.Body) > 0 {
-			return p.serveDropped(ctx, c)
+// Serve lets other nodes call this one.
+func (p *Placer) Serve(to call.Registry, stores Stores) *Shard {
+	s := &Shard{p, stores}
+	to = repeatable{to}
+	methodPolicies.Serve(to, p.servePolicies)
+	methodPoliciesChange.Serve(to, func(ctx context.Context, none call.None) (call.None, error) { return none, p.Copy(ctx, stores.Records) })
+	methodClear.Serve(to, s.serveClear)
+	methodQuarantine.Serve(to, s.serveQuarantine)
+	methodCollections.Serve(to, s.serveCollections)
+	methodWant.Serve(to, func(ctx context.Context, dropped call.Raw) (call.Raw, error) {
+		if len(dropped) > 0 {
+			return p.serveDropped(ctx, string(dropped))
 		}
-		if err := p.want(ctx); err != nil {
-			return err
-		}
-		return c.Reply(p.Map().Encode())
-	}})
-	group, step := p.Group(join.GroupSamples), p.want
-	if p.Relays() {
-		group, step = p.values.own, p.copyPolicies
-	}
-	return []job{{"quarantine", p.reportQuarantine}, {"places of keyspaces", func(ctx context.Context) error {
-		failing := false
-		lead.Every(ctx, group, settingsLook, nil, func(ctx context.Context) {
-			err := step(ctx)
-			if err != nil && !failing && ctx.Err() == nil {
-				p.node.log.Warn("the policies of keyspaces cannot be followed now", "error", err)
-			}
-			failing = err != nil
-		})
-		return nil
-	}}}
+		err := p.want(ctx)
+		return p.Map().Encode(), err
+	})
+	return s
 }
 
-// serveAtKeyspaces has this node serve a method whenever it leads its shard's keyspaces.
-func (p *placer) serveAtKeyspaces(method string, serve func(context.Context, *call.Call) error) {
-	p.Shards().Server.Handle(method, call.Method{Serve: func(ctx context.Context, c *call.Call) error {
-		err := kv.ErrNotLeader
-		if p.values.own.View().Here {
-			err = serve(ctx, c)
-		}
-		if errors.Is(err, kv.ErrNotLeader) || errors.Is(err, kv.ErrUnconfirmed) {
+// repeatable has callers try again after a write that is not confirmed.
+type repeatable struct{ call.Registry }
+
+// Handle implements call.Registry.
+func (r repeatable) Handle(name string, m call.Method) {
+	r.Registry.Handle(name, call.Method{At: m.At, Serve: func(ctx context.Context, c *call.Call) error {
+		err := m.Serve(ctx, c)
+		if errors.Is(err, kv.ErrUnconfirmed) {
 			return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 		}
 		return err
 	}})
 }
 
+// Run follows the policies whenever this node leads, until ctx ends.
+func (s *Shard) Run(ctx context.Context) error {
+	group, step := s.o.Samples, s.want
+	if !s.o.Directory.InFirstShard() {
+		group, step = s.o.Keys, func(ctx context.Context) error { return s.Copy(ctx, s.stores.Records) }
+	}
+	failing := false
+	lead.Every(ctx, group, followInterval, nil, func(ctx context.Context) {
+		err := step(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			s.o.Log.Warn("the policies of keyspaces cannot be followed now", "error", err)
+		}
+		failing = err != nil
+	})
+	return nil
+}
+
+// follow repeats try while the keys move, and returns its last error.
+func (p *Placer) follow(ctx context.Context, try func() error) (err error) {
+	_ = call.Follow(ctx, p.o.Directory, movedWait, func() error {
+		err = try()
+		if errors.Is(err, errKeysMoved) || errors.Is(err, unit.ErrElsewhere) {
+			return call.ErrOtherMap
+		}
+		return nil
+	})
+	return err
+}
+
 // soundPolicy takes a policy that the first shard has in quarantine for damaged, so that nothing follows it.
-func (p *placer) soundPolicy(name string) (one policy.Policy, declared bool, damage error) {
-	if !p.Relays() && p.values.units.Quarantined(placement.Name{Kind: placement.Keyspace, Name: name}) {
+func (p *Placer) soundPolicy(name string) (one policy.Policy, declared bool, damage error) {
+	if p.o.Directory.InFirstShard() && p.o.Units.Quarantined(placement.Name{Kind: placement.Keyspace, Name: name}) {
 		return one, true, unit.ErrQuarantined
 	}
-	return p.values.policies.Get(name)
+	return p.o.Policies.Get(name)
 }
 
 // listPolicies returns the policies of this node, and their hash.
-func (p *placer) listPolicies() (list policyList, hash []byte, err error) {
-	names, err := p.values.policies.Names()
+func (p *Placer) listPolicies() (list policyList, hash []byte, err error) {
+	names, err := p.o.Policies.Names()
 	list.All = make(map[string]*policy.Policy, len(names))
 	for _, name := range names {
 		if one, declared, damage := p.soundPolicy(name); damage != nil {
@@ -142,26 +197,26 @@ func (p *placer) listPolicies() (list policyList, hash []byte, err error) {
 	return list, fmt.Append(nil, xxh3.Hash128(text)), errors.Join(err, wrong)
 }
 
-func (p *placer) servePolicies(ctx context.Context, c *call.Call) error {
-	if p.Shards().Unsure() { // It may have yet to repeat the deletion of a keyspace.
-		return fmt.Errorf("%w: shard 1 was reset or restored, and has not heard all shards", call.ErrUnavailable)
+func (p *Placer) servePolicies(ctx context.Context, known call.Raw) (list policyList, err error) {
+	if p.o.Directory.Unsure() { // It may have yet to repeat the deletion of a keyspace.
+		return list, fmt.Errorf("%w: shard 1 was reset or restored, and has not heard all shards", call.ErrUnavailable)
 	}
-	if err := p.values.own.Barrier(ctx); err != nil {
-		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+	if err := p.o.Keys.Barrier(ctx); err != nil {
+		return list, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
 	list, hash, err := p.listPolicies()
 	if err != nil {
-		return err
+		return list, err
 	}
-	if slices.Equal(hash, c.Body) {
+	if slices.Equal(hash, known) {
 		list.All = nil
 	}
-	return c.ReplyJSON(list)
+	return list, nil
 }
 
-// copyPolicies gives this node's shard, whose keyspaces it leads, the policies that the first shard has now.
-func (p *placer) copyPolicies(ctx context.Context) error {
-	if !p.Relays() {
+// Copy gives this node's shard, whose keyspaces it leads, the policies that the first shard has now.
+func (p *Placer) Copy(ctx context.Context, records *record.Store) error {
+	if p.o.Directory.InFirstShard() {
 		return nil
 	}
 	select {
@@ -170,21 +225,21 @@ func (p *placer) copyPolicies(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	term := p.values.own.View().OwnTerm()
+	term := p.o.Keys.View().OwnTerm()
 	own, hash, err := p.listPolicies()
 	if err != nil {
 		return err
 	}
-	first, err := call.JSON[policyList](p.Shards().Client.Leader(ctx, placement.First, call.Request{Method: methodPolicies, Body: hash}))
+	first, err := methodPolicies.Ask(ctx, p.o.Client.Leader, placement.First, hash)
 	if err != nil || first.All == nil {
 		return err
 	}
 	store := func(name string, to *policy.Policy) {
-		if err == nil && p.values.own.View().OwnTerm() != term { // Another leader may have copied newer ones.
+		if err == nil && p.o.Keys.View().OwnTerm() != term { // Another leader may have copied newer ones.
 			err = kv.ErrNotLeader
 		}
 		if err == nil {
-			err = p.values.keys.Records().CopyPolicy(ctx, record.NewKeyspace([]byte(name)), to)
+			err = records.CopyPolicy(ctx, record.NewKeyspace([]byte(name)), to)
 		}
 	}
 	for name, wanted := range first.All {
@@ -201,9 +256,9 @@ func (p *placer) copyPolicies(ctx context.Context) error {
 }
 
 // misplaced returns the keyspaces that a map does not want where their policies say, if it can.
-func (p *placer) misplaced(m *placement.Map) map[placement.Name]placement.Number {
+func (p *Placer) misplaced(m *placement.Map) map[placement.Name]placement.Number {
 	wrong := map[placement.Name]placement.Number{}
-	names, _ := p.values.policies.Names() // Get fails too
+	names, _ := p.o.Policies.Names() // Get fails too
 	for i := range m.Placed {
 		if m.Placed[i].Kind == placement.Keyspace {
 			names = append(names, m.Placed[i].Name.Name)
@@ -224,21 +279,21 @@ func (p *placer) misplaced(m *placement.Map) map[placement.Name]placement.Number
 }
 
 // want has the map, which this node decides, want each keyspace where its policy says.
-func (p *placer) want(ctx context.Context) error {
-	if !p.directory().Grown() {
+func (p *Placer) want(ctx context.Context) error {
+	if !p.o.Directory.Grown() {
 		return nil
 	}
-	if err := p.values.own.Barrier(ctx); err != nil {
+	if err := p.o.Keys.Barrier(ctx); err != nil {
 		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	if len(p.misplaced(p.Shards().Logged())) == 0 {
+	if len(p.misplaced(p.o.Directory.Logged())) == 0 {
 		return nil
 	}
-	if err := p.Use(feature.Fleet); err != nil {
+	if err := p.o.Upgraded(); err != nil {
 		return err
 	}
 	var refused error
-	_, err := p.Shards().Change(ctx, func(next *placement.Map) error {
+	_, err := p.o.Directory.Change(ctx, func(next *placement.Map) error {
 		changed := false
 		refused = nil
 		for name, shard := range p.misplaced(next) {
@@ -257,29 +312,22 @@ func (p *placer) want(ctx context.Context) error {
 }
 
 // Map implements keys.Placer.
-func (p *placer) Map() *placement.Map { return p.Shards().Newest() }
+func (p *Placer) Map() *placement.Map { return p.o.Directory.Newest() }
 
 // MayPlace implements keys.Placer.
-func (p *placer) MayPlace() error { return p.Use(feature.Fleet) }
-
-// Count implements keys.Placer.
-func (p *placer) Count(space record.Keyspace, key []byte) {
-	if p.values.hot.tracker.Due() {
-		p.values.sampleKey(space.Name(), string(key))
-	}
-}
+func (p *Placer) MayPlace() error { return p.o.Upgraded() }
 
 // Settle implements keys.Placer.
-func (p *placer) Settle(ctx context.Context, space record.Keyspace) error {
-	if !p.directory().Grown() {
+func (p *Placer) Settle(ctx context.Context, space record.Keyspace) error {
+	if !p.o.Directory.Grown() {
 		return nil
 	}
-	client := p.Shards().Client
+	client := p.o.Client
 	if len(p.misplaced(p.Map())) > 0 {
-		reply, err := client.Leader(ctx, placement.First, call.Request{Method: methodWant})
+		reply, err := methodWant.Ask(ctx, client.Leader, placement.First, nil)
 		m, wrong := placement.Decode(reply)
 		if err == nil && wrong == nil {
-			p.Shards().Hear(m)
+			p.o.Directory.Hear(m)
 		} else if _, concerned := p.misplaced(p.Map())[space.Unit()]; concerned {
 			return door.Unavailable("the policy is stored, but the keyspace cannot be placed yet: %v", err)
 		}
@@ -292,7 +340,7 @@ func (p *placer) Settle(ctx context.Context, space record.Keyspace) error {
 	// All shards that have keys judge the operations of any keyspace, as anchors. They fetch the policies at intervals too.
 	err := p.tell(ctx, m, parts, func(ctx context.Context, shard placement.Number) (err error) {
 		if m.HasKeys(shard) || slices.ContainsFunc(parts, func(one placement.Part) bool { return one.Shard == shard }) {
-			_, err = client.Leader(ctx, shard, call.Request{Method: methodPoliciesChange})
+			_, err = methodPoliciesChange.Ask(ctx, client.Leader, shard, call.None{})
 		}
 		return err
 	})
@@ -304,33 +352,30 @@ func (p *placer) Settle(ctx context.Context, space record.Keyspace) error {
 }
 
 // tell calls send for all further shards. It waits only for those of parts, and returns only their errors.
-func (*placer) tell(ctx context.Context, m *placement.Map, parts []placement.Part,
+func (*Placer) tell(ctx context.Context, m *placement.Map, parts []placement.Part,
 	send func(context.Context, placement.Number) error,
 ) error {
-	failed := make([]error, len(m.Shards)+1)
 	briefly, cancel := context.WithTimeout(ctx, tellWait)
 	defer cancel()
-	var all sync.WaitGroup
-	for _, shard := range m.Serving() {
+	return call.All(ctx, m.Serving(), func(ctx context.Context, shard placement.Number) error {
 		switch {
 		case shard == placement.First:
 		case slices.ContainsFunc(parts, func(one placement.Part) bool { return one.Shard == shard }):
-			all.Go(func() { failed[shard] = send(ctx, shard) })
+			return send(ctx, shard)
 		default:
-			all.Go(func() { _ = send(briefly, shard) })
+			_ = send(briefly, shard)
 		}
-	}
-	all.Wait()
-	return errors.Join(failed...)
+		return nil
+	})
 }
 
 // awaitArrival waits a little for a keyspace or a database to lie where it is wanted.
-func (c *clustered) awaitArrival(ctx context.Context, name placement.Name) {
+func (p *Placer) awaitArrival(ctx context.Context, name placement.Name) {
 	ctx, cancel := context.WithTimeout(ctx, arriveWait)
 	defer cancel()
 	for ctx.Err() == nil {
-		changed := c.Shards().Changed()
-		m := c.Shards().Newest()
+		changed := p.o.Directory.Changed()
+		m := p.o.Directory.Newest()
 		if m.Paused || m.Arrived(name) {
 			return
 		}
@@ -342,44 +387,30 @@ func (c *clustered) awaitArrival(ctx context.Context, name placement.Name) {
 }
 
 // Clear implements keys.Placer. It follows the slots that move meanwhile.
-func (p *placer) Clear(ctx context.Context, space record.Keyspace) error {
-	until := time.Now().Add(movedWait)
+func (p *Placer) Clear(ctx context.Context, space record.Keyspace) error {
 	for left := placement.Everything; !left.Empty(); {
-		parts := p.Map().PartsOf(space.Unit())
-		next := &parts[slices.IndexFunc(parts, func(one placement.Part) bool { return !one.Slots.Intersect(left).Empty() })]
-		question := keyspacePart{Name: space.Name(), Slots: next.Slots.Intersect(left)}
-		_, err := askLeader[cleared](ctx, p.clustered, next.Shard, methodClear, question)
-		switch {
-		case err == nil:
-			left = left.Without(question.Slots)
-			until = time.Now().Add(movedWait)
-		case !errors.Is(err, errKeysMoved) || time.Now().After(until) || !sleep.For(ctx, movedPause):
+		var next placement.Part
+		err := p.follow(ctx, func() error {
+			parts := p.Map().PartsOf(space.Unit())
+			next = parts[slices.IndexFunc(parts, func(one placement.Part) bool { return !one.Slots.Intersect(left).Empty() })]
+			_, err := methodClear.Ask(ctx, p.o.Client.Leader, next.Shard, keyspacePart{Name: space.Name(), Slots: next.Slots.Intersect(left)})
+			return err
+		})
+		if err != nil {
 			return door.Unavailable("the keyspace is not deleted whole: shard %d: %v", next.Shard, err)
 		}
+		left = left.Without(next.Slots)
 	}
 	return nil
 }
 
-func (p *placer) serveClear(ctx context.Context, c *call.Call) error {
-	var asked keyspacePart
-	if err := json.Unmarshal(c.Body, &asked); err != nil {
-		return err
-	}
+func (s *Shard) serveClear(ctx context.Context, asked keyspacePart) (cleared, error) {
 	if asked.Return != nil {
-		if err := p.serveReturn(ctx, asked.Return); err != nil {
-			return err
-		}
-		return c.ReplyJSON(cleared{Repeated: true})
+		return cleared{Repeated: true}, s.serveReturn(ctx, asked.Return)
 	}
-	err := p.values.keys.Records().Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
+	err := s.stores.Records.Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
 	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) && !errors.Is(err, unit.ErrQuarantined) {
-		return errKeysMoved
+		return cleared{}, errKeysMoved
 	}
-	if err != nil {
-		return err
-	}
-	return c.ReplyJSON(cleared{})
+	return cleared{}, err
 }
-
-// A call follows keys that move for movedWait, and pauses between two tries.
-const movedWait, movedPause = 6 * time.Second, 20 * time.Millisecond

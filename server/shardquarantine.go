@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,10 +17,7 @@ import (
 	"github.com/varve-db/varve/model/unit"
 )
 
-const (
-	methodQuarantine  = "quarantine"
-	problemQuarantine = "quarantine"
-)
+var methodQuarantine = call.JSONMethod[keysVerdict, quarantineList]{Name: "quarantine", At: call.KeysLeader}
 
 // keysVerdict is the operator's decision on keys in quarantine. Without a name it decides nothing.
 type keysVerdict struct {
@@ -36,16 +32,16 @@ type quarantineList struct {
 	Refusal     string   `json:"refusal,omitempty"`
 }
 
-// reportQuarantine keeps this node's problem up to date, until ctx ends.
-func (p *placer) reportQuarantine(ctx context.Context) error {
+// ReportQuarantine keeps this node's problem up to date, until ctx ends.
+func (s *Shard) ReportQuarantine(ctx context.Context, setProblem func(kind, text string)) error {
 	for ctx.Err() == nil {
-		names, changed := p.keyMoves.Quarantined()
+		names, changed := s.stores.Mover.Quarantined()
 		text := ""
 		if len(names) > 0 {
 			text = fmt.Sprintf("shard %d has returned with an older store, and refuses keys until you keep or delete them "+
-				"(docs/operating/SHARD-FAILURES.md#keys-in-quarantine): %s", p.Shards().Shard(), strings.Join(names, ", "))
+				"(docs/operating/SHARD-FAILURES.md#keys-in-quarantine): %s", s.o.Directory.Shard(), strings.Join(names, ", "))
 		}
-		p.SetProblem(problemQuarantine, text)
+		setProblem("quarantine", text)
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -54,44 +50,36 @@ func (p *placer) reportQuarantine(ctx context.Context) error {
 	return nil
 }
 
-// decideQuarantine passes a decision to its shard. A deletion takes as long as the keys are many, so it has no deadline.
-func (c *clustered) decideQuarantine(ctx *fasthttp.RequestCtx) {
+// DecideQuarantine passes a decision to its shard. A deletion takes as long as the keys are many, so it has no deadline.
+func (p *Placer) DecideQuarantine(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	arg := func(name string) string { return string(ctx.QueryArgs().Peek(name)) }
 	verdict := keysVerdict{Name: arg("name"), Delete: arg("keys") == "delete", LoseData: arg("lose_data") == "true"}
 	shard, err := strconv.ParseUint(arg("shard"), 10, 16)
 	switch decides := verdict.Delete || arg("keys") == "keep"; {
 	case verdict.Name+arg("keys") != "" && (!decides || verdict.Name == ""):
-		failAPI(ctx, kindBadData, "a decision needs a name, and keys=keep or keys=delete")
-		return
-	case c == nil:
-		failAPICode(ctx, fasthttp.StatusConflict, "conflict", "a single node has no quarantine")
-		return
-	case err != nil || !slices.Contains(c.Shards().Newest().Serving(), placement.Number(shard)):
-		failAPI(ctx, kindBadData, "shard takes the number of a shard that serves")
-		return
+		return nil, door.BadRequest("a decision needs a name, and keys=keep or keys=delete")
+	case p == nil:
+		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "a single node has no quarantine")
+	case err != nil || !slices.Contains(p.o.Directory.Newest().Serving(), placement.Number(shard)):
+		return nil, door.BadRequest("shard takes the number of a shard that serves")
 	}
-	switch list, err := askLeader[quarantineList](context.Background(), c, placement.Number(shard), methodQuarantine, verdict); {
+	switch list, err := methodQuarantine.Ask(context.Background(), p.o.Client.Leader, placement.Number(shard), verdict); {
 	case err != nil:
-		comeAgain(ctx, err.Error())
+		return nil, door.Unavailable("%v", err)
 	case list.Refusal != "":
-		failAPICode(ctx, fasthttp.StatusConflict, "conflict", list.Refusal)
+		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "%s", list.Refusal)
 	default:
-		data, _ := json.Marshal(list) // no field can fail
-		door.Send(ctx, fasthttp.StatusOK, fmt.Appendf(nil, `{"status":"success","data":%s}`+"\n", data))
+		return list, nil
 	}
 }
 
-func (p *placer) serveQuarantine(ctx context.Context, c *call.Call) error {
-	var verdict keysVerdict
-	if err := json.Unmarshal(c.Body, &verdict); err != nil {
-		return err
-	}
-	fence, err := p.currentFence(ctx)
+func (s *Shard) serveQuarantine(ctx context.Context, verdict keysVerdict) (reply quarantineList, _ error) {
+	fence, err := s.currentFence(ctx)
 	if err != nil {
-		return err
+		return reply, err
 	}
-	reply := quarantineList{Quarantined: []string{}}
-	names, _ := p.keyMoves.Quarantined()
+	reply.Quarantined = []string{}
+	names, _ := s.stores.Mover.Quarantined()
 	if verdict.Name != "" && verdict.Name != "all" && !slices.Contains(names, verdict.Name) {
 		reply.Refusal = fmt.Sprintf("%.100q is not in quarantine on this shard: a request with only the shard lists the names", verdict.Name)
 	}
@@ -102,20 +90,20 @@ func (p *placer) serveQuarantine(ctx context.Context, c *call.Call) error {
 		}
 		kind, rest, _ := strings.Cut(text, "/")
 		name := placement.Name{Kind: placement.Kind(kind), Name: rest}
-		err := p.keyMoves.Release(ctx, fence, name, verdict.Delete || verdict.LoseData, func() error {
+		err := s.stores.Mover.Release(ctx, fence, name, verdict.Delete || verdict.LoseData, func() error {
 			switch {
 			case !verdict.Delete:
 				return nil
 			case name.Kind == placement.Keyspace:
-				return p.dropHere(ctx, fence, name.Name)
+				return s.dropHere(ctx, fence, name.Name)
 			}
-			return p.values.kinds[name.Kind].Clear(ctx, fence, unit.Unit{Name: name, Slots: placement.Everything})
+			return s.stores.Kinds[name.Kind].Clear(ctx, fence, unit.Unit{Name: name, Slots: placement.Everything})
 		})
 		if errors.Is(err, keymove.ErrStrays) {
 			reply.Refusal = err.Error() + ": export them from its folder, and add lose_data=true"
 		} else if err != nil {
-			return err
+			return reply, err
 		}
 	}
-	return c.ReplyJSON(reply)
+	return reply, nil
 }

@@ -34,11 +34,10 @@ var (
 	methodSettingsChange = call.JSONMethod[struct{}, struct{}]{Name: "settings-changed", At: call.Leader}
 	methodGrace          = call.JSONMethod[struct{}, []retain.Waiting]{Name: "retention-grace", At: call.Leader}
 	methodDryRun         = call.JSONMethod[[]byte, retain.Report]{Name: "retention-dry-run", At: call.Leader}
-	methodCompare        = call.JSONMethod[struct{}, comparisonReport]{Name: "compare", At: call.Leader}
 )
 
 const (
-	settingsLook = 2 * time.Second
+	settingsInterval = 2 * time.Second
 	// settingsMax bounds a call about settings, with the search for a leader.
 	settingsMax = 6 * time.Second
 	// reportMax bounds a call that reads a shard's partitions.
@@ -59,49 +58,17 @@ type decided struct {
 	Believed time.Time `json:"believed,omitzero"`
 }
 
-// serveAtLeader has this node answer a method in JSON whenever it leads its shard.
-func serveAtLeader[Q, R any](c *clustered, method string, answer func(context.Context, Q) (R, error)) {
-	c.Shards().Server.Handle(method, call.Method{At: call.Leader, Serve: func(ctx context.Context, asked *call.Call) error {
-		var question Q
-		if err := json.Unmarshal(asked.Body, &question); err != nil {
-			return err
-		}
-		reply, err := answer(ctx, question)
-		if err != nil {
-			return err
-		}
-		return asked.ReplyJSON(reply)
-	}})
-}
-
-func askLeader[R any](ctx context.Context, c *clustered, shard placement.Number, method string, question any) (reply R, err error) {
-	body, err := json.Marshal(question)
-	if err != nil {
-		return reply, err
-	}
-	return call.JSON[R](c.Shards().Client.Leader(ctx, shard, call.Request{Method: method, Body: body}))
-}
-
-// shardJobs lets other shards ask this node about retention, and returns the job that follows the first one.
-func (k *keeping) shardJobs(b *base) []job {
-	c := k.common
-	if c == nil {
-		return nil
-	}
-	methodGrace.Serve(c.Shards().Server, func(context.Context, struct{}) ([]retain.Waiting, error) { return k.waiting(k.forget.History()) })
-	methodDryRun.Serve(c.Shards().Server, k.report)
-	methodCompare.Serve(c.Shards().Server, func(ctx context.Context, _ struct{}) (comparisonReport, error) {
-		report, err := c.compareShard(ctx)
-		report.Nodes = append(report.Nodes, c.Name())
-		return report, err
-	})
-	if !c.Relays() {
+// Serve lets other shards ask this node about retention. It returns the job that follows the first shard, or nil in that shard.
+func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
+	methodGrace.Serve(to, func(context.Context, struct{}) ([]retain.Waiting, error) { return r.waiting(r.Job.History()) })
+	methodDryRun.Serve(to, r.report)
+	if r.cluster.Directory.InFirstShard() {
 		var deciding sync.Mutex // The floor only rises.
-		methodSettings.Serve(c.Shards().Server, func(ctx context.Context, horizon int64) (decided, error) {
+		methodSettings.Serve(to, func(ctx context.Context, horizon int64) (decided, error) {
 			deciding.Lock()
-			k.refuseBefore(max(horizon, k.db.Floor()))
+			r.refuseBefore(max(horizon, r.keeper.DB.Floor()))
 			deciding.Unlock()
-			return k.decide(ctx, horizon)
+			return r.decide(ctx, horizon)
 		})
 		return nil
 	}
@@ -109,105 +76,109 @@ func (k *keeping) shardJobs(b *base) []job {
 	follow := func(ctx context.Context, _ struct{}) (struct{}, error) {
 		one.Lock()
 		defer one.Unlock()
-		return struct{}{}, k.followFirst(ctx, b)
+		return struct{}{}, r.followFirst(ctx)
 	}
-	methodSettingsChange.Serve(c.Shards().Server, follow)
-	return []job{{"settings of shard 1", func(ctx context.Context) error {
+	methodSettingsChange.Serve(to, follow)
+	return func(ctx context.Context) error {
 		failing := false
-		lead.Every(ctx, c.Group(join.GroupSamples), settingsLook, nil, func(ctx context.Context) {
+		lead.Every(ctx, r.cluster.Group(join.GroupSamples), settingsInterval, nil, func(ctx context.Context) {
 			_, err := follow(ctx, struct{}{})
 			if err != nil && !failing && ctx.Err() == nil {
-				k.node.log.Warn("the settings of shard 1 are not known, and retention waits for them", "error", err)
+				r.o.Log.Warn("the settings of shard 1 are not known, and retention waits for them", "error", err)
 			}
 			failing = err != nil
 		})
 		return nil
-	}}}
+	}
 }
 
 // decide answers another shard, which has dropped what lies before its horizon.
-func (k *keeping) decide(ctx context.Context, horizon int64) (d decided, err error) {
-	if err := k.common.Barrier(ctx, join.GroupSamples); err != nil {
+func (r *Retention) decide(ctx context.Context, horizon int64) (d decided, err error) {
+	if err := r.barrier(ctx); err != nil {
 		return d, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	if common, ok := k.common.Settings(); ok {
+	if common, ok := r.cluster.Settings(); ok {
 		d.Common = &common
 	}
-	d.Horizon = k.db.Horizon()
-	floor := k.db.Floor()
+	d.Horizon = r.keeper.DB.Horizon()
+	floor := r.keeper.DB.Floor()
 	d.Floor = &floor
-	d.Believed = k.forget.Believed()
-	if d.Shared, err = k.common.Shared(); err == nil {
-		d.History, err = retain.EncodeHistory(k.forget.History())
+	d.Believed = r.Job.Believed()
+	if d.Shared, err = r.cluster.Shared(); err == nil {
+		d.History, err = retain.EncodeHistory(r.Job.History())
 	}
-	return d, errors.Join(err, k.dropWithOthers(ctx, horizon))
+	return d, errors.Join(err, r.dropWithOthers(ctx, horizon))
 }
 
 // refuseBefore has this node refuse what another shard has dropped. A wrong clock there must not stop all writes.
-func (k *keeping) refuseBefore(floor int64) {
-	if floor <= k.node.options.Now().UnixMilli() {
-		k.db.RefuseBefore(floor)
+func (r *Retention) refuseBefore(floor int64) {
+	if floor <= r.o.Now().UnixMilli() {
+		r.keeper.DB.RefuseBefore(floor)
 	}
 }
 
 // askFirst tells the first shard a horizon, and takes the floor from its reply.
-func (k *keeping) askFirst(ctx context.Context, horizon int64) (decided, error) {
-	d, err := methodSettings.Ask(ctx, k.common.calls().Leader, placement.First, horizon)
+func (r *Retention) askFirst(ctx context.Context, horizon int64) (decided, error) {
+	d, err := methodSettings.Ask(ctx, r.cluster.Client.Leader, placement.First, horizon)
 	if err == nil {
-		k.refuseBefore(*cmp.Or(d.Floor, &d.Horizon))
+		r.refuseBefore(*cmp.Or(d.Floor, &d.Horizon))
 	}
 	return d, err
 }
 
 // dropWithOthers drops what another shard has dropped for its size, so that no day is half there.
-func (k *keeping) dropWithOthers(ctx context.Context, horizon int64) error {
-	if k.policy().BytesMax == 0 || horizon <= k.db.Horizon() {
+func (r *Retention) dropWithOthers(ctx context.Context, horizon int64) error {
+	if r.policy().BytesMax == 0 || horizon <= r.keeper.DB.Horizon() {
 		return nil
 	}
-	return k.common.DropBefore(ctx, horizon)
+	return r.cluster.DropBefore(ctx, horizon)
 }
 
 // followFirst has this node's shard, which it leads, log what the first one has decided.
-func (k *keeping) followFirst(ctx context.Context, b *base) error {
+func (r *Retention) followFirst(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	d, err := k.askFirst(ctx, k.db.Horizon())
-	if err == nil && !k.obeys(d.Common) {
-		err = k.common.Settle(ctx, *d.Common)
+	d, err := r.askFirst(ctx, r.keeper.DB.Horizon())
+	if err == nil && !r.obeys(d.Common) {
+		err = r.cluster.Settle(ctx, *d.Common)
 	}
 	if err == nil {
-		err = k.dropWithOthers(ctx, d.Horizon)
+		err = r.dropWithOthers(ctx, d.Horizon)
 	}
-	if own, _ := k.common.Shared(); err == nil && !maps.Equal(own, d.Shared) && k.common.Leads(join.GroupValues) {
-		err = member.WriteShared(b.values, d.Shared)
+	if own, _ := r.cluster.Shared(); err == nil && !maps.Equal(own, d.Shared) && r.cluster.Leads(join.GroupValues) {
+		err = member.WriteShared(r.cluster.Keys, d.Shared)
 	}
 	return err
 }
 
-func (k *keeping) obeys(decided *config.Common) bool {
-	return decided == nil || maps.Equal(decided.Values(), k.common.obeyed(k.node.Config()).Common().Values())
+func (r *Retention) obeys(decided *config.Common) bool {
+	return decided == nil || maps.Equal(decided.Values(), r.obeyed(r.o.Config()).Common().Values())
 }
 
 // current reports whether this node's retention settings are known to be the cluster's newest.
-func (k *keeping) current(ctx context.Context) bool {
-	if !k.common.Relays() {
-		return k.common.Current(ctx)
+func (r *Retention) current(ctx context.Context) bool {
+	if r.cluster.Directory.InFirstShard() {
+		return r.barrier(ctx) == nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsMax)
 	defer cancel()
-	d, err := k.askFirst(ctx, math.MinInt64)
-	if err != nil || !k.common.Current(ctx) || !k.obeys(d.Common) {
+	d, err := r.askFirst(ctx, math.MinInt64)
+	if err != nil || r.barrier(ctx) != nil || !r.obeys(d.Common) {
 		return false
 	}
-	ahead := k.forget.Believed().Sub(d.Believed)
+	ahead := r.Job.Believed().Sub(d.Believed)
 	if !d.Believed.IsZero() && ahead > aheadOfFirstMax {
-		k.node.log.Warn("the clock of this node is ahead of shard 1's, and retention waits", "ahead", ahead.Round(time.Minute))
+		r.o.Log.Warn("the clock of this node is ahead of shard 1's, and retention waits", "ahead", ahead.Round(time.Minute))
 		return false
 	}
 	h, err := retain.DecodeHistory(d.History)
 	if err == nil {
-		k.logged(k.node.Config()) // The job may not have the settings yet that the log has just brought.
-		k.forget.Inherit(h)
+		r.logged(r.o.Config()) // The job may not have the settings yet that the log has just brought.
+		r.Job.Inherit(h)
 	}
 	return err == nil
+}
+
+func (r *Retention) barrier(ctx context.Context) error {
+	return r.cluster.Group(join.GroupSamples).Barrier(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -47,18 +48,18 @@ const (
 
 // sweeps are the leader's jobs that remove expired rows of the keyspaces. Reads do not return such
 // rows, but they take space.
-func (v *values) sweeps() []job {
+func (v *values) sweeps(h *keys.Handler) []job {
 	return []job{
 		v.sweep("sweep", sweepEvery, func(ctx context.Context) (bool, error) {
-			did, err := v.keys.SweepDue(ctx, v.clock.now(), sweepDueRows)
+			did, err := h.SweepDue(ctx, v.clock.now(), sweepDueRows)
 			return !did.Round, err
 		}),
 		v.sweep("sweep of all keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
-			did, err := v.keys.Sweep(ctx, v.clock.now(), sweepAllRows)
+			did, err := h.Sweep(ctx, v.clock.now(), sweepAllRows)
 			return did.Removed > 0, err
 		}),
 		v.sweep("sweep of changes", trimEvery, func(ctx context.Context) (bool, error) {
-			return false, v.keys.Records().TrimChanges(ctx, v.clock.now())
+			return false, h.Records().TrimChanges(ctx, v.clock.now())
 		}),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/model/pubsub"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/query/watch"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
 // readersLook is how often a node looks whether its waiting readers have left. Each look costs
@@ -21,9 +22,10 @@ const readersLook = 500 * time.Millisecond
 const batchesShare = 4
 
 // topicsPart serves topics over HTTP.
-func (v *values) topicsPart(context.Context) (part, error) {
+func (v *values) topicsPart(spaces *keyspaces.Service) part {
+	engines := topicEngines{spaces, v.base.common.directory().InFirstShard()}
 	memory := v.base.memory.Use("topics")
-	broker := pubsub.New(v.topicsEngine, pubsub.Options{
+	broker := pubsub.New(engines.start, pubsub.Options{
 		Memory: memory, BatchesBytesMax: v.base.memory.Limit() / batchesShare,
 		Restored: v.base.origin.Time(),
 	})
@@ -33,24 +35,30 @@ func (v *values) topicsPart(context.Context) (part, error) {
 		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Log: v.base.node.log, Registerer: v.base.node.registry,
 	})
 	admit := func(ctx *fasthttp.RequestCtx) bool {
-		return v.withinRate(ctx, space.Name(v.keyspaces.TopicsDatabase()))
+		return v.withinRate(ctx, space.Name(spaces.TopicsDatabase()))
 	}
-	lags := pubsub.NewLags(v.servedTopics)
+	lags := pubsub.NewLags(engines.served)
 	v.base.node.registry.MustRegister(lags)
-	return part{name: "topics", routes: h.Routes(admit), jobs: []job{{"lags of topics", lags.Run}}, drain: h.Stop}, nil
+	return part{name: "topics", routes: h.Routes(admit), jobs: []job{{"lags of topics", lags.Run}}, drain: h.Stop}
 }
 
-// servedTopics starts nothing, and reports false unless this node serves the topics.
-func (v *values) servedTopics() (pubsub.Engine, bool) {
-	term := v.keyspaces.Current()
-	if term == nil || v.base.common != nil && v.base.common.Relays() {
+// topicEngines finds the engine of the topics, which only the first shard has.
+type topicEngines struct {
+	spaces *keyspaces.Service
+	first  bool
+}
+
+// served starts nothing, and reports false unless this node serves the topics.
+func (e topicEngines) served() (pubsub.Engine, bool) {
+	term := e.spaces.Current()
+	if term == nil || !e.first {
 		return pubsub.Engine{}, false
 	}
 	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase}, true
 }
 
-func (v *values) topicsEngine(ctx context.Context) (pubsub.Engine, error) {
-	term, err := v.keyspaces.Term(ctx)
+func (e topicEngines) start(ctx context.Context) (pubsub.Engine, error) {
+	term, err := e.spaces.Term(ctx)
 	if err != nil {
 		return pubsub.Engine{}, err
 	}

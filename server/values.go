@@ -4,14 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/blob"
-	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -25,69 +26,90 @@ type values struct {
 	clock        expiryClock
 	transactions *txn.Store
 	policies     *policy.Catalog
-	units        *unit.Catalog                // nil: the node is alone
-	placer       *placer                      // likewise
-	kinds        map[placement.Kind]unit.Kind // of the data that moves between shards; builders add theirs
+	units        *unit.Catalog // nil: the node is alone
+	placer       *Placer       // likewise
+	agreement    *Agreement    // likewise
 	streams      *sse.Streams
 	sites        *sites
+	hot          hotState
+}
 
-	// A builder sets these for the builders after it.
-	hot       hotState
-	blobs     *blob.Store
-	large     keys.LargeValues
-	uploads   part // It ends the large values after the store is closed.
-	keyspaces *keyspaces.Service
-	documents *document.Store
-	keys      *keys.Handler
-	agreement *agreement // nil: the node is alone
+// keyParts are the key-value parts, and what the parts above need of them.
+type keyParts struct {
+	all     parts
+	uploads part // It ends the large values after the store is closed.
+	handler *keys.Handler
+	copies  *copies.Service
+	moves   *keymove.Mover // nil: the node is alone
 }
 
 func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 	v := &values{base: b, group: group, own: b.common.group(join.GroupValues), clock: expiryClock{believed: believed}}
-	v.kinds = map[placement.Kind]unit.Kind{}
 	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
-	if b.common != nil {
-		v.agreement = &agreement{common: b.common, node: b.node, values: b.values, own: b.config}
-		v.units = unit.NewCatalog(v.transactions, b.common.Shards().Shard())
-		v.units.Guard(b.common.Shards().Withheld)
-		v.placer = &placer{clustered: b.common, values: v, copying: make(chan struct{}, 1)}
-	}
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)
+	if c := b.common; c != nil {
+		v.agreement = b.agreement()
+		v.units = unit.NewCatalog(v.transactions, c.Shards().Shard())
+		v.units.Guard(c.Shards().Withheld)
+		v.placer = newPlacer(placerOptions{
+			Directory: c.directory(), Client: c.calls(), Samples: c.Group(join.GroupSamples), Keys: v.own,
+			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(c.Use), Log: b.node.log,
+		})
+	}
+	v.hot.init(b, v.transactions)
 	v.sites = &sites{policies: v.policies}
 	v.streams = sse.New(sse.Options{Alive: b.common.inTouch, Permit: b.node.access.permitStream})
 	return v
 }
 
 // parts builds the key-value parts, bottom-up. After an error it returns those that were built.
-func (v *values) parts(ctx context.Context) (all parts, err error) {
-	for _, build := range []func(context.Context) (part, error){
-		v.hotPart, v.blobsPart, v.redisPart, v.topicsPart, v.etcdPart, v.documentsPart, v.mongoPart, v.keysPart, v.commitsPart,
-		v.regionKeysPart, v.keyMovesPart, v.copiesPart,
-	} {
-		p, err := build(ctx)
-		if err != nil {
-			return all, err
-		}
-		all = append(all, p)
+func (v *values) parts(ctx context.Context) (k keyParts, err error) {
+	blobs, large, uploads, err := v.blobsParts()
+	if err != nil {
+		return k, err
 	}
+	k = keyParts{all: parts{large}, uploads: uploads}
+	spaces, redis, err := v.redisPart(ctx)
+	if err != nil {
+		return k, err
+	}
+	k.all = parts{v.hotPart(spaces), large, redis, v.topicsPart(spaces)}
+	handler, served := v.keysPart(spaces, blobs)
+	k.handler = handler
+	etcd, err := v.etcdPart(ctx, handler)
+	if err != nil {
+		return k, err
+	}
+	collections, documents := v.documentsPart()
+	k.all = append(k.all, etcd, documents)
+	mongo, err := v.mongoPart(ctx, collections)
+	if err != nil {
+		return k, err
+	}
+	k.all = append(k.all, mongo, served, v.commitsPart(handler.Commits()), v.regionKeysPart())
+	var moves, copied part
+	k.moves, moves = v.keyMovesPart(handler.Records(), collections, spaces)
+	k.copies, copied = v.copiesPart(handler.Records())
+	k.all = append(k.all, moves, copied)
 	if v.agreement != nil {
-		all = append(all, v.agreement.part(all.follow))
+		k.all = append(k.all, agreementPart(v.agreement, k.all.follow))
 	}
-	return all, nil
+	return k, nil
 }
 
-func (v *values) keysPart(context.Context) (part, error) {
+func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.Handler, part) {
 	b := v.base
 	c := b.config
-	engine := keyspaces.NewEngine(v.keyspaces)
+	engine := keyspaces.NewEngine(spaces)
 	options := keys.Options{
 		WriteWait: b.writeWait, Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
 		Memory: b.memory, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
 		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, MayRead: mayRead,
 		Get: v.hot.cache.Get, Admit: v.delay, Engine: engine,
-		Retire: v.blobs.Retire, Large: v.large, Cluster: keys.Cluster{Units: v.units, OldNodes: b.common.hasOldNodes},
+		Retire: blobs.Retire, Large: keys.NewLargeValues(blobs, b.memory, c.HTTP.ReadTimeout, c.HTTP.WriteTimeout),
+		Cluster: keys.Cluster{Units: v.units, OldNodes: b.common.hasOldNodes},
 	}
-	options.Cluster.Sites = keyspaces.NewSites(v.keyspaces)
+	options.Cluster.Sites = keyspaces.NewSites(spaces)
 	options.Cluster.CheckHidden = v.checkHidden
 	options.Cluster.Remarks = func(name string, p policy.Policy) []string { return v.sites.remarks(name, p) }
 	options.Cluster.CountKey = v.countKey
@@ -96,21 +118,19 @@ func (v *values) keysPart(context.Context) (part, error) {
 		options.Cluster.Placer = v.placer
 		options.Cluster.Drops = v.placer
 	}
-	v.keys = keys.New(v.transactions.Rows(), options)
-	routes := append(v.early(v.keys.Routes(v.admitKey)), keys.NewBrowser(v.keys, engine).Routes(v.admitBrowsing)...)
-	return part{
-		name: "keys", routes: routes, jobs: append(v.sweeps(), v.placer.jobs()...),
-		cancel: v.streams.Close, close: infallible(v.streams.Close),
-	}, nil
+	h := keys.New(v.transactions.Rows(), options)
+	routes := append(v.early(h.Routes(v.admitKey)), keys.NewBrowser(h, engine).Routes(v.admitBrowsing)...)
+	return h, part{name: "keys", routes: routes, jobs: v.sweeps(h), cancel: v.streams.Close, close: infallible(v.streams.Close)}
 }
 
-// close waits for writes whose clients have left. The cluster's logs have ended before.
-func (v *values) close() error {
-	if v.keys != nil {
-		v.keys.Close()
-	}
-	v.transactions.Close()
-	return nil
+// transactionsPart waits for writes whose clients have left. The cluster's logs have ended before.
+func (v *values) transactionsPart(h *keys.Handler) part {
+	return part{name: "transactions", close: infallible(func() {
+		if h != nil {
+			h.Close()
+		}
+		v.transactions.Close()
+	})}
 }
 
 // touchAge is how long a stream of events trusts the last barrier.

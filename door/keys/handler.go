@@ -89,7 +89,8 @@ type Cluster struct {
 	CheckHidden func(space string, p policy.Policy) error
 	// Remarks says where the policy of such a keyspace misleads. It may be nil.
 	Remarks func(space string, p policy.Policy) []string
-	// CountKey notes that a command uses a key of such a keyspace, for the report of hot keys. It may be nil.
+	// CountKey notes, for the report of hot keys, that a command uses a key of such a keyspace, or that a read
+	// has reached no shard. It may be nil without a Placer.
 	CountKey func(space string, key []byte)
 }
 

@@ -51,7 +51,7 @@ func (h *Handler) keyShard(ctx *fasthttp.RequestCtx, s door.Shards, t target) pl
 	}
 	if shared {
 		h.metrics.shared.Inc()
-		h.options.Cluster.Placer.Count(t.space, t.key)
+		h.options.Cluster.CountKey(t.space.Name(), t.key)
 	}
 	return placement.All
 }

@@ -33,8 +33,6 @@ type Placer interface {
 	Settle(ctx context.Context, space record.Keyspace) error
 	// Clear removes the keys of a keyspace on all shards.
 	Clear(ctx context.Context, space record.Keyspace) error
-	// Count notes a read that has reached no shard, for the report of hot keys.
-	Count(space record.Keyspace, key []byte)
 }
 
 // Drops keeps deleted keyspaces from returning with an old store.

@@ -224,7 +224,7 @@ func (c *clusterPort) runTerm(ctx context.Context, t *Term, running *sync.WaitGr
 	}
 	running.Go(func() { c.followSlots(ctx, t) })
 	running.Go(func() { c.broadcast(ctx, t, running) })
-	if !c.service.options.Member.Relays() {
+	if c.service.options.Member.InFirstShard() {
 		running.Go(func() { c.wantAllShards(ctx) })
 	}
 }

@@ -117,7 +117,7 @@ func (s *Service) storedPolicy(name string) (p space.Policy, declared bool, err 
 
 // storedPolicies leaves out those that are damaged. The requests for them report that.
 func (s *Service) storedPolicies() (map[string]space.Policy, error) {
-	if s.options.Member.Relays() { // The first shard has the keys of these policies.
+	if !s.options.Member.InFirstShard() { // The first shard has the keys of these policies.
 		return nil, nil
 	}
 	names, err := s.options.Policies.Names()

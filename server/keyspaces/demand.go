@@ -38,7 +38,7 @@ func (s *Service) Current() *Term { return s.term.Load() }
 // Term returns the present term to a caller inside the process. The first call starts the
 // keyspaces of a node without a listener. A node that does not lead returns kv.ErrNotLeader.
 func (s *Service) Term(ctx context.Context) (*Term, error) {
-	if s.options.Member.Relays() { // Its terms have only the Redis Cluster database.
+	if !s.options.Member.InFirstShard() { // Its terms have only the Redis Cluster database.
 		return nil, kv.ErrNotLeader
 	}
 	return s.ownTerm(ctx)
@@ -93,7 +93,7 @@ func (s *Service) want() {
 // resume makes a leader serve the keyspaces that another node served before, without a request.
 // Otherwise topics whose clients are all down would have no retention and no metrics.
 func (s *Service) resume() {
-	if m := s.options.Member; m != nil && !m.Relays() && s.own.View().Here && !s.isWanted() && journal.WasTrimmed(s.options.Store) {
+	if m := s.options.Member; m != nil && m.InFirstShard() && s.own.View().Here && !s.isWanted() && journal.WasTrimmed(s.options.Store) {
 		s.want()
 	}
 }

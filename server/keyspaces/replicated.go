@@ -122,7 +122,7 @@ func refuseFilling(p *cells.Part) error {
 // followDatabaseLocked makes database n replicated or not, as its stored policy says. If that is
 // damaged, an empty database counts as replicated: writes to it could be hidden after the repair.
 func (s *Service) followDatabaseLocked(t *Term, n int) error {
-	if n >= t.Set.Databases() || s.options.Member.Relays() {
+	if n >= t.Set.Databases() || !s.options.Member.InFirstShard() {
 		return nil
 	}
 	p, declared, damage := s.options.Policies.Get(space.Name(n))

@@ -85,7 +85,7 @@ func (m *Member) comeBack(ctx context.Context) {
 	if goal.unchecked {
 		m.catchUpLate(ctx)
 	}
-	for !m.Relays() && ctx.Err() == nil {
+	for m.InFirstShard() && ctx.Err() == nil {
 		changed := d.Changed()
 		if m.hasOldFolders(ctx) {
 			m.persist(ctx, func() error { return directory.ErrOldFolders })
@@ -133,7 +133,7 @@ func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 	if err != nil && unlisted {
 		return goal, fmt.Errorf("it was reset or restored, and waits for the map and the deletions of shard 1: %w", err)
 	}
-	if err != nil && m.Relays() {
+	if err != nil && !m.InFirstShard() {
 		own := func(shard placement.Number) bool { return shard == d.Shard() }
 		answers, _ = m.standingsOf(ctx, slices.DeleteFunc(slices.Clone(d.Newest().Serving()[1:]), own))
 		goal.unchecked = true
@@ -158,7 +158,7 @@ func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]
 	for i, shard := range shards {
 		all.Go(func() {
 			answers[i], failures[i] = m.standingOf(ctx, shard)
-			if failures[i] == nil && !m.Relays() && answers[i].revision <= m.shards.Logged().Revision {
+			if failures[i] == nil && m.InFirstShard() && answers[i].revision <= m.shards.Logged().Revision {
 				_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
 			}
 		})
@@ -196,7 +196,7 @@ func (m *Member) reach(ctx context.Context, goal standing) error {
 	if m.shards.keys == nil {
 		return nil
 	}
-	if err := m.shards.keys.Align(ctx); err != nil || !m.Relays() {
+	if err := m.shards.keys.Align(ctx); err != nil || m.InFirstShard() {
 		return err
 	}
 	return m.shards.keys.SetUnchecked(ctx, goal.unchecked)

@@ -188,7 +188,7 @@ func (m *Member) forming() error {
 	if s := m.shards.Newest().Shard(m.shards.Shard()); s != nil && s.State == placement.Forming {
 		return fmt.Errorf("shard %d is being formed", s.Number)
 	}
-	if m.Relays() { // The first shard takes the commands that end its wait, and serves keys.
+	if !m.InFirstShard() { // The first shard takes the commands that end its wait, and serves keys.
 		return m.shards.Closed()
 	}
 	return m.shards.Behind()

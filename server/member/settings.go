@@ -10,7 +10,6 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/entry"
-	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
@@ -151,12 +150,6 @@ func (m *Member) settle(e *log.Entry, body []byte) (any, error) {
 		changed()
 	}
 	return nil, nil
-}
-
-// Current waits until this node knows all that any node has acknowledged, settings among it,
-// and reports whether it does.
-func (m *Member) Current(ctx context.Context) bool {
-	return m.Barrier(ctx, join.GroupSamples) == nil
 }
 
 // GrantsGrace returns nil if all members know retention.grace. A node that has just started waits

@@ -43,8 +43,8 @@ type Shards struct {
 // Shards may be called once Take has returned.
 func (m *Member) Shards() *Shards { return m.shards }
 
-// Relays reports whether this node is of another shard than the first. A single node is not.
-func (m *Member) Relays() bool { return m != nil && !m.shards.InFirstShard() }
+// InFirstShard reports whether this node is of the first shard. A single node is.
+func (m *Member) InFirstShard() bool { return m == nil || m.shards.InFirstShard() }
 
 // Replica returns this node's copy of its shard's samples.
 func (m *Member) Replica() *replica.Replica { return m.samples }

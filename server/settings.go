@@ -1,0 +1,167 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/prometheus/common/model"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/server/agree"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
+)
+
+// obeyed returns a node's settings with those of its cluster, which say what is kept.
+func (c *clustered) obeyed(own config.Config) config.Config {
+	if c == nil {
+		return own
+	}
+	if common, ok := c.Settings(); ok {
+		return own.Obey(common)
+	}
+	return own
+}
+
+// remember gives a store that has no record of its retention settings one, before a start
+// replaces them. Without it the node keeps all data for one grace.
+func remember(ctx context.Context, n *Node, c config.Config, store kv.Store) {
+	if err := retain.Remember(ctx, store, retain.Policy(c), n.options.Now()); err != nil {
+		n.log.Warn("the earlier retention settings are not known", "err", err)
+	}
+}
+
+// retention returns what keeps this node's samples, and its jobs beyond the one that drops.
+func (b *base) retention(ctx context.Context) (r *Retention, jobs []job) {
+	n, c := b.node, b.common
+	o := retentionOptions{Config: n.Config, Now: n.options.Now, Log: n.log, Registerer: n.registry}
+	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
+	if c == nil {
+		return openRetention(ctx, keeper, Cluster{}, o), nil
+	}
+	r = openRetention(ctx, keeper, Cluster{Decisions: c, Members: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}, o)
+	if follow := r.Serve(c.Shards().Server); follow != nil {
+		jobs = []job{{"settings of shard 1", follow}}
+	}
+	return r, jobs
+}
+
+func (b *base) agreement() *Agreement {
+	n, c := b.node, b.common
+	return newAgreement(b.config, agreementOptions{
+		Board: c, Keys: b.values, Sharded: c.Shards().Sharded, Gate: n.access.gate, Memory: n.resources.Memory + n.resources.KeyMemory,
+		Abstain: c.Abstain, SetProblem: c.SetProblem, Publish: n.health.publish, Log: n.log,
+		Decides: func() bool {
+			return c.InFirstShard() && c.Leads(join.GroupValues) && c.Complete() && c.Has(feature.Repairs) == nil
+		},
+	})
+}
+
+// agreementPart has follow called with the settings in force, before the node serves and when they change.
+func agreementPart(a *Agreement, follow func(config.Config) error) part {
+	a.Begin(follow)
+	return part{name: "settings", earlyJobs: []job{{"settings", a.Run}}, reload: a.Reload, recovered: func(context.Context) error {
+		_ = a.Obey() // the log may have brought other values
+		return nil
+	}}
+}
+
+// settingsDoor has the routes of retention and of the cluster's settings.
+type settingsDoor struct {
+	*Retention
+	node    *Node
+	cluster *clustered // nil: the node is alone
+}
+
+// routes report what retention keeps and would remove, and show and change the cluster's settings.
+func (k settingsDoor) routes() []door.Route {
+	const settings = "/api/v1/admin/cluster/settings"
+	withBody := door.Route{Needs: door.Admin, Shared: true, BodyBytesMax: 1 << 20}
+	return []door.Route{
+		nodeStatus.On("GET", "/api/v1/status/retention", answerAPI(k.ServeStatus)),
+		withBody.On("POST", "/api/v1/admin/retention/dry_run", answerAPI(k.ServeDryRun)).At(door.AtLeader),
+		nodeStatus.On("GET", settings, k.show),
+		withBody.On("POST", settings, k.change).At(door.ByHandler),
+	}
+}
+
+// shownSettings are what all nodes obey, and what this one was told otherwise.
+type shownSettings struct {
+	Alone    bool                `json:"alone"`
+	Node     string              `json:"node,omitempty"`
+	Settings config.Common       `json:"settings"`
+	Differ   []config.Difference `json:"differ"`
+	// Shared are the settings for keys that the cluster has taken.
+	Shared config.Shared `json:"shared,omitempty"`
+	// Nodes are the settings that differ between nodes, or from Shared.
+	Nodes []agree.Difference `json:"nodes,omitempty"`
+}
+
+func (k settingsDoor) show(ctx *fasthttp.RequestCtx) {
+	own := k.node.Config()
+	shown := shownSettings{Alone: k.cluster == nil, Settings: k.cluster.obeyed(own).Common()}
+	if k.cluster != nil {
+		shown.Node = k.cluster.Name()
+		shown.Shared, shown.Nodes = Compare(k.cluster)
+	}
+	shown.Differ = shown.Settings.Differences(own.Common())
+	succeedAPI(ctx, shown)
+}
+
+// change makes the settings of the node that is asked those of all. They go to the leader as
+// the request's body.
+func (k settingsDoor) change(ctx *fasthttp.RequestCtx) {
+	if ctx.UserValue(passedKey{}) == nil {
+		own := k.node.Config()
+		now := k.cluster.obeyed(own).Common()
+		switch {
+		case k.cluster == nil:
+			failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
+			return
+		case !own.Web.EnableAdminAPI:
+			failAPI(ctx, kindUnavailable, "admin APIs disabled")
+			return
+		case now.PartitionWidth != own.Storage.PartitionWidth:
+			failAPI(ctx, kindBadData, fmt.Sprintf("%s is %s here and %s in the cluster, where it cannot change any more: start this node with that first",
+				config.WidthSetting, model.Duration(own.Storage.PartitionWidth), model.Duration(now.PartitionWidth)))
+			return
+		}
+		if err := k.Settleable(own.Common()); err != nil {
+			comeAgain(ctx, err.Error())
+			return
+		}
+		body, err := own.Common().Stored()
+		if err != nil {
+			failAPI(ctx, kindInternal, err.Error())
+			return
+		}
+		ctx.Request.SetBody(body)
+	}
+	if !k.cluster.InFirstShard() {
+		k.cluster.relay.AtFirstShard(ctx)
+	} else {
+		k.cluster.lead(join.GroupSamples, k.settle)(ctx)
+	}
+	if ctx.Response.StatusCode() == fasthttp.StatusNoContent {
+		_ = k.cluster.Barrier(context.Background(), join.GroupSamples) // so that this node's status shows the change
+	}
+}
+
+// settle has the leader change the settings.
+func (k settingsDoor) settle(ctx *fasthttp.RequestCtx) {
+	var wanted config.Common
+	if err := json.Unmarshal(ctx.PostBody(), &wanted); err != nil {
+		failAPI(ctx, kindBadData, err.Error())
+		return
+	}
+	if err := k.Settle(wanted, commitMax); err != nil {
+		comeAgain(ctx, err.Error())
+		return
+	}
+	ctx.SetStatusCode(fasthttp.StatusNoContent)
+}
