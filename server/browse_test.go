@@ -192,7 +192,7 @@ func TestProtectedModeCoversTheBrowserOfEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	for _, route := range new(values).etcdBrowser(nil, p) {
+	for _, route := range etcdBrowser(nil, nil, p) {
 		for address, want := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false} {
 			var ctx fasthttp.RequestCtx
 			ctx.Init(&fasthttp.Request{}, &net.TCPAddr{IP: net.ParseIP(address)}, nil)

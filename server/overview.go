@@ -36,7 +36,7 @@ const (
 // the nodes store of themselves, so any node can tell the writes of all shards.
 type overview struct {
 	base    *base
-	keeping *Retention
+	keeping *retain.Retention
 	from    ruleBackend
 	turn    chan struct{} // one overview at a time takes a slot of the rules' engine
 }
@@ -67,7 +67,7 @@ type diskOverview struct {
 	SetAside []aside.Store `json:"setAside,omitempty"`
 }
 
-func overviewRoute(b *base, kept *Retention, ruler *ruling) door.Route {
+func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) door.Route {
 	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
 	o := &overview{base: b, keeping: kept, from: from, turn: make(chan struct{}, 1)}
 	return nodeStatus.On("GET", "/api/v1/status/overview", func(request *fasthttp.RequestCtx) {

@@ -37,23 +37,24 @@ func remember(ctx context.Context, n *Node, c config.Config, store kv.Store) {
 }
 
 // retention returns what keeps this node's samples, and its jobs beyond the one that drops.
-func (b *base) retention(ctx context.Context) (r *Retention, jobs []job) {
+func (b *base) retention(ctx context.Context) (r *retain.Retention, jobs []job) {
 	n, c := b.node, b.common
-	o := retentionOptions{Config: n.Config, Now: n.options.Now, Log: n.log, Registerer: n.registry}
+	o := retain.Options{Config: n.Config, Now: n.options.Now, Log: n.log, Registerer: n.registry}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
 	if c == nil {
-		return openRetention(ctx, keeper, Cluster{}, o), nil
+		return retain.Open(ctx, keeper, retain.Cluster{}, o), nil
 	}
-	r = openRetention(ctx, keeper, Cluster{Decisions: c, Members: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}, o)
+	cluster := retain.Cluster{Decisions: c, Members: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}
+	r = retain.Open(ctx, keeper, cluster, o)
 	if follow := r.Serve(c.Shards().Server); follow != nil {
 		jobs = []job{{"settings of shard 1", follow}}
 	}
 	return r, jobs
 }
 
-func (b *base) agreement() *Agreement {
+func (b *base) agreement() *agree.Agreement {
 	n, c := b.node, b.common
-	return newAgreement(b.config, agreementOptions{
+	return agree.New(b.config, agree.Options{
 		Board: c, Keys: b.values, Sharded: c.Shards().Sharded, Gate: n.access.gate, Memory: n.resources.Memory + n.resources.KeyMemory,
 		Abstain: c.Abstain, SetProblem: c.SetProblem, Publish: n.health.publish, Log: n.log,
 		Decides: func() bool {
@@ -63,7 +64,7 @@ func (b *base) agreement() *Agreement {
 }
 
 // agreementPart has follow called with the settings in force, before the node serves and when they change.
-func agreementPart(a *Agreement, follow func(config.Config) error) part {
+func agreementPart(a *agree.Agreement, follow func(config.Config) error) part {
 	a.Begin(follow)
 	return part{name: "settings", earlyJobs: []job{{"settings", a.Run}}, reload: a.Reload, recovered: func(context.Context) error {
 		_ = a.Obey() // the log may have brought other values
@@ -73,7 +74,7 @@ func agreementPart(a *Agreement, follow func(config.Config) error) part {
 
 // settingsDoor has the routes of retention and of the cluster's settings.
 type settingsDoor struct {
-	*Retention
+	*retain.Retention
 	node    *Node
 	cluster *clustered // nil: the node is alone
 }
@@ -107,7 +108,7 @@ func (k settingsDoor) show(ctx *fasthttp.RequestCtx) {
 	shown := shownSettings{Alone: k.cluster == nil, Settings: k.cluster.obeyed(own).Common()}
 	if k.cluster != nil {
 		shown.Node = k.cluster.Name()
-		shown.Shared, shown.Nodes = Compare(k.cluster)
+		shown.Shared, shown.Nodes = agree.Compare(k.cluster)
 	}
 	shown.Differ = shown.Settings.Differences(own.Common())
 	succeedAPI(ctx, shown)

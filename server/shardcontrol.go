@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -49,7 +50,7 @@ const (
 )
 
 // controlPart serves the commands for shards, and runs their job loop. A single node refuses the commands.
-func controlPart(b *base, placer *Placer, k keyParts) part {
+func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 	p := part{name: "shards"}
 	enabled := b.config.Web.EnableAdminAPI
 	var c *control.Control
@@ -73,7 +74,8 @@ func controlPart(b *base, placer *Placer, k keyParts) part {
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
 		change(control.Pause),
 		change(control.Resume),
-		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).Accepting("nodes price history replicas"),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).
+			Accepting("nodes price history replicas"),
 	}
 	return p
 }

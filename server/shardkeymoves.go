@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
@@ -46,7 +47,7 @@ func (v *values) keyMovesPart(records *record.Store, documents *document.Store, 
 		Upgraded: feature.Fleet.Bind(c.Use), Leftover: leftover, Rate: c.CopyLimiter(), Log: n.log, Registerer: n.registry,
 	})
 	mover.Handle(shards.Server)
-	own := v.placer.Serve(shards.Server, Stores{
+	own := v.placer.Serve(shards.Server, policies.Stores{
 		Records: records, Documents: documents, Kinds: kinds, Mover: mover, Replicated: v.transactions.Replicated(),
 		CatchUp: c.CatchUp, DropCopies: v.sites.Drop, DropMemory: keyspaces.NewEngine(spaces).Drop,
 	})

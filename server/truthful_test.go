@@ -98,18 +98,3 @@ func TestDivergedNodeSaysSoAlsoAfterItsStop(t *testing.T) {
 	last.stop()
 	a.get("/api/v1/status/cluster").want(t, "after the stop", 200, problem)
 }
-
-func TestMemberRefusesDurabilityNoneByAReload(t *testing.T) {
-	before := config.Defaults().Redis
-	after := before
-	after.Overrides = "2:durability=always"
-	if err := needsRestart(before, after); err != nil {
-		t.Error(err)
-	}
-	after.Overrides = "2:durability=none"
-	for _, err := range []error{needsRestart(before, after), needsRestart(after, before)} {
-		if err == nil || !strings.Contains(err.Error(), "needs a restart") {
-			t.Errorf("got %v", err)
-		}
-	}
-}

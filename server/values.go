@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sse"
@@ -15,6 +16,7 @@ import (
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
+	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/keyspaces"
 )
 
@@ -26,9 +28,9 @@ type values struct {
 	clock        expiryClock
 	transactions *txn.Store
 	policies     *policy.Catalog
-	units        *unit.Catalog // nil: the node is alone
-	placer       *Placer       // likewise
-	agreement    *Agreement    // likewise
+	units        *unit.Catalog    // nil: the node is alone
+	placer       *policies.Placer // likewise
+	agreement    *agree.Agreement // likewise
 	streams      *sse.Streams
 	sites        *sites
 	hot          hotState
@@ -51,7 +53,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 		v.agreement = b.agreement()
 		v.units = unit.NewCatalog(v.transactions, c.Shards().Shard())
 		v.units.Guard(c.Shards().Withheld)
-		v.placer = newPlacer(placerOptions{
+		v.placer = policies.New(policies.Options{
 			Directory: c.directory(), Client: c.calls(), Samples: c.Group(join.GroupSamples), Keys: v.own,
 			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(c.Use), Log: b.node.log,
 		})

@@ -1,4 +1,4 @@
-package server
+package agree
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
-	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
@@ -28,12 +27,12 @@ type Board interface {
 	Name() string
 	Shared() (config.Shared, error)
 	PublishSettings(map[string]string)
-	PublishedSettings() (byNode agree.Nodes, all bool)
-	OtherShardsSettings() agree.Nodes
+	PublishedSettings() (byNode Nodes, all bool)
+	OtherShardsSettings() Nodes
 }
 
-// agreementOptions connect an Agreement to its node.
-type agreementOptions struct {
+// Options connect an Agreement to its node.
+type Options struct {
 	Board Board
 	// Keys writes through the log of the keyspaces. Decides reports whether this node may store settings there now.
 	Keys       kv.Store
@@ -55,7 +54,7 @@ type agreementOptions struct {
 //  2. The leader of the keyspaces stores each shared value that all members have published.
 //  3. Each node passes the stored values to its parts: at every look, and before it serves keys.
 type Agreement struct {
-	o      agreementOptions
+	o      Options
 	follow func(config.Config) error // passes settings to the parts
 
 	mu       sync.Mutex
@@ -70,8 +69,8 @@ type Agreement struct {
 	told []string // differences that the log has; of Run's goroutine
 }
 
-// newAgreement takes the node's own settings.
-func newAgreement(own config.Config, o agreementOptions) *Agreement {
+// New takes the node's own settings.
+func New(own config.Config, o Options) *Agreement {
 	return &Agreement{o: o, own: own}
 }
 
@@ -204,7 +203,7 @@ func (a *Agreement) propose(own config.Config) error {
 	if err != nil || !all {
 		return err
 	}
-	next := agree.Next(nodes, taken, own)
+	next := Next(nodes, taken, own)
 	if maps.Equal(next, taken) {
 		return nil
 	}
@@ -220,11 +219,11 @@ func (a *Agreement) propose(own config.Config) error {
 }
 
 // Compare compares the nodes' settings with each other and with the cluster's.
-func Compare(c Board) (config.Shared, []agree.Difference) {
+func Compare(c Board) (config.Shared, []Difference) {
 	taken, _ := c.Shared() // Obey publishes the error
 	nodes, _ := c.PublishedSettings()
 	maps.Copy(nodes, c.OtherShardsSettings())
-	return taken, agree.Differences(nodes, taken, c.Name())
+	return taken, Differences(nodes, taken, c.Name())
 }
 
 // tell logs each difference once, and publishes those in which this node is the odd one.

@@ -1,4 +1,4 @@
-package server
+package retain
 
 import (
 	"context"
@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/retain"
 )
 
 // Decisions is what a cluster decides on retention. member.Member implements it.
@@ -46,8 +45,8 @@ type Cluster struct {
 	Keys      kv.Store // writes through the log of the keyspaces
 }
 
-// retentionOptions connect a Retention to its node.
-type retentionOptions struct {
+// Options connect a Retention to its node.
+type Options struct {
 	Config     func() config.Config // the node's own
 	Now        func() time.Time
 	Log        *slog.Logger
@@ -56,9 +55,9 @@ type retentionOptions struct {
 
 // Retention has a node keep what its settings say, or its cluster's.
 type Retention struct {
-	o       retentionOptions
+	o       Options
 	cluster Cluster
-	keeper  retain.Keeper
+	keeper  Keeper
 	Job     *retention.Job // The caller runs it.
 
 	mu     sync.Mutex // changes come with reloads and from the log
@@ -67,14 +66,14 @@ type Retention struct {
 	differ prometheus.Gauge
 }
 
-// openRetention judges the clock by what is stored, before anything new comes.
-func openRetention(ctx context.Context, keeper retain.Keeper, cluster Cluster, o retentionOptions) *Retention {
+// Open judges the clock by what is stored, before anything new comes.
+func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Retention {
 	r := &Retention{o: o, cluster: cluster, keeper: keeper}
-	history, err := retain.ReadHistory(keeper.Store)
+	history, err := ReadHistory(keeper.Store)
 	if err != nil {
 		r.o.Log.Warn("the earlier retention settings are not known", "err", err)
 	}
-	parted := retain.NewStore(keeper.DB, keeper.Known)
+	parted := NewStore(keeper.DB, keeper.Known)
 	options := retention.Options{Policy: r.policy(), History: history, Doubts: parted, Now: r.o.Now, Log: r.o.Log, Metrics: o.Registerer}
 	var store retention.Store = parted
 	if !r.alone() {
@@ -127,7 +126,7 @@ func (r *Retention) obeyed(own config.Config) config.Config {
 	return own
 }
 
-func (r *Retention) policy() retention.Policy { return retain.Policy(r.obeyed(r.o.Config())) }
+func (r *Retention) policy() retention.Policy { return Policy(r.obeyed(r.o.Config())) }
 
 func (r *Retention) logged(own config.Config) {
 	if err := r.Follow(own); err != nil {
@@ -144,7 +143,7 @@ func (r *Retention) Follow(own config.Config) error {
 		r.tell(c.Common().Differences(own.Common()))
 	}
 	r.warn(c.Common().Flaws())
-	r.Job.SetPolicy(retain.Policy(c))
+	r.Job.SetPolicy(Policy(c))
 	return r.keeper.DB.SetDownsampling(c.Downsample.List())
 }
 
@@ -201,7 +200,7 @@ func (r *Retention) Settle(wanted config.Common, wait time.Duration) error {
 // retained is a member's database for retention: the leader decides which time is over for all.
 // Each node removes by itself what has other reasons to go, by settings that are known to be current.
 type retained struct {
-	retain.Store
+	Store
 	cluster Cluster
 	current func(context.Context) bool
 }

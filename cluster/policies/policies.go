@@ -1,4 +1,4 @@
-package server
+package policies
 
 import (
 	"context"
@@ -52,8 +52,8 @@ const (
 // errKeysMoved is how these methods say call.ErrOtherMap between nodes.
 var errKeysMoved error = &call.Error{Code: "keys-moved", Text: unit.ErrElsewhere.Error()}
 
-// placerOptions connect a Placer to its node.
-type placerOptions struct {
+// Options connect a Placer to its node.
+type Options struct {
 	Directory *directory.Directory
 	Client    *call.Client
 	// Samples and Keys are the logs of this node's shard.
@@ -67,12 +67,12 @@ type placerOptions struct {
 
 // Placer is what doors ask of the shards. It implements keys.Placer and keys.Drops.
 type Placer struct {
-	o       placerOptions
+	o       Options
 	copying chan struct{} // has an element while this node copies policies
 }
 
-// newPlacer returns a Placer. It needs no data model, so those can be built on it.
-func newPlacer(o placerOptions) *Placer { return &Placer{o: o, copying: make(chan struct{}, 1)} }
+// New returns a Placer. It needs no data model, so those can be built on it.
+func New(o Options) *Placer { return &Placer{o: o, copying: make(chan struct{}, 1)} }
 
 // Stores are the keys of this node's shard.
 type Stores struct {
@@ -117,7 +117,9 @@ func (p *Placer) Serve(to call.Registry, stores Stores) *Shard {
 	s := &Shard{p, stores}
 	to = repeatable{to}
 	methodPolicies.Serve(to, p.servePolicies)
-	methodPoliciesChange.Serve(to, func(ctx context.Context, none call.None) (call.None, error) { return none, p.Copy(ctx, stores.Records) })
+	methodPoliciesChange.Serve(to, func(ctx context.Context, none call.None) (call.None, error) {
+		return none, p.Copy(ctx, stores.Records)
+	})
 	methodClear.Serve(to, s.serveClear)
 	methodQuarantine.Serve(to, s.serveQuarantine)
 	methodCollections.Serve(to, s.serveCollections)
@@ -393,7 +395,8 @@ func (p *Placer) Clear(ctx context.Context, space record.Keyspace) error {
 		err := p.follow(ctx, func() error {
 			parts := p.Map().PartsOf(space.Unit())
 			next = parts[slices.IndexFunc(parts, func(one placement.Part) bool { return !one.Slots.Intersect(left).Empty() })]
-			_, err := methodClear.Ask(ctx, p.o.Client.Leader, next.Shard, keyspacePart{Name: space.Name(), Slots: next.Slots.Intersect(left)})
+			question := keyspacePart{Name: space.Name(), Slots: next.Slots.Intersect(left)}
+			_, err := methodClear.Ask(ctx, p.o.Client.Leader, next.Shard, question)
 			return err
 		})
 		if err != nil {

@@ -1,4 +1,4 @@
-package server
+package retain
 
 import (
 	"cmp"
@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
-	"github.com/varve-db/varve/server/retain"
 )
 
 // The first shard decides what is kept. Other shards fetch that, so no late call brings older settings.
@@ -32,8 +31,8 @@ import (
 var (
 	methodSettings       = call.JSONMethod[int64, decided]{Name: "settings", At: call.Leader}
 	methodSettingsChange = call.JSONMethod[struct{}, struct{}]{Name: "settings-changed", At: call.Leader}
-	methodGrace          = call.JSONMethod[struct{}, []retain.Waiting]{Name: "retention-grace", At: call.Leader}
-	methodDryRun         = call.JSONMethod[[]byte, retain.Report]{Name: "retention-dry-run", At: call.Leader}
+	methodGrace          = call.JSONMethod[struct{}, []Waiting]{Name: "retention-grace", At: call.Leader}
+	methodDryRun         = call.JSONMethod[[]byte, Report]{Name: "retention-dry-run", At: call.Leader}
 )
 
 const (
@@ -60,7 +59,7 @@ type decided struct {
 
 // Serve lets other shards ask this node about retention. It returns the job that follows the first shard, or nil in that shard.
 func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
-	methodGrace.Serve(to, func(context.Context, struct{}) ([]retain.Waiting, error) { return r.waiting(r.Job.History()) })
+	methodGrace.Serve(to, func(context.Context, struct{}) ([]Waiting, error) { return r.waiting(r.Job.History()) })
 	methodDryRun.Serve(to, r.report)
 	if r.cluster.Directory.InFirstShard() {
 		var deciding sync.Mutex // The floor only rises.
@@ -105,7 +104,7 @@ func (r *Retention) decide(ctx context.Context, horizon int64) (d decided, err e
 	d.Floor = &floor
 	d.Believed = r.Job.Believed()
 	if d.Shared, err = r.cluster.Shared(); err == nil {
-		d.History, err = retain.EncodeHistory(r.Job.History())
+		d.History, err = EncodeHistory(r.Job.History())
 	}
 	return d, errors.Join(err, r.dropWithOthers(ctx, horizon))
 }
@@ -171,7 +170,7 @@ func (r *Retention) current(ctx context.Context) bool {
 		r.o.Log.Warn("the clock of this node is ahead of shard 1's, and retention waits", "ahead", ahead.Round(time.Minute))
 		return false
 	}
-	h, err := retain.DecodeHistory(d.History)
+	h, err := DecodeHistory(d.History)
 	if err == nil {
 		r.logged(r.o.Config()) // The job may not have the settings yet that the log has just brought.
 		r.Job.Inherit(h)

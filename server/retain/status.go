@@ -1,4 +1,4 @@
-package server
+package retain
 
 import (
 	"context"
@@ -9,13 +9,12 @@ import (
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/retention"
-	"github.com/varve-db/varve/server/retain"
 )
 
 // retentionStatus is what counts on this node, with what waits to be dropped.
 type retentionStatus struct {
 	Settings map[string]string `json:"settings"`
-	Grace    []retain.Waiting  `json:"grace"`
+	Grace    []Waiting         `json:"grace"`
 	Warnings []string          `json:"warnings"`
 }
 
@@ -26,7 +25,7 @@ func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *door.Refusal) {
 	if err != nil {
 		return nil, door.Refuse(fasthttp.StatusInternalServerError, "internal", "status of retention: %v", err)
 	}
-	s := retentionStatus{Settings: retain.Settings(h.Policy), Grace: waiting, Warnings: []string{}}
+	s := retentionStatus{Settings: Settings(h.Policy), Grace: waiting, Warnings: []string{}}
 	for _, f := range r.obeyed(r.o.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
@@ -40,12 +39,12 @@ func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *door.Refusal) {
 }
 
 // waiting returns what the formers of h hold.
-func (r *Retention) waiting(h retention.History) ([]retain.Waiting, error) {
+func (r *Retention) waiting(h retention.History) ([]Waiting, error) {
 	if len(h.Formers) == 0 {
-		return []retain.Waiting{}, nil
+		return []Waiting{}, nil
 	}
 	parts, err := r.keeper.DB.Partitions()
-	waiting := r.keeper.Waiting(h, retain.Partitions(parts, r.keeper.Known), r.Job.Clocks(), r.o.Now())
+	waiting := r.keeper.Waiting(h, Partitions(parts, r.keeper.Known), r.Job.Clocks(), r.o.Now())
 	if r.cluster.Directory.Sharded() {
 		for i := range waiting {
 			waiting[i].Shard = int(r.cluster.Directory.Shard())
@@ -86,18 +85,18 @@ func (r *Retention) tried(policies []byte) (p retention.Policy, err error) {
 }
 
 // report is the dry run of this node.
-func (r *Retention) report(ctx context.Context, policies []byte) (report retain.Report, err error) {
+func (r *Retention) report(ctx context.Context, policies []byte) (report Report, err error) {
 	p, err := r.tried(policies)
 	if err != nil {
 		return report, err
 	}
-	report, err = retain.ReportAt(r.Job.Clocks(), func(now time.Time) (retain.Report, error) {
-		use, err := r.keeper.DB.Expired(ctx, retain.Lifetimes(p, r.keeper.Known), now)
+	report, err = ReportAt(r.Job.Clocks(), func(now time.Time) (Report, error) {
+		use, err := r.keeper.DB.Expired(ctx, Lifetimes(p, r.keeper.Known), now)
 		if err != nil {
-			return retain.Report{}, err
+			return Report{}, err
 		}
 		parts, err := r.keeper.DB.Partitions()
-		return retain.NewReport(p, use, retain.Partitions(parts, r.keeper.Known), now), err
+		return NewReport(p, use, Partitions(parts, r.keeper.Known), now), err
 	})
 	if err == nil {
 		report.Grace, err = r.waiting(r.Job.History().With(p, r.o.Now()))
