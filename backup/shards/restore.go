@@ -190,8 +190,8 @@ func (s *Service) planRestore(ctx context.Context, from backup.Repository, m *pl
 			}
 		}
 		if !whole {
-			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d repeats only the last %d deletions of keyspaces: "+
-				"a keyspace that was deleted earlier and declared again gets its old keys back", n, placement.DropsMax))
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("shard %d has missed %d or more deletions of keyspaces: "+
+				"it puts each keyspace that may have been deleted in quarantine, until you keep or delete its keys", n, placement.DropsMax))
 		}
 		for _, share := range m.KeysGained(source.then, n) {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s came to shard %d after the backup, and will be empty", share, n))
