@@ -182,12 +182,12 @@ func (d *etcdDoor) Certified(chains [][]*x509.Certificate) (etcd.Account, error)
 }
 
 func etcdAccount(account auth.Account, err error) (etcd.Account, error) {
-	who, err := port.Admit(account.Identity, err)
+	who, err := auth.ForKeys(account.Identity, err)
 	if errors.Is(err, auth.ErrBusy) {
 		err = etcd.ErrLoginBusy
 	}
 	if err != nil {
 		return etcd.Account{}, err
 	}
-	return etcd.Account{ID: account.ID, Fingerprint: account.Fingerprint, Rights: port.Rights(who)}, nil
+	return etcd.Account{ID: account.ID, Fingerprint: account.Fingerprint, Rights: auth.Rights(who)}, nil
 }

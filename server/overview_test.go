@@ -57,7 +57,7 @@ func TestDiskOutlook(t *testing.T) {
 		"levels the partitions off at about 1000 B.": {growing(50, 10), -5, nan, 0},
 		"more than a year. Only samples are counted": {growing(1, 999), nan, nan, 0},
 	} {
-		d := diskOverview{Free: 1100, Reserve: 100}.foresee(trend)
+		d := Disk{Free: 1100, Reserve: 100}.foresee(trend)
 		if got := fmt.Sprint(d.Outlook, " ", d.Days, " ", d.Text); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/port"
 )
 
 // The node that a client has reached checks the client's rights again before it delivers what a request has waited for.
@@ -53,7 +52,7 @@ func (c *waitingClient) permittedBy(present auth.Revision) error {
 	defer c.mu.Unlock()
 	if present != c.checked && c.lost == nil {
 		c.checked = present
-		who, err := port.Admit(c.access.reidentify(c.credentials, c.conn))
+		who, err := auth.ForKeys(c.access.reidentify(c.credentials, c.conn))
 		if c.lost = err; err == nil {
 			c.lost = lostScope(who, c.consumes)
 		}

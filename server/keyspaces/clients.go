@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/port"
 )
 
@@ -83,12 +84,12 @@ func refuse(conn net.Conn, message string) {
 
 // authenticate maps the scopes of a user to rights.
 func (s *Service) authenticate(user, password string, remote net.Addr) (door.Rights, bool) {
-	who, err := port.Login(s.options.Gate, user, password, remote)
+	who, err := auth.ForKeys(s.options.Gate.Login(user, password, port.AddrPort(remote).Addr()))
 	if err != nil {
 		return 0, false
 	}
 	if s.options.Declared.ReadOnly {
-		return port.Rights(who) & door.Read, true
+		return auth.Rights(who) & door.Read, true
 	}
-	return port.Rights(who), true
+	return auth.Rights(who), true
 }

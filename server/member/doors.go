@@ -26,7 +26,7 @@ func (m *Member) Gather(ctx context.Context, uri string) map[string][]byte {
 			addresses[node.Name] = node.Address
 		}
 	}
-	for _, node := range otherNodes(m.shards.Newest(), m.shards.Shard()) {
+	for _, node := range OtherNodes(m.shards.Newest(), m.shards.Shard()) {
 		addresses[node.Name] = node.Address
 	}
 	get := func(ctx context.Context, name string) ([]byte, error) { return m.Dial().Get(ctx, addresses[name], uri) }

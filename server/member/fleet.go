@@ -51,8 +51,8 @@ func (f fleet) allHave(needed uint32, nodes []placement.Node) error {
 	return nil
 }
 
-// otherNodes returns the nodes of all shards but one.
-func otherNodes(m *placement.Map, own placement.Number) (nodes []placement.Node) {
+// OtherNodes returns the nodes of all shards but one.
+func OtherNodes(m *placement.Map, own placement.Number) (nodes []placement.Node) {
 	for i := range m.Shards {
 		if s := &m.Shards[i]; s.Number != own && s.State != placement.Ended {
 			nodes = append(nodes, s.Nodes...)
@@ -62,13 +62,13 @@ func otherNodes(m *placement.Map, own placement.Number) (nodes []placement.Node)
 }
 
 // lastFleet returns the row, brought up to date by the gossip.
-func (m *Member) lastFleet(newest *placement.Map) fleet {
-	row := &m.keys.levels.fleet
+func (l *Levels) lastFleet(newest *placement.Map) fleet {
+	row := &l.fleet
 	var stored fleet
 	if p := row.stored.Load(); p != nil {
 		stored = *p
 	}
-	last := stored.merge(otherNodes(newest, m.shards.Shard()), m.Heard())
+	last := stored.merge(OtherNodes(newest, l.o.Directory.Shard()), l.o.Heard())
 	last.Used = max(last.Used, row.used.Load())
 	if slices.ContainsFunc(newest.Shards, func(s placement.Shard) bool { return s.Succession != nil }) {
 		last.Used = max(last.Used, feature.Fleet.Level())
@@ -92,37 +92,42 @@ func (f fleet) merge(nodes []placement.Node, heard []cluster.Member) fleet {
 	return last
 }
 
-// readFleet reads the row. One that cannot be read is learned anew.
-func (m *Member) readFleet() {
+// newLevels reads the row. One that cannot be read is learned anew.
+func newLevels(o levelOptions) *Levels {
+	l := &Levels{o: o}
 	var stored fleet
-	row, err := m.store.Get(fleetKey)
+	row, err := l.o.Store.Get(fleetKey)
 	if err == nil {
 		err = json.Unmarshal(row, &stored)
 	}
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		m.options.Log.Warn("the last versions of the other shards' nodes cannot be read, and are learned anew", "error", err)
+		l.o.Log.Warn("the last versions of the other shards' nodes cannot be read, and are learned anew", "error", err)
 	}
-	m.keys.levels.fleet.stored.Store(&stored)
-	m.keys.levels.fleet.used.Store(stored.Used)
+	l.fleet.stored.Store(&stored)
+	l.fleet.used.Store(stored.Used)
 	for key, needed := range map[string]feature.Feature{
 		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments,
 	} {
-		if _, err := m.store.Get([]byte(key)); err == nil { // from a single node or a backup
-			m.keys.levels.fleet.raise(needed.Level())
+		if _, err := l.o.Store.Get([]byte(key)); err == nil { // from a single node or a backup
+			l.fleet.raise(needed.Level())
 		}
 	}
+	return l
 }
 
+// Used returns the highest level in use, which heartbeats carry.
+func (l *Levels) Used() uint32 { return l.fleet.used.Load() }
+
 // keepFleet brings the row up to date. After an error the next call tries again.
-func (m *Member) keepFleet() {
-	row := &m.keys.levels.fleet
+func (l *Levels) keepFleet() {
+	row := &l.fleet
 	stored := row.stored.Load()
-	last := m.lastFleet(m.shards.Newest())
+	last := l.lastFleet(l.o.Directory.Newest())
 	row.raise(last.Used)
-	if last.Used >= feature.Regions.Level() && stored.Used < feature.Regions.Level() && m.allowRegions() != nil {
+	if last.Used >= feature.Regions.Level() && stored.Used < feature.Regions.Level() && l.o.AllowRegions() != nil {
 		return
 	}
-	if (last.Used != stored.Used || !maps.Equal(last.Others, stored.Others)) && m.storeOwn(fleetKey, last) == nil {
+	if (last.Used != stored.Used || !maps.Equal(last.Others, stored.Others)) && l.storeOwn(fleetKey, last) == nil {
 		row.stored.Store(&last)
 	}
 }

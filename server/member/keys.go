@@ -22,7 +22,7 @@ const (
 
 // keysPart is what a member keeps to protect its copy of the keyspaces.
 type keysPart struct {
-	levels levels
+	levels *Levels
 	keeper *spans.Keeper
 }
 

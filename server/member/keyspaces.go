@@ -20,10 +20,6 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 	return m.values.BeginTerm(ctx)
 }
 
-// KeyspacesLeader returns the address of the other node that leads the keyspaces. It is empty
-// if this node leads, or none.
-func (m *Member) KeyspacesLeader() string { return m.group(join.GroupValues).View().Address }
-
 // Address returns the address of the cluster port, as other nodes dial it.
 func (m *Member) Address() string { return m.node.Address() }
 

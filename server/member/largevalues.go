@@ -5,11 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/blob"
@@ -26,45 +29,56 @@ const (
 	goneTime     = 10 * time.Second // of a connection
 )
 
-// overtakeLargeValues answers other nodes, and asks while this one's disk is full, until ctx ends.
-func (m *Member) overtakeLargeValues(ctx context.Context) error {
+// LargeValues is one node's end of that protocol.
+type LargeValues struct {
+	Cluster string
+	Port    *wire.Port
+	Store   kv.Engine
+	// Keys is the log of the keyspaces, and Leader the address of the other node that leads it, if any.
+	Keys   *log.Group
+	Leader func() string
+	Log    *slog.Logger
+}
+
+// Run answers other nodes, and asks while this one's disk is full, until ctx ends.
+func (v LargeValues) Run(ctx context.Context) error {
 	var answering sync.WaitGroup
 	defer answering.Wait()
-	questions := m.port.Accept(goneProtocol)
+	questions := v.Port.Accept(goneProtocol)
 	defer questions.Close()
 	answering.Go(func() {
 		for conn, err := questions.Accept(); err == nil; conn, err = questions.Accept() {
 			_ = converse(ctx, conn, func() error { // who gets no answer asks again
-				return answerGone(conn, m.store, logPlace{m.node.Cluster(), m.values.Group().Status().Applied})
+				return answerGone(conn, v.Store, logPlace{v.Cluster, v.Keys.Status().Applied})
 			})
 		}
 	})
 	for sleep.For(ctx, goneEvery) {
-		leader := m.KeyspacesLeader()
-		if m.store.Disk().Room() < kv.Low || leader == "" {
+		leader := v.Leader()
+		if v.Store.Disk().Room() < kv.Low || leader == "" {
 			continue
 		}
-		if err := blob.ListValues(m.store, func(ids []byte) error { return m.dropGone(ctx, leader, ids) }); err != nil {
-			m.options.Log.Debug("deleted large values are not dropped ahead of the log", "error", err)
+		if err := blob.ListValues(v.Store, func(ids []byte) error { return v.dropGone(ctx, leader, ids) }); err != nil {
+			v.Log.Debug("deleted large values are not dropped ahead of the log", "error", err)
 		}
 	}
 	return nil
 }
 
-func (m *Member) dropGone(ctx context.Context, leader string, ids []byte) error {
-	conn, err := m.port.Dial(ctx, leader, goneProtocol)
+func (v LargeValues) dropGone(ctx context.Context, leader string, ids []byte) error {
+	conn, err := v.Port.Dial(ctx, leader, goneProtocol)
 	if err != nil {
 		return err
 	}
 	return converse(ctx, conn, func() error {
 		// Not Applied: after a start the store has the rows of later entries.
-		gone, err := askGone(conn, logPlace{m.node.Cluster(), m.values.Group().Status().Committed}, ids)
+		gone, err := askGone(conn, logPlace{v.Cluster, v.Keys.Status().Committed}, ids)
 		if err != nil {
 			return err
 		}
-		dropped, err := blob.DropChunks(ctx, m.store, gone)
+		dropped, err := blob.DropChunks(ctx, v.Store, gone)
 		if dropped > 0 {
-			m.options.Log.Info("deleted large values dropped ahead of the log, as the disk is full", "values", dropped)
+			v.Log.Info("deleted large values dropped ahead of the log, as the disk is full", "values", dropped)
 		}
 		return err
 	})

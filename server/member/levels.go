@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
@@ -22,54 +24,68 @@ import (
 // writes its own. The gossip forgets a member that is down; the row does not.
 var levelsKey = keyspace.AppendString([]byte{keyspace.Node}, "levels")
 
-// levelsLook is the interval at which the row follows the gossip.
-const levelsLook = time.Second
+// levelsInterval is the interval at which the row follows the gossip.
+const levelsInterval = time.Second
 
-// levels is the content of the row.
-type levels struct {
+// levelOptions connect Levels to their node.
+type levelOptions struct {
+	ID        uint64 // this node's, in the logs
+	Store     kv.Store
+	Directory *directory.Directory
+	// Members returns those of both logs. Samples returns how those of the samples' log stand, or nil before the node runs.
+	Members func() []log.Member
+	Samples func() []log.MemberStatus
+	// Heard returns what the gossip knows of all nodes, and HeardInShard of this shard's.
+	Heard, HeardInShard func() []cluster.Member
+	// AllowRegions raises the store's format, since the leader's log records may have the flags of regions.
+	AllowRegions func() error
+	Now          func() time.Time
+	Log          *slog.Logger
+}
+
+// Levels knows the last level of every node, and the highest one in use.
+type Levels struct {
+	o levelOptions
+
 	mu     sync.Mutex
 	stored map[uint64]uint32 // replaced, never changed
 	fleet  fleetRow          // see fleet.go
 }
 
-// level is what this node tells the others.
-const level = uint32(feature.Newest)
-
 // Has returns nil if all nodes in a feature's scope understand it. The error wraps ErrMixedVersions.
-// It may be called once Open has returned.
-func (m *Member) Has(f feature.Feature) error {
+func (l *Levels) Has(f feature.Feature) error {
 	if f.Scope() == feature.HeardMembers {
-		return m.allUnderstand(f.Level())
+		return l.allUnderstand(f.Level())
 	}
-	if m.keys.levels.fleet.used.Load() >= f.Level() { // The level of a node that copies its store is not known.
+	if l.fleet.used.Load() >= f.Level() { // The level of a node that copies its store is not known.
 		return nil
 	}
-	if err := allHave(f.Level(), m.logMembers(), m.lastLevels()); err != nil || f.Scope() == feature.AllMembers {
+	if err := allHave(f.Level(), l.o.Members(), l.lastLevels()); err != nil || f.Scope() == feature.AllMembers {
 		return err
 	}
-	newest := m.shards.Newest()
-	return m.lastFleet(newest).allHave(f.Level(), otherNodes(newest, m.shards.Shard()))
+	newest := l.o.Directory.Newest()
+	return l.lastFleet(newest).allHave(f.Level(), OtherNodes(newest, l.o.Directory.Shard()))
 }
 
 // Use is Has for a part that is about to write what needs a feature of all shards. Once it has returned nil the
 // level is in use for good: all nodes learn that, and no older node may join. It then costs two atomic loads.
-func (m *Member) Use(f feature.Feature) error {
-	err := m.Has(f)
+func (l *Levels) Use(f feature.Feature) error {
+	err := l.Has(f)
 	if err == nil {
-		m.keys.levels.fleet.raise(f.Level())
+		l.fleet.raise(f.Level())
 	}
 	return err
 }
 
-// LevelFloor returns the lowest level among the members whose level is known, or the level in use. The logs
+// Floor returns the lowest level among the members whose level is known, or the level in use. The logs
 // may hold entries of that level, so a node below it may not join.
-func (m *Member) LevelFloor() uint32 {
-	floor := uint32(level)
-	for _, one := range m.lastLevels() {
+func (l *Levels) Floor() uint32 {
+	floor := feature.Newest.Level()
+	for _, one := range l.lastLevels() {
 		floor = min(floor, one)
 	}
-	floor = max(floor, m.keys.levels.fleet.used.Load())
-	if m.shards.Newest().Revision > 0 {
+	floor = max(floor, l.fleet.used.Load())
+	if l.o.Directory.Newest().Revision > 0 {
 		return max(floor, feature.Shards.Level())
 	}
 	return floor
@@ -87,26 +103,14 @@ func allHave(needed uint32, members []log.Member, last map[uint64]uint32) error 
 	return nil
 }
 
-// logMembers returns the members of both logs, each once.
-func (m *Member) logMembers() (all []log.Member) {
-	for _, g := range m.groups() {
-		for _, one := range g.Status().Members {
-			if !slices.ContainsFunc(all, func(other log.Member) bool { return other.ID == one.ID }) {
-				all = append(all, one.Member)
-			}
-		}
-	}
-	return all
-}
-
 // lastLevels returns the level of each member, as far as the gossip or the row knows it.
-func (m *Member) lastLevels() map[uint64]uint32 {
-	heard := m.heardInShard()
-	m.keys.levels.mu.Lock()
-	stored := m.keys.levels.stored
-	m.keys.levels.mu.Unlock()
-	last := mergeLevels(m.logMembers(), stored, heard)
-	last[m.node.ID()] = level
+func (l *Levels) lastLevels() map[uint64]uint32 {
+	heard := l.o.HeardInShard()
+	l.mu.Lock()
+	stored := l.stored
+	l.mu.Unlock()
+	last := mergeLevels(l.o.Members(), stored, heard)
+	last[l.o.ID] = feature.Newest.Level()
 	return last
 }
 
@@ -122,32 +126,32 @@ func mergeLevels(members []log.Member, stored map[uint64]uint32, heard []cluster
 	return last
 }
 
-// keepLevels keeps the row up to date until ctx ends.
-func (m *Member) keepLevels(ctx context.Context) error {
+// Run keeps the row up to date until ctx ends.
+func (l *Levels) Run(ctx context.Context) error {
 	var stored map[uint64]uint32
-	row, err := m.store.Get(levelsKey)
+	row, err := l.o.Store.Get(levelsKey)
 	if err == nil {
 		err = json.Unmarshal(row, &stored)
 	}
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		m.options.Log.Warn("the last versions of the members cannot be read, and are learned anew", "error", err)
+		l.o.Log.Warn("the last versions of the members cannot be read, and are learned anew", "error", err)
 	}
 	for {
-		m.keys.levels.mu.Lock()
-		m.keys.levels.stored = stored
-		m.keys.levels.mu.Unlock()
-		if !sleep.For(ctx, levelsLook) {
+		l.mu.Lock()
+		l.stored = stored
+		l.mu.Unlock()
+		if !sleep.For(ctx, levelsInterval) {
 			return nil
 		}
-		m.keepFleet()
-		if last := m.lastLevels(); !maps.Equal(last, stored) && m.storeOwn(levelsKey, last) == nil { // else at the next look
+		l.keepFleet()
+		if last := l.lastLevels(); !maps.Equal(last, stored) && l.storeOwn(levelsKey, last) == nil { // else at the next look
 			stored = last
 		}
 	}
 }
 
 // storeOwn writes a row of this node alone, in JSON.
-func (m *Member) storeOwn(key []byte, content any) error {
+func (l *Levels) storeOwn(key []byte, content any) error {
 	row, err := json.Marshal(content)
 	if err != nil {
 		return err
@@ -155,5 +159,5 @@ func (m *Member) storeOwn(key []byte, content any) error {
 	var b kv.Batch
 	b.UseReserve()
 	b.Set(key, row)
-	return m.store.Apply(&b, kv.Sync)
+	return l.o.Store.Apply(&b, kv.Sync)
 }

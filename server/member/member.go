@@ -152,7 +152,7 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	if err != nil {
 		return err
 	}
-	m.readFleet()
+	m.openLevels()
 	o := &m.options
 	opened := make(chan struct{}) // frames may come before there is a host
 	m.peers, err = wire.OpenPeers(m.port, wire.PeersOptions{
@@ -213,7 +213,11 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
-	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, m.overtakeLargeValues, m.keepLevels, m.keepKeys}
+	large := LargeValues{
+		Cluster: m.node.Cluster(), Port: m.port, Store: m.store, Keys: m.values.Group(), Log: o.Log,
+		Leader: func() string { return m.group(join.GroupValues).View().Address },
+	}
+	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, large.Run, m.keys.levels.Run, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
 	jobs = append(jobs, m.shards.Leaders.Run, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
@@ -274,7 +278,7 @@ func (m *Member) report(ctx context.Context) error {
 		}
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
-		figures.Hints.Uses = m.keys.levels.fleet.used.Load()
+		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
 		m.hintAtRedis(&figures.Hints)
 		for id, g := range m.groups() {

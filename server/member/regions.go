@@ -1,15 +1,5 @@
 package member
 
-import "github.com/varve-db/varve/kv/pebblekv"
-
-// allowRegions raises the store's format, since the leader's log records may have the flags of regions.
-func (m *Member) allowRegions() error {
-	if store, ok := m.store.(*pebblekv.Store); ok {
-		return store.AllowRegions()
-	}
-	return nil
-}
-
 // SetProcess has the heartbeats carry the number by which other regions know this process.
 func (m *Member) SetProcess(number uint64) { m.shards.process.Store(number) }
 

@@ -10,6 +10,7 @@ import (
 )
 
 func TestRowsWaitForOlderMembers(t *testing.T) {
+	level := feature.Newest.Level()
 	known := []cluster.Member{{Node: cluster.Node{RaftID: 1, Level: level - 1}}, {Node: cluster.Node{RaftID: 2, Level: level}}, {Node: cluster.Node{RaftID: 3, Level: level + 1}}}
 	for name, c := range map[string]struct {
 		id     uint64

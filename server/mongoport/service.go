@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/port"
 )
@@ -26,6 +27,7 @@ const (
 type Options struct {
 	Port      port.Options
 	Server    mongo.Options // Open sets Users, Cluster and ClientsMax
+	Gate      *auth.Gate
 	Documents *document.Store
 	Rows      *txn.Store
 	Member    *member.Member // nil: the node is alone
@@ -46,7 +48,7 @@ func Open(ctx context.Context, o Options) (*Service, error) {
 	}
 	s := &Service{options: o, port: listener}
 	o.Server.ClientsMax = listener.ClientsMax()
-	o.Server.Users = users{o.Port.Gate}
+	o.Server.Users = users{o.Gate}
 	if o.Member != nil {
 		o.Server.Cluster = o.Member.Keyspaces()
 		o.Server.Shards = shards{o.Member}

@@ -23,12 +23,14 @@ func (u users) NeedsLogin() bool {
 
 // CheckPassword implements mongo.Users.
 func (u users) CheckPassword(name, password string, remote net.Addr) (mongo.Login, error) {
-	return u.follow(func() (*auth.Identity, error) { return port.Login(u.gate, name, password, remote) })
+	return u.follow(func() (*auth.Identity, error) {
+		return auth.ForKeys(u.gate.Login(name, password, port.AddrPort(remote).Addr()))
+	})
 }
 
 // CheckCertificate implements mongo.Users.
 func (u users) CheckCertificate(chains [][]*x509.Certificate) (mongo.Login, error) {
-	return u.follow(func() (*auth.Identity, error) { return port.Admit(u.gate.Certified(chains)) })
+	return u.follow(func() (*auth.Identity, error) { return auth.ForKeys(u.gate.Certified(chains)) })
 }
 
 // BeginSCRAM implements mongo.Users.
@@ -42,7 +44,7 @@ func (u users) BeginSCRAM(remote net.Addr) mongo.SCRAM {
 		if !done {
 			return answer, nil, err
 		}
-		login, err := u.follow(func() (*auth.Identity, error) { return port.Admit(exchange.Identity()) })
+		login, err := u.follow(func() (*auth.Identity, error) { return auth.ForKeys(exchange.Identity()) })
 		return answer, login, err
 	}
 }
@@ -57,7 +59,7 @@ func (u users) follow(identify func() (*auth.Identity, error)) (mongo.Login, err
 			if err != nil {
 				return mongo.User{}, err
 			}
-			seen, user = now, mongo.User{Name: who.Name, Rights: port.Rights(who)}
+			seen, user = now, mongo.User{Name: who.Name, Rights: auth.Rights(who)}
 		}
 		return user, nil
 	}

@@ -1,7 +1,7 @@
 // Package port holds what the listeners for other protocols than HTTP share: bounded accepting,
 // TLS and users of the web configuration, protected mode, and relaying a client to the leader.
 //
-// Above: server and its packages for single protocols. Below: server/auth.
+// Above: server and its packages for single protocols. Below: cluster/lead and cluster/wire.
 // Concurrency: everything may be called together.
 // Read port.go first, then relay.go.
 package port

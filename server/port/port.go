@@ -10,15 +10,11 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/wire"
-	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/tenant"
 )
 
 const (
@@ -26,8 +22,12 @@ const (
 	acceptPause  = 25 * time.Millisecond
 )
 
-// ErrTenant means that a user is bound to tenants that do not own the key-value data.
-var ErrTenant = errors.New("the user is bound to another tenant than " + tenant.Default)
+// Gate says how the node is protected. The Gate of server/auth is one.
+type Gate interface {
+	Guarded() bool
+	NeedsLogin() bool
+	TLS() *tls.Config
+}
 
 // Options describe a Port. All have to be set.
 type Options struct {
@@ -43,7 +43,7 @@ type Options struct {
 	Files, FilesPerClient int
 	// ClientsAssured may exceed that share, because nothing else needs their files. It may be 0.
 	ClientsAssured int
-	Gate           *auth.Gate
+	Gate           Gate
 	Log            *slog.Logger
 }
 
@@ -176,33 +176,6 @@ func CloseWrite(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // a broken connection ends at its next read
 	}
-}
-
-// Login checks a password or token, and refuses users of other tenants.
-func Login(gate *auth.Gate, user, password string, remote net.Addr) (*auth.Identity, error) {
-	return Admit(gate.Login(user, password, AddrPort(remote).Addr()))
-}
-
-// Admit takes the result of a login and refuses users who may not name the default tenant.
-// That tenant owns all key-value data.
-func Admit(who *auth.Identity, err error) (*auth.Identity, error) {
-	if err != nil {
-		return nil, err
-	}
-	if who.Tenants != nil && !slices.Contains(who.Tenants, tenant.Default) {
-		return nil, ErrTenant
-	}
-	return who, nil
-}
-
-// Rights returns a user's scopes in the form that the doors use.
-func Rights(who *auth.Identity) (rights door.Rights) {
-	for i, scope := range [...]auth.Scope{auth.Read, auth.Write, auth.Admin} {
-		if who.May(scope) {
-			rights |= door.Read << i
-		}
-	}
-	return rights
 }
 
 // AddrPort returns a TCP address without IPv4 mapping. A Unix socket counts as 127.0.0.1:0, and

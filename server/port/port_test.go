@@ -47,7 +47,7 @@ func TestProtectedModeAndTenants(t *testing.T) {
 			t.Errorf("%+v: the opposite", c)
 		}
 	}
-	if _, err := Login(openGate(t, tokens), "a", "secret", here); !errors.Is(err, ErrTenant) {
+	if _, err := auth.ForKeys(openGate(t, tokens).Login("a", "secret", AddrPort(here).Addr())); !errors.Is(err, auth.ErrTenant) {
 		t.Errorf("a token of another tenant: %v", err)
 	}
 }

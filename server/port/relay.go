@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/server/auth"
 )
 
 // A relay begins with
@@ -43,7 +42,7 @@ var ErrNoUsers = errors.New("it has no users, and this node has: give all nodes 
 // Relay passes the bytes of clients to the node that leads. It must not be copied.
 type Relay struct {
 	Section string // of the protocol's settings, such as "redis"
-	Gate    *auth.Gate
+	Gate    Gate
 	Group   lead.Group
 	// Protocol is that of the listener from which the leader calls TakeRelayed.
 	Protocol string
@@ -132,7 +131,7 @@ func forward(to, from net.Conn) error {
 
 // TakeRelayed answers the greeting of a relaying node and returns the client's connection.
 // It refuses the client if this node does not serve, or would ask for less than the other one.
-func TakeRelayed(conn net.Conn, gate *auth.Gate, serving bool) (client net.Conn, ok bool) {
+func TakeRelayed(conn net.Conn, gate Gate, serving bool) (client net.Conn, ok bool) {
 	timer := time.AfterFunc(relayOpenMax, func() { _ = conn.Close() })
 	flags, address, err := readGreeting(conn)
 	var chains [][]*x509.Certificate

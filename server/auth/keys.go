@@ -1,0 +1,34 @@
+package auth
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/tenant"
+)
+
+// ErrTenant means that a user is bound to tenants that do not own the key-value data.
+var ErrTenant = errors.New("the user is bound to another tenant than " + tenant.Default)
+
+// ForKeys takes the result of a login and refuses users who may not name the default tenant.
+// That tenant owns all key-value data.
+func ForKeys(who *Identity, err error) (*Identity, error) {
+	if err != nil {
+		return nil, err
+	}
+	if who.Tenants != nil && !slices.Contains(who.Tenants, tenant.Default) {
+		return nil, ErrTenant
+	}
+	return who, nil
+}
+
+// Rights returns a user's scopes in the form that the doors use.
+func Rights(who *Identity) (rights door.Rights) {
+	for i, scope := range [...]Scope{Read, Write, Admin} {
+		if who.May(scope) {
+			rights |= door.Read << i
+		}
+	}
+	return rights
+}

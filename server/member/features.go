@@ -1,0 +1,50 @@
+package member
+
+import (
+	"slices"
+
+	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/kv/pebblekv"
+)
+
+// level is what this node tells the others.
+const level = uint32(feature.Newest)
+
+func (m *Member) openLevels() {
+	o := levelOptions{
+		ID: m.node.ID(), Store: m.store, Directory: m.shards.Directory, Members: m.logMembers, Heard: m.Heard, HeardInShard: m.heardInShard,
+		AllowRegions: func() error { return nil }, Now: m.options.Now, Log: m.options.Log,
+		Samples: func() []log.MemberStatus {
+			if m.running.Load() == nil {
+				return nil
+			}
+			return m.samples.Log().Status().Members
+		},
+	}
+	if store, ok := m.store.(*pebblekv.Store); ok {
+		o.AllowRegions = store.AllowRegions
+	}
+	m.keys.levels = newLevels(o)
+}
+
+// Has returns nil if all nodes that need to understand a feature do. It may be called once Open has returned.
+func (m *Member) Has(f feature.Feature) error { return m.keys.levels.Has(f) }
+
+// Use is Has, and keeps older nodes from joining afterwards.
+func (m *Member) Use(f feature.Feature) error { return m.keys.levels.Use(f) }
+
+// LevelFloor returns the level below which no node may join.
+func (m *Member) LevelFloor() uint32 { return m.keys.levels.Floor() }
+
+// logMembers returns the members of both logs, each once.
+func (m *Member) logMembers() (all []log.Member) {
+	for _, g := range m.groups() {
+		for _, one := range g.Status().Members {
+			if !slices.ContainsFunc(all, func(other log.Member) bool { return other.ID == one.ID }) {
+				all = append(all, one.Member)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,64 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/local/backend"
+	"github.com/varve-db/varve/server/retain"
+	"github.com/varve-db/varve/tsdb"
+)
+
+func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) door.Route {
+	now := b.node.options.Now
+	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
+	o := &Overview{
+		Turn: make(chan struct{}, 1), Labels: fmt.Sprintf("job=%q", selfJob), Instances: b.instances, Width: b.db.Width(),
+		Interval: b.config.SelfScrape.Interval, Uptime: func() time.Duration { return now().Sub(b.node.started) },
+		Measure: func() (Disk, []float64, error) { return b.measureDisk(kept.Job.History().Policy) },
+		Query: func(ctx context.Context, expression string) (promql.Vector, []string, error) {
+			result, _, warnings, err := from.Query(ctx, series.DefaultTenant, expression, now())
+			return result, warnings, err
+		},
+	}
+	if region := b.regionLabel(); region.Name != "" {
+		o.Labels += fmt.Sprintf(",%q=%q", region.Name, region.Value)
+	}
+	return nodeStatus.On("GET", "/api/v1/status/overview", answerAPI(o.Serve))
+}
+
+func (b *base) instances() []string {
+	if b.common == nil {
+		return []string{instance(b.config.HTTP.Listen, b.node.Address())}
+	}
+	names := []string{b.common.Name()}
+	for _, heard := range b.common.Heard() {
+		names = append(names, heard.Name)
+	}
+	return names
+}
+
+func (b *base) measureDisk(p retention.Policy) (Disk, []float64, error) {
+	d := Disk{Free: -1, Full: b.store.Room() >= kv.Reserved, Reserve: b.store.Reserve(), SetAside: b.node.folder.shelf.Stores()}
+	if b.common != nil {
+		d.Node = b.common.Name()
+	}
+	if free, err := pebblekv.FreeBytes(b.config.Storage.Path); err == nil {
+		d.Free = int64(min(free, math.MaxInt64))
+	}
+	folder, folderErr := measureFolder(os.DirFS(b.config.Storage.Path), b.store, func() ([]tsdb.Block, error) { return nil, nil })
+	d.Used = folder.Total
+	parts, err := b.db.Partitions()
+	return d, retention.Forecast(retain.Partitions(parts, b.known), p, b.node.options.Now()), cmp.Or(err, folderErr)
+}
