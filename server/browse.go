@@ -5,8 +5,8 @@ import (
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/model/revision"
-	"github.com/varve-db/varve/server/port"
 )
 
 // admitBrowsing applies a keyspace's rates. A look at a key does not make it hot.

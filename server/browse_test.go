@@ -14,9 +14,9 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/port"
 )
 
 // browsed is one key at /kv/browse or /kv/etcd.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/varve-db/varve/door/etcd"
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/revision"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/port"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"os"
 
 	"github.com/varve-db/varve/door/mongo"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/server/mongoport"
-	"github.com/varve-db/varve/server/port"
 )
 
 // mongoPart serves MongoDB's clients.

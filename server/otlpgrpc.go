@@ -9,9 +9,9 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/net/netutil"
 
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/otlpgrpc"
-	"github.com/varve-db/varve/server/port"
 )
 
 // filesPerGRPCClient leaves most of the files that may be open to HTTP and the store.

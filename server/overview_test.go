@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/web/overview"
 )
 
 func TestOverviewOfWrites(t *testing.T) {
@@ -34,33 +34,10 @@ func TestOverviewOfWrites(t *testing.T) {
 		add("varve_ingest_refused_total", `,kind="sample",reason="first"`, instance, 1, 7)
 	}
 	n.do("POST", "/api/v1/import/prometheus", past.String()).want(t, "import", 204, "")
-	var got struct{ Writes writeFigures }
+	var got struct{ Writes overview.WriteFigures }
 	n.get("/api/v1/status/overview").data(t, &got)
 	if w := got.Writes; math.Abs(w.Samples-200.0/3) > 0.01 || w.Refused != 7 || w.Failed != 0 {
 		t.Errorf("%+v", w)
-	}
-}
-
-func TestDiskOutlook(t *testing.T) {
-	growing := func(perDay float64, days int) (sizes []float64) {
-		for day := range retention.ForecastDays + 1 {
-			sizes = append(sizes, 500+perDay*float64(min(day, days)))
-		}
-		return sizes
-	}
-	nan := math.NaN()
-	for want, trend := range map[string]diskTrend{
-		"unknown 0 When the disk will be full is not known yet": {nil, nan, nan, 24 * time.Hour},
-		"fills 0.25 At the rate of the last hours":              {nil, nan, 4000, 0},
-		"fills 12.5 At the rate of the last days":               {growing(80, 90), 0, 500, 0},
-		"fills 100 ": {growing(50, 10), 5, nan, 0},
-		"levels the partitions off at about 1000 B.": {growing(50, 10), -5, nan, 0},
-		"more than a year. Only samples are counted": {growing(1, 999), nan, nan, 0},
-	} {
-		d := Disk{Free: 1100, Reserve: 100}.foresee(trend)
-		if got := fmt.Sprint(d.Outlook, " ", d.Days, " ", d.Text); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
 	}
 }
 

@@ -18,15 +18,16 @@ import (
 	"github.com/varve-db/varve/server/local/backend"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/web/overview"
 )
 
 func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) door.Route {
 	now := b.node.options.Now
 	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
-	o := &Overview{
+	o := &overview.Overview{
 		Turn: make(chan struct{}, 1), Labels: fmt.Sprintf("job=%q", selfJob), Instances: b.instances, Width: b.db.Width(),
 		Interval: b.config.SelfScrape.Interval, Uptime: func() time.Duration { return now().Sub(b.node.started) },
-		Measure: func() (Disk, []float64, error) { return b.measureDisk(kept.Job.History().Policy) },
+		Measure: func() (overview.Disk, []float64, error) { return b.measureDisk(kept.Job.History().Policy) },
 		Query: func(ctx context.Context, expression string) (promql.Vector, []string, error) {
 			result, _, warnings, err := from.Query(ctx, series.DefaultTenant, expression, now())
 			return result, warnings, err
@@ -49,8 +50,8 @@ func (b *base) instances() []string {
 	return names
 }
 
-func (b *base) measureDisk(p retention.Policy) (Disk, []float64, error) {
-	d := Disk{Free: -1, Full: b.store.Room() >= kv.Reserved, Reserve: b.store.Reserve(), SetAside: b.node.folder.shelf.Stores()}
+func (b *base) measureDisk(p retention.Policy) (overview.Disk, []float64, error) {
+	d := overview.Disk{Free: -1, Full: b.store.Room() >= kv.Reserved, Reserve: b.store.Reserve(), SetAside: b.node.folder.shelf.Stores()}
 	if b.common != nil {
 		d.Node = b.common.Name()
 	}

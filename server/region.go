@@ -33,7 +33,7 @@ type regions struct {
 
 // useRegions returns nil if the rows, record flags and entries of regions and quorums may be written. From
 // then on no older version opens the store or joins the cluster, and the call costs two atomic loads.
-// While a node of any shard is older, the error wraps member.ErrMixedVersions.
+// While a node of any shard is older, the error wraps levels.ErrMixedVersions.
 func (b *base) useRegions() error {
 	if b.common != nil {
 		if err := b.common.Use(feature.Regions); err != nil {

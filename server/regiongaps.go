@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
@@ -240,7 +238,7 @@ func (b *base) copyHistory(ctx *fasthttp.RequestCtx) {
 		err = s.Cancel(context.Background(), peer, name)
 	case ctx.IsPost():
 		var h catchup.History
-		if h, err = parseHistory(ctx.QueryArgs()); err == nil {
+		if h, err = catchup.ParseHistory(ctx.QueryArgs()); err == nil {
 			err = s.Copy(context.Background(), peer, name, h)
 		}
 	}
@@ -256,28 +254,4 @@ func (b *base) copyHistory(ctx *fasthttp.RequestCtx) {
 	default:
 		succeedAPI(ctx, map[string]any{"copies": copies})
 	}
-}
-
-func parseHistory(args *fasthttp.Args) (h catchup.History, err error) {
-	for name, into := range map[string]*int64{"start": &h.Start, "end": &h.End} {
-		text := string(args.Peek(name))
-		if text == "" && name == "end" {
-			continue
-		}
-		at, err := time.Parse(time.RFC3339Nano, text)
-		if seconds, fault := strconv.ParseInt(text, 10, 40); fault == nil {
-			at = time.Unix(seconds, 0)
-		} else if err != nil {
-			return h, fmt.Errorf("%w: %s is %q, and has to be Unix seconds or RFC 3339", catchup.ErrRefused, name, text)
-		}
-		*into = at.UnixMilli()
-	}
-	if args.Has("end") && h.End <= max(h.Start, 0) {
-		return h, fmt.Errorf("%w: end has to lie after start, and after 1970", catchup.ErrRefused)
-	}
-	h.Name, h.Value, _ = strings.Cut(string(args.Peek("label")), "=")
-	if args.Has("label") && (h.Name == "" || h.Value == "" || h.Name == series.MetricName || !utf8.Valid(args.Peek("label"))) {
-		return h, fmt.Errorf("%w: label has to be like region=us", catchup.ErrRefused)
-	}
-	return h, nil
 }

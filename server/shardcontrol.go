@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -162,7 +160,7 @@ func shardCommand(c *control.Control, commits *commit.Service, verb control.Verb
 			failAPICode(request, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
 			return
 		}
-		command, err := readCommand(verb, request.QueryArgs())
+		command, err := control.ReadCommand(verb, request.QueryArgs())
 		if err != nil {
 			failAPI(request, kindBadData, err.Error())
 			return
@@ -185,25 +183,6 @@ func shardCommand(c *control.Control, commits *commit.Service, verb control.Verb
 			comeAgain(request, err.Error())
 		}
 	}
-}
-
-func readCommand(verb control.Verb, args *fasthttp.Args) (control.Command, error) {
-	var wrong error
-	count := func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 16) }
-	amount := func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
-	command := control.Command{
-		Verb:     verb,
-		Node:     string(args.Peek("node")),
-		History:  placement.History(args.Peek("history")),
-		Spares:   strings.FieldsFunc(string(args.Peek("spares")), func(r rune) bool { return r == ',' }),
-		DryRun:   door.Argument(args, "dry_run", strconv.ParseBool, &wrong),
-		LoseData: door.Argument(args, "lose_data", strconv.ParseBool, &wrong),
-		Shard:    placement.Number(door.Argument(args, "shard", count, &wrong)),
-		Replicas: int(door.Argument(args, "replicas", count, &wrong)),
-		Nodes:    int(door.Argument(args, "nodes", count, &wrong)),
-		Price:    door.Argument(args, "price", amount, &wrong),
-	}
-	return command, wrong
 }
 
 // answerLine is answerAPI for routes that people call by hand: the status comes first, and a line feed last.

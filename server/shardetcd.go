@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/server/port"
+	"github.com/varve-db/varve/door/port"
 )
 
 // etcd's reads and watches use a node's own rows. So a node of another shard relays whole connections

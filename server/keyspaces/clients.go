@@ -9,8 +9,8 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/port"
 )
 
 const (

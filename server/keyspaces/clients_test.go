@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/port"
 )
 
 // The connections are pipes that claim an address. The Service has no term, so a client that

@@ -18,11 +18,11 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/port"
 )
 
 const (

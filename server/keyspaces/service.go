@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -26,7 +27,6 @@ import (
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
-	"github.com/varve-db/varve/server/port"
 )
 
 // Options are what a Service gets from its node. All but Member and Settle have to be set.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
@@ -16,7 +17,6 @@ import (
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/port"
 )
 
 const (

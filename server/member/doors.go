@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/relay"
 )
 
@@ -26,7 +27,7 @@ func (m *Member) Gather(ctx context.Context, uri string) map[string][]byte {
 			addresses[node.Name] = node.Address
 		}
 	}
-	for _, node := range OtherNodes(m.shards.Newest(), m.shards.Shard()) {
+	for _, node := range levels.OtherNodes(m.shards.Newest(), m.shards.Shard()) {
 		addresses[node.Name] = node.Address
 	}
 	get := func(ctx context.Context, name string) ([]byte, error) { return m.Dial().Get(ctx, addresses[name], uri) }

@@ -3,6 +3,7 @@ package member
 import (
 	"slices"
 
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -12,7 +13,7 @@ import (
 const level = uint32(feature.Newest)
 
 func (m *Member) openLevels() {
-	o := levelOptions{
+	o := levels.Options{
 		ID: m.node.ID(), Store: m.store, Directory: m.shards.Directory, Members: m.logMembers, Heard: m.Heard, HeardInShard: m.heardInShard,
 		AllowRegions: func() error { return nil }, Now: m.options.Now, Log: m.options.Log,
 		Samples: func() []log.MemberStatus {
@@ -25,7 +26,7 @@ func (m *Member) openLevels() {
 	if store, ok := m.store.(*pebblekv.Store); ok {
 		o.AllowRegions = store.AllowRegions
 	}
-	m.keys.levels = newLevels(o)
+	m.keys.levels = levels.Open(o)
 }
 
 // Has returns nil if all nodes that need to understand a feature do. It may be called once Open has returned.

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/feature"
@@ -64,7 +65,7 @@ func (m *Member) form(ctx context.Context, number placement.Number, names []stri
 	}
 	for _, s := range m.Spares() {
 		if s.Level < m.LevelFloor() && slices.Contains(names, s.Name) {
-			return fmt.Errorf("%w: %s runs %s", ErrMixedVersions, s.Name, s.Version)
+			return fmt.Errorf("%w: %s runs %s", levels.ErrMixedVersions, s.Name, s.Version)
 		}
 	}
 	_, err = m.shards.Change(ctx, func(next *placement.Map) error {
@@ -95,7 +96,7 @@ func sparesNamed(spares []cluster.Member, number placement.Number, names []strin
 		case i < 0 || spares[i].Place.For != 0 && spares[i].Place.For != uint16(number):
 			return nil, fmt.Errorf("%w: %s", ErrNoSpare, name)
 		case spares[i].Level < feature.Shards.Level():
-			return nil, fmt.Errorf("%w: %s runs %s", ErrMixedVersions, name, spares[i].Version)
+			return nil, fmt.Errorf("%w: %s runs %s", levels.ErrMixedVersions, name, spares[i].Version)
 		}
 		nodes = append(nodes, placement.Node{Name: name, Address: spares[i].Address, Zone: spares[i].Place.Zone})
 	}

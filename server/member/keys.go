@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/cluster/strong"
@@ -22,7 +23,7 @@ const (
 
 // keysPart is what a member keeps to protect its copy of the keyspaces.
 type keysPart struct {
-	levels *Levels
+	levels *levels.Levels
 	keeper *spans.Keeper
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/entry"
+	"github.com/varve-db/varve/cluster/gone"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/mend"
@@ -213,7 +214,7 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var all sync.WaitGroup
-	large := LargeValues{
+	large := gone.LargeValues{
 		Cluster: m.node.Cluster(), Port: m.port, Store: m.store, Keys: m.values.Group(), Log: o.Log,
 		Leader: func() string { return m.group(join.GroupValues).View().Address },
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/internal/feature"
 )
 
@@ -36,7 +37,7 @@ func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error
 	for _, other := range m.heardInShard() {
 		// An older leader would ignore the choice.
 		if keepVoters && other.Name != name && other.Level < feature.Repairs.Level() {
-			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, ErrMixedVersions, other.Name, other.Version)
+			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, levels.ErrMixedVersions, other.Name, other.Version)
 		}
 	}
 	return m.node.Remove(ctx, name, keepVoters)

@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"github.com/varve-db/varve/door/mongo"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/server/auth"
-	"github.com/varve-db/varve/server/port"
 )
 
 var errProof = errors.New("the credentials are wrong, or the user has no scram_sha256 in the web configuration")

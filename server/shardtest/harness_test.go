@@ -21,6 +21,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/internal/bubble"
@@ -417,7 +418,7 @@ func (f *fleet) form(shard placement.Number, nodes ...int) {
 	}
 	f.await(fmt.Sprint("the spares ", names), func() bool {
 		err := f.member(f.leader(placement.First)).Form(f.t.Context(), shard, names)
-		if !errors.Is(err, member.ErrNoSpare) && !errors.Is(err, member.ErrMixedVersions) {
+		if !errors.Is(err, member.ErrNoSpare) && !errors.Is(err, levels.ErrMixedVersions) {
 			f.must(err)
 		}
 		return err == nil

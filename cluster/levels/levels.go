@@ -1,4 +1,4 @@
-package member
+package levels
 
 import (
 	"context"
@@ -27,8 +27,8 @@ var levelsKey = keyspace.AppendString([]byte{keyspace.Node}, "levels")
 // levelsInterval is the interval at which the row follows the gossip.
 const levelsInterval = time.Second
 
-// levelOptions connect Levels to their node.
-type levelOptions struct {
+// Options connect Levels to their node.
+type Options struct {
 	ID        uint64 // this node's, in the logs
 	Store     kv.Store
 	Directory *directory.Directory
@@ -45,7 +45,7 @@ type levelOptions struct {
 
 // Levels knows the last level of every node, and the highest one in use.
 type Levels struct {
-	o levelOptions
+	o Options
 
 	mu     sync.Mutex
 	stored map[uint64]uint32 // replaced, never changed

@@ -1,4 +1,4 @@
-package server
+package overview
 
 import (
 	"context"
@@ -43,10 +43,11 @@ type Overview struct {
 // writesOverview has no figures if Unknown says why. Its counts are of the last five minutes.
 type writesOverview struct {
 	Unknown string `json:"unknown,omitempty"`
-	*writeFigures
+	*WriteFigures
 }
 
-type writeFigures struct {
+// WriteFigures count the writes of all nodes.
+type WriteFigures struct {
 	Samples float64 `json:"samplesPerSecond"`
 	Own     float64 `json:"ownPerSecond"` // of Samples, the nodes' own metrics
 	Refused float64 `json:"refusedSamples"`
@@ -112,7 +113,7 @@ func (o *Overview) writes(ctx context.Context) writesOverview {
 	}
 	nodes := o.Instances()
 	window := max(time.Minute, 4*every).Round(time.Second).Seconds()
-	var f writeFigures
+	var f WriteFigures
 	for _, figure := range []struct {
 		into       *float64
 		expression string
@@ -136,7 +137,7 @@ func (o *Overview) writes(ctx context.Context) writesOverview {
 		*figure.into = v
 	}
 	f.Own = min(f.Own, f.Samples)
-	return writesOverview{writeFigures: &f}
+	return writesOverview{WriteFigures: &f}
 }
 
 func (o *Overview) disk(ctx context.Context) Disk {

@@ -1,4 +1,4 @@
-package member
+package levels
 
 import (
 	"encoding/json"
@@ -92,8 +92,8 @@ func (f fleet) merge(nodes []placement.Node, heard []cluster.Member) fleet {
 	return last
 }
 
-// newLevels reads the row. One that cannot be read is learned anew.
-func newLevels(o levelOptions) *Levels {
+// Open reads the row. One that cannot be read is learned anew.
+func Open(o Options) *Levels {
 	l := &Levels{o: o}
 	var stored fleet
 	row, err := l.o.Store.Get(fleetKey)

@@ -1,0 +1,31 @@
+package control
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+)
+
+// ReadCommand reads the arguments of a request.
+func ReadCommand(verb Verb, args *fasthttp.Args) (Command, error) {
+	var wrong error
+	count := func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 16) }
+	amount := func(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
+	command := Command{
+		Verb:     verb,
+		Node:     string(args.Peek("node")),
+		History:  placement.History(args.Peek("history")),
+		Spares:   strings.FieldsFunc(string(args.Peek("spares")), func(r rune) bool { return r == ',' }),
+		DryRun:   door.Argument(args, "dry_run", strconv.ParseBool, &wrong),
+		LoseData: door.Argument(args, "lose_data", strconv.ParseBool, &wrong),
+		Shard:    placement.Number(door.Argument(args, "shard", count, &wrong)),
+		Replicas: int(door.Argument(args, "replicas", count, &wrong)),
+		Nodes:    int(door.Argument(args, "nodes", count, &wrong)),
+		Price:    door.Argument(args, "price", amount, &wrong),
+	}
+	return command, wrong
+}

@@ -1,0 +1,34 @@
+package overview
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/retention"
+)
+
+func TestDiskOutlook(t *testing.T) {
+	growing := func(perDay float64, days int) (sizes []float64) {
+		for day := range retention.ForecastDays + 1 {
+			sizes = append(sizes, 500+perDay*float64(min(day, days)))
+		}
+		return sizes
+	}
+	nan := math.NaN()
+	for want, trend := range map[string]diskTrend{
+		"unknown 0 When the disk will be full is not known yet": {nil, nan, nan, 24 * time.Hour},
+		"fills 0.25 At the rate of the last hours":              {nil, nan, 4000, 0},
+		"fills 12.5 At the rate of the last days":               {growing(80, 90), 0, 500, 0},
+		"fills 100 ": {growing(50, 10), 5, nan, 0},
+		"levels the partitions off at about 1000 B.": {growing(50, 10), -5, nan, 0},
+		"more than a year. Only samples are counted": {growing(1, 999), nan, nan, 0},
+	} {
+		d := Disk{Free: 1100, Reserve: 100}.foresee(trend)
+		if got := fmt.Sprint(d.Outlook, " ", d.Days, " ", d.Text); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
