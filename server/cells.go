@@ -9,19 +9,17 @@ import (
 	"github.com/varve-db/varve/model/record"
 )
 
-// sites implements cells.Service for all keyspaces of engine crdt. Builders set its fields before a door serves.
-type sites struct {
-	policies *policy.Catalog
-	regions  cells.Service // for keyspaces with regions
-	copies   cells.Service // for those with copies
-	remarks  func(name string, p policy.Policy) []string
-	repair   func(ctx context.Context, name string, start bool) (Copies, error) // for keyspaces with regions
+// Services implements cells.Service for all keyspaces of engine crdt. Its fields are set before a door serves.
+type Services struct {
+	Policies *policy.Catalog
+	Regions  cells.Service // for keyspaces with regions
+	Copies   cells.Service // for those with copies
 }
 
-func (s *sites) of(p policy.Policy) (cells.Service, error) {
-	service := s.regions
+func (s *Services) of(p policy.Policy) (cells.Service, error) {
+	service := s.Regions
 	if p.Copies > 0 {
-		service = s.copies
+		service = s.Copies
 	}
 	if service == nil {
 		return nil, cells.Refuse(cells.ErrUnavailable, "this node serves no such keyspace")
@@ -30,7 +28,7 @@ func (s *sites) of(p policy.Policy) (cells.Service, error) {
 }
 
 // Run implements cells.Service.
-func (s *sites) Run(ctx context.Context, r *cells.Request) (*cells.Answer, error) {
+func (s *Services) Run(ctx context.Context, r *cells.Request) (*cells.Answer, error) {
 	service, err := s.of(r.Policy)
 	if err != nil {
 		return nil, err
@@ -39,7 +37,7 @@ func (s *sites) Run(ctx context.Context, r *cells.Request) (*cells.Answer, error
 }
 
 // Declare implements cells.Service.
-func (s *sites) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
+func (s *Services) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
 	service, err := s.of(p)
 	if err != nil {
 		return err
@@ -48,14 +46,14 @@ func (s *sites) Declare(ctx context.Context, name string, p policy.Policy, force
 }
 
 // Drop implements cells.Service.
-func (s *sites) Drop(ctx context.Context, name string, force bool, forget func() error) error {
-	p, _, damage := s.policies.Get(name)
+func (s *Services) Drop(ctx context.Context, name string, force bool, forget func() error) error {
+	p, _, damage := s.Policies.Get(name)
 	service, err := s.of(p)
 	if err != nil {
 		return err
 	}
 	if damage != nil { // It may have had regions or copies.
-		return service.Drop(ctx, name, force, func() error { return s.copies.Drop(ctx, name, force, forget) })
+		return service.Drop(ctx, name, force, func() error { return s.Copies.Drop(ctx, name, force, forget) })
 	}
 	return service.Drop(ctx, name, force, forget)
 }

@@ -45,7 +45,7 @@ func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 		s.Handle(c.Shards().Server)
 		c.KeepStoreWhile(s.HasRows)
 	}
-	v.sites.copies = s
+	v.sites.Copies = s
 	n.registry.MustRegister(s)
 	return s, part{
 		name: "copies", earlyJobs: []job{{"copies", s.Maintain}}, close: infallible(s.Close),
@@ -94,7 +94,7 @@ func (v *values) repairHandler(report func(ctx context.Context, name string) (Co
 		var k Copies
 		p, _, err := v.policies.Get(name)
 		if len(p.Regions) > 0 {
-			k, err = v.sites.repair(ctx, name, request.IsPost())
+			k, err = v.regions.Repair(ctx, name, request.IsPost())
 		} else if err == nil {
 			k, err = report(ctx, name)
 		}

@@ -37,9 +37,8 @@ func (v *values) regionKeysPart() part {
 		o.Shards = &homes.Shards{Directory: shards.Directory, Client: shards.Client, Server: shards.Server}
 	}
 	service := homes.New(o)
-	v.sites.regions = service
-	v.sites.remarks = service.Remarks
-	v.sites.repair = service.Repair
+	v.sites.Regions = service
+	v.regions = service
 	b.regions.board.Report(service.Report)
 	promote := func(ctx *fasthttp.RequestCtx) { v.promote(ctx, service) }
 	route := nodeAdmin.On("POST", "/api/v1/admin/regions/promote", promote).Accepting("keyspace prefix force").OnShard1()

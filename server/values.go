@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
+	"github.com/varve-db/varve/region/homes"
 	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/keyspaces"
 )
@@ -32,8 +33,10 @@ type values struct {
 	placer       *policies.Placer // likewise
 	agreement    *agree.Agreement // likewise
 	streams      *sse.Streams
-	sites        *sites
-	hot          hotState
+	// The doors need sites and regions, whose services need the doors' stores. So their builders fill them in.
+	sites   *Services
+	regions *homes.Service
+	hot     hotState
 }
 
 // keyParts are the key-value parts, and what the parts above need of them.
@@ -59,7 +62,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 		})
 	}
 	v.hot.init(b, v.transactions)
-	v.sites = &sites{policies: v.policies}
+	v.sites = &Services{Policies: v.policies}
 	v.streams = sse.New(sse.Options{Alive: b.common.inTouch, Permit: b.node.access.permitStream})
 	return v
 }
@@ -113,7 +116,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	}
 	options.Cluster.Sites = keyspaces.NewSites(spaces)
 	options.Cluster.CheckHidden = v.checkHidden
-	options.Cluster.Remarks = func(name string, p policy.Policy) []string { return v.sites.remarks(name, p) }
+	options.Cluster.Remarks = func(name string, p policy.Policy) []string { return v.regions.Remarks(name, p) }
 	options.Cluster.CountKey = v.countKey
 	options.Cluster.Commits = v.commitOptions()
 	if v.placer != nil {
