@@ -147,7 +147,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 			return
 		}
 	}
-	if changes(ctx, r) && ctx.UserValue(passedKey{}) == nil && crossSite(ctx) {
+	if door.Changes(ctx, r) && ctx.UserValue(passedKey{}) == nil && crossSite(ctx) {
 		refuse(ctx, r, f.access.deny(deniedSite, otherSite))
 		return
 	}
@@ -158,7 +158,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		return
 	}
 	defer strict.UnwarnRefusal(&ctx.Response.Header)
-	if err := understand(ctx, r); err != nil {
+	if err := door.Understand(ctx, r); err != nil {
 		refuse(ctx, r, &refusal{fasthttp.StatusBadRequest, kindBadData, err.Error()})
 		return
 	}

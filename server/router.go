@@ -61,12 +61,6 @@ func (t *table) find(method, path string) (found *door.Route, values []pathValue
 	return nil, nil, slices.Compact(allowed)
 }
 
-// changes reports whether a request may change something. A page of another site must not make a
-// browser send such a request.
-func changes(ctx *fasthttp.RequestCtx, r *door.Route) bool {
-	return r.Consumes || r.Needs&(door.Public|door.Read) == 0 && !ctx.IsGet() && !ctx.IsHead()
-}
-
 func takes(r *door.Route, method string) bool {
 	return slices.Contains(r.Methods, method) ||
 		method == fasthttp.MethodHead && slices.Contains(r.Methods, fasthttp.MethodGet)

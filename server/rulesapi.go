@@ -2,9 +2,6 @@ package server
 
 import (
 	"errors"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/valyala/fasthttp"
@@ -71,7 +68,7 @@ func (r *ruling) getGroup(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	if d := found[0]; d.Version > 0 {
-		ctx.Response.Header.Set(fasthttp.HeaderETag, versionTag(d.Version))
+		ctx.Response.Header.Set(fasthttp.HeaderETag, door.VersionTag(d.Version))
 		ctx.Response.Header.SetLastModified(d.Changed)
 	}
 	answerRules(ctx, found[0].Group)
@@ -99,7 +96,7 @@ func editRules(change func(*fasthttp.RequestCtx, rules.Edit) error) fasthttp.Req
 		}
 		match, noneMatch := string(ctx.Request.Header.Peek(fasthttp.HeaderIfMatch)), string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))
 		err := change(ctx, rules.Edit{Tenant: scope.Tenant, Namespace: scope.Source, Author: who.Name, Expects: func(version uint64) bool {
-			return (match == "" || namesVersion(match, version)) && !namesVersion(noneMatch, version)
+			return (match == "" || door.NamesVersion(match, version)) && !door.NamesVersion(noneMatch, version)
 		}})
 		if err != nil {
 			failRules(ctx, err)
@@ -122,23 +119,13 @@ func (r *ruling) putGroup(ctx *fasthttp.RequestCtx, e rules.Edit) error {
 	e.Tenant = owner.ID
 	version, err := r.Put(e, draft)
 	if err == nil {
-		ctx.Response.Header.Set(fasthttp.HeaderETag, versionTag(version))
+		ctx.Response.Header.Set(fasthttp.HeaderETag, door.VersionTag(version))
 	}
 	return err
 }
 
 func (r *ruling) deleteGroups(ctx *fasthttp.RequestCtx, e rules.Edit) error {
 	return r.Delete(e, ruleScope(ctx).Name)
-}
-
-func versionTag(version uint64) string { return `"` + strconv.FormatUint(version, 10) + `"` }
-
-// namesVersion reports whether a list of entity tags matches a group. Version 0 is no group.
-func namesVersion(tags string, version uint64) bool {
-	return version > 0 && slices.ContainsFunc(strings.Split(tags, ","), func(tag string) bool {
-		tag = strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`)
-		return tag == "*" || tag == strconv.FormatUint(version, 10)
-	})
 }
 
 func failRules(ctx *fasthttp.RequestCtx, err error) {

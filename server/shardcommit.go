@@ -3,8 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/varve-db/varve/cluster"
@@ -65,15 +63,4 @@ func (v *values) commitsPart(commits *commit.Service) part {
 		return nil
 	}}}
 	return p
-}
-
-// undecidedBy returns a warning for each transaction that is aborted if its anchor is given up.
-func undecidedBy(anchor placement.Number, all []commit.Waiting) (warnings []string) {
-	for _, w := range all {
-		if w.Anchor == anchor {
-			warnings = append(warnings, fmt.Sprintf("the undecided transaction %s is aborted on shard %d, in %s: "+
-				"other shards may have applied their parts", w.ID, w.Shard, strings.Join(w.Keyspaces, ", ")))
-		}
-	}
-	return warnings
 }

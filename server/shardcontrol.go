@@ -169,7 +169,7 @@ func shardCommand(c *control.Control, commits *commit.Service, verb control.Verb
 		defer cancel()
 		var aborted []string
 		if command.LoseData { // They end with the command.
-			aborted = undecidedBy(command.Shard, commits.Waiting(ctx))
+			aborted = commit.UndecidedBy(command.Shard, commits.Waiting(ctx))
 		}
 		switch outcome, err := c.Do(ctx, command); {
 		case err == nil:

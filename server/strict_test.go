@@ -63,7 +63,7 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				own++
 				name := method + " " + path
 				var ctx fasthttp.RequestCtx
-				if ctx.Request.Header.SetMethod(method); !changes(&ctx, r) {
+				if ctx.Request.Header.SetMethod(method); !door.Changes(&ctx, r) {
 					wantWarnings(t, r, method, path)
 					continue
 				}
@@ -108,7 +108,7 @@ func wantWarnings(t *testing.T, r *door.Route, method, path string) {
 	ctx.Request.Header.SetMethod(method)
 	ctx.Request.SetRequestURI(path + "?limt=1")
 	ctx.Request.Header.Set("If-None-Match", "")
-	err := understand(&ctx, r)
+	err := door.Understand(&ctx, r)
 	warning := string(ctx.Response.Header.Peek("Varve-Warning"))
 	if err != nil || !strings.Contains(warning, `unknown parameter "limt"`) || !strings.Contains(warning, "If-None-Match is empty") {
 		t.Errorf("%s %s: %v, and the warning %q", method, path, err, warning)
@@ -275,7 +275,7 @@ func TestCheckingARequestAllocatesNothing(t *testing.T) {
 	ctx.Request.Header.Set("If-Match", `"1"`)
 	ctx.Request.SetRequestURI("/kv/v1/s/k?ttl=1s&_=17")
 	if count := testing.AllocsPerRun(1000, func() {
-		if err := understand(&ctx, r); err != nil {
+		if err := door.Understand(&ctx, r); err != nil {
 			t.Error(err)
 		}
 	}); count > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/blob"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/region/homes"
@@ -34,7 +35,7 @@ type values struct {
 	agreement    *agree.Agreement // likewise
 	streams      *sse.Streams
 	// The doors need sites and regions, whose services need the doors' stores. So their builders fill them in.
-	sites   *Services
+	sites   *cells.Services
 	regions *homes.Service
 	hot     hotState
 }
@@ -62,7 +63,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 		})
 	}
 	v.hot.init(b, v.transactions)
-	v.sites = &Services{Policies: v.policies}
+	v.sites = &cells.Services{Policies: v.policies}
 	v.streams = sse.New(sse.Options{Alive: b.common.inTouch, Permit: b.node.access.permitStream})
 	return v
 }

@@ -18,10 +18,10 @@ func viewRoutes(b *base) []door.Route {
 		allow = feature.Views.Bind(b.common.Use)
 		upgraded = feature.Views.Bind(b.common.Has)
 	}
-	v := Handler{Store: views.New(b.rows, allow, b.node.options.Now), Tenants: b.known, Log: b.node.log}
-	v.Caller = func(ctx *fasthttp.RequestCtx) Caller {
+	v := views.Handler{Store: views.New(b.rows, allow, b.node.options.Now), Tenants: b.known, Log: b.node.log}
+	v.Caller = func(ctx *fasthttp.RequestCtx) views.Caller {
 		who := callerOf(ctx)
-		return Caller{User: who.identity.Name, MayRead: who.identity.May(auth.Read), Tenant: tenantOf(ctx), TenantName: who.name}
+		return views.Caller{User: who.identity.Name, MayRead: who.identity.May(auth.Read), Tenant: tenantOf(ctx), TenantName: who.name}
 	}
 	const all, one = "/api/v1/views", "/api/v1/views/{name}"
 	read := door.Route{Needs: door.Read, Runs: door.AfterBarrier, BodyBytesMax: door.Bodyless}.OnShard1()

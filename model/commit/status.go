@@ -2,7 +2,9 @@ package commit
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -108,4 +110,15 @@ func newMetrics(s *Service) *metrics {
 			return ahead.Abs().Seconds() / s.options.OffsetMax.Seconds()
 		})
 	return m
+}
+
+// UndecidedBy returns a warning for each transaction that is aborted if its anchor is given up.
+func UndecidedBy(anchor placement.Number, all []Waiting) (warnings []string) {
+	for _, w := range all {
+		if w.Anchor == anchor {
+			warnings = append(warnings, fmt.Sprintf("the undecided transaction %s is aborted on shard %d, in %s: "+
+				"other shards may have applied their parts", w.ID, w.Shard, strings.Join(w.Keyspaces, ", ")))
+		}
+	}
+	return warnings
 }

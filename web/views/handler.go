@@ -1,4 +1,4 @@
-package server
+package views
 
 import (
 	"context"
@@ -13,7 +13,6 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
-	"github.com/varve-db/varve/web/views"
 )
 
 // editWait is how long an edit waits for those before it.
@@ -21,7 +20,7 @@ const editWait = 10 * time.Second
 
 // Handler answers the requests for views.
 type Handler struct {
-	Store   *views.Store
+	Store   *Store
 	Tenants *tenant.Registry
 	Caller  func(*fasthttp.RequestCtx) Caller
 	Log     *slog.Logger
@@ -50,8 +49,8 @@ func (h Handler) Get(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	return view, refusalFor(err)
 }
 
-func tagResponse(ctx *fasthttp.RequestCtx, view views.View) {
-	ctx.Response.Header.Set(fasthttp.HeaderETag, versionTag(view.Version))
+func tagResponse(ctx *fasthttp.RequestCtx, view View) {
+	ctx.Response.Header.Set(fasthttp.HeaderETag, door.VersionTag(view.Version))
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
 }
 
@@ -66,9 +65,9 @@ func (h Handler) Edit(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	match := string(ctx.Request.Header.Peek(fasthttp.HeaderIfMatch))
 	noneMatch := string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))
 	name, _ := ctx.UserValue("name").(string)
-	e := views.Edit{Tenant: who.Tenant, Name: name, Author: who.User, Expects: func(version uint64) bool {
+	e := Edit{Tenant: who.Tenant, Name: name, Author: who.User, Expects: func(version uint64) bool {
 		unconditional := match == "" && (version == 0 || ctx.IsDelete())
-		return (unconditional || namesVersion(match, version)) && !namesVersion(noneMatch, version)
+		return (unconditional || door.NamesVersion(match, version)) && !door.NamesVersion(noneMatch, version)
 	}}
 	wait, cancel := context.WithTimeout(context.Background(), editWait)
 	defer cancel()
@@ -83,8 +82,8 @@ func (h Handler) Edit(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	return json.RawMessage("null"), refusalFor(err)
 }
 
-func (h Handler) put(wait context.Context, ctx *fasthttp.RequestCtx, tenantName string, e views.Edit) (views.View, error) {
-	view, err := views.Parse(ctx.Request.Body())
+func (h Handler) put(wait context.Context, ctx *fasthttp.RequestCtx, tenantName string, e Edit) (View, error) {
+	view, err := Parse(ctx.Request.Body())
 	if err != nil {
 		return view, err
 	}
@@ -105,13 +104,13 @@ func refusalFor(err error) *door.Refusal {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, views.ErrNotFound):
+	case errors.Is(err, ErrNotFound):
 		return door.Refuse(fasthttp.StatusNotFound, "not_found", "%v", err)
-	case errors.Is(err, views.ErrVersion):
+	case errors.Is(err, ErrVersion):
 		return door.Refuse(fasthttp.StatusPreconditionFailed, "conflict", "%v; If-Match has to name its version", err)
-	case errors.Is(err, views.ErrTaken):
+	case errors.Is(err, ErrTaken):
 		return door.Refuse(fasthttp.StatusConflict, "conflict", "%v", err)
-	case errors.Is(err, views.ErrInvalid), errors.Is(err, views.ErrTooMany):
+	case errors.Is(err, ErrInvalid), errors.Is(err, ErrTooMany):
 		return door.BadRequest("%v", err)
 	case errors.Is(err, tenant.ErrTooMany):
 		return door.Refuse(fasthttp.StatusForbidden, "forbidden", "%v", err)

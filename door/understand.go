@@ -1,4 +1,4 @@
-package server
+package door
 
 import (
 	"bytes"
@@ -7,16 +7,15 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/strict"
 )
 
 var errNoBody = errors.New("this request reads no body: leave it out, and put parameters into the URL")
 
-// understand finds the parts of a request that the handler would ignore. It refuses the request if
+// Understand finds the parts of a request that the handler would ignore. It refuses the request if
 // that could lose or expose data, and else warns in the response. It allocates nothing for a
 // request without such parts.
-func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
+func Understand(ctx *fasthttp.RequestCtx, r *Route) error {
 	rule := r.Accepts
 	if r.AcceptsBy != nil {
 		rule = r.AcceptsBy(ctx)
@@ -31,7 +30,7 @@ func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
 	if err := tolerate(ctx, r, headers); err != nil || r.Foreign {
 		return err
 	}
-	if r.BodyBytesMax == door.Bodyless || !rule.ReadsBody(&ctx.Request.Header) {
+	if r.BodyBytesMax == Bodyless || !rule.ReadsBody(&ctx.Request.Header) {
 		fault := dropBody(ctx)
 		if !ctx.Response.ConnectionClose() { // A request whose body is not read to its end goes no further.
 			fault = tolerate(ctx, r, fault)
@@ -44,11 +43,11 @@ func understand(ctx *fasthttp.RequestCtx, r *door.Route) error {
 }
 
 // tolerate turns a fault into a warning if it is harmless, as all faults of a read are.
-func tolerate(ctx *fasthttp.RequestCtx, r *door.Route, fault error) error {
+func tolerate(ctx *fasthttp.RequestCtx, r *Route, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	if _, harmless := errors.AsType[strict.Harmless](fault); !harmless && changes(ctx, r) {
+	if _, harmless := errors.AsType[strict.Harmless](fault); !harmless && Changes(ctx, r) {
 		return fault
 	}
 	strict.WarnIgnored(&ctx.Response.Header, fault)
@@ -87,4 +86,10 @@ func dropBody(ctx *fasthttp.RequestCtx) error {
 	ctx.Request.SetBodyRaw(nil) // Another node may get the request, and must not wait for the body.
 	ctx.Request.Header.SetContentLength(0)
 	return fault
+}
+
+// Changes reports whether a request may change something. A page of another site must not make a
+// browser send such a request.
+func Changes(ctx *fasthttp.RequestCtx, r *Route) bool {
+	return r.Consumes || r.Needs&(Public|Read) == 0 && !ctx.IsGet() && !ctx.IsHead()
 }
