@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -154,6 +155,7 @@ func (d *Directory) publish(m *placement.Map, logged bool) {
 		d.newest.Store(m)
 	}
 	if logged {
+		invariant.Check(m.Revision > d.Logged().Revision, "only the log changes the logged map, and never back", m.Revision)
 		d.logged.Store(m)
 	}
 	if newer || logged {
@@ -236,6 +238,9 @@ func (d *Directory) Apply(e *log.Entry, body []byte) (void any, err error) {
 	if next.Revision <= present.Revision || d.Shard() == placement.First && next.Revision != present.Revision+1 && !d.unsureOf(present) {
 		return ErrOvertaken, nil
 	}
+	invariant.Check(next.Version >= present.Version, "the version of the map never falls", present.Version, next.Version)
+	invariant.Check(next.Version > present.Version || *next.Owners() == *present.Owners(),
+		"the version rises when owners change", present.Revision, next.Revision)
 	var b kv.Batch
 	b.Set(Key(KindMap), body)
 	if d.options.Applying != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/model/cells"
 )
@@ -199,6 +200,7 @@ func (p *page) join(part *cells.Part, m *mark, rows []cells.KeyRow) (rest []cell
 	if m.cursor != p.ticket.mark.cursor {
 		return nil, errOutdated
 	}
+	invariant.Check(p.ticket.life == part.State.Life, "an answer is stored only under the life that asked for it")
 	p.batch.introduce(&part.State)
 	size := 0
 	for i, one := range rows {
@@ -217,6 +219,8 @@ func (p *page) join(part *cells.Part, m *mark, rows []cells.KeyRow) (rest []cell
 	m.cursor = p.cursor
 	m.acknowledged = max(m.acknowledged, p.batch.clock.At(part.State.Life))
 	if p.complete && !m.gap {
+		invariant.Check(p.batch.clock.At(p.cursor.Life) <= p.cursor.Position,
+			"a clock comes only with all rows of its snapshot", p.cursor.Position)
 		part.Raise(p.batch.clock)
 		part.State.Fresh = false
 		m.caughtUp = part.State.Life

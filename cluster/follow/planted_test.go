@@ -85,7 +85,7 @@ func TestPlantedBugsAreNoticed(t *testing.T) {
 			run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestSimulation$", ".")
 			run.Env = append(os.Environ(), "VARVE_SEED=1", "VARVE_SIM_SEEDS=500", "VARVE_SIM_WITH="+bug.with)
 			out, _ := run.CombinedOutput() // It has to fail.
-			red := regexp.MustCompile("the simulation is red.*").Find(out)
+			red := regexp.MustCompile("(the simulation is red|broken invariant).*").Find(out)
 			if t.Logf("%s", red); red == nil {
 				t.Errorf("the bug went unnoticed:\n%s", out)
 			}

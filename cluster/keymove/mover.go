@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -220,12 +221,15 @@ func (v *Mover) editRow(s *step, name placement.Name, edit func(*unit.Row) error
 	if row.Quarantined {
 		return unit.ErrQuarantined
 	}
+	served := row.Owned.Without(row.Frozen)
 	if err == nil {
 		err = edit(&row)
 	}
 	if err != nil {
 		return err
 	}
+	invariant.Check(row.Owned.Without(row.Frozen).Without(served).Empty(), "only a map ends a freeze or has a shard serve a key", s.Attempt)
+	invariant.Check(row.Attempt == s.Attempt, "a step changes only the row of its own attempt", row.Attempt, s.Attempt)
 	return v.o.Units.Store(s.fence, name, row)
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/varve-db/varve/internal/invariant"
 )
 
 // Next returns the map that follows m after edit has changed a copy. It raises the revision, and
@@ -23,6 +25,11 @@ func (m *Map) Next(edit func(next *Map) error) (*Map, error) {
 	next.Version = m.Version
 	if !next.placesLike(m) {
 		next.Version++
+	}
+	for i := range next.Shards {
+		s := &next.Shards[i]
+		invariant.Check(s.Slots.Without(m.owned(s.Number)).Intersect(s.Erasing).Empty(),
+			"a shard is given no slot that it has yet to erase", uint64(s.Number), next.Revision)
 	}
 	return Decode(next.Encode()) // which checks it, and drops an index that edit may have built
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -140,6 +141,7 @@ func (p *Part) Merge(name []byte, theirs Row) (changed bool, err error) {
 		return false, Refuse(ErrUnavailable, "another site knows writes of %s that this one has made and lost", p.ID.Space)
 	}
 	whole := Join(mine, theirs)
+	invariant.Check(whole.Context.Includes(mine.Context) && whole.Context.Includes(theirs.Context), "a join forgets no dot")
 	joined := whole.tidy(p.State.Owns)
 	if joined.hasOmitted() {
 		return false, ErrOmitted
@@ -233,6 +235,7 @@ func (p *Part) finish() error {
 	tx := p.tx.Writer
 	if len(p.logged) > 0 {
 		last, err := p.Log().Append(tx, p.tx.now, p.logged...)
+		invariant.Check(err != nil || last == p.head+uint64(len(p.logged)), "a dot is the position of its log entry", p.head, last)
 		if err == nil && p.tx.shedding {
 			err = p.Log().Reset(tx, p.tx.now)
 			last++
@@ -247,6 +250,7 @@ func (p *Part) finish() error {
 		if !k.dirty {
 			continue
 		}
+		invariant.Check(clock.Covers(k.dot), "row, log entry and clock change in one transaction", k.dot.Position)
 		if err := k.Fits(); err != nil {
 			return err
 		}
