@@ -81,7 +81,7 @@ func TestOrderOfParts(t *testing.T) {
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, keyspaces, settings"
 	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, lags of topics, large values, lent snapshots, limits, months, " +
-		"moves of keys, places of keyspaces, replica labels, retention, rules, " +
+		"moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, log" // Alertmanager writes its last rows before the handover.

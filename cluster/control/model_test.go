@@ -114,7 +114,7 @@ func withWorld(t *testing.T, seed uint64, test func(w *world)) {
 		for i := range w.nodes {
 			all.Go(func() { _ = w.nodes[i].Run(ctx) }) // It returns no error.
 			all.Go(func() {
-				lead.While(ctx, &w.groups[i], func(ctx context.Context) { move.NewJob(door{w, i}, w, move.JobOptions{}).Run(ctx) })
+				lead.While(ctx, &w.groups[i], func(ctx context.Context) { move.NewJob(nodeMaps{w, i}, w, move.JobOptions{}).Run(ctx) })
 			})
 		}
 		all.Go(func() {
@@ -142,7 +142,7 @@ func (w *world) set(f func()) {
 
 func (w *world) options(i int) Options {
 	return Options{
-		Shard: placement.First, Group: &w.groups[i], Maps: door{w, i}, Calls: w, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Shard: placement.First, Group: &w.groups[i], Maps: nodeMaps{w, i}, Calls: w, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Settings: func() Settings { return locked(w, func() Settings { return w.settings }) },
 		Spares:   func() []Spare { return locked(w, func() []Spare { return slices.Clone(w.spares) }) },
 		Upgraded: func() error { return locked(w, func() error { return w.mixed }) },
@@ -233,8 +233,8 @@ func (w *world) found() {
 	}
 }
 
-// door is one node's directory.
-type door struct {
+// nodeMaps is one node's directory.
+type nodeMaps struct {
 	*world
 	node int
 }
@@ -253,14 +253,14 @@ func (w *world) Newest(_ context.Context, m *placement.Map, n placement.Number) 
 	return newest, err
 }
 
-func (d door) Newest() *placement.Map { return d.Logged() }
-func (door) Hear(*placement.Map)      {}
+func (d nodeMaps) Newest() *placement.Map { return d.Logged() }
+func (nodeMaps) Hear(*placement.Map)      {}
 
-func (d door) Changed() <-chan struct{} {
+func (d nodeMaps) Changed() <-chan struct{} {
 	return locked(d.world, func() chan struct{} { return d.changed })
 }
 
-func (d door) Turn(ctx context.Context) (func(), error) {
+func (d nodeMaps) Turn(ctx context.Context) (func(), error) {
 	select {
 	case d.turn <- struct{}{}:
 		return func() { <-d.turn }, nil
@@ -270,7 +270,7 @@ func (d door) Turn(ctx context.Context) (func(), error) {
 }
 
 // Change runs edit outside the lock, and again if another change came first.
-func (d door) Change(_ context.Context, edit func(next *placement.Map) error) (next *placement.Map, err error) {
+func (d nodeMaps) Change(_ context.Context, edit func(next *placement.Map) error) (next *placement.Map, err error) {
 	for overtaken := true; overtaken; {
 		present := d.Logged()
 		if next, err = present.Next(edit); err != nil {
