@@ -187,13 +187,15 @@ func TestACopyBesideItsSourceOnlyPulls(t *testing.T) {
 		r.wants(twin, "eu", "pull", nil, "1 false x")
 		r.wants(us, "eu", "pull", nil, "1 true x")
 
-		eu.Handle("life", Route{Serve: func(_ context.Context, c *Call) error { return eu.Confirm(c) }})
+		eu.Handle("life", Route{Serve: func(context.Context, *Call) error {
+			return eu.peer("us").confirm(&head{ID: us.ID(), Process: us.o.Process})
+		}})
 		r.wants(us, "eu", "life", nil, "")
 		eu.SetPeers(at("us", 3)) // The operator moves the region to the copy.
 		r.wants(twin, "eu", "write", nil, "1 true x")
 		r.wants(us, "eu", "write", ErrUnavailable, "does not run there")
 		r.network.Cut(host(1), host(3), true)
-		if err := eu.Confirm(&Call{Peer: "us", head: &head{ID: twin.ID(), Process: twin.o.Process}}); err == nil {
+		if err := eu.peer("us").confirm(&head{ID: twin.ID(), Process: twin.o.Process}); err == nil {
 			t.Error("Confirm has believed an earlier ping")
 		}
 	})

@@ -340,15 +340,6 @@ func (c *contact) vouches(h *head) bool {
 // Reaches reports whether a peer has answered the last ping.
 func (l *Link) Reaches(peer string) bool { return l.answered(peer) != nil }
 
-// Level returns the protocol level to speak with a peer, which is the lower one of both. It is 0 while
-// the peer does not answer.
-func (l *Link) Level(peer string) int {
-	if c := l.answered(peer); c != nil {
-		return min(level, c.Level)
-	}
-	return 0
-}
-
 // RTT returns the duration of the last ping of a peer, or 0 while the peer does not answer.
 func (l *Link) RTT(peer string) time.Duration {
 	if c := l.answered(peer); c != nil {

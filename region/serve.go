@@ -45,13 +45,12 @@ type Route struct {
 // Call is a request that is being served. Body is valid until the handler returns.
 type Call struct {
 	Request
-	// Peer is the calling region, which region.peers names. PeerID is its Link.ID.
-	Peer, PeerID string
+	// Peer is the calling region, which region.peers names.
+	Peer string
 	// Believed says that the caller runs at the peer's configured address. Only Open routes see false.
 	Believed bool
 
-	head *head
-	out  *call.Call
+	out *call.Call
 }
 
 // Send sends a frame at once.
@@ -68,15 +67,6 @@ func (l *Link) Handle(name string, r Route) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.routes[name] = r
-}
-
-// Confirm pings the caller's region anew, which takes a round trip. It returns nil if the calling process
-// still runs at the configured address.
-func (l *Link) Confirm(c *Call) error {
-	if p := l.peer(c.Peer); p != nil {
-		return p.confirm(c.head)
-	}
-	return l.errStranger(c.Peer)
 }
 
 func (p *peer) confirm(h *head) error {
@@ -192,7 +182,7 @@ func (l *Link) serveHere(ctx context.Context, r Route, h *head, out *call.Call) 
 	if !l.serving.Load() && h.Route != routePing {
 		return fmt.Errorf("%w: a node of %s is starting", ErrUnavailable, l.o.Name)
 	}
-	return r.Serve(ctx, &Call{Request: h.Request, Peer: h.From, PeerID: h.ID, Believed: h.Believed, head: h, out: out})
+	return r.Serve(ctx, &Call{Request: h.Request, Peer: h.From, Believed: h.Believed, out: out})
 }
 
 // serveInCluster tries each node of the request's shard once. It returns ErrNotLeader if none has done anything.

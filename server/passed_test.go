@@ -23,6 +23,7 @@ import (
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member/membertest"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -120,7 +121,7 @@ func startKindsOfNodes(t *testing.T) *kindsOfNodes {
 		return slices.IndexFunc(cluster.nodes, func(n *testNode) bool { return n.Member().Leads(join.GroupSamples) })
 	}
 	eventually(t, "a second shard", func() string {
-		if err := cluster.nodes[max(leader(), 0)].Member().Form(t.Context(), 2, []string{"d"}); err != nil {
+		if err := membertest.Form(t.Context(), cluster.nodes[max(leader(), 0)].Member(), 2, []string{"d"}); err != nil {
 			return err.Error()
 		}
 		return ""

@@ -43,19 +43,6 @@ func (k *Key) Set(value []byte, mediaType string) {
 	k.insert(Version{Kind: Value, Type: String, Field: []byte(mediaType), Value: value})
 }
 
-// Put replaces a field of a hash, or renews a member of a set or sorted set.
-func (k *Key) Put(t Type, field, value []byte) {
-	k.begin(t)
-	k.clear(k.row.span(t, field))
-	k.insert(Version{Kind: Value, Type: t, Field: field, Value: value})
-}
-
-// Remove removes a field or member.
-func (k *Key) Remove(t Type, field []byte) {
-	k.begin(t)
-	k.clear(k.row.span(t, field))
-}
-
 // Add adds to this life's share of a String, whose field is nil, or of a field of a Hash.
 func (k *Key) Add(t Type, field []byte, n int64) {
 	k.begin(t)

@@ -269,11 +269,6 @@ func (s *Service) Reads(peer, tenant string) error {
 	return nil
 }
 
-// Regions returns the peers that share a tenant.
-func (s *Service) Regions(tenant string) []string {
-	return slices.DeleteFunc(s.o.Link.Peers(), func(peer string) bool { return s.Shares(peer, tenant) != nil })
-}
-
 // Tenants returns the tenants of this region that a peer shares.
 func (s *Service) Tenants(peer string) []string {
 	return slices.DeleteFunc(s.o.Storage.Names(), func(tenant string) bool { return s.Shares(peer, tenant) != nil })

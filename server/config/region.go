@@ -176,12 +176,3 @@ func (r Residency) Holders() Holders {
 
 // Holders has the regions of each tenant, by its name. Both may be Everyone.
 type Holders map[string][]string
-
-// Allows reports whether a region may have a tenant's samples.
-func (h Holders) Allows(tenantName, region string) bool {
-	regions, named := h[tenantName]
-	if !named {
-		regions = h[Everyone]
-	}
-	return slices.Contains(regions, region) || slices.Contains(regions, Everyone)
-}

@@ -28,6 +28,7 @@ import (
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/server/member/membertest"
 )
 
 // reference is the number of the single node. The nodes of the cluster are n1, n2 and so on.
@@ -417,8 +418,8 @@ func (f *fleet) form(shard placement.Number, nodes ...int) {
 		names = append(names, f.nodes[i].name)
 	}
 	f.await(fmt.Sprint("the spares ", names), func() bool {
-		err := f.member(f.leader(placement.First)).Form(f.t.Context(), shard, names)
-		if !errors.Is(err, member.ErrNoSpare) && !errors.Is(err, levels.ErrMixedVersions) {
+		err := membertest.Form(f.t.Context(), f.member(f.leader(placement.First)), shard, names)
+		if !errors.Is(err, membertest.ErrNoSpare) && !errors.Is(err, levels.ErrMixedVersions) {
 			f.must(err)
 		}
 		return err == nil

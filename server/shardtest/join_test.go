@@ -15,7 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/server/member/membertest"
 	"github.com/varve-db/varve/server/offline"
 )
 
@@ -98,7 +98,7 @@ func TestTheMapFollowsTheMembers(t *testing.T) {
 		joins := f.add("--cluster.shard=2")
 		f.awaitListed(2, "n2 127.0.0.2:7481 n4 127.0.0.4:7481")
 		f.contains("an unlisted name", f.get(spare, "/-/ready"), "this node is a spare")
-		if err := f.member(1).Form(f.t.Context(), 3, []string{"n4"}); !errors.Is(err, member.ErrNoSpare) {
+		if err := membertest.Form(f.t.Context(), f.member(1), 3, []string{"n4"}); !errors.Is(err, membertest.ErrNoSpare) {
 			f.t.Errorf("a member became part of another shard: %v", err)
 		}
 
@@ -124,7 +124,7 @@ func TestAnEmptiedShardIsNotFoundedAgain(t *testing.T) {
 		lags := leader%3 + 1
 		f.await("the spare", func() bool { return len(f.member(leader).Spares()) == 1 })
 		f.isolate(true, 4)
-		f.must(f.member(leader).Form(f.t.Context(), 2, []string{"n4"}))
+		f.must(membertest.Form(f.t.Context(), f.member(leader), 2, []string{"n4"}))
 		f.await("the map", func() bool { return f.member(lags).Shards().Logged().Revision > 0 })
 		f.isolate(false, 4)
 		f.isolate(true, lags)
