@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
@@ -152,19 +152,13 @@ func (m *Member) goal(ctx context.Context) (goal standing, err error) {
 func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]standing, error) {
 	ctx, cancel := context.WithTimeout(ctx, standingWait)
 	defer cancel()
-	answers := make([]standing, len(shards))
-	failures := make([]error, len(shards))
-	var all sync.WaitGroup
-	for i, shard := range shards {
-		all.Go(func() {
-			answers[i], failures[i] = m.standingOf(ctx, shard)
-			if failures[i] == nil && m.InFirstShard() && answers[i].revision <= m.shards.Logged().Revision {
-				_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
-			}
-		})
-	}
-	all.Wait()
-	return answers, errors.Join(failures...)
+	return call.Replies(call.Each(ctx, shards, func(ctx context.Context, shard placement.Number) (standing, error) {
+		s, err := m.standingOf(ctx, shard)
+		if err == nil && m.InFirstShard() && s.revision <= m.shards.Logged().Revision {
+			_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
+		}
+		return s, err
+	}))
 }
 
 // reach takes the steps 2 to 4, or returns what it waits for.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -147,20 +148,14 @@ func (k *Keeper) round(ctx context.Context, members []Peer, spans []strong.Span)
 	if err != nil {
 		return Report{}, err
 	}
-	sums := make([][]*uint64, len(members))
-	failures := make([]error, len(members))
-	var asking sync.WaitGroup
-	for i, p := range members {
-		asking.Go(func() { sums[i], failures[i] = k.collect(ctx, p, index) })
-	}
-	asking.Wait()
+	collect := func(ctx context.Context, p Peer) ([]*uint64, error) { return k.collect(ctx, p, index) }
 	byName := map[string][]*uint64{}
 	absent := map[string]string{}
-	for i, p := range members {
-		if failures[i] != nil {
-			absent[p.Name] = failures[i].Error()
-		} else if len(sums[i]) == len(spans) {
-			byName[p.Name] = sums[i]
+	for _, r := range call.Each(ctx, members, collect) {
+		if r.Err != nil {
+			absent[r.From.Name] = r.Err.Error()
+		} else if len(r.Reply) == len(spans) {
+			byName[r.From.Name] = r.Reply
 		}
 	}
 	report := judge(spans, byName, len(members))
