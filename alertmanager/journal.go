@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -87,12 +88,10 @@ func (j *journal) sync(ctx context.Context) error {
 		return nil
 	}
 	j.hurry()
-	select {
-	case <-r.done:
-		return r.err
-	case <-ctx.Done():
+	if !sleep.On(ctx, r.done) {
 		return ctx.Err()
 	}
+	return r.err
 }
 
 // trySync is sync for notifications, which must go out on a failing or stalled disk too.
@@ -104,10 +103,7 @@ func (j *journal) trySync() {
 
 // hurry starts a round without waiting for it.
 func (j *journal) hurry() {
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(j.wake)
 }
 
 // run writes until ctx ends, and once more then.

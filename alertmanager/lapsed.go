@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/alertmanager/alert"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // reprieve is the extra lifetime that a stored alert gets at a start. Once its own lifetime is over
@@ -24,10 +26,7 @@ func (s *alertStore) withoutLapsed(ctx context.Context, alerts []*alert.Alert) [
 		waiting, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 		for _, r := range lapsed {
-			select {
-			case <-r.replaced:
-			case <-waiting.Done():
-			}
+			sleep.On(waiting, r.replaced)
 		}
 		known, lapsed = s.splitLapsed(alerts)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/alertmanager/alert"
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 )
@@ -96,10 +97,7 @@ func (s *Service) Put(tenant series.TenantID, alerts []model.Alert) {
 			s.metrics.refused.Inc()
 		}
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s.wake)
 }
 
 // drainInbox drops the alerts if this node does not lead: the leader's rules send their own.

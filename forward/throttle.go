@@ -78,12 +78,10 @@ func (t *throttle) wait(ctx context.Context, share float64, now func() int64) bo
 	if !spaced {
 		return true
 	}
-	select {
-	case t.turn <- struct{}{}:
-		defer func() { <-t.turn }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, t.turn) {
 		return false
 	}
+	defer func() { <-t.turn }()
 	for pause := t.begin(share, now()); pause > 0; pause = t.begin(share, now()) {
 		if !sleep.For(ctx, pause) {
 			return false

@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -206,10 +208,7 @@ func (n *Notifier) Send(alerts []*notifier.Alert) {
 		n.dropped.Add(float64(over))
 	}
 	n.mu.Unlock()
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(n.wake)
 }
 
 // Alertmanagers returns the sorted URLs that get alerts, and those that relabelling dropped.

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -138,14 +139,7 @@ func (l *Link) SetPeers(addresses map[string][]string) {
 	}
 	l.mu.Unlock()
 	l.hellos.announce()
-	wake(l.reload)
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.reload)
 }
 
 func (l *Link) peer(name string) *peer {

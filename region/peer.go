@@ -136,7 +136,7 @@ func (p *peer) run(ctx context.Context) {
 		if c := p.ping(); c.err != nil {
 			p.note(c, c.err)
 		} else {
-			wake(answered)
+			sleep.Wake(answered)
 		}
 		select {
 		case <-tick.C:
@@ -148,12 +148,7 @@ func (p *peer) run(ctx context.Context) {
 
 // pullHellos also keeps connections open, so that a request waits for no handshake.
 func (p *peer) pullHellos(answered <-chan struct{}) {
-	for {
-		select {
-		case <-answered:
-		case <-p.life.Done():
-			return
-		}
+	for sleep.On(p.life, answered) {
 		c := p.contact.Load()
 		if c.err != nil {
 			continue
@@ -318,7 +313,7 @@ func (p *peer) stream(ctx context.Context, address string, r Request, each func(
 	until := time.Now().Add(connectMax)
 	s, err := p.client.Open(ctx, 0, address, request)
 	if errors.Is(err, call.ErrBroken) {
-		wake(p.wake)
+		sleep.Wake(p.wake)
 	}
 	for errors.Is(err, call.ErrUnsent) && time.Now().Before(until) && sleep.For(ctx, connectPause) {
 		s, err = p.client.Open(ctx, 0, address, request)

@@ -142,7 +142,7 @@ func (l *Link) serveEntered(ctx context.Context, out *call.Call) error {
 		h.Believed = true
 	}
 	if h.Route == routeHello && c != nil && c.err != nil {
-		wake(p.wake) // The peer is back.
+		sleep.Wake(p.wake) // The peer is back.
 	}
 	return l.place(ctx, r, h, out)
 }

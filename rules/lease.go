@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/notifier"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
 )
@@ -56,12 +57,10 @@ func (r *Ruler) Follow(ctx context.Context) error {
 	if r.env.first() {
 		return nil
 	}
-	select {
-	case r.following <- struct{}{}:
-		defer func() { <-r.following }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, r.following) {
 		return ctx.Err()
 	}
+	defer func() { <-r.following }()
 	view := r.env.Group.View()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

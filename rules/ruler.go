@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
@@ -28,7 +29,7 @@ type Ruler struct {
 	following chan struct{} // has an element during Follow
 	leases    atomic.Uint64 // counts those that were granted
 
-	mu      longLock
+	mu      sleep.Mutex
 	files   map[string]file // by path
 	leading *leadership     // nil: this node does not evaluate
 	ledIn   uint64          // the term of the last leadership
@@ -59,7 +60,7 @@ type leadership struct {
 
 // New returns a ruler that keeps its rows in store. It has no rule files before Apply.
 func New(backend Backend, store kv.Store, o Options) *Ruler {
-	r := &Ruler{env: newEnvironment(backend, store, o), mu: make(longLock, 1), following: make(chan struct{}, 1)}
+	r := &Ruler{env: newEnvironment(backend, store, o), mu: make(sleep.Mutex, 1), following: make(chan struct{}, 1)}
 	r.settings.Store(&Settings{})
 	if o.Registerer != nil {
 		o.Registerer.MustRegister(collector{r})

@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	promrules "github.com/prometheus/prometheus/rules"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // handoverMax is how long ago a round may have been due for a group's next evaluator to run it.
@@ -97,10 +99,7 @@ func (g *Group) wake() {
 
 // signal makes the group's goroutine look at its plan and at the tenant's offers.
 func (g *Group) signal() {
-	select {
-	case g.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(g.changed)
 }
 
 // rewind moves the times of all alerts back with the clock, so that they keep their age. Waiting

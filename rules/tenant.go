@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/series"
@@ -48,16 +49,6 @@ func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
 	return env
 }
 
-// longLock is a lock whose holder may wait for other nodes. Unlike a sync.Mutex, it lets the
-// virtual time of tests pass meanwhile. Its capacity is 1.
-type longLock chan struct{}
-
-// Lock implements sync.Locker.
-func (l longLock) Lock() { l <- struct{}{} }
-
-// Unlock implements sync.Locker.
-func (l longLock) Unlock() { <-l }
-
 // tenant is what the groups of one tenant share.
 type tenant struct {
 	env   *environment
@@ -67,7 +58,7 @@ type tenant struct {
 	started time.Time
 	// outage is what hadOutage has found.
 	outage, outageKnown bool
-	outageMu            longLock
+	outageMu            sleep.Mutex
 	// storedBytes are the alerts of its stored groups.
 	storedBytes atomic.Int64
 	// broken are the rule files that could not be loaded.
@@ -83,7 +74,7 @@ type tenant struct {
 
 func newTenant(env *environment, id series.TenantID) *tenant {
 	return &tenant{
-		env: env, id: id, outageMu: make(longLock, 1), slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
+		env: env, id: id, outageMu: make(sleep.Mutex, 1), slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
 		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{}, elsewhere: map[rows.GroupID]*plan{},
 	}
 }
@@ -99,12 +90,10 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time) (result p
 		}
 	}()
 	for _, slots := range []chan struct{}{t.slots, t.env.slots} {
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		case <-ctx.Done():
+		if !sleep.Lock(ctx, slots) {
 			return nil, 0, nil, ctx.Err()
 		}
+		defer func() { <-slots }()
 	}
 	result, read, warnings, err = t.env.backend.Query(ctx, t.id, text, at)
 	t.env.metrics.samplesRead.Add(float64(read))

@@ -22,6 +22,7 @@ import (
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
@@ -156,13 +157,11 @@ func (a *alerting) serveEmbedded(ctx *fasthttp.RequestCtx) {
 	}
 	limited, cancel := context.WithTimeout(context.Background(), alertmanagerRequestMax)
 	defer cancel()
-	select {
-	case a.serving <- struct{}{}:
-		defer func() { <-a.serving }()
-	case <-limited.Done():
+	if !sleep.Lock(limited, a.serving) {
 		failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, "too many requests to the Alertmanager at once")
 		return
 	}
+	defer func() { <-a.serving }()
 	request, err := alertmanagerRequest(limited, ctx)
 	if err != nil {
 		failAlertmanager(ctx, fasthttp.StatusBadRequest, err.Error())

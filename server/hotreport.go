@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/server/keyspaces"
 )
@@ -101,10 +102,5 @@ func (v hotCollector) Collect(out chan<- prometheus.Metric) {
 }
 
 func (n *Node) isReady() bool {
-	select {
-	case <-n.ready:
-		return true
-	default:
-		return false
-	}
+	return sleep.Ended(n.ready)
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -114,10 +115,7 @@ func (es *epochs) turn(e *view.OpenEpoch) {
 
 // wakeUp has Run look at once what is due.
 func (es *epochs) wakeUp() {
-	select {
-	case es.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(es.wake)
 }
 
 // openEpoch makes a new epoch the current one. The caller holds epochMu, or is
@@ -194,12 +192,10 @@ type recovery struct {
 
 // Recovered waits until what the log held is in memory, and returns why it cannot be.
 func (r *recovery) Recovered(ctx context.Context) error {
-	select {
-	case <-r.done:
-		return r.err
-	case <-ctx.Done():
+	if !sleep.On(ctx, r.done) {
 		return ctx.Err()
 	}
+	return r.err
 }
 
 // recovering reports whether the log is being replayed.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/compact"
@@ -50,16 +51,12 @@ func NewMonths(db *DB, wanted func() bool) *Months {
 func (m *Months) Run(ctx context.Context) error {
 	tick := time.NewTicker(monthLook)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for sleep.On(ctx, tick.C) {
 		if _, err := m.Step(ctx); err != nil && ctx.Err() == nil {
 			m.upkeep.log.Warn("month not written, queries read its days", "error", err)
 		}
 	}
+	return nil
 }
 
 // Step removes damaged and unwanted months, writes those that are due, and returns how many

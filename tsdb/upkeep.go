@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/metadata"
@@ -53,7 +54,7 @@ type resources struct {
 
 // flushing is what flushes keep from one to the next.
 type flushing struct {
-	flushMu     longLock // one flush at a time
+	flushMu     sleep.Mutex // one flush at a time
 	generations openGenerations
 	flushed     atomic.Uint64 // the last flushed epoch
 	unsettled   bool          // the epoch flushed next may be stored already, by a flush that failed
@@ -62,19 +63,13 @@ type flushing struct {
 
 // sealing is what seals keep from one to the next.
 type sealing struct {
-	sealMu    longLock // one seal at a time
+	sealMu    sleep.Mutex // one seal at a time
 	lastSeal  map[view.Partition]time.Time
 	sealRests map[view.Partition]time.Time // those whose seal failed: not before this time
 	// jobs is what seals, deletions and downsampling share; sealMu does not guard it.
 	jobs compact.Env
 	rows rowRemover
 }
-
-// longLock is a mutex whose holder may wait for other nodes. Virtual time stands still for a waiter of a sync.Mutex.
-type longLock chan struct{}
-
-func (l longLock) Lock()   { l <- struct{}{} }
-func (l longLock) Unlock() { <-l }
 
 // dropping guards what drops take away.
 type dropping struct {
@@ -87,8 +82,8 @@ type dropping struct {
 func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
 	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
-	u.sealMu = make(longLock, 1)
-	u.flushMu = make(longLock, 1)
+	u.sealMu = make(sleep.Mutex, 1)
+	u.flushMu = make(sleep.Mutex, 1)
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
 	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/internal/du"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -149,10 +150,7 @@ func (s *Shelf) Put(name string, why Reason) error {
 			s.tell(store)
 		}
 	}
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s.added)
 	return nil
 }
 

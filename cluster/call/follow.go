@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // followInterval lies between two tries under the same map. A shard also refuses while it catches up with
@@ -27,10 +29,7 @@ func Follow(ctx context.Context, maps Maps, wait time.Duration, try func() error
 		if !errors.Is(err, ErrOtherMap) || time.Now().After(until) {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-time.After(followInterval):
-		case <-ctx.Done():
+		if !sleep.OnFor(ctx, changed, followInterval) {
 			return err
 		}
 	}

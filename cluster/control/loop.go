@@ -77,20 +77,10 @@ func (c *Control) Run(ctx context.Context) error {
 		for ctx.Err() == nil {
 			changed := c.options.Maps.Changed()
 			l.round(ctx)
-			await(ctx, changed, roundEvery)
+			sleep.OnFor(ctx, changed, roundEvery)
 		}
 	})
 	return nil
-}
-
-func await(ctx context.Context, changed <-chan struct{}, most time.Duration) {
-	timer := time.NewTimer(most)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-changed:
-	case <-timer.C:
-	}
 }
 
 // bringAll supplies each further shard by itself, so that one that is away holds up no other.
@@ -104,7 +94,7 @@ func (c *Control) bringAll(ctx context.Context) {
 			n := supplied
 			all.Go(func() { c.supply(ctx, n) })
 		}
-		await(ctx, changed, bringEvery)
+		sleep.OnFor(ctx, changed, bringEvery)
 	}
 }
 
@@ -122,7 +112,7 @@ func (c *Control) supply(ctx context.Context, n placement.Number) {
 			sleep.For(ctx, time.Second)
 			continue
 		}
-		await(ctx, changed, bringEvery)
+		sleep.OnFor(ctx, changed, bringEvery)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // A node that starts may have a store of the past: one that was restored, reset, copied back or only away.
@@ -50,10 +51,7 @@ func (d *Directory) AwaitOpen(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, behindWait)
 	defer cancel()
 	for changed := d.Changed(); d.Behind() != nil && ctx.Err() == nil; changed = d.Changed() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 	return d.Closed()
 }

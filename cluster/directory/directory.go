@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -170,12 +171,10 @@ func (d *Directory) Change(ctx context.Context, edit func(next *placement.Map) e
 	if d.Shard() != placement.First {
 		return nil, fmt.Errorf("shard %d cannot change the map", d.Shard())
 	}
-	select {
-	case d.logging <- struct{}{}:
-		defer func() { <-d.logging }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, d.logging) {
 		return nil, fmt.Errorf("wait for other changes of the map: %w", ctx.Err())
 	}
+	defer func() { <-d.logging }()
 	for {
 		present := d.Logged()
 		next, err := present.Next(edit)
@@ -262,10 +261,8 @@ func (d *Directory) Turn(ctx context.Context) (done func(), err error) {
 	if m := d.Logged(); d.unsureOf(m) {
 		return nil, d.whyUnsure(m)
 	}
-	select {
-	case d.turn <- struct{}{}:
-		return sync.OnceFunc(func() { <-d.turn }), nil
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, d.turn) {
 		return nil, ctx.Err()
 	}
+	return sync.OnceFunc(func() { <-d.turn }), nil
 }

@@ -27,9 +27,7 @@ func (s *Site) Run(ctx context.Context) {
 	s.work.Go(func() { s.sweepAll(ctx) })
 	for {
 		s.launch(ctx)
-		select {
-		case <-s.rehold:
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.rehold) {
 			return
 		}
 	}

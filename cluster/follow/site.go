@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/model/cells"
 )
@@ -322,12 +323,10 @@ func (g gate) Stopped() bool {
 type slots chan struct{}
 
 func (s slots) take(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, s) {
 		return fmt.Errorf("wait for a turn: %w", ctx.Err())
 	}
+	return nil
 }
 
 func (s slots) release() { <-s }
@@ -338,19 +337,12 @@ type signal chan struct{}
 func newSignal() signal { return make(signal, 1) }
 
 func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s)
 }
 
 // wait reports whether ctx is still active after the signal or a limit.
 func (s signal) wait(ctx context.Context, limit time.Duration) bool {
-	select {
-	case <-s:
-	case <-time.After(limit):
-	case <-ctx.Done():
-	}
+	sleep.OnFor(ctx, s, limit)
 	return ctx.Err() == nil
 }
 

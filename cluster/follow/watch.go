@@ -36,10 +36,7 @@ func (p *part) announce(ctx context.Context) {
 			s.announceLocked()
 		})
 		sleep.For(ctx, max(newsPause, s.options.Pause/5))
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 		stop()
 	}
 }

@@ -38,10 +38,7 @@ func (n *Node) KeepContact(ctx context.Context, d *directory.Directory, lease fu
 		if !Fences(d.Newest(), d.Shard()) {
 			d.Renew(nil)
 			needed = false
-			select {
-			case <-ctx.Done():
-			case <-changed:
-			}
+			sleep.On(ctx, changed)
 			continue
 		}
 		if !needed { // The map with the third shard has just come from another shard.

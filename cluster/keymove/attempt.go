@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -192,10 +193,7 @@ func (a *attempt) whileWanted(ctx context.Context) (_ context.Context, stop func
 			if !a.stands(d.Logged()) {
 				cancel(errMoot)
 			}
-			select {
-			case <-ctx.Done():
-			case <-changed:
-			}
+			sleep.On(ctx, changed)
 		}
 	})
 	return ctx, func() {

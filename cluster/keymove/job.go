@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -169,10 +170,7 @@ func (j *job) run(ctx context.Context, w work, t *task) {
 	if ctx.Err() == nil {
 		j.judgeLocked(w, t, recorded, err)
 	}
-	select {
-	case j.ended <- struct{}{}:
-	default:
-	}
+	sleep.Wake(j.ended)
 }
 
 // judgeLocked notes how a run has ended. A chore between two failed attempts is no progress.

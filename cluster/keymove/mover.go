@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -97,10 +98,7 @@ func (v *Mover) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := d.Changed()
 		v.o.Units.Shut(d.KeysClosed())
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		}
+		sleep.On(ctx, changed)
 	}
 	return nil
 }
@@ -166,9 +164,7 @@ func (v *Mover) locked(ctx context.Context, name placement.Name, f func(m *place
 		if other == nil {
 			break
 		}
-		select {
-		case <-other:
-		case <-ctx.Done():
+		if !sleep.On(ctx, other) {
 			return ctx.Err()
 		}
 	}

@@ -67,10 +67,7 @@ func (q *Queue) Scrub() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.scrub.Running = true
-	select {
-	case q.asked <- struct{}{}:
-	default:
-	}
+	sleep.Wake(q.asked)
 }
 
 // errAsked ends a pass that has to begin again.

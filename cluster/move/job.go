@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -286,10 +287,7 @@ func (j *Job) whileValid(ctx context.Context, m *placement.Map) (_ context.Conte
 			if now := j.directory.Logged(); now.Paused || !holdsAlike(m, now) {
 				return
 			}
-			select {
-			case <-ctx.Done():
-			case <-changed:
-			}
+			sleep.On(ctx, changed)
 		}
 	})
 	return ctx, func() {

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -160,10 +161,7 @@ func (v *Mover) lead(ctx context.Context) {
 }
 
 func (v *Mover) wakeUp() {
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(v.wake)
 }
 
 // Progress returns what is under way in the cluster, as the first shard's leader knows it.

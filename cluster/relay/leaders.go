@@ -81,11 +81,7 @@ func (l *Leaders) silent(shard placement.Number, address string) bool {
 // serveLeads replies with one byte if this node leads the keyspaces. A body says that the caller thinks so.
 func (l *Leaders) serveLeads(ctx context.Context, known call.Raw) (call.Raw, error) {
 	if v := l.own.View(); v.Here && len(known) > 0 {
-		select {
-		case <-v.Changed:
-		case <-time.After(leadsHold):
-		case <-ctx.Done():
-		}
+		sleep.OnFor(ctx, v.Changed, leadsHold)
 	}
 	if !l.own.View().Here {
 		return nil, nil
@@ -104,10 +100,7 @@ func (l *Leaders) Run(ctx context.Context) error {
 				all.Go(func() { l.follow(ctx, shard) })
 			}
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 	return nil
 }
@@ -121,10 +114,7 @@ func (l *Leaders) follow(ctx context.Context, shard placement.Number) {
 		newest := l.directory.Newest()
 		if shard != placement.First && (len(newest.Placed) == 0 || !slices.Contains(newest.Serving(), shard)) {
 			source.Set(away)
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
+			sleep.On(ctx, changed)
 			continue
 		}
 		var address string

@@ -249,10 +249,7 @@ func (c *chores) add(f func(context.Context)) {
 	c.mu.Lock()
 	c.list = append(c.list, f)
 	c.mu.Unlock()
-	select {
-	case c.more <- struct{}{}:
-	default:
-	}
+	sleep.Wake(c.more)
 }
 
 func (c *chores) next() func(context.Context) {
@@ -268,12 +265,7 @@ func (c *chores) next() func(context.Context) {
 
 // run carries out what is added until ctx ends.
 func (c *chores) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.more:
-		}
+	for sleep.On(ctx, c.more) {
 		for f := c.next(); f != nil && ctx.Err() == nil; f = c.next() {
 			f(ctx)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tenant"
@@ -185,10 +186,7 @@ func (r *Replica) AwaitDeletion(ctx context.Context, number uint64) Numbers {
 		if now.Done >= number || ctx.Err() != nil {
 			return now
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 }
 
@@ -201,9 +199,7 @@ func (r *Replica) AwaitDeletions(ctx context.Context, most time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	for ; now.Busy; now, changed = r.ledger.numbers() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return false
 		}
 	}

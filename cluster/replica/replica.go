@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -156,9 +157,7 @@ const releaseLook = time.Second
 // Run carries out what entries leave for later, and lets the log go as far as its samples are
 // in partitions, until ctx ends.
 func (r *Replica) Run(ctx context.Context) error {
-	select {
-	case <-r.opened:
-	case <-ctx.Done():
+	if !sleep.On(ctx, r.opened) {
 		return nil
 	}
 	var worker sync.WaitGroup
@@ -167,14 +166,10 @@ func (r *Replica) Run(ctx context.Context) error {
 	defer worker.Wait()
 	tick := time.NewTicker(releaseLook)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			r.Release()
-		}
+	for sleep.On(ctx, tick.C) {
+		r.Release()
 	}
+	return nil
 }
 
 // Release tells the log how far its samples are in partitions.

@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
@@ -236,13 +237,11 @@ func (c *call) hold(places chan struct{}) error {
 		return nil
 	}
 	c.account.Settle() // the query has an account of its own, which must not wait for this one
-	select {
-	case places <- struct{}{}:
-		c.place = places
-		return nil
-	case <-c.ctx.Done():
+	if !sleep.Lock(c.ctx, places) {
 		return door.Unavailable("%d other sorts and aggregations are running, which is the limit", cap(places))
 	}
+	c.place = places
+	return nil
 }
 
 func (c *call) release() {

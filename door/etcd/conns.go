@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // http2Start begins every connection of HTTP/2, and no request of HTTP/1.1.
@@ -69,10 +71,7 @@ func (h *handover) serve(ctx context.Context, conn net.Conn, read []byte) {
 	case <-ctx.Done():
 		return
 	}
-	select {
-	case <-handed.closed:
-	case <-ctx.Done():
-	}
+	sleep.On(ctx, handed.closed)
 }
 
 // Accept implements net.Listener.

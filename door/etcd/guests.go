@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/metadata"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -48,13 +50,11 @@ func (in *inflow) enterAsGuest(ctx context.Context) bool {
 		turn := time.NewTicker(guestTurn)
 		defer turn.Stop()
 		for {
-			select {
-			case <-ctx.Done():
+			if !sleep.On(ctx, turn.C) {
 				return
-			case <-turn.C:
-				if all.waiting.Load() > 0 {
-					in.dismiss()
-				}
+			}
+			if all.waiting.Load() > 0 {
+				in.dismiss()
 			}
 		}
 	}()
@@ -71,12 +71,10 @@ func (all *guests) enter(ctx context.Context) bool {
 	defer all.waiting.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, greetingMax)
 	defer cancel()
-	select {
-	case all.places <- struct{}{}:
-		return true
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, all.places) {
 		return false
 	}
+	return true
 }
 
 func (in *inflow) countGuestCall(headers metadata.MD) {

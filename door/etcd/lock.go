@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/revision"
 )
@@ -83,10 +84,8 @@ func (s *Server) uninterrupted(ctx context.Context, write func(context.Context) 
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	go func() {
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.stopping) {
 			return
-		case <-s.stopping:
 		}
 		select {
 		case <-ctx.Done():
@@ -178,10 +177,8 @@ func (w *lockWaiter) awaitDeletion(ctx context.Context, from int64, keys ...[]by
 		}
 	}
 	for deleted := false; !deleted; {
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, stream.Ready()) {
 			return ctx.Err()
-		case <-stream.Ready():
 		}
 		if _, err := stream.Deliver(ctx, func(*revision.Delivery) error { deleted = true; return nil }); err != nil {
 			return err

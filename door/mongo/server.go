@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
 )
@@ -102,12 +103,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 func (s *Server) Run(ctx context.Context) {
 	ticker := time.NewTicker(min(upkeepInterval, s.options.CursorTimeout))
 	defer ticker.Stop()
-	for swept := uint32(0); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for swept := uint32(0); sleep.On(ctx, ticker.C); {
 		s.cursors.expire()
 		s.expireSessions()
 		if hour := receiptHour(s.options.Now()); hour != swept && s.rows.Leads() && s.sweepReceipts(ctx, hour) == nil {

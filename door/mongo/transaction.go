@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/value"
@@ -86,12 +87,10 @@ func (r *request) handle(ctx context.Context) (err error) {
 	if st == nil {
 		return r.command.handle(r, ctx)
 	}
-	select {
-	case st.session.turn <- struct{}{}:
-		defer func() { <-st.session.turn }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, st.session.turn) {
 		return ctx.Err()
 	}
+	defer func() { <-st.session.turn }()
 	if st.transaction, err = r.findTransaction(ctx); err == nil {
 		err = r.runStep(ctx, st.transaction)
 	}

@@ -36,10 +36,7 @@ func (all *clusterState) post(channel, message []byte) (problem string) {
 		return fmt.Sprintf("TRYAGAIN The messages that wait for the other shards would exceed the limit of %d MiB", backlogBytesMax>>20)
 	}
 	all.outbox = effect.AppendField(effect.AppendField(all.outbox, channel), message)
-	select {
-	case all.posted <- struct{}{}:
-	default:
-	}
+	sleep.Wake(all.posted)
 	return ""
 }
 
@@ -55,9 +52,7 @@ func (s *Server) Published(ctx context.Context) (batch []byte, err error) {
 		return nil
 	}
 	for batch == nil {
-		select {
-		case <-s.cluster.posted:
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.cluster.posted) {
 			return nil, ctx.Err()
 		}
 		for s.doSafely(ctx, take) != nil { // a full disk may take the writes later

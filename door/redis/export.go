@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -48,12 +49,10 @@ func (s *Server) Export(ctx context.Context, slots placement.Set) (*Export, erro
 }
 
 func (s *Server) awaitLoaded(ctx context.Context) error {
-	select {
-	case <-s.set.Loaded():
-		return s.set.Err()
-	case <-ctx.Done():
+	if !sleep.On(ctx, s.set.Loaded()) {
 		return ctx.Err()
 	}
+	return s.set.Err()
 }
 
 // Send implements unit.Source. A frame leaves only when this shard's log has what it shows.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/door"
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/memory"
@@ -161,12 +162,7 @@ func (s *Server) Close() {
 }
 
 func (s *Server) isClosed() bool {
-	select {
-	case <-s.closed:
-		return true
-	default:
-		return false
-	}
+	return sleep.Ended(s.closed)
 }
 
 // lock gives the caller the server and its sessions, and the Set too unless

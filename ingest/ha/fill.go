@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -250,12 +251,10 @@ func (r *round) awaitRequests(ctx context.Context) error {
 		before.Wait()
 		close(ended)
 	}()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
+	if !sleep.On(ctx, ended) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // carryOut takes steps 3 to 5.

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 )
 
@@ -169,12 +170,10 @@ func (l *loop) fetch() (body []byte, contentType string, err error) {
 // for more than another interval: if the target comes back meanwhile, they are refused as late.
 func (l *loop) endSeries(ticker *time.Ticker) {
 	comes := func(c <-chan time.Time) bool {
-		select {
-		case <-c:
-			return true
-		case <-l.job.ctx.Done():
+		if !sleep.On(l.job.ctx, c) {
 			return false
 		}
+		return true
 	}
 	if !comes(ticker.C) {
 		return

@@ -181,10 +181,8 @@ func (s *Streams) run(out *Stream, stopping <-chan struct{}, send func(context.C
 		s.beat(ctx, out)
 	})
 	helpers.Go(func() {
-		select {
-		case <-stopping:
+		if sleep.On(ctx, stopping) {
 			cancel()
-		case <-ctx.Done():
 		}
 		select {
 		case <-sent:
@@ -209,12 +207,7 @@ func (s *Streams) run(out *Stream, stopping <-chan struct{}, send func(context.C
 func (s *Streams) beat(ctx context.Context, out *Stream) {
 	ticker := time.NewTicker(s.options.Heartbeat / permitsInHeartbeat)
 	defer ticker.Stop()
-	for tick := 1; ; tick++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for tick := 1; sleep.On(ctx, ticker.C); tick++ {
 		if out.client.Permitted() != nil {
 			return // run tells the client.
 		}

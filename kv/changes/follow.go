@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/txn"
 )
 
@@ -27,10 +28,7 @@ func (l Log) Next(ctx context.Context, store *txn.Store, lane string, after uint
 			stop()
 			return nil, err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 		stop()
 	}
 	return nil, ctx.Err()

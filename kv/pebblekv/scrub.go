@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -126,9 +127,7 @@ func (s *Store) VerifyFiles(ctx context.Context) ([]kv.Flaw, error) {
 		if err != nil {
 			return nil, wrap("verify files", err)
 		}
-		select {
-		case <-flushed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, flushed) {
 			return nil, ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -48,10 +49,8 @@ func (s *Store) enter(ctx context.Context, name string) (*lane, error) {
 	if turn == nil {
 		return l, err
 	}
-	select {
-	case <-turn:
+	if sleep.On(ctx, turn) {
 		return l, nil
-	case <-ctx.Done():
 	}
 	s.mu.Lock()
 	at := slices.Index(l.waiting, turn)

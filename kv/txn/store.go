@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -80,9 +81,7 @@ func (s *Store) Update(ctx context.Context, lane string, change func(*Tx) error)
 		return fmt.Errorf("begin transaction: %w", err)
 	}
 	g, reader, refused := s.run(l, change)
-	select {
-	case <-g.done:
-	case <-ctx.Done():
+	if !sleep.On(ctx, g.done) {
 		if refused != nil {
 			return fmt.Errorf("%w: the present state is not known: %w", ErrBusy, ctx.Err())
 		}
@@ -135,9 +134,7 @@ func (s *Store) ViewAll(ctx context.Context) (kv.Snapshot, error) {
 
 func onceDurable(ctx context.Context, snapshot kv.Snapshot, syncing ...*group) (kv.Snapshot, error) {
 	for _, g := range syncing {
-		select {
-		case <-g.done:
-		case <-ctx.Done():
+		if !sleep.On(ctx, g.done) {
 			_ = snapshot.Close() // nothing was read
 			return nil, fmt.Errorf("wait for a commit: %w", ctx.Err())
 		}

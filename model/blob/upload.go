@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -88,10 +89,7 @@ func (u *Upload) end(failed bool) {
 	delete(s.uploads, u.head.id)
 	s.mu.Unlock()
 	if failed {
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		sleep.Wake(s.wake)
 	}
 }
 

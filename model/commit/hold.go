@@ -71,9 +71,7 @@ func (s *Service) admit(ctx context.Context, name id) error {
 	for s.hold != nil {
 		over := s.hold.over
 		s.mu.Unlock()
-		select {
-		case <-over:
-		case <-ctx.Done():
+		if !sleep.On(ctx, over) {
 			return fmt.Errorf("%w: a backup holds up transactions over shards", ErrUnavailable)
 		}
 		s.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/record"
@@ -111,9 +112,7 @@ func (s *Service) takeTurn(ctx context.Context, name id) (*record.Part, error) {
 	for s.turns[name] != nil {
 		over := s.turns[name]
 		s.mu.Unlock()
-		select {
-		case <-over:
-		case <-ctx.Done():
+		if !sleep.On(ctx, over) {
 			return nil, ctx.Err()
 		}
 		s.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -49,10 +50,7 @@ func (s *spares) expire(ctx context.Context) {
 	defer s.beginRound(0)
 	for round := uint64(1); ctx.Err() == nil; round++ {
 		s.beginRound(round)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, ticker.C)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/expr"
@@ -118,10 +119,7 @@ func (s *Store) scope(interrupted func() error) expr.Scope {
 
 // wake has Run look for work now.
 func (s *Store) wake() {
-	select {
-	case s.work <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s.work)
 }
 
 func (s *Store) damaged(key []byte, err error) {

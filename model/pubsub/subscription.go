@@ -8,6 +8,7 @@ import (
 	"time"
 
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -157,12 +158,10 @@ func (b *Broker) reserve(ctx context.Context, room int, lean bool) (r reservatio
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), memoryWait)
 	defer cancel()
-	select {
-	case b.turns <- struct{}{}:
-		defer func() { <-b.turns }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, b.turns) {
 		return r, budget.ErrBusy
 	}
+	defer func() { <-b.turns }()
 	r.Account = b.options.Memory.Open(ctx.Done())
 	return r, r.Take(r.bytes)
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // locks has a lock for each row that somebody holds. A write waits only for others of its
@@ -60,12 +62,10 @@ func (l *locks) lock(ctx context.Context, rows ...[]byte) (unlock func(), err er
 func (l *locks) waitLocked(ctx context.Context, turn chan struct{}) error {
 	l.mu.Unlock()
 	defer l.mu.Lock()
-	select {
-	case <-turn:
-		return nil
-	case <-ctx.Done():
+	if !sleep.On(ctx, turn) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // unlockLocked hands each row to whoever has waited longest.

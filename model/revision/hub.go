@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -64,10 +66,7 @@ func (h *hub) countStreams(more int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.streams == 0 {
-		select {
-		case h.opened <- struct{}{}:
-		default:
-		}
+		sleep.Wake(h.opened)
 	}
 	h.streams += more
 }

@@ -3,6 +3,8 @@ package revision
 import (
 	"context"
 	"fmt"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // The limits of all watchers of one node: their number, and the bytes of their spans.
@@ -49,10 +51,7 @@ func (w *watcher) noteLocked(more backlog) {
 	}
 	w.backlog = more
 	w.stream.waiting = append(w.stream.waiting, w)
-	select {
-	case w.stream.ready <- struct{}{}:
-	default:
-	}
+	sleep.Wake(w.stream.ready)
 }
 
 // Stream is the watchers of one consumer. A slow consumer holds up nobody and takes no memory.

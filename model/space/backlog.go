@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space/journal"
 )
 
@@ -79,10 +80,7 @@ func (b *backlog) throttle(folded int64) {
 }
 
 func (b *backlog) wake() {
-	select {
-	case b.due <- struct{}{}:
-	default:
-	}
+	sleep.Wake(b.due)
 }
 
 // await reports whether checkpoints have reached a position. It gives up while they fail.

@@ -188,11 +188,7 @@ func (s *Set) pauseCheckpoints(ctx context.Context, failing bool) {
 	if failing || s.full.Load() != nil {
 		due = nil
 	}
-	select {
-	case <-ctx.Done():
-	case <-due:
-	case <-time.After(checkpointPause):
-	}
+	sleep.OnFor(ctx, due, checkpointPause)
 }
 
 func (s *Set) checkpointDue() bool {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
@@ -288,9 +289,7 @@ func (c *Catalog) Await(ctx context.Context, try func() error) error {
 		if err = try(); !errors.Is(err, ErrFrozen) {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return err
 		}
 	}

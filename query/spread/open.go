@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -251,12 +252,7 @@ func (v *Views) watch(h *handle) {
 	began := time.Now()
 	pings := time.NewTicker(pingEvery)
 	defer pings.Stop()
-	for {
-		select {
-		case <-v.ctx.Done():
-			return
-		case <-pings.C:
-		}
+	for sleep.On(v.ctx, pings.C) {
 		patience := silentMax
 		if h.replaceable {
 			patience = min(max(silentMin, time.Since(began)), silentMax)

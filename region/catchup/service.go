@@ -243,10 +243,7 @@ func (t *term) report(what string, err error) {
 }
 
 func wait(ctx context.Context, c <-chan struct{}) {
-	select {
-	case <-c:
-	case <-ctx.Done():
-	}
+	sleep.On(ctx, c)
 }
 
 // hold takes a lock whose holder may wait for other nodes.

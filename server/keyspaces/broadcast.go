@@ -84,10 +84,7 @@ func (q *queue) push(batch []byte) (dropped bool) {
 }
 
 func (q *queue) signal() {
-	select {
-	case q.filled <- struct{}{}:
-	default:
-	}
+	sleep.Wake(q.filled)
 }
 
 // take appends the flag and the first batches to the head of a body.
@@ -115,9 +112,7 @@ func (c *clusterPort) sendMessages(ctx context.Context, shard placement.Number, 
 	client, sender := c.service.options.Member.Shards().Client, c.service.options.Random()
 	serves := func(s redis.Shard) bool { return s.Number == shard }
 	for number := uint64(1); ; number++ {
-		select {
-		case <-q.filled:
-		case <-ctx.Done():
+		if !sleep.On(ctx, q.filled) {
 			return
 		}
 		body := q.take(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, sender), number))

@@ -138,18 +138,3 @@ func spacePolicy(p policy.Policy) (space.Policy, error) {
 	}
 	return converted, nil
 }
-
-// longLock is a mutex whose holder may wait for other nodes.
-type longLock chan struct{}
-
-func (l longLock) Lock()   { l <- struct{}{} }
-func (l longLock) Unlock() { <-l }
-
-func (l longLock) TryLock() bool {
-	select {
-	case l <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}

@@ -99,10 +99,5 @@ func (s *Service) resume() {
 }
 
 func (s *Service) isWanted() bool {
-	select {
-	case <-s.wanted:
-		return true
-	default:
-		return false
-	}
+	return sleep.Ended(s.wanted)
 }

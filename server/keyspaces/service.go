@@ -92,7 +92,7 @@ type Service struct {
 	wanted  chan struct{} // closed by want
 
 	// declaring is held while a named keyspace and its stored policy may differ. It comes before mu.
-	declaring longLock
+	declaring sleep.Mutex
 	// mu is held while a term begins or ends, and while policies change.
 	mu       sync.Mutex
 	policies []space.Policy // of the databases; with cluster, last that of its database
@@ -101,7 +101,7 @@ type Service struct {
 // Open takes the ports. Clients wait until Run. Units is nil on a node that is alone.
 func Open(ctx context.Context, o Options, units *unit.Catalog) (s *Service, err error) {
 	s = &Service{options: o, group: o.Member.Keyspaces(), own: o.Member.Keyspaces(), wanted: make(chan struct{})}
-	s.declaring = make(longLock, 1)
+	s.declaring = make(sleep.Mutex, 1)
 	s.relay = port.Relay{Section: "redis", Gate: o.Gate, Group: s.group, Protocol: relayProtocol}
 	s.topics.Store(int64(o.TopicsDatabase))
 	if err := s.Reload(o.Redis); err != nil {
@@ -154,10 +154,8 @@ func (s *Service) Run(ctx context.Context) error {
 		if err := RecoverTail(s.options.Store, s.options.Folder); err != nil {
 			s.options.Log.Warn("last writes of Redis clients are not in the store yet", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.wanted) {
 			return nil
-		case <-s.wanted:
 		}
 	}
 	var running sync.WaitGroup

@@ -90,10 +90,7 @@ func (m *Member) comeBack(ctx context.Context) {
 		if m.hasOldFolders(ctx) {
 			m.persist(ctx, func() error { return directory.ErrOldFolders })
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -95,10 +96,8 @@ func (m *Member) publishDamage(ctx context.Context) {
 			withdraw()
 			withdraw = nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return
-		case <-changed:
 		}
 	}
 }

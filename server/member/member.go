@@ -25,6 +25,7 @@ import (
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
@@ -271,12 +272,7 @@ func (m *Member) groups() map[uint16]*log.Group {
 func (m *Member) report(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for sleep.On(ctx, tick.C) {
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
 		figures.Hints.Uses = m.keys.levels.Used()
@@ -294,6 +290,7 @@ func (m *Member) report(ctx context.Context) error {
 			m.options.Log.Warn("could not send statistics to other nodes", "error", err)
 		}
 	}
+	return nil
 }
 
 // overtake drops what the other members have dropped: on a full disk the log may stand still

@@ -37,10 +37,7 @@ type reach struct {
 
 // hurry asks for a probe of the leaders.
 func (r *reach) hurry() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(r.wake)
 }
 
 // failure returns why the leader at an address could not be dialled, or nil.

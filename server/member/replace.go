@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // Roster returns how the nodes of this shard stand, if this node leads it.
@@ -21,10 +22,8 @@ func (m *Member) yieldToSuccessor(ctx context.Context) error {
 			withdraw()
 			withdraw = nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, changed) {
 			return nil
-		case <-changed:
 		}
 	}
 }

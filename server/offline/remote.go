@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -92,12 +93,7 @@ func (b Backup) borrowSnapshot(ctx context.Context) (taken snapshot, err error) 
 func (b Backup) renew(ctx context.Context, loan string) {
 	tick := time.NewTicker(renewEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for sleep.On(ctx, tick.C) {
 		limited, cancel := context.WithTimeout(ctx, renewEvery)
 		_ = b.ask(limited, http.MethodPut, loan, nil) // the server may be restarting; a lost snapshot fails the copy
 		cancel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -78,12 +79,10 @@ func (o *Overview) Serve(*fasthttp.RequestCtx) (any, *door.Refusal) {
 // value evaluates an expression in which $ stands for the labels of some nodes' own series.
 // It returns NaN if the result is empty.
 func (o *Overview) value(ctx context.Context, expression string, nodes ...string) (float64, error) {
-	select {
-	case o.Turn <- struct{}{}:
-		defer func() { <-o.Turn }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, o.Turn) {
 		return math.NaN(), ctx.Err()
 	}
+	defer func() { <-o.Turn }()
 	patterns := make([]string, len(nodes))
 	for i, name := range nodes {
 		patterns[i] = regexp.QuoteMeta(name)

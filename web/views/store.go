@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
@@ -166,12 +167,10 @@ func (s *Store) Delete(ctx context.Context, e Edit) error {
 // It first has a batch confirmed that changes nothing. Batches are applied in order, so the rows then
 // show the outcome of every earlier edit, also of one that timed out or that another leader made.
 func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, batch *kv.Batch) error) error {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, s.turn) {
 		return fmt.Errorf("wait for other edits of views: %w", ctx.Err())
 	}
+	defer func() { <-s.turn }()
 	var probe, batch kv.Batch
 	probe.Delete(rowKey(e.Tenant, ""))
 	if err := s.rows.Apply(&probe, kv.Sync); err != nil {

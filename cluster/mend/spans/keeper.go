@@ -243,10 +243,8 @@ func walk(r kv.Reader, s strong.Span, visit func(key, value []byte) error) error
 
 // take waits for a turn, which the caller ends by receiving from the channel.
 func take(ctx context.Context, turn chan struct{}) error {
-	select {
-	case turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, turn) {
 		return ctx.Err()
 	}
+	return nil
 }

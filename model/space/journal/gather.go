@@ -1,6 +1,10 @@
 package journal
 
-import "time"
+import (
+	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
+)
 
 const (
 	// crowdMin is the number of writers from which a record waits for them.
@@ -35,10 +39,7 @@ func (c *crowd) join(p Position) {
 	}
 	c.waiting++
 	if c.waiting == c.expected {
-		select {
-		case c.complete <- struct{}{}:
-		default:
-		}
+		sleep.Wake(c.complete)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -82,10 +83,7 @@ func (t *Tail) enqueue(b *kv.Batch) bool {
 		return false
 	}
 	if len(t.queue) < dueBytes && len(queue) >= dueBytes {
-		select {
-		case t.due <- struct{}{}:
-		default:
-		}
+		sleep.Wake(t.due)
 	}
 	t.queue = ended[:len(queue)]
 	return true
