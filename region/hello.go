@@ -50,7 +50,6 @@ type said map[string]map[string]Heard
 // hellos is what this node says and has heard.
 type hellos struct {
 	store   kv.Store
-	log     *slog.Logger
 	storing sync.Mutex // held while heard is replaced
 	row     []byte     // as stored
 
@@ -62,7 +61,6 @@ type hellos struct {
 
 func (h *hellos) open(store kv.Store, log *slog.Logger) {
 	h.store = store
-	h.log = log
 	h.sections = map[string]Section{}
 	h.changed = make(chan struct{})
 	row, err := store.Get(hellosKey)

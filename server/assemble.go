@@ -83,9 +83,9 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	b.newLink()
 
-	group := b.common.group(join.GroupSamples)
+	group := b.common.member().Group(join.GroupSamples)
 	samples, believed := samplesParts(ctx, b, group)
-	v := newValues(b, b.common.keyspaces(), believed)
+	v := newValues(b, b.common.member().Keyspaces(), believed)
 	keys, err := v.parts(ctx)
 	if b.config.Scrape.Forward.Agent {
 		keys.all = keys.all.withoutRoutes()
@@ -282,7 +282,7 @@ func newAdmin(b *base, taker *snapshot.Taker) *admin {
 }
 
 func operationsPart(b *base, operate *admin, copied *copies.Service) part {
-	remove := func(ctx *fasthttp.RequestCtx) { b.removeNode(ctx, copied) }
+	remove := adminAPI(b.config.Web.EnableAdminAPI, func(ctx *fasthttp.RequestCtx) { b.removeNode(ctx, copied) })
 	return part{name: "operations", routes: append(b.common.ofThisNode(operate.routes()),
 		nodeAdmin.On("DELETE", "/api/v1/admin/cluster/nodes/{name}", remove).Accepting("keep_voters force").At(door.AtLeader),
 		b.common.compareRoute(),

@@ -10,7 +10,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/feature"
@@ -21,20 +20,12 @@ import (
 	"github.com/varve-db/varve/server/member"
 )
 
-// group returns a log for doors and jobs. A node that is alone always leads.
-func (c *clustered) group(id uint16) lead.Group {
+// member returns nil on a single node, whose Group and Keyspaces always lead.
+func (c *clustered) member() *member.Member {
 	if c == nil {
-		return lead.Alone
+		return nil
 	}
-	return c.Group(id)
-}
-
-// keyspaces returns the log that has the keyspaces. On other shards than the first it never leads.
-func (c *clustered) keyspaces() lead.Group {
-	if c == nil {
-		return lead.Alone
-	}
-	return c.Keyspaces()
+	return c.Member
 }
 
 // newRelay returns a member's way to the routes of other nodes.

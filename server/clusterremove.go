@@ -19,10 +19,6 @@ import (
 // removeNode removes a member that does not come back. It runs at the leader, which knows best who is alive.
 func (b *base) removeNode(ctx *fasthttp.RequestCtx, s *copies.Service) {
 	n, m := b.node, b.common
-	if !n.Config().Web.EnableAdminAPI {
-		failAPI(ctx, kindUnavailable, "admin APIs disabled")
-		return
-	}
 	if m == nil {
 		failAPICode(ctx, fasthttp.StatusNotFound, kindBadData, "this node is of no cluster")
 		return

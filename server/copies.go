@@ -50,9 +50,9 @@ func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 	return s, part{
 		name: "copies", earlyJobs: []job{{"copies", s.Maintain}}, close: infallible(s.Close),
 		routes: []door.Route{
-			nodeStatus.On("GET", "/kv/repair/{name}", v.repairHandler(s.Keyspace)),
-			nodeAdmin.On("POST", "/kv/repair/{name}", v.repairHandler(s.Repair)),
-			nodeAdmin.On("DELETE", "/kv/repair/{name}", discardHandler(s)).At(door.AtLeader),
+			nodeStatus.On("GET", "/kv/repair/{name}", v.repairHandler(s)),
+			nodeAdmin.On("POST", "/kv/repair/{name}", v.repairHandler(s)),
+			nodeAdmin.On("DELETE", "/kv/repair/{name}", v.repairHandler(s)).At(door.AtLeader),
 		},
 	}
 }
@@ -86,46 +86,34 @@ func (c *clustered) keepCopies(store kv.Store) error {
 	return nil
 }
 
-func (v *values) repairHandler(report func(ctx context.Context, name string) (Copies, error)) fasthttp.RequestHandler {
+func (v *values) repairHandler(s *copies.Service) fasthttp.RequestHandler {
 	return func(request *fasthttp.RequestCtx) {
 		name, _ := request.UserValue("name").(string)
 		ctx, cancel := context.WithTimeout(context.Background(), promoteMax)
 		defer cancel()
 		var k Copies
 		p, _, err := v.policies.Get(name)
-		if len(p.Regions) > 0 {
+		switch {
+		case request.IsDelete():
+			err = s.Discard(ctx, name)
+		case len(p.Regions) > 0:
 			k, err = v.regions.Repair(ctx, name, request.IsPost())
-		} else if err == nil {
-			k, err = report(ctx, name)
+		case err == nil && request.IsPost():
+			k, err = s.Repair(ctx, name)
+		case err == nil:
+			k, err = s.Keyspace(ctx, name)
 		}
-		if err != nil {
-			failRepair(request, err)
-			return
+		switch {
+		case errors.Is(err, copies.ErrNoCopies):
+			failAPICode(request, fasthttp.StatusNotFound, kindBadData, err.Error())
+		case errors.Is(err, record.ErrConflict), errors.Is(err, cells.ErrUnsupported):
+			failAPICode(request, fasthttp.StatusConflict, "conflict", err.Error())
+		case err != nil:
+			comeAgain(request, err.Error())
+		case request.IsDelete():
+			request.SetStatusCode(fasthttp.StatusNoContent)
+		default:
+			succeedAPI(request, k)
 		}
-		succeedAPI(request, k)
-	}
-}
-
-func discardHandler(s *copies.Service) fasthttp.RequestHandler {
-	return func(request *fasthttp.RequestCtx) {
-		name, _ := request.UserValue("name").(string)
-		ctx, cancel := context.WithTimeout(context.Background(), promoteMax)
-		defer cancel()
-		if err := s.Discard(ctx, name); err != nil {
-			failRepair(request, err)
-			return
-		}
-		request.SetStatusCode(fasthttp.StatusNoContent)
-	}
-}
-
-func failRepair(request *fasthttp.RequestCtx, err error) {
-	switch {
-	case errors.Is(err, copies.ErrNoCopies):
-		failAPICode(request, fasthttp.StatusNotFound, kindBadData, err.Error())
-	case errors.Is(err, record.ErrConflict), errors.Is(err, cells.ErrUnsupported):
-		failAPICode(request, fasthttp.StatusConflict, "conflict", err.Error())
-	default:
-		comeAgain(request, err.Error())
 	}
 }

@@ -68,7 +68,7 @@ func (b *base) holdLog() uint64 {
 func forwardPart(b *base) part {
 	n := b.node
 	o := forward.Options{
-		Group: b.common.group(join.GroupSamples), ID: b.storeID, Origin: uint64(b.origin), Metadata: b.db.Metadata,
+		Group: b.common.member().Group(join.GroupSamples), ID: b.storeID, Origin: uint64(b.origin), Metadata: b.db.Metadata,
 		TenantName: func(id series.TenantID) string {
 			if t := b.known.ByID(id); t != nil {
 				return t.Name

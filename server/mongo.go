@@ -29,10 +29,7 @@ func (v *values) mongoPart(ctx context.Context, documents *document.Store) (part
 			Memory: v.base.memory.Use("mongo"), Host: host, ReplicaSet: c.ReplicaSet, ReplicaSetHosts: c.Hosts(),
 			Now: n.options.Now, Random: n.options.Random, Logger: n.log, Registerer: n.registry,
 		},
-		Gate: n.access.gate, Documents: documents, Rows: v.transactions,
-	}
-	if v.base.common != nil {
-		options.Member = v.base.common.Member
+		Gate: n.access.gate, Documents: documents, Rows: v.transactions, Member: v.base.common.member(),
 	}
 	service, err := mongoport.Open(ctx, options)
 	if err != nil {

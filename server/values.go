@@ -50,7 +50,7 @@ type keyParts struct {
 }
 
 func newValues(b *base, group lead.Group, believed func() time.Time) *values {
-	v := &values{base: b, group: group, own: b.common.group(join.GroupValues), clock: expiryClock{believed: believed}}
+	v := &values{base: b, group: group, own: b.common.member().Group(join.GroupValues), clock: expiryClock{believed: believed}}
 	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)
 	if c := b.common; c != nil {

@@ -174,7 +174,7 @@ func (n *Node) single(ctx context.Context, address string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, helloMax)
 	defer cancel()
-	found, err := n.o.Resolve(ctx, host)
+	found, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
 		return err
 	}

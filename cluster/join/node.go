@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -90,11 +89,9 @@ type Options struct {
 	// Shards says which shard the node may enter.
 	Shards ShardOptions
 
-	// Resolve returns the addresses of a host; default: the system's resolver.
-	Resolve func(ctx context.Context, host string) ([]string, error)
-	Now     func() time.Time // default: time.Now
-	Random  func() uint64    // default: the system's
-	Log     *slog.Logger     // default: none
+	Now    func() time.Time // default: time.Now
+	Random func() uint64    // default: the system's
+	Log    *slog.Logger     // default: none
 }
 
 func (o Options) withDefaults() (Options, error) {
@@ -110,9 +107,6 @@ func (o Options) withDefaults() (Options, error) {
 	o.Store = cmp.Or(o.Store, "store")
 	o.CopyRate = cmp.Or(o.CopyRate, rateDefault)
 	o.Copies = cmp.Or(o.Copies, copiesDefault)
-	if o.Resolve == nil {
-		o.Resolve = net.DefaultResolver.LookupHost
-	}
 	if o.Shards.Heard == nil {
 		o.Shards.Heard = func() []Heard { return nil }
 	}

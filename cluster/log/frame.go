@@ -7,6 +7,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/varve-db/varve/internal/fields"
 )
 
 // A frame between members is kind u8, group u16 (big-endian) and one of
@@ -149,12 +151,9 @@ func decodeNotice(body []byte) (notice, error) {
 
 // cutBytes takes a length and as many bytes off the front of b; no bytes are nil.
 func cutBytes(b []byte) (data, rest []byte, ok bool) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, false
+	data, rest, ok = fields.Cut(b)
+	if len(data) == 0 {
+		data = nil
 	}
-	if end := n + int(size); size > 0 {
-		return b[n:end:end], b[end:], true
-	}
-	return nil, b[n:], true
+	return data, rest, ok
 }

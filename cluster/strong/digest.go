@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -53,8 +54,8 @@ func (s *Store) ProposeDigest(ctx context.Context, spans []Span) (index uint64, 
 
 func decodeSpans(body []byte) (spans []Span, err error) {
 	for len(body) > 0 {
-		lower, rest, _ := cutBytes(body)
-		upper, rest, ok := cutBytes(rest)
+		lower, rest, _ := fields.Cut(body)
+		upper, rest, ok := fields.Cut(rest)
 		if !ok {
 			return nil, corrupt("span of a digest")
 		}

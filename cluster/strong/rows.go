@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/varve-db/varve/cluster/entry"
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -63,7 +64,7 @@ func decodeRows(body []byte, b *kv.Batch) (term uint64, err error) {
 	}
 	for rest := body[n:]; len(rest) > 0; {
 		kind := rest[0]
-		key, after, ok := cutBytes(rest[1:])
+		key, after, ok := fields.Cut(rest[1:])
 		if !ok {
 			return 0, corrupt("key")
 		}
@@ -72,7 +73,7 @@ func decodeRows(body []byte, b *kv.Batch) (term uint64, err error) {
 			rest = after
 			continue
 		}
-		value, after, ok := cutBytes(after)
+		value, after, ok := fields.Cut(after)
 		if !ok {
 			return 0, corrupt("value")
 		}
@@ -87,16 +88,6 @@ func decodeRows(body []byte, b *kv.Batch) (term uint64, err error) {
 		rest = after
 	}
 	return term, nil
-}
-
-// cutBytes takes uvarint n and n bytes from b.
-func cutBytes(b []byte) (first, rest []byte, ok bool) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, false
-	}
-	end := n + int(size)
-	return b[n:end:end], b[end:], true
 }
 
 func corrupt(what string) error {

@@ -51,15 +51,7 @@ func (p *program) regionCommand() *cobra.Command {
 }
 
 func (p *program) regionStatusCommand() *cobra.Command {
-	var c clusterStatus
-	cmd := newCommand("status", "show the other regions and their lags", regionStatusHelp, func(ctx context.Context, _ []string) error {
-		return p.regionStatus(ctx, &c)
-	})
-	set := cmd.Flags()
-	bindAddress(set, &c.url, "address of a node")
-	set.BoolVar(&c.json, "json", false, "report in JSON")
-	bindReach(set, &c.reach)
-	return cmd
+	return newReportCommand("status", "show the other regions and their lags", regionStatusHelp, p.regionStatus)
 }
 
 func (p *program) regionStatus(ctx context.Context, c *clusterStatus) error {

@@ -109,3 +109,13 @@ func (r *Reader) Count(size int) int {
 	}
 	return int(n)
 }
+
+// Cut takes uvarint n and n bytes from b.
+func Cut(b []byte) (first, rest []byte, ok bool) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return nil, nil, false
+	}
+	end := n + int(size)
+	return b[n:end:end], b[end:], true
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/record"
@@ -67,12 +68,11 @@ func decodePromise(b []byte) (promise, error) {
 		c := record.Claim{Kind: record.ClaimKind(rest[0])}
 		rest = rest[1:]
 		for _, field := range []*[]byte{&c.Row, &c.Value} {
-			size, n := binary.Uvarint(rest)
-			if n <= 0 || size > uint64(len(rest)-n) {
+			var ok bool
+			*field, rest, ok = fields.Cut(rest)
+			if !ok {
 				return promise{}, corrupt(b)
 			}
-			*field = rest[n:][:size:size]
-			rest = rest[n:][size:]
 		}
 		if err := record.CheckClaim(c); err != nil {
 			return promise{}, err

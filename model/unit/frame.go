@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -21,10 +22,10 @@ func AppendOp(frame []byte, op kv.Op) []byte {
 func DecodeOps(frame []byte) (ops []kv.Op, err error) {
 	for rest := frame; len(rest) > 0; {
 		op := kv.Op{Kind: kv.OpKind(rest[0])}
-		key, after, sound := cutBytes(rest[1:])
+		key, after, sound := fields.Cut(rest[1:])
 		if sound {
 			op.Key = key
-			op.Value, after, sound = cutBytes(after)
+			op.Value, after, sound = fields.Cut(after)
 		}
 		if !sound || op.Kind > kv.OpDeleteRange || len(op.Key) == 0 {
 			return nil, fmt.Errorf("a frame of a move is malformed at byte %d", len(frame)-len(rest))
@@ -33,15 +34,6 @@ func DecodeOps(frame []byte) (ops []kv.Op, err error) {
 		rest = after
 	}
 	return ops, nil
-}
-
-func cutBytes(b []byte) (part, rest []byte, sound bool) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, false
-	}
-	end := n + int(size)
-	return b[n:end:end], b[end:], true
 }
 
 // AddOp adds a write to a batch.
