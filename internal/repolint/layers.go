@@ -88,6 +88,7 @@ var layers = []layer{
 	{path: "cluster/policies", row: 4, step: 2},
 	{path: "cluster/control", row: 4, step: 3},
 
+	{path: "model", row: 3},
 	{path: "model/policy", row: 3, step: 1},
 	{path: "model/hot", row: 3, step: 1},
 	{path: "model/unit", row: 3, step: 1},
@@ -165,6 +166,8 @@ var reserved = []guard{
 		why: "query reads any storage through its own interfaces; server/local adapts the database to them"},
 	{path: "door", from: []string{"model"}, why: "a data model knows no protocol"},
 	{path: "tsdb/tsdbtest", tests: true, why: "it is storage for test scripts"},
+	{path: "cluster/call/calltest", tests: true, why: "its nodes have no logs"},
+	{path: "server/member/membertest", tests: true, why: "a grow forms shards through cluster/control"},
 	{path: "kv/kvtest", tests: true, why: "the conformance suite is for tests"},
 	{path: "github.com/cockroachdb/pebble/v2", users: []string{"kv/pebblekv", "internal/fault", "internal/sim"}, tests: true,
 		why: "kv/pebblekv alone speaks to Pebble; others ask kv for a capability"},

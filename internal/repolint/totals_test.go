@@ -1,0 +1,18 @@
+package main
+
+import "testing"
+
+func TestTheServerCannotGrowBack(t *testing.T) {
+	mod := module{packages: []*pkg{
+		{dir: "server", files: []file{{text: "1\n2\n"}, {text: "1\n", test: true}}},
+		{dir: "server/member", files: []file{{text: "3\n"}}},
+		{dir: "serverless", files: []file{{text: "1\n"}}},
+	}}
+	for pattern, lines := range map[string]int{"server": 2, "server/...": 3} {
+		for over := range 2 {
+			if found := checkTotals(mod, map[string]int{pattern: lines - over}); len(found) != over {
+				t.Errorf("%s with %d lines too many: %v", pattern, over, found)
+			}
+		}
+	}
+}
