@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -30,9 +29,6 @@ type Options struct {
 	Level *slog.LevelVar
 	// Reload reads the Config again; nil: it cannot be.
 	Reload func() (config.Config, error)
-	// Root is the file system in which limits of memory are looked up; default
-	// the machine's.
-	Root fs.FS
 	// KeepMemoryLimit leaves the garbage collector's limit as it is.
 	KeepMemoryLimit bool
 	// KeepPace leaves GOGC as it is. Several nodes in one process would each lower it further.
@@ -56,9 +52,6 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Root == nil {
-		o.Root = os.DirFS("/")
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -133,7 +126,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	}
 	o = o.withDefaults()
 	n := &Node{
-		options: o, log: o.Log, resources: FindResources(o.Root), started: o.Now(), assemble: assembleStorage,
+		options: o, log: o.Log, resources: FindResources(os.DirFS("/")), started: o.Now(), assemble: assembleStorage,
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),
 		health: health{progress: progress{stopping: make(chan struct{}), step: "the start"}},
 	}

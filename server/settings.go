@@ -39,7 +39,7 @@ func remember(ctx context.Context, n *Node, c config.Config, store kv.Store) {
 // retention returns what keeps this node's samples, and its jobs beyond the one that drops.
 func (b *base) retention(ctx context.Context) (r *retain.Retention, jobs []job) {
 	n, c := b.node, b.common
-	o := retain.Options{Config: n.Config, Now: n.options.Now, Log: n.log, Registerer: n.registry}
+	o := retain.Options{Config: n.Config, Obeyed: c.obeyed, Now: n.options.Now, Log: n.log, Registerer: n.registry}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
 	if c == nil {
 		return retain.Open(ctx, keeper, retain.Cluster{}, o), nil

@@ -200,10 +200,8 @@ func (r *recovery) Recovered(ctx context.Context) error {
 
 // recovering reports whether the log is being replayed.
 func (r *recovery) recovering() bool {
-	select {
-	case <-r.done:
+	if sleep.Ended(r.done) {
 		return false
-	default:
-		return true
 	}
+	return true
 }

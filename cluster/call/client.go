@@ -19,7 +19,7 @@ type Request struct {
 	// Version is that of the map by which the caller routes. Only versioned methods look at it.
 	Version uint64
 	Body    []byte
-	// Once keeps the client from sending it again after a connection has failed.
+	// Once keeps Open and Node from sending it again after a connection has failed.
 	Once bool
 }
 

@@ -24,7 +24,7 @@ const (
 // Leader is Node for a shard's leader. It tries the shard's nodes for four seconds while the
 // connection fails or they return ErrNotLeader or ErrUnavailable. Then its error wraps lead.ErrNoLeader.
 func (c *Client) Leader(ctx context.Context, shard placement.Number, r Request) (reply []byte, err error) {
-	err = c.findLeader(ctx, shard, r.Once, func(address string) (err error) {
+	err = c.findLeader(ctx, shard, func(address string) (err error) {
 		ctx, cancel := c.WhileHeard(ctx, shard, address)
 		defer cancel()
 		reply, err = c.Node(ctx, shard, address, r)
@@ -35,7 +35,7 @@ func (c *Client) Leader(ctx context.Context, shard placement.Number, r Request) 
 
 // OpenLeader is Open for a shard's leader, which it looks for as Leader does. The stream breaks when that node falls silent.
 func (c *Client) OpenLeader(ctx context.Context, shard placement.Number, r Request) (s *Stream, err error) {
-	err = c.findLeader(ctx, shard, r.Once, func(address string) (err error) {
+	err = c.findLeader(ctx, shard, func(address string) (err error) {
 		ctx, cancel := c.WhileHeard(ctx, shard, address)
 		s, err = c.Open(ctx, shard, address, r)
 		if err != nil {
@@ -49,7 +49,7 @@ func (c *Client) OpenLeader(ctx context.Context, shard placement.Number, r Reque
 }
 
 // findLeader repeats Round until a node serves the call, or the time is over.
-func (c *Client) findLeader(ctx context.Context, shard placement.Number, once bool, try func(address string) error) error {
+func (c *Client) findLeader(ctx context.Context, shard placement.Number, try func(address string) error) error {
 	until := time.Now().Add(leaderWait)
 	last := errors.New("none of its nodes is known")
 	for pause := retryMin; ; pause = min(2*pause, retryMax) {
@@ -58,10 +58,7 @@ func (c *Client) findLeader(ctx context.Context, shard placement.Number, once bo
 				return true, nil
 			}
 			last = try(r.Address)
-			if errors.Is(last, ErrBroken) {
-				return !once || errors.Is(last, ErrUnsent), last
-			}
-			return errors.Is(last, ErrNotLeader) || errors.Is(last, ErrUnavailable), last
+			return errors.Is(last, ErrBroken) || errors.Is(last, ErrNotLeader) || errors.Is(last, ErrUnavailable), last
 		})
 		if !again {
 			return err

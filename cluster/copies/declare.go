@@ -51,12 +51,10 @@ func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, for
 
 // changePolicies runs one change at a time, on policies that are current.
 func (s *Service) changePolicies(ctx context.Context, change func() error) error {
-	select {
-	case s.declaring <- struct{}{}:
-		defer func() { <-s.declaring }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, s.declaring) {
 		return cells.Refuse(cells.ErrUnavailable, "another change of a keyspace with copies is under way")
 	}
+	defer func() { <-s.declaring }()
 	if c := s.options.Cluster; c != nil {
 		if err := c.Group.Barrier(ctx); err != nil {
 			return cells.Refuse(cells.ErrUnavailable, "%v", err)

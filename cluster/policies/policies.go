@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/policy"
@@ -221,12 +222,10 @@ func (p *Placer) Copy(ctx context.Context, records *record.Store) error {
 	if p.o.Directory.InFirstShard() {
 		return nil
 	}
-	select {
-	case p.copying <- struct{}{}:
-		defer func() { <-p.copying }()
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, p.copying) {
 		return ctx.Err()
 	}
+	defer func() { <-p.copying }()
 	term := p.o.Keys.View().OwnTerm()
 	own, hash, err := p.listPolicies()
 	if err != nil {
@@ -381,10 +380,7 @@ func (p *Placer) awaitArrival(ctx context.Context, name placement.Name) {
 		if m.Paused || m.Arrived(name) {
 			return
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/unit"
 )
 
@@ -42,10 +43,7 @@ func (s *Shard) ReportQuarantine(ctx context.Context, setProblem func(kind, text
 				"(docs/operating/SHARD-FAILURES.md#keys-in-quarantine): %s", s.o.Directory.Shard(), strings.Join(names, ", "))
 		}
 		setProblem("quarantine", text)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, changed)
 	}
 	return nil
 }

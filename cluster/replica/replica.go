@@ -92,12 +92,10 @@ func (r *Replica) Close() { r.cancel() }
 
 // Log returns the log, nil before Open.
 func (r *Replica) Log() *log.Group {
-	select {
-	case <-r.opened:
+	if sleep.Ended(r.opened) {
 		return r.group
-	default:
-		return nil
 	}
+	return nil
 }
 
 // Propose adds an entry to the log and returns what the replica here made of it. Where too

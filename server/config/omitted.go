@@ -59,9 +59,6 @@ func (o *omissions) with(path string, found []Omission) *omissions {
 	return &longer
 }
 
-// Discoveries returns the kinds of service discovery in this build.
-func Discoveries() []string { return discoveries.Linked() }
-
 // foreignSections are the keys of Prometheus's file that Varve leaves out, each with
 // the reason.
 var foreignSections = map[string]string{

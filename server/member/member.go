@@ -160,10 +160,8 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	m.peers, err = wire.OpenPeers(m.port, wire.PeersOptions{
 		Cluster: m.node.Cluster(), ID: m.node.ID(), Log: o.Log, Registerer: o.Registerer,
 		Receive: func(from uint64, frame []byte) {
-			select {
-			case <-opened:
+			if sleep.Ended(opened) {
 				m.host.Receive(from, frame)
-			default:
 			}
 		},
 	})

@@ -47,7 +47,8 @@ type Cluster struct {
 
 // Options connect a Retention to its node.
 type Options struct {
-	Config     func() config.Config // the node's own
+	Config     func() config.Config                  // the node's own
+	Obeyed     func(own config.Config) config.Config // adds the cluster's
 	Now        func() time.Time
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -116,17 +117,7 @@ func (r *Retention) begin(ctx context.Context) error {
 
 func (r *Retention) alone() bool { return r.cluster.Directory == nil }
 
-// obeyed returns a node's settings with those of its cluster.
-func (r *Retention) obeyed(own config.Config) config.Config {
-	if !r.alone() {
-		if common, ok := r.cluster.Settings(); ok {
-			return own.Obey(common)
-		}
-	}
-	return own
-}
-
-func (r *Retention) policy() retention.Policy { return Policy(r.obeyed(r.o.Config())) }
+func (r *Retention) policy() retention.Policy { return Policy(r.o.Obeyed(r.o.Config())) }
 
 func (r *Retention) logged(own config.Config) {
 	if err := r.Follow(own); err != nil {
@@ -138,7 +129,7 @@ func (r *Retention) logged(own config.Config) {
 func (r *Retention) Follow(own config.Config) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := r.obeyed(own)
+	c := r.o.Obeyed(own)
 	if !r.alone() {
 		r.tell(c.Common().Differences(own.Common()))
 	}

@@ -151,7 +151,7 @@ func (r *Retention) followFirst(ctx context.Context) error {
 }
 
 func (r *Retention) obeys(decided *config.Common) bool {
-	return decided == nil || maps.Equal(decided.Values(), r.obeyed(r.o.Config()).Common().Values())
+	return decided == nil || maps.Equal(decided.Values(), r.o.Obeyed(r.o.Config()).Common().Values())
 }
 
 // current reports whether this node's retention settings are known to be the cluster's newest.

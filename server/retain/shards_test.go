@@ -67,7 +67,8 @@ func startShards(t *testing.T, ahead time.Duration) (first, second *shard) {
 		t.Cleanup(func() { db.Close() })
 		s.retention = Open(t.Context(), Keeper{Store: store, DB: db, Known: known},
 			Cluster{Decisions: s, Members: s, Directory: s.Directory, Client: s.Client},
-			Options{Config: config.Defaults, Now: now, Log: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+			Options{Obeyed: func(own config.Config) config.Config { return own.Obey(*s.settings.Load()) },
+				Config: config.Defaults, Now: now, Log: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 		s.retention.Serve(s.Server)
 		return s
 	}

@@ -26,7 +26,7 @@ func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *door.Refusal) {
 		return nil, door.Refuse(fasthttp.StatusInternalServerError, "internal", "status of retention: %v", err)
 	}
 	s := retentionStatus{Settings: Settings(h.Policy), Grace: waiting, Warnings: []string{}}
-	for _, f := range r.obeyed(r.o.Config()).Common().Flaws() {
+	for _, f := range r.o.Obeyed(r.o.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
 	for _, other := range methodGrace.AskOthers(r.cluster.Client, settingsMax, struct{}{}) {
