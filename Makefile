@@ -104,7 +104,7 @@ chart-files:
 
 # These two share the compiled packages of make build, and those of Kubernetes.
 test-release:
-	cd contrib/release && RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 30m .
+	cd contrib/release && RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off $(if $(TAGS),,-short) -count=1 -timeout 30m .
 
 test-kubernetes:
 	$(STATIC) go test -vet=off -tags sd_kubernetes ./ingest/scrape/discoveries
@@ -136,10 +136,12 @@ test:
 # Under these tests the binary stops at a broken invariant, as every test binary does.
 e2e soak soak-cluster: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
-# One package at a time: job queues would take the processor from scrapes with deadlines.
+# The first package has deadlines, so it runs alone. The others run beside the storm.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -tags e2e -p 1 -count=1 -timeout 25m ./e2e/...
-	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -count=1 ./...
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -tags e2e -parallel 6 -count=1 -timeout 25m ./e2e
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -tags e2e -p 2 -parallel 6 -count=1 -timeout 25m \
+		./e2e/storm $$(go list -tags e2e ./e2e/... | grep '/e2e/')
+	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -vet=off -parallel 6 -count=1 ./...
 
 overload: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OVERLOAD_SECONDS=60 $(STATIC) go test -tags e2e -count=1 -run '^TestOverload$$' -v ./e2e
@@ -168,8 +170,7 @@ soak: build soak-mongo
 		./door/keys/committest ./cluster/keymove ./forward ./ingest/ha
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SHARD_LONG=1 VARVE_HA_ROUNDS=10 $(STATIC) go test -tags e2e -count=1 -timeout 24h \
 		-run 'PairOfPrometheusServers|DuringAGrow' ./e2e ./e2e/redis
-	cd contrib/release && VARVE_SHARD_LONG=1 RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 1h \
-		-run 'ChartGrowsAndShrinks|ComposeFormsTwoShards' .
+	cd contrib/release && VARVE_SHARD_LONG=1 RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 1h .
 	cd bench/peers && $(STATIC) go test -count=1 ./...
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...

@@ -76,6 +76,8 @@ func drawPlaces(t *testing.T, r *rand.Rand, dir string, n int) []place {
 // TestListOfLosses changes bytes in a folder of many days, tenants and keyspaces. The repair must
 // name all that is gone, and a node that serves the damaged folder must warn of each day that it
 // lacks. VARVE_FLIPS sets at how many places, one at a time.
+//
+//test:unraced
 func TestListOfLosses(t *testing.T) {
 	flips := 3
 	if n, err := strconv.Atoi(os.Getenv("VARVE_FLIPS")); err == nil {

@@ -216,6 +216,8 @@ func somePlaces(t *testing.T, r *rand.Rand, dir string, n int) (places []place) 
 // command that repairs it, and then starts. What is not damaged is whole, nothing is
 // invented, and what was taken since is there after the next start. VARVE_FLIPS sets at
 // how many places, one at a time.
+//
+//test:unraced
 func TestChangedBytes(t *testing.T) {
 	flips := 40
 	if n, err := strconv.Atoi(os.Getenv("VARVE_FLIPS")); err == nil {
