@@ -154,7 +154,7 @@ func (s *Shard) serveReturn(ctx context.Context, step *returnStep) error {
 		case s.o.Directory.Logged().Revision >= d.Revision, s.o.Units.Quarantined(name):
 		case !served:
 			err = s.dropHere(ctx, fence, d.Keyspace)
-		case s.mayServe(fence, name, placement.Everything):
+		case s.hasCopies(name), s.mayServe(fence, name, placement.Everything):
 			err = s.stores.Mover.Quarantine(ctx, fence, name, nil)
 		}
 		if err != nil {
@@ -185,8 +185,8 @@ func (s *Shard) quarantineUnproven(ctx context.Context, fence kv.Store, next *pl
 	for i := 0; err == nil && i < len(names) && present.Revision < next.Revision; i++ {
 		name := placement.Name{Kind: placement.Keyspace, Name: names[i]}
 		repeated := slices.ContainsFunc(next.Drops, func(d placement.Drop) bool { return d.Keyspace == name.Name })
-		ownsPolicy := s.o.Directory.InFirstShard() && i < len(declared)
-		if !repeated && !next.Kept(name, present) && (ownsPolicy || s.mayServe(fence, name, next.SlotsOf(name, s.o.Directory.Shard()))) {
+		byPolicy := s.o.Directory.InFirstShard() && i < len(declared) || served && s.hasCopies(name)
+		if !repeated && !next.Kept(name, present) && (byPolicy || s.mayServe(fence, name, next.SlotsOf(name, s.o.Directory.Shard()))) {
 			err = s.stores.Mover.Quarantine(ctx, fence, name, narrowed)
 		}
 	}

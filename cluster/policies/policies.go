@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -70,6 +71,7 @@ type Options struct {
 type Placer struct {
 	o       Options
 	copying chan struct{} // has an element while this node copies policies
+	mover   atomic.Pointer[keymove.Mover]
 }
 
 // New returns a Placer. It needs no data model, so those can be built on it.
@@ -116,6 +118,7 @@ type cleared struct {
 // Serve lets other nodes call this one.
 func (p *Placer) Serve(to call.Registry, stores Stores) *Shard {
 	s := &Shard{p, stores}
+	p.mover.Store(stores.Mover)
 	to = repeatable{to}
 	methodPolicies.Serve(to, p.servePolicies)
 	methodPoliciesChange.Serve(to, func(ctx context.Context, none call.None) (call.None, error) {
@@ -219,6 +222,11 @@ func (p *Placer) servePolicies(ctx context.Context, known call.Raw) (list policy
 
 // Copy gives this node's shard, whose keyspaces it leads, the policies that the first shard has now.
 func (p *Placer) Copy(ctx context.Context, records *record.Store) error {
+	return p.copyReleasing(ctx, records, "")
+}
+
+// copyReleasing is Copy. It also replaces the pinned policy of a keyspace whose quarantine ends.
+func (p *Placer) copyReleasing(ctx context.Context, records *record.Store, released string) error {
 	if p.o.Directory.InFirstShard() {
 		return nil
 	}
@@ -239,7 +247,7 @@ func (p *Placer) Copy(ctx context.Context, records *record.Store) error {
 		if err == nil && p.o.Keys.View().OwnTerm() != term { // Another leader may have copied newer ones.
 			err = kv.ErrNotLeader
 		}
-		if err == nil {
+		if err == nil && (name == released || !p.pinned(name, to)) {
 			err = records.CopyPolicy(ctx, record.NewKeyspace([]byte(name)), to)
 		}
 	}

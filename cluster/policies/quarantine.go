@@ -15,10 +15,14 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
 )
 
 var methodQuarantine = call.JSONMethod[keysVerdict, quarantineList]{Name: "quarantine", At: call.KeysLeader}
+
+var errDeletedCopies = errors.New("the cluster has deleted its copies, so this shard would remove them")
 
 // keysVerdict is the operator's decision on keys in quarantine. Without a name it decides nothing.
 type keysVerdict struct {
@@ -89,19 +93,56 @@ func (s *Shard) serveQuarantine(ctx context.Context, verdict keysVerdict) (reply
 		kind, rest, _ := strings.Cut(text, "/")
 		name := placement.Name{Kind: placement.Kind(kind), Name: rest}
 		err := s.stores.Mover.Release(ctx, fence, name, verdict.Delete || verdict.LoseData, func() error {
-			switch {
-			case !verdict.Delete:
-				return nil
-			case name.Kind == placement.Keyspace:
-				return s.dropHere(ctx, fence, name.Name)
-			}
-			return s.stores.Kinds[name.Kind].Clear(ctx, fence, unit.Unit{Name: name, Slots: placement.Everything})
+			return s.obey(ctx, fence, name, verdict)
 		})
-		if errors.Is(err, keymove.ErrStrays) {
+		if errors.Is(err, keymove.ErrStrays) || errors.Is(err, errDeletedCopies) {
 			reply.Refusal = err.Error() + ": export them from its folder, and add lose_data=true"
 		} else if err != nil {
 			return reply, err
 		}
 	}
 	return reply, nil
+}
+
+// obey carries out a verdict on a name that is still in quarantine.
+func (s *Shard) obey(ctx context.Context, fence kv.Store, name placement.Name, verdict keysVerdict) error {
+	if had, here := s.crdtPolicy(name); here {
+		if had.Copies > 0 && !verdict.Delete && !verdict.LoseData {
+			return fmt.Errorf("%s: %w", name, errDeletedCopies)
+		}
+		if err := s.copyReleasing(ctx, s.stores.Records, name.Name); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !verdict.Delete:
+		return nil
+	case name.Kind == placement.Keyspace:
+		return s.dropHere(ctx, fence, name.Name)
+	}
+	return s.stores.Kinds[name.Kind].Clear(ctx, fence, unit.Unit{Name: name, Slots: placement.Everything})
+}
+
+// pinned reports whether this shard keeps the policy of a deleted keyspace in place of next, because its keys are in
+// quarantine or may come there. Without that policy the nodes would drop copies, and no export would find keys with regions.
+func (p *Placer) pinned(space string, next *policy.Policy) bool {
+	name := placement.Name{Kind: placement.Keyspace, Name: space}
+	if had, here := p.crdtPolicy(name); !here || next != nil && next.Engine == had.Engine && next.ID == had.ID {
+		return false
+	}
+	mover := p.mover.Load()
+	return mover == nil || mover.Unchecked() || p.o.Units.Quarantined(name) // The quarantine begins before Unchecked ends.
+}
+
+// crdtPolicy returns a policy, and whether it has copies or regions and names this further shard.
+func (p *Placer) crdtPolicy(name placement.Name) (had policy.Policy, here bool) {
+	had, _, _ = p.o.Policies.Get(name.Name) // A damaged one serves no key.
+	return had, name.Kind == placement.Keyspace && had.Engine == policy.CRDT &&
+		!p.o.Directory.InFirstShard() && had.Shard.Number() == p.o.Directory.Shard()
+}
+
+// hasCopies reports whether nodes of this further shard may have keys of a keyspace past their logs.
+func (p *Placer) hasCopies(name placement.Name) bool {
+	had, here := p.crdtPolicy(name)
+	return here && had.Copies > 0
 }
