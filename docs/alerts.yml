@@ -300,6 +300,13 @@ groups:
         annotations:
           summary: A node of the cluster has other samples or keys than the others
           action: A node that is outvoted repairs itself; without a majority nothing changes. See CLUSTER-FAILURES, *Nodes have different data*.
+      - alert: VarveKeysInQuarantine
+        expr: max by (node) (varve_cluster_problem{kind="quarantine"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A shard has returned with an older store, and refuses some keys
+          action: Keep or delete the keys that `varve cluster status` names. See SHARD-FAILURES, *Keys in quarantine*.
       - alert: VarveSettingsOverruled
         expr: varve_server_overruled_settings > 0
         for: 1h
