@@ -25,8 +25,9 @@ type load struct {
 	name     string
 	log      string // Requests go to its leader, or to a follower.
 	follower bool
-	units    int // The processor time is divided by it.
-	requests int // The counts and the wall time are divided by it.
+	shards   bool // A cluster has a second shard, and the keys are split.
+	units    int  // The processor time is divided by it.
+	requests int  // The counts and the wall time are divided by it.
 	// send does the given share of the work: a small one warms the nodes up.
 	send func(b *testing.B, all nodes, to *node, share float64)
 }
@@ -38,8 +39,16 @@ var loads = []load{
 	sealed("samples, 10,000 a request, flushed and sealed"),
 	redis("SET, 16 clients, at the leader", "set", 16, 16_000, false),
 	redis("SET, 16 clients, at a follower", "set", 16, 16_000, true),
-	put("PUT to /kv/v1, 16 clients, at the leader", 16, 6400),
+	put("PUT to /kv/v1, 16 clients, at the leader", 16, 6400, false),
+	put("PUT to /kv/v1, 16 clients, at a follower", 16, 6400, true),
+	overShards(recent("samples, 2,000 a request, over two shards", true)),
+	overShards(put("PUT to /kv/v1, 16 clients, over two shards", 16, 6400, true)),
 	redis("INCR, 1 client, at the leader", "incr", 1, 1500, false),
+}
+
+func overShards(l load) load {
+	l.shards = true
+	return l
 }
 
 func idle(seconds int) load {
@@ -95,13 +104,13 @@ func redis(name, test string, clients, count int, follower bool) load {
 	return load{name: name, log: "keyspaces", follower: follower, units: count, requests: count, send: send}
 }
 
-func put(name string, clients, count int) load {
+func put(name string, clients, count int, follower bool) load {
 	send := func(b *testing.B, _ nodes, to *node, share float64) {
 		var writers errgroup.Group
 		for client := range clients {
 			writers.Go(func() error {
 				for i := range int(share * float64(count/clients)) {
-					if _, err := to.call(http.MethodPut, fmt.Sprintf("/kv/v1/cost/%d-%d", client, i)); err != nil {
+					if _, err := to.send(http.MethodPut, fmt.Sprintf("/kv/v1/cost/%d-%d", client, i), "value"); err != nil {
 						return err
 					}
 				}
@@ -110,7 +119,7 @@ func put(name string, clients, count int) load {
 		}
 		check(b, writers.Wait())
 	}
-	return load{name: name, log: "keyspaces", units: count, requests: count, send: send}
+	return load{name: name, log: "keyspaces", follower: follower, units: count, requests: count, send: send}
 }
 
 // cost is what one run of a load took on all nodes together.
@@ -141,7 +150,7 @@ func (l load) compare(b *testing.B, rounds int) (one, three cost) {
 		first = baseline
 		count = 3
 	}
-	sides := []nodes{start(b, first, count), start(b, processtest.Binary(b), 3)}
+	sides := []nodes{start(b, first, count, l.shards && count > 1), start(b, processtest.Binary(b), 3, l.shards)}
 	for _, all := range sides {
 		l.send(b, all, all.pick(l.log, !l.follower), 0.1)
 	}

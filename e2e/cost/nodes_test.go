@@ -40,14 +40,22 @@ type node struct {
 type nodes []*node
 
 // start starts nodes on empty folders, and waits until they take writes.
-func start(b *testing.B, binary string, count int) (all nodes) {
+func start(b *testing.B, binary string, count int, shards bool) (all nodes) {
 	c := processtest.NewCluster(b, count, "--redis.durability=always", "--web.enable-admin-api")
 	c.SecretFile = ""
+	if shards {
+		c.Add(count)
+	}
 	for _, n := range c.Nodes {
 		n.Binary = binary
 		all = append(all, &node{n, strings.TrimPrefix(n.Listen("--redis.listen"), "127.0.0.1:")})
 	}
 	c.Start()
+	if shards {
+		c.Grow()
+		c.Nodes[0].Insist(http.MethodGet, "/api/v1/status/cluster", "", `"slots":8192`)
+		c.Nodes[0].Insist(http.MethodPut, "/kv/spaces/cost", `{"shard":"all"}`, "")
+	}
 	return all
 }
 
@@ -70,7 +78,7 @@ func (all nodes) pick(log string, leader bool) *node {
 	if !leader {
 		i++
 	}
-	return all[i%len(all)]
+	return all[i%3]
 }
 
 // processorMicros returns the processor time of all nodes so far.
