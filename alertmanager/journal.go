@@ -87,7 +87,7 @@ func (j *journal) sync(ctx context.Context) error {
 	if idle {
 		return nil
 	}
-	j.hurry()
+	sleep.Wake(j.wake)
 	if !sleep.On(ctx, r.done) {
 		return ctx.Err()
 	}
@@ -99,11 +99,6 @@ func (j *journal) trySync() {
 	ctx, cancel := context.WithTimeout(context.Background(), syncWaitMax)
 	defer cancel()
 	_ = j.sync(ctx) // writeRound reports failures, and the next round tries again
-}
-
-// hurry starts a round without waiting for it.
-func (j *journal) hurry() {
-	sleep.Wake(j.wake)
 }
 
 // run writes until ctx ends, and once more then.

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 )
 
@@ -102,7 +103,7 @@ func (t *tenantState) save(kind byte, value []byte) {
 		return
 	}
 	t.session.journal.record(change{key: string(r.key), value: value})
-	t.session.journal.hurry()
+	sleep.Wake(t.session.journal.wake)
 }
 
 func (t *tenantState) groups(ctx context.Context, routes func(*dispatch.Route) bool, alerts dispatch.AlertFilter) (dispatch.AlertGroups, map[model.Fingerprint][]string, error) {

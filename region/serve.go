@@ -60,7 +60,7 @@ func (c *Call) Send(frame []byte) error { return c.out.Send(frame) }
 func (c *Call) Reply(frame []byte) error { return c.out.Reply(frame) }
 
 // ReplyJSON is Reply for a value.
-func (c *Call) ReplyJSON(value any) error { return c.out.ReplyJSON(value) }
+func (c *Call) ReplyJSON(value any) error { return call.SendJSON(c.Reply, value) }
 
 // Handle adds a route. Its callers get ErrUnavailable until then, and until the node has recovered.
 func (l *Link) Handle(name string, r Route) {

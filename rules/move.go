@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // How a rule moves to another group. No group waits for another one.
@@ -46,7 +48,7 @@ func (g *Group) exchangeLocked() {
 	}
 	if len(g.unposted) > 0 {
 		for _, other := range t.groups {
-			other.signal()
+			sleep.Wake(other.changed)
 		}
 	}
 	t.mu.Unlock()
@@ -123,7 +125,7 @@ func (t *tenant) withdraw(o *offer) bool {
 func (g *Group) releaseOffers() {
 	for _, o := range g.adopted {
 		o.stored.Store(true)
-		o.from.signal()
+		sleep.Wake(o.from.changed)
 	}
 	g.adopted = nil
 }

@@ -94,11 +94,6 @@ func (g *Group) wake() {
 		g.followLocked()
 		g.mu.Unlock()
 	}
-	g.signal()
-}
-
-// signal makes the group's goroutine look at its plan and at the tenant's offers.
-func (g *Group) signal() {
 	sleep.Wake(g.changed)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/feature"
@@ -114,7 +115,7 @@ const staleHeader = door.HeaderStale
 func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		allowed, wrong := c.staleAllowed(ctx)
-		err := member.ErrNoLeader
+		err := lead.ErrNoLeader
 		// A node that knows that it has no leader does not make a stale read wait for one.
 		if allowed == 0 || !c.Leaderless(group) || c.Age(group) > allowed {
 			err = c.Barrier(context.Background(), group)
@@ -128,7 +129,7 @@ func (c *clustered) read(group uint16, handle fasthttp.RequestHandler) fasthttp.
 			comeAgain(ctx, err.Error()+"; "+member.TooOld(age, allowed))
 			return
 		default:
-			cause := member.ErrNoLeader
+			cause := lead.ErrNoLeader
 			if errors.Is(err, member.ErrBehind) {
 				cause = member.ErrBehind
 			}

@@ -90,7 +90,7 @@ func (v hotCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(pointReadsMetric, prometheus.CounterValue, float64(n), source)
 	}
 	out <- prometheus.MustNewConstMetric(hotCacheMetric, prometheus.GaugeValue, float64(stats.Bytes))
-	if !v.base.node.isReady() {
+	if !sleep.Ended(v.base.node.ready) {
 		return
 	}
 	// Keys may be secrets, and a label would stay in every system that scrapes this one.
@@ -99,8 +99,4 @@ func (v hotCollector) Collect(out chan<- prometheus.Metric) {
 		ranks[k.Keyspace]++
 		out <- prometheus.MustNewConstMetric(hotKeyMetric, prometheus.GaugeValue, k.PerSecond, k.Keyspace, strconv.Itoa(ranks[k.Keyspace]))
 	}
-}
-
-func (n *Node) isReady() bool {
-	return sleep.Ended(n.ready)
 }

@@ -144,10 +144,7 @@ type partCall struct {
 // step sends a frame, and waits for the reply. If ctx ends first, so does the call.
 func (p *partCall) step(ctx context.Context, s partStep) error {
 	defer context.AfterFunc(ctx, p.end)()
-	frame, err := call.Encode(s)
-	if err == nil {
-		err = p.stream.Send(frame)
-	}
+	err := call.SendJSON(p.stream.Send, s)
 	if err == nil {
 		p.last, err = call.JSON[partReply](p.stream.Receive())
 	}
@@ -304,11 +301,7 @@ func (s *Service) servePart(ctx context.Context, c *call.Call) error {
 	var taken snapshot.Taken
 	defer func() { s.taker.Discard(taken.Name) }()
 	for reply := (partReply{}); ; {
-		frame, err := call.Encode(reply)
-		if err == nil {
-			err = c.Send(frame)
-		}
-		if err != nil {
+		if err := call.SendJSON(c.Send, reply); err != nil {
 			return err
 		}
 		step, err := call.JSON[partStep](c.Receive(ctx))
@@ -353,5 +346,5 @@ func (s *Service) uploadPart(ctx context.Context, c *call.Call, taken snapshot.T
 	if err = errors.Join(err, done()); err != nil {
 		return err
 	}
-	return c.ReplyJSON(partReply{Uploaded: uploaded})
+	return call.SendJSON(c.Reply, partReply{Uploaded: uploaded})
 }

@@ -81,7 +81,7 @@ func (m JSONMethod[Q, R]) AskOthers(c *Client, limit time.Duration, question Q) 
 	return m.AskEach(ctx, c.Leader, c.options.Directory.Others(), question)
 }
 
-// Answer decodes a question, and sends the encoded reply unless that is empty.
+// Answer decodes a question, and sends the reply.
 func Answer[Q, R any](body []byte, send func([]byte) error, answer func(Q) (R, error)) error {
 	question, err := JSON[Q](body, nil)
 	if err != nil {
@@ -91,7 +91,12 @@ func Answer[Q, R any](body []byte, send func([]byte) error, answer func(Q) (R, e
 	if err != nil {
 		return err
 	}
-	frame, err := Encode(reply)
+	return SendJSON(send, reply)
+}
+
+// SendJSON sends the encoded value as a frame, unless that is empty.
+func SendJSON(send func([]byte) error, value any) error {
+	frame, err := Encode(value)
 	if err != nil || len(frame) == 0 {
 		return err
 	}

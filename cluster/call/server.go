@@ -75,15 +75,6 @@ func (c *Call) Reply(frame []byte) error {
 	return c.link.write(kindData, frame, nil)
 }
 
-// ReplyJSON is Reply for a value.
-func (c *Call) ReplyJSON(value any) error {
-	text, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	return c.Reply(text)
-}
-
 // Receive returns the caller's next frame, which the handler owns. The handler sends a frame first.
 func (c *Call) Receive(ctx context.Context) ([]byte, error) {
 	select {

@@ -270,5 +270,5 @@ func (s *Service) serveRun(ctx context.Context, c *call.Call, e envelope) error 
 	r.Space = sp.name
 	r.Policy = sp.policy
 	answer, err := s.runHere(ctx, &r)
-	return c.ReplyJSON(outcome{answer, cells.FailureOf(err), lacksCopy(err)})
+	return call.SendJSON(c.Reply, outcome{answer, cells.FailureOf(err), lacksCopy(err)})
 }

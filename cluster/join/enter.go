@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/platform"
@@ -134,18 +134,13 @@ func (n *Node) askAll(ctx context.Context) []answer {
 
 // askEach asks the nodes at once, as the member with this Raft id; 0: as none.
 func (n *Node) askEach(ctx context.Context, addresses []string, id uint64) []answer {
-	answers := make([]answer, len(addresses))
-	var all sync.WaitGroup
-	for i, address := range addresses {
-		all.Go(func() {
-			a := answer{named: address}
-			if a.err = n.single(ctx, address); a.err == nil {
-				a.hello, a.err = n.askHello(ctx, address, id)
-			}
-			answers[i] = a
-		})
-	}
-	all.Wait()
+	answers, _ := call.Replies(call.Each(ctx, addresses, func(ctx context.Context, address string) (answer, error) {
+		a := answer{named: address}
+		if a.err = n.single(ctx, address); a.err == nil {
+			a.hello, a.err = n.askHello(ctx, address, id)
+		}
+		return a, nil
+	}))
 	return answers
 }
 

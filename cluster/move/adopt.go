@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -59,7 +60,7 @@ func (v *Mover) apply(index uint64, mark func(*kv.Batch), body []byte) (result a
 	if open := v.attempt.Load(); !v.current(&a) || a.Number != 0 && (open == nil || *open != a) {
 		return nil, nil
 	}
-	defer v.wakeUp()
+	defer sleep.Wake(v.wake)
 	var b kv.Batch
 	if a.Number == 0 {
 		a.Number = index

@@ -261,14 +261,11 @@ func (j *Job) copyRound(ctx context.Context, m *placement.Map) (copied bool) {
 		return false
 	}
 	defer done()
-	failures := make([]error, len(round))
-	var all sync.WaitGroup
-	for i, p := range round {
-		all.Go(func() { failures[i] = j.shards.Copy(ctx, m, p.unit()) })
+	send := func(ctx context.Context, p *pair) (none call.None, _ error) {
+		return none, j.shards.Copy(ctx, m, p.unit())
 	}
-	all.Wait()
-	for i, p := range round {
-		if (failures[i] == nil || ctx.Err() == nil) && j.succeeded(p.route, failures[i]) {
+	for _, r := range call.Each(ctx, round, send) {
+		if p := r.From; (r.Err == nil || ctx.Err() == nil) && j.succeeded(p.route, r.Err) {
 			j.state(p.route).count(p.advance())
 			copied = true
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -158,10 +157,6 @@ func (v *Mover) lead(ctx context.Context) {
 	v.job.Store(j)
 	defer v.job.Store(nil)
 	j.Run(ctx)
-}
-
-func (v *Mover) wakeUp() {
-	sleep.Wake(v.wake)
 }
 
 // Progress returns what is under way in the cluster, as the first shard's leader knows it.

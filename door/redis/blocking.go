@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -46,7 +47,7 @@ func (c *session) block(cmd *command) {
 // after calls f under the lock when the time has passed, unless the server has closed.
 func (s *Server) after(milliseconds int64, f func()) *time.Timer {
 	return time.AfterFunc(duration(milliseconds), func() {
-		if !s.isClosed() {
+		if !sleep.Ended(s.closed) {
 			s.lock()
 			defer s.unlock()
 			f()

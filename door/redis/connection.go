@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/resp"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space"
 )
 
@@ -100,7 +101,7 @@ func (s *Server) serveSession(ctx context.Context, conn net.Conn, c *session) {
 func (s *Server) admit(c *session) bool {
 	s.lock()
 	defer s.unlock()
-	if s.isClosed() {
+	if sleep.Ended(s.closed) {
 		return false
 	}
 	s.serving.Add(1)

@@ -120,7 +120,7 @@ func (e *Export) Pending() int {
 	s.lock()
 	defer s.unlock()
 	count := len(e.changed)
-	if count > scanKeys || s.scripts.busy || s.isClosed() {
+	if count > scanKeys || s.scripts.busy || sleep.Ended(s.closed) {
 		return count
 	}
 	for key := range e.changed {

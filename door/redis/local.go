@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 )
@@ -17,7 +18,7 @@ func (s *Server) Do(f func()) (ticket space.Ticket, err error) {
 	s.lock()
 	defer func() { ticket = s.unlock() }()
 	switch {
-	case s.isClosed():
+	case sleep.Ended(s.closed):
 		return ticket, kv.ErrClosed
 	case s.scripts.busy:
 		return ticket, ErrBusy

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/door/redis/script"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/memory/reply"
 )
@@ -242,7 +243,7 @@ func (h *scripting) Poll() error {
 	s.mu.Lock()
 	h.busy, s.current = false, r.session
 	switch {
-	case s.isClosed():
+	case sleep.Ended(s.closed):
 		s.set.Abandon() // half a script must not reach the log
 		return script.Error("The server is shutting down")
 	case r.killed:

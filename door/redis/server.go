@@ -144,7 +144,7 @@ func New(set *space.Set, options Options) *Server {
 // Close ends all connections and waits for them.
 func (s *Server) Close() {
 	s.lockSoon()
-	first := !s.isClosed()
+	first := !sleep.Ended(s.closed)
 	if first {
 		close(s.closed)
 	}
@@ -159,10 +159,6 @@ func (s *Server) Close() {
 	if first && s.options.Registerer != nil {
 		s.options.Registerer.Unregister(collector{s})
 	}
-}
-
-func (s *Server) isClosed() bool {
-	return sleep.Ended(s.closed)
 }
 
 // lock gives the caller the server and its sessions, and the Set too unless

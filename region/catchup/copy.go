@@ -105,7 +105,7 @@ func (t *term) work(peer string) {
 		jobs := t.openJobs(peer)
 		if len(jobs) == 0 {
 			rest = pause
-			wait(t.ctx, changed)
+			sleep.On(t.ctx, changed)
 			continue
 		}
 		advanced := false

@@ -254,7 +254,7 @@ func (t *term) awaitPeers(ctx context.Context, tenant string, peers []string) []
 		if !slices.ContainsFunc(peers, t.o.Link.Reaches) || ctx.Err() != nil {
 			return peers
 		}
-		wait(ctx, changed)
+		sleep.On(ctx, changed)
 	}
 }
 
@@ -317,7 +317,7 @@ func (t *term) awaitBatches(tenant string) error {
 		if n == 0 {
 			break
 		}
-		wait(t.ctx, changed)
+		sleep.On(t.ctx, changed)
 	}
 	return t.ctx.Err()
 }
@@ -356,7 +356,7 @@ func (t *term) finishDeletions() {
 		case waits:
 			sleep.For(t.ctx, pause)
 		default:
-			wait(t.ctx, changed)
+			sleep.On(t.ctx, changed)
 		}
 	}
 }

@@ -210,7 +210,7 @@ func (s *Service) lead(ctx context.Context) error {
 				all.Go(func() { t.work(peer) })
 			}
 		}
-		wait(ctx, changed)
+		sleep.On(ctx, changed)
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func (t *term) repeat(peer, what string, step func(peer string) (time.Duration, 
 			rest = pause / 2
 		}
 		sleep.For(t.ctx, rest)
-		wait(t.ctx, t.o.Link.Changed())
+		sleep.On(t.ctx, t.o.Link.Changed())
 	}
 }
 
@@ -240,10 +240,6 @@ func (t *term) report(what string, err error) {
 	if err != nil {
 		t.problems[what] = err.Error()
 	}
-}
-
-func wait(ctx context.Context, c <-chan struct{}) {
-	sleep.On(ctx, c)
 }
 
 // hold takes a lock whose holder may wait for other nodes.

@@ -79,12 +79,8 @@ func (q *queue) push(batch []byte) (dropped bool) {
 	}
 	q.batches = append(q.batches, batch)
 	q.bytes += len(batch) + batchOverhead
-	q.signal()
-	return dropped
-}
-
-func (q *queue) signal() {
 	sleep.Wake(q.filled)
+	return dropped
 }
 
 // take appends the flag and the first batches to the head of a body.
@@ -103,7 +99,7 @@ func (q *queue) take(head []byte) []byte {
 		q.batches = q.batches[1:]
 	}
 	if len(q.batches) > 0 {
-		q.signal()
+		sleep.Wake(q.filled)
 	}
 	return body
 }

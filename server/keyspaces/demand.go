@@ -93,11 +93,7 @@ func (s *Service) want() {
 // resume makes a leader serve the keyspaces that another node served before, without a request.
 // Otherwise topics whose clients are all down would have no retention and no metrics.
 func (s *Service) resume() {
-	if m := s.options.Member; m != nil && m.InFirstShard() && s.own.View().Here && !s.isWanted() && journal.WasTrimmed(s.options.Store) {
+	if m := s.options.Member; m != nil && m.InFirstShard() && s.own.View().Here && !sleep.Ended(s.wanted) && journal.WasTrimmed(s.options.Store) {
 		s.want()
 	}
-}
-
-func (s *Service) isWanted() bool {
-	return sleep.Ended(s.wanted)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // collector reads the metrics of a Service when they are scraped.
@@ -52,7 +54,7 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
-	if !c.service.isWanted() {
+	if !sleep.Ended(c.service.wanted) {
 		return
 	}
 	send := func(name string, value int64, labels ...string) {

@@ -150,7 +150,7 @@ func (s *Service) Address() string {
 // Run serves until ctx ends. It closes all connections and syncs the log before it returns.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.ended.Store(true)
-	if !s.isWanted() && s.options.Member == nil {
+	if !sleep.Ended(s.wanted) && s.options.Member == nil {
 		if err := RecoverTail(s.options.Store, s.options.Folder); err != nil {
 			s.options.Log.Warn("last writes of Redis clients are not in the store yet", "error", err)
 		}
@@ -176,7 +176,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 // Started returns once Run serves, has failed to, or leaves it to another node.
 func (s *Service) Started(ctx context.Context) error {
-	for s.isWanted() && s.term.Load() == nil && s.failure.Load() == nil {
+	for sleep.Ended(s.wanted) && s.term.Load() == nil && s.failure.Load() == nil {
 		if !s.own.View().Here {
 			break
 		}
@@ -198,7 +198,7 @@ func (s *Service) Reload(c config.Redis) error {
 	if slices.Equal(policies, s.policies) {
 		return nil // what CONFIG SET has changed stays
 	}
-	if c.On() || s.isWanted() {
+	if c.On() || sleep.Ended(s.wanted) {
 		if err := s.changePoliciesLocked(policies); err != nil {
 			return fmt.Errorf("redis.policies: %w", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space"
 )
 
@@ -85,7 +86,7 @@ type slowCommand struct {
 // Status returns the state on this node. Only the node that serves has keyspaces.
 func (s *Service) Status() Status {
 	status := Status{
-		Enabled: s.isWanted(), Address: s.Address(), MaxMemoryBytes: s.options.MemoryBytes,
+		Enabled: sleep.Ended(s.wanted), Address: s.Address(), MaxMemoryBytes: s.options.MemoryBytes,
 		DamagedRows: s.counters.DamagedRows.Load(), Keyspaces: []keyspace{}, SlowCommands: []slowCommand{},
 	}
 	if m := s.options.Member; m != nil {

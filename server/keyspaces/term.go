@@ -77,7 +77,7 @@ func (s *Service) runTerms(ctx context.Context) {
 		err := s.serveTerm(ctx)
 		if errors.Is(err, errFollows) {
 			var again <-chan time.Time
-			if s.isWanted() {
+			if sleep.Ended(s.wanted) {
 				wanted = nil
 				if v.Here {
 					again = time.After(beginPause)
@@ -191,7 +191,7 @@ func (s *Service) serveTerm(ctx context.Context) error {
 }
 
 func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
-	if !s.isWanted() || !s.own.View().Here {
+	if !sleep.Ended(s.wanted) || !s.own.View().Here {
 		return nil, errFollows
 	}
 	t, o, options := &Term{undecided: map[int]bool{}}, &s.options, s.spaceOptions()

@@ -125,7 +125,7 @@ func (g *group) change(edit func()) {
 	edit()
 	v := g.announced
 	if v.Here && g.incomplete {
-		v = lead.View{Term: v.Term, Err: ErrIncomplete}
+		v = lead.View{Term: v.Term, Err: lead.ErrIncomplete}
 	}
 	g.source.Set(v)
 }
@@ -135,7 +135,7 @@ func (g *group) View() lead.View { return g.source.View() }
 
 // Dial implements lead.Group.
 func (g *group) Dial(ctx context.Context, address, protocol string) (net.Conn, error) {
-	g.m.leading.reach.hurry()
+	sleep.Wake(g.m.leading.reach.wake) // It probes the leaders.
 	conn, err := g.m.port.Dial(ctx, address, protocol)
 	var alert *net.OpError
 	if errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "application protocol") {
@@ -148,7 +148,7 @@ func (g *group) Dial(ctx context.Context, address, protocol string) (net.Conn, e
 func (g *group) Barrier(ctx context.Context) error {
 	opened := g.log.Load()
 	if opened == nil {
-		return ErrNoLeader
+		return lead.ErrNoLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, barrierMax)
 	defer cancel()
@@ -172,7 +172,7 @@ func (g *group) obstacle(opened *log.Group) error {
 	if err := g.m.leading.behind(func(log.Lag) bool { return true }); err != nil {
 		return err
 	}
-	return ErrNoLeader
+	return lead.ErrNoLeader
 }
 
 // behind returns how far this node is behind a leader, if that counts, or nil. It looks at both

@@ -12,13 +12,8 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// What callers branch on.
-var (
-	ErrNoLeader   = lead.ErrNoLeader
-	ErrIncomplete = lead.ErrIncomplete
-	// ErrBehind means that there is a leader, and that this node lacks entries of its log.
-	ErrBehind = errors.New("this node is behind")
-)
+// ErrBehind means that there is a leader, and that this node lacks entries of its log.
+var ErrBehind = errors.New("this node is behind")
 
 var errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or use another node",
 	ErrBehind)
@@ -27,7 +22,7 @@ var errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with
 // not. A founder does, although it takes no writes of clients before its cluster is complete.
 func (m *Member) Leads(group uint16) bool {
 	v := m.group(group).View()
-	return v.Here || errors.Is(v.Err, ErrIncomplete)
+	return v.Here || errors.Is(v.Err, lead.ErrIncomplete)
 }
 
 // Complete reports whether the cluster takes writes: a new one waits for its nodes.

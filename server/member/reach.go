@@ -35,11 +35,6 @@ type reach struct {
 	failed map[string]error // by address
 }
 
-// hurry asks for a probe of the leaders.
-func (r *reach) hurry() {
-	sleep.Wake(r.wake)
-}
-
 // failure returns why the leader at an address could not be dialled, or nil.
 func (r *reach) failure(address string) error {
 	r.mu.Lock()

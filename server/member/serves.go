@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -29,7 +30,7 @@ const (
 )
 
 // Serves returns why requests would not work on this node now, or nil. It does not block. The
-// error wraps ErrNoLeader, ErrBehind, ErrUnreached or ErrDiverged.
+// error wraps lead.ErrNoLeader, ErrBehind, ErrUnreached or ErrDiverged.
 func (m *Member) Serves() error {
 	if err := m.diverged(); err != nil {
 		return err
@@ -45,7 +46,7 @@ func (m *Member) Serves() error {
 		}
 	}
 	if starts {
-		return fmt.Errorf("%w: this node has not caught up with a majority since its start", ErrNoLeader)
+		return fmt.Errorf("%w: this node has not caught up with a majority since its start", lead.ErrNoLeader)
 	}
 	return m.forming()
 }
@@ -56,7 +57,7 @@ func (g *group) reachesLeader() error {
 		return nil // It has passed no barrier either.
 	}
 	if d := opened.Lag().Leaderless; d >= leaderlessAfter {
-		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", ErrNoLeader, g.name, d.Round(time.Second))
+		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", lead.ErrNoLeader, g.name, d.Round(time.Second))
 	}
 	return g.m.leading.reach.failure(g.View().Address)
 }
