@@ -105,12 +105,16 @@ func (s *Service) leave(ctx context.Context, due bool) (more bool) {
 			leaving = append(leaving, part.Space)
 		}
 	}
-	deleted := s.deleted(ctx, leaving)
+	deleted, late := s.deleted(ctx, leaving)
 	for _, stored := range leaving {
 		switch sp := h.spaces[stored]; {
 		case slices.Contains(deleted, stored):
 			if sp != nil {
 				s.change(func() { s.handovers.of(stored).forget(sp) })
+			}
+			if slices.Contains(late, stored) {
+				unnamed = append(unnamed, stored)
+				continue
 			}
 		case sp == nil:
 			unnamed = append(unnamed, stored)

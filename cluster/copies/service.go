@@ -77,7 +77,8 @@ type Service struct {
 
 	declaring chan struct{} // has an element while a policy changes
 	holding   atomic.Pointer[holding]
-	unnamed   atomic.Pointer[[]string] // the stored names of the copies here that no policy names
+	unnamed   atomic.Pointer[[]string]         // the stored names of the copies here that no policy names
+	late      atomic.Pointer[map[string]int64] // as report.Late
 	// turn has an element while the holding is made anew, or rows are dropped. It guards handovers.
 	turn      chan struct{}
 	handovers handovers

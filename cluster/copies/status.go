@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/policy"
 )
 
 // askWait is how long a node may take to say how its copies stand.
@@ -112,6 +113,8 @@ type report struct {
 	// Deleted answers Doubts. Stored answers Rows, unless Unreadable says why it cannot.
 	Deleted, Stored []string `json:",omitempty"`
 	Unreadable      string   `json:",omitempty"`
+	// DeletedAt has the time in microseconds of each deletion that has one, and Late of each that the node has later writes for.
+	DeletedAt, Late map[string]int64 `json:",omitempty"`
 
 	err error
 }
@@ -204,11 +207,14 @@ func (s *Service) answer(ctx context.Context, from string, q question) (r report
 	}
 	switch {
 	case len(q.Doubts) > 0:
-		r.Deleted = s.marked(q.Doubts)
+		r = s.marked(q.Doubts)
 	case q.Rows != "":
 		var err error
 		r.Stored, err = cells.StoredAs(s.store.Transactions().Rows(), keyspace.Copies, q.Rows)
 		r.Unreadable = text(err)
+		if late := s.late.Load(); late != nil {
+			r.Late = *late
+		}
 	default:
 		r.Copies = s.describe(ctx)
 		r.Unnamed = s.countUnnamed(ctx)
@@ -220,7 +226,9 @@ func (s *Service) answer(ctx context.Context, from string, q question) (r report
 func (s *Service) Keyspaces(ctx context.Context) (all []Keyspace) {
 	spaces := s.current().sorted()
 	nodes := s.nodesOf()
-	if c := s.options.Cluster; c != nil && len(c.Map().Serving()) > 1 { // The first shard may have been restored alone.
+	// The first shard may have been restored alone, and any node may have late rows of a deleted keyspace.
+	marks, _ := policy.Deleted(s.store.Transactions().Rows())
+	if c := s.options.Cluster; c != nil && (len(c.Map().Serving()) > 1 || len(marks) > 0) {
 		nodes = s.allNodes()
 	}
 	for _, sp := range spaces {

@@ -3,11 +3,16 @@ package copies
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
@@ -19,6 +24,12 @@ import (
 //  1. A deletion stores a mark with the keyspace's ID on the first shard, and then removes the policy.
 //  2. A node with rows that no policy names asks that shard for marks, and drops the rows if it finds theirs.
 //  3. Else they are unnamed. They stay until a declaration of their name adopts them, or Discard marks them.
+//
+// A node that is cut off, or has an older folder, may acknowledge writes after the deletion. Its rows are then late:
+// they stay unnamed in spite of the mark, and only a declaration with their ID adopts them.
+
+// lateAfter allows for the writes that are under way during a deletion, and for clocks that differ.
+const lateAfter = 2 * time.Second
 
 // split is the reverse of cells.Stored.
 func split(stored string) (name, id string) {
@@ -28,27 +39,62 @@ func split(stored string) (name, id string) {
 
 // marked returns those of some keyspaces that are deleted by this node's store. A deletion that has broken off
 // leaves a mark beside the policy, and then the policy counts.
-func (s *Service) marked(all []string) []string {
+func (s *Service) marked(all []string) (r report) {
 	if len(all) == 0 {
-		return nil
+		return r
 	}
-	ids, _ := policy.Deleted(s.store.Transactions().Rows()) // Without marks all rows stay.
-	return slices.DeleteFunc(slices.Clone(all), func(stored string) bool {
+	r.DeletedAt = map[string]int64{}
+	marks, _ := policy.Deleted(s.store.Transactions().Rows()) // Without marks all rows stay.
+	slices.Reverse(marks)                                     // The newest one counts.
+	for _, stored := range all {
 		name, id := split(stored)
 		p, _, damage := s.options.Policies.Get(name)
-		return damage != nil || p.ID == id || !slices.Contains(ids, id)
-	})
+		i := slices.Index(marks, id)
+		if damage != nil || p.ID == id || i < 0 {
+			continue
+		}
+		r.Deleted = append(r.Deleted, stored)
+		if at, timed := strings.CutPrefix(marks[max(i-1, 0)], "@"); timed {
+			r.DeletedAt[stored], _ = strconv.ParseInt(at, 10, 64) // 0 keeps the rows.
+		}
+	}
+	return r
 }
 
 // deleted is marked for all nodes of the first shard. A node that was replaced gets no further entries of the log.
-func (s *Service) deleted(ctx context.Context, all []string) []string {
-	gone := s.marked(all)
-	if len(gone) < len(all) && s.options.Cluster != nil {
+func (s *Service) deleted(ctx context.Context, all []string) (gone, late []string) {
+	found := s.marked(all)
+	if len(found.Deleted) < len(all) && s.options.Cluster != nil {
 		for _, r := range s.ask(ctx, s.nodesOf(placement.First), question{Doubts: all}) {
-			gone = append(gone, r.Deleted...)
+			found.Deleted = append(found.Deleted, r.Deleted...)
+			maps.Copy(found.DeletedAt, r.DeletedAt)
 		}
 	}
-	return gone
+	known := s.late.Load()
+	times := map[string]int64{}
+	for stored, at := range found.DeletedAt {
+		if known != nil && (*known)[stored] == at || s.writtenAfter(ctx, stored, at+lateAfter.Microseconds()) {
+			times[stored] = at
+			late = append(late, stored)
+		}
+	}
+	s.late.Store(&times)
+	return found.Deleted, late
+}
+
+// writtenAfter reports whether a row has a version with a later stamp. Damaged rows count as older.
+func (s *Service) writtenAfter(ctx context.Context, stored string, stamp int64) (later bool) {
+	err := s.store.View(ctx, stored, func(tx *cells.Tx) error {
+		p, err := tx.Part("")
+		if err != nil {
+			return err
+		}
+		return p.Walk(nil, func(_ []byte, row cells.Row) bool {
+			later = slices.ContainsFunc(row.Versions, func(v cells.Version) bool { return v.Stamp > stamp })
+			return !later
+		})
+	})
+	return later || err != nil && !errors.Is(err, kv.ErrCorrupt)
 }
 
 // nodesOf returns this node, and the members of some shards that send heartbeats.
@@ -76,13 +122,15 @@ func (s *Service) noteUnnamed(all []string) {
 	before := s.unnamed.Swap(&all)
 	for _, stored := range all {
 		if name, id := split(stored); before == nil || !slices.Contains(*before, stored) {
-			s.options.Log.Warn("this node keeps a copy that no policy names: declare the keyspace again", "keyspace", name, "id", id)
+			s.options.Log.Warn("this node keeps a copy that no policy names: declare the keyspace again with its id",
+				"keyspace", name, "id", id)
 		}
 	}
 }
 
-// holders returns, by ID, the nodes that have rows under a keyspace's name which are not deleted.
-func (s *Service) holders(ctx context.Context, name string) (map[string][]string, error) {
+// holders returns, by ID, the nodes that have rows under a keyspace's name which are not deleted. Late rows count
+// if their ID is wanted.
+func (s *Service) holders(ctx context.Context, name string, wanted func(id string) bool) (map[string][]string, error) {
 	ids, _ := policy.Deleted(s.store.Transactions().Rows()) // Without marks all rows count.
 	replies := s.ask(ctx, s.allNodes(), question{Rows: name})
 	byID := map[string][]string{}
@@ -91,7 +139,8 @@ func (s *Service) holders(ctx context.Context, name string) (map[string][]string
 			return nil, cells.Refuse(cells.ErrUnavailable, "%s cannot tell whether it has a copy of %s: %s", node, name, why)
 		}
 		for _, stored := range replies[node].Stored {
-			if _, id := split(stored); !slices.Contains(ids, id) {
+			_, late := replies[node].Late[stored]
+			if _, id := split(stored); !slices.Contains(ids, id) || late && wanted(id) {
 				byID[id] = append(byID[id], node)
 			}
 		}
@@ -101,7 +150,7 @@ func (s *Service) holders(ctx context.Context, name string) (map[string][]string
 
 // adopt gives a new policy the ID and the nodes of the rows that have its name, if there are any.
 func (s *Service) adopt(ctx context.Context, name string, p *policy.Policy) (adopted bool, err error) {
-	byID, err := s.holders(ctx, name)
+	byID, err := s.holders(ctx, name, func(id string) bool { return id == p.ID })
 	ids := slices.Sorted(maps.Keys(byID))
 	switch {
 	case len(ids) == 0:
@@ -132,7 +181,7 @@ func (s *Service) Discard(ctx context.Context, name string) error {
 		if damage != nil {
 			return conflict("the policy of %s is damaged: declare the keyspace again, or delete it", name)
 		}
-		byID, err := s.holders(ctx, name)
+		byID, err := s.holders(ctx, name, func(string) bool { return true })
 		delete(byID, p.ID)
 		if len(byID) == 0 {
 			return cmp.Or(err, cells.Refuse(ErrNoCopies, "no node that responds has a copy of %.128q without a policy", name))
@@ -146,7 +195,7 @@ func (s *Service) Drop(ctx context.Context, name string, _ bool, forget func() e
 	return s.changePolicies(ctx, func() error {
 		var ids []string
 		if p, _, damage := s.options.Policies.Get(name); damage != nil {
-			byID, err := s.holders(ctx, name)
+			byID, err := s.holders(ctx, name, func(string) bool { return false })
 			if err != nil {
 				return err
 			}
@@ -154,7 +203,11 @@ func (s *Service) Drop(ctx context.Context, name string, _ bool, forget func() e
 		} else if p.ID != "" {
 			ids = []string{p.ID}
 		}
-		if err := s.mark(ctx, ids); err != nil {
+		var marks []string
+		for _, id := range ids {
+			marks = append(marks, id, fmt.Sprint("@", s.options.Now().UnixMicro()))
+		}
+		if err := s.mark(ctx, marks); err != nil {
 			return err
 		}
 		return forget()

@@ -9,13 +9,14 @@ import (
 	"github.com/varve-db/varve/kv/txn"
 )
 
-// deletedMax bounds the marks of deletion. A node that has missed more keeps its rows, which loses nothing.
-const deletedMax = 1024
+// deletedMax bounds the entries, of which a deletion adds two. A node that has missed more keeps its rows, which loses nothing.
+const deletedMax = 2 * 1024
 
 // deletedKey is the row of the marks. No keyspace has the empty name.
 var deletedKey = rowKey("")
 
-// Deleted returns the IDs of the keyspaces with copies that were last deleted, oldest first.
+// Deleted returns the IDs of the keyspaces with copies that were last deleted, oldest first. An entry that
+// begins with @ is the time of the deletion before it.
 func Deleted(r kv.Reader) ([]string, error) {
 	value, err := r.Get(deletedKey)
 	if errors.Is(err, kv.ErrNotFound) {
