@@ -319,6 +319,8 @@ func (c *clusterReset) agree(out io.Writer, ask func(question string) (bool, err
 			fmt.Fprintln(out, "the other old nodes of its shard must be stopped: "+
 				"a majority that is only cut off may still acknowledge writes, and the new cluster will lack those")
 			fmt.Fprintln(out, "with several shards, the history and the keys that have moved to this one since then are lost too")
+			fmt.Fprintln(out, "what the other shards know as deleted since then is deleted here too, with any later writes to it: "+
+				"export those first, with varve serve --read-only")
 			question = "Are they stopped, and do you want to go on with this data?"
 		}
 		if c.yes {
