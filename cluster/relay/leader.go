@@ -79,8 +79,8 @@ func (q *Request) pass(p *pool, repeatable bool) (again bool, err error) {
 		err = refusalIn(response.Body())
 		response.Reset()
 		return true, err
-	case errors.Is(err, lead.ErrUnreached):
-		return true, err
+	case errors.Is(err, lead.ErrUnreached), errors.Is(err, errUnread):
+		return !errors.Is(err, errUnread), err
 	}
 	response.Reset()
 	return repeatable && q.kept, fmt.Errorf("%w: %w", ErrUnanswered, err)

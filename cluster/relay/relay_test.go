@@ -211,8 +211,9 @@ func TestACutBodyNeverArrivesAsAWholeOne(t *testing.T) {
 	for _, size := range []int{20_000, keptBytesMax + 100} {
 		for _, whole := range []string{put(text(size), false), put(text(size), true)} {
 			for _, handle := range []fasthttp.RequestHandler{r.atLeader(true), r.atShard2()} {
-				if response, _, _ := r.ask(handle, whole[:len(whole)-20]); response.StatusCode < http.StatusBadRequest {
-					t.Errorf("%.80q got %d", whole, response.StatusCode)
+				response, body, _ := r.ask(handle, whole[:len(whole)-20])
+				if response.StatusCode < http.StatusBadRequest || strings.Contains(body, ErrUnanswered.Error()) {
+					t.Errorf("%.80q got %d %s", whole, response.StatusCode, body)
 				}
 			}
 		}
@@ -230,7 +231,12 @@ func TestResponsesKeepEventsAndTrailersAndShowACut(t *testing.T) {
 			fmt.Fprint(ctx.Conn(), sent)
 			ctx.Conn().Close()
 		})
-		response, _, err := r.ask(r.atShard2(), get)
+		response, _, err := r.ask(func(ctx *fasthttp.RequestCtx) {
+			if want == "7" {
+				ctx.Response.Header.Set("Varve-Position", "replaced")
+			}
+			r.atShard2()(ctx)
+		}, get)
 		if got := response.Header.Get("Varve-Position") + response.Trailer.Get("Varve-Damaged"); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q arrived with the headers %v and the trailers %v: %v", sent, response.Header, response.Trailer, err)
 		}

@@ -25,6 +25,8 @@ const (
 	firstBytes, growth = 256 << 10, 4
 )
 
+var errUnread = errors.New("read the request")
+
 // Request is a client's request that may go to another node. It has to be closed.
 type Request struct {
 	relay  *Relay
@@ -79,7 +81,7 @@ func (q *Request) keep(limit int) error {
 		limit = shortBytesMax
 	}
 	if _ = q.read(limit, (*memory.Account).Try); q.err != nil {
-		return fmt.Errorf("read the request: %w", q.err)
+		return fmt.Errorf("%w: %w", errUnread, q.err)
 	}
 	return nil
 }
@@ -167,7 +169,7 @@ func (q *Request) send(life context.Context, to node) (*http.Response, error) {
 	}
 	body := &outgoing{from: bytes.NewReader(q.body), left: len(q.body)}
 	if !q.kept {
-		body = &outgoing{from: q.ctx.RequestBodyStream(), left: q.size(), sent: q.sent}
+		body = &outgoing{from: door.OpenBody(q.ctx), left: q.size(), sent: q.sent}
 		if q.ctx.IsPut() && bytes.HasPrefix(q.ctx.URI().PathOriginal(), []byte("/kv/v1/")) { // A large value may take hours.
 			body.extend = func() error { return q.ctx.SetReadDeadline(time.Now().Add(q.relay.o.ReadTimeout)) }
 		}
@@ -180,15 +182,19 @@ func (q *Request) send(life context.Context, to node) (*http.Response, error) {
 	if whole := body.end(); !whole && !q.kept {
 		q.ctx.SetConnectionClose()
 	}
+	if err != nil && body.failed != nil {
+		err = fmt.Errorf("%w: %w", errUnread, body.failed)
+	}
 	return response, err
 }
 
 // outgoing is the body of a try. The transport may read it after an early response, when the handler has returned.
 type outgoing struct {
-	mu    sync.Mutex
-	from  io.Reader // nil after end
-	left  int       // bytes; negative if the size is not known
-	whole bool
+	mu     sync.Mutex
+	from   io.Reader // nil after end
+	left   int       // bytes; negative if the size is not known
+	whole  bool
+	failed error // of the client
 
 	extend func() error // if set, is called after each MiB
 	since  int          // bytes
@@ -212,6 +218,9 @@ func (b *outgoing) Read(p []byte) (int, error) {
 		}
 	}
 	n, err := b.from.Read(p)
+	if !errors.Is(err, io.EOF) {
+		b.failed = err
+	}
 	b.since += n
 	b.left -= n
 	b.whole = errors.Is(err, io.EOF) || n > 0 && b.left == 0

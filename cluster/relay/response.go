@@ -58,6 +58,7 @@ func copyHeader(from *http.Response, to *fasthttp.Response) {
 	to.SetStatusCode(from.StatusCode)
 	from.Header.Del(fasthttp.HeaderConnection)
 	for name, values := range from.Header {
+		to.Header.Del(name) // Both nodes may have found the same warning.
 		for _, value := range values {
 			to.Header.Add(name, value)
 		}

@@ -26,10 +26,10 @@ func (r *Relay) leaderOf(shard placement.Number) target {
 			switch {
 			case errors.Is(err, lead.ErrUnreached):
 				return true, fmt.Errorf("shard %d serves this request: %w", shard, err)
-			case err != nil:
+			case err != nil && !errors.Is(err, errUnread):
 				return false, fmt.Errorf("shard %d serves this request: %w: %w", shard, ErrUnanswered, err)
 			}
-			return false, nil
+			return false, err
 		})
 		return got, err
 	}
