@@ -93,7 +93,8 @@ func (s *Service) want() {
 // resume makes a leader serve the keyspaces that another node served before, without a request.
 // Otherwise topics whose clients are all down would have no retention and no metrics.
 func (s *Service) resume() {
-	if m := s.options.Member; m != nil && m.InFirstShard() && s.own.View().Here && !sleep.Ended(s.wanted) && journal.WasTrimmed(s.options.Store) {
+	m := s.options.Member
+	if m != nil && m.InFirstShard() && s.own.View().Here && !sleep.Ended(s.wanted) && journal.WasTrimmed(s.options.Store) {
 		s.want()
 	}
 }

@@ -226,7 +226,10 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 	err = <-failed // nil only when ctx has ended
 	end()
+	// The logs stand still by now, and a call may wait for them without a deadline. The close reports any error.
+	stuck := time.AfterFunc(barrierMax, func() { _ = m.Stop() })
 	all.Wait()
+	stuck.Stop()
 	if m.diverged() == nil { // the others forget the problems of a node that leaves
 		err = errors.Join(err, members.Leave())
 	}
