@@ -122,5 +122,6 @@ func (k Keyspace) Warning() string {
 	if k.State != stateUnnamed {
 		return ""
 	}
-	return fmt.Sprintf("no policy names the copies of %s on %v: declare it again, or drop them with DELETE /kv/repair/%[1]s", k.Name, nodes)
+	return fmt.Sprintf("no policy names the copies of %s on %v: declare it again with the id %s, or drop them with DELETE /kv/repair/%[1]s",
+		k.Name, nodes, k.ID)
 }

@@ -91,6 +91,12 @@ func (v *Mover) Quarantined() (names []string, changed <-chan struct{}) {
 // ErrStrays means that the end of a quarantine would remove keys.
 var ErrStrays = errors.New("its keys belong to another shard by now, wholly or in part, so this shard would remove them")
 
+// HasStrays reports whether Release would return ErrStrays.
+func (v *Mover) HasStrays(name placement.Name) bool {
+	row, err := v.o.Units.Stored(name)
+	return err == nil && !v.strays(v.o.Directory.Logged(), name, &row).Empty()
+}
+
 // Release ends the quarantine of a name after it has called prepare. Without lose it fails if the name has strays.
 func (v *Mover) Release(ctx context.Context, fence kv.Store, name placement.Name, lose bool, prepare func() error) error {
 	return v.locked(ctx, name, func(m *placement.Map) error {

@@ -85,6 +85,8 @@ func (s *Shard) serveQuarantine(ctx context.Context, verdict keysVerdict) (reply
 	if verdict.Name != "" && verdict.Name != "all" && !slices.Contains(names, verdict.Name) {
 		reply.Refusal = fmt.Sprintf("%.100q is not in quarantine on this shard: a request with only the shard lists the names", verdict.Name)
 	}
+	var chosen []placement.Name
+	var refusals []string
 	for _, text := range names {
 		if verdict.Name != "all" && verdict.Name != text {
 			reply.Quarantined = append(reply.Quarantined, text)
@@ -92,24 +94,39 @@ func (s *Shard) serveQuarantine(ctx context.Context, verdict keysVerdict) (reply
 		}
 		kind, rest, _ := strings.Cut(text, "/")
 		name := placement.Name{Kind: placement.Kind(kind), Name: rest}
-		err := s.stores.Mover.Release(ctx, fence, name, verdict.Delete || verdict.LoseData, func() error {
-			return s.obey(ctx, fence, name, verdict)
-		})
-		if errors.Is(err, keymove.ErrStrays) || errors.Is(err, errDeletedCopies) {
-			reply.Refusal = err.Error() + ": export them from its folder, and add lose_data=true"
-		} else if err != nil {
+		chosen = append(chosen, name)
+		if loss := s.loss(name); loss != nil && !verdict.Delete && !verdict.LoseData {
+			refusals = append(refusals, fmt.Sprintf("%s: %v", name, loss))
+		}
+	}
+	if len(refusals) > 0 {
+		reply.Refusal = strings.Join(refusals, "; ") + ". Nothing was changed: export them from the shard's folder, and add lose_data=true"
+		return reply, nil
+	}
+	for _, name := range chosen {
+		obey := func() error { return s.obey(ctx, fence, name, verdict) }
+		if err := s.stores.Mover.Release(ctx, fence, name, verdict.Delete || verdict.LoseData, obey); err != nil {
 			return reply, err
 		}
+		s.o.Log.Warn("quarantine ended", "kind", name.Kind, "name", name.Name, "delete", verdict.Delete, "lose_data", verdict.LoseData)
 	}
 	return reply, nil
 }
 
+// loss returns why the end of a name's quarantine would remove keys, or nil.
+func (s *Shard) loss(name placement.Name) error {
+	switch {
+	case s.stores.Mover.HasStrays(name):
+		return keymove.ErrStrays
+	case s.hasCopies(name):
+		return errDeletedCopies
+	}
+	return nil
+}
+
 // obey carries out a verdict on a name that is still in quarantine.
 func (s *Shard) obey(ctx context.Context, fence kv.Store, name placement.Name, verdict keysVerdict) error {
-	if had, here := s.crdtPolicy(name); here {
-		if had.Copies > 0 && !verdict.Delete && !verdict.LoseData {
-			return fmt.Errorf("%s: %w", name, errDeletedCopies)
-		}
+	if _, here := s.crdtPolicy(name); here {
 		if err := s.copyReleasing(ctx, s.stores.Records, name.Name); err != nil {
 			return err
 		}

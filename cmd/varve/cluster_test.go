@@ -182,7 +182,7 @@ func TestClusterTable(t *testing.T) {
 		"nodes":[{"name":"n1","state":"up","role":"voter","leads":["keyspaces"],"http":"n1:7480","version":"1.2.3","lag":{"samples":0}},
 			{"name":"n2","self":true,"state":"up","role":"voter","full":true,"lag":{"samples":4,"keyspaces":1}},
 			{"name":"n3","state":"unknown","role":"learner","copying":true}],
-		"copies":[{"keyspace":"one","state":"no policy","nodes":[{"node":"n5"}]},{"keyspace":"two","nodes":[{"node":"n5"},{"node":"n1"}]}]}}`
+		"copies":[{"keyspace":"one","id":"7a","state":"no policy","nodes":[{"node":"n5"}]},{"keyspace":"two","nodes":[{"node":"n5"},{"node":"n1"}]}]}}`
 	method, path := "", ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodDelete {
@@ -193,7 +193,7 @@ func TestClusterTable(t *testing.T) {
 		fmt.Fprint(w, answer)
 	}))
 	defer s.Close()
-	want := `warning: no policy names the copies of one on [n5]: declare it again, or drop them with DELETE /kv/repair/one
+	want := `warning: no policy names the copies of one on [n5]: declare it again with the id 7a, or drop them with DELETE /kv/repair/one
 warning: transaction 01234567 has locked keys of ["a"] on shard 1 for 70 s, and waits for shard 2
 cluster c1
 no leader of samples: writes and up-to-date reads fail

@@ -82,6 +82,7 @@ func TestQuarantineOfKeysWithRegions(t *testing.T) {
 	withRegions(t, atlas{sites: []site{{name: "eu", layout: layout{shards: []int{1, 1}}}}}, func(w *globe) {
 		f := w.region("eu")
 		f.quarantineDeleted(`{"shard":2,"regions":["eu"]}`)
+		f.contains("keeping all", f.quarantine(2, "&name=all&keys=keep"), "409 ", "gone", "Nothing was changed")
 		f.contains("keeping them", f.quarantine(2, "&name=keyspace/again&keys=keep"), "200 ")
 		f.contains("deleting the rest", f.quarantine(2, "&name=all&keys=delete"), `"quarantined":[]`)
 		f.awaitPut(1, "/kv/v1/again/later", "v")
