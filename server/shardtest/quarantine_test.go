@@ -136,6 +136,8 @@ func TestAnOlderFolderThatHasServedQuarantinesDeletedKeyspaces(t *testing.T) {
 			f.declareAt(1, "sound", `{}`)
 			f.contains("a key that is to move", f.get(1, "/kv/v1/again/old"), "503", "#keys-in-quarantine")
 			f.contains("keeping all", f.quarantine(2, "&name=all&keys=keep"), "409 ", "lose_data=true")
+			f.awaitQuarantine(2, "keyspace/again,keyspace/gone,keyspace/left")
+			f.contains("keeping one", f.quarantine(2, "&name=keyspace/again&keys=keep"), "200 ")
 			f.awaitKeysAtRest()
 			f.contains("the kept key", f.get(1, "/kv/v1/again/new"), "200 new")
 			f.demand(1, http.MethodPost, commands+"drain?shard=2", "")
