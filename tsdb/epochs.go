@@ -200,8 +200,5 @@ func (r *recovery) Recovered(ctx context.Context) error {
 
 // recovering reports whether the log is being replayed.
 func (r *recovery) recovering() bool {
-	if sleep.Ended(r.done) {
-		return false
-	}
-	return true
+	return !sleep.Ended(r.done)
 }

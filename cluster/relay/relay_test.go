@@ -253,11 +253,14 @@ func TestOnlyAWholeAnswerReplacesThatOfADamagedNode(t *testing.T) {
 		})
 		_, body, err := r.ask(func(ctx *fasthttp.RequestCtx) {
 			q, err := r.Keep(ctx)
+			if err != nil {
+				t.Error(err)
+			}
 			defer q.Close()
 			echo(ctx)
 			ctx.SetBodyString("own")
-			if failed := q.AtReplica(slices.Repeat([]string{"peer"}, replicas)); err != nil || (failed != nil) != (want == "own") {
-				t.Errorf("%d replicas: %v, %v", replicas, err, failed)
+			if failed := q.AtReplica(slices.Repeat([]string{"peer"}, replicas)); (failed != nil) != (want == "own") {
+				t.Errorf("%d replicas: %v", replicas, failed)
 			}
 		}, put("query", false))
 		if body != want {

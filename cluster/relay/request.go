@@ -69,7 +69,11 @@ func (q *Request) size() int { return q.ctx.Request.Header.ContentLength() }
 // Keep reads a small body, so that the request can go to a replica after a handler here has served it.
 func (r *Relay) Keep(ctx *fasthttp.RequestCtx) (*Request, error) {
 	q := r.begin(ctx)
-	return q, q.keep(keptBytesMax)
+	err := q.keep(keptBytesMax)
+	if err != nil {
+		q.Close()
+	}
+	return q, err
 }
 
 // Close gives back the memory of the body.

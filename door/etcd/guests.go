@@ -71,10 +71,7 @@ func (all *guests) enter(ctx context.Context) bool {
 	defer all.waiting.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, greetingMax)
 	defer cancel()
-	if !sleep.Lock(ctx, all.places) {
-		return false
-	}
-	return true
+	return sleep.Lock(ctx, all.places)
 }
 
 func (in *inflow) countGuestCall(headers metadata.MD) {

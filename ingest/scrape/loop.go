@@ -170,10 +170,7 @@ func (l *loop) fetch() (body []byte, contentType string, err error) {
 // for more than another interval: if the target comes back meanwhile, they are refused as late.
 func (l *loop) endSeries(ticker *time.Ticker) {
 	comes := func(c <-chan time.Time) bool {
-		if !sleep.On(l.job.ctx, c) {
-			return false
-		}
-		return true
+		return sleep.On(l.job.ctx, c)
 	}
 	if !comes(ticker.C) {
 		return

@@ -16,10 +16,10 @@ import (
 // lack something is an error, and that node asks the next.
 func (m *Member) ReadSound(ctx *fasthttp.RequestCtx, passed bool, via *relay.Relay, handle fasthttp.RequestHandler) error {
 	q, err := via.Keep(ctx)
-	defer q.Close()
 	if err != nil {
 		return err
 	}
+	defer q.Close()
 	damage := m.Damage()
 	known := !passed && damage.Has(mend.Samples, mend.Store)
 	switch {
