@@ -76,7 +76,7 @@ func startWithQuorum(b *testing.B) nodes {
 	if os.Getenv("VARVE_BINARY") == "" {
 		b.Skip("VARVE_BINARY has to name the server")
 	}
-	all := start(b, processtest.Binary(b), 3)
+	all := start(b, processtest.Binary(b), 3, false)
 	processtest.Await(b, "the keyspace has three copies", func() bool {
 		_, err := all[0].send(http.MethodPut, "/kv/spaces/quorum", `{"copies":3}`)
 		status, _ := all[0].call(http.MethodGet, "/kv/repair/quorum") // An error shows no copies.
