@@ -75,7 +75,12 @@ func TestADrainWhoseKeysDoNotFitHarmsNoneAndEndsAfterAGrow(t *testing.T) {
 		defer c.leave()
 		const keys = 160 // 60 % of each shard
 		for i := range keys {
-			f.contains("a write", c.do("SET", fmt.Sprint("k", i), strings.Repeat("x", 16_000)), "+OK")
+			var reply string
+			f.await("a master of the slot", func() bool { // The new shard has only just got its slots.
+				reply = c.do("SET", fmt.Sprint("k", i), strings.Repeat("x", 16_000))
+				return !strings.HasPrefix(reply, "-CLUSTERDOWN")
+			})
+			f.contains("a write", reply, "+OK")
 		}
 		complete := func() {
 			f.t.Helper()
