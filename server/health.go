@@ -29,8 +29,8 @@ var (
 	phaseStopping   = phase{name: "stopping"}
 )
 
-// health answers whether the node lives and whether it can serve.
-type health struct {
+// vitals answers whether the node lives and whether it can serve.
+type vitals struct {
 	current   atomic.Pointer[phase]
 	member    atomic.Pointer[member.Member] // nil: not yet, or the node is alone
 	reporters atomic.Pointer[reporters]     // nil: not yet
@@ -39,22 +39,22 @@ type health struct {
 	progress   progress
 }
 
-func (h *health) set(p phase) { h.current.Store(&p) }
+func (h *vitals) set(p phase) { h.current.Store(&p) }
 
-func (h *health) phase() phase {
+func (h *vitals) phase() phase {
 	if p := h.current.Load(); p != nil {
 		return *p
 	}
 	return phaseStarting
 }
 
-func (h *health) healthy(ctx *fasthttp.RequestCtx) {
+func (h *vitals) healthy(ctx *fasthttp.RequestCtx) {
 	ctx.SetContentType("text/plain; charset=utf-8")
 	ctx.SetBodyString("Varve is healthy.\n")
 }
 
 // obstacle returns why requests do not work on this node, or nil. It does not block.
-func (h *health) obstacle() error {
+func (h *vitals) obstacle() error {
 	p, m := h.phase(), h.member.Load()
 	var inCluster error
 	if m != nil && (p.ready || p == phaseReplaying) {
@@ -70,7 +70,7 @@ func (h *health) obstacle() error {
 }
 
 // doing says what a node does that does not serve yet.
-func (h *health) doing() string {
+func (h *vitals) doing() string {
 	switch m := h.member.Load(); {
 	case m == nil:
 	case m.IsSpare():
@@ -84,13 +84,13 @@ func (h *health) doing() string {
 }
 
 // answersStale reports whether cluster.stale-reads lets this node answer queries by itself.
-func (h *health) answersStale() bool {
+func (h *vitals) answersStale() bool {
 	m := h.member.Load()
 	return m != nil && h.phase().ready && h.staleReads() > 0 && m.Age(join.GroupSamples) <= h.staleReads()
 }
 
 // publish lets the other members know whether this one is ready, and returns the reason if not.
-func (h *health) publish() (reason string) {
+func (h *vitals) publish() (reason string) {
 	if err := h.obstacle(); err != nil {
 		reason = err.Error()
 	}
@@ -101,7 +101,7 @@ func (h *health) publish() (reason string) {
 }
 
 // readiness counts stale answers as ready, unless the request has strict=true.
-func (h *health) readiness(ctx *fasthttp.RequestCtx) {
+func (h *vitals) readiness(ctx *fasthttp.RequestCtx) {
 	text := "Varve is ready.\n"
 	if err := h.obstacle(); err != nil {
 		if ctx.QueryArgs().GetBool("strict") || !h.answersStale() {

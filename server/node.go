@@ -79,7 +79,7 @@ type Node struct {
 	started   time.Time
 
 	config inForce
-	health health
+	health vitals
 	front  *front
 	access *access
 	folder folder
@@ -128,7 +128,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n := &Node{
 		options: o, log: o.Log, resources: FindResources(os.DirFS("/")), started: o.Now(), assemble: assembleStorage,
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),
-		health: health{progress: progress{stopping: make(chan struct{}), step: "the start"}},
+		health: vitals{progress: progress{stopping: make(chan struct{}), step: "the start"}},
 	}
 	if c.Storage.ReadOnly {
 		if c, err = n.mirror(c); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -29,6 +30,10 @@ type part struct {
 	follow func(config.Config) error
 	// save brings into the store what a snapshot would lack.
 	save func() error
+
+	// findings says how the part is on this node, for all tenants. Each node is asked, often, and
+	// also without a leader. A finding that is OK gives the text of a line that has no other.
+	findings func(context.Context) []health.Finding
 
 	// leave gives up work while the node still serves.
 	leave func()

@@ -19,7 +19,7 @@ type layer struct {
 // layers is the table of the house style.
 var layers = []layer{
 	{path: "e2e", row: 8},
-	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "internal"}},
+	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "health", "internal"}},
 	{path: "server/lifetest", row: 7}, // a test that calls what the commands call
 	{path: "server/shardtest", row: 7},
 	{path: "server", row: 6},
@@ -141,6 +141,7 @@ var layers = []layer{
 	{path: "cluster/placement", row: 1, step: 1},
 	{path: "cluster", row: 1, step: 2},
 
+	{path: "health", row: 0},
 	{path: "cluster/lead", row: 0},
 	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
 	{path: "series", row: 0},
