@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
@@ -161,7 +162,7 @@ func scopeOf(needs door.Rights) auth.Scope {
 
 // identify tells who calls. A client certificate counts only where no credentials are sent.
 func (a *access) identify(authorization []byte, conn net.Conn) (*auth.Identity, error) {
-	who, err := a.gate.Identify(authorization, addressOf(conn))
+	who, err := a.gate.Identify(authorization, port.AddrPort(conn.RemoteAddr()).Addr())
 	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && errors.Is(err, auth.ErrMissing) {
 		return a.gate.Certified(secure.ConnectionState().VerifiedChains)
 	}

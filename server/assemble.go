@@ -23,6 +23,7 @@ import (
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/self"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -295,20 +296,20 @@ const lastWritesMax = 5 * time.Second
 
 func selfScrapePart(b *base) part {
 	n := b.node
-	s := &selfScrape{
-		gather: n.registry, appender: b.appender(), instance: instance(b.config.HTTP.Listen, n.Address()),
-		every: b.config.SelfScrape.Interval, now: n.options.Now, log: n.log, metrics: n.metrics, label: b.regionLabel(),
+	s := &self.Scraper{
+		Gatherer: n.registry, Appender: b.appender(), Instance: instance(b.config.HTTP.Listen, n.Address()), Label: b.regionLabel(),
+		Every: b.config.SelfScrape.Interval, Now: n.options.Now, Log: n.log, Scrapes: n.metrics.scrapes, Failures: n.metrics.failures,
 	}
-	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.run}}}
+	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.Run}}}
 	if b.common != nil {
-		s.appender = sending{s.appender, b.common}
-		s.instance = b.common.Name() // The address may be the same on all nodes.
+		s.Appender = sending{s.Appender, b.common}
+		s.Instance = b.common.Name() // The address may be the same on all nodes.
 		return p                     // A member writes no stale markers, since its logs end with the jobs.
 	}
 	p.close = infallible(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), lastWritesMax)
 		defer cancel()
-		if err := s.end(ctx, n.options.Now()); err != nil {
+		if err := s.End(ctx, n.options.Now()); err != nil {
 			n.log.Warn("last writes failed", "err", err)
 		}
 	})
@@ -335,7 +336,7 @@ func openStore(n *Node, c config.Config) (*pebblekv.Store, error) {
 	}
 	return retain.OpenStore(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now,
-		MemoryBytes: int64(n.resources.Memory), Cores: n.resources.Cores, FilesMax: n.resources.storeFiles(),
+		MemoryBytes: int64(n.resources.Memory), Cores: n.resources.Cores, FilesMax: n.resources.StoreFiles(),
 		Reserve: reserve, SyncInterval: c.Storage.Sync.Interval,
 	})
 }
@@ -460,3 +461,5 @@ func orNone(n int) int {
 	}
 	return n
 }
+
+const selfJob = self.Job

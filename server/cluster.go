@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
@@ -182,11 +183,11 @@ func (c *clustered) serve(ctx context.Context) error {
 
 // sending is an Appender for what the node itself has to store.
 type sending struct {
-	next Appender
+	next ingest.Appender
 	*clustered
 }
 
-// Append implements Appender.
+// Append implements ingest.Appender.
 func (s sending) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
 	if s.directory().Sharded() || s.Leads(join.GroupSamples) {
 		return s.next.Append(ctx, id, b)

@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
@@ -45,7 +46,7 @@ func newHTTPServer(c config.HTTP, handle fasthttp.RequestHandler, log *slog.Logg
 		HeaderReceived: func(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 			return fasthttp.RequestConfig{ReadTimeout: bodyTimeout(c, h.ContentLength())}
 		},
-		ConnState:             noteState,
+		ConnState:             port.NoteState,
 		Logger:                &printer{log: log, now: time.Now, said: map[string]*said{}},
 		Concurrency:           c.ConnectionsMax,
 		ReadBufferSize:        int(c.HeaderBytesMax),

@@ -90,3 +90,15 @@ func TestLimitsAreHeld(t *testing.T) {
 		n.get("/metrics").want(t, "metrics", 200, want)
 	}
 }
+
+func TestSamplesFitTheMemory(t *testing.T) {
+	for _, c := range []struct {
+		setting int
+		memory  uint64
+		want    int
+	}{{0, 1 << 30, 16 << 20}, {0, 64 << 30, 50e6}, {77, 1 << 30, 77}} {
+		if got := samplesMax(c.setting, c.memory); got != c.want {
+			t.Errorf("query.max-samples of %d with %d bytes of memory: got %d, want %d", c.setting, c.memory, got, c.want)
+		}
+	}
+}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/varve-db/varve/internal/machine"
 )
 
 // Build says which program this is.
@@ -99,7 +101,7 @@ func reloadGauges(last func() *loaded) []prometheus.Collector {
 
 // newRegistry returns a registry with the collectors of the process and the
 // node's static facts.
-func newRegistry(build Build, r Resources) *prometheus.Registry {
+func newRegistry(build Build, r machine.Resources) *prometheus.Registry {
 	registry := prometheus.NewRegistry()
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "varve_build_info", Help: "Always 1; the labels say which program this is.",

@@ -16,6 +16,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/door/port"
+	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
@@ -72,7 +74,7 @@ func (o Options) withDefaults() Options {
 type Node struct {
 	options   Options
 	log       *slog.Logger
-	resources Resources
+	resources machine.Resources
 	registry  *prometheus.Registry
 	metrics   *metrics
 	listener  net.Listener
@@ -126,7 +128,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	}
 	o = o.withDefaults()
 	n := &Node{
-		options: o, log: o.Log, resources: FindResources(os.DirFS("/")), started: o.Now(), assemble: assembleStorage,
+		options: o, log: o.Log, resources: machine.FindResources(os.DirFS("/")), started: o.Now(), assemble: assembleStorage,
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),
 		health: vitals{progress: progress{stopping: make(chan struct{}), step: "the start"}},
 	}
@@ -145,10 +147,10 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	if !c.Storage.Memory.Auto {
 		n.resources.Memory, n.resources.Source = c.Storage.Memory.Bytes, "storage.memory"
 	}
-	if err := n.resources.setAsideForKeys(c); err != nil {
+	if err := setAsideForKeys(&n.resources, c); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
-	limit := limitMemory(n.resources, o.KeepMemoryLimit)
+	limit := machine.LimitMemory(n.resources, o.KeepMemoryLimit)
 	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
 	n.folder.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
@@ -207,7 +209,7 @@ func (n *Node) Serve(ctx context.Context) error {
 
 func (n *Node) serve(ctx context.Context) error {
 	settings := n.Config().HTTP
-	if most := n.resources.connections(settings.ConnectionsMax); most < settings.ConnectionsMax {
+	if most := n.resources.Connections(settings.ConnectionsMax); most < settings.ConnectionsMax {
 		n.log.Warn("few files may be open, so fewer connections are served", "files", n.resources.Files, "connections", most, "http.max-connections", settings.ConnectionsMax)
 		settings.ConnectionsMax = most
 	}
@@ -217,7 +219,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}, func() float64 { return float64(server.GetOpenConnectionsCount()) }))
 	broken := make(chan error, 1)
 	secure := n.access.gate.TLS()
-	incoming := bound(n.listener, settings.ConnectionsMax, settings.AddressConnectionsMax, secure, n.metrics.crowded.Inc)
+	incoming := port.BoundHTTP(n.listener, settings.ConnectionsMax, settings.AddressConnectionsMax, secure, n.metrics.crowded.Inc)
 	go func() { broken <- server.Serve(incoming) }()
 	n.log.Info("listening", "address", n.Address(), "tls", secure != nil, "guarded", n.access.gate.Guarded())
 

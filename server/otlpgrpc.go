@@ -39,7 +39,7 @@ func otlpGRPCPart(ctx context.Context, b *base) (part, error) {
 	if n.resources.Files > 0 {
 		most = min(most, max(n.resources.Files/filesPerGRPCClient, 1))
 	}
-	incoming := netutil.LimitListener(bound(listener, most, c.AddressConnectionsMax, nil, n.metrics.crowded.Inc), most)
+	incoming := netutil.LimitListener(port.BoundHTTP(listener, most, c.AddressConnectionsMax, nil, n.metrics.crowded.Inc), most)
 	server := otlpgrpc.New(otlpgrpc.Options{
 		Handle: n.front.handle, Path: ingest.OTLPPath,
 		Headers: []string{fasthttp.HeaderAuthorization, fasthttp.HeaderUserAgent, tenantHeader},

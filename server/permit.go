@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/auth"
@@ -104,7 +105,7 @@ func (a *access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *door.Route, a
 
 // reidentify is identify for a request that has been admitted.
 func (a *access) reidentify(authorization []byte, conn net.Conn) (*auth.Identity, error) {
-	who, err := a.gate.Reidentify(authorization, addressOf(conn))
+	who, err := a.gate.Reidentify(authorization, port.AddrPort(conn.RemoteAddr()).Addr())
 	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && errors.Is(err, auth.ErrMissing) {
 		return a.gate.Certified(secure.ConnectionState().VerifiedChains)
 	}

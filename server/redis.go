@@ -7,13 +7,14 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
 )
 
 // setAsideForKeys takes the memory of the keyspaces off that by which all else is sized, if
 // the node has a Redis listener or has used them before.
-func (r *Resources) setAsideForKeys(c config.Config) (err error) {
+func setAsideForKeys(r *machine.Resources, c config.Config) (err error) {
 	if c.Redis.On() || keyspaces.WereUsed(filepath.Join(c.Storage.Path, config.StoreFolder)) {
 		r.KeyMemory, err = c.Redis.Memory(r.Memory)
 		r.Memory -= r.KeyMemory
@@ -27,13 +28,15 @@ func (n *Node) keyMemory(c config.Redis) (bytes int64, free func()) {
 		return int64(n.resources.KeyMemory), func() {}
 	}
 	keys, _ := c.Memory(n.resources.Memory) // only a listener makes it fail
-	return int64(keys), func() { limitMemory(Resources{Memory: n.resources.Memory - keys}, n.options.KeepMemoryLimit) }
+	return int64(keys), func() {
+		machine.LimitMemory(machine.Resources{Memory: n.resources.Memory - keys}, n.options.KeepMemoryLimit)
+	}
 }
 
 // spareFiles returns the open files that the store and the other listeners cannot take.
-func (r Resources) spareFiles(c config.Config) int {
+func spareFiles(r machine.Resources, c config.Config) int {
 	const otherShare = 32 // for scrapes, backups and other nodes
-	spare := r.Files - r.storeFiles() - r.connections(c.HTTP.ConnectionsMax) - r.Files/otherShare
+	spare := r.Files - r.StoreFiles() - r.Connections(c.HTTP.ConnectionsMax) - r.Files/otherShare
 	for _, listen := range []string{c.Etcd.Listen, c.Mongo.Listen, c.OTLP.GRPCListen} {
 		if listen != "" {
 			spare -= r.Files / 6 // the largest share of such a port
@@ -55,7 +58,7 @@ func (v *values) redisPart(ctx context.Context) (*keyspaces.Service, part, error
 	options.Declared = keyspaces.Declared{Rates: v.databaseRates, MayKeep: v.mayKeep, Sites: v.sites, ReadOnly: c.Storage.ReadOnly}
 	options.MemoryBytes, options.FirstUse = n.keyMemory(c.Redis)
 	options.OtherBytes = int64(n.resources.Memory+n.resources.KeyMemory) - options.MemoryBytes
-	options.Files = keyspaces.Files{Max: n.resources.Files, ClientsAssured: n.resources.spareFiles(c)}
+	options.Files = keyspaces.Files{Max: n.resources.Files, ClientsAssured: spareFiles(n.resources, c)}
 	if v.base.common != nil {
 		options.Files.ClientsAssured /= 2 // A relayed client takes two files.
 		options.Member = v.base.common.Member

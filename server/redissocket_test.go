@@ -6,6 +6,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/server/config"
 )
@@ -29,7 +30,7 @@ func TestRedisGetsTheFilesThatOthersLeave(t *testing.T) {
 	var c config.Config
 	c.HTTP.ConnectionsMax = 4096
 	for files, want := range map[int]int{0: 0, 1024: 224, 20_000: 10_279} {
-		if got := (Resources{Files: files}).spareFiles(c); got != want {
+		if got := spareFiles(machine.Resources{Files: files}, c); got != want {
 			t.Errorf("%d files leave %d, want %d", files, got, want)
 		}
 	}

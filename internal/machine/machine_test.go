@@ -1,4 +1,4 @@
-package server
+package machine
 
 import (
 	"io/fs"
@@ -71,8 +71,8 @@ func TestFilesBoundConnections(t *testing.T) {
 		{"Max open files            1                    1                    files\n", 1, 1},
 	} {
 		r := findResources(fstest.MapFS{"proc/self/limits": &fstest.MapFile{Data: []byte(c.limits)}}, platform.Limits{})
-		if r.Files != c.files || r.connections(4096) != c.connections {
-			t.Errorf("%q: %d files, %d connections; want %d and %d", c.limits, r.Files, r.connections(4096), c.files, c.connections)
+		if r.Files != c.files || r.Connections(4096) != c.connections {
+			t.Errorf("%q: %d files, %d connections; want %d and %d", c.limits, r.Files, r.Connections(4096), c.files, c.connections)
 		}
 	}
 }
@@ -80,22 +80,10 @@ func TestFilesBoundConnections(t *testing.T) {
 func TestLimitMemory(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer debug.SetMemoryLimit(before)
-	if got := limitMemory(Resources{Memory: 1 << 30}, true); got != before {
+	if got := LimitMemory(Resources{Memory: 1 << 30}, true); got != before {
 		t.Errorf("changed what the user set: %d", got)
 	}
-	if got := limitMemory(Resources{Memory: 1 << 30}, false); got != (1<<30)/100*85 {
+	if got := LimitMemory(Resources{Memory: 1 << 30}, false); got != (1<<30)/100*85 {
 		t.Errorf("got %d, want 85 %% of a GiB", got)
-	}
-}
-
-func TestSamplesFitTheMemory(t *testing.T) {
-	for _, c := range []struct {
-		setting int
-		memory  uint64
-		want    int
-	}{{0, 1 << 30, 16 << 20}, {0, 64 << 30, 50e6}, {77, 1 << 30, 77}} {
-		if got := samplesMax(c.setting, c.memory); got != c.want {
-			t.Errorf("query.max-samples of %d with %d bytes of memory: got %d, want %d", c.setting, c.memory, got, c.want)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package self
 
 import (
 	"context"
@@ -43,10 +43,10 @@ func (r *recorder) Append(_ context.Context, tenant series.TenantID, b *series.B
 	return series.Outcome{Samples: len(b.Timestamps), Refused: r.refused}, nil
 }
 
-func scrapeInto(g prometheus.Gatherer, a Appender) *selfScrape {
-	return &selfScrape{
-		gather: g, appender: a, instance: "127.0.0.1:7480", every: time.Hour, now: func() time.Time { return time.Unix(1000, 0) },
-		log: slog.New(slog.DiscardHandler), metrics: newMetrics(prometheus.NewRegistry()),
+func scrapeInto(g prometheus.Gatherer, a Appender) *Scraper {
+	return &Scraper{
+		Gatherer: g, Appender: a, Instance: "127.0.0.1:7480", Every: time.Hour, Now: func() time.Time { return time.Unix(1000, 0) },
+		Log: slog.New(slog.DiscardHandler), Scrapes: prometheus.NewCounter(prometheus.CounterOpts{Name: "scrapes"}),
 	}
 }
 
@@ -98,14 +98,14 @@ func TestSelfScrape(t *testing.T) {
 		}
 	}
 	// A clean end marks all of them, once.
-	if err := s.end(t.Context(), time.Unix(1001, 0)); err != nil {
+	if err := s.End(t.Context(), time.Unix(1001, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Count(strings.Join(r.lines, "\n"), "stale @1001000"); got != 10 || len(r.lines) != 10 {
 		t.Errorf("%d stale markers at the end, want 10: %v", got, r.lines)
 	}
 	r.lines = nil
-	if err := s.end(t.Context(), time.Unix(1002, 0)); err != nil || r.lines != nil {
+	if err := s.End(t.Context(), time.Unix(1002, 0)); err != nil || r.lines != nil {
 		t.Errorf("the second end stored %v, %v", r.lines, err)
 	}
 }

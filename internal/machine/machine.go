@@ -1,4 +1,5 @@
-package server
+// Package machine finds the cores, memory and open files that the process may use.
+package machine
 
 import (
 	"bufio"
@@ -67,21 +68,21 @@ func openFiles(root fs.FS) int {
 	return 0
 }
 
-// storeFiles is the store's share of the files that may be open.
-func (r Resources) storeFiles() int { return r.Files / 4 }
+// StoreFiles is the store's share of the files that may be open.
+func (r Resources) StoreFiles() int { return r.Files / 4 }
 
-// connections returns how many connections may be open: as many as asked for, but
+// Connections returns how many connections may be open: as many as asked for, but
 // half of the files are for what the node itself opens.
-func (r Resources) connections(wanted int) int {
+func (r Resources) Connections(wanted int) int {
 	if r.Files == 0 {
 		return wanted
 	}
 	return min(wanted, max(r.Files/2, 1))
 }
 
-// limitMemory sets the garbage collector's soft limit to 85 % of the memory
+// LimitMemory sets the garbage collector's soft limit to 85 % of the memory
 // there is, unless the user did so by GOMEMLIMIT. It returns the limit in force.
-func limitMemory(r Resources, userSet bool) int64 {
+func LimitMemory(r Resources, userSet bool) int64 {
 	if !userSet {
 		debug.SetMemoryLimit(int64(min(r.Memory/100*85, math.MaxInt64)))
 	}

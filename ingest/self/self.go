@@ -1,4 +1,5 @@
-package server
+// Package self stores the node's own metrics as samples.
+package self
 
 import (
 	"context"
@@ -22,19 +23,19 @@ type Appender interface {
 	Append(ctx context.Context, tenant series.TenantID, batch *series.Batch) (series.Outcome, error)
 }
 
-// selfScrape stores the node's own metrics as if a Prometheus had scraped
+// Scraper stores the node's own metrics as if a Prometheus had scraped
 // /metrics: the same series, the labels job and instance, the two scrape_ series
 // beside them, and stale markers when a series ends. There is no up: it could
 // never be 0, and it is left to whoever scrapes.
-type selfScrape struct {
-	gather   prometheus.Gatherer
-	appender Appender
-	instance string
-	label    labels.Label // of the region; it may have no name
-	every    time.Duration
-	now      func() time.Time
-	log      *slog.Logger
-	metrics  *metrics
+type Scraper struct {
+	Gatherer          prometheus.Gatherer
+	Appender          Appender
+	Instance          string
+	Label             labels.Label // of the region; it may have no name
+	Every             time.Duration
+	Now               func() time.Time
+	Log               *slog.Logger
+	Scrapes, Failures prometheus.Counter
 
 	batch   series.Batch
 	live    map[string]labels.Labels // series of the last scrape, by their encoded labels
@@ -44,16 +45,17 @@ type selfScrape struct {
 	encoded []byte
 }
 
-const selfJob = "varve"
+// Job is the label job of all series.
+const Job = "varve"
 
-// run scrapes until ctx ends. A scrape that fails is logged and counted.
-func (s *selfScrape) run(ctx context.Context) error {
-	ticker := time.NewTicker(s.every)
+// Run scrapes until ctx ends. A scrape that fails is logged and counted.
+func (s *Scraper) Run(ctx context.Context) error {
+	ticker := time.NewTicker(s.Every)
 	defer ticker.Stop()
 	for {
-		if err := s.step(ctx, s.now()); err != nil && ctx.Err() == nil {
-			s.metrics.failures.Inc()
-			s.log.Warn("self-scrape failed", "err", err)
+		if err := s.step(ctx, s.Now()); err != nil && ctx.Err() == nil {
+			s.Failures.Inc()
+			s.Log.Warn("self-scrape failed", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -64,8 +66,8 @@ func (s *selfScrape) run(ctx context.Context) error {
 }
 
 // step scrapes once, at the time now.
-func (s *selfScrape) step(ctx context.Context, now time.Time) error {
-	families, err := s.gather.Gather()
+func (s *Scraper) step(ctx context.Context, now time.Time) error {
+	families, err := s.Gatherer.Gather()
 	if err != nil {
 		return fmt.Errorf("gather own metrics: %w", err)
 	}
@@ -74,7 +76,7 @@ func (s *selfScrape) step(ctx context.Context, now time.Time) error {
 		s.addFamily(f)
 	}
 	scraped := len(s.batch.Timestamps)
-	s.add("scrape_duration_seconds", nil, "", "", s.now().Sub(now).Seconds())
+	s.add("scrape_duration_seconds", nil, "", "", s.Now().Sub(now).Seconds())
 	s.add("scrape_samples_scraped", nil, "", "", float64(scraped))
 	for key, ls := range s.live {
 		if _, still := s.next[key]; !still {
@@ -86,12 +88,12 @@ func (s *selfScrape) step(ctx context.Context, now time.Time) error {
 		return err
 	}
 	s.live, s.next = s.next, s.live
-	s.metrics.scrapes.Inc()
+	s.Scrapes.Inc()
 	return refused
 }
 
-// end marks all series as ended, at the time now.
-func (s *selfScrape) end(ctx context.Context, now time.Time) error {
+// End marks all series as ended, at the time now.
+func (s *Scraper) End(ctx context.Context, now time.Time) error {
 	if len(s.live) == 0 {
 		return nil
 	}
@@ -104,7 +106,7 @@ func (s *selfScrape) end(ctx context.Context, now time.Time) error {
 	return errors.Join(refused, err)
 }
 
-func (s *selfScrape) begin(now time.Time) {
+func (s *Scraper) begin(now time.Time) {
 	s.batch.Reset()
 	s.at = now.UnixMilli()
 	if s.live == nil {
@@ -118,9 +120,9 @@ func (s *selfScrape) begin(now time.Time) {
 
 // append stores the batch. What the database refused of it comes apart from an
 // error, because the rest is stored.
-func (s *selfScrape) append(ctx context.Context) (refused, err error) {
+func (s *Scraper) append(ctx context.Context) (refused, err error) {
 	mine := s.batch.Refused
-	outcome, err := s.appender.Append(ctx, series.DefaultTenant, &s.batch)
+	outcome, err := s.Appender.Append(ctx, series.DefaultTenant, &s.batch)
 	if err != nil {
 		return nil, fmt.Errorf("store own metrics: %w", err)
 	}
@@ -131,7 +133,7 @@ func (s *selfScrape) append(ctx context.Context) (refused, err error) {
 	return nil, nil
 }
 
-func (s *selfScrape) addFamily(f *dto.MetricFamily) {
+func (s *Scraper) addFamily(f *dto.MetricFamily) {
 	name := f.GetName()
 	s.batch.Metadata = append(s.batch.Metadata, series.Metadata{Metric: name, Type: metricType(f.GetType()), Unit: f.GetUnit(), Help: f.GetHelp()})
 	for _, m := range f.GetMetric() {
@@ -150,7 +152,7 @@ func (s *selfScrape) addFamily(f *dto.MetricFamily) {
 	}
 }
 
-func (s *selfScrape) addSummary(name string, m *dto.Metric) {
+func (s *Scraper) addSummary(name string, m *dto.Metric) {
 	for _, q := range m.GetSummary().GetQuantile() {
 		s.add(name, m.Label, model.QuantileLabel, labels.FormatOpenMetricsFloat(q.GetQuantile()), q.GetValue())
 	}
@@ -158,7 +160,7 @@ func (s *selfScrape) addSummary(name string, m *dto.Metric) {
 	s.add(name+"_count", m.Label, "", "", float64(m.GetSummary().GetSampleCount()))
 }
 
-func (s *selfScrape) addHistogram(name string, m *dto.Metric) {
+func (s *Scraper) addHistogram(name string, m *dto.Metric) {
 	h := m.GetHistogram()
 	infinite := false
 	for _, b := range h.GetBucket() {
@@ -175,7 +177,7 @@ func (s *selfScrape) addHistogram(name string, m *dto.Metric) {
 // add adds a sample of the series with the metric's own labels, one more when
 // extraName is set, and the target's. Own labels that a target's would hide
 // are kept as exported_.
-func (s *selfScrape) add(name string, own []*dto.LabelPair, extraName, extraValue string, v float64) {
+func (s *Scraper) add(name string, own []*dto.LabelPair, extraName, extraValue string, v float64) {
 	s.scratch.Reset(labels.EmptyLabels())
 	for _, l := range own {
 		n := l.GetName()
@@ -188,10 +190,10 @@ func (s *selfScrape) add(name string, own []*dto.LabelPair, extraName, extraValu
 		s.scratch.Set(extraName, extraValue)
 	}
 	s.scratch.Set(labels.MetricName, name)
-	s.scratch.Set(model.JobLabel, selfJob)
-	s.scratch.Set(model.InstanceLabel, s.instance)
-	if s.label.Name != "" && s.scratch.Get(s.label.Name) == "" {
-		s.scratch.Set(s.label.Name, s.label.Value)
+	s.scratch.Set(model.JobLabel, Job)
+	s.scratch.Set(model.InstanceLabel, s.Instance)
+	if s.Label.Name != "" && s.scratch.Get(s.Label.Name) == "" {
+		s.scratch.Set(s.Label.Name, s.Label.Value)
 	}
 	ls := s.scratch.Labels()
 	if !s.addLabels(ls, v) {
@@ -201,7 +203,7 @@ func (s *selfScrape) add(name string, own []*dto.LabelPair, extraName, extraValu
 	s.next[string(s.encoded)] = ls
 }
 
-func (s *selfScrape) addLabels(ls labels.Labels, v float64) bool {
+func (s *Scraper) addLabels(ls labels.Labels, v float64) bool {
 	if reason, detail := s.batch.AddSeries(ls); reason != "" {
 		s.batch.Refused.Add(reason, 1, 0, 0, func() (string, string) { return ls.String(), detail })
 		return false

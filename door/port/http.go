@@ -1,4 +1,4 @@
-package server
+package port
 
 import (
 	"crypto/tls"
@@ -28,8 +28,8 @@ type boundedListener struct {
 	open map[netip.Addr]int
 }
 
-// bound wraps the listener's connections, of which connectionsMax may be open, and encrypts them if there are settings.
-func bound(l net.Listener, connectionsMax, addressMax int, secure *tls.Config, refused func()) net.Listener {
+// BoundHTTP wraps the listener's connections, of which connectionsMax may be open, and encrypts them if there are settings.
+func BoundHTTP(l net.Listener, connectionsMax, addressMax int, secure *tls.Config, refused func()) net.Listener {
 	b := &boundedListener{
 		Listener: l, max: addressMax, refused: refused, secure: secure != nil, open: map[netip.Addr]int{},
 		lingering: newLingering(connectionsMax), away: newLingering(connectionsMax),
@@ -63,7 +63,7 @@ func (b *boundedListener) Accept() (net.Conn, error) {
 		if b.max == 0 {
 			return &boundedConn{TCPConn: socket, lingering: b.lingering, leave: func() {}}, nil
 		}
-		from := addressOf(conn)
+		from := AddrPort(conn.RemoteAddr()).Addr()
 		if b.take(from) {
 			return &boundedConn{TCPConn: socket, lingering: b.lingering, leave: func() { b.give(from) }}, nil
 		}
@@ -81,11 +81,11 @@ const (
 func (b *boundedListener) turnAway(socket *net.TCPConn) {
 	if !b.secure && socket.SetWriteDeadline(time.Now().Add(turnAwayMax)) == nil {
 		if _, err := socket.Write([]byte(tooMany)); err == nil {
-			go b.away.close(socket)
+			go func() { _ = b.away.close(socket) }()
 			return
 		}
 	}
-	socket.Close()
+	_ = socket.Close()
 }
 
 func (b *boundedListener) take(from netip.Addr) bool {
@@ -158,12 +158,4 @@ func (c *boundedConn) Close() (err error) {
 		c.leave()
 	})
 	return err
-}
-
-// addressOf returns the address at the other end, the zero one if it has none.
-func addressOf(conn net.Conn) netip.Addr {
-	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		return tcp.AddrPort().Addr().Unmap()
-	}
-	return netip.Addr{}
 }

@@ -1,4 +1,4 @@
-package server
+package port
 
 import (
 	"crypto/tls"
@@ -51,9 +51,9 @@ func (l *lingering) close(socket *net.TCPConn) error {
 	return socket.Close()
 }
 
-// noteState lets a connection know whether it is closed within a request. Between two
+// NoteState lets a connection know whether it is closed within a request. Between two
 // of them nothing is on its way, and nobody has to wait.
-func noteState(conn net.Conn, state fasthttp.ConnState) {
+func NoteState(conn net.Conn, state fasthttp.ConnState) {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
