@@ -26,6 +26,7 @@ type Service struct {
 	options Options
 	metrics *metrics
 	wake    chan struct{}
+	serving chan struct{} // one token for each request
 
 	inboxMu sync.Mutex
 	inbox   map[series.TenantID]map[model.Fingerprint]*alert.Alert
@@ -40,7 +41,7 @@ type Service struct {
 // New returns a Service that starts with c and keeps its state in store.
 func New(store kv.Store, c *Config, o Options) *Service {
 	s := &Service{
-		store: store, config: c, options: o.withDefaults(), wake: make(chan struct{}, 1),
+		store: store, config: c, options: o.withDefaults(), wake: make(chan struct{}, 1), serving: make(chan struct{}, concurrency),
 		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{},
 	}
 	s.metrics = newMetrics(s.options.Registerer, s.tenants)

@@ -1,40 +1,29 @@
 package server
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/notifier"
 	"github.com/valyala/fasthttp"
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
 )
 
 const (
-	alertmanagerPath = "/alertmanager"
+	alertmanagerPath = alertmanager.Path
 	alertmanagerOff  = "the embedded Alertmanager is off: set alertmanager.config.file"
-	// Bounds of one request to the embedded Alertmanager.
-	alertsBodyBytesMax     = 4 << 20
-	alertmanagerRequestMax = 30 * time.Second
-	// alertmanagerConcurrency bounds the requests that are served at once; others wait.
+	// alertsBodyBytesMax bounds one request to the embedded Alertmanager.
+	alertsBodyBytesMax = 4 << 20
+	// alertmanagerConcurrency bounds the requests for its metrics that are served at once.
 	alertmanagerConcurrency = 8
 )
 
@@ -50,27 +39,6 @@ func (a *alerting) newEmbedded(b *base, group lead.Group) *alertmanager.Service 
 		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: group, Confirm: b.confirm,
 		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
 	})
-}
-
-func modelAlerts(alerts []*notifier.Alert) []model.Alert {
-	list := make([]model.Alert, len(alerts))
-	for i, a := range alerts {
-		list[i] = model.Alert{
-			Labels: modelLabels(a.Labels), Annotations: modelLabels(a.Annotations),
-			StartsAt: a.StartsAt, EndsAt: a.EndsAt, GeneratorURL: a.GeneratorURL,
-		}
-	}
-	return list
-}
-
-// modelLabels replaces invalid UTF-8, as the JSON for an outside Alertmanager does. A
-// template that cuts a text may leave some.
-func modelLabels(from labels.Labels) model.LabelSet {
-	set := make(model.LabelSet, from.Len())
-	from.Range(func(l labels.Label) {
-		set[model.LabelName(l.Name)] = model.LabelValue(strings.ToValidUTF8(l.Value, "\uFFFD"))
-	})
-	return set
 }
 
 // embeddedRoutes are Alertmanager's API v2. The node that evaluates rules serves them.
@@ -143,71 +111,17 @@ func redirectTo(location string) fasthttp.RequestHandler {
 
 func (a *alerting) serveEmbedded(ctx *fasthttp.RequestCtx) {
 	if a.embedded == nil {
-		failAlertmanager(ctx, fasthttp.StatusNotFound, alertmanagerOff)
+		alertmanager.Fail(ctx, fasthttp.StatusNotFound, alertmanagerOff)
 		return
 	}
 	id := tenantOf(ctx)
 	if id == tenant.None && ctx.IsPost() {
 		registered, err := a.known.Register(callerOf(ctx).name)
 		if err != nil {
-			failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+			alertmanager.Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 			return
 		}
 		id = registered.ID
 	}
-	limited, cancel := context.WithTimeout(context.Background(), alertmanagerRequestMax)
-	defer cancel()
-	if !sleep.Lock(limited, a.serving) {
-		failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, "too many requests to the Alertmanager at once")
-		return
-	}
-	defer func() { <-a.serving }()
-	request, err := alertmanagerRequest(limited, ctx)
-	if err != nil {
-		failAlertmanager(ctx, fasthttp.StatusBadRequest, err.Error())
-		return
-	}
-	w := bufferedResponse{ctx, http.Header{}}
-	// A request that was refused keeps its answer, whatever the state of the store.
-	if err := a.embedded.Serve(id, w, request); err != nil && ctx.Response.StatusCode() == fasthttp.StatusOK {
-		failAlertmanager(ctx, fasthttp.StatusServiceUnavailable, err.Error())
-		return
-	}
-	for name := range w.header {
-		ctx.Response.Header.Set(name, w.header.Get(name))
-	}
+	a.embedded.Handle(id, ctx)
 }
-
-// alertmanagerRequest converts a request. The API knows only JSON, so a body is taken for
-// JSON whatever its Content-Type says.
-func alertmanagerRequest(ctx context.Context, from *fasthttp.RequestCtx) (*http.Request, error) {
-	method := string(from.Method())
-	if from.IsHead() {
-		method = http.MethodGet
-	}
-	target := url.URL{Path: strings.TrimPrefix(string(from.Path()), alertmanagerPath), RawQuery: string(from.URI().QueryString())}
-	body := bytes.TrimPrefix(from.PostBody(), []byte("\uFEFF"))
-	request, err := http.NewRequestWithContext(ctx, method, target.String(), bytes.NewReader(body))
-	if err == nil {
-		request.Header.Set("Content-Type", "application/json")
-	}
-	return request, err
-}
-
-// failAlertmanager answers an error as Alertmanager does: with a JSON string.
-func failAlertmanager(ctx *fasthttp.RequestCtx, code int, message string) {
-	body, _ := json.Marshal(message) // every string can be encoded
-	ctx.SetStatusCode(code)
-	ctx.SetContentType("application/json")
-	ctx.SetBody(body)
-}
-
-// bufferedResponse is an http.ResponseWriter that sends nothing before the handler returns.
-type bufferedResponse struct {
-	ctx    *fasthttp.RequestCtx
-	header http.Header
-}
-
-func (w bufferedResponse) Header() http.Header         { return w.header }
-func (w bufferedResponse) WriteHeader(code int)        { w.ctx.SetStatusCode(code) }
-func (w bufferedResponse) Write(p []byte) (int, error) { return w.ctx.Write(p) }

@@ -28,7 +28,6 @@ type alerting struct {
 	omitted omissions
 
 	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
-	serving  chan struct{}         // one token for each request to it
 	// elsewhere says that one is configured, and that this node is not of the first shard.
 	elsewhere bool
 }
@@ -36,7 +35,7 @@ type alerting struct {
 func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 	n := b.node
 	jobs := b.config.Scrape.Jobs
-	a := &alerting{node: n, known: b.known, omitted: newOmissions(n, b.config), serving: make(chan struct{}, alertmanagerConcurrency)}
+	a := &alerting{node: n, known: b.known, omitted: newOmissions(n, b.config)}
 	a.omitted.failures = scraper.Failures
 	a.outside = notify.New(jobs.Alerting(), notify.Options{
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
@@ -98,7 +97,7 @@ func (a *alerting) relabel(id series.TenantID, name string, alerts []*notifier.A
 
 func (a *alerting) put(id series.TenantID, alerts []*notifier.Alert) {
 	if a.embedded != nil && len(alerts) > 0 {
-		a.embedded.Put(id, modelAlerts(alerts))
+		a.embedded.Put(id, notify.ModelAlerts(alerts))
 	}
 }
 
