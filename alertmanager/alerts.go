@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/series"
 )
 
@@ -47,6 +48,7 @@ type alertStore struct {
 	alerts      map[model.Fingerprint]*heldAlert
 	bytes       int
 	subscribers []subscriber
+	attempts    map[integrationID]delivery.State
 }
 
 var _ provider.Alerts = (*alertStore)(nil)
@@ -54,9 +56,10 @@ var _ provider.Alerts = (*alertStore)(nil)
 type heldAlert struct {
 	*alert.Alert
 	bytes     int
-	ended     bool      // as its row says
-	delivered []string  // the groups that have delivered its resolution
-	reprieve  *reprieve // nil: it has its own lifetime
+	ended     bool       // as its row says
+	delivered []string   // the groups that have delivered its resolution
+	reprieve  *reprieve  // nil: it has its own lifetime
+	failures  []*failure // the last attempt of each integration, if it failed
 }
 
 type subscriber struct {
@@ -149,6 +152,7 @@ func (s *alertStore) putLocked(a *alert.Alert) error {
 	held.bytes = len(value)
 	s.held.Add(int64(held.bytes + alertOverhead))
 	if known {
+		held.failures = old.failures
 		s.held.Give(int64(old.bytes + alertOverhead))
 	}
 	if known && old.reprieve != nil {

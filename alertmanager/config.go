@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"sync"
+	"time"
 
 	"github.com/prometheus/alertmanager/config"
 	"github.com/prometheus/alertmanager/config/receiver"
@@ -97,14 +98,17 @@ type routing struct {
 	Config
 	receivers map[string][]notify.Integration // those that a route names
 	intervals *timeinterval.Intervener
+	pauses    map[string]time.Duration // the longest group_interval of each receiver
 }
 
 func (c *Config) build(o Options) (*routing, error) {
 	templates := *c.templates
 	templates.ExternalURL = o.ExternalURL
 	r := &routing{Config: Config{c.file, &templates, c.digest}, receivers: map[string][]notify.Integration{}}
+	r.pauses = map[string]time.Duration{}
 	dispatch.NewRoute(c.file.Route, nil).Walk(func(route *dispatch.Route) {
 		r.receivers[route.RouteOpts.Receiver] = nil
+		r.pauses[route.RouteOpts.Receiver] = max(r.pauses[route.RouteOpts.Receiver], route.RouteOpts.GroupInterval)
 		if route.RouteOpts.RepeatInterval > o.Retention {
 			o.Log.Warn("repeat_interval is above alertmanager.retention, so notifications repeat earlier", "route", route.Key())
 		}

@@ -12,21 +12,26 @@ import (
 	"github.com/prometheus/alertmanager/notify"
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/varve-db/varve/notify/delivery"
 )
 
 // drainMax is how long a reload or a stop waits for a receiver's answer.
 const drainMax = 3 * time.Second
 
+// slowAfter is when an attempt without a response counts as failed. It may last a whole group_interval.
+const slowAfter = 30 * time.Second
+
 // guard stands before each attempt to call a receiver.
 type guard struct {
-	receiver notify.Notifier
+	receiver *notify.Integration
 	name     *nflogpb.Receiver
 	tenant   *tenantState
+	pause    time.Duration // the longest between two attempts
 }
 
-func guarded(t *tenantState, receiver string, inner *notify.Integration) notify.Integration {
-	name := &nflogpb.Receiver{GroupName: receiver, Integration: inner.Name(), Idx: uint32(inner.Index())}
-	return notify.NewIntegration(guard{inner, name, t}, inner, inner.Name(), inner.Index(), receiver)
+func guarded(t *tenantState, receiver string, inner *notify.Integration, pause time.Duration) notify.Integration {
+	return notify.NewIntegration(guard{inner, logName(receiver, inner), t, pause}, inner, inner.Name(), inner.Index(), receiver)
 }
 
 // Notify implements notify.Notifier.
@@ -45,7 +50,27 @@ func (g guard) Notify(ctx context.Context, alerts ...*alert.Alert) notify.Notify
 		request, release = context.WithDeadline(request, deadline)
 		defer release()
 	}
-	return g.receiver.Notify(request, alerts...)
+	return g.attempt(request, alerts)
+}
+
+// attempt calls the receiver, and records the outcome unless a reload or a stop cuts the call off.
+func (g guard) attempt(ctx context.Context, alerts []*alert.Alert) notify.NotifyVerdict {
+	record := func(reason string) {
+		g.tenant.alerts.recordAttempt(integrationID{g.name.GroupName, g.receiver.String()}, g.pause, reason, alerts)
+	}
+	ended := make(chan notify.NotifyVerdict)
+	go func() { ended <- g.receiver.Notify(ctx, alerts...) }()
+	for {
+		select {
+		case <-time.After(slowAfter):
+			record(delivery.NoResponse)
+		case verdict := <-ended:
+			if verdict.Err() == nil || !errors.Is(ctx.Err(), context.Canceled) {
+				record(delivery.Reason(verdict.Err()))
+			}
+			return verdict
+		}
+	}
 }
 
 // saveIntent replaces the group's stored log entry until the receiver has answered. After a

@@ -28,7 +28,7 @@ func (s *Service) Handle(id series.TenantID, ctx *fasthttp.RequestCtx) {
 	limited, cancel := context.WithTimeout(context.Background(), requestMax)
 	defer cancel()
 	if !sleep.Lock(limited, s.serving) {
-		Fail(ctx, fasthttp.StatusServiceUnavailable, "too many requests to the Alertmanager at once")
+		Fail(ctx, fasthttp.StatusServiceUnavailable, errBusy.Error())
 		return
 	}
 	defer func() { <-s.serving }()

@@ -56,7 +56,7 @@ func startPipeline(t *tenantState, r *routing) *pipeline {
 	for name, integrations := range r.receivers {
 		receivers[name] = make([]notify.Integration, len(integrations))
 		for i := range integrations {
-			receivers[name][i] = guarded(t, name, &integrations[i])
+			receivers[name][i] = guarded(t, name, &integrations[i], r.pauses[name])
 		}
 	}
 	p.inhibitor = inhibit.NewInhibitor(t.alerts, r.file.InhibitRules, t.log, eventrecorder.NopRecorder())

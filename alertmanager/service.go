@@ -27,6 +27,7 @@ type Service struct {
 	metrics *metrics
 	wake    chan struct{}
 	serving chan struct{} // one token for each request
+	testing chan struct{} // and for each test notification
 
 	inboxMu sync.Mutex
 	inbox   map[series.TenantID]map[model.Fingerprint]*alert.Alert
@@ -42,7 +43,7 @@ type Service struct {
 func New(store kv.Store, c *Config, o Options) *Service {
 	s := &Service{
 		store: store, config: c, options: o.withDefaults(), wake: make(chan struct{}, 1), serving: make(chan struct{}, concurrency),
-		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{},
+		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{}, testing: make(chan struct{}, testsMax),
 	}
 	s.metrics = newMetrics(s.options.Registerer, s.tenants)
 	return s

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/series"
 )
 
@@ -60,7 +61,7 @@ func newTenantState(s *session, id series.TenantID) (t *tenantState, err error) 
 	t.silencer = silence.NewSilencer(t.silences, t.log, eventrecorder.NopRecorder())
 	t.alerts = &alertStore{
 		tenant: id, limit: o.AlertsMax, journal: s.journal, metrics: s.metrics, removed: t.silencer.PostGC,
-		alerts: map[model.Fingerprint]*heldAlert{}, held: s.held, shared: o.Memory.Limit(),
+		alerts: map[model.Fingerprint]*heldAlert{}, held: s.held, shared: o.Memory.Limit(), attempts: map[integrationID]delivery.State{},
 	}
 	if id != series.DefaultTenant {
 		t.alerts.labels = model.LabelSet{o.TenantLabel: model.LabelValue(t.name)}
@@ -86,6 +87,7 @@ func (t *tenantState) restore(r row) error {
 func (t *tenantState) start(r *routing) {
 	t.silences.SetBroadcast(func(value []byte) { t.save(kindSilence, value) })
 	t.notified.SetBroadcast(func(value []byte) { t.save(kindNotified, value) })
+	t.alerts.keepAttempts(r)
 	p := startPipeline(t, r)
 	t.pipeline.Store(p)
 	t.api.Update(r.file, func(ctx context.Context, labels labelset.LabelSet) {

@@ -75,8 +75,9 @@ type Notifier struct {
 	applyMu sync.Mutex // held while the session starts, changes or stops
 	running bool
 
-	mu      sync.Mutex
-	waiting []*notifier.Alert // not yet in the queues of the Alertmanagers
+	mu           sync.Mutex
+	waiting      []*notifier.Alert // not yet in the queues of the Alertmanagers
+	waitingSince time.Time
 }
 
 // New returns a Notifier that starts with c.
@@ -137,6 +138,7 @@ func (n *Notifier) forward() bool {
 	n.mu.Lock()
 	alerts := n.waiting
 	n.waiting = nil
+	n.waitingSince = time.Time{}
 	n.mu.Unlock()
 	s.sender.Send(alerts...)
 	return true
@@ -202,6 +204,9 @@ func (n *Notifier) Send(alerts []*notifier.Alert) {
 		return
 	}
 	n.mu.Lock()
+	if len(n.waiting) == 0 {
+		n.waitingSince = time.Now().UTC()
+	}
 	n.waiting = append(n.waiting, alerts...)
 	if over := len(n.waiting) - QueueMax; over > 0 {
 		n.waiting = slices.Delete(n.waiting, 0, over)

@@ -110,3 +110,19 @@ func TestTheOldestWaitingAlertsAreDropped(t *testing.T) {
 		t.Errorf("%v dropped, %d wait, the first is %s", dropped, len(n.waiting), n.waiting[0])
 	}
 }
+
+func TestARefusalIsRecorded(t *testing.T) {
+	c, _ := mockAlertmanager(t)
+	n := New(c.AlertingConfig, Options{Client: &http.Client{Transport: http.NewFileTransport(http.Dir(t.TempDir()))}})
+	n.Send(alertWith("alertname", "A"))
+	if n.Deliveries().Waiting.IsZero() {
+		t.Error("no alert waits for discovery")
+	}
+	run(t, n)
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if e := n.Deliveries(); len(e.Found) == 1 && e.Found[0].Error == "HTTP status 404 Not Found" && e.Waiting.IsZero() {
+			return
+		}
+	}
+	t.Errorf("the deliveries are %+v", n.Deliveries())
+}

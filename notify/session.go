@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/internal/filesd"
+	"github.com/varve-db/varve/notify/delivery"
 )
 
 const (
@@ -39,6 +40,7 @@ type session struct {
 	finding  sync.WaitGroup
 
 	accepted, failed atomic.Int64 // when the last such request ended, in Unix nanoseconds
+	attempts         attempts
 }
 
 func startSession(o Options) (*session, error) {
@@ -47,7 +49,7 @@ func startSession(o Options) (*session, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &session{cancel: cancel, stopping: make(chan struct{})}
+	s := &session{cancel: cancel, stopping: make(chan struct{}), attempts: attempts{byURL: map[string]delivery.State{}}}
 	s.found = discovery.NewManager(ctx, o.Log, o.Registerer, metrics, discovery.Name("notify"), discovery.Updatert(discoveryInterval))
 	if s.found == nil {
 		cancel()
@@ -66,9 +68,13 @@ func startSession(o Options) (*session, error) {
 			}
 			response, err := cmp.Or(o.Client, client).Do(request.WithContext(limited))
 			outcome := &s.failed
+			reason := delivery.Reason(err)
 			if err == nil && response.StatusCode/100 == 2 {
 				outcome = &s.accepted
+			} else if err == nil {
+				reason = delivery.StatusReason(response.StatusCode)
 			}
+			s.attempts.record(request.URL.String(), reason)
 			outcome.Store(time.Now().UnixNano())
 			return response, err
 		},

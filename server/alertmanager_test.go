@@ -76,6 +76,10 @@ func TestEmbeddedAlertmanager(t *testing.T) {
 	await(t, func() bool {
 		return strings.Contains(received.String(), `"externalURL":"https://varve.example/x/alertmanager"`)
 	})
+	await(t, func() bool { return strings.Contains(n.as("blue", "GET", "/api/v1/deliveries", "").body, "lastDelivery") })
+	n.as("green", "GET", "/api/v1/deliveries", "").want(t, "another tenant's deliveries", 200, `[{"name":"webhook[0]"}]}],"alerts":[]`)
+	n.as("blue", "POST", "/api/v1/deliveries/test?receiver=hook", "").want(t, "a tenant's test", 403, "")
+	n.do("POST", "/api/v1/deliveries/test?receiver=hook", "").want(t, "a test", 200, "lastDelivery")
 	metrics := n.get("/metrics")
 	metrics.want(t, "alerts", 200, `alertmanager_alerts{state="active",tenant="blue"} 1`)
 	metrics.want(t, "omissions", 200, `varve_server_config_omitted{what="section"} 1`)
@@ -143,6 +147,9 @@ func TestRulesTellWithWhichLabelsAlertsAreSent(t *testing.T) {
 		c.Scrape = loaded.Scrape
 		o.Now = time.Now
 	})
+	if !strings.Contains(n.log.String(), config.UnheardWarning) {
+		t.Error("the log does not warn that no Alertmanager is configured")
+	}
 	for _, want := range []string{`"sentLabels":{"alertname":"A","site":"north"}`, `"sentLabels":{}`} {
 		eventually(t, want, func() string {
 			if body := n.get("/api/v1/rules?sent_labels=true").body; !strings.Contains(body, want) {

@@ -266,7 +266,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		}
 	}
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
-	all = parts{ruler.part(), alerts.part(b.common != nil), samples, pairs.part(), b.routerPart(), queries}
+	all = parts{ruler.part(), alerts.part(b, group, ruler), samples, pairs.part(), b.routerPart(), queries}
 	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
 	return append(all, catchUpPart(b, group, ruler, deleters)), kept.Job.Believed
 }

@@ -5,15 +5,20 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
+	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/alertmanager"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/notify"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
@@ -30,6 +35,7 @@ type alerting struct {
 	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
 	// elsewhere says that one is configured, and that this node is not of the first shard.
 	elsewhere bool
+	warned    atomic.Bool // The log has said that no Alertmanager is configured.
 }
 
 func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
@@ -46,25 +52,60 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 	} else {
 		a.elsewhere = b.config.Alertmanager.Loaded != nil
 	}
+	a.warnUnheard(b.config.AlertsUnheard())
 	return a
 }
 
-func (a *alerting) part(inCluster bool) part {
+func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
+	board := &delivery.Board{
+		Elsewhere: a.elsewhere, External: a.outside.Deliveries, Alerting: ruler.Healthy, Group: group, Calls: b.common.calls(),
+	}
+	if b.common != nil {
+		board.Serve(b.common.Shards().Server)
+	}
 	p := part{
 		name: "alerts", earlyJobs: []job{{"notifier", a.outside.Run}},
-		routes: append(a.embeddedRoutes(), a.omitted.route()), reload: a.apply,
+		routes: append(slices.Concat(a.embeddedRoutes(), deliveryRoutes(board)), a.omitted.route()),
+		reload: a.apply, findings: board.Findings,
 	}
 	if a.embedded != nil {
+		board.Embedded = a.embedded
 		p.jobs = []job{{"alertmanager", a.embedded.Run}}
-		if inCluster {
+		if b.common != nil {
 			p.leave = a.embedded.Close // Before the handover it can still write what it has notified.
 		}
 	}
 	return p
 }
 
+func deliveryRoutes(board *delivery.Board) []door.Route {
+	list := func(ctx *fasthttp.RequestCtx) {
+		if report, warnings, err := board.Report(tenantOf(ctx)); err != nil {
+			comeAgain(ctx, err.Error())
+		} else {
+			succeedWarning(ctx, report, warnings)
+		}
+	}
+	test := func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+		return board.Test(string(ctx.FormValue("receiver")))
+	}
+	return []door.Route{
+		tenantStatus.At(door.AtLeader).OnShard1().On("GET", "/api/v1/deliveries", list),
+		nodeAdmin.At(door.AtLeader).OnShard1().Accepting("receiver").On("POST", "/api/v1/deliveries/test", answerAPI(test)),
+	}
+}
+
+// warnUnheard logs once for each configuration.
+func (a *alerting) warnUnheard(unheard bool) {
+	if unheard && !a.warned.Swap(true) {
+		a.node.log.Warn(config.UnheardWarning)
+	}
+}
+
 func (a *alerting) apply(c config.Config) error {
 	a.omitted.report(c)
+	a.warned.Store(false)
+	a.warnUnheard(c.AlertsUnheard())
 	a.outside.SetExternalLabels(c.Scrape.Jobs.ExternalLabels())
 	err := a.outside.Apply(c.Scrape.Jobs.Alerting())
 	if a.embedded != nil {
@@ -77,6 +118,7 @@ func (a *alerting) apply(c config.Config) error {
 // the first shard, the ruler has posted them to that one already.
 func (a *alerting) send(id series.TenantID, name string, alerts []*notifier.Alert) {
 	alerts = a.relabel(id, name, alerts)
+	a.warnUnheard(len(alerts) > 0 && !a.node.Config().HasAlertmanager()) // Rules also come by the API.
 	a.outside.Send(alerts)
 	a.put(id, alerts)
 }

@@ -470,6 +470,17 @@ paths:
       parameters: [{$ref: '#/components/parameters/ifMatch'}]
       responses: {'200': {description: Deleted.}, '404': {description: There is none.}, '412': {description: The view has another version.}}
   /api/v1/alertmanagers: {get: {tags: [status], summary: The Alertmanagers that get alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alertmanagers', responses: *object}}
+  /api/v1/deliveries: {get: {tags: [status], summary: 'The last delivery or error of each alert, receiver and external Alertmanager', x-example: 'curl http://127.0.0.1:7480/api/v1/deliveries', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
+  /api/v1/deliveries/test:
+    post:
+      tags: [status]
+      summary: 'Sends a test notification to a receiver, and returns the result of each integration'
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/deliveries/test?receiver=on-call'''
+      x-answer: 404
+      parameters: [{name: receiver, in: query, required: true, schema: {type: string}, example: on-call}]
+      responses:
+        '200': {description: 'The receiver, with lastDelivery or error for each integration.'}
+        '404': {description: 'The configuration has no such receiver, or the embedded Alertmanager is off.'}
   /api/v1/features: {get: {tags: [status], summary: What this server can do, x-example: 'curl http://127.0.0.1:7480/api/v1/features', responses: *object}}
   /alertmanager:
     get:

@@ -30,7 +30,8 @@ the Alertmanager's file with its templates, and the web configuration.
 It takes the flags and the environment of varve serve. It reads the certificates, credentials
 and target files that the jobs name, and opens no connection. A part that Varve would leave
 out, a job that cannot work and a retention policy that does not fit downsample.widths are
-warnings, and with --config.strict errors. Exits with 1 after an error.
+warnings, and with --config.strict errors. Alerting rules without any Alertmanager are always
+a warning. Exits with 1 after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -83,6 +84,9 @@ func (p *program) checkConfig(flags []string) error {
 	}
 	for _, warning := range slices.Concat(c.RetentionWarnings(), c.Backup.Warnings(), c.Scrape.Forward.Warnings()) {
 		fmt.Fprintf(&report, "warning: %s\n", warning)
+	}
+	if c.AlertsUnheard() {
+		fmt.Fprintf(&report, "warning: %s\n", config.UnheardWarning)
 	}
 	scrapeErr := checkScraping(&report, c)
 	_, rulesErr := offline.CheckRules(&report, c.Scrape.Jobs.RuleFiles())

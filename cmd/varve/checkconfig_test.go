@@ -36,6 +36,7 @@ func TestCheckConfig(t *testing.T) {
 		{"", "good.yml", exitOK, "rules.yml: ok (groups: 1, rules: 1)", ""},
 		{"", "--config.file good.yml", exitOK, "good.yml: ok (scrape jobs: 1)\n", ""},
 		{"VARVE_CONFIG_FILE=good.yml", "", exitOK, "good.yml: ok", ""},
+		{"", "--config.strict good.yml", exitOK, "warning: alerting rules notify nobody", ""},
 		{"", "notepad.yml", exitOK, "scrape jobs: 1", ""},
 		{"", "empty.yml", exitOK, "scrape jobs: 0", ""},
 		{"", "omits.yml", exitOK, "warning: omits.yml:1", ""},

@@ -88,6 +88,7 @@ var layers = []layer{
 	{path: "cluster/policies", row: 4, step: 2},
 	{path: "cluster/control", row: 4, step: 3},
 
+	{path: "notify/delivery", row: 3}, // what notify and alertmanager share
 	{path: "model", row: 3},
 	{path: "model/policy", row: 3, step: 1},
 	{path: "model/hot", row: 3, step: 1},

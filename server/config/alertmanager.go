@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/varve-db/varve/alertmanager"
+	"github.com/varve-db/varve/rules/definition"
 )
 
 // Alertmanager configures the embedded Alertmanager.
@@ -80,4 +81,29 @@ func (a *Alertmanager) follow(wanted Alertmanager) {
 	if wanted.File == a.File {
 		a.Loaded, a.omitted = wanted.Loaded, wanted.omitted
 	}
+}
+
+// UnheardWarning is what to say if AlertsUnheard holds.
+const UnheardWarning = "alerting rules notify nobody: set alertmanager.config.file, or name an Alertmanager in the section alerting"
+
+// HasAlertmanager reports whether the embedded Alertmanager or an external one is configured.
+func (c Config) HasAlertmanager() bool {
+	return c.Alertmanager.Loaded != nil || len(c.Scrape.Jobs.Alerting().AlertmanagerConfigs) > 0
+}
+
+// AlertsUnheard reports whether the rule files have an alerting rule, and no Alertmanager is configured.
+func (c Config) AlertsUnheard() bool {
+	if c.HasAlertmanager() {
+		return false
+	}
+	for _, f := range (definition.Parser{}).Files(c.Scrape.Jobs.RuleFiles()) {
+		for _, g := range f.Groups {
+			for _, r := range g.Rules {
+				if r.Alert != "" {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }

@@ -268,6 +268,9 @@ func TestPagesOfTargetsAndRulesGatherFromAllShards(t *testing.T) {
 		}
 		f.contains("stored groups at once", f.get(2, "/api/v1/rules", tenant...), `"g0"`, `"g1"`, `"g2"`, `"g3"`, `"g4"`, `"g5"`)
 		time.Sleep(8 * l.interval)
+		f.contains("deliveries", f.get(2, "/api/v1/deliveries"), `"shard":1,"lastDelivery"`, `"shard":2,"lastDelivery"`, `"name":"A"`)
+		f.contains("a tenant's deliveries", f.get(2, "/api/v1/deliveries", tenant...), `"alerts":[{"name":"B0"`, `"alertmanagers":[]`)
+		f.contains("a test", f.demand(2, http.MethodPost, "/api/v1/deliveries/test?receiver=hook", ""), `"webhook[0]","lastDelivery"`)
 		same := func(path string, headers ...string) string {
 			f.t.Helper()
 			want := changing.ReplaceAllString(f.demand(reference, http.MethodGet, path, "", headers...).body, "")
