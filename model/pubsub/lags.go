@@ -18,6 +18,8 @@ import (
 
 const (
 	lagsInterval = 5 * time.Second
+	// lagsSoon is the interval just after a start, so that the first scrapes have the metrics.
+	lagsSoon = 500 * time.Millisecond
 	// lagsMax bounds the groups that have metrics.
 	lagsMax = 1000
 	// lagsPerHold is how many topics and groups are read in one hold of the lock.
@@ -58,7 +60,10 @@ func NewLags(engine func() (Engine, bool)) *Lags {
 
 // Run measures until ctx ends.
 func (l *Lags) Run(ctx context.Context) error {
-	for sleep.For(ctx, lagsInterval) {
+	for pause, slept := lagsSoon, lagsSoon; sleep.For(ctx, pause); slept += pause {
+		if slept >= lagsInterval {
+			pause = lagsInterval
+		}
 		if e, ok := l.engine(); !ok {
 			l.last.Store(nil)
 		} else if m, err := measure(ctx, e); err == nil { // Beside a slow script the last figures stay.

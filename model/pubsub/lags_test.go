@@ -182,3 +182,16 @@ func BenchmarkLagsHoldTheLockBriefly(b *testing.B) {
 		}
 	})
 }
+
+func TestLagsAreThereInTheFirstSecond(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e := withGroups(t, 0)
+		l := NewLags(func() (Engine, bool) { return e, true })
+		ctx, cancel := context.WithTimeout(t.Context(), 900*time.Millisecond)
+		defer cancel()
+		must(t, l.Run(ctx))
+		if got := fmt.Sprint(gather(t, l)); got != "map[omitted_groups:0]" {
+			t.Errorf("got %s", got)
+		}
+	})
+}
