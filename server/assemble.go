@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/copies"
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
@@ -49,6 +50,7 @@ type base struct {
 	queries courtesy
 	damage  *mending
 	reads   *sampleReads
+	gaps    *gaps.Keeper
 	memory  *memory.Budget // that all requests share
 
 	values     kv.Store      // of the generic keyspaces
@@ -56,7 +58,6 @@ type base struct {
 	rows       kv.Store      // of rules and notifications; only the leader of the samples may write
 	delete     deletion
 	confirm    func(context.Context) error // fails unless this node still leads the samples
-	writeWait  time.Duration               // for a majority; 0 on a single node
 
 	forwarder *forward.Forwarder // nil until its part is built
 	regions   regions
@@ -85,6 +86,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	b.newLink()
 
 	group := b.common.member().Group(join.GroupSamples)
+	listed := b.openGaps(group)
 	samples, believed := samplesParts(ctx, b, group)
 	v := newValues(b, b.common.member().Keyspaces(), believed)
 	keys, err := v.parts(ctx)
@@ -93,7 +95,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	all := slices.Concat(
 		parts{keys.uploads, b.bottom.store, v.transactionsPart(keys.handler), b.bottom.log},
-		samples.ownedBy(join.GroupSamples),
+		append(parts{listed}, samples...).ownedBy(join.GroupSamples),
 		keys.all.ownedBy(join.GroupValues))
 	if err != nil {
 		return nil, errors.Join(err, all.close())
@@ -194,7 +196,7 @@ func (b *base) openStore(ctx context.Context) (err error) {
 
 // openDatabase opens the tenants and the samples. A single node passes nil for log and share.
 func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share sharing) (err error) {
-	if b.origin, err = loadOrigin(b.node, b.config, b.store); err != nil {
+	if b.origin, err = loadOrigin(ctx, b.node, b.config, b.store); err != nil {
 		return err
 	}
 	c := b.common.obeyed(b.config)
@@ -231,7 +233,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	deleting, deleters := b.shardDeletions()
 	reads := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
-		Leaders: b.common.leaders(ruler),
+		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
 	}))
 	pairs := newPairing(b, group, relabeler)
 	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))

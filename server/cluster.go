@@ -73,7 +73,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
-		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf,
+		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf, RowsApplied: func(rows *kv.Batch) { b.gaps.Applied(rows) },
 	})
 	end()
 	if err != nil {
@@ -105,7 +105,6 @@ func (b *base) openMember(ctx context.Context) (err error) {
 	b.rows = replicatedRows{m.Rows(), m}
 	b.delete = m.Delete
 	b.confirm = c.confirm
-	b.writeWait = commitMax
 	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close(), m.Close()) }}
 	b.bottom.log = c.logPart(b.db)
 	return nil
@@ -240,6 +239,14 @@ func (c *clustered) take(ctx context.Context, settings config.Config, store *peb
 
 // commitMax is how long a client waits for a majority.
 const commitMax = 5 * time.Second
+
+// writeWait is commitMax, and 0 on a single node.
+func (c *clustered) writeWait() time.Duration {
+	if c == nil {
+		return 0
+	}
+	return commitMax
+}
 
 // admin has flushes and seals write out what the open epoch has too: its leader ends it.
 func (c *clustered) admin(a *admin, db *tsdb.DB) {

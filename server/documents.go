@@ -33,7 +33,7 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{
 		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
-		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.writeWait, Gather: v.askOtherNodes, Gathered: gathered,
+		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.common.writeWait(), Gather: v.askOtherNodes, Gathered: gathered,
 		Watch: watch.New(watch.Options{}).Conn,
 	})
 	return store, part{

@@ -140,6 +140,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/timeout'}
@@ -160,6 +161,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
         - {name: start, in: query, required: true, schema: {type: string}, example: '1893452400'}
         - {name: end, in: query, required: true, schema: {type: string}, example: '2029-12-31T23:00:00Z'}
@@ -183,6 +185,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/start'}
@@ -209,6 +212,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
         - {name: start, in: query, required: true, schema: {type: string}, description: The start of the range.}
         - {name: end, in: query, schema: {type: string}, description: The end of the range; at the latest and by default now.}
@@ -274,6 +278,7 @@ paths:
       summary: Label sets of series
       x-example: 'curl http://127.0.0.1:7480/api/v1/series --data-urlencode ''match[]=up{job="node"}'''
       parameters: &matched
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
@@ -320,7 +325,7 @@ paths:
       tags: [read]
       summary: Prometheus remote read, sampled and streamed
       x-example: 'curl --data-binary @request.snappy -H ''Content-Type: application/x-protobuf'' -H ''Content-Encoding: snappy'' http://127.0.0.1:7480/api/v1/read'
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}]
       requestBody: {required: true, description: A prompb.ReadRequest in snappy's block format., content: {application/x-protobuf: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: 'Samples, or chunks when the client accepts them.', content: {application/x-protobuf: {schema: {type: string, format: binary}}, 'application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse': {schema: {type: string, format: binary}}}}
@@ -338,6 +343,7 @@ paths:
         - {$ref: '#/components/parameters/end'}
         - {name: max_rows_per_line, in: query, schema: {type: integer, default: 100000, maximum: 1000000}}
         - {$ref: '#/components/parameters/denyPartial'}
+        - {$ref: '#/components/parameters/gaps'}
       responses:
         '200': {description: Lines; native histograms are left out and counted in the trailer X-Varve-Histograms-Skipped. X-Varve-Samples-Gone and X-Varve-Damaged name what else is missing., content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/Line'}, example: {metric: {__name__: up, job: node}, values: [1], timestamps: [1767225600000]}}}}
         default: {$ref: '#/components/responses/Error'}
@@ -347,7 +353,7 @@ paths:
       tags: [read]
       summary: The newest samples of series, in the text format
       x-example: 'curl -G http://127.0.0.1:7480/federate --data-urlencode ''match[]=up'''
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}, {$ref: '#/components/parameters/denyPartial'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}]
       responses: {'200': &exposition {description: Text exposition., content: {text/plain: {schema: {type: string}, example: 'up{job="node",instance="a:9100"} 1 1893456000000'}}}}
   /api/v1/targets:
     get:
@@ -879,6 +885,36 @@ paths:
         '400': {description: They have another storage.partition-width.}
         '404': {description: This node is alone.}
         '503': {$ref: '#/components/responses/Disabled'}
+  /api/v1/gaps:
+    get:
+      tags: [status]
+      summary: The ranges of time in which samples may be missing
+      x-example: 'curl http://127.0.0.1:7480/api/v1/gaps'
+      parameters: [{$ref: '#/components/parameters/tenant'}]
+      responses:
+        '200': {description: 'The newest gap comes first. Min and max are Unix milliseconds; a range without a start or an end has -9007199254740991 or 9007199254740991.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {gaps: [{id: 5f1c09aa41d7, tenant: anonymous, cause: cut, source: us, state: away, opened: '2026-01-01T10:03:15Z', min: 1767261720000, max: 9007199254740991, matchers: '{region!~"eu"}', text: region us does not respond, advice: Check the link.}]}}}}}
+  /api/v1/admin/gaps/{id}:
+    parameters: &gapID [{name: id, in: path, required: true, schema: {type: string}, example: 5f1c09aa41d7}]
+    delete:
+      tags: [admin]
+      summary: Forgets a lost gap, or makes an accepted one pending again
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/api/v1/admin/gaps/5f1c09aa41d7'
+      x-answer: 404
+      parameters: [{$ref: '#/components/parameters/tenant'}]
+      responses: &gapDecided
+        '200': {description: The gap as it was before.}
+        '403': {description: 'The gap concerns all tenants, and the caller is not the default tenant.'}
+        '404': {description: The tenant has no such gap.}
+        '409': {description: The state or the cause of the gap does not allow it.}
+  /api/v1/admin/gaps/{id}/accept:
+    parameters: *gapID
+    post:
+      tags: [admin]
+      summary: Treats a pending gap as lost while it lasts
+      x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/gaps/5f1c09aa41d7/accept'
+      x-answer: 404
+      parameters: [{$ref: '#/components/parameters/tenant'}]
+      responses: *gapDecided
   /api/v1/admin/deletions:
     get:
       tags: [admin]
@@ -1614,6 +1650,7 @@ components:
     r: {name: r, in: query, schema: {type: integer}, description: 'With regions or copies: how many sites a read asks.'}
     readHome: {name: read, in: query, schema: {type: string, enum: [home]}, description: The home region of the keys answers.}
     force: {name: force, in: query, schema: {type: boolean}, description: Also drop replicated keys whose last change no other region has.}
+    gaps: {name: gaps, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With deny, return 422 if the answer meets any gap. The header or trailer X-Varve-Gaps names the gaps.'}
     denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
     partial: {name: partial, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With allow, a read answers without the shards that are unavailable, and lists them in X-Varve-Partial.'}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: 'The tenant. Queries, series, labels and metadata also take a|b, or * for all.'}

@@ -65,12 +65,12 @@ func TestOrderOfParts(t *testing.T) {
 		"early routes": "samples",
 		"early jobs":   "copies, etcd, forward, keyspaces, mongo, notifier, pace, scrape, self-scrape",
 		"recovered":    "log, keyspaces",
-		"jobs": "alertmanager, damage, documents, downsampling, flushes, lags of topics, large values, lent snapshots, months, " +
+		"jobs": "alertmanager, damage, documents, downsampling, flushes, gaps, lags of topics, large values, lent snapshots, months, " +
 			"replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
 		"reload": "rules, alerts, samples, keyspaces, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
-		"leave":  "backups",
+		"leave":  "backups, gaps",
 		"drain":  "topics",
 		"cancel": "queries, documents, keys",
 		"close":  "self-scrape, " + fmt.Sprintf(closes, ""),
@@ -80,11 +80,11 @@ func TestOrderOfParts(t *testing.T) {
 	want["early jobs"] = "cluster, cluster log, copies, etcd, flushes, forward, keyspaces, mongo, notifier, pace, requests of other nodes, " +
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, keyspaces, settings"
-	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, lags of topics, large values, lent snapshots, limits, months, " +
-		"moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
+	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, lent snapshots, " +
+		"limits, months, moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings, forward"
-	want["leave"] = "backups, alerts, log" // Alertmanager writes its last rows before the handover.
+	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
 	want["drain"] = "topics, relay"
 	want["cancel"] = "queries, documents, keys, relay"
 	want["close"] = "relay, " + fmt.Sprintf(closes, "log, ")

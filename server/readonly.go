@@ -164,7 +164,7 @@ func (r *readOnly) route(route door.Route) door.Route {
 			why := errReadOnly
 			door.Send(ctx, why.Status, why.JSON())
 		}
-	case r.samples != "" && slices.Contains(historyPaths, route.Path):
+	case r.samples != "" && route.Runs == door.AfterBarrier && (route.Foreign || route.AcrossTenants):
 		note := errors.New(r.samples)
 		route.Handle = func(ctx *fasthttp.RequestCtx) {
 			ctx.SetUserValue(api.Note{}, note)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -92,7 +91,7 @@ func (b *base) queuedDeletions(ctx context.Context, peer, name string, epoch uin
 	return digest, later, err
 }
 
-// withRegions completes the query API: deletions reach other regions, and queries warn of open gaps.
+// withRegions completes the query API: deletions reach other regions.
 func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api.Deps {
 	if deleters != nil {
 		deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter { return deleters(forwardedCaller(ctx).Tenant) }
@@ -103,12 +102,6 @@ func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api
 	deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter {
 		name := forwardedCaller(ctx).Tenant
 		return regionDeleter{regionStore{b: b, deleters: deleters}.deleter(name), b.regions.catchUp, name}
-	}
-	deps.Warning = func(ctx *fasthttp.RequestCtx, end int64) error {
-		name := forwardedCaller(ctx).Tenant
-		return b.regions.catchUp.Warning(end, func(lacking string) bool {
-			return readsSeveral(ctx) && name == tenant.All || slices.Contains(strings.Split(name, tenant.Separator), lacking)
-		})
 	}
 	return deps
 }

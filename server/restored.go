@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/kv"
@@ -23,7 +25,7 @@ const originLeap = 1 << 32
 // loadOrigin returns the origin of the store's history. The first start of a restored store
 // begins a new one, unless other members go on with the old one: the store is then their copy.
 // Members that come later copy the row with the store, so all have the same origin.
-func loadOrigin(n *Node, c config.Config, store *pebblekv.Store) (txn.Origin, error) {
+func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.Store) (txn.Origin, error) {
 	origin, err := storedOrigin(n, store)
 	if err != nil {
 		return 0, err
@@ -44,6 +46,9 @@ func loadOrigin(n *Node, c config.Config, store *pebblekv.Store) (txn.Origin, er
 		}
 		var b kv.Batch
 		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
+		if now := n.options.Now(); n.folder.reading == nil {
+			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, now), now)
+		}
 		b.UseReserve() // a node starts on a full disk too
 		if err := store.Apply(&b, kv.Sync); err != nil {
 			return 0, fmt.Errorf("store the origin of a restored store: %w", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
@@ -55,7 +56,7 @@ func newSampleReads(b *base) *sampleReads {
 	pulls.MemoryUse = b.memory.Use("shard reads").Serving()
 	shards := b.common.Shards()
 	r.spread = spread.New(spread.Options{
-		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle,
+		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle, Gaps: b.gaps.Board(),
 		Replica: r, Tenants: b.known.Names, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
 	})
 	return r
@@ -121,18 +122,25 @@ func (r *sampleReads) through(o read.Opener, id series.TenantID) api.Source {
 // run calls f with a tenant's samples, and again if the read has to start again. The answer is neither
 // partial nor stale.
 func (r *sampleReads) run(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
+	_, err := r.gather(ctx, id, false, f)
+	return err
+}
+
+// gather is run that may leave out further shards. It returns the gaps that the shards' views have brought.
+func (r *sampleReads) gather(ctx context.Context, id series.TenantID, partial bool, f func(storage.Queryable) error) ([]gap.Gap, error) {
 	if !r.common.directory().SpreadsReads() {
 		if err := f(local.Through(r.db, r, id)); !errors.Is(err, api.ErrSourceChanged) {
-			return err
+			return nil, err
 		}
 	}
 	name, err := r.tenantName(id)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s := r.spread.Source(ctx, spread.Request{Tenant: name})
+	s := r.spread.Source(ctx, spread.Request{Tenant: name, Further: partial})
 	defer s.Close()
-	return s.Run(func() error { return f(s) })
+	err = s.Run(func() error { return f(s) })
+	return s.Gaps(), err
 }
 
 // queryable returns a tenant's samples for a reader that cannot start again.
@@ -268,6 +276,9 @@ func (s *session) Settle() (annotations.Annotations, error) {
 	}
 	return outcome.Warnings, nil
 }
+
+// Gaps implements api.Session.
+func (s *session) Gaps() []gap.Gap { return s.from.Gaps() }
 
 // Retry implements api.Session.
 func (s *session) Retry(err error) error {

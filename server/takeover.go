@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tsdb"
@@ -155,17 +153,8 @@ func (h historyStore) Oldest() int64 {
 	return h.node.options.Now().Add(-r.Time).UnixMilli()
 }
 
-// takeoverHeader warns of missing history where a body has no place for warnings.
-const takeoverHeader = "X-Varve-Takeover"
-
-// historyPaths are the routes whose responses lack samples during a takeover.
-var historyPaths = []string{
-	"/api/v1/query", "/api/v1/query_range", "/api/v1/query_exemplars", "/api/v1/series", "/api/v1/labels",
-	"/api/v1/label/{name}/values", "/api/v1/read", "/api/v1/export", "/api/v1/query_why", "/api/v1/query_changes",
-}
-
 // standIn changes the routes of a node that replaces a Prometheus. The node takes only the writes that
-// Prometheus would take, and says so while history is still arriving.
+// Prometheus would take, and no deletion while history is still arriving.
 func (n *Node) standIn(routes []door.Route) {
 	p := n.options.Prometheus
 	t := n.options.Takeover
@@ -181,14 +170,6 @@ func (n *Node) standIn(routes []door.Route) {
 				failText(ctx, fasthttp.StatusNotFound, why)
 			}
 		case t == nil:
-		case slices.Contains(historyPaths, r.Path):
-			routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
-				if err := t.Incomplete(); err != nil {
-					ctx.SetUserValue(api.Note{}, err)
-					ctx.Response.Header.Set(takeoverHeader, "incomplete")
-				}
-				r.Handle(ctx)
-			}
 		case r.Path == "/api/v1/admin/tsdb/delete_series":
 			routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
 				if err := t.Incomplete(); err != nil {

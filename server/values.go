@@ -108,7 +108,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	c := b.config
 	engine := keyspaces.NewEngine(spaces)
 	options := keys.Options{
-		WriteWait: b.writeWait, Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
+		WriteWait: b.common.writeWait(), Now: b.node.options.Now, Log: b.node.log, Registerer: b.node.registry,
 		Memory: b.memory, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
 		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, MayRead: mayRead,
 		Get: v.hot.cache.Get, Admit: v.delay, Engine: engine,

@@ -16,6 +16,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/varve-db/varve/gap"
 )
 
 // Exported says what an export wrote.
@@ -28,6 +30,7 @@ type Exported struct {
 	// Gone lists the times of which the server has only windows, as "a..b, c..d". Damaged
 	// describes damaged data that it left out. Both are empty if the export is whole.
 	Gone, Damaged string
+	Gaps          []gap.Gap
 	Took          time.Duration
 }
 
@@ -52,6 +55,7 @@ func Export(ctx context.Context, from *Target, f Filter, path string, stdout io.
 	}
 	e.Skipped = skippedHistograms(reply).N
 	e.Gone, e.Damaged = reply.Header.Get(headerGone), damageOf(reply)
+	e.Gaps = gapsOf(reply)
 	e.Took = time.Since(began)
 	return e, nil
 }

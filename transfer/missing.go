@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+
+	"github.com/varve-db/varve/gap"
 )
 
 // Headers in which a Varve says what an export or a remote read lacks.
@@ -21,17 +23,30 @@ func damageOf(reply *http.Response) string {
 	return cmp.Or(reply.Trailer.Get(headerDamaged), reply.Header.Get(headerDamaged))
 }
 
+// gapsOf returns the gaps of an answer whose body was read.
+func gapsOf(reply *http.Response) []gap.Gap {
+	return gap.Parse(cmp.Or(reply.Trailer.Get(gap.Header), reply.Header.Get(gap.Header)))
+}
+
 // dayLosses collects what the answers about one day lack.
-type dayLosses struct{ gone, damage string }
+type dayLosses struct{ gone, damage, pending string }
 
 // read takes note of an answer whose body was read.
 func (d *dayLosses) read(reply *http.Response) {
 	d.gone, d.damage = cmp.Or(d.gone, reply.Header.Get(headerGone)), cmp.Or(d.damage, damageOf(reply))
+	for _, g := range gapsOf(reply) {
+		if g.Copied() {
+			d.pending = string(g.Cause)
+		}
+	}
 }
 
 func (d *dayLosses) report(to Sink) {
 	if d.gone != "" {
 		to.Lost(Loss{Reason: "samples_gone", N: 1, When: d.gone, Example: "days of which the source has only downsampled windows"})
+	}
+	if d.pending != "" {
+		to.Lost(Loss{Reason: "gap", N: 1, Example: "days that the source has yet to get by its " + d.pending + ": see varve gaps there"})
 	}
 	if d.damage != "" {
 		to.Lost(Loss{Reason: "damaged", N: 1, Example: "days of which the source has damaged data: " + d.damage})

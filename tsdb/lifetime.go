@@ -1,6 +1,8 @@
 package tsdb
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/tsdb/lifetime"
@@ -20,6 +22,16 @@ func (db *DB) SetLifetimes(list []Lifetime, formers ...[]Lifetime) {
 // SetRetention changes how far back all samples are accepted and read; 0 means for
 // ever.
 func (db *DB) SetRetention(d time.Duration) { db.SetLifetimes([]Lifetime{{Keep: d}}) }
+
+// OldestKept returns the first millisecond that any lifetime keeps, of any tenant and resolution.
+func (db *DB) OldestKept() int64 {
+	now, believed := db.lifetimes.Believed()
+	rules := db.lifetimes.AllRules()
+	if !believed || len(rules) == 0 || slices.ContainsFunc(rules, func(r Lifetime) bool { return r.Keep == 0 }) {
+		return lifetime.Forever
+	}
+	return now.Add(-slices.MaxFunc(rules, func(a, b Lifetime) int { return cmp.Compare(a.Keep, b.Keep) }).Keep).UnixMilli()
+}
 
 // Believe tells which time it is for what removes samples because of their age: the
 // clock alone never does. Seals and EraseExpired take out what has expired by then;

@@ -218,8 +218,12 @@ func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 			return refuse(errors.New("another command came first: look at varve cluster status, and try again"))
 		}
 		next.Command = o.ID
+		loses := o.ID != 0 && o.LoseData && len(next.Gives(o.Shard)) > 0 && c.options.Inquiry.GiveUp != nil
 		if r.Outcome, err = decide(next); err != nil && !errors.Is(err, errDone) {
 			return refuse(err)
+		}
+		if err == nil && loses {
+			return c.options.Inquiry.GiveUp(ctx, o.Shard)
 		}
 		return err
 	}

@@ -61,6 +61,8 @@ type Inquiry struct {
 	Absent func(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
 	// Alone returns the keyspaces of which a node may be the only one to have a write. It may be nil.
 	Alone func(node string) []string
+	// GiveUp records that the samples of a shard are lost, before the map ends the shard. It may be nil.
+	GiveUp func(context.Context, placement.Number) error
 }
 
 // Options connect a Control to its node.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,7 +22,8 @@ const exportHelp = `Copy samples out of a server, as JSON lines.
 
 A file whose name ends in .gz or .zst is compressed. varve import jsonl reads it, and
 so does VictoriaMetrics. The command names what it leaves out, and exits with 1 then:
-native histograms, days that have only downsampled windows, and damaged data.
+native histograms, days that have only downsampled windows, damaged data, and samples
+that a takeover or a refill has yet to copy. Other gaps give 1 only with --gaps=deny.
 
 `
 
@@ -32,6 +34,7 @@ type exporter struct {
 
 	url, start, end, to string
 	match               []string
+	gaps                gapsFlag
 	reach               connect.Options
 }
 
@@ -51,6 +54,7 @@ func (e *exporter) command() *cobra.Command {
 	set.StringVar(&e.start, "start", "", "from this time on")
 	set.StringVar(&e.end, "end", "", "up to this time; a day, month or year is included")
 	set.StringVarP(&e.to, "output", "o", "-", "file; - is stdout")
+	bindGaps(set, &e.gaps)
 	bindReach(set, &e.reach)
 	return cmd
 }
@@ -72,5 +76,8 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 	if done.Caveat != "" {
 		fmt.Fprintln(e.stderr, "varve: warning:", terminal.Text(done.Caveat))
 	}
-	return done.Missing()
+	for _, g := range done.Gaps {
+		fmt.Fprintln(e.stderr, "varve: warning: samples may be missing in", describeGap(&g))
+	}
+	return cmp.Or(done.Missing(), e.gaps.judge(done.Gaps))
 }

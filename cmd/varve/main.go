@@ -98,6 +98,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.regionCommand(),
 		p.retentionCommand(),
 		p.healthCommand(),
+		p.gapsCommand(),
 		p.scrubCommand(),
 		p.completionCommand(root),
 		p.manCommand(),

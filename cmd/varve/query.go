@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
@@ -36,6 +37,7 @@ type questioner struct {
 	now               time.Time // its zone is the user's
 	screen            terminal.Size
 	color, exact, why bool
+	gaps              gapsFlag
 
 	server, at, start, end, step, format string
 	timeout                              time.Duration
@@ -62,6 +64,7 @@ unless --exact is given.
 
 A result that is incomplete or approximate is printed with a warning. The exit code is
 then 1, unless the server has all samples and only chose downsampled windows for speed.
+A cut between regions, a gap of rules and a lost gap give 1 only with --gaps=deny.
 
 `
 
@@ -80,6 +83,7 @@ func (c *questioner) command() *cobra.Command {
 	set.BoolVar(&c.exact, "exact", false, "in CSV, put no ' before text that looks like a formula")
 	set.BoolVar(&c.why, "why", true, "print why a result is empty to standard error; json and csv need the flag")
 	bindDuration(set, &c.timeout, "timeout", 0, "time that the server may take (default: its own limit)")
+	bindGaps(set, &c.gaps)
 	bindHeader(set, &c.headers)
 	bindReach(set, &c.reach)
 	return cmd
@@ -131,7 +135,7 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) {
 		return errors.New("the result is incomplete or approximate, as the warnings say")
 	}
-	return nil
+	return c.gaps.judge(gap.Parse(answer.Header.Get(gap.Header)))
 }
 
 // check refuses flags that contradict each other, and completes them.

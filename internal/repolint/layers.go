@@ -19,7 +19,7 @@ type layer struct {
 // layers is the table of the house style.
 var layers = []layer{
 	{path: "e2e", row: 8},
-	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "health", "internal"}},
+	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "gap", "health", "internal"}},
 	{path: "server/lifetest", row: 7}, // a test that calls what the commands call
 	{path: "server/shardtest", row: 7},
 	{path: "server", row: 6},
@@ -73,6 +73,7 @@ var layers = []layer{
 	{path: "downsample", row: 4},
 	{path: "web", row: 4},
 	{path: "web/overview", row: 4, testsMay: []string{"retention"}},
+	{path: "cluster/gaps", row: 4},
 	{path: "cluster/gone", row: 4},
 	{path: "cluster/mend", row: 4},
 	{path: "cluster/follow", row: 4},
@@ -146,6 +147,7 @@ var layers = []layer{
 	{path: "cluster/lead", row: 0},
 	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
 	{path: "series", row: 0},
+	{path: "gap", row: 0},
 	{path: "internal", row: 0},
 	{path: "e2e/processtest", row: 0, tests: true},
 	{path: "internal/bubble", row: 0, tests: true},

@@ -37,6 +37,7 @@ type Answer struct {
 	Text     string // of a string
 	Warnings []string
 	Infos    []string
+	Header   http.Header
 }
 
 // Series is one series of an answer with its samples in order of time.
@@ -93,7 +94,9 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	if len(raw) > replyBytesMax {
 		return Answer{}, fmt.Errorf("read the response of %s: it is longer than %d MiB; select fewer series or use a longer step", c.Server, replyBytesMax>>20)
 	}
-	return parseReply(reply.StatusCode, raw)
+	a, err := parseReply(reply.StatusCode, raw)
+	a.Header = reply.Header
+	return a, err
 }
 
 // Send posts the question to a path below /api/v1. The caller closes the reply's body.

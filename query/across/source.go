@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 )
@@ -110,6 +111,14 @@ func (s session) Settle() (lacks annotations.Annotations, _ error) {
 		lacks.Merge(own)
 	}
 	return lacks, nil
+}
+
+// Gaps implements api.Session.
+func (s session) Gaps() (all []gap.Gap) {
+	for _, t := range s.all {
+		all = append(all, t.Session.Gaps()...)
+	}
+	return all
 }
 
 // Retry implements api.Session. The request starts again if one tenant's read does, and the other

@@ -25,8 +25,7 @@ type Deps struct {
 	Source func(*fasthttp.RequestCtx) Source
 	// Deleter replaces that of the Source, also for an unknown tenant. It may be nil.
 	Deleter func(*fasthttp.RequestCtx) Deleter
-	// Warning returns a warning for a request whose query ends at a time, in milliseconds. Both may be nil.
-	Warning func(request *fasthttp.RequestCtx, end int64) error
+	Gaps    Gaps
 
 	Engine    *query.Engine
 	Queryable storage.Queryable

@@ -16,7 +16,7 @@ import (
 	"github.com/varve-db/varve/query/changes"
 )
 
-var changesRule = strict.Parameters("query start end baseline job match[] limit timeout partial")
+var changesRule = strict.Parameters("query start end baseline job match[] limit timeout partial gaps")
 
 // The findings in each list of a response, and the length of the range.
 const (
@@ -49,7 +49,8 @@ func (a *API) queryChanges(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}
-	return marshalledAnswer(report, a.withWarning(c, r.End, warnings))
+	c.readsSeries(r.Start.Add(-cmp.Or(r.Baseline, 4*r.End.Sub(r.Start))), r.End, nil)
+	return marshalledAnswer(report, warnings)
 }
 
 // metricTypes reads all metadata at once, because with shards each read is a call.

@@ -44,6 +44,7 @@ func (a *API) queryExemplars(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	c.readsSeries(start, end, selectors)
 	found, err := q.Select(milliseconds(start), milliseconds(end), selectors...)
 	if err != nil {
 		return answer{}, err

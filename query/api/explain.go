@@ -26,6 +26,7 @@ func (a *API) queryExplain(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}
+	c.readsQuery(&request)
 	texts, err := planTexts(x.Plan.Root, ctx.Err)
 	if err != nil {
 		return answer{}, err

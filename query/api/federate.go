@@ -50,7 +50,7 @@ func (a *API) federate(ctx context.Context, c *call) error {
 		return ofStorage(err)
 	}
 	budget.Settle()
-	if lacks.refusal() != nil { // a scraper sees no header
+	if lacks.refusal() != nil || lacks.pending() { // a scraper sees no header
 		samples = append(samples, promql.Sample{Metric: labels.FromStrings(series.MetricName, metricIncomplete), T: milliseconds(a.deps.Now()), F: 1})
 	}
 	slices.SortStableFunc(samples, func(x, y promql.Sample) int {
@@ -134,7 +134,9 @@ func (a *API) newest(ctx context.Context, from storage.Queryable, selectors [][]
 		sample.Metric = cloned(set.At().Labels()) // it outlives the querier
 		samples = append(samples, sample)
 	}
-	lacks.sets = []warner{fixedWarnings(set.Warnings())} // the querier is closed before they are sent
+	if len(lacks.sets) > 0 {
+		lacks.sets[0].warner = fixedWarnings(set.Warnings()) // the querier is closed before they are sent
+	}
 	return samples, set.Err()
 }
 

@@ -24,6 +24,7 @@ type call struct {
 	ends   []func()
 	room   [4]func() // for those
 
+	reading reading
 	session Session             // of from; nil if it has none
 	read    *prompb.ReadRequest // of a remote read: a body can be read only once
 }
@@ -78,6 +79,9 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 		if len(lacks) > 0 {
 			answer.warnings.Merge(lacks)
 		}
+		if answer.warnings, err = c.nameGaps(answer.warnings); err != nil {
+			return err
+		}
 		if note, ok := rcNote(c.http); ok {
 			answer.warnings = answer.warnings.Add(note)
 		}
@@ -108,6 +112,7 @@ func (a *API) serve(name string, run func(context.Context, *call) error, fail fu
 		}
 		c := &call{api: a, http: rc, params: readParams(rc, a.options.FormBytesMax), from: a.deps.source(rc)}
 		c.ends = c.room[:0]
+		c.reading = a.deps.Gaps.begin(rc)
 		err := a.run(c, name, run)
 		if err != nil {
 			c.end()

@@ -87,6 +87,7 @@ func (a *API) list(ctx context.Context, c *call, l lookup, ask func(context.Cont
 		return answer{}, err
 	}
 	c.atEnd(func() { _ = q.Close() }) // the strings belong to the querier
+	c.readsSeries(l.start, l.end, l.selectors)
 	limit := a.cap(l)
 	hints := &storage.LabelHints{Limit: hintLimit(limit)}
 	selections := l.selectors

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
 )
@@ -36,7 +37,12 @@ type missing struct {
 	call *call
 	deny bool
 	gone plan.Times
-	sets []warner
+	sets []selectedSet
+}
+
+type selectedSet struct {
+	warner
+	gap.Selection
 }
 
 // warner is a set of series. It finds damage while it is read.
@@ -57,22 +63,40 @@ func newMissing(c *call) (*missing, error) {
 			return nil, invalidParam(paramDeny, errors.New("it must be 1 or 0"))
 		}
 	}
-	return m, nil
+	return m, c.beginGaps()
 }
 
 // selected takes note of a set that was selected by ms for the times [mint, maxt].
 func (m *missing) selected(ctx context.Context, set warner, mint, maxt int64, ms []*labels.Matcher) error {
-	m.sets = append(m.sets, set)
+	m.sets = append(m.sets, selectedSet{set, gap.Selection{Min: mint, Max: maxt, Matchers: ms}})
 	return query.SamplesGone(ctx, m.call.from.Queryable, plan.Source{Min: mint, Max: maxt}, ms, &m.gone)
+}
+
+func (m *missing) warnings() (all annotations.Annotations) {
+	for _, set := range m.sets {
+		all.Merge(set.Warnings())
+	}
+	return all
+}
+
+// gaps returns those that the sets have met so far.
+func (m *missing) gaps() []gap.Gap {
+	return m.call.gaps(m.warnings(), func() (all []gap.Selection) {
+		for _, set := range m.sets {
+			all = append(all, set.Selection)
+		}
+		return all
+	})
+}
+
+// pending reports whether samples that the answer may lack are still to come.
+func (m *missing) pending() bool {
+	return slices.ContainsFunc(m.gaps(), func(g gap.Gap) bool { return g.Pending() })
 }
 
 // damage describes the damage that was found so far.
 func (m *missing) damage() string {
-	var all annotations.Annotations
-	for _, set := range m.sets {
-		all.Merge(set.Warnings())
-	}
-	texts, _ := all.AsStrings("", 0, 0)
+	texts, _ := m.warnings().AsStrings("", 0, 0)
 	slices.Sort(texts)
 	if more := len(texts) - noticesMax; more > 0 {
 		texts = append(texts[:noticesMax], strconv.Itoa(more)+" more")
@@ -106,7 +130,7 @@ func (m *missing) send(from source, send func(source) error) error {
 	if gone := m.gone.String(); gone != "" {
 		header.Set(headerGone, gone)
 	}
-	cut := false
+	cut, named := false, false // named: the header has gone out with gaps
 	tell := func() error {
 		if _, err := m.call.settle(); err != nil {
 			return err
@@ -116,10 +140,17 @@ func (m *missing) send(from source, send func(source) error) error {
 		} else if damage != "" {
 			header.Set(headerDamaged, damage)
 		}
-		if m.deny {
-			return m.refusal()
+		met := m.gaps()
+		if len(met) > 0 {
+			header.Set(gap.Header, gap.Format(met))
 		}
-		return nil
+		if named {
+			_ = header.AddTrailer(gap.Header) // The name is allowed.
+		}
+		if err := m.call.denial(met); err != nil || !m.deny {
+			return err
+		}
+		return m.refusal()
 	}
 	if err := tell(); err != nil {
 		return err
@@ -127,6 +158,9 @@ func (m *missing) send(from source, send func(source) error) error {
 	body := &thenSource{from: from, then: tell}
 	if err := send(body); err != nil {
 		return ofStorage(err)
+	}
+	if named = len(header.Peek(gap.Header)) > 0; !named && !body.done {
+		_ = header.AddTrailer(gap.Header) // The name is allowed.
 	}
 	if body.done || len(header.Peek(headerDamaged)) > 0 {
 		return nil

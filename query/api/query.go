@@ -129,7 +129,8 @@ func (a *API) ask(ctx context.Context, c *call, request query.Request, limit int
 		return answer{}, invalidQuery(err)
 	}
 	c.atEnd(result.Close)
-	value, warnings := result.Value, a.withWarning(c, request.End, result.Warnings)
+	c.readsQuery(&request)
+	value, warnings := result.Value, result.Warnings
 	switch v := value.(type) {
 	case promql.Matrix:
 		if limit > 0 && len(v) > limit {
@@ -213,14 +214,4 @@ func statsWarning(stats string, warnings annotations.Annotations) annotations.An
 	default:
 		return warnings.Add(fmt.Errorf("value %q for parameter \"stats\" is deprecated and will be rejected in the next major release, use %q or %q", stats, statsTrue, statsAll))
 	}
-}
-
-// withWarning adds that of Deps.Warning to the warnings of a query.
-func (a *API) withWarning(c *call, end time.Time, warnings annotations.Annotations) annotations.Annotations {
-	if a.deps.Warning != nil {
-		if warning := a.deps.Warning(c.http, milliseconds(end)); warning != nil {
-			return warnings.Add(warning)
-		}
-	}
-	return warnings
 }

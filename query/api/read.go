@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 )
 
@@ -171,7 +172,7 @@ func (a *API) sendRead(c *call, body source, lacks *missing, empty func() bool) 
 // selectedRead is selected for a query of a remote read.
 func (m *missing) selectedRead(ctx context.Context, set warner, q *prompb.Query, ms []*labels.Matcher) error {
 	if q.Hints != nil && q.Hints.Func == "series" { // it wants no samples
-		m.sets = append(m.sets, set)
+		m.sets = append(m.sets, selectedSet{set, gap.Selection{Min: q.StartTimestampMs, Max: q.EndTimestampMs, Matchers: ms}})
 		return nil
 	}
 	return m.selected(ctx, set, q.StartTimestampMs, q.EndTimestampMs, ms)

@@ -11,7 +11,7 @@ import (
 // These routes also take a form, which only their handlers read.
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
-		"max_source_resolution partial")
+		"max_source_resolution partial gaps")
 	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution")
 	previewRule = strict.Parameters("match[] start end timeout partial")
 )

@@ -33,6 +33,7 @@ func (a *API) series(ctx context.Context, c *call) (answer, error) {
 		return answer{}, err
 	}
 	c.atEnd(func() { _ = q.Close() }) // the labels belong to the querier
+	c.readsSeries(l.start, l.end, l.selectors)
 	limit := a.cap(l)
 	hints := &storage.SelectHints{
 		Start: milliseconds(l.start),

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query/usage"
 	"github.com/varve-db/varve/series"
 )
@@ -38,6 +39,8 @@ type Session interface {
 	// Settle is called before the first byte of the answer is sent, and may be called after the last.
 	// It returns what the answer lacks, or why the attempt has failed.
 	Settle() (annotations.Annotations, error)
+	// Gaps returns those that the attempt has found, or has heard of from other nodes.
+	Gaps() []gap.Gap
 	// Retry returns nil if the request is to start again after an error, and else the request's error.
 	Retry(err error) error
 	Close()
@@ -66,6 +69,7 @@ func (c *call) attempt(ctx context.Context, f func(context.Context, *call) error
 		}
 		c.http.Response.Header.Del(headerGone)
 		c.http.Response.Header.Del(headerDamaged)
+		c.http.Response.Header.Del(gap.Header)
 	}
 }
 

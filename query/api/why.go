@@ -20,8 +20,9 @@ func (a *API) queryWhy(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}
+	c.readsQuery(&request)
 	data, err := marshalled(report)
-	return answer{data: data, warnings: a.withWarning(c, request.End, report.Warnings), query: request.Query}, err
+	return answer{data: data, warnings: report.Warnings, query: request.Query}, err
 }
 
 // marshalled returns a small value as JSON.

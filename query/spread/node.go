@@ -16,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
@@ -78,6 +79,8 @@ type Options struct {
 	Replica Replica
 	// Tenants lists the tenants that this node knows. The first shard knows all.
 	Tenants func() []string
+	// Gaps are those that this node knows. It may be nil.
+	Gaps *gap.Board
 	// Pulls admits the reads of other nodes. It runs no query, so coordinators cannot block each other.
 	Pulls      *query.Engine
 	Registerer prometheus.Registerer

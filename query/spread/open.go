@@ -111,6 +111,8 @@ func (v *Views) open(shard placement.Number, o opening, optional bool) *handle {
 	wait := openMax
 	if optional {
 		wait = detourOpenMax
+	}
+	if optional || v.source.request.Further && shard != placement.First {
 		heard := slices.DeleteFunc(slices.Clone(replicas), func(r call.Replica) bool { return r.Silent })
 		if 2*len(heard) <= len(replicas) {
 			return &handle{Ref: Ref{Shard: shard}, err: errSilent}

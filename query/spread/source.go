@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
@@ -27,6 +28,8 @@ type Request struct {
 	Tenant string
 	// Partial allows an answer without the shards that are unavailable.
 	Partial bool
+	// Further is Partial for all shards but the first.
+	Further bool
 	// Stale is how far a replica may lag that cannot pass its barrier.
 	Stale time.Duration
 	// Timeout shortens the search for a replica; 0 is none.
@@ -144,6 +147,13 @@ func (s *Source) Settle() (o Outcome, err error) {
 		s.node.metrics.partial.Inc()
 	}
 	return o, nil
+}
+
+// Gaps returns those that the attempt has found or heard of, for gap.List.Since.
+func (s *Source) Gaps() []gap.Gap {
+	s.views.mu.Lock()
+	defer s.views.mu.Unlock()
+	return slices.Clone(s.views.gaps)
 }
 
 // Retry is called when an attempt has failed with err and its readers are closed. It returns nil if

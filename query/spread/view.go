@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/exec"
@@ -48,6 +49,8 @@ type opening struct {
 	Known moment `json:"known"`
 	// Times, if there are any, are those whose extent it wants to know.
 	Times *times `json:"times,omitempty"`
+	// Gaps is the version of the coordinator's gaps.
+	Gaps string `json:"gaps,omitempty"`
 }
 
 // times are a first and a last millisecond.
@@ -64,6 +67,8 @@ type opened struct {
 	Moment moment        `json:"moment"`
 	Since  int64         `json:"since"` // the earliest time of what has changed since opening.Known
 	Extent extent        `json:"extent"`
+	// Gaps are the tenant's, if the replica has another version.
+	Gaps []gap.Gap `json:"gaps,omitempty"`
 }
 
 // extent is what there is of some times.
@@ -104,6 +109,9 @@ func (n *Node) open(ctx context.Context, version uint64, o opening) (*View, open
 	id, changes := replica.Tenant(o.Tenant)
 	reply := opened{Lag: lag, Health: replica.Health(), Since: math.MinInt64}
 	reply.Moment = moment{Origin: n.origin + uint64(id), Version: version, Mark: changes.Mark()}
+	if list := n.options.Gaps.List(); list.Version() != o.Gaps {
+		reply.Gaps = list.Since(o.Tenant)
+	}
 	from, release, err := replica.Snapshot(ctx, id)
 	if err != nil {
 		return nil, opened{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)

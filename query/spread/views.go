@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/exec"
 )
@@ -68,6 +69,7 @@ type Views struct {
 	mu       sync.Mutex
 	warnings annotations.Annotations
 	missing  []placement.Number // that the answer lacks
+	gaps     []gap.Gap          // of absent shards, and those that the views have brought
 	queriers []ownQuerier
 	fetched  []query.ShardWork
 }
@@ -114,7 +116,7 @@ func (v *Views) need(t times, slots *placement.Set, withExtent bool) (needed []*
 		if needed[i] = v.handles[n]; needed[i] != nil || v.ctx.Err() != nil {
 			continue
 		}
-		o := opening{Tenant: v.Tenant, Stale: v.source.request.Stale, Known: v.changes.known(n)}
+		o := opening{Tenant: v.Tenant, Stale: v.source.request.Stale, Known: v.changes.known(n), Gaps: v.node.options.Gaps.List().Version()}
 		if withExtent {
 			o.Times = &t
 		}
@@ -127,6 +129,9 @@ func (v *Views) need(t times, slots *placement.Set, withExtent bool) (needed []*
 	group.Wait()
 	for i, h := range needed {
 		if h != nil {
+			if v.handles[shards[i]] == nil {
+				v.meet(h.opened.Gaps...)
+			}
 			v.handles[shards[i]] = h
 		}
 	}
@@ -150,8 +155,10 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 		case v.detoured(h.Shard, t.Min):
 			v.warn(fmt.Errorf("shard %d is unavailable, and other shards take its samples: "+
 				"this answer lacks those that only it has received since", h.Shard))
-		case v.source.request.Partial:
+			v.meet(gap.OfDetour(int(h.Shard), v.Map.Shard(h.Shard).Detour.Since))
+		case v.source.request.Partial, v.source.request.Further && h.Shard != placement.First:
 			v.warn(fmt.Errorf("partial answer: shard %d is unavailable, and its series are left out", h.Shard))
+			v.meet(gap.OfShard(int(h.Shard)))
 			v.mu.Lock()
 			v.missing = append(v.missing, h.Shard)
 			v.mu.Unlock()
@@ -281,6 +288,12 @@ func (v *Views) warn(warning error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.warnings.Add(warning)
+}
+
+func (v *Views) meet(gaps ...gap.Gap) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.gaps = append(v.gaps, gaps...)
 }
 
 // Warnings says what the answers so far lack.

@@ -10,9 +10,11 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
 )
 
 // Each node of a cluster with shards takes these steps at its start, and serves afterwards. So it makes no
@@ -217,10 +219,18 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 	adopted := next.Adopted(present, own)
 	if s := present.Shard(own); s != nil && !m.shards.Unlisted() { // A shard that was only away has adopted nothing else.
 		adopted = adopted.Without(s.Slots)
+		for _, h := range next.Holds { // Slots that it got while it was away have their history elsewhere.
+			if h.Shard != own {
+				adopted = adopted.Without(h.Slots)
+			}
+		}
 	}
-	if !adopted.Empty() {
-		m.options.Log.Error("history may be lost: other shards have given it to this one after the time of its store",
-			"shard", own, "slots", adopted.Len())
+	if adopted.Empty() {
+		return nil
 	}
-	return nil
+	m.options.Log.Error("history may be lost: other shards have given it to this one after the time of its store",
+		"shard", own, "slots", adopted.Len())
+	var b kv.Batch
+	gaps.Write(&b, gaps.OfMovedHistory(own, m.options.Now()), m.options.Now())
+	return m.WriteRows(&b)
 }

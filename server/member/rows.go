@@ -78,5 +78,8 @@ func (m *Member) applyRows(e *log.Entry, body []byte) (void any, err error) {
 		return kv.ErrNotLeader, nil
 	}
 	e.Mark(&b)
-	return nil, m.store.Apply(&b, kv.NoSync)
+	if err = m.store.Apply(&b, kv.NoSync); err == nil && m.options.RowsApplied != nil {
+		m.options.RowsApplied(&b)
+	}
+	return nil, err
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/internal/terminal"
@@ -107,7 +108,9 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		if err := errors.Join(err, unread, tenant.Restore(store, append(found.Tenants, rules.Tenants()...), time.Now())); err != nil {
 			return err
 		}
-		return report.name(ctx, store, options.Relist)
+		err = report.name(ctx, store, options.Relist)
+		unplaced := options.Gaps || options.Relist && options.Verify || len(report.Log) > 0
+		return errors.Join(err, gaps.WriteRepair(store, report.Lost, unplaced, time.Now()))
 	})
 	fmt.Fprint(r.Progress, "\r\x1b[K")
 	if err != nil {

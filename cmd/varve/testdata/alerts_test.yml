@@ -147,6 +147,17 @@ tests:
           - {labels: '{alertname="VarveTopicDeadLetters", group="known"}', value: 1}
           - {labels: '{alertname="VarveTopicDeadLetters", group="new"}', value: 1}
           - {labels: '{alertname="VarveTopicGroupsOmitted"}', value: 1}
+  - name: lost samples, but not those of recordings
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x10}
+      - {series: 'varve_gaps_recent_losses{instance="n1", cause="refill"}', values: 1x10}
+      - {series: 'varve_gaps_recent_losses{instance="n1", cause="recording"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, cause) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="VarveSamplesLost", cause="refill"}', value: 1}
   - name: documents, MongoDB's logins and etcd's calls
     interval: 1m
     input_series:

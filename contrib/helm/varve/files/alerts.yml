@@ -235,6 +235,12 @@ groups:
           action: /api/v1/status/ha names the pair and the time. After a lost buffer, the storage of the standby has the missing samples.
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
+      - alert: VarveSamplesLost
+        expr: max by (cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Samples of another region will not arrive
+          action: Run `varve gaps`, and follow its advice. The alert ends an hour after the loss.
       - alert: VarveTakeoverWaits
         expr: varve_takeover_waiting > 0
         for: 15m

@@ -1,0 +1,168 @@
+package gaps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/health"
+)
+
+const (
+	// A loss is a finding for findingFor, and feeds the alert for alertFor.
+	findingFor, alertFor = 24 * time.Hour, time.Hour
+	// findingsMax bounds the gaps of a tenant that have a finding of their own.
+	findingsMax = 5
+)
+
+// List returns the gaps of some tenants for an operator, the newest first. See gap.Gap.Of for the names.
+func (k *Keeper) List(tenants string) []gap.Gap {
+	known := k.board.List().All()
+	all := append([]gap.Gap{}, known...)
+	if k.o.Found != nil && k.o.Leader == nil { // A single node looks seldom by itself.
+		for _, g := range k.o.Found() {
+			if g.Opened = k.o.Now().UTC(); find(known, g.ID) == nil {
+				all = append(all, g)
+			}
+		}
+	}
+	all = slices.DeleteFunc(all, func(g gap.Gap) bool { return g.Quiet || !g.Of(tenants) })
+	slices.SortStableFunc(all, func(a, b gap.Gap) int { return b.Opened.Compare(a.Opened) })
+	for i := range all {
+		all[i].Advice = advice(&all[i])
+	}
+	return all
+}
+
+func advice(g *gap.Gap) string {
+	forget := "varve gaps forget " + g.ID
+	switch {
+	case g.Cause == gap.Recording && g.Pending():
+		return "The gap ends with its cause. Repair the results then."
+	case g.Cause == gap.Recording:
+		return fmt.Sprintf("Delete the recorded series of these times, run varve rules backfill --start=%s --end=%s with the rule files, "+
+			"and then %s.", gap.TimeText(g.Min), gap.TimeText(g.Max+999), forget)
+	}
+	return cmp.Or(g.Advice, "Import the samples again if another copy has them. Then run "+forget+".")
+}
+
+// Accept has a pending gap act as lost while it lasts. This node has to lead the first shard.
+// A named tenant decides only on its own gaps.
+func (k *Keeper) Accept(tenant, id string) (any, *door.Refusal) {
+	return k.decide(tenant, id, func(g gap.Gap, rows map[string]row) string {
+		switch {
+		case g.Accepted:
+		case !g.Pending():
+			return "it is lost already: varve gaps forget removes it"
+		case g.Cause == gap.Recording || g.Cause == gap.Owed:
+			return "it ends with the gap of the rules' input: accept that one"
+		default:
+			g.State, g.Accepted, g.Ended, g.Max = gap.Lost, true, k.o.Now().UTC(), gap.Open
+			rows[id] = row{Gap: g}
+		}
+		return ""
+	})
+}
+
+// Forget removes a lost gap, or makes an accepted one pending again. See Accept for who may.
+func (k *Keeper) Forget(tenant, id string) (any, *door.Refusal) {
+	return k.decide(tenant, id, func(g gap.Gap, rows map[string]row) string {
+		if g.Pending() {
+			return "it is pending: wait for its samples, or run varve gaps accept"
+		}
+		delete(rows, id)
+		delete(k.notes, id)
+		k.showLocked()
+		return ""
+	})
+}
+
+// decide lets change edit the rows, or say why it does not.
+func (k *Keeper) decide(tenant, id string, change func(gap.Gap, map[string]row) (whyNot string)) (any, *door.Refusal) {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+	all := k.List(tenant)
+	i := slices.IndexFunc(all, func(g gap.Gap) bool { return g.ID == id })
+	if i < 0 {
+		return nil, door.Refuse(http.StatusNotFound, "not_found", "there is no gap %q: varve gaps lists the gaps", id)
+	}
+	g, whyNot := all[i], ""
+	switch {
+	case tenant != "" && g.Tenant != tenant:
+		return nil, door.Refuse(http.StatusForbidden, "forbidden", "gap %s is of all tenants: only the default tenant decides on it", id)
+	case g.Cause.FoundByReads():
+		whyNot = "it ends only with its cause. " + g.Advice
+	default:
+		if err := k.edit(func(rows map[string]row) { whyNot = change(g, rows) }); err != nil {
+			return nil, door.Refuse(http.StatusServiceUnavailable, "unavailable", "%v", err)
+		}
+	}
+	if whyNot != "" {
+		return nil, door.Refuse(http.StatusConflict, "bad_data", "gap %s stays, because %s", id, whyNot)
+	}
+	k.o.Log.Info("the operator has accepted or forgotten a gap", "id", id, "tenant", g.Tenant, "was", g.State, "gap", g.Notice())
+	return g, nil
+}
+
+// Findings returns a warning for each pending gap and each recent loss. Damage and dead shards have findings elsewhere.
+func (k *Keeper) Findings(context.Context) (all []health.Finding) {
+	told := map[string]int{}
+	for _, g := range k.List("") {
+		if g.Cause.FoundByReads() || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
+			continue
+		}
+		f := health.Finding{
+			Part: "data", Kind: "gap-" + string(g.State), Severity: health.Warning, Tenant: g.Tenant, Since: g.Opened, Advice: g.Advice,
+			Text: fmt.Sprintf("Samples may be missing %s: %s (gap %s).", g.Times(), g.Text, g.ID),
+		}
+		if told[g.Tenant]++; told[g.Tenant] == findingsMax+1 {
+			f.Kind, f.Text, f.Advice = "gap-more", "There are further gaps.", "Run varve gaps to list all of them."
+		}
+		if told[g.Tenant] <= findingsMax+1 {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+var (
+	gapsDesc = prometheus.NewDesc("varve_gaps", "Ranges of time in which samples may be missing. The leader of shard 1 reports them.",
+		[]string{"cause", "state"}, nil)
+	lossesDesc = prometheus.NewDesc("varve_gaps_recent_losses",
+		"Lost gaps that began or grew in the last hour without the operator's order. The leader of shard 1 reports them.", []string{"cause"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (k *Keeper) Describe(to chan<- *prometheus.Desc) {
+	to <- gapsDesc
+	to <- lossesDesc
+}
+
+// Collect implements prometheus.Collector.
+func (k *Keeper) Collect(to chan<- prometheus.Metric) {
+	if !k.leads() {
+		return
+	}
+	counts, losses := map[[2]string]float64{}, map[string]float64{}
+	for _, g := range k.board.List().All() {
+		if !g.Quiet {
+			counts[[2]string{string(g.Cause), string(g.State)}]++
+		}
+		if !g.Pending() && !g.Ordered && !g.Accepted && k.o.Now().Sub(g.Ended) < alertFor {
+			losses[string(g.Cause)]++
+		}
+	}
+	for names, n := range counts {
+		to <- prometheus.MustNewConstMetric(gapsDesc, prometheus.GaugeValue, n, names[:]...)
+	}
+	for cause, n := range losses {
+		to <- prometheus.MustNewConstMetric(lossesDesc, prometheus.GaugeValue, n, cause)
+	}
+}

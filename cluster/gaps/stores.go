@@ -1,0 +1,93 @@
+package gaps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// OfRestore returns the gap of a store that starts at an earlier state. The store had that state no earlier than
+// its newest flushed sample, less the time by which a sample may be ahead.
+func OfRestore(ctx context.Context, store kv.Reader, ahead time.Duration, now time.Time) gap.Gap {
+	g := gap.Gap{
+		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
+		Text: "a store was restored, reset or repaired, and lacks the writes that came after its state",
+	}
+	listed, _ := block.List(ctx, store, func([]byte, error) {}) // What it misses makes the gap longer.
+	for _, generation := range listed.Readable {
+		for _, f := range generation.Flushes {
+			if generation.ID.Resolution == block.Raw {
+				g.Min = max(g.Min, min(f.MaxTime, g.Max)-ahead.Milliseconds())
+			}
+		}
+	}
+	return g
+}
+
+// OfMovedHistory returns the gap of a shard whose store is older than the history that it has adopted.
+func OfMovedHistory(shard placement.Number, now time.Time) gap.Gap {
+	return gap.Gap{
+		Cause: gap.Restore, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
+		Text: fmt.Sprintf("history has moved to shard %d after the state to which its store has returned", shard),
+	}
+}
+
+// GiveUp stores the gap of a shard that is about to end without its history.
+func (k *Keeper) GiveUp(ctx context.Context, shard placement.Number) error {
+	k.Lose(gap.Gap{
+		Cause: gap.GivenUp, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: k.o.Now().UnixMilli(), Ordered: true,
+		Text: fmt.Sprintf("shard %d was given up with --lose-data", shard),
+	})
+	return k.Sync(ctx)
+}
+
+// WriteRepair stores what the repair of a store has lost. Unplaced says that samples of unknown times are lost too.
+func WriteRepair(store kv.Store, lost []tsdb.Loss, unplaced bool, now time.Time) error {
+	var b kv.Batch
+	g := gap.Gap{Cause: gap.Repair, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true, Text: "a repair has removed damaged samples"}
+	if unplaced {
+		Write(&b, g, now)
+	}
+	for _, l := range lost {
+		g.Tenant, g.Min, g.Max = l.Name, l.From.UnixMilli(), min(l.To.UnixMilli()-1, now.UnixMilli())
+		g.Source = gap.TimeText(g.Min)
+		Write(&b, g, now)
+	}
+	return store.Apply(&b, kv.Sync)
+}
+
+// Damaged returns the gaps of the damaged partitions that a database has met.
+func Damaged(db *tsdb.DB, known *tenant.Registry, width time.Duration) (found []gap.Gap) {
+	parts, _ := db.DamagedParts() // A closed database has none.
+	for _, p := range parts {
+		if t := known.ByID(p.Tenant); t != nil {
+			found = append(found, gap.OfDamage(t.Name, p.Start, width, db.Repairs() && p.Part != "set aside"))
+		}
+	}
+	return slices.CompactFunc(found, func(a, b gap.Gap) bool { return a.ID == b.ID })
+}
+
+// Silent returns the gaps of the further shards whose majority has missed its heartbeats.
+func Silent(m *placement.Map, replicas func(placement.Number) []call.Replica) (found []gap.Gap) {
+	for _, n := range m.Serving() {
+		nodes := replicas(n)
+		heard := slices.DeleteFunc(slices.Clone(nodes), func(r call.Replica) bool { return r.Silent })
+		if n == placement.First || 2*len(heard) > len(nodes) || slices.ContainsFunc(heard, func(r call.Replica) bool { return r.Leads }) {
+			continue
+		}
+		found = append(found, gap.OfShard(int(n)))
+		if d := m.Shard(n).Detour; d != nil {
+			found = append(found, gap.OfDetour(int(n), d.Since))
+		}
+	}
+	return found
+}

@@ -1,0 +1,197 @@
+package gap
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/util/annotations"
+)
+
+// Earliest and Open are the bounds of a range that has no start, and no end. JavaScript reads them exactly.
+const Earliest, Open int64 = -(1<<53 - 1), 1<<53 - 1
+
+const (
+	// StallAfter is the time without progress after which a source calls a filling gap away.
+	StallAfter = 2 * time.Minute
+	// ReopenWithin is the time in which a gap that opens again keeps its first opening.
+	ReopenWithin = 5 * time.Minute
+)
+
+// State says whether the samples of a gap will come.
+type State string
+
+// Filling and Away are pending.
+const (
+	Filling State = "filling" // Varve is copying the samples.
+	Away    State = "away"    // Their source does not respond.
+	Lost    State = "lost"    // They will not come.
+)
+
+// Cause says why samples may be missing.
+type Cause string
+
+// The causes. Their names are stored, and stand in answers and metrics.
+const (
+	Takeover  Cause = "takeover"  // Prometheus's folder is not copied, or not all of it.
+	Cut       Cause = "cut"       // Another region does not deliver.
+	Refill    Cause = "refill"    // This region copies what another one's queue no longer has.
+	Refused   Cause = "refused"   // This region has refused samples of another one.
+	Shard     Cause = "shard"     // A read is without a shard.
+	Detour    Cause = "detour"    // A read is without a shard whose new samples the other shards receive.
+	GivenUp   Cause = "lose-data" // The operator has given a shard up.
+	Restore   Cause = "restore"   // A store is back at an earlier state.
+	Repair    Cause = "repair"    // The operator has accepted the losses of a repair.
+	HA        Cause = "ha"        // The buffer of an HA pair's standby is gone.
+	Damage    Cause = "damage"    // Stored samples cannot be read.
+	Recording Cause = "recording" // Rules have recorded results of incomplete input.
+	Owed      Cause = "owed"      // Rules wait for their input, or have skipped rounds.
+)
+
+// FoundByReads reports whether only a read can tell if it meets such a gap: another replica or link may
+// serve it. The read then has a warning of its own.
+func (c Cause) FoundByReads() bool { return c == Shard || c == Detour || c == Damage }
+
+// Gap is a range of sample time in which Varve may lack samples that it has acknowledged or was handed.
+type Gap struct {
+	ID     string `json:"id"`               // see Identified
+	Tenant string `json:"tenant,omitempty"` // empty: all tenants
+	Cause  Cause  `json:"cause"`
+	// Source tells a tenant's gaps of one cause apart, such as by the name of a region.
+	Source string    `json:"source,omitempty"`
+	State  State     `json:"state"`
+	Opened time.Time `json:"opened"`
+	// Ended is when a lost gap last grew.
+	Ended time.Time `json:"ended,omitzero"`
+	// Min and Max are the first and the last millisecond.
+	Min int64 `json:"min"`
+	Max int64 `json:"max"`
+	// Matchers, and the sorted metric Names, hold for all missing series. Empty ones hold for any series.
+	Matchers Matchers `json:"matchers,omitempty"`
+	Names    []string `json:"names,omitempty"`
+	// Text ends the sentence "samples may be missing: ". Advice says in whole sentences what to do.
+	Text   string `json:"text"`
+	Advice string `json:"advice,omitempty"`
+	// Quiet marks a pending gap that only holds alerts. No answer or list shows it.
+	Quiet bool `json:"quiet,omitempty"`
+	// Accepted marks a pending gap whose State is Lost by the operator's order.
+	Accepted bool `json:"accepted,omitempty"`
+	// Ordered marks a loss that the operator has ordered, so that no alert tells of it.
+	Ordered bool `json:"ordered,omitempty"`
+}
+
+// Pending reports whether the samples may still come.
+func (g *Gap) Pending() bool { return g.State != Lost }
+
+// Copied reports whether a takeover or a refill has yet to copy the samples.
+func (g *Gap) Copied() bool { return g.Pending() && (g.Cause == Takeover || g.Cause == Refill) }
+
+// Key is the same for a tenant's gaps of one cause and source. At most one of them is pending.
+func (g *Gap) Key() string { return digest(g.Tenant, g.Cause, g.Source) }
+
+// Identified returns g with its ID. That of a pending gap outlasts restarts and changes of leader.
+func (g *Gap) Identified() Gap {
+	with := *g
+	if with.ID = g.Key(); !g.Pending() && !g.Cause.FoundByReads() {
+		with.ID = digest(with.ID, g.Opened.UnixMilli())
+	}
+	return with
+}
+
+func digest(parts ...any) string {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%#v", parts)
+	sum := h.Sum64()
+	return fmt.Sprintf("%012x", (sum^sum>>32)&(1<<48-1))
+}
+
+// Of reports whether g concerns one of some tenants, whose names are divided by "|". No name means any tenant.
+func (g *Gap) Of(tenants string) bool {
+	for name := range strings.SplitSeq(tenants, "|") {
+		if name == g.Tenant {
+			return true
+		}
+	}
+	return g.Tenant == "" || tenants == ""
+}
+
+// Allows reports whether a missing series may have a label.
+func (g *Gap) Allows(name, value string) bool {
+	if name == "__name__" && len(g.Names) > 0 {
+		if _, listed := slices.BinarySearch(g.Names, value); !listed {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(g.Matchers, func(m *labels.Matcher) bool { return m.Name == name && !m.Matches(value) })
+}
+
+// Widen makes g cover another gap too.
+func (g *Gap) Widen(other *Gap) {
+	g.Min = min(g.Min, other.Min)
+	g.Max = max(g.Max, other.Max)
+	g.Matchers = slices.DeleteFunc(slices.Clone(g.Matchers), func(m *labels.Matcher) bool {
+		return !slices.ContainsFunc(other.Matchers, func(o *labels.Matcher) bool { return o.String() == m.String() })
+	})
+	if len(g.Names) == 0 || len(other.Names) == 0 {
+		g.Names = nil
+	} else if !slices.Equal(g.Names, other.Names) {
+		g.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Names, other.Names))))
+	}
+	if other.Ended.After(g.Ended) {
+		g.Ended = other.Ended
+	}
+	g.Ordered = g.Ordered && other.Ordered
+}
+
+// Times describes the range for a person.
+func (g *Gap) Times() string {
+	switch {
+	case g.Min <= Earliest && g.Max >= Open:
+		return "at any time"
+	case g.Min <= Earliest:
+		return "until " + TimeText(g.Max)
+	case g.Max >= Open:
+		return "since " + TimeText(g.Min)
+	}
+	return "from " + TimeText(g.Min) + " to " + TimeText(g.Max)
+}
+
+// TimeText returns a millisecond as commands read it.
+func TimeText(at int64) string { return time.UnixMilli(at).UTC().Format(time.RFC3339) }
+
+// Notice returns what an answer says of g: a warning, or an info if g is lost.
+func (g *Gap) Notice() error {
+	return notice{fmt.Sprintf("samples may be missing: %s (gap %s, %s)", g.Text, g.ID, g.Times()), !g.Pending()}
+}
+
+type notice struct {
+	text string
+	info bool
+}
+
+func (n notice) Error() string { return n.text }
+
+// Is makes Prometheus's annotations list the notice of a lost gap among the infos.
+func (n notice) Is(target error) bool { return n.info && target == annotations.PromQLInfo }
+
+// Matchers are a selector in JSON.
+type Matchers []*labels.Matcher
+
+// MarshalText implements encoding.TextMarshaler.
+func (ms Matchers) MarshalText() ([]byte, error) {
+	texts := make([]string, len(ms))
+	for i, m := range ms {
+		texts[i] = m.String()
+	}
+	return []byte("{" + strings.Join(texts, ",") + "}"), nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (ms *Matchers) UnmarshalText(text []byte) (err error) {
+	*ms, err = parser.NewParser(parser.Options{}).ParseMetricSelector(string(text))
+	return err
+}

@@ -1,0 +1,65 @@
+package server
+
+import (
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/tenant"
+)
+
+// openGaps comes before all parts that read samples or may lack some.
+func (b *base) openGaps(group lead.Group) part {
+	d := b.common.directory()
+	o := gaps.Options{
+		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin),
+		Oldest: b.db.OldestKept, Now: b.node.options.Now, Log: b.node.log,
+	}
+	o.Found = func() []gap.Gap {
+		found := gaps.Damaged(b.db, b.known, b.config.Storage.PartitionWidth)
+		if d.SeveralShards() && d.InFirstShard() && group.View().Here {
+			found = append(found, gaps.Silent(d.Newest(), b.common.calls().Replicas)...)
+		}
+		return found
+	}
+	if b.common != nil {
+		o.Leader = b.common.calls().Leader
+	}
+	if b.gaps = gaps.New(o); b.common != nil {
+		b.gaps.Serve(b.common.Shards().Server)
+	}
+	b.node.registry.MustRegister(b.gaps)
+	return part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
+}
+
+func (b *base) gapRoutes() []door.Route {
+	whose := func(ctx *fasthttp.RequestCtx) string { // Who may see the whole node sees all gaps.
+		if name := forwardedCaller(ctx).Tenant; name != tenant.Default {
+			return name
+		}
+		return ""
+	}
+	list := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, map[string]any{"gaps": b.gaps.List(whose(ctx))}) }
+	decide := func(f func(tenant, id string) (any, *door.Refusal)) fasthttp.RequestHandler {
+		return adminAPI(b.config.Web.EnableAdminAPI, answerAPI(func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+			id, _ := ctx.UserValue("id").(string)
+			return f(whose(ctx), id)
+		}))
+	}
+	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
+	return []door.Route{
+		tenantStatus.On("GET", "/api/v1/gaps", list),
+		admin.On("POST", "/api/v1/admin/gaps/{id}/accept", decide(b.gaps.Accept)),
+		admin.On("DELETE", "/api/v1/admin/gaps/{id}", decide(b.gaps.Forget)),
+	}
+}
+
+// readTenants implements api.Gaps.Tenants.
+func readTenants(ctx *fasthttp.RequestCtx) string {
+	if who := forwardedCaller(ctx); !who.Every {
+		return who.Tenant
+	}
+	return ""
+}
