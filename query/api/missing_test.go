@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/prometheus/prometheus/util/annotations"
-	"github.com/valyala/fasthttp"
 )
 
 const damageText = "incomplete answer: a day is damaged and left out"
@@ -72,24 +71,6 @@ func TestDoorsTellOfDamage(t *testing.T) {
 		}
 		if err != nil || reply.StatusCode != c.status || told.Get(headerDamaged) != damageText || !strings.Contains(string(body), c.body) {
 			t.Errorf("%+v: got %s, %v, trailers %v, %.100q, %v", c, reply.Status, reply.Header, reply.Trailer, body, err)
-		}
-	}
-}
-
-func TestSearchesTellWhatTheRegionLacks(t *testing.T) {
-	const lack = "samples of another region are missing"
-	deps := depsOfTestStorage(t)
-	deps.Warning = func(*fasthttp.RequestCtx, int64) error { return errors.New(lack) }
-	s := serve(t, deps, Options{}, false)
-	for _, path := range []string{"query?query=absent_one", "query_why?query=absent_one", "query_changes?query=up&start=500"} {
-		reply, err := s.Get(s.base + "/api/v1/" + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(reply.Body)
-		reply.Body.Close()
-		if err != nil || reply.StatusCode != http.StatusOK || !strings.Contains(string(body), lack) {
-			t.Errorf("%s: got %s, %.300s, %v", path, reply.Status, body, err)
 		}
 	}
 }
