@@ -52,7 +52,7 @@ func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing
 			Appender: p.appender, Recognize: b.recognize, Forward: p.toShards, Stored: relabeler.Stored,
 			Read: b.reads.run, LabelRules: labelRules(b.config), Label: b.regionLabel(),
 		},
-		Tenants: b.known, Group: group, Rows: b.rows, Upgraded: func() error { return nil },
+		Tenants: b.known, Group: group, Rows: b.rows, Gaps: b.gaps, Upgraded: func() error { return nil },
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if p.on() {

@@ -26,10 +26,11 @@ const (
 // replica is one sender of a pair.
 type replica struct {
 	health
-	number uint16 // stands for its name in the tracks, and is not 0
-	heard  time.Time
-	buffer []*held // in the order of arrival
-	bytes  int64
+	number  uint16 // stands for its name in the tracks, and is not 0
+	heard   time.Time
+	buffer  []*held // in the order of arrival
+	bytes   int64
+	spilled spill
 }
 
 // held is a request of a standby, or one of the elected replica that was not stored in full.
@@ -169,11 +170,13 @@ func (t *Tracker) pushLocked(r *replica, h *held) {
 	full := func() bool { return t.buffered+h.bytes() > t.options.BufferBytesMax }
 	for full() && len(r.buffer) > 0 && (!h.trimmed || r.buffer[0].trimmed) {
 		t.metrics.overflow.Add(float64(r.buffer[0].Samples + r.buffer[0].Histograms))
+		r.spilled.add(r.buffer[0])
 		t.popLocked(r)
 	}
 	if full() {
 		t.metrics.overflow.Add(float64(h.Samples + h.Histograms))
 		t.metrics.unfilled.Add(float64(len(h.open)))
+		r.spilled.add(h)
 		return
 	}
 	r.buffer = append(r.buffer, h)

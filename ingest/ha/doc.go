@@ -11,7 +11,7 @@
 // and pair. The first shard keeps a row for each pair, and changes it only from the state that the
 // home has read.
 //
-// Above: server. Below: ingest, ingest/remotewrite, cluster/call and kv.
+// Above: server. Below: ingest, ingest/remotewrite, cluster/call, gap and kv.
 // Concurrency: all methods may be called together. The order of locks is the fill's turn, a pair's turn, a seam's lock or
 // a ledger's turn, the turn of the rows, and Tracker.mu. All but the last are channels, as their holders wait for other nodes.
 // The mutexes of tracks and rosters are leaves.
@@ -20,4 +20,5 @@
 // compares the replicas, and senders.go tells a sender's labels from an exporter's. arrivals.go keeps a series
 // whole when it changes its pair, and leave.go empties the buffers of a node that stops or is a home no longer.
 // ledger.go enters the buffers in the rows, and doubts.go reports the times in which a series may be wrong.
+// losses.go tells the list of gaps of buffers that were lost or too small.
 package ha

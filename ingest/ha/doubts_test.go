@@ -73,6 +73,7 @@ func TestOnlyALossIsAProblem(t *testing.T) {
 			n.during(0, 100, n.keeping(0, 0))
 			change(n)
 			n.during(405, 1100, n.keeping(0, 0))
+			n.expectGaps("")
 			if p := n.expectProblems(0); len(p.Uncertain) > 0 {
 				t.Errorf("%+v", p)
 			}
@@ -107,7 +108,7 @@ func TestAnEntryThatTheFirstShardDropsIsSaid(t *testing.T) {
 func TestEntriesAreBoundedAndStillCoverAll(t *testing.T) {
 	var all []lease
 	for i := range int64(3 * leasesMax) {
-		all = leasing{lease{fmt.Sprint(i), 10*i + 1, 10*i + 100}, 10 * i, true}.apply(all)
+		all = leasing{lease{Holder: fmt.Sprint(i), From: 10*i + 1, Until: 10*i + 100}, 10 * i, true}.apply(all)
 	}
 	if len(all) != leasesMax || all[0].From != 1 || all[0].Until != all[1].From-1 {
 		t.Errorf("%+v", all)

@@ -182,6 +182,7 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 			cause = "lag"
 		}
 		t.metrics.switches.Inc()
+		t.loseSpilledLocked(p, stored)
 		t.options.Log.Info("HA pair switched", "tenant", p.Tenant, "pair", p.Pair,
 			"elected", stored.Replica, "previous", stored.Previous, "cause", cause)
 	}
@@ -258,6 +259,11 @@ func (t *Tracker) Run(ctx context.Context) error {
 	filling.Go(func() {
 		for sleep.For(ctx, sweepEvery) {
 			t.fill(ctx)
+		}
+	})
+	filling.Go(func() {
+		for sleep.For(ctx, lostEvery) {
+			t.findLost(ctx)
 		}
 	})
 	for sleep.For(ctx, sweepEvery) {

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/remotewrite"
@@ -37,6 +38,7 @@ type node struct {
 	db      *tsdb.DB
 	tenants *tenant.Registry
 	group   leadtest.Group
+	listed  *gaps.Keeper
 	door    *ingest.Handler
 	edit    func(*Options)
 	version int
@@ -70,6 +72,8 @@ func (n *node) restart() {
 		Tenants: n.tenants, Group: &n.group, Rows: n.store, Upgraded: func() error { return nil },
 		Now: n.now, Log: slog.New(slog.DiscardHandler),
 	}
+	n.listed = gaps.New(gaps.Options{Rows: n.store, Group: &n.group, Now: n.now, Log: o.Log})
+	o.Gaps = n.listed
 	if n.edit != nil {
 		n.edit(&o)
 	}

@@ -26,9 +26,12 @@ type lease struct {
 	Holder string `json:"holder"`
 	From   int64  `json:"from"` // 0: there is no such sample
 	Until  int64  `json:"until"`
+	// Guests says that some of the series may lack the pair's labels. Listed says that the list of gaps has got the loss.
+	Guests bool `json:"guests,omitempty"`
+	Listed bool `json:"listed,omitempty"`
 }
 
-// leasing replaces the entry of a holder. The pair's home also ends the entries of all others.
+// leasing replaces the entry of a holder, if it names one. The pair's home also ends the entries of all others.
 type leasing struct {
 	lease
 	Now  int64
@@ -41,7 +44,7 @@ func (l leasing) apply(before []lease) (after []lease) {
 		if l.Home {
 			one.Until = min(one.Until, l.Now)
 		}
-		if one.Holder != l.Holder && l.Now-one.Until < leaseKept.Milliseconds() {
+		if (one.Holder != l.Holder || l.Holder == "") && l.Now-one.Until < leaseKept.Milliseconds() {
 			after = append(after, one)
 		}
 	}
@@ -49,7 +52,9 @@ func (l leasing) apply(before []lease) (after []lease) {
 		after = append(after, l.lease)
 	}
 	for ; len(after) > leasesMax; after = after[1:] {
-		after[1] = lease{From: min(after[0].From, after[1].From), Until: max(after[0].Until, after[1].Until)}
+		a, b := after[0], after[1]
+		after[1] = lease{From: min(a.From, b.From), Until: max(a.Until, b.Until), Guests: a.Guests || b.Guests}
+		after[1].Listed = a.Listed && b.Listed
 	}
 	return after
 }
@@ -66,6 +71,7 @@ type ledger struct {
 	read    int64 // when others were read
 	ignored bool  // The first shard has dropped the last entry, as release 0.3.0 does.
 
+	guests   bool  // as in lease. The turn alone guards it.
 	unseamed doubt // Tracker.mu alone guards it.
 }
 
@@ -80,9 +86,11 @@ func (t *Tracker) enterHeld(ctx context.Context, p *pair, h *held) (done func(),
 	}
 	done = func() { <-l.turn }
 	_, now, _ := t.home(p.key)
+	l.guests = l.guests || h.Guests
 	if t.leaving.Load() {
 		err = errLeaving
-	} else if l.tenure != now || l.own.From == 0 || h.oldest < l.own.From || h.arrived.UnixMilli() >= l.own.Until {
+	} else if l.tenure != now || l.own.From == 0 || h.oldest < l.own.From || h.arrived.UnixMilli() >= l.own.Until ||
+		l.guests != l.own.Guests {
 		err = t.writeLease(ctx, p, h.oldest)
 	}
 	if err != nil {
@@ -101,7 +109,7 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 		oldest = buffered
 	}
 	t.mu.Unlock()
-	own := lease{Holder: cmp.Or(l.own.Holder, fmt.Sprintf("%d/%d/%d", shard, now.term, p.tracks.since))}
+	own := lease{Holder: cmp.Or(l.own.Holder, fmt.Sprintf("%d/%d/%d", shard, now.term, p.tracks.since)), Guests: l.guests}
 	if oldest != 0 {
 		own.From = max(oldest-leaseSlack.Milliseconds(), 1)
 		own.Until = at + 2*leaseEvery.Milliseconds()

@@ -104,7 +104,11 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	var b kv.Batch
 	if c.Lease != nil && stored.Replica != "" {
 		before := stored.Leases
-		if stored.Leases = c.Lease.apply(before); slices.Equal(stored.Leases, before) {
+		stored.Leases = c.Lease.apply(before)
+		if err := t.listLost(ctx, c.key, stored.Leases, c.Lease.Now); err != nil {
+			return stored, err
+		}
+		if slices.Equal(stored.Leases, before) {
 			return stored, nil
 		}
 		return stored, t.writeRow(&b, k, stored, term)

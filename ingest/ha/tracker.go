@@ -54,6 +54,7 @@ type Options struct {
 	Tenants *tenant.Registry
 	Group   lead.Group // the log of the samples
 	Rows    kv.Store   // in that log
+	Gaps    Gaps
 	// Upgraded fails while some node could not read the rows.
 	Upgraded func() error
 	Shards   Shards // zero on a single node

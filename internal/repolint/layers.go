@@ -31,7 +31,7 @@ var layers = []layer{
 	{path: "region", row: 5},
 
 	{path: "ingest", row: 4, step: 2},
-	{path: "ingest/ha", row: 4, step: 3},
+	{path: "ingest/ha", row: 4, step: 3, testsMay: []string{"cluster/gaps"}},
 	{path: "ingest/remotewrite", row: 4, step: 1},
 	{path: "ingest/relabel", row: 4, step: 1},
 	{path: "ingest/scrape", row: 4, step: 1},

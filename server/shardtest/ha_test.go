@@ -245,6 +245,7 @@ func TestABufferOutlastsItsHome(t *testing.T) {
 				p.check(old%3+1, 7.5)
 				p.run(4, "a", "b")
 				f.contains("the status", p.status(old%3+1), `"problems":[]`)
+				f.contains("the gaps", f.get(old%3+1, "/api/v1/gaps"), `"gaps":[]`)
 			})
 		})
 	}

@@ -1,0 +1,74 @@
+package ha
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/varve-db/varve/series"
+)
+
+// expectGaps compares the matchers and the seconds of all gaps.
+func (n *node) expectGaps(want string) {
+	n.t.Helper()
+	got := ""
+	for _, g := range n.listed.Board().List().All() {
+		got += fmt.Sprint(g.Matchers, g.Min/1000-start.Unix(), g.Max/1000-start.Unix())
+	}
+	if got != want {
+		n.t.Fatalf("the gaps are %q, want %q", got, want)
+	}
+}
+
+func TestALostBufferIsAGapUntilItIsForgotten(t *testing.T) {
+	n := newNode(t, nil)
+	n.during(0, 700, n.keeping(675, 700))
+	n.findLost(t.Context())
+	n.expectGaps("")
+	n.restart()
+	n.during(720, 760, n.keeping(0, 0))
+	n.Leave(t.Context())
+	n.restart()
+	n.expectGaps(`[prometheus="p"] 549 720`)
+	if _, refusal := n.listed.Forget("", n.listed.Board().List().All()[0].ID); refusal != nil {
+		t.Fatal(refusal)
+	}
+	n.during(765, 800, n.keeping(0, 0))
+	n.findLost(t.Context())
+	n.expectGaps("")
+}
+
+func TestTheGapOfASilentPairHasTheLabelsOfAllItsSeries(t *testing.T) {
+	a, b := external{"x", "p", "a"}, external{"x", "p", "b"}
+	for name, c := range map[string]struct {
+		prepare func(*node)
+		want    string
+	}{
+		"plain":       {func(*node) {}, `[cluster="x" prometheus="p"] -40 620`},
+		"an exporter": {func(n *node) { n.expect(b.envoy(0, 2), 202) }, `[] -60 620`},
+		"relabelled": {func(n *node) {
+			n.edit = func(o *Options) { o.Storage.Stored = func(series.Labels) (series.Labels, bool) { return nil, true } }
+		}, `[] -40 620`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, nil)
+			n.expect(a.own("up"), 204)
+			n.at(20)
+			later := b.own("up")
+			later.Timestamps[0] = n.now().UnixMilli()
+			n.expect(later, 202)
+			c.prepare(n)
+			n.restart()
+			n.at(700)
+			n.findLost(t.Context())
+			n.expectGaps(c.want)
+		})
+	}
+}
+
+func TestOnlyASwitchWithAFullBufferIsAGap(t *testing.T) {
+	for room, want := range map[int64]string{1 << 30: "", 1: `[prometheus="p"] 4 34`} {
+		n := newNode(t, func(o *Options) { o.BufferBytesMax = room })
+		n.takeOver()
+		n.expectGaps(want)
+	}
+}
