@@ -59,6 +59,7 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 	o := catchup.Options{
 		Link: b.regions.link, Sharing: b.regions.samples, Samples: store, Shard: store, Rows: b.rows, Ready: b.useRegions, Group: group,
 		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
+		Gaps: b.gaps, Label: b.regionLabel().Name,
 	}
 	if b.common != nil {
 		o.Cluster = store
@@ -69,6 +70,7 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 	}
 	b.regions.catchUp = s
 	b.regions.board.Report(s.Report)
+	p.recovered = s.Recover
 	p.jobs = []job{{"gaps and deletions of regions", s.Run}}
 	return p
 }
@@ -200,15 +202,8 @@ func (s regionStore) Recorded(name string) (metrics []string, err error) {
 func (s regionStore) StoreID() string { return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin)) }
 
 // Shards implements catchup.Cluster.
-func (s regionStore) Shards() (own placement.Number, others []placement.Number, ended int) {
-	own = s.b.common.Shards().Shard()
-	m := s.b.common.Shards().Newest()
-	for _, shard := range m.Shards {
-		if shard.State == placement.Ended {
-			ended++
-		}
-	}
-	return own, slices.DeleteFunc(m.Serving(), func(n placement.Number) bool { return n == own }), ended
+func (s regionStore) Shards() (placement.Number, *placement.Map) {
+	return s.b.common.Shards().Shard(), s.b.common.Shards().Newest()
 }
 
 // Ask implements catchup.Cluster.

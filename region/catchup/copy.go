@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,9 +58,17 @@ type job struct {
 	Began     time.Time `json:"began"`
 	Ended     time.Time `json:"ended,omitzero"`
 	Cancelled bool      `json:"cancelled,omitempty"`
+	// Parted says that the tenant is no longer shared, and that the rest is listed as lost.
+	Parted bool `json:"parted,omitempty"`
 
 	width   int64 // of the next slice
-	failure string
+	failure setback
+}
+
+// setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.
+type setback struct {
+	text  string
+	since time.Time
 }
 
 func (j *job) open() bool { return j.After != 0 || len(j.Spans) > 0 }
@@ -130,10 +139,12 @@ func (t *term) noteFailure(key jobKey, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	j := t.jobs[key]
-	j.failure = ""
 	if err != nil && !errors.Is(err, errChanged) {
-		j.failure = err.Error()
+		j.failure = setback{err.Error(), cmp.Or(j.failure.since, t.o.Now())}
 		j.width = max(j.width/2, sliceMin)
+	} else {
+		j.failure = setback{}
+		t.fetched[key.Peer] = t.o.Now()
 	}
 	t.jobs[key] = j
 }
@@ -166,7 +177,7 @@ func (t *term) step(j job) error {
 		now.advance(slice, j.width, got)
 		ended = !now.open()
 		j = *now
-		return nil
+		return t.lose(j.losses(slice, got)...)
 	})
 	if ended && err == nil {
 		t.o.Log.Info("samples copied from another region",
@@ -210,6 +221,10 @@ func (t *term) plan(j job) error {
 		} else if old := within(spans, history); len(old) > 0 {
 			now.LeftOut = new(hull(old...))
 			spans = without(spans, history)
+			g := now.loss("history", *now.LeftOut, "left out the times that it had before the first contact", adviceCopy(j.Peer))
+			if err := t.lose(g); err != nil {
+				return err
+			}
 		}
 		now.After = 0
 		now.Spans = union(slices.Concat(now.Spans, spans))
@@ -276,6 +291,9 @@ func (s *Service) Cancel(ctx context.Context, peer, tenant string) error {
 		err = t.change(jobKey{peer, tenant, history}, func(j *job) error {
 			if !j.open() {
 				return fmt.Errorf("%w from %q at present", ErrRefused, peer)
+			}
+			if err := t.loseRest(j); err != nil {
+				return err
 			}
 			j.After = 0
 			j.Spans = nil

@@ -8,6 +8,8 @@
 //  2. A have below the start of the unbroken delivery is a gap. One below the echo is a restore.
 //  3. A copy job is stored before have rises. It covers the sample times of all that the peer has written
 //     since have, and is worked off slice by slice (copy.go, read.go).
+//  4. The list of gaps has a cut while have lags (cuts.go), and a refill while a job is open. What no job
+//     brings is stored there as lost, before the state goes that tells of it (losses.go).
 //
 // Deletions (deletions.go).
 //
@@ -15,7 +17,7 @@
 //  2. Regions pull those that they lack, and carry out each once.
 //  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
 //
-// Above: server. Below: region, cluster/route for the form of rows, tsdb, query and kv.
+// Above: server. Below: region, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
 // The order of its locks is deleting, writing, mu.
 // Read service.go first, then gaps.go, copy.go and deletions.go.

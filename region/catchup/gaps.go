@@ -25,6 +25,7 @@ const (
 const (
 	causeGap     = "its queue has lost or skipped samples"
 	causeRestore = "this region was restored"
+	causeGivenUp = "this region has given up a shard"
 	causeAsked   = "varve region copy"
 )
 
@@ -38,6 +39,8 @@ type mark struct {
 	Owed map[string]int64 `json:"owed,omitempty"`
 	// Shards are the other ones that have a mark.
 	Shards []placement.Number `json:"shards,omitempty"`
+	// GivenUp is that of the last echo.
+	GivenUp *int `json:"givenUp,omitempty"`
 }
 
 func (m *mark) have(tenant string) int64 {
@@ -57,17 +60,24 @@ type reader struct {
 	// Ended counts the shards that have ended. The journal of the last one was lost at Blind.
 	Ended int   `json:"ended,omitempty"`
 	Blind int64 `json:"blind,omitempty"`
+	// Expected are the tenants of which the peer sends samples, sorted. Their cuts outlast a restart.
+	Expected []string `json:"expected,omitempty"`
 }
 
 // echo is the reply to a have.
 type echo struct {
 	Echo    int64    `json:"echo"`
-	Tenants []string `json:"tenants"`
+	Tenants []string `json:"tenants"` // sorted
+	// GivenUp counts the shards that have ended without their history. Release 0.3.0 does not tell.
+	GivenUp *int `json:"givenUp,omitempty"`
 }
 
 // watch looks for gaps, and raises the marks. A process that does not run at the region's address gets no
 // echo, so a copy beside its source never counts what the source was sent.
 func (t *term) watch(peer string) (rest time.Duration, err error) {
+	if err := t.confirm(peer); err != nil {
+		return 0, err
+	}
 	if _, err := t.meet(t.ctx, peer, t.o.Sharing.Tenants(peer), 0); err != nil { // What a job brings is no history.
 		return 0, err
 	}
@@ -77,6 +87,12 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		return 0, err
 	}
 	least, restored := leastMark(others, replies)
+	first, cause := replies[0].Mark, causeRestore
+	if first != nil && slices.ContainsFunc(t.givenUp(), func(n placement.Number) bool { return slices.Contains(first.Shards, n) }) {
+		least = mark{Have: beginning}
+		restored = true
+		cause = causeGivenUp
+	}
 	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, least.Have)
 	if err != nil {
 		return 0, err
@@ -85,7 +101,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		least.Have = beginning
 	}
 	restored = restored || least.Have < told.Echo
-	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others}
+	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others, GivenUp: told.GivenUp}
 	maps.Copy(next.Tenants, least.Tenants)
 	for _, tenant := range told.Tenants {
 		p, ok := t.o.Delivered(peer, tenant)
@@ -95,7 +111,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		}
 		switch {
 		case restored:
-			err = t.owe(peer, tenant, causeRestore, earlier(have, least.Owed[tenant]))
+			err = t.owe(peer, tenant, cause, earlier(have, least.Owed[tenant]))
 		case ok && have > 0 && (have < p.Since || have < least.Have): // The second has missed a round, and maybe a restore.
 			err = t.owe(peer, tenant, causeGap, have)
 		}
@@ -109,8 +125,12 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 			next.Tenants[tenant] = have
 		}
 	}
-	if next.Have == 0 { // The peer has yet to say how far it has delivered.
-		return 0, nil
+	if next.Have != 0 {
+		err = t.lose(t.unsent(peer, first, told)...)
+	}
+	t.passUnwritten(peer, next, told.Tenants)
+	if next.Have == 0 || err != nil { // Without a have, the peer has yet to say how far it has delivered.
+		return 0, err
 	}
 	return t.raise(peer, next, least.Have)
 }
@@ -179,6 +199,7 @@ func (t *term) owe(peer, tenant, cause string, after int64) error {
 			*j = job{jobKey: j.jobKey, Began: t.o.Now(), Note: j.Note, LeftOut: j.LeftOut}
 		}
 		j.Cause = cause
+		j.Parted = false
 		j.After = earlier(after, j.After)
 		j.Owed = earlier(after, j.Owed)
 		j.Version = t.o.Random()
@@ -189,7 +210,7 @@ func (t *term) owe(peer, tenant, cause string, after int64) error {
 func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, error) {
 	tenants := t.o.Sharing.Tenants(peer)
 	r, err := t.meet(ctx, peer, tenants, have)
-	return echo{Echo: r.Echo, Tenants: tenants}, err
+	return echo{Echo: r.Echo, Tenants: tenants, GivenUp: new(len(t.givenUp()))}, err
 }
 
 // meet returns the row of a peer, after it has noted a have, new tenants and ended shards.

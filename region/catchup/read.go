@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -22,9 +23,10 @@ import (
 
 // The reply to a read is a stream of frames. The first byte of each says what follows.
 const (
-	routeRead = "read"
-	frameRows = 'r' // an S2 block of route.AppendRows
-	frameGone = 'g' // the times of which only windows are left, as text
+	routeRead    = "read"
+	frameRows    = 'r' // an S2 block of route.AppendRows
+	frameGone    = 'g' // the times of which only windows are left, as text
+	frameSkipped = 's' // a metric that is left out, if the request asks
 
 	// A frame ends at about frameBytes before compression, and none may have more than frameBytesMax.
 	frameBytes, frameBytesMax = 1 << 20, 64 << 20
@@ -36,9 +38,10 @@ const (
 var errIncomplete error = &region.Error{Code: "region-incomplete", Text: "the samples were read with a warning"}
 
 type readRequest struct {
-	Tenant string `json:"tenant"`
-	Digest string `json:"digest"`
-	Span   span   `json:"span"`
+	Tenant  string `json:"tenant"`
+	Digest  string `json:"digest"`
+	Span    span   `json:"span"`
+	Skipped bool   `json:"skipped,omitempty"` // The caller knows frameSkipped.
 }
 
 // serveRead sends a tenant's samples without the results of this region's rules. A deletion that comes
@@ -72,6 +75,9 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 	}
 	return s.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
 		p := packer{send: c.Send, own: own}
+		if q.Skipped {
+			p.untold = maps.Clone(own)
+		}
 		return p.read(ctx, from, budget, q.Span)
 	})
 }
@@ -80,6 +86,7 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 type packer struct {
 	send   func(frame []byte) error
 	own    map[string]bool // metrics that are left out
+	untold map[string]bool // those of own that are yet to be named
 	batch  series.Batch
 	labels series.Labels // of the series at hand
 	open   bool          // The batch has its row.
@@ -97,7 +104,14 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 	set := querier.Select(ctx, false, nil, all...)
 	var it chunkenc.Iterator
 	for set.Next() {
-		if p.own[set.At().Labels().Get(series.MetricName)] {
+		name := set.At().Labels().Get(series.MetricName)
+		if p.untold[name] {
+			delete(p.untold, name)
+			if err := p.send(append([]byte{frameSkipped}, name...)); err != nil {
+				return err
+			}
+		}
+		if p.own[name] {
 			continue
 		}
 		p.labels = series.AppendLabels(p.labels[:0], set.At().Labels())
@@ -170,6 +184,8 @@ func (p *packer) flush() error {
 type fetched struct {
 	samples, refused int64
 	note             string
+	lost, gone       bool     // Samples within the retention were refused, or the peer has only windows.
+	skipped          []string // metrics
 }
 
 // fetch copies one slice of a job.
@@ -178,13 +194,21 @@ func (t *term) fetch(j job, slice span) (got fetched, err error) {
 	if err != nil {
 		return got, err
 	}
-	body, err := json.Marshal(readRequest{Tenant: j.Tenant, Digest: digest, Span: slice})
+	body, err := json.Marshal(readRequest{Tenant: j.Tenant, Digest: digest, Span: slice, Skipped: true})
 	if err != nil {
 		return got, err
 	}
 	var batch series.Batch
 	err = t.o.Link.Stream(t.ctx, j.Peer, region.Request{Route: routeRead, Body: body}, func(frame []byte) error {
+		t.mu.Lock()
+		t.fetched[j.Peer] = t.o.Now()
+		t.mu.Unlock()
+		if len(frame) > 0 && frame[0] == frameSkipped {
+			got.skipped = append(got.skipped, string(frame[1:]))
+			return nil
+		}
 		if len(frame) > 0 && frame[0] == frameGone {
+			got.gone = true
 			got.note = fmt.Sprintf("%s has only downsampled windows of %s, which are not copied", j.Peer, frame[1:])
 			return nil
 		}
@@ -192,6 +216,7 @@ func (t *term) fetch(j job, slice span) (got fetched, err error) {
 		got.samples += int64(outcome.Samples + outcome.Histograms)
 		t.copied.WithLabelValues(j.Peer).Add(float64(outcome.Samples + outcome.Histograms))
 		for _, r := range outcome.Refused.All() {
+			got.lost = got.lost || r.Reason != series.ReasonTooOld
 			got.refused += int64(r.Samples + r.Histograms)
 			got.note = fmt.Sprintf("samples of %s were refused: %s", slice, outcome.Refused)
 		}

@@ -81,6 +81,20 @@ func scanRows[T any](from kv.Reader, kind byte, visit func(T)) error {
 	return it.Err()
 }
 
+// rowNames returns what follows the kind in the keys of its rows.
+func rowNames(from kv.Reader, kind byte) (names []string, err error) {
+	lower := rowKey(kind)
+	it, err := from.Scan(lower, keyspace.PrefixEnd(lower))
+	if err != nil {
+		return nil, err
+	}
+	defer it.Close()
+	for ok := it.SeekGE(lower); ok; ok = it.Next() {
+		names = append(names, string(it.Key()[len(lower):]))
+	}
+	return names, it.Err()
+}
+
 // load leaves out the deletions that a store has from its time under another region.name. No peer counts
 // them for this region, so the digests would differ for ever.
 func (t *term) load() error {

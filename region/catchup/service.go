@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
@@ -40,6 +41,10 @@ type Sharing interface {
 	Reads(peer, tenant string) error
 	// Tenants lists the tenants of this region that it shares with a peer.
 	Tenants(peer string) []string
+	// Named lists the tenants of this region, and those that region.tenants names.
+	Named() []string
+	// Contact returns a peer's time of its last hello, or 0, and how far its clock is ahead.
+	Contact(peer string) (last int64, ahead time.Duration)
 }
 
 // Samples are those of the whole region.
@@ -67,13 +72,13 @@ type Shard interface {
 
 // Cluster reaches the other shards.
 type Cluster interface {
-	// Shards returns this node's shard, the other serving ones, and how many have ended.
-	Shards() (own placement.Number, others []placement.Number, ended int)
+	// Shards returns this node's shard, and the newest map.
+	Shards() (placement.Number, *placement.Map)
 	// Ask has a shard's leader call Service.Answer.
 	Ask(ctx context.Context, shard placement.Number, q Question) (Reply, error)
 }
 
-// Options connect a Service to its node. All but Cluster and Registerer have to be set.
+// Options connect a Service to its node. All but Cluster, Label and Registerer have to be set.
 type Options struct {
 	Link    *region.Link
 	Sharing Sharing
@@ -82,6 +87,8 @@ type Options struct {
 	Samples   Samples
 	Shard     Shard
 	Cluster   Cluster
+	Gaps      *gaps.Keeper
+	Label     string // region.label
 	// Rows is written through the log of Group, which is that of the samples, once Ready returns nil.
 	Rows       kv.Store
 	Ready      func() error
@@ -95,15 +102,16 @@ type Options struct {
 // Service is a node's part in closing gaps and spreading deletions.
 type Service struct {
 	o       Options
-	term    atomic.Pointer[term]      // nil unless this node leads the first shard
-	missing atomic.Pointer[[]openGap] // as the first shard's leader has told last
+	term    atomic.Pointer[term] // nil unless this node leads the first shard
 	copied  *prometheus.CounterVec
+	atStart map[string]echo // those that Recover has got, by peer
 }
 
 // term is what the first shard's leader knows. It ends with the lead.
 type term struct {
 	*Service
-	ctx context.Context
+	ctx   context.Context
+	began time.Time
 	// writing is held from reading a row until its successor is stored, and deleting while a deletion runs.
 	writing, deleting chan struct{}
 
@@ -112,7 +120,10 @@ type term struct {
 	deletions map[string][]deletion // by tenant
 	admitted  map[string]int        // batches under way, by tenant
 	problems  map[string]string     // the last failure of each loop
-	changed   chan struct{}         // closed when jobs or deletions change, or a deletion's last batch ends
+	echoes    map[string]echo       // the first of each peer
+	fetched   map[string]time.Time  // when a job last got something, by peer
+	arrivals  map[flow]arrival
+	changed   chan struct{} // closed when jobs, echoes or deletions change, or a deletion's last batch ends
 }
 
 // New returns a service, and adds its routes and its section of the hello to the link.
@@ -164,11 +175,6 @@ func (s *Service) leading(ctx context.Context) (*term, error) {
 
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	defer all.Wait()
-	if s.o.Cluster != nil {
-		all.Go(func() { s.followGaps(ctx) })
-	}
 	if own, _, _ := s.shards(); own != placement.First {
 		return nil
 	}
@@ -183,11 +189,16 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-func (s *Service) lead(ctx context.Context) error {
-	t := &term{
+func (s *Service) newTerm(ctx context.Context) *term {
+	return &term{
 		Service: s, ctx: ctx, writing: make(chan struct{}, 1), deleting: make(chan struct{}, 1), changed: make(chan struct{}),
 		jobs: map[jobKey]job{}, deletions: map[string][]deletion{}, admitted: map[string]int{}, problems: map[string]string{},
+		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{}, arrivals: map[flow]arrival{},
 	}
+}
+
+func (s *Service) lead(ctx context.Context) error {
+	t := s.newTerm(ctx)
 	if err := s.o.Group.Barrier(ctx); err != nil {
 		sleep.For(ctx, pause/10)
 		return nil
@@ -200,6 +211,8 @@ func (s *Service) lead(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(t.finishDeletions)
+	all.Go(t.keepPublishing)
+	all.Go(t.keepSettling)
 	for started := map[string]bool{}; ctx.Err() == nil; {
 		changed := s.o.Link.Changed()
 		for _, peer := range s.o.Link.Peers() {

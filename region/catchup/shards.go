@@ -25,7 +25,7 @@ const (
 	opStored   = "stored"   // one span of each of Tenants
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
-	opGaps     = "gaps"     // the open gaps
+	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0
 )
 
 // Reply is the reply to a Question.
@@ -114,7 +114,27 @@ func (s *Service) shards() (own placement.Number, others []placement.Number, end
 	if s.o.Cluster == nil {
 		return placement.First, nil, 0
 	}
-	return s.o.Cluster.Shards()
+	own, m := s.o.Cluster.Shards()
+	for _, shard := range m.Shards {
+		if shard.State == placement.Ended {
+			ended++
+		}
+	}
+	return own, slices.DeleteFunc(m.Serving(), func(n placement.Number) bool { return n == own }), ended
+}
+
+// givenUp returns the shards that have ended without their history.
+func (s *Service) givenUp() (lost []placement.Number) {
+	if s.o.Cluster == nil {
+		return nil
+	}
+	_, m := s.o.Cluster.Shards()
+	for _, shard := range m.Shards {
+		if shard.Lost {
+			lost = append(lost, shard.Number)
+		}
+	}
+	return lost
 }
 
 // askFirst asks the first shard's leader, from any node.

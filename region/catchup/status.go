@@ -10,16 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/region"
 )
 
-const (
-	// followEvery is how often the other nodes ask for the open gaps.
-	followEvery = 3 * time.Second
-	// noticeFor is how long the status warns of what a job has not copied.
-	noticeFor = 24 * time.Hour
-)
+// noticeFor is how long the status warns of what a job has not copied.
+const noticeFor = 24 * time.Hour
 
 // The states of a Copy.
 const (
@@ -57,7 +52,7 @@ func (j *job) status() Copy {
 	case j.open():
 		c.State = StateCopying
 		c.Progress = float64(j.Done) / float64(j.Done+length(j.Spans)+1)
-		c.LastError = j.failure
+		c.LastError = j.failure.text
 	}
 	if j.Note != "" {
 		c.Notes = append(c.Notes, j.Note)
@@ -172,31 +167,6 @@ func (t *term) openGaps() (all []openGap) {
 		}
 	}
 	return all
-}
-
-// followGaps keeps a node that does not lead the first shard able to warn.
-func (s *Service) followGaps(ctx context.Context) {
-	for sleep.For(ctx, followEvery) {
-		if r, err := s.askFirst(ctx, Question{Op: opGaps}); err == nil {
-			s.missing.Store(&r.Gaps)
-		}
-	}
-}
-
-// Warning returns the warning for a query that ends at a time and reads some tenants, or nil.
-func (s *Service) Warning(end int64, reads func(tenant string) bool) error {
-	var gaps []openGap
-	if t := s.term.Load(); t != nil {
-		gaps = t.openGaps()
-	} else if told := s.missing.Load(); told != nil {
-		gaps = *told
-	}
-	for _, g := range gaps {
-		if g.From <= end && reads(g.Tenant) {
-			return fmt.Errorf("samples from region %s may be missing: a gap is being copied", g.Peer)
-		}
-	}
-	return nil
 }
 
 var (

@@ -266,6 +266,14 @@ func (s *Service) lag(peer string) time.Duration {
 	return h.behind
 }
 
+// Contact returns a peer's time of its last hello, or 0, and how far its clock is ahead.
+func (s *Service) Contact(peer string) (last int64, ahead time.Duration) {
+	if h := s.heardOf(peer); h != nil {
+		return h.Time, time.UnixMilli(h.Time).Sub(h.at)
+	}
+	return 0, 0
+}
+
 // Delivered returns the log time of a peer in which it has sent all samples of a tenant here, by its last
 // hello. It returns false if the tenant is not shared, or there is no such time.
 func (s *Service) Delivered(peer, tenant string) (p forward.Progress, ok bool) {

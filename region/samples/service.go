@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
@@ -61,6 +63,7 @@ type Options struct {
 	Ready   func() error
 	Cluster *Cluster // nil on a single node
 	Storage Storage
+	Gaps    *gaps.Keeper
 	// Progress and Queues are those of this node's forwarder.
 	Progress func(peer string) (forward.Progress, bool)
 	Queues   func() []forward.Status
@@ -272,4 +275,10 @@ func (s *Service) Reads(peer, tenant string) error {
 // Tenants returns the tenants of this region that a peer shares.
 func (s *Service) Tenants(peer string) []string {
 	return slices.DeleteFunc(s.o.Storage.Names(), func(tenant string) bool { return s.Shares(peer, tenant) != nil })
+}
+
+// Named returns the tenants of this region, and those with a line in region.tenants. A name may come twice.
+func (s *Service) Named() []string {
+	all := slices.AppendSeq(s.o.Storage.Names(), maps.Keys(s.o.Tenants()))
+	return slices.DeleteFunc(all, func(tenant string) bool { return tenant == everyone })
 }

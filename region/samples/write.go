@@ -5,9 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/s2"
 
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
@@ -25,6 +31,8 @@ const (
 	reasonBytesMax = 1000
 	// bodyBytesMax bounds a request, so that it fits into a frame of the link and crosses before its timeout.
 	bodyBytesMax = 16 << 20
+	// refusedStep rounds the times of refused samples, so that few requests change the row of their gap.
+	refusedStep = 10 * time.Second
 )
 
 var errTooLarge error = &region.Error{Code: "samples-too-large", Text: forward.ErrTooLarge.Error()}
@@ -87,6 +95,9 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 	}
 	store := func(b *series.Batch) (series.Outcome, error) { return s.Append(ctx, name, b) }
 	outcome, err := s.o.Storage.Writes.Receive(ctx, c.Body, recognize, store)
+	if err == nil {
+		err = s.loseRefused(ctx, c, outcome.Refused)
+	}
 	r := refusalOf(outcome.Refused)
 	switch {
 	case errors.Is(err, ingest.ErrTooLarge):
@@ -98,6 +109,28 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 	s.metrics.refused.WithLabelValues(c.Peer).Add(float64(r.Samples + r.Histograms))
 	s.noteRefusal(way{c.Peer, s.o.Link.Name()}, name, r)
 	return c.ReplyJSON(r)
+}
+
+// loseRefused stores the gap of a request's refused samples, before the reply takes them out of the peer's queue.
+func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused series.Refusals) error {
+	lost := func(r series.Refusal) bool { return r.Reason != series.ReasonTooOld && r.Samples+r.Histograms > 0 }
+	if !slices.ContainsFunc(refused.All(), lost) {
+		return nil
+	}
+	g := gap.Gap{
+		Tenant: c.Args[argTenant], Cause: gap.Refused, Source: c.Peer, Min: gap.Earliest, Max: s.o.Now().UnixMilli(),
+		Text: "this region has refused samples of region " + c.Peer,
+		Advice: "Raise the limit that varve region status names. Fetch these times with varve region copy --from=" + c.Peer +
+			" --start=TIME --end=TIME. Then remove this gap with varve gaps forget.",
+	}
+	// The batch lacks what the decoder has refused. The body was decoded before, and without pair labels it is one group.
+	plain, _ := s2.Decode(nil, c.Body)
+	if all, _ := remotewrite.NewDivider(series.MetricName, nil).Divide(2, plain, 1); len(all) == 1 {
+		g.Min = time.UnixMilli(max(all[0].Oldest, gap.Earliest)).Truncate(refusedStep).UnixMilli()
+		g.Max = time.UnixMilli(min(all[0].Newest, gap.Open)).Truncate(refusedStep).Add(refusedStep).UnixMilli()
+	}
+	s.o.Gaps.Lose(g)
+	return s.o.Gaps.Sync(ctx)
 }
 
 // Append stores samples that come from a peer. A tenant beyond tenants.max has them refused, since an error

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,20 +81,28 @@ func (f *fleet) overflow() {
 	})
 }
 
-// converge waits until the regions answer as the reference does, and expects that to last.
+var lostGapInfos = regexp.MustCompile(`,"infos":\["samples may be missing: [^\]]*\]`)
+
+// converge waits until the regions answer as the reference does, but for lost gaps, and expects that to last.
 func (w *globe) converge(headers ...string) {
 	w.t.Helper()
 	path := func() string { return instant(`{__name__=~"[a-z]+"}[30d]`, time.Now()) }
+	answer := func(f *fleet, i int, path string) string {
+		return lostGapInfos.ReplaceAllString(f.get(i, path, headers...).body, "")
+	}
 	for _, f := range w.fleets[:len(w.atlas.sites)] {
 		for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(time.Second) {
-			if p := path(); f.get(1, p, headers...).body == f.get(reference, p, headers...).body {
+			if p := path(); answer(f, 1, p) == f.get(reference, p, headers...).body {
 				break
 			}
 		}
 	}
 	time.Sleep(3 * time.Second)
 	for _, f := range w.fleets[:len(w.atlas.sites)] {
-		f.same(len(f.nodes)-1, path(), headers...)
+		p := path()
+		if got, want := answer(f, len(f.nodes)-1, p), answer(f, reference, p); got != want {
+			w.t.Errorf("%s:\n got %s\nwant %.1500s", f.outpost.name, got, want)
+		}
 	}
 }
 
@@ -153,6 +162,8 @@ func TestAGapCloses(t *testing.T) {
 				w.cut(eu, us, false)
 				w.converge()
 				w.converge(orgIDHeader, "late")
+				eu.awaitRegionGaps(0)
+				us.awaitRegionGaps(0)
 				if got := us.copyJobs(); len(got) != 1 || got[0].State != catchup.StateDone || got[0].Samples < 16 || len(eu.copyJobs()) > 0 {
 					t.Errorf("us has the copies %+v, and eu %+v", got, eu.copyJobs())
 				}
@@ -277,7 +288,7 @@ func TestHistoryIsCopiedOnlyOnRequest(t *testing.T) {
 		eu.start(1)
 		eu.await("the copy", func() bool { c := eu.copyJobs(); return len(c) == 1 && c[0].State == catchup.StateDone })
 		all := instant(`sum by (__name__, region) (last_over_time({__name__=~".+"}[30d]))`, time.Now())
-		eu.contains("without a request", eu.get(1, all), `"result":[]`)
+		eu.contains("without a request", eu.get(1, all), `"result":[]`, "before the first contact")
 		eu.contains("the status", eu.regions(1).Warnings, "before the first contact", "varve region copy --from=us")
 
 		order := fmt.Sprint(copyPath, "?label=region%3Dus&start=", old.Add(-aDay).Unix(), "&from=")
@@ -310,7 +321,7 @@ func TestAnOpenGapIsToldUntilItCloses(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		w.cut(eu, us, true)
-		eu.contains("a query", eu.get(1, instant("later", time.Now())), "samples from region us may be missing")
+		eu.contains("a query", eu.get(1, instant("later", time.Now())), "a gap is being copied from region us")
 		eu.contains("the status", eu.regions(1).Warnings, "from us are missing")
 		eu.contains("the metrics", eu.get(1, "/metrics"), `varve_region_open_gaps{peer="us"} 1`)
 		eu.kill(1)

@@ -130,6 +130,9 @@ func TestSamplesCrossOnceAmongThreeRegions(t *testing.T) {
 			f.awaitText(1, "/api/v1/status/regions", "us refused 20 samples of eu from 2000-")
 		}
 		us.wantValue(1, "sum(count_over_time(limited[1h]))", 100, routedTenant, "team")
+		if g := us.awaitRegionGaps(0, "refused lost eu")[0]; g.Tenant != "team" || g.Max-g.Min > 20_000 || g.Max < began.UnixMilli() {
+			us.t.Errorf("the gap is %+v", g)
+		}
 	})
 }
 
@@ -365,5 +368,6 @@ func TestSamplesCrossBetweenShardsAndLeaders(t *testing.T) {
 		arrived()
 		eu.await("the end of shard 2", func() bool { return eu.current().Shard(2).State == placement.Ended })
 		us.await("a low lag", func() bool { return us.sampleLag(4, "eu") < 2 && eu.sampleLag(1, "us") < 2 })
+		us.awaitRegionGaps(0)
 	})
 }

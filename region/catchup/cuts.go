@@ -1,0 +1,284 @@
+package catchup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+const (
+	// A lag of cutFrom milliseconds is a cut, which is quiet below loudFrom.
+	cutFrom, loudFrom = 15_000, 60_000
+	// lateMax is how much older than its log time a sample of a cut may be, in milliseconds.
+	lateMax = 60_000
+	// helloMax is how long a peer may have gone on after its last hello, in milliseconds.
+	helloMax = 3000
+	// echoWait is how long an empty store waits for its peers' echoes before it serves.
+	echoWait = 2 * time.Second
+	// settleFor is how long a new leader keeps the cuts that it has heard while it awaits an echo.
+	settleFor = 5 * time.Second
+)
+
+// flow names the samples of one tenant from one peer.
+type flow struct{ peer, tenant string }
+
+// arrival is a have between two marks, and when it last rose during a cut.
+type arrival struct {
+	have int64
+	rose time.Time
+}
+
+// standing is what the first shard has stored of a peer.
+type standing struct {
+	peer   string
+	mark   mark
+	reader reader
+}
+
+// Recover publishes the gaps that the store knows of. It comes before the node serves reads and rules.
+// A store without a mark asks the peer whether it is new or was emptied.
+func (s *Service) Recover(ctx context.Context) error {
+	if own, _, _ := s.shards(); own != placement.First {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, echoWait)
+	defer cancel()
+	t := s.newTerm(ctx)
+	all, err := t.standings()
+	if errors.Join(err, t.load()) != nil {
+		return nil // Run reports it, and the region serves what it has.
+	}
+	var asked sync.WaitGroup
+	for _, one := range all {
+		if one.mark.Have == 0 {
+			asked.Go(func() { _ = t.confirm(one.peer) }) // The leader asks again.
+		}
+	}
+	asked.Wait()
+	s.atStart = t.echoes
+	t.publish(all, true)
+	return nil
+}
+
+// confirm fetches the first echo of a term. It tells whether the mark is the newest that this region has had.
+func (t *term) confirm(peer string) error {
+	if _, known := t.echoOf(peer); known {
+		return nil
+	}
+	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, 0)
+	if err == nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.echoes[peer] = told
+		t.announceLocked()
+	}
+	return err
+}
+
+func (t *term) echoOf(peer string) (told echo, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	told, known = t.echoes[peer]
+	return told, known
+}
+
+// standings returns those of the peers, and of all former ones.
+func (t *term) standings() (all []standing, err error) {
+	peers, err := rowNames(t.o.Rows, kindReader)
+	for _, peer := range sortedSet(peers, t.o.Link.Peers()) {
+		m, noMark := readRow[mark](t.o.Rows, rowKey(kindMark, peer))
+		r, noReader := readRow[reader](t.o.Rows, rowKey(kindReader, peer))
+		err = errors.Join(err, noMark, noReader)
+		all = append(all, standing{peer, *cmp.Or(m, new(mark)), *cmp.Or(r, new(reader))})
+	}
+	return all, err
+}
+
+func sortedSet(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}
+
+// keepPublishing never waits for another node.
+func (t *term) keepPublishing() {
+	awaited := func(peer string) bool {
+		_, known := t.echoOf(peer)
+		return !known && t.o.Now().Sub(t.began) < settleFor
+	}
+	for t.ctx.Err() == nil {
+		changed := t.changes()
+		if all, err := t.standings(); err == nil {
+			t.publish(all, !slices.ContainsFunc(t.o.Link.Peers(), awaited))
+		}
+		sleep.OnFor(t.ctx, changed, pause)
+	}
+}
+
+// publish replaces the pending gaps. A job is stored before its mark, and is read after it. So a cut ends only
+// once its refill is listed.
+func (t *term) publish(all []standing, withCuts bool) {
+	t.o.Gaps.Publish(gap.Refill, t.refills(all))
+	if withCuts {
+		t.o.Gaps.Publish(gap.Cut, t.cuts(all))
+	}
+}
+
+// expected returns the tenants of which a peer sends samples, or did until the last call of settle.
+func (t *term) expected(s *standing) []string {
+	known := sortedSet(t.o.Sharing.Named(), slices.Collect(maps.Keys(s.mark.Tenants)))
+	shared := slices.DeleteFunc(known, func(tenant string) bool { return t.o.Sharing.Shares(s.peer, tenant) != nil })
+	return sortedSet(s.reader.Expected, shared)
+}
+
+// parted reports whether a peer has surely ceased to share a tenant.
+func (t *term) parted(peer, tenant string) bool {
+	return !slices.Contains(t.o.Link.Peers(), peer) || errors.Is(t.o.Sharing.Shares(peer, tenant), forward.ErrNotShared)
+}
+
+// cuts returns the gaps of the peers that lag.
+func (t *term) cuts(all []standing) (cuts []gap.Gap) {
+	loud := map[flow]bool{}
+	for _, g := range t.o.Gaps.Board().List().All() {
+		if g.Cause == gap.Cut && !g.Quiet && g.Max == gap.Open {
+			loud[flow{g.Source, g.Tenant}] = true
+		}
+	}
+	current := map[string]string{} // by tenant: the rest of a pattern
+	for _, s := range all {
+		for _, tenant := range t.expected(&s) {
+			if g, open := t.cut(&s, tenant); open {
+				g.Quiet = g.Quiet && !loud[flow{s.peer, tenant}]
+				cuts = append(cuts, g)
+			} else {
+				current[tenant] += "|" + regexp.QuoteMeta(s.peer)
+			}
+		}
+	}
+	compiled := map[string]gap.Matchers{}
+	for i, g := range cuts {
+		others := current[g.Tenant]
+		if compiled[others] == nil && t.o.Label != "" {
+			whole := regexp.QuoteMeta(t.o.Link.Name()) + others
+			compiled[others] = gap.Matchers{labels.MustNewMatcher(labels.MatchNotRegexp, t.o.Label, whole)}
+		}
+		cuts[i].Matchers = compiled[others]
+	}
+	return cuts
+}
+
+// cut returns the gap of a flow without its matchers, and whether there is one.
+func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
+	now := t.o.Now()
+	_, ahead := t.o.Sharing.Contact(s.peer)
+	theirs := now.Add(ahead).UnixMilli()
+	have := max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have)
+	if p, ok := t.o.Delivered(s.peer, tenant); ok {
+		told, known := t.echoOf(s.peer)
+		have = cmp.Or(have, p.Began)
+		sound := s.mark.Have == 0 || known && s.mark.Have >= told.Echo && s.mark.Store == t.o.Shard.StoreID()
+		if sound && have >= p.Since { // Else a job has to be stored first.
+			have = max(have, p.Through)
+		}
+	}
+	a := t.arrive(flow{s.peer, tenant}, have, theirs-cutFrom)
+	if a.have == 0 || theirs-a.have < cutFrom {
+		return g, false
+	}
+	g = gap.Gap{
+		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.have < loudFrom,
+		Min: a.have - lateMax - max(ahead, 0).Round(time.Minute).Milliseconds(), Max: gap.Open,
+		Text:   fmt.Sprintf("region %s has not delivered its newest samples", s.peer),
+		Advice: fmt.Sprintf("Check the link with varve region status. If %s is gone for good, take it out of region.peers and reload.", s.peer),
+	}
+	if now.Sub(a.rose) < gap.StallAfter {
+		g.State = gap.Filling
+	}
+	return g, true
+}
+
+// arrive raises the have of a flow. A rise from before a log time is progress in a cut.
+func (t *term) arrive(f flow, have, cutBefore int64) arrival {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a := t.arrivals[f]
+	if have <= a.have {
+		return a
+	}
+	a.rose = time.Time{}
+	if a.have != 0 && have <= cutBefore {
+		a.rose = t.o.Now()
+	}
+	a.have = have
+	t.arrivals[f] = a
+	return a
+}
+
+// passUnwritten raises the haves of the shared tenants that a peer does not have. No job brings them past a break.
+func (t *term) passUnwritten(peer string, m mark, written []string) {
+	for _, tenant := range t.expected(&standing{peer: peer, mark: m}) {
+		if _, has := slices.BinarySearch(written, tenant); has {
+			continue
+		}
+		if p, ok := t.o.Delivered(peer, tenant); ok {
+			t.arrive(flow{peer, tenant}, p.Since, 0)
+		}
+	}
+}
+
+func (t *term) keepSettling() {
+	for t.ctx.Err() == nil {
+		all, err := t.standings()
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = errors.Join(t.settle(&all[i], all), t.settleJobs(all[i].peer))
+		}
+		t.report("listing gaps", err)
+		sleep.For(t.ctx, pause)
+	}
+}
+
+// settle stores which tenants are expected of a peer. The cut of a tenant that leaves the list is stored as lost first.
+func (t *term) settle(s *standing, all []standing) error {
+	tenants := t.expected(s)
+	stay := slices.DeleteFunc(slices.Clone(tenants), func(tenant string) bool { return t.parted(s.peer, tenant) })
+	if s.reader.Told.IsZero() || slices.Equal(stay, s.reader.Expected) {
+		return nil
+	}
+	last, _ := t.o.Sharing.Contact(s.peer)
+	var lost []gap.Gap
+	for _, g := range t.cuts(all) {
+		if g.Source != s.peer || slices.Contains(stay, g.Tenant) {
+			continue
+		}
+		have := s.mark.have(g.Tenant)
+		g.Max = cmp.Or(last, max(have, s.reader.Told.UnixMilli())+markEvery.Milliseconds()) + helloMax
+		g.Opened = time.UnixMilli(max(have, g.Min))
+		g.Quiet = false
+		g.Ordered = true
+		g.Text = fmt.Sprintf("region %s was removed before it had delivered its last samples", s.peer)
+		g.Advice = "If the region returns, share the tenant with it again. " + adviceForget
+		lost = append(lost, g)
+	}
+	if err := t.lose(lost...); err != nil {
+		return err
+	}
+	defer hold(t.writing)()
+	key := rowKey(kindReader, s.peer)
+	r, err := readRow[reader](t.o.Rows, key)
+	if r == nil {
+		return err
+	}
+	r.Expected = stay
+	return writeRow(t.o.Rows, key, r)
+}

@@ -1,0 +1,65 @@
+package catchup
+
+import (
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/region"
+)
+
+// oneTenant is shared with all peers, whose clocks are right.
+type oneTenant struct {
+	Sharing
+	Shard
+}
+
+func (oneTenant) Shares(_, _ string) error              { return nil }
+func (oneTenant) Named() []string                       { return []string{"a"} }
+func (oneTenant) Contact(string) (int64, time.Duration) { return 0, 0 }
+func (oneTenant) StoreID() string                       { return "" }
+
+func TestACutFollowsTheLag(t *testing.T) {
+	var now time.Time
+	queues := map[string]forward.Progress{}
+	o := Options{
+		Rows: memkv.New(memkv.Options{}), Sharing: oneTenant{}, Shard: oneTenant{}, Label: "region", Now: func() time.Time { return now },
+		Delivered: func(peer, _ string) (forward.Progress, bool) { return queues[peer], true },
+	}
+	o.Link = region.New(region.Options{Name: "eu", Store: o.Rows})
+	o.Gaps = gaps.New(gaps.Options{Rows: o.Rows, Group: lead.Alone, Now: o.Now, Log: slog.New(slog.DiscardHandler)})
+	tm := (&Service{o: o}).newTerm(t.Context())
+	tm.echoes = map[string]echo{"ap": {}, "us": {}}
+	for _, step := range []struct {
+		now, since, through int64 // seconds
+		want                string
+	}{
+		{114, 1, 100, ""},
+		{115, 1, 100, "away true 40"},
+		{160, 1, 100, "away false 40"},
+		{170, 1, 130, "filling false 70"},
+		{290, 1, 130, "away false 70"},
+		{300, 1, 299, ""},
+		{400, 350, 399, "away false 239"}, // The queue has overflowed, and no job is stored yet.
+	} {
+		now = time.Unix(step.now, 0)
+		queues["ap"] = forward.Progress{Through: now.UnixMilli()}
+		queues["us"] = forward.Progress{Since: step.since * 1000, Through: step.through * 1000}
+		tm.publish([]standing{{peer: "ap", mark: mark{Have: 90_000}}, {peer: "us", mark: mark{Have: 90_000}}}, true)
+		got := ""
+		for _, g := range o.Gaps.Board().List().All() {
+			got += fmt.Sprint(g.State, " ", g.Quiet, g.Min/1000)
+			if text := fmt.Sprint(g.Matchers); text != `[region!~"eu|ap"]` {
+				t.Errorf("the matchers are %s", text)
+			}
+		}
+		if got != step.want {
+			t.Errorf("%+v: got %q", step, got)
+		}
+	}
+}

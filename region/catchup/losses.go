@@ -1,0 +1,168 @@
+package catchup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/gap"
+)
+
+const adviceForget = "Then remove this gap with varve gaps forget."
+
+// refills returns the gaps of the open jobs, and of those that an echo has announced.
+func (t *term) refills(all []standing) (refills []gap.Gap) {
+	for _, s := range all {
+		jobs := slices.DeleteFunc(t.openJobs(s.peer), func(j job) bool { return j.History || j.Parted })
+		told := t.atStart[s.peer]
+		if told.Echo == 0 {
+			told, _ = t.echoOf(s.peer)
+		}
+		if s.mark.Have < told.Echo {
+			for _, tenant := range told.Tenants {
+				if !t.parted(s.peer, tenant) { // It takes the place of an earlier job's gap.
+					jobs = append(jobs, job{jobKey: jobKey{Peer: s.peer, Tenant: tenant}, After: beginning})
+				}
+			}
+		}
+		t.mu.Lock()
+		fetched := t.fetched[s.peer]
+		t.mu.Unlock()
+		for _, j := range jobs {
+			g := gap.Gap{
+				Tenant: j.Tenant, Cause: gap.Refill, Source: j.Peer, State: gap.Filling, Min: j.rest().Min, Max: j.rest().Max,
+				Text: "a gap is being copied from region " + j.Peer,
+				Advice: fmt.Sprintf("Follow the copy with varve region status. If it cannot end, give it up with "+
+					"varve region copy --from=%s --cancel. If %[1]s is gone for good, take it out of region.peers and reload.", j.Peer),
+			}
+			moved := j.failure.since
+			if moved.IsZero() { // The jobs of a peer take turns.
+				moved = slices.MaxFunc([]time.Time{t.began, j.Began, fetched}, time.Time.Compare)
+			}
+			if t.o.Now().Sub(moved) >= gap.StallAfter {
+				g.State = gap.Away
+			}
+			refills = append(refills, g)
+		}
+	}
+	return refills
+}
+
+// rest covers the times that a job has yet to copy.
+func (j *job) rest() span {
+	if j.After != 0 {
+		return span{gap.Earliest, gap.Open}
+	}
+	left := hull(j.Spans...)
+	return span{max(left.Min, gap.Earliest), min(left.Max, gap.Open)}
+}
+
+// loss returns the gap of what a job does not bring. The losses of one job and kind are one gap.
+func (j *job) loss(kind string, times span, text, advice string) gap.Gap {
+	return gap.Gap{
+		Tenant: j.Tenant, Cause: gap.Refill, Source: j.Peer + ", " + kind, Opened: j.Began, Min: times.Min, Max: times.Max,
+		Text: "the copy from region " + j.Peer + " " + text, Advice: advice + " " + adviceForget,
+	}
+}
+
+func adviceCopy(peer string) string {
+	return "Fetch these times with varve region copy --from=" + peer + " --start=TIME --end=TIME."
+}
+
+// lose returns nil once some lost gaps are stored. Only then may the state go from which they are known.
+func (t *term) lose(lost ...gap.Gap) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	for _, g := range lost {
+		t.o.Gaps.Lose(g)
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, callMax)
+	defer cancel()
+	return t.o.Gaps.Sync(ctx)
+}
+
+// loseRest stores the rest of an open job as lost, once.
+func (t *term) loseRest(j *job) error {
+	if j.History || j.Parted || !j.open() {
+		return nil
+	}
+	rest := j.rest()
+	if j.After != 0 {
+		rest.Max = t.o.Now().UnixMilli()
+	}
+	g := j.loss("rest", rest, "was given up", adviceCopy(j.Peer))
+	g.Ordered = true
+	return t.lose(g)
+}
+
+// settleJobs gives up the refills of tenants that a peer no longer shares. They go on if it does so again.
+func (t *term) settleJobs(peer string) error {
+	for _, j := range t.openJobs(peer) {
+		parted := t.parted(peer, j.Tenant)
+		if j.History || parted == j.Parted || !parted && t.o.Sharing.Shares(peer, j.Tenant) != nil {
+			continue
+		}
+		err := t.change(j.jobKey, func(now *job) (err error) {
+			if parted {
+				err = t.loseRest(now)
+			}
+			now.Parted = parted
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// losses returns what a slice of a refill has left out.
+func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
+	if j.History {
+		return nil
+	}
+	if got.lost {
+		lost = append(lost, j.loss("refused", slice, "had samples that this region refused",
+			"Raise the limit that varve region status names. "+adviceCopy(j.Peer)))
+	}
+	if got.gone {
+		lost = append(lost, j.loss("downsampled", slice, "left out days that are downsampled there", "Query these days in "+j.Peer+"."))
+	}
+	if len(got.skipped) > 0 {
+		g := j.loss("rules", slice, "left out the metrics that its rules record",
+			"If clients send these metrics too, export their series from "+j.Peer+" and import them here.")
+		g.Names = sortedSet(got.skipped)
+		lost = append(lost, g)
+	}
+	return lost
+}
+
+// unsent returns the gaps of samples that were lost in a queue together with their store, so that no job brings them.
+// First is the first shard's mark, which rises afterwards.
+func (t *term) unsent(peer string, first *mark, told echo) (lost []gap.Gap) {
+	add := func(tenant, source string, from, to int64, text string) {
+		lost = append(lost, gap.Gap{
+			Tenant: tenant, Cause: gap.Cut, Source: source, Opened: time.UnixMilli(from), Min: from - lateMax, Max: to, Text: text,
+			Advice: "Import these times again if the senders still have them. " + adviceForget,
+		})
+	}
+	if first == nil {
+		for _, tenant := range told.Tenants {
+			if _, ok := t.o.Delivered(peer, tenant); ok && told.Echo > 0 {
+				add(tenant, peer+", unsent", told.Echo, t.began.UnixMilli(), "this region lost its store with the queue for "+peer)
+			}
+		}
+		return lost
+	}
+	for _, tenant := range t.expected(&standing{peer: peer, mark: *first}) {
+		switch p, ok := t.o.Delivered(peer, tenant); {
+		case ok && p.Began > first.Have:
+			add(tenant, peer+", queue", first.Have, p.Began, "region "+peer+" has dropped its queue, as in a restore")
+		case first.GivenUp != nil && told.GivenUp != nil && *told.GivenUp > *first.GivenUp:
+			add(tenant, peer+", shard", first.Have, t.o.Now().UnixMilli(), "region "+peer+" has given up a shard with its queue")
+		}
+	}
+	return lost
+}
