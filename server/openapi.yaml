@@ -230,6 +230,7 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_why --data-urlencode ''query=up{job="nodee"}'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/start'}

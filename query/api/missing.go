@@ -130,7 +130,7 @@ func (m *missing) send(from source, send func(source) error) error {
 	if gone := m.gone.String(); gone != "" {
 		header.Set(headerGone, gone)
 	}
-	cut, named := false, false // named: the header has gone out with gaps
+	cut := false
 	tell := func() error {
 		if _, err := m.call.settle(); err != nil {
 			return err
@@ -144,9 +144,6 @@ func (m *missing) send(from source, send func(source) error) error {
 		if len(met) > 0 {
 			header.Set(gap.Header, gap.Format(met))
 		}
-		if named {
-			_ = header.AddTrailer(gap.Header) // The name is allowed.
-		}
 		if err := m.call.denial(met); err != nil || !m.deny {
 			return err
 		}
@@ -159,7 +156,11 @@ func (m *missing) send(from source, send func(source) error) error {
 	if err := send(body); err != nil {
 		return ofStorage(err)
 	}
-	if named = len(header.Peek(gap.Header)) > 0; !named && !body.done {
+	if !body.done {
+		// fasthttp leaves a trailer's name out of the header, unless it is spelled otherwise.
+		if known := string(header.Peek(gap.Header)); known != "" {
+			header.SetCanonical([]byte(strings.ToLower(gap.Header)), []byte(known))
+		}
 		_ = header.AddTrailer(gap.Header) // The name is allowed.
 	}
 	if body.done || len(header.Peek(headerDamaged)) > 0 {

@@ -12,7 +12,7 @@ import (
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
 		"max_source_resolution partial gaps")
-	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution")
+	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution gaps")
 	previewRule = strict.Parameters("match[] start end timeout partial")
 )
 

@@ -13,7 +13,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -164,7 +167,15 @@ func (l *lossLedger) repair(t *testing.T, dir string) {
 	t.Log(text.String())
 	store, db, closeAll := openParts(t, dir)
 	defer closeAll()
-	l.compareDays(t, readDays(t, db), report)
+	days := readDays(t, db)
+	l.compareDays(t, days, report)
+	stored := gaps.New(gaps.Options{Rows: store, Now: time.Now}).List("")
+	for day, had := range l.days {
+		at := day.day.UnixMilli()
+		if days[day].lacks(t, had) > 0 && !slices.ContainsFunc(stored, func(g gap.Gap) bool { return g.Meets(gap.Selection{Min: at, Max: at}) }) {
+			t.Errorf("%v lacks samples, and lies in no gap of %+v", day, stored)
+		}
+	}
 	rows := readRows(t, store)
 	for key, row := range l.rows {
 		if rows[key].value == row.value {

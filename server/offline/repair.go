@@ -109,7 +109,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 			return err
 		}
 		err = report.name(ctx, store, options.Relist)
-		unplaced := options.Gaps || options.Relist && options.Verify || len(report.Log) > 0
+		unplaced := slices.ContainsFunc(report.Rows, func(l rowLoss) bool { return strings.Contains(l.Of, "day") || l.Of == "partition" })
 		return errors.Join(err, gaps.WriteRepair(store, report.Lost, unplaced, time.Now()))
 	})
 	fmt.Fprint(r.Progress, "\r\x1b[K")
