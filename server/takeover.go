@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/series"
@@ -22,7 +23,7 @@ import (
 // Takeover copies the history that a Prometheus has left into the node. Package transfer implements it.
 type Takeover interface {
 	// Plan finds out what is left to copy, and Run copies it. Own is the node's folder.
-	Plan(ctx context.Context, own string, to destination, log *slog.Logger)
+	Plan(ctx context.Context, own string, to destination, keeper *gaps.Keeper, log *slog.Logger)
 	Run(ctx context.Context)
 	// Deleted follows each deletion, so that a later copy does not bring the samples back.
 	Deleted() error
@@ -33,7 +34,7 @@ type Takeover interface {
 type takeoverProgress interface {
 	Status() any
 	Counts() (pending, losses int, waiting bool)
-	// Incomplete returns a warning while history is still arriving.
+	// Incomplete returns an error while history is still arriving.
 	Incomplete() error
 }
 
@@ -67,8 +68,8 @@ func takeoverPart(b *base) part {
 	if t == nil {
 		return p
 	}
-	p.recovered = func(ctx context.Context) error { // So the first query knows whether history is missing.
-		t.Plan(ctx, b.config.Storage.Path, historyStore{b}, b.node.log)
+	p.recovered = func(ctx context.Context) error { // So the first query and the first rule know whether history is missing.
+		t.Plan(ctx, b.config.Storage.Path, historyStore{b}, b.gaps, b.node.log)
 		return nil
 	}
 	p.jobs = []job{{"takeover", func(ctx context.Context) error {

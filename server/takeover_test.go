@@ -12,6 +12,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 )
@@ -19,14 +21,19 @@ import (
 // heldTakeover copies until a test ends it.
 type heldTakeover struct {
 	to        destination
+	gaps      *gaps.Keeper
 	done      atomic.Bool
 	deletions atomic.Int64 // that it was told of
 }
 
-func (h *heldTakeover) Plan(_ context.Context, _ string, to destination, _ *slog.Logger) { h.to = to }
-func (h *heldTakeover) Run(context.Context)                                              {}
-func (h *heldTakeover) Status() any                                                      { return "held" }
-func (h *heldTakeover) Counts() (pending, losses int, waiting bool)                      { return 7, 0, true }
+func (h *heldTakeover) Plan(_ context.Context, _ string, to destination, keeper *gaps.Keeper, _ *slog.Logger) {
+	h.to = to
+	h.gaps = keeper
+}
+
+func (h *heldTakeover) Run(context.Context)                         {}
+func (h *heldTakeover) Status() any                                 { return "held" }
+func (h *heldTakeover) Counts() (pending, losses int, waiting bool) { return 7, 0, true }
 
 func (h *heldTakeover) Deleted() error {
 	h.deletions.Add(1)
@@ -50,16 +57,18 @@ func TestNodeDuringATakeover(t *testing.T) {
 		o.Takeover = &held
 		o.Disk = func(string) (int64, int64) { return used.Load(), 2000 << 20 }
 	})
+	held.gaps.Publish(gap.Takeover, []gap.Gap{{Cause: gap.Takeover, State: gap.Filling, Min: gap.Earliest, Max: gap.Open, Text: "history is still arriving"}})
 	const deletion = "/api/v1/admin/tsdb/delete_series?match[]=up"
 	for _, path := range []string{
 		"query?query=up", "query_range?query=up&start=0&end=1&step=1", "labels", "label/a/values",
 		"query_why?query=up", "query_changes?query=up&start=10000&end=10600",
 	} {
-		n.get("/api/v1/"+path).want(t, path, 200, `"warnings":["history is still arriving"]`)
+		n.get("/api/v1/"+path).want(t, path, 200, `"warnings":["samples may be missing: history is still arriving`)
 	}
 	n.do("POST", deletion, "").want(t, "a deletion", 503, "would come back")
 	n.get("/metrics").want(t, "metrics", 200, "varve_takeover_pending_parts 7")
 	held.done.Store(true)
+	held.gaps.Publish(gap.Takeover, nil)
 	n.get("/api/v1/labels").want(t, "after the end", 200, `"data":[]}`)
 	n.do("POST", deletion, "").want(t, "a deletion after the end", 204, "")
 	if listed, err := held.to.Deletions(); err != nil || len(listed) != 1 || held.deletions.Load() != 1 {

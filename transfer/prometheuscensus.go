@@ -231,7 +231,8 @@ func (p *prometheusTSDB) sift(ctx context.Context, q storage.Querier, earliest i
 	}
 	defer v.flush()
 	name, _, _ := strings.Cut(r.part.Name, "/")
-	set := q.Select(ctx, len(v.rivals) > 0, nil, everything...)
+	// In the order of labels ALERTS_FOR_STATE comes before the names in lower case, and alerts wait for it.
+	set := q.Select(ctx, len(v.rivals) > 0 || v.head, nil, everything...)
 	for set.Next() {
 		v.labels, _ = r.begin(0, set.At().Labels())
 		v.Iterator, v.hash, v.deleted = set.At().Iterator(v.Iterator), hashOf(v.labels), p.hidden.times(v.labels)

@@ -10,10 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/series"
 )
 
@@ -49,9 +51,11 @@ type Takeover struct {
 	pause  time.Duration // after a failure, and while there is no room
 
 	// Plan sets these.
-	own string
-	to  Destination
-	log *slog.Logger
+	own   string
+	to    Destination
+	log   *slog.Logger
+	gaps  *gaps.Keeper
+	began time.Time
 
 	settleMu sync.Mutex // guards the state after the copy; it is taken before fileMu
 	fileMu   sync.Mutex // guards the file of deletions
@@ -59,6 +63,8 @@ type Takeover struct {
 	mu      sync.Mutex
 	status  TakeoverStatus
 	percent func() int // with what has been read of the part at hand
+	left    reach      // the times that are yet to be copied
+	stuck   time.Time  // since when the node takes no samples, or a failure lasts; else zero
 }
 
 // TakeoverStatus says how far a Takeover is.
@@ -103,10 +109,13 @@ func NewTakeover(folder string) *Takeover {
 }
 
 // Plan finds out what is left to copy. Own is the node's folder. A failure shows in the status.
-func (t *Takeover) Plan(ctx context.Context, own string, to Destination, log *slog.Logger) {
+func (t *Takeover) Plan(ctx context.Context, own string, to Destination, keeper *gaps.Keeper, log *slog.Logger) {
 	t.own = own
 	t.to = to
 	t.log = log
+	t.gaps = keeper
+	t.began = time.Now()
+	t.left = t.anyTime()
 	if err := t.attempt(ctx, false); err != nil {
 		t.wait(err)
 	}
@@ -118,6 +127,7 @@ func (t *Takeover) Run(ctx context.Context) {
 		return
 	}
 	t.log.Info("takeover of Prometheus's data begins", "folder", t.folder, "parts", t.snapshot().Pending)
+	defer t.watchStalls(ctx)()
 	for {
 		err := t.attempt(ctx, true)
 		if ctx.Err() != nil {
@@ -150,14 +160,13 @@ func (t *Takeover) Counts() (pending, losses int, waiting bool) {
 	return s.Pending, len(s.Lost), s.Error != ""
 }
 
-// Incomplete returns the warning of queries while history is still arriving, and else nil.
+// Incomplete returns an error while history is still arriving, and else nil.
 func (t *Takeover) Incomplete() error {
 	s := t.snapshot()
 	if s.Pending == 0 && s.Error == "" {
 		return nil
 	}
-	return fmt.Errorf("history is still arriving from Prometheus's data folder (%d %% copied, the newest first): see /api/v1/status/takeover",
-		s.Percent)
+	return fmt.Errorf("%s (%d %% copied, the newest first): see /api/v1/status/takeover", arriving, s.Percent)
 }
 
 func (t *Takeover) snapshot() TakeoverStatus {
@@ -180,6 +189,8 @@ func (t *Takeover) wait(err error) {
 	t.update(func(s *TakeoverStatus) {
 		s.State = "waiting"
 		s.Error = err.Error()
+		t.stuck = cmp.Or(t.stuck, time.Now())
+		t.publishLocked()
 	})
 }
 
@@ -193,7 +204,10 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 	// Prometheus ignores what Thanos has written into a block.
 	from, err := openPrometheus(t.folder, sandbox, Filter{}, func(string) (origin, error) { return origin{}, nil })
 	if _, missing := os.Stat(t.folder); errors.Is(err, errNoFolder) || errors.Is(missing, fs.ErrNotExist) {
-		t.update(func(s *TakeoverStatus) { *s = NewTakeover(t.folder).status })
+		t.update(func(s *TakeoverStatus) {
+			*s = NewTakeover(t.folder).status
+			t.publishLocked()
+		})
 		return nil
 	}
 	if err != nil {
@@ -222,13 +236,16 @@ func (t *Takeover) attempt(ctx context.Context, copying bool) (err error) {
 			status.ExpiredBefore = timeText(oldest)
 		}
 	})
-	if _, found := t.show(parts, s, from.damaged); !found && !s.comparisonDue() || !copying {
+	if err := t.loseUnread(ctx, from, parts, s); err != nil {
+		return err
+	}
+	if _, found := t.show(parts, s, from); !found && !s.comparisonDue() || !copying {
 		return nil
 	}
 	if err := t.repeatDeletions(ctx, from, parts, s); err != nil {
 		return fmt.Errorf("repeat Prometheus's deletions: %w", err)
 	}
-	for next, found := t.show(parts, s, from.damaged); found; next, found = t.show(parts, s, from.damaged) {
+	for next, found := t.show(parts, s, from); found; next, found = t.show(parts, s, from) {
 		if err := t.copyPart(ctx, from, next, parts, s); err != nil {
 			return fmt.Errorf("copy %s: %w", next.Name, err)
 		}
@@ -254,11 +271,12 @@ func (t *Takeover) loadState() *state {
 }
 
 // show brings the status up to date, and returns the next part to copy.
-func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, found bool) {
+func (t *Takeover) show(parts []Part, s *state, from *prometheusTSDB) (next Part, found bool) {
 	losses, warnings := s.findings(parts)
-	lost := shownLosses(slices.Concat(damaged, losses))
+	lost := shownLosses(slices.Concat(from.damaged, losses))
 	var pending []Part
 	var total, left int64
+	times := nowhere
 	for _, p := range parts {
 		total += p.Size
 		switch {
@@ -269,12 +287,18 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 		default:
 			pending = append(pending, p)
 			left += p.Size
+			own := t.timesOf(from, p)
+			times = reach{min(times.min, own.min), max(times.max, own.max)}
 		}
 	}
 	t.update(func(status *TakeoverStatus) {
 		*status = TakeoverStatus{
 			State: "done", Folder: t.folder, Parts: len(parts), Percent: 100, Samples: status.Samples, ExpiredBefore: status.ExpiredBefore,
 			Lost: lost, Warnings: shownLosses(warnings), Unrepeated: s.Unrepeated, Unlisted: s.Unlisted,
+		}
+		t.left = times
+		if s.comparisonDue() || len(pending) == 0 {
+			t.left = t.anyTime()
 		}
 		if s.comparisonDue() {
 			status.State = "copying"
@@ -290,6 +314,7 @@ func (t *Takeover) show(parts []Part, s *state, damaged []Loss) (next Part, foun
 			status.Percent = t.percent()
 			status.Part = next.Name
 		}
+		t.publishLocked()
 	})
 	return next, len(pending) > 0
 }
@@ -331,6 +356,11 @@ func (t *Takeover) copyPart(ctx context.Context, from *prometheusTSDB, p Part, p
 	if err = cmp.Or(context.Cause(ctx), err); err == nil {
 		err = t.to.Sync(ctx)
 	}
+	for _, l := range sink.own.report().Lost {
+		if err == nil && (p.index != partLog || strings.HasPrefix(l.Reason, "damaged")) { // An exemplar is no sample.
+			err = t.lose(ctx, l.Reason, t.timesOf(from, p))
+		}
+	}
 	delete(s.Begun, p.id())
 	if err != nil {
 		t.update(func(status *TakeoverStatus) { status.Samples = samples }) // The next attempt counts them.
@@ -355,12 +385,16 @@ type takeoverSink struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	counts   *counts
+	own      counts       // without the losses of earlier parts
 	newest   int64        // time
 	announce func() error // keeps the times of the samples before the node gets them, because the process may end
 }
 
 // Lost implements Sink.
-func (k *takeoverSink) Lost(l Loss) { k.counts.lose(l) }
+func (k *takeoverSink) Lost(l Loss) {
+	k.counts.lose(l)
+	k.own.lose(l)
+}
 
 // Batch implements Sink. It waits for room, so that the history never takes the space of new samples.
 func (k *takeoverSink) Batch(b *series.Batch) error {
@@ -384,6 +418,7 @@ func (k *takeoverSink) Batch(b *series.Batch) error {
 		k.cancel(err)
 		return err
 	}
+	t.update(func(*TakeoverStatus) { t.stuck = cmp.Or(t.stuck, time.Now()) })
 	outcome, err := t.to.Append(k.ctx, b)
 	if err != nil {
 		k.cancel(err)
@@ -397,6 +432,7 @@ func (k *takeoverSink) Batch(b *series.Batch) error {
 	t.update(func(s *TakeoverStatus) {
 		s.State = "copying"
 		s.Error = ""
+		t.stuck = time.Time{}
 		s.Percent = t.percent()
 		s.Samples += outcome.Samples + outcome.Histograms
 	})

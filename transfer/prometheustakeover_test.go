@@ -3,14 +3,22 @@ package transfer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 )
 
@@ -56,11 +64,12 @@ func (v *volatile) Sync(context.Context) error {
 func (v *volatile) Room() error   { return v.step("room") }
 func (v *volatile) Oldest() int64 { return v.oldest }
 
-// planned is the takeover of a node that starts.
+// planned is the takeover of a node that starts, and has forgotten all gaps.
 func planned(t *testing.T, folder, own string, to Destination) *Takeover {
 	k := NewTakeover(folder)
 	k.pause = time.Millisecond
-	k.Plan(t.Context(), own, to, slog.New(slog.DiscardHandler))
+	log := slog.New(slog.DiscardHandler)
+	k.Plan(t.Context(), own, to, gaps.New(gaps.Options{Rows: memkv.New(memkv.Options{}), Group: lead.Alone, Now: time.Now, Log: log}), log)
 	return k
 }
 
@@ -122,6 +131,7 @@ func TestTakeoverTellsWhatItLeavesOut(t *testing.T) {
 	noError(t, os.WriteFile(filepath.Join(own, takeoverState), nil, 0o644)) // as a power failure may leave it
 	to.oldest = dataStart.UnixMilli() + 2*hour
 
+	wantGaps(t, planned(t, folder, own, to), "filling 2-5", "lost 0-1")
 	to.before = func(string) error { panic("out of memory") }
 	for range crashesMax {
 		func() {
@@ -132,6 +142,8 @@ func TestTakeoverTellsWhatItLeavesOut(t *testing.T) {
 	to.before = nil
 	k := planned(t, folder, own, to)
 	k.Run(t.Context())
+	wantGaps(t, k, "lost 4-5")
+	wantGaps(t, planned(t, folder, own, to))
 	s := k.snapshot()
 	if s.State != "done" || len(s.Lost) != 2 || s.Lost[0].Reason != "damaged "+filepath.Base(damaged) ||
 		!strings.HasPrefix(s.Lost[1].Reason, "given up "+filepath.Base(deadly)) {
@@ -140,4 +152,44 @@ func TestTakeoverTellsWhatItLeavesOut(t *testing.T) {
 	if len(to.durable) != hour/scrapeEvery || len(to.durable.without(`{__name__="kept"}`)) > 0 {
 		t.Errorf("%d samples, of which %d are not of the series kept", len(to.durable), len(to.durable.without(`{__name__="kept"}`)))
 	}
+}
+
+// wantGaps compares the states and hours of the node's gaps.
+func wantGaps(t *testing.T, k *Takeover, want ...string) {
+	t.Helper()
+	var got []string
+	for _, g := range k.gaps.Board().List().All() {
+		got = append(got, fmt.Sprintf("%s %d-%d", g.State, (g.Min-dataStart.UnixMilli())/hour, (g.Max+1-dataStart.UnixMilli())/hour))
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("the gaps are %q, want %q", got, want)
+	}
+}
+
+func TestTheGapOfATakeoverShrinksStallsAndLeavesItsDamage(t *testing.T) {
+	folder := t.TempDir()
+	upload{from: 4 * hour, to: 5 * hour, metrics: "new"}.write(t, folder)
+	upload{from: 2 * hour, to: 3 * hour, metrics: "old"}.write(t, folder)
+	noError(t, os.Truncate(filepath.Join(upload{to: hour, metrics: "damaged"}.write(t, folder), "chunks", "000001"), 20))
+	bubble.Test(t, func(t *testing.T) {
+		to := newVolatile(t)
+		var enlarged atomic.Bool
+		to.before = func(step string) error {
+			if step == "room" && len(to.durable) > 0 && !enlarged.Load() {
+				return errors.New("no room")
+			}
+			return nil
+		}
+		k := planned(t, folder, t.TempDir(), to)
+		k.pause = time.Second
+		wantGaps(t, k, "filling 0-5")
+		go k.Run(t.Context())
+		time.Sleep(gap.StallAfter - time.Second)
+		wantGaps(t, k, "filling 0-3")
+		time.Sleep(3 * time.Second)
+		wantGaps(t, k, "away 0-3")
+		enlarged.Store(true)
+		time.Sleep(3 * time.Second)
+		wantGaps(t, k, "lost 0-1")
+	})
 }

@@ -24,6 +24,8 @@ type state struct {
 
 	// A Takeover does not read a part again for its losses, so it keeps them.
 	Lost []Loss `json:"lost,omitempty"`
+	// Told has the blocks and parts that a Takeover cannot read, and whose gaps the node has stored.
+	Told []string `json:"told,omitempty"`
 	// Begun counts, by the id of a part, the attempts of a Takeover that the end of the process cut short.
 	Begun map[string]int `json:"begun,omitempty"`
 	// Newest is the latest time that a Takeover has copied; 0: unknown.
