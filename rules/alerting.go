@@ -33,6 +33,10 @@ type alerting struct {
 	restored bool
 	// warmUntil is how long after a start no alert begins to fire while its input is missing.
 	warmUntil time.Time
+	// history is set while a takeover has yet to bring ALERTS_FOR_STATE.
+	history *history
+	// annotated says that an alert may have gapAnnotation.
+	annotated bool
 }
 
 func newAlerting(r rulefmt.Rule, ruleLabels labels.Labels, stored bool) *alerting {
@@ -74,7 +78,7 @@ func (a *alerting) each(visit func(alert *promrules.Alert, may sending)) {
 
 // evaluateAlerts moves the alerts on by the result of the rule's query, and returns the samples
 // of ALERTS and ALERTS_FOR_STATE.
-func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, result promql.Vector) (promql.Vector, error) {
+func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, result promql.Vector, h holding) (promql.Vector, error) {
 	a := r.alerting
 	if len(result) == 0 && len(a.waiting) == 0 && a.machine.ActiveAlertsCount() == 0 {
 		a.roundBytes = 0
@@ -94,8 +98,10 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 		return nil, err // a template may have failed for that, and changed the labels
 	}
 	a.roundBytes = meter.kept
-	if len(a.waiting) > 0 || len(raw) > 0 {
-		result = r.holdBack(ctx, g, at, result, raw)
+	a.annotated = a.annotated || len(a.waiting) > 0 || len(h.gaps) > 0
+	if len(a.waiting) > 0 || len(raw) > 0 || len(h.gaps) > 0 {
+		h.resumeFiring(annotations)
+		result = h.hold(r.holdBack(ctx, g, at, result, raw), annotations)
 		if err := a.admit(ctx, at, result, annotations); err != nil {
 			return nil, err
 		}
@@ -109,6 +115,9 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 			alert.Annotations = expanded
 		}
 	})
+	if a.annotated {
+		h.annotate()
+	}
 	return a.waitingSamples(samples, at.Add(-g.offset)), nil
 }
 

@@ -2,14 +2,15 @@
 // Prometheus's rules package decides what one rule yields. This package schedules groups,
 // stores their results, and keeps the state of alerts through restarts and leader changes.
 //
-// Above: server, rules/unittest. Below: rules/definition, rules/rows, rules/status,
+// Above: server, rules/unittest. Below: rules/definition, rules/rows, rules/status, gap,
 // and a Backend for queries and samples.
 // Concurrency: a Ruler's methods may be called together. Each group has one goroutine. Locks
-// are taken in this order: Ruler.editMu, Ruler.mu, Group.mu, tenant.mu; and Ruler.mu, grants.mu.
+// are taken in this order: Ruler.editMu, Ruler.mu, Group.mu, tenant.chainsMu, tenant.mu;
+// and Ruler.mu, grants.mu.
 // A group takes no lock of the Ruler.
 // Invariants: a rule sees the results of the earlier rules of its group. The state of an alert
 // is written before the alert is sent. A failed write never holds an alert back.
 // Read group.go first, then alerting.go, schedule.go and ruler.go.
 // restore.go and waiting.go cover outages; move.go covers rules that change their group.
-// shards.go outlines how shards share the groups.
+// shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
 package rules

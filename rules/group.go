@@ -85,6 +85,7 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 		g.rules = newRules(p.definition)
 	}
 	g.loadAlerts(stored)
+	g.loadDebts()
 	g.recount()
 	g.publish()
 	return g
@@ -109,20 +110,12 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	g.problem = nil
 	defer g.recount()
 	g.restore(ctx, at)
+	g.deferRecordings(ctx, at)
 	w := writer{group: g}
-	for _, r := range g.rules {
-		if w.holdsInputOf(r) {
-			w.flush(ctx)
-		}
-		r.began = env.Now()
-		samples, err := r.evaluate(ctx, g, at)
-		if ctx.Err() != nil {
+	for i, r := range g.rules {
+		if r.gaps.debt == nil && !g.runRule(ctx, &w, i, at) {
 			return
 		}
-		if r.err = err; err == nil {
-			w.addResult(ctx, r, samples, at.Add(-g.offset))
-		}
-		r.took = env.Now().Sub(r.began)
 	}
 	w.flush(ctx)
 	g.endRetired(ctx, at)
@@ -134,6 +127,24 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	g.logProblem(troubled)
 	g.count(began, missed)
 	g.publish()
+}
+
+// runRule adds a rule's samples to those of its round. It returns false once ctx has ended.
+func (g *Group) runRule(ctx context.Context, w *writer, rule int, at time.Time) bool {
+	r, now := g.rules[rule], g.tenant.env.Now
+	if w.holdsInputOf(r) {
+		w.flush(ctx)
+	}
+	r.began = now()
+	samples, err := g.evaluate(ctx, rule, at)
+	if ctx.Err() != nil {
+		return false
+	}
+	if r.err = err; err == nil {
+		w.addResult(ctx, r, samples, at.Add(-g.offset))
+	}
+	r.took = now().Sub(r.began)
+	return true
 }
 
 // logProblem logs a problem unless the group was troubled before.
@@ -200,6 +211,7 @@ func (g *Group) replan(p *plan) {
 	}
 	slower := p.interval > g.interval
 	g.plan, g.rules = p, nil
+	g.tenant.dropChains()
 	if p.definition != nil {
 		g.rules = newRules(p.definition)
 	}
@@ -214,6 +226,7 @@ func (g *Group) replan(p *plan) {
 		if r.alerting != nil {
 			r.alerting.waiting, r.alerting.restored = old[j].alerting.takeOut(), old[j].alerting.restored
 			r.alerting.warmUntil = old[j].alerting.warmUntil
+			r.alerting.history = old[j].alerting.history
 		}
 		old[j] = nil
 	}

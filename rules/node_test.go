@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,8 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
@@ -65,6 +68,8 @@ type node struct {
 	registry *prometheus.Registry
 	stop     func()
 	broken   error // of the last reload
+	gaps     *gaps.Keeper
+	atStart  func() // publishes gaps; may be nil
 
 	on, failing, cutOff atomic.Bool
 	group               leadtest.Group
@@ -125,13 +130,22 @@ func (n *node) start() {
 	must(n.t, err)
 	n.Rules, n.registry = backend.NewRules(db, time.Minute), prometheus.NewRegistry()
 	n.options.Registerer = n.registry
+	keeper := gaps.New(gaps.Options{Rows: n.disk, Group: lead.Alone, Now: n.options.Now, Log: slog.New(slog.DiscardHandler)})
+	n.gaps = keeper
+	n.options.Gaps.Keeper = keeper
+	n.options.Gaps.Lookback = n.Engine().Lookback()
+	if n.atStart != nil {
+		n.atStart()
+	}
 	n.Ruler = New(n, n.disk, n.options)
 	n.reload()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- n.Run(ctx) }()
+	go func() { ended <- keeper.Run(ctx) }()
 	n.stop = sync.OnceFunc(func() {
 		cancel()
+		must(n.t, <-ended)
 		must(n.t, <-ended)
 		must(n.t, db.Close())
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 )
@@ -71,13 +72,14 @@ type Options struct {
 	Confirm func(context.Context) error
 	// Shards shares the groups with other shards. The default is one shard.
 	Shards Shards
+	Gaps   Gaps
 
 	// ResendDelay is the least time between two sends of an unchanged alert.
 	ResendDelay time.Duration
 	// OutageTolerance is the longest outage after which alerts keep their state; default 1 hour.
 	OutageTolerance time.Duration
 	// WarmUp bounds how long restored alerts wait for their input to come back. With 0
-	// they do not wait, and an outage counts like missed rounds.
+	// they do not wait, and an outage counts like missed rounds. Both also bound what a gap holds back.
 	WarmUp time.Duration
 	// ConcurrencyMax bounds the running queries of one tenant; default 4. All tenants together
 	// may run twice as many.
@@ -105,6 +107,8 @@ func (o Options) withDefaults() Options {
 		o.Confirm = func(context.Context) error { return nil }
 	}
 	o.Shards = o.Shards.withDefaults()
+	o.Gaps.storing = make(sleep.Mutex, 1)
+	o.Gaps.repaying = make(sleep.Mutex, 1)
 	if o.TenantName == nil {
 		o.TenantName = func(id series.TenantID) string { return strconv.Itoa(int(id)) }
 	}

@@ -26,7 +26,8 @@ func (g *Group) leftToOther(rule *origin, a *promrules.Alert) bool {
 }
 
 // Healthy returns the fingerprints of the alerting rules whose last round was recent and had no error, by
-// the name of their tenant. It covers the groups that this node evaluates.
+// the name of their tenant. It covers the groups that this node evaluates. It leaves out a rule whose
+// pending gap can have series of this region.
 func (r *Ruler) Healthy() map[string][]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,7 +43,7 @@ func (r *Ruler) Healthy() map[string][]uint64 {
 				continue
 			}
 			for i, rule := range s.Rules {
-				if rule.Alerting != nil && rule.Health == string(promrules.HealthGood) {
+				if s.fingerprints[i] != 0 && rule.Health == string(promrules.HealthGood) {
 					all[name] = append(all[name], s.fingerprints[i])
 				}
 			}

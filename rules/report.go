@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	promrules "github.com/prometheus/prometheus/rules"
@@ -18,7 +19,8 @@ type snapshot struct {
 	written [][]labels.Labels // of each rule
 	removed bool
 
-	fingerprints []uint64 // of each rule
+	fingerprints []uint64          // of each rule; 0 if it may lack series of this region
+	owed         map[int]time.Time // the oldest owed round, by the index of its rule
 }
 
 // Status describes the group after its last round.
@@ -44,6 +46,15 @@ func (g *Group) publish() {
 	for i, r := range g.rules {
 		s.Rules[i], s.written[i] = r.status(), r.written
 		s.fingerprints = append(s.fingerprints, r.fingerprint)
+		if r.gaps.lacksOwn {
+			s.fingerprints[i] = 0
+		}
+		if d := r.gaps.debt; d != nil {
+			if s.owed == nil {
+				s.owed = map[int]time.Time{}
+			}
+			s.owed[i] = d.next
+		}
 	}
 	g.snapshot.Store(s)
 }

@@ -107,7 +107,8 @@ func (g *Group) restore(ctx context.Context, at time.Time) {
 			continue
 		}
 		r.alerting.restored = true
-		err := g.readForState(ctx, r, at.Add(-tolerance), at)
+		r.alerting.history = g.awaitedHistory()
+		err := g.readForState(ctx, r, r.alerting.waiting, at.Add(-tolerance), at)
 		if err != nil {
 			g.problem = fmt.Errorf("read %s of %s: %w", forStateMetric, r.name, err)
 		}
@@ -156,7 +157,7 @@ func (g *Group) setDeadlines(r *rule, w *waiting, at time.Time) {
 }
 
 // readForState adds what the last samples of ALERTS_FOR_STATE say to a rule's waiting alerts.
-func (g *Group) readForState(ctx context.Context, r *rule, from, to time.Time) (err error) {
+func (g *Group) readForState(ctx context.Context, r *rule, alerts map[uint64]*waiting, from, to time.Time) (err error) {
 	q, err := g.tenant.env.backend.Queryable(g.id.Tenant).Querier(from.Add(-g.offset).UnixMilli(), to.UnixMilli())
 	if err != nil {
 		return err
@@ -179,12 +180,12 @@ func (g *Group) readForState(ctx context.Context, r *rule, from, to time.Time) (
 		}
 		own := labels.NewBuilder(set.At().Labels()).Del(model.MetricNameLabel).Labels()
 		seen := time.UnixMilli(last).Add(g.offset)
-		switch w := r.alerting.waiting[own.Hash()]; {
+		switch w := alerts[own.Hash()]; {
 		case w != nil && w.stored() && seen.After(w.seen):
 			w.seen = seen
 		case w == nil && activeAt >= 0 && activeAt <= float64(to.Unix()): // false for a stale marker
 			alert := promrules.Alert{State: promrules.StatePending, Labels: own, ActiveAt: time.Unix(int64(activeAt), 0).UTC()}
-			r.alerting.waiting[own.Hash()] = &waiting{Alert: alert, seen: seen, hint: true}
+			alerts[own.Hash()] = &waiting{Alert: alert, seen: seen, hint: true}
 		}
 	}
 	return set.Err()

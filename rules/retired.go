@@ -46,7 +46,7 @@ func (g *Group) retire(r *rule) {
 		old.due = time.Time{} // a sum must not count the series of a relabelled rule twice
 	}
 	if len(old.written) > 0 || len(old.alerts) > 0 {
-		g.addRetired(old, r.alerting != nil && r.alerting.restored)
+		g.addRetired(old, r.alerting != nil && r.alerting.restored && r.alerting.history == nil)
 	}
 }
 

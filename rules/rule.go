@@ -46,6 +46,7 @@ type outcome struct {
 	warned bool
 	// inherited says that the rule continues another definition.
 	inherited bool
+	gaps      ruleGaps
 }
 
 // Prometheus's rules get the result of the query from given. They print their expression twice
@@ -76,18 +77,27 @@ func newRules(d *definition.Group) []*rule {
 	return list
 }
 
-// evaluate returns the samples that the rule writes for the round at a time.
-func (r *rule) evaluate(ctx context.Context, g *Group, at time.Time) (promql.Vector, error) {
-	result, read, warnings, err := g.tenant.query(ctx, r.query, at.Add(-g.offset))
-	r.samplesRead, r.series, r.warnings = read, len(result), nil
-	r.warn(warnings)
+// evaluate returns the samples that a rule writes for the round at a time.
+func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Vector, error) {
+	r := g.rules[rule]
+	list := g.tenant.env.Gaps.list()
+	answer, err := g.tenant.query(ctx, r.query, at.Add(-g.offset))
+	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
+	r.gaps.lacksOwn = false
+	r.warn(answer.Warnings)
+	if err != nil {
+		return nil, err
+	}
+	met, err := g.meetGaps(rule, at, list, answer.Found)
 	switch {
 	case err != nil:
 		return nil, err
 	case r.recording != nil:
-		return r.recording.Eval(ctx, g.offset, at, given(result), nil, g.definition.Limit)
+		return r.recording.Eval(ctx, g.offset, at, given(answer.Vector), nil, g.definition.Limit)
 	}
-	return r.evaluateAlerts(ctx, g, at, result)
+	g.recall(ctx, r, at, met)
+	samples, err := r.evaluateAlerts(ctx, g, at, answer.Vector, holding{g, rule, at, met})
+	return g.withoutGuesses(r, at, samples), err
 }
 
 // warningsMax bounds the warnings that a rule shows.

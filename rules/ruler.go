@@ -81,6 +81,7 @@ func (r *Ruler) Run(ctx context.Context) error {
 			r.env.Log.Error("stored rules not loaded", "err", err)
 		}
 		failing = failed
+		r.loseOrphanedDebts(ctx)
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -244,6 +245,7 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 		}
 	}
 	t.mu.Unlock()
+	t.dropChains()
 	// In the second pass a group finds the offers that later groups made in the first.
 	for range 2 {
 		for _, g := range changed {

@@ -63,10 +63,15 @@ func (g *Group) run(ctx context.Context) {
 			last = at
 		}
 		timer.Reset(last.Add(interval).Sub(now))
+		turn, retry := g.awaitRepaying()
 		select {
 		case <-ctx.Done():
 		case <-g.changed:
 		case <-timer.C:
+		case <-retry:
+		case turn <- struct{}{}:
+			g.repay(ctx)
+			turn.Unlock()
 		}
 	}
 }

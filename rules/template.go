@@ -221,11 +221,11 @@ func (e *expansion) reset(ctx context.Context, f field) {
 
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
 	query := func(ctx context.Context, text string, at time.Time) (promql.Vector, error) {
-		result, _, warnings, err := e.group.tenant.query(ctx, text, at)
+		answer, err := e.group.tenant.query(ctx, text, at)
 		if e.rule != nil {
-			e.rule.warn(warnings)
+			e.rule.warn(answer.Warnings)
 		}
-		return result, err
+		return answer.Vector, err
 	}
 	expander := template.NewTemplateExpander(ctx, text, "__alert_"+e.alert, data, model.Time(e.at.UnixMilli()), query, &e.group.settings.ExternalURL, nil)
 	expander.Funcs(map[string]any{"step": func() (string, error) {

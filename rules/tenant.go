@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/prometheus/promql"
-
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -25,7 +23,6 @@ type environment struct {
 	backend Backend
 	store   kv.Store // nil: alerts are not stored
 	slots   chan struct{}
-	batches sync.Pool
 	metrics *metrics
 	account *account
 }
@@ -34,14 +31,15 @@ type environment struct {
 type account struct {
 	*memory.Account
 	storedBytes atomic.Int64
+	batches     sync.Pool // of results
 }
 
 func newEnvironment(backend Backend, store kv.Store, o Options) *environment {
 	o = o.withDefaults()
 	env := &environment{
 		Options: o, backend: backend, store: store, slots: make(chan struct{}, 2*o.ConcurrencyMax),
-		batches: sync.Pool{New: func() any { return new(series.Batch) }}, metrics: newMetrics(o.Registerer),
-		account: &account{Account: o.Memory.Lasting()},
+		metrics: newMetrics(o.Registerer),
+		account: &account{Account: o.Memory.Lasting(), batches: sync.Pool{New: func() any { return new(series.Batch) }}},
 	}
 	if !env.first() {
 		env.TenantName = env.homeName
@@ -64,6 +62,10 @@ type tenant struct {
 	// broken are the rule files that could not be loaded.
 	broken atomic.Pointer[[]file]
 	lease  *lease // nil in the first shard
+	causes causes
+
+	chainsMu sync.Mutex
+	chains   *chains // nil until a gap needs them
 
 	mu     sync.Mutex // a leaf
 	groups map[rows.GroupID]*Group
@@ -76,12 +78,13 @@ func newTenant(env *environment, id series.TenantID) *tenant {
 	return &tenant{
 		env: env, id: id, outageMu: make(sleep.Mutex, 1), slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
 		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{}, elsewhere: map[rows.GroupID]*plan{},
+		causes: causes{byID: map[string]*cause{}},
 	}
 }
 
 // query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
 // leave room for the others.
-func (t *tenant) query(ctx context.Context, text string, at time.Time) (result promql.Vector, read int64, warnings []string, err error) {
+func (t *tenant) query(ctx context.Context, text string, at time.Time) (a Answer, err error) {
 	// A stored rule runs again after a restart, so its panic would keep the node down.
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -91,13 +94,17 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time) (result p
 	}()
 	for _, slots := range []chan struct{}{t.slots, t.env.slots} {
 		if !sleep.Lock(ctx, slots) {
-			return nil, 0, nil, ctx.Err()
+			return a, ctx.Err()
 		}
 		defer func() { <-slots }()
 	}
-	result, read, warnings, err = t.env.backend.Query(ctx, t.id, text, at)
-	t.env.metrics.samplesRead.Add(float64(read))
-	return result, read, warnings, err
+	if gather := t.env.Gaps.Gather; gather != nil {
+		a, err = gather(ctx, t.id, text, at, true)
+	} else {
+		a.Vector, a.SamplesRead, a.Warnings, err = t.env.backend.Query(ctx, t.id, text, at)
+	}
+	t.env.metrics.samplesRead.Add(float64(a.SamplesRead))
+	return a, err
 }
 
 // list returns the groups, also those that were removed and still resolve their alerts.

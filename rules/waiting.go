@@ -29,6 +29,8 @@ type waiting struct {
 	muted bool
 	// held marks an alert that the query has returned in this round, perhaps from old input.
 	held bool
+	// kept marks an alert that the query has not returned in this round, perhaps because of a gap.
+	kept bool
 }
 
 // stored reports whether the alert is still as its row had it.
@@ -77,6 +79,7 @@ func (r *rule) holdBack(ctx context.Context, g *Group, at time.Time, result prom
 	}
 	for _, w := range a.waiting {
 		w.held = false
+		w.kept = false
 	}
 	survey := sync.OnceValue(func() *input {
 		in := g.surveyInput(ctx, r, at)
@@ -160,7 +163,7 @@ func (a *alerting) admit(ctx context.Context, at time.Time, result promql.Vector
 			w.Annotations = returned[hash]
 		case ok:
 			due = true
-		case at.Before(w.until):
+		case w.kept, at.Before(w.until):
 		case w.hint:
 			delete(a.waiting, hash)
 		default:

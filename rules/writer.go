@@ -96,7 +96,7 @@ func (w *writer) addSample(ctx context.Context, s promql.Sample) error {
 		}
 	}
 	if w.batch == nil {
-		w.batch = env.batches.Get().(*series.Batch)
+		w.batch = env.account.batches.Get().(*series.Batch)
 	}
 	w.batch.BeginLabelsFrom(s.Metric)
 	if reason, detail := w.batch.BeginRow(env.LabelRules); reason != "" {
@@ -122,7 +122,7 @@ func (w *writer) write(ctx context.Context) {
 	env := w.group.tenant.env
 	stored, err := env.backend.Append(ctx, w.group.id.Tenant, w.batch)
 	w.batch.Reset()
-	env.batches.Put(w.batch)
+	env.account.batches.Put(w.batch)
 	w.batch, w.bytes = nil, 0
 	if err != nil {
 		env.metrics.writeFailures.Inc()

@@ -59,7 +59,8 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
-		Now: n.options.Now, Log: n.log, Registerer: n.registry,
+		Gaps: rules.Gaps{Keeper: s.gaps, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel()},
+		Now:  n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
 		n.config.loaded.Store(&loaded{n.started, false})
@@ -119,18 +120,19 @@ type ruleBackend struct {
 
 // Query implements rules.Backend.
 func (b ruleBackend) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
-	id, err := b.local(id)
-	if err != nil {
-		return nil, 0, nil, err
+	a, err := b.gather(ctx, id, text, at, false)
+	return a.Vector, a.SamplesRead, a.Warnings, err
+}
+
+func (b ruleBackend) gather(ctx context.Context, id series.TenantID, text string, at time.Time, partial bool) (a rules.Answer, err error) {
+	if id, err = b.local(id); err != nil {
+		return a, err
 	}
-	var result promql.Vector
-	var samples int64
-	var warnings []string
-	err = b.reads.run(ctx, id, func(from storage.Queryable) (err error) {
-		result, samples, warnings, err = b.from.QueryFrom(ctx, from, text, at)
+	a.Found, err = b.reads.gather(ctx, id, partial, func(from storage.Queryable) (err error) {
+		a.Vector, a.SamplesRead, a.Warnings, err = b.from.QueryFrom(ctx, from, text, at)
 		return err
 	})
-	return result, samples, warnings, err
+	return a, err
 }
 
 // Append implements rules.Backend.

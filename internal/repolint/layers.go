@@ -52,7 +52,7 @@ var layers = []layer{
 	{path: "query/across", row: 4, step: 7},
 	{path: "rules/definition", row: 4, step: 1},
 	{path: "rules/rows", row: 4, step: 1},
-	{path: "rules", row: 4, step: 2},
+	{path: "rules", row: 4, step: 2, testsMay: []string{"cluster/gaps"}},
 	{path: "rules/unittest", row: 4, step: 3},
 	{path: "door/keys", row: 4, apart: true},
 	{path: "door/keys/committest", row: 4, tests: true, testsMay: []string{"door/keys"}},

@@ -1,0 +1,218 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/series"
+)
+
+// How rules meet gaps. Without a gap none of this runs.
+//
+//  1. Before a round, recordings whose input a takeover is filling begin to wait (owed.go).
+//  2. Each other rule runs on what is there, and then finds the gaps of its input. That includes the
+//     input of the recordings which it reads (chain.go), until their next results have reached it.
+//  3. A recording notes the pending gaps before it writes.
+//  4. An alerting rule holds the alerts that a pending gap may have changed (hold.go, lack.go). Each
+//     bound counts from the opening of the cause, so a chain of rules does not add them up.
+
+// Keeper has the node's gaps. Package cluster/gaps implements it.
+type Keeper interface {
+	Board() *gap.Board
+	Recorded(tenant, name string, at time.Time, input *gap.Gap)
+	Keep(ctx context.Context, cause gap.Cause, gaps []gap.Gap) error
+	Lose(gap.Gap)
+	Sync(context.Context) error
+}
+
+// Answer is the result of a rule's query.
+type Answer struct {
+	Vector      promql.Vector
+	SamplesRead int64
+	Warnings    []string
+	// Found are the gaps that the views of shards have brought.
+	Found []gap.Gap
+}
+
+// Gaps tells a Ruler which samples may be missing. With the zero value none are.
+type Gaps struct {
+	Keeper Keeper
+	// Gather is Backend.Query that can leave out the further shards which do not respond. It may be nil.
+	Gather func(ctx context.Context, tenant series.TenantID, text string, at time.Time, partial bool) (Answer, error)
+	// Lookback is that of the queries, and Region the label of this region's series.
+	Lookback time.Duration
+	Region   labels.Label
+
+	// One group at a time stores its owed rounds, and one evaluates such a round.
+	storing, repaying sleep.Mutex
+}
+
+func (s *Gaps) list() *gap.List {
+	if s.Keeper == nil {
+		return nil
+	}
+	return s.Keeper.Board().List()
+}
+
+// takeover returns the tenant's pending gap of that cause, or nil.
+func (t *tenant) takeover() *gap.Gap {
+	all := t.env.Gaps.list().All()
+	for i := range all {
+		if one := &all[i]; one.Cause == gap.Takeover && one.Pending() && one.Of(t.env.TenantName(t.id)) {
+			return one
+		}
+	}
+	return nil
+}
+
+// ruleGaps is what gaps have left in a rule.
+type ruleGaps struct {
+	// lacksOwn says that the last round may have lacked series of this region.
+	lacksOwn bool
+	debt     *debt // nil: it owes no round
+}
+
+// holds reports whether a gap can hold alerts. In place of a gap of recordings its cause does.
+func holds(g *gap.Gap) bool { return g.Pending() && g.Cause != gap.Detour && g.Cause != gap.Recording }
+
+// causes remembers the pending gaps that a tenant's rules have met. Recorded values outlast them.
+type causes struct {
+	any  atomic.Bool
+	mu   sync.Mutex // a leaf
+	byID map[string]*cause
+}
+
+type cause struct {
+	gap.Gap
+	first, last, expires time.Time // when rules have met it, and when it is forgotten
+	// recorded is the last round that each recording has written in the gap.
+	recorded map[string]time.Time
+}
+
+// meetLocked remembers a pending gap.
+func (c *causes) meetLocked(g *gap.Gap, l *link, at time.Time) {
+	known := c.byID[g.ID]
+	if known == nil {
+		known = &cause{recorded: map[string]time.Time{}}
+		c.byID[g.ID] = known
+	}
+	if at.Sub(known.last) >= max(gap.ReopenWithin, 2*l.plan.interval) {
+		known.first = at
+	}
+	if !g.Opened.IsZero() && g.Opened.Before(known.first) {
+		known.first = g.Opened
+	}
+	known.Gap = *g
+	known.last = later(known.last, at)
+	known.expires = later(known.expires, at.Add(gap.ReopenWithin+l.lag+2*l.plan.interval))
+	if l.records() {
+		known.recorded[l.name()] = later(known.recorded[l.name()], at)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// meetGaps returns the gaps in the input of a rule whose query has run. List is from before that query.
+func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap) ([]gap.Gap, error) {
+	t, r := g.tenant, g.rules[rule]
+	all := list.Since("", found...)
+	if len(all) == 0 && !t.causes.any.Load() {
+		return nil, nil
+	}
+	name := t.env.TenantName(t.id)
+	all = slices.DeleteFunc(all, func(one gap.Gap) bool {
+		// Recordings keep their order by mustWait.
+		return !one.Of(name) || one.Cause == gap.Damage || r.recording != nil && one.Cause == gap.Owed && one.Pending()
+	})
+	if len(all) == 0 && !t.causes.any.Load() {
+		return nil, nil
+	}
+	l := g.link(rule)
+	sources := l.allSources()
+	read := l.selections(at, t.env.Gaps.Lookback)
+	for i := 0; r.alerting != nil && i < len(sources); i++ {
+		read = append(read, sources[i].selections(at, t.env.Gaps.Lookback)...)
+	}
+	met := gap.Meeting(all, read)
+	for _, one := range met {
+		if one.Cause == gap.Shard && one.Pending() && !l.alerted {
+			return nil, errors.New("shard " + one.Source + " is unavailable, and no alert needs a partial result of this rule")
+		}
+		if !one.Quiet && !one.Cause.FoundByReads() {
+			r.warn([]string{one.Notice().Error()})
+		}
+	}
+	met = t.causes.addInherited(met, l, sources, at, t.env.Gaps.list())
+	for _, one := range met {
+		if r.recording != nil && one.Pending() {
+			t.env.Gaps.Keeper.Recorded(name, r.name, at.Add(-g.offset), &one)
+		}
+		r.gaps.lacksOwn = r.gaps.lacksOwn || holds(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
+	}
+	return met, nil
+}
+
+// unknownCause stands for a gap that only the evaluator of another shard has met. It has the shortest bounds.
+const unknownCause gap.Cause = ""
+
+// addInherited remembers the gaps that a rule has met, and adds those on which the newest results of its sources may rest.
+func (c *causes) addInherited(met []gap.Gap, l *link, sources []*link, at time.Time, list *gap.List) []gap.Gap {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	inherit := func(g gap.Gap) {
+		if i := slices.IndexFunc(list.All(), func(o gap.Gap) bool { return o.ID == g.ID }); i >= 0 {
+			g = list.All()[i] // It may have stalled, or been accepted.
+		}
+		if !slices.ContainsFunc(met, func(o gap.Gap) bool { return o.ID == g.ID }) {
+			met = append(met, g)
+		}
+	}
+	since := at.Add(-l.lag)
+	for _, one := range met {
+		elsewhere := func(source *link) bool { return source.group == nil && slices.Contains(one.Names, source.name()) }
+		switch {
+		case one.Cause != gap.Recording:
+			if one.Pending() {
+				c.meetLocked(&one, l, at)
+			}
+		case one.Max < since.Add(-l.plan.offset).UnixMilli() || !slices.ContainsFunc(sources, elsewhere):
+		case l.records(): // Two of them that read each other would keep the gap open.
+		case c.byID[one.Source] != nil:
+			inherit(c.byID[one.Source].Gap)
+		default:
+			one.ID = one.Source
+			one.Cause = unknownCause
+			one.State = gap.Away
+			inherit(one)
+		}
+	}
+	maps.DeleteFunc(c.byID, func(_ string, known *cause) bool { return at.After(known.expires) })
+	c.any.Store(len(c.byID) > 0)
+	for _, known := range c.byID {
+		if slices.ContainsFunc(sources, func(source *link) bool { return !known.recorded[source.name()].Before(since) }) {
+			inherit(known.Gap)
+		}
+	}
+	for i := range met {
+		// The list learns of a dead shard later than the reads do. A recording's note needs the list's opening.
+		if known := c.byID[met[i].ID]; known != nil && !l.records() && met[i].Cause.FoundByReads() {
+			met[i].Opened = known.first
+		}
+	}
+	return met
+}
