@@ -184,3 +184,24 @@ func TestARegionRefillsAShardThatWasGivenUp(t *testing.T) {
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, shard")
 	})
 }
+
+// No mark rises while a shard is dead, so the new leader finds an old one.
+func TestElectionsAndADeadShardMakeNoCut(t *testing.T) {
+	onlyLong(t, true)
+	withEUAndUS(t, layout{shards: []int{3, 1, 1}}, layout{shards: []int{3}}, func(_ *globe, eu, us *fleet) {
+		calm := func(seconds int, regions ...*fleet) {
+			for range 4 * seconds {
+				time.Sleep(time.Second / 4)
+				for _, f := range regions {
+					f.awaitRegionGaps(0)
+				}
+			}
+		}
+		us.member(us.leader(1)).Abstain("a test")
+		calm(70, eu, us)
+		eu.kill(4)
+		calm(70, eu)
+		eu.kill(eu.leader(1))
+		calm(30, eu)
+	})
+}
