@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/diskuse"
 	"github.com/varve-db/varve/server/offline"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/web/overview"
@@ -62,7 +63,7 @@ func TestAllRoutesAgreeOnTheSizeOfPartitions(t *testing.T) {
 	n.do("POST", "/api/v1/admin/tsdb/seal", "").want(t, "seal", 200, "")
 	measure := func() (total int64) {
 		var blocks struct{ Blocks []tsdb.Block }
-		var disk diskStatus
+		var disk diskuse.Status
 		var stored struct{ Days []struct{ Bytes int64 } }
 		n.get("/api/v1/status/tsdb/blocks").data(t, &blocks)
 		n.get("/api/v1/status/disk").data(t, &disk)

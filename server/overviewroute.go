@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/server/diskuse"
 	"github.com/varve-db/varve/server/local/backend"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
@@ -58,7 +59,7 @@ func (b *base) measureDisk(p retention.Policy) (overview.Disk, []float64, error)
 	if free, err := pebblekv.FreeBytes(b.config.Storage.Path); err == nil {
 		d.Free = int64(min(free, math.MaxInt64))
 	}
-	folder, folderErr := measureFolder(os.DirFS(b.config.Storage.Path), b.store, func() ([]tsdb.Block, error) { return nil, nil })
+	folder, folderErr := diskuse.Measure(os.DirFS(b.config.Storage.Path), b.store, func() ([]tsdb.Block, error) { return nil, nil })
 	d.Used = folder.Total
 	parts, err := b.db.Partitions()
 	return d, retention.Forecast(retain.Partitions(parts, b.known), p, b.node.options.Now()), cmp.Or(err, folderErr)

@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/query/usage"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/diskuse"
 )
 
 func withAdminAPI(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true }
@@ -151,7 +152,7 @@ func TestDiskStatusAddsUp(t *testing.T) {
 	n.do("POST", "/api/v1/admin/tsdb/seal", "").want(t, "seal", 200, "")
 	n.do("POST", "/api/v1/admin/tsdb/snapshot", "").want(t, "snapshot", 200, "")
 	n.write("/api/v1/write", writeRequest(t, "b", noon, 100)).want(t, "write", 204, "")
-	var s diskStatus
+	var s diskuse.Status
 	n.get("/api/v1/status/disk").data(t, &s)
 	if min(s.Partitions, s.Log, s.Ballast, s.Snapshots, s.OtherFiles) <= 0 || s.Damaged != 0 ||
 		s.Total != s.Partitions+s.Log+s.Ballast+s.Snapshots+s.OtherTables+s.OtherFiles {

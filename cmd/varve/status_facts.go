@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/server"
@@ -111,7 +112,7 @@ type overview struct {
 	Disk struct {
 		Node, Outlook, Text                      string
 		UsedBytes, FreeBytes, ReserveBytes, Days float64
-		SetAside                                 []member.SetAside
+		SetAside                                 []members.SetAside
 	}
 }
 

@@ -142,6 +142,7 @@ var layers = []layer{
 	{path: "cluster/wire", row: 1, step: 1},
 	{path: "cluster/placement", row: 1, step: 1},
 	{path: "cluster", row: 1, step: 2},
+	{path: "cluster/members", row: 1, step: 3},
 
 	{path: "health", row: 0},
 	{path: "cluster/lead", row: 0},

@@ -6,16 +6,11 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/aside"
+	"github.com/varve-db/varve/cluster/members"
 )
 
 // asidePublishedMax bounds the stores that a node names to the others. Its own log has all.
 const asidePublishedMax = 16
-
-// SetAside is a store that a node has set aside. That is no problem of the cluster.
-type SetAside struct {
-	Node string `json:"node"`
-	aside.Store
-}
 
 // PublishAside tells the other nodes which stores this one has set aside.
 func (m *Member) PublishAside(stores []aside.Store) {
@@ -23,10 +18,10 @@ func (m *Member) PublishAside(stores []aside.Store) {
 }
 
 // setAside lists the stores of all nodes that are heard, of other shards and spares too.
-func (m *Member) setAside() (all []SetAside) {
+func (m *Member) setAside() (all []members.SetAside) {
 	add := func(node string, n *cluster.Notes) {
 		for _, store := range n.Aside {
-			all = append(all, SetAside{node, store})
+			all = append(all, members.SetAside{Node: node, Store: store})
 		}
 	}
 	add(m.name, m.board.get())
@@ -35,6 +30,6 @@ func (m *Member) setAside() (all []SetAside) {
 			add(other.Name, other.Notes)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b SetAside) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(all, func(a, b members.SetAside) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }

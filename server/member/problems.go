@@ -8,29 +8,16 @@ import (
 	"sync"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/members"
 )
 
-// Problem is something that is wrong with a node. Every node's status shows it.
-type Problem struct {
-	Node string `json:"node"`
-	Kind string `json:"kind"`
-	Text string `json:"text"`
-}
-
-// Advisory reports whether the cluster can lose a node as safely with this problem as without.
-func (p Problem) Advisory() bool {
-	return p.Kind == ProblemUDP || p.Kind == ProblemSettings || p.Kind == ProblemReplicaLabel ||
-		p.Kind == ProblemForward || p.Kind == "voters"
-}
-
-// Kinds of problems.
+// Kinds of problems that other parts publish.
 const (
-	ProblemUnready  = "unready"
-	ProblemUDP      = "udp"
-	ProblemSettings = "settings"
-	ProblemForward  = "forward"
-	// ProblemReplicaLabel is about senders: both replicas of an HA pair are stored.
-	ProblemReplicaLabel = "replica-label"
+	ProblemUnready      = members.ProblemUnready
+	ProblemUDP          = members.ProblemUDP
+	ProblemSettings     = members.ProblemSettings
+	ProblemForward      = members.ProblemForward
+	ProblemReplicaLabel = members.ProblemReplicaLabel
 )
 
 // Bounds of what a node publishes.
@@ -99,7 +86,7 @@ func (m *Member) problems(others []cluster.Member, found []Problem) []Problem {
 	list := append([]Problem{}, found...)
 	add := func(node string, n *cluster.Notes) {
 		for kind, text := range n.Problems {
-			list = append(list, Problem{node, kind, text})
+			list = append(list, Problem{Node: node, Kind: kind, Text: text})
 		}
 	}
 	add(m.name, m.board.get())

@@ -12,80 +12,28 @@ import (
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/members"
 )
 
-// Status is how the cluster stands, as this node sees it.
-type Status struct {
-	Cluster string `json:"cluster"` // its id; empty: this node has none yet
-	Node    string `json:"node"`    // this node's name
-	// Complete is false while a new cluster waits for its nodes and takes no writes.
-	Complete bool `json:"complete"`
-	// Waiting says for what or whom this node waits on its way in; empty: for nothing.
-	Waiting string        `json:"waiting"`
-	Copy    *CopyStatus   `json:"copy,omitempty"` // nil: this node copies nothing
-	Groups  []GroupStatus `json:"groups"`
-	Nodes   []NodeStatus  `json:"nodes"` // by name
-	// Voters is the number of nodes that vote, and WriteDisks of those that have a write when it
-	// is acknowledged. Both are 0 on a node that is on its way in.
-	Voters     int `json:"voters"`
-	WriteDisks int `json:"writeDisks"`
-	// Problems are those of all nodes.
-	Problems []Problem `json:"problems"`
-	// SetAside has the stores that any node has set aside.
-	SetAside []SetAside `json:"setAside,omitempty"`
-}
-
-// CopyStatus is how far this node's copy of another one's data is, in bytes.
-type CopyStatus struct {
-	From  string `json:"from"`
-	Done  int64  `json:"done"`
-	Total int64  `json:"total"`
-}
-
-// GroupStatus is how a log stands.
-type GroupStatus struct {
-	Name      string `json:"name"`
-	Leader    string `json:"leader"` // a node's name; empty: there is none
-	Term      uint64 `json:"term"`
-	Applied   uint64 `json:"applied"` // here
-	Committed uint64 `json:"committed"`
-	Error     string `json:"error"` // why the log has ended on this node
-}
-
-// NodeStatus is how a member stands. A node that comes back with another store is two
-// members until the new one has what the old one had.
-type NodeStatus struct {
-	Name    string     `json:"name"`
-	RaftID  string     `json:"raftId"` // of this life of its store
-	Address string     `json:"address"`
-	HTTP    string     `json:"http"`
-	Version string     `json:"version"`
-	Self    bool       `json:"self"`
-	State   string     `json:"state"` // up, suspect, down, unknown
-	Heard   *time.Time `json:"heard"` // null: not since this node was started
-	Role    string     `json:"role"`  // voter, learner, spare
-	Leads   []string   `json:"leads"` // names of groups
-	// Applied is how far its copy is, by group, and Lag how many entries it lacks.
-	Applied map[string]uint64 `json:"applied"`
-	Lag     map[string]uint64 `json:"lag"`
-	// Behind says that the others no longer have what it lacks, so that it copies all anew.
-	Behind  bool `json:"behind"`
-	Copying bool `json:"copying"`
-	// Full says that its disk space reserve is reached: it follows the others and does not lead
-	// while they have space.
-	Full bool `json:"full"`
-	// Differs is the number of partitions of which it has other samples than most nodes, or
-	// than the only other one, when this node last compared.
-	Differs int `json:"differs"`
-}
+// What a member says of its shard.
+type (
+	// Status is how the shard stands.
+	Status = members.Status
+	// NodeStatus is how one member does.
+	NodeStatus = members.NodeStatus
+	// GroupStatus is how a log does.
+	GroupStatus = members.GroupStatus
+	// Problem is what is wrong with a node.
+	Problem = members.Problem
+)
 
 // groupNames are the groups as people read them.
 var groupNames = map[uint16]string{join.GroupSamples: "samples", join.GroupValues: "keyspaces"}
 
 const (
 	stateUnknown = "unknown"
-	roleVoter    = "voter"
-	roleLearner  = "learner"
+	roleVoter    = members.RoleVoter
+	roleLearner  = members.RoleLearner
 	roleSpare    = "spare"
 )
 
@@ -95,7 +43,7 @@ func (m *Member) Status() Status {
 	p := m.node.Progress()
 	s := Status{Cluster: m.node.Cluster(), Node: m.name, Waiting: p.Waiting, Groups: []GroupStatus{}, SetAside: m.setAside()}
 	if p.From != "" {
-		s.Copy = &CopyStatus{p.From, p.Done, p.Total}
+		s.Copy = &members.CopyStatus{From: p.From, Done: p.Done, Total: p.Total}
 	}
 	r := m.running.Load()
 	if r == nil { // on its way in
@@ -137,7 +85,7 @@ func (m *Member) Status() Status {
 	slices.SortFunc(s.Nodes, func(a, b NodeStatus) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.RaftID, b.RaftID))
 	})
-	s.Problems = m.problems(w.heard, append(w.blocked(m.name), doubles(s.Nodes)...))
+	s.Problems = m.problems(w.heard, append(w.blocked(m.name), members.Doubles(s.Nodes)...))
 	return s
 }
 
@@ -179,9 +127,8 @@ func (r *running) due(group uint16) uint64 {
 
 const (
 	// meetMax is how long it may take until a node that was started knows who else is there.
-	meetMax = 5 * time.Second
-	// silentAfter is far more than a leader goes without a word of a member that is alive.
-	silentAfter = 3 * time.Second
+	meetMax     = 5 * time.Second
+	silentAfter = members.SilentAfter
 )
 
 // wholeCluster gathers the members of all groups.
@@ -215,7 +162,8 @@ func (w *wholeCluster) blocked(self string) []Problem {
 	if len(names) == 0 {
 		return nil
 	}
-	return []Problem{{self, ProblemUDP, "UDP from " + strings.Join(names, ", ") + " does not get through, but TCP does: open the port of cluster.listen for UDP"}}
+	text := "UDP from " + strings.Join(names, ", ") + " does not get through, but TCP does: open the port of cluster.listen for UDP"
+	return []Problem{{Node: self, Kind: ProblemUDP, Text: text}}
 }
 
 // add takes a group, of which every member should have applied all up to due.

@@ -1,4 +1,4 @@
-package member
+package members
 
 import (
 	"fmt"
@@ -21,9 +21,9 @@ func TestAdviceKeepsTheMajority(t *testing.T) {
 	} {
 		var s Status
 		for i, text := range strings.Fields(c.members) {
-			n := NodeStatus{Name: strings.ToLower(text[:1]), RaftID: fmt.Sprint(i), State: "up", Role: roleLearner}
+			n := NodeStatus{Name: strings.ToLower(text[:1]), RaftID: fmt.Sprint(i), State: "up", Role: RoleLearner}
 			if n.Name != text[:1] {
-				n.Role = roleVoter
+				n.Role = RoleVoter
 			}
 			if len(text) > 1 {
 				n.State = "down"
@@ -36,7 +36,7 @@ func TestAdviceKeepsTheMajority(t *testing.T) {
 				needed += name
 			}
 		}
-		for _, p := range doubles(s.Nodes) {
+		for _, p := range Doubles(s.Nodes) {
 			double += p.Text
 		}
 		says := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }

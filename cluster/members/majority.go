@@ -1,4 +1,4 @@
-package member
+package members
 
 import (
 	"fmt"
@@ -22,11 +22,11 @@ func (s *Status) voting() (working []string, voters int) {
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Role != roleVoter {
+		if n.Role != RoleVoter {
 			continue
 		}
 		voters++
-		if n.State == cluster.Up.String() && !n.Behind && (n.Heard == nil || now.Sub(*n.Heard) <= silentAfter) {
+		if n.State == cluster.Up.String() && !n.Behind && (n.Heard == nil || now.Sub(*n.Heard) <= SilentAfter) {
 			working = append(working, n.Name)
 		}
 	}
@@ -56,10 +56,10 @@ func (s *Status) Caution() string {
 	return text
 }
 
-// doubles names the voters that share a name. An earlier release let a member's folder start under a dead member's name.
+// Doubles names the voters that share a name. An earlier release let a member's folder start under a dead member's name.
 // The nodes are sorted by name.
-func doubles(nodes []NodeStatus) (found []Problem) {
-	voters := slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return n.Role != roleVoter })
+func Doubles(nodes []NodeStatus) (found []Problem) {
+	voters := slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return n.Role != RoleVoter })
 	for i := 1; i < len(voters); i++ {
 		a, b := &voters[i-1], &voters[i]
 		if a.Name != b.Name {
