@@ -19,6 +19,7 @@ const (
 
 var severities = []string{"off", "ok", "unknown", "warning", "problem"}
 
+// String implements fmt.Stringer.
 func (s Severity) String() string { return severities[s] }
 
 // MarshalText implements encoding.TextMarshaler.

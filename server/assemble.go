@@ -120,6 +120,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	all = append(all, parts{linked}.ownedBy(join.GroupSamples)...)
 	n.folder.reading.restrict(all)
+	n.health.attach(all, b.common)
 	for _, p := range all {
 		b.mount(p.log, p.earlyRoutes)
 		b.refuseOwn(p.earlyRoutes)

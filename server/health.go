@@ -9,6 +9,9 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health/judge"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -37,6 +40,7 @@ type vitals struct {
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress
+	judge      *judge.Service
 }
 
 func (h *vitals) set(p phase) { h.current.Store(&p) }
@@ -112,4 +116,55 @@ func (h *vitals) readiness(ctx *fasthttp.RequestCtx) {
 	}
 	ctx.SetContentType("text/plain; charset=utf-8")
 	ctx.SetBodyString(text)
+}
+
+func (h *vitals) problems() []member.Problem {
+	h.publish()
+	return h.member.Load().Problems()
+}
+
+func (n *Node) newJudge() *judge.Service {
+	f := n.front
+	enter := func() (leave func(), err error) {
+		f.inFlight.Add(1)
+		if f.stopping.Load() {
+			f.inFlight.Add(-1)
+			return nil, errors.New("the node is stopping")
+		}
+		return func() { f.inFlight.Add(-1) }, nil
+	}
+	return judge.New(judge.Options{Route: f.readOwn, Enter: enter, Ready: n.ready, Metrics: n.registry})
+}
+
+// readOwn serves a GET that the node sends to itself, for a tenant whose reader it has admitted.
+func (f *front) readOwn(ctx *fasthttp.RequestCtx, name string) {
+	who := &caller{identity: &auth.Identity{Name: "health", Scopes: auth.Read}, name: name}
+	if known := f.access.tenants.Load(); known != nil {
+		who.tenant, _ = known.Find(name)
+	}
+	ctx.SetUserValue(callerKey{}, who)
+	t := f.routes.Load()
+	if r, _, _ := t.find(fasthttp.MethodGet, string(ctx.Path())); r == nil {
+		t.fallback(ctx)
+	} else if r.Admit == nil || r.Admit(ctx) {
+		r.Handle(ctx)
+	}
+}
+
+func (h *vitals) report(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+	who := callerOf(ctx)
+	return h.judge.Serve(ctx, who.name, who.identity.Tenants)
+}
+
+func (h *vitals) attach(all parts, c *clustered) {
+	var p judge.Parts
+	if c != nil {
+		p = judge.Parts{Name: c.Name(), Members: c.Status, Map: c.Shards().Newest, Calls: c.calls(), Server: c.Shards().Server}
+	}
+	for _, one := range all {
+		if one.findings != nil {
+			p.Hooks = append(p.Hooks, judge.Hook{Name: one.name, Find: one.findings})
+		}
+	}
+	h.judge.Attach(p)
 }

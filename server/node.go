@@ -174,6 +174,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.front = &front{
 		prefixes: prefixes(c.Web.RoutePrefix), log: n.log, metrics: n.metrics, now: o.Now, access: n.access, pages: pages,
 	}
+	n.health.judge = n.newJudge()
 	n.front.routes.Store(newTable(n.ownRoutes(), n.unassembled))
 	return n, nil
 }

@@ -618,7 +618,16 @@ paths:
   /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
   /api/v1/status/backup: {get: {tags: [status], summary: 'The last good backup in backup.to, the next one, and errors', x-example: 'curl http://127.0.0.1:7480/api/v1/status/backup', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}
-  /api/v1/status/overview: {get: {tags: [status], summary: 'Samples written per second and refused, and when the disk will be full', x-example: 'curl http://127.0.0.1:7480/api/v1/status/overview', responses: *object}}
+  /api/v1/status/overview: {get: {tags: [status], summary: 'Samples written per second and refused, and when the disk will be full', x-example: 'curl http://127.0.0.1:7480/api/v1/status/overview', parameters: [{name: only, in: query, schema: {type: string, enum: [writes, disk]}}], responses: *object}}
+  /api/v1/status/health:
+    get:
+      tags: [status]
+      summary: The findings of all nodes and shards, each with what to do
+      x-example: 'curl http://127.0.0.1:7480/api/v1/status/health'
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: timeout, in: query, description: A part that takes longer is unknown. At most 1m., schema: {type: string, default: 6s}}
+      responses: *object
   /api/v1/status/settings: {get: {tags: [status], summary: Each setting with its value and its default, x-example: 'curl http://127.0.0.1:7480/api/v1/status/settings', responses: *object}}
   /api/v1/status/forward: {get: {tags: [status], summary: 'Delay, queue, last error and gaps of each destination of remote_write', x-example: 'curl http://127.0.0.1:7480/api/v1/status/forward', responses: *object}}
   /api/v1/status/regions: {get: {tags: [status], summary: 'State and lag of the other regions, and of replicated keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/regions', responses: *object}}

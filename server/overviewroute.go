@@ -37,7 +37,7 @@ func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) door.Route {
 	if region := b.regionLabel(); region.Name != "" {
 		o.Labels += fmt.Sprintf(",%q=%q", region.Name, region.Value)
 	}
-	return nodeStatus.On("GET", "/api/v1/status/overview", answerAPI(o.Serve))
+	return nodeStatus.On("GET", "/api/v1/status/overview", answerAPI(o.Serve)).Accepting("only")
 }
 
 func (b *base) instances() []string {

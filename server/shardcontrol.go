@@ -87,7 +87,7 @@ func newControl(b *base, k keyParts) *control.Control {
 		Measure: b.measure, Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Upgraded: feature.Shards.Bind(m.Has), Replaces: feature.Fleet.Bind(m.Has),
 		Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
-		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp},
+		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
 )
@@ -55,7 +56,7 @@ type Spare struct {
 	DiskTotal int64 `json:"diskTotal"`
 }
 
-// Inquiry is what a command asks before it gives data up.
+// Inquiry is what a command asks before it moves data or gives it up.
 type Inquiry struct {
 	// Absent asks all nodes, and returns nil if none reaches a shard, or its node with a name. The warnings are for the operator.
 	Absent func(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
@@ -63,6 +64,8 @@ type Inquiry struct {
 	Alone func(node string) []string
 	// GiveUp records that the samples of a shard are lost, before the map ends the shard. It may be nil.
 	GiveUp func(context.Context, placement.Number) error
+	// Problems returns what is wrong with this node. It may be nil.
+	Problems func() []members.Problem
 }
 
 // Options connect a Control to its node.

@@ -127,7 +127,7 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 				"and a detour ends after five sound minutes", other)
 		}
 	}
-	for _, err := range []error{f.pinned, f.majorities(m), forming(m), moving(m), f.undeleted} {
+	for _, err := range []error{f.survey.undamaged(n), f.pinned, f.majorities(m), forming(m), moving(m), f.undeleted} {
 		if err != nil {
 			return o, err
 		}

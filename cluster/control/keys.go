@@ -82,6 +82,8 @@ func keysSummary(m *placement.Map, n placement.Number, j *jobs) string {
 		text = "has yet to learn which keys it has"
 	case state == placement.Draining && !m.FreeOfKeys(n):
 		text = "gives its keys away"
+	case awaitsMoves(m, n):
+		text = "keys move"
 	default:
 		return ""
 	}
@@ -92,12 +94,23 @@ func keysSummary(m *placement.Map, n placement.Number, j *jobs) string {
 		}
 	}
 	switch {
-	case m.Paused && m.HasKeys(n) && !m.Unsettled(n):
+	case m.Paused && (m.HasKeys(n) || awaitsMoves(m, n)) && !m.Unsettled(n):
 		return text + ", paused"
 	case waiting != "":
 		return text + ", waits: " + waiting
 	}
 	return text
+}
+
+// awaitsMoves reports whether keys have yet to leave a shard or to reach it.
+func awaitsMoves(m *placement.Map, n placement.Number) bool {
+	involved := func(k placement.KeyMove) bool { return k.Involves(n) }
+	for i := range m.Placed {
+		if p := &m.Placed[i]; p.Move.Involves(n) || slices.Contains(p.Settling, n) || slices.ContainsFunc(m.MovesOf(p), involved) {
+			return true
+		}
+	}
+	return false
 }
 
 // displaced returns the warnings about what was wanted on a shard that is drained.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -55,6 +56,18 @@ type ShardStatus struct {
 	MajorityZone string `json:"majorityZone,omitempty"`
 	// Waiting says why the job loop cannot take its next step for the shard.
 	Waiting string `json:"waiting,omitempty"`
+	// Problems are those of its nodes that have responded.
+	Problems []members.Problem `json:"problems,omitempty"`
+}
+
+// ProblemsElsewhere returns the problems of the other shards. S may be nil.
+func (s *Status) ProblemsElsewhere() (all []members.Problem) {
+	for i := 0; s != nil && i < len(s.Shards); i++ {
+		if s.Shards[i].Number != s.Shard {
+			all = append(all, s.Shards[i].Problems...)
+		}
+	}
+	return all
 }
 
 // led reports whether the shard's leader has responded to this node.
@@ -139,6 +152,7 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 		if r := m.Shard(n).Replacement(); r != nil {
 			shard.Summary = strings.TrimPrefix(shard.Summary+"; replaces "+r.Node, "ok; ")
 		}
+		status.noteOutage(&shard)
 		status.Shards = append(status.Shards, shard)
 		status.Warnings = append(status.Warnings, frailties(n, s[n].nodes())...)
 	}
@@ -146,6 +160,21 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 		status.Warnings = append(status.Warnings, "cluster.grow is auto, but the cluster cannot grow now: "+refusal)
 	}
 	return status
+}
+
+// noteOutage says in the rows of keys that their shard does not serve them to all nodes.
+func (s *Status) noteOutage(shard *ShardStatus) {
+	text := fmt.Sprintf("shard %d has no majority", shard.Number)
+	if shard.Cut != "" {
+		text = fmt.Sprintf("shard %d is cut off", shard.Number)
+	} else if shard.Majority {
+		return
+	}
+	for i := range s.Keys {
+		if k := &s.Keys[i]; slices.ContainsFunc(k.Parts, func(p KeyPart) bool { return p.Shard == shard.Number }) {
+			k.Summary = strings.TrimPrefix(k.Summary+"; "+text, "ok; ")
+		}
+	}
 }
 
 func (all replies) nodes() (nodes []placement.Node) {
@@ -176,10 +205,12 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 		if r.report != nil {
 			node.Usage = r.report.Usage
 			node.Leads = r.report.Leads
+			shard.Problems = append(shard.Problems, r.report.Problems...)
 		}
 		shard.Nodes = append(shard.Nodes, node)
 	}
 	slices.SortFunc(shard.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(shard.Problems, func(a, b members.Problem) int { return cmp.Compare(a.Node, b.Node) })
 	return shard
 }
 
@@ -202,6 +233,9 @@ func summarize(m *placement.Map, s *ShardStatus, move *Move, keys string) string
 	say(s.Full, "disks are full")
 	for _, n := range s.Nodes {
 		say(!n.Up && (responds || s.Cut == ""), n.Name+" does not respond")
+	}
+	for _, p := range s.Problems {
+		say(s.Majority && !p.Advisory(), fmt.Sprintf("%s has a problem (%s)", p.Node, p.Kind))
 	}
 	if s.Detour != nil {
 		parts = append(parts, "detour since "+s.Detour.Since.Format(time.RFC3339))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/keymove"
+	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/placement"
 )
 
@@ -28,6 +29,8 @@ type report struct {
 	Deleted uint64 `json:"deleted,omitempty"`
 	// Hears says what the node hears of each serving shard. Release 0.3.0 leaves it out.
 	Hears map[placement.Number]hearing `json:"hears,omitempty"`
+	// Problems are the node's own. Release 0.3.0 leaves them out.
+	Problems []members.Problem `json:"problems,omitempty"`
 	// Roster comes from a shard's leader alone.
 	Roster []placement.Presence `json:"roster,omitempty"`
 	// Jobs come from the first shard's leader alone.
@@ -48,6 +51,9 @@ func (c *Control) report(days bool) (r report, err error) {
 	r.Usage, r.Full, err = c.options.Measure(days)
 	r.Leads = c.options.Group.View().Here
 	r.Roster = c.options.Roster()
+	if problems := c.options.Inquiry.Problems; problems != nil {
+		r.Problems = problems()
+	}
 	r.Hears = c.hearings()
 	_, r.Deleted = c.options.Deletions()
 	if last := c.last.Load(); last != nil {
@@ -116,6 +122,16 @@ func (c *Control) deleted(s survey, shards ...placement.Number) error {
 		}
 	}
 	return nil
+}
+
+// undamaged returns nil if a node of a shard responds that has no damage. Otherwise a move would wait for a repair that has no source.
+func (s survey) undamaged(n placement.Number) error {
+	damage := func(p members.Problem) bool { return p.Kind == members.ProblemDamage }
+	if slices.ContainsFunc(s[n], func(r reply) bool { return r.report != nil && !slices.ContainsFunc(r.report.Problems, damage) }) {
+		return nil
+	}
+	return fmt.Errorf("shard %d has damaged data, and no sound node to repair it from: start such a node, run varve check --repair "+
+		"on its stopped node, or restore the shard (docs/operating/DAMAGE.md#with-shards). Then drain it", n)
 }
 
 // leader returns the report of the shard's leader, or nil. A leader steps down without a majority.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/varve-db/varve/cluster/aside"
@@ -93,6 +94,7 @@ func (p Problem) Advisory() bool {
 // Kinds of problems.
 const (
 	ProblemUnready  = "unready"
+	ProblemDamage   = "damage"
 	ProblemUDP      = "udp"
 	ProblemSettings = "settings"
 	ProblemForward  = "forward"
@@ -108,3 +110,23 @@ const (
 	RoleVoter   = "voter"
 	RoleLearner = "learner"
 )
+
+// Lacks says how far behind a node is.
+func (n *NodeStatus) Lacks() string {
+	switch {
+	case n.Copying:
+		return "copies all"
+	case n.Behind:
+		return "a new copy"
+	case len(n.Lag) == 0:
+		return "?"
+	}
+	most := uint64(0)
+	for _, lag := range n.Lag {
+		most = max(most, lag)
+	}
+	if most == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%d entries", most)
+}

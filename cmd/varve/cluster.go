@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/member"
@@ -136,7 +137,7 @@ func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 	if err != nil {
 		return err
 	}
-	return judgeCluster(data)
+	return judge.Cluster(data)
 }
 
 // clusterRemove are the flags of varve cluster remove.

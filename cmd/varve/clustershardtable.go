@@ -55,6 +55,9 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	if s.Paused {
 		fmt.Fprintln(w, "moves of history and replacements are paused: varve cluster resume lets them go on")
 	}
+	for _, p := range s.ProblemsElsewhere() {
+		fmt.Fprintf(w, "%s has a problem (%s): %s\n", p.Node, p.Kind, p.Text)
+	}
 	for _, cut := range s.Cuts {
 		fmt.Fprintln(w, cut)
 	}
@@ -98,44 +101,6 @@ func listKeys(shares []server.KeyShare) string {
 		}
 	}
 	return strings.Join(texts, ", ")
-}
-
-// shardFaults returns why another failure may stop a shard. Sharding may be nil.
-func shardFaults(s *server.Sharding) (faults []string) {
-	if s == nil {
-		return nil
-	}
-	for _, cut := range s.Cuts {
-		faults = append(faults, cut.String())
-	}
-	for _, r := range s.Replacements {
-		if r.By != "" {
-			faults = append(faults, r.Node+" is being replaced")
-		}
-	}
-	for _, shard := range s.Shards {
-		switch {
-		case shard.State != "active" && shard.State != "draining":
-			continue
-		case shard.Cut != "":
-			faults = append(faults, fmt.Sprintf("shard %d: %s", shard.Number, shard.Cut))
-			continue
-		case shard.Detour != nil:
-			faults = append(faults, fmt.Sprintf("shard %d is on a detour", shard.Number))
-		case shard.Number == s.Shard: // The table of nodes says more of it.
-			continue
-		case !shard.Majority:
-			faults = append(faults, fmt.Sprintf("shard %d has no majority", shard.Number))
-		case shard.Full:
-			faults = append(faults, fmt.Sprintf("shard %d has full disks", shard.Number))
-		}
-		for _, n := range shard.Nodes {
-			if !n.Up {
-				faults = append(faults, n.Name+" does not respond")
-			}
-		}
-	}
-	return faults
 }
 
 // describeGrowth returns a plan in words, and the spares that it takes.

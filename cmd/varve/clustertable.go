@@ -52,7 +52,7 @@ func writeCluster(w io.Writer, data []byte) error {
 		if n.Self {
 			self = " (this)"
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, self, n.State, n.Role, orDash(strings.Join(n.Leads, ", ")), lacks(&n), orDash(n.HTTP), orDash(n.Version))
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, self, n.State, n.Role, orDash(strings.Join(n.Leads, ", ")), n.Lacks(), orDash(n.HTTP), orDash(n.Version))
 	}
 	return table.Flush()
 }
@@ -104,26 +104,6 @@ func clusterNews(s *member.Status) (lines []string) {
 		lines = append(lines, fmt.Sprintf("on %s %s", store.Node, store))
 	}
 	return lines
-}
-
-// lacks says how far behind a node is.
-func lacks(n *member.NodeStatus) string {
-	switch {
-	case n.Copying:
-		return "copies all"
-	case n.Behind:
-		return "a new copy"
-	case len(n.Lag) == 0:
-		return "?"
-	}
-	most := uint64(0)
-	for _, lag := range n.Lag {
-		most = max(most, lag)
-	}
-	if most == 0 {
-		return "none"
-	}
-	return fmt.Sprintf("%d entries", most)
 }
 
 func orDash(s string) string {

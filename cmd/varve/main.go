@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -145,9 +146,9 @@ func (p *program) exitCode(err error) int {
 	switch {
 	case errors.Is(err, errUsage):
 		return exitUsage
-	case errors.Is(err, errDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errProblem):
+	case errors.Is(err, judge.ErrDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errProblem):
 		return exitDegraded
-	case errors.Is(err, errNotServing):
+	case errors.Is(err, judge.ErrNotServing):
 		return exitNotServing
 	}
 	return exitFailed

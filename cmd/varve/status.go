@@ -2,25 +2,28 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/transfer/keys"
 )
 
 const statusHelp = `Show on one screen what fires, what is down, the writes, the disk, the last backup and
 the cluster. Regions, forwarding, HA pairs and a takeover get a line if the server has them.
+Any node reports on all shards, and says what to do about each warning and problem.
 
   varve status
   varve status --url=http://n2:7480 --json
+  varve status --test-receiver=on-call
 
 A line says ok, off, unknown, warning or PROBLEM. The exit code is:
 
@@ -30,85 +33,59 @@ A line says ok, off, unknown, warning or PROBLEM. The exit code is:
 
 `
 
-// health is the verdict of a line of varve status. A greater one is worse.
-type health int
-
-const (
-	healthOff health = iota
-	healthOK
-	healthUnknown
-	healthWarning
-	healthProblem
-)
-
-func (h health) String() string {
-	return [...]string{"off", "ok", "unknown", "warning", "PROBLEM"}[h]
-}
-
-// MarshalText implements encoding.TextMarshaler.
-func (h health) MarshalText() ([]byte, error) { return []byte(strings.ToLower(h.String())), nil }
-
 // detailsShown keeps the status on one screen.
 const detailsShown = 3
 
 var errProblem = errors.New("there is a problem")
 
-// fact is a line of varve status. One without text is left out.
+// fact is a line of varve status.
 type fact struct {
-	Name    string   `json:"name"`
-	Health  health   `json:"state"`
-	Text    string   `json:"text"`
-	Details []string `json:"details,omitempty"`
+	Name    string          `json:"name"`
+	State   health.Severity `json:"state"`
+	Text    string          `json:"text"`
+	Details []string        `json:"details,omitempty"`
+	Advice  []string        `json:"advice,omitempty"`
 
-	client  *keys.Client
-	failure error // of the first request that failed
+	failed bool // A request has.
 }
 
-// add appends a sentence, which may make the verdict worse.
-func (f *fact) add(h health, format string, args ...any) {
-	f.Health = max(f.Health, h)
-	f.Text = strings.TrimSpace(f.Text + " " + strings.TrimSuffix(fmt.Sprintf(format, args...), ".") + ".")
-}
-
-// fail says that a part of the fact is not known.
-func (f *fact) fail(what string, err error) {
-	if f.failure == nil {
-		f.failure = err
+func newFact(part health.Part) *fact {
+	line := &fact{Name: part.Name, State: part.State}
+	for _, f := range part.Findings {
+		if f.Severity > health.OK && f.Tenant != "" && f.Tenant != "anonymous" && !strings.Contains(f.Text, "enant "+f.Tenant) {
+			f.Text = "Tenant " + f.Tenant + ": " + f.Text
+		}
+		if f.Severity > health.OK && len(f.Nodes) == 1 && !strings.Contains(f.Text, f.Nodes[0]) {
+			f.Text = strings.TrimSuffix(f.Text, ".") + " (on " + f.Nodes[0] + ")."
+		}
+		line.Text = strings.TrimSpace(line.Text + " " + f.Text)
+		for _, d := range f.Details {
+			line.Details = append(line.Details, d.Text)
+		}
+		if f.Severity >= health.Warning && f.Advice != "" && !slices.Contains(line.Advice, f.Advice) {
+			line.Advice = append(line.Advice, f.Advice)
+		}
+		line.failed = line.failed || f.Kind == judge.Unanswered
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = errors.New("no response within --timeout")
-	}
-	f.add(healthUnknown, "Cannot read %s: %v", what, err)
-}
-
-// read decodes the data of a route below /api/v1, and reports whether that succeeded.
-// A warning of the server, such as that a shard is missing, makes the fact unknown.
-func (f *fact) read(ctx context.Context, what, path string, data any) bool {
-	var answer struct {
-		Data     json.RawMessage
-		Warnings []string
-	}
-	err := f.client.Call(ctx, http.MethodGet, "/api/v1/"+path, nil, &answer)
-	if err == nil {
-		err = json.Unmarshal(answer.Data, data)
-	}
-	if err != nil {
-		f.fail(what, err)
-	}
-	for _, warning := range answer.Warnings {
-		f.add(healthUnknown, "The server warns: %s", warning)
-	}
-	return err == nil
+	return line
 }
 
 func (p *program) statusCommand() *cobra.Command {
 	var timeout time.Duration
 	var asJSON bool
+	var receiver string
 	cmd := newKVCommand("status", "show alerts, targets, writes, disk, backup and cluster", statusHelp,
 		func(ctx context.Context, c *keys.Client, _ []string) error {
+			if receiver != "" { // The server bounds the test.
+				return p.testReceiver(ctx, c, receiver, asJSON)
+			}
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			facts, err := gatherFacts(ctx, c)
+			report, err := askHealth(ctx, c, timeout)
+			var facts []*fact
+			for _, part := range report.Parts {
+				facts = append(facts, newFact(part))
+			}
 			switch {
 			case err != nil:
 			case asJSON:
@@ -122,52 +99,53 @@ func (p *program) statusCommand() *cobra.Command {
 			return judgeFacts(facts)
 		})
 	cmd.Flags().BoolVar(&asJSON, "json", false, "report in JSON")
+	cmd.Flags().StringVar(&receiver, "test-receiver", "", "instead, send a test notification to this receiver")
 	bindDuration(cmd.Flags(), &timeout, "timeout", 10*time.Second, "how long to wait for the server")
 	return cmd
 }
 
-// gatherFacts asks for all lines at once, so that one which waits for a leader delays no other.
-// It fails if the server cannot be reached or does not know the caller.
-func gatherFacts(ctx context.Context, c *keys.Client) ([]*fact, error) {
-	var all []*fact
-	var asking sync.WaitGroup
-	for _, line := range []struct {
-		name string
-		find func(*fact, context.Context)
-	}{
-		{"server", (*fact).server}, {"alerts", (*fact).alerts}, {"targets", (*fact).targets}, {"writes", (*fact).writes},
-		{"disk", (*fact).disk}, {"backup", (*fact).backup}, {"cluster", (*fact).cluster}, {"regions", (*fact).regions},
-		{"forward", (*fact).forward}, {"ha", (*fact).pairs}, {"takeover", (*fact).takeover},
-	} {
-		f := &fact{Name: line.name, client: c}
-		all = append(all, f)
-		asking.Go(func() { line.find(f, ctx) })
-	}
-	asking.Wait()
-	failure := all[0].failure
-	refusal, refused := errors.AsType[*keys.Refusal](failure)
-	if failure != nil && (!refused || refusal.Status == http.StatusUnauthorized) {
-		return nil, failure
-	}
-	var facts []*fact
-	for _, f := range all {
-		if f.Text != "" {
-			facts = append(facts, f)
+// askHealth fails if the server cannot be reached or does not know the caller.
+func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (health.Report, error) {
+	get := func(ctx context.Context, path string, response any) error {
+		err := c.Call(ctx, http.MethodGet, path, nil, response)
+		if refusal, ok := errors.AsType[*keys.Refusal](err); ok && refusal.Status == http.StatusNotFound {
+			return fmt.Errorf("%w: %w", judge.ErrNoRoute, err)
 		}
+		return err
 	}
-	return facts, nil
+	var response struct{ Data health.Report }
+	// The server needs some of the time to say which parts have not responded.
+	err := get(ctx, fmt.Sprintf("/api/v1/status/health?timeout=%dms", max(timeout.Milliseconds()*4/5, 1)), &response)
+	refusal, refused := errors.AsType[*keys.Refusal](err)
+	if len(response.Data.Parts) > 0 || err != nil && (!refused || refusal.Status == http.StatusUnauthorized) {
+		return response.Data, err
+	}
+	var built struct{ Data struct{ VarveVersion string } }
+	err = get(ctx, "/api/v1/status/buildinfo", &built)
+	if refusal, refused := errors.AsType[*keys.Refusal](err); refused && refusal.Status != http.StatusUnauthorized {
+		err = nil // It costs only its line.
+	} else if err == nil && built.Data.VarveVersion == "" {
+		err = fmt.Errorf("the server at %s is not Varve", c.Server)
+	}
+	if err != nil {
+		return health.Report{}, err
+	}
+	return judge.Older(ctx, c.Server, get), nil
 }
 
 func (p *program) writeFacts(facts []*fact) error {
 	var table readable.Table
 	for _, f := range facts {
-		table.Add(f.Name, f.Health.String(), f.Text)
+		table.Add(f.Name, strings.Replace(f.State.String(), "problem", "PROBLEM", 1), f.Text)
 		for i, detail := range f.Details {
 			if i == detailsShown && len(f.Details) > i+1 {
 				table.Add("", "", fmt.Sprintf("- and %s more; --json lists all", readable.Count(len(f.Details)-i)))
 				break
 			}
 			table.Add("", "", "- "+detail)
+		}
+		for _, advice := range f.Advice {
+			table.Add("", "", "> "+advice)
 		}
 	}
 	return table.Write(p.stdout, p.columns())
@@ -177,10 +155,10 @@ func (p *program) writeFacts(facts []*fact) error {
 func judgeFacts(facts []*fact) error {
 	var problems, unknown []string
 	for _, f := range facts {
-		if f.Health == healthProblem {
+		if f.State == health.Problem {
 			problems = append(problems, f.Name)
 		}
-		if f.failure != nil {
+		if f.failed {
 			unknown = append(unknown, f.Name)
 		}
 	}

@@ -32,7 +32,7 @@ func statusUser(t *testing.T, changes ...string) user {
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route, status := path.Base(r.URL.Path), 0
-		data := cmp.Or(changed[route], quietServer[route])
+		data := cmp.Or(changed[route], quietServer[route], "404")
 		if _, err := fmt.Sscan(data, &status); err == nil {
 			http.Error(w, `{"error":"refused"}`, status)
 		} else if route == "alerts" {
@@ -48,6 +48,8 @@ func statusUser(t *testing.T, changes ...string) user {
 func TestStatus(t *testing.T) {
 	statusUser(t).want(exitOK, "status", "up for 3 d", "data format 6", "alerts ok", "1 of 1 target up", "1,235 samples per second",
 		"disk ok 1 KiB used, 2 KiB free. It lasts.", "2 h old", "cluster off")
+	statusUser(t, "test", `{"integrations":[{"name":"webhook","error":"refused"}]}`).
+		want(exitDegraded, "status --test-receiver=on-call", "webhook PROBLEM")
 	const firing = `{"groups":[{"rules":[{"alerts":[{"state":"firing","labels":{"alertname":"Down","job":"a"}},{"state":"pending"}]}]}]}`
 	for _, c := range []struct {
 		changes []string
@@ -65,7 +67,7 @@ func TestStatus(t *testing.T) {
 		{[]string{"targets", quietServer["targets"] + `,"warnings":["shard 2 is missing"]`}, exitOK, "targets unknown"},
 		{[]string{"overview", `{"writes":{"unknown":"Too new."},"disk":{"outlook":"fills","days":2}}`}, exitDegraded,
 			"writes unknown Too new. disk PROBLEM"},
-		{[]string{"overview", `{"writes":{"failedRequests":3}}`}, exitOK, "3 requests got an error in the last 5 minutes. disk unknown"},
+		{[]string{"overview", `{"writes":{"failedRequests":3}}`}, exitOK, "3 requests got an error in the last 5 minutes. > Read the"},
 		{[]string{"damage", `{"pending":[{"what":"a day"}]}`}, exitDegraded, "- a day"},
 		{[]string{"backup", `{"to":"/b","error":"denied"}`}, exitDegraded, "backup PROBLEM No good backup"},
 		{[]string{"cluster", `{"notReady":"no leader"}`}, exitDegraded, "cluster PROBLEM"},
@@ -85,6 +87,13 @@ func TestStatus(t *testing.T) {
 		{[]string{"takeover", `{"state":"done","lost":[{"reason":"damaged B","example":"why"}]}`}, exitOK, "Prometheus has. - damaged B: why"},
 		{[]string{"takeover", `{"state":"done","unrepeated":[{"match":"up","start":"A","end":"B"}],"unlisted":2}`},
 			exitOK, "Prometheus lacks up from A to B - and 2 more ranges"},
+		{[]string{"alerts", `[{"labels":{"alertname":"Watchdog"}},{"labels":{"alertname":"Beat","severity":"none"}}]`}, exitOK, "alerts ok 2 alerts"},
+		{[]string{"alerts", `[{"labels":{"alertname":"Watchdog","severity":"page"}}]`}, exitDegraded, "alerts PROBLEM"},
+		{[]string{"rules", `{"sourceErrors":[{"file":"a","error":"x"},{"file":"b","error":"y"}]}`}, exitOK, "cannot be loaded. - a: x - b: y >"},
+		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"up","keyLagSeconds":61}]}`}, exitOK, "over a minute behind us"},
+		{[]string{"health", `{"parts":[{"name":"new","state":"problem","findings":[{"severity":"problem","text":"Bad.","nodes":["n2"],
+			"details":[{"text":"d"}],"advice":"Act."}]}]}`}, exitDegraded, "new PROBLEM Bad (on n2). - d > Act."},
+		{[]string{"health", `{"parts":[{"name":"disk","state":"unknown","findings":[{"kind":"unanswered"}]}]}`}, exitFailed, "incomplete: disk"},
 		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
 		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
 	} {

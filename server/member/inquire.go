@@ -69,7 +69,7 @@ func sightingsIn(status []byte, shard placement.Number) (seen []join.Sighting, e
 		return nil, errors.New("it runs an older release, and is still starting")
 	}
 	if shard == own {
-		return s.sightings(), nil
+		return sightings(&s.Status), nil
 	}
 	for _, other := range s.Sharding.Shards {
 		for _, n := range other.Nodes {
@@ -82,7 +82,7 @@ func sightingsIn(status []byte, shard placement.Number) (seen []join.Sighting, e
 }
 
 // sightings returns the members that the node of the status has heard.
-func (s *Status) sightings() (seen []join.Sighting) {
+func sightings(s *Status) (seen []join.Sighting) {
 	var now time.Time // by that node's clock
 	for _, n := range s.Nodes {
 		if n.Self && n.Heard != nil {

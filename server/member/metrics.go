@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/members"
 )
 
 // metrics are the cluster as this node sees it, read when they are asked for.
@@ -42,7 +43,7 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	s, r := c.member.Status(), c.member.running.Load()
-	progress := CopyStatus{}
+	progress := members.CopyStatus{}
 	if s.Copy != nil {
 		progress = *s.Copy
 	}

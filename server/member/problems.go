@@ -80,6 +80,9 @@ func (m *Member) SetProblem(kind, text string) {
 	})
 }
 
+// Problems returns what this node has published.
+func (m *Member) Problems() []Problem { return m.problems(nil, nil) }
+
 // problems lists what this node and the others have published, by node and kind. Those of a
 // node that is down are the last that it sent.
 func (m *Member) problems(others []cluster.Member, found []Problem) []Problem {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -39,6 +40,8 @@ type Overview struct {
 	// Measure returns the disk's sizes, and the result of retention.Forecast for partitions of a Width.
 	Measure func() (d Disk, forecast []float64, err error)
 	Width   time.Duration
+
+	rates atomic.Pointer[diskTrend]
 }
 
 // writesOverview has no figures if Unknown says why. Its counts are of the last five minutes.
@@ -69,11 +72,19 @@ type Disk struct {
 	SetAside []aside.Store `json:"setAside,omitempty"`
 }
 
-// Serve answers with both groups of figures.
-func (o *Overview) Serve(*fasthttp.RequestCtx) (any, *door.Refusal) {
+// Serve answers with both groups of figures, or with only one.
+func (o *Overview) Serve(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 	ctx, cancel := context.WithTimeout(context.Background(), overviewMax)
 	defer cancel()
-	return map[string]any{"writes": o.writes(ctx), "disk": o.disk(ctx)}, nil
+	switch only := string(request.QueryArgs().Peek("only")); only {
+	case "":
+		return map[string]any{"writes": o.writes(ctx), "disk": o.disk(ctx)}, nil
+	case "writes":
+		return map[string]any{only: o.writes(ctx)}, nil
+	case "disk":
+		return map[string]any{only: o.disk(ctx)}, nil
+	}
+	return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "only takes writes or disk")
 }
 
 // value evaluates an expression in which $ stands for the labels of some nodes' own series.
@@ -149,13 +160,28 @@ func (o *Overview) disk(ctx context.Context) Disk {
 	case err != nil:
 		return d.says("unknown", fmt.Sprintf("The data cannot be measured: %v.", err))
 	}
+	trend := o.readRates(ctx)
+	trend.samples = forecast
+	return d.foresee(trend)
+}
+
+// ratesEvery is how often the rates are queried. They read a week of samples, and each report of health asks all nodes.
+const ratesEvery = time.Minute
+
+func (o *Overview) readRates(ctx context.Context) diskTrend {
+	if last := o.rates.Load(); last != nil && (o.Uptime()-last.read).Abs() < ratesEvery {
+		return *last
+	}
 	// Without these trends the text says that it counts only samples, so their errors need no other report.
-	trend := diskTrend{samples: forecast, width: o.Width}
+	trend := diskTrend{width: o.Width, read: o.Uptime()}
 	self := o.Instances()[0]
 	trend.hours, _ = o.value(ctx, "-86400 * deriv(varve_kv_free_bytes{$}[6h]) and varve_kv_free_bytes{$} offset 1h", self)
 	trend.other, _ = o.value(ctx, "-86400 * (deriv(varve_kv_free_bytes{$}[7d]) + deriv(varve_retention_partitions_bytes{$}[7d]))"+
 		" and last_over_time(varve_kv_free_bytes{$}[6d] offset 1d)", self)
-	return d.foresee(trend)
+	if !math.IsNaN(trend.hours) { // Otherwise the queries have failed, or have had little to read.
+		o.rates.Store(&trend)
+	}
+	return trend
 }
 
 // diskTrend is what is known of a disk's growth. Rates are bytes a day, or NaN.
@@ -164,6 +190,7 @@ type diskTrend struct {
 	other   float64   // of all but the partitions, in the last week
 	hours   float64   // of everything, in the last hours
 	width   time.Duration
+	read    time.Duration // the uptime at which the rates were queried
 }
 
 // foresee finds the day on which the free space falls to the reserve.

@@ -1,13 +1,14 @@
-package main
+package judge
 
 import (
 	"context"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
 )
 
 // pairs is the line about HA pairs. Senders that are no replicas are a problem, and any other fault is a warning.
-func (f *fact) pairs(ctx context.Context) {
+func (l *line) pairs(ctx context.Context) {
 	var data struct {
 		Pairs []struct {
 			Problems  []string
@@ -16,13 +17,14 @@ func (f *fact) pairs(ctx context.Context) {
 		}
 		Warnings []string
 	}
-	if !f.read(ctx, "the HA pairs", "status/ha", &data) || len(data.Pairs) == 0 {
+	if !l.read(ctx, "the HA pairs", "status/ha", &data) || len(data.Pairs) == 0 {
 		return
 	}
-	f.add(healthOK, "%s", readable.Counted(len(data.Pairs), "pair"))
+	l.fine("%s", readable.Counted(len(data.Pairs), "pair")).Figure = readable.Counted(len(data.Pairs), "pair")
+	var problems []string
 	foreign, warning := false, "A replica lags"
 	for _, p := range data.Pairs {
-		f.Details = append(f.Details, p.Problems...)
+		problems = append(problems, p.Problems...)
 		if len(p.Uncertain) > 0 && len(p.Problems) > 0 {
 			warning = "Some series may lack samples, or have too many"
 		}
@@ -31,11 +33,11 @@ func (f *fact) pairs(ctx context.Context) {
 		}
 	}
 	if foreign {
-		f.add(healthProblem, "Some senders share a pair, but are no replicas of each other")
-	} else if len(f.Details) > 0 {
-		f.add(healthWarning, "%s", warning)
+		l.say(health.Problem, "pair", "Some senders share a pair, but are no replicas of each other").Details = details(problems...)
+	} else if len(problems) > 0 {
+		l.say(health.Warning, "pair", "%s", warning).Details = details(problems...)
 	}
 	for _, warning := range data.Warnings {
-		f.add(healthWarning, "%s", warning)
+		l.say(health.Warning, "pair", "%s", warning)
 	}
 }

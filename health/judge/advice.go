@@ -1,0 +1,52 @@
+package judge
+
+// advice says what to do, by kind. TROUBLESHOOTING.md has a row for each.
+var advice = map[string]string{
+	"unanswered":        "Ask again with a longer timeout, and read the log of the node. See docs/operating/TROUBLESHOOTING.md#requests-fail",
+	"incomplete":        "Bring back the node or shard that is missing. See docs/operating/SHARD-FAILURES.md",
+	"silent-node":       "Start or reconnect these nodes. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
+	"too-early":         "Ask again after the next interval.",
+	"reload-failed":     "Correct the mistake that the log names, and reload. See docs/operating/CONFIGURATION.md#reload",
+	"firing":            "Remove the cause of each alert, or silence it. See docs/operating/MONITORING.md#when-an-alert-fires",
+	"rules-fail":        "Correct these rules: they may hide alerts. See docs/metrics/RULES.md",
+	"targets-down":      "Start each target, or correct its address. See docs/metrics/SCRAPING.md",
+	"jobs-fail":         "Correct the discovery and the relabelling of these jobs. See docs/metrics/SCRAPING.md",
+	"writes-unknown":    "Check self-scrape.interval and the log, unless the server has just started.",
+	"refused":           "Find the sender and the reason at /api/v1/status/refused. See docs/metrics/SENDING.md#refused-samples",
+	"writes-fail":       "Read the errors in the log of the sender. See docs/operating/TROUBLESHOOTING.md#requests-fail",
+	"disk-outlook":      "Watch the free space yourself until the outlook is known.",
+	"disk-fills":        "Add disk space, or lower the retention. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
+	"set-aside":         "Export what you need, and delete the folder. See docs/operating/DAMAGE.md#stores-that-are-set-aside",
+	"damage":            "Check the disk. Repair or restore the node, unless a sound replica repairs it. See docs/operating/DAMAGE.md",
+	"no-backup":         "Schedule backups. See docs/operating/BACKUP.md#schedule-backups",
+	"backup-fails":      "Remove the cause, and make a backup. See docs/operating/BACKUP.md#a-backup-fails",
+	"not-serving":       "Use another node, and see varve cluster status. See docs/operating/CLUSTER-FAILURES.md",
+	"node-down":         "Start or replace the missing nodes, and stop no other. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
+	"node-behind":       "Stop no other node until it has caught up. See docs/operating/CLUSTER-FAILURES.md#a-node-is-behind",
+	"node-differs":      "Run varve cluster compare. See docs/operating/CLUSTER-FAILURES.md#nodes-have-different-data",
+	"node-problem":      "Run varve cluster status at that node. See docs/operating/CLUSTER-FAILURES.md",
+	"cut":               "Repair the network, and give no shard up. See docs/operating/SHARD-FAILURES.md#a-link-is-cut",
+	"shard-down":        "Start its nodes: requests for its samples and keys fail. See docs/operating/SHARD-FAILURES.md#a-shard-is-lost",
+	"detour":            "Give the shard a majority and disk space, and its slots return. See docs/operating/SHARD-FAILURES.md#detours",
+	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/CLUSTER-CHANGES.md",
+	"quarantine":        "Keep or delete the keys. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
+	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md",
+	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/keys/SHARDS.md#transactions",
+	"frail":             "Give each shard three nodes, in three zones. See docs/operating/CLUSTER-CHANGES.md",
+	"copies":            "Start or replace the nodes that have the copies. See docs/keys/QUORUMS.md",
+	"copies-lost":       "Import the keys, and run varve kv declare --force. See docs/keys/QUORUMS.md",
+	"copies-unnamed":    "Declare each keyspace again, or drop its copies. See docs/keys/QUORUMS.md#copies-without-a-policy",
+	"peer-down":         "Check the peer, and the link to it. See docs/operating/REGIONS.md",
+	"region":            "Run varve region status in both regions. See docs/operating/REGIONS.md",
+	"forward":           "Check the destination, and read its errors at /api/v1/status/forward. See docs/metrics/FORWARDING.md",
+	"forward-missed":    "Export the times that /api/v1/status/forward lists, and import them there. See docs/metrics/FORWARDING.md",
+	"pair":              "Check the senders of the pair, and their external labels. See docs/metrics/HA.md#status",
+	"takeover":          "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/metrics/FROM-PROMETHEUS.md",
+}
+
+// links has the pages of the web UI, by kind or else by part.
+var links = map[string]string{
+	"server": "#/status", "alerts": "#/alerts", "targets": "#/targets", "disk": "#/storage", "backup": "#/storage",
+	"cluster": "#/cluster", "regions": "#/regions", "forward": "#/status",
+	"rules-fail": "#/rules?state=failing", "refused": "#/refused", "damage": "#/status",
+}

@@ -1,0 +1,161 @@
+package judge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/common/model"
+
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/readable"
+)
+
+// firingAlert is an alert of the server's rules, or one that its Alertmanager holds.
+type firingAlert struct {
+	Labels      model.LabelSet
+	Annotations struct{ Summary string }
+	State       string                 // of a rule's alert
+	Status      struct{ State string } // of the Alertmanager's
+}
+
+func (a firingAlert) severity() health.Severity {
+	switch label := a.Labels["severity"]; {
+	case label == "none", label == "" && a.Labels[model.AlertNameLabel] == "Watchdog": // It always fires.
+		return health.OK
+	case label == "info", label == "warning":
+		return health.Warning
+	}
+	return health.Problem
+}
+
+func (l *line) alerts(ctx context.Context) {
+	var data struct {
+		SourceErrors []struct{ File, Error string }
+		Groups       []struct {
+			Rules []struct {
+				Name, Type, Health, LastError string
+				Alerts                        []firingAlert
+			}
+		}
+	}
+	if !l.read(ctx, "the rules", "rules", &data) {
+		return
+	}
+	var own, held []firingAlert
+	var failing []string
+	rules, pending, waiting := 0, 0, 0
+	for _, group := range data.Groups {
+		for _, rule := range group.Rules {
+			if rule.Type == "alerting" {
+				rules++
+			}
+			if rule.Health == "err" {
+				failing = append(failing, "rule "+rule.Name+": "+rule.LastError)
+			} else if rule.Health == "unknown" && rule.Type == "alerting" {
+				waiting++
+			}
+			firing := slices.DeleteFunc(slices.Clone(rule.Alerts), func(a firingAlert) bool { return a.State != "firing" })
+			own = append(own, firing...)
+			pending += len(rule.Alerts) - len(firing)
+		}
+	}
+	err := l.get(ctx, "/alertmanager/api/v2/alerts", &held)
+	l.sayFiring(mergeAlerts(own, held), rules)
+	if pending > 0 {
+		l.fine("%s pending", readable.Count(pending))
+	}
+	if waiting > 0 {
+		l.say(health.Unknown, "too-early", "%s not evaluated yet", readable.Counted(waiting, "rule")).Figure = "None known"
+	}
+	if len(failing) > 0 {
+		l.say(health.Warning, "rules-fail", "%s cannot be evaluated", readable.Counted(len(failing), "rule")).Details = details(failing...)
+	}
+	for _, broken := range data.SourceErrors {
+		f := l.say(health.Warning, "rules-fail", "%s cannot be loaded", readable.Counted(len(data.SourceErrors), "rule file"))
+		f.Details = details(broken.File + ": " + broken.Error)
+		f.Link = "#/rules"
+	}
+	if err != nil && !errors.Is(err, ErrNoRoute) {
+		l.fail("the Alertmanager", err)
+	}
+}
+
+// mergeAlerts returns what the Alertmanager holds, and the alerts of rules that it lacks.
+// Its copy of an alert may have external labels too.
+func mergeAlerts(own, held []firingAlert) []firingAlert {
+	shapes := map[string][]model.LabelName{}
+	for _, a := range own {
+		var shape strings.Builder
+		names := slices.Sorted(maps.Keys(a.Labels))
+		for _, name := range names {
+			shape.WriteString(string(name) + "\x00")
+		}
+		shapes[shape.String()] = names
+	}
+	sent := map[string]bool{}
+	for _, a := range held {
+		for _, names := range shapes {
+			part := model.LabelSet{}
+			for _, name := range names {
+				part[name] = a.Labels[name]
+			}
+			sent[part.String()] = true
+		}
+	}
+	return append(held, slices.DeleteFunc(own, func(a firingAlert) bool { return sent[a.Labels.String()] })...)
+}
+
+// sayFiring counts the alerts, and lists them by name with the worst first.
+func (l *line) sayFiring(all []firingAlert, rules int) {
+	active := slices.DeleteFunc(slices.Clone(all), func(a firingAlert) bool { return a.Status.State == "suppressed" })
+	slices.SortFunc(active, func(a, b firingAlert) int {
+		return cmp.Or(cmp.Compare(b.severity(), a.severity()), cmp.Compare(title(a), title(b)))
+	})
+	switch {
+	case len(active) > 0:
+		f := l.say(active[0].severity(), "firing", "%s firing", readable.Counted(len(active), "alert"))
+		f.Figure = readable.Count(len(active)) + " firing"
+		f.Details = listAlerts(active)
+	case len(all) > 0:
+		f := l.say(health.Warning, "firing", "%s firing, all silenced or inhibited", readable.Counted(len(all), "alert"))
+		f.Figure = readable.Count(len(all)) + " firing"
+		return
+	case rules == 0:
+		l.off("No rules", l.owner()+" has no alerting rules")
+	default:
+		l.fine("No alert firing, of %s", readable.Counted(rules, "rule")).Figure = "None firing"
+	}
+	if muted := len(all) - len(active); muted > 0 {
+		l.fine("%s more silenced or inhibited", readable.Count(muted))
+	}
+}
+
+func title(a firingAlert) string {
+	return strings.TrimSuffix(string(a.Labels[model.AlertNameLabel]+", "+a.Labels["severity"]), ", ")
+}
+
+// listAlerts returns a detail for each run of alerts with one title.
+func listAlerts(active []firingAlert) (list []health.Detail) {
+	for len(active) > 0 {
+		n := 1
+		for n < len(active) && title(active[n]) == title(active[0]) {
+			n++
+		}
+		where := string(cmp.Or(active[0].Labels[model.InstanceLabel], active[0].Labels[model.JobLabel]))
+		if n > 1 {
+			where = readable.Counted(n, "alert")
+		}
+		text := strings.TrimSuffix(title(active[0])+": "+where, ": ")
+		if summary := active[0].Annotations.Summary; summary != "" {
+			text += fmt.Sprintf(" (%.200s)", summary)
+		}
+		list = append(list, health.Detail{Text: text, Link: search("alerts?", string(active[0].Labels[model.AlertNameLabel]))})
+		active = active[n:]
+	}
+	return list
+}

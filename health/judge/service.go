@@ -1,0 +1,227 @@
+package judge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/model"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/members"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/tenant"
+)
+
+var methodFindings = call.JSONMethod[question, share]{Name: "health"}
+
+const (
+	// timeoutDefault lets a route give its own reason, after it has waited for a leader in vain.
+	timeoutDefault = 6 * time.Second
+	timeoutMax     = time.Minute
+)
+
+// question asks a node for its share.
+type question struct {
+	Wait time.Duration `json:"wait"`
+	// Whole asks for the checks of the node too.
+	Whole bool `json:"whole"`
+}
+
+// share is what one node says of itself.
+type share struct {
+	Checks []health.Finding `json:"checks"`
+	Hooks  []health.Finding `json:"hooks"`
+}
+
+// Hook returns the findings of a part of the node.
+type Hook struct {
+	Name string
+	Find func(context.Context) []health.Finding
+}
+
+// Calls reaches the nodes of all shards. call.Client implements it.
+type Calls interface {
+	Replicas(placement.Number) []call.Replica
+	To(address string) call.Send
+}
+
+// Parts are what an assembled node adds. A single node has only Hooks.
+type Parts struct {
+	Hooks []Hook
+
+	Name    string
+	Members func() members.Status
+	Map     func() *placement.Map
+	Calls   Calls
+	Server  call.Registry
+}
+
+// Options connect a Service to its node.
+type Options struct {
+	// Route serves a GET on this node, for a reader of a tenant.
+	Route func(request *fasthttp.RequestCtx, tenant string)
+	// Enter keeps the node's store open until leave. It fails if the node stops.
+	Enter func() (leave func(), err error)
+	// Ready is closed once hooks may be called.
+	Ready   <-chan struct{}
+	Metrics prometheus.Gatherer
+}
+
+// Service makes the reports of one node.
+type Service struct {
+	o       Options
+	parts   atomic.Pointer[Parts]
+	lines   sync.Map // the parts of each hook's last findings, by its name
+	counted atomic.Pointer[counted]
+}
+
+// New returns a Service that knows only the node's routes.
+func New(o Options) *Service {
+	s := &Service{o: o}
+	s.parts.Store(&Parts{})
+	return s
+}
+
+// Attach adds the parts, and serves the other nodes.
+func (s *Service) Attach(p Parts) {
+	s.parts.Store(&p)
+	if p.Server != nil {
+		methodFindings.Serve(p.Server, func(ctx context.Context, q question) (share, error) {
+			own := s.share(ctx, q)
+			// A report has the figures of one node, and the troubles of all.
+			own.Checks = slices.DeleteFunc(own.Checks, func(f health.Finding) bool {
+				return f.Severity < health.Warning && f.Kind != Unanswered
+			})
+			return own, nil
+		})
+	}
+}
+
+// Serve answers a request for a tenant. The default tenant also gets the findings of the whole cluster, and
+// those of the tenants that the caller may name. Nil stands for all.
+func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []string) (any, *door.Refusal) {
+	wait := timeoutDefault
+	if text := string(request.QueryArgs().Peek("timeout")); text != "" {
+		d, err := model.ParseDuration(text)
+		if err != nil || d <= 0 {
+			return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "timeout takes a duration such as 5s")
+		}
+		wait = min(time.Duration(d), timeoutMax)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
+	defer cancel()
+	from := s.source(name)
+	from.address = string(request.URI().Scheme()) + "://" + string(request.Host())
+	whole := name == tenant.Default
+	checks := clusterChecks
+	if !whole {
+		checks = []check{{"writes", (*line).refused}}
+	}
+	var found []health.Finding
+	var checking sync.WaitGroup
+	checking.Go(func() { found = from.run(ctx, slices.Concat(tenantChecks, checks)) })
+	all := s.gather(ctx, question{Wait: wait * 9 / 10, Whole: whole})
+	checking.Wait()
+	var visible []health.Finding
+	for _, f := range all.Hooks {
+		switch {
+		case f.Tenant == name, whole && (f.Tenant == "" || mayName == nil || slices.Contains(mayName, f.Tenant)):
+			if !whole {
+				f.Nodes = nil
+			}
+			visible = append(visible, f)
+		case f.Kind == Unanswered || f.Kind == silentNode: // The tenant's findings may be among the missing ones.
+			l := line{source: from, part: f.Part}
+			visible = append(visible, *l.say(health.Unknown, "incomplete", "A part of the server has not responded"))
+		}
+	}
+	return newReport(slices.Concat(found, all.Checks, withoutContradictions(visible))), nil
+}
+
+// node is one that gather asks.
+type node struct {
+	call.Replica
+	shard placement.Number
+}
+
+func (p *Parts) nodes() []node {
+	all := []node{{Replica: call.Replica{Node: placement.Node{Name: p.Name}, Self: true}}}
+	if p.Calls == nil {
+		return all
+	}
+	for _, shard := range p.Map().Serving() {
+		for _, r := range p.Calls.Replicas(shard) {
+			if r.Self {
+				all[0] = node{r, shard}
+			} else {
+				all = append(all, node{r, shard})
+			}
+		}
+	}
+	slices.SortFunc(all[1:], func(a, b node) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+const silentNode = "silent-node"
+
+// gather joins the shares of all nodes.
+func (s *Service) gather(ctx context.Context, q question) (all share) {
+	p := s.parts.Load()
+	var silent, older []string
+	led := map[placement.Number]bool{}
+	results := call.Each(ctx, p.nodes(), func(ctx context.Context, n node) (share, error) {
+		switch {
+		case n.Self:
+			return s.share(ctx, q), nil
+		case n.Silent:
+			return share{}, call.ErrUnsent
+		}
+		return methodFindings.Ask(ctx, p.Calls.To(n.Address), n.shard, q)
+	})
+	for _, r := range results {
+		if errors.Is(r.Err, call.ErrUnavailable) && strings.Contains(r.Err.Error(), `does not serve "health"`) {
+			older = append(older, r.From.Name)
+		} else if r.Err != nil {
+			silent = append(silent, r.From.Name)
+			continue
+		}
+		led[r.From.shard] = led[r.From.shard] || r.From.Leads
+		all.Checks = append(all.Checks, r.Reply.Checks...)
+		all.Hooks = append(all.Hooks, r.Reply.Hooks...)
+	}
+	lacks := func(part string) health.Finding {
+		return *(&line{part: part}).say(health.Unknown, silentNode, "The findings of %s are missing", strings.Join(silent, ", "))
+	}
+	if len(older) > 0 && q.Whole {
+		l := line{part: "disk"}
+		all.Checks = append(all.Checks, *l.fine("Ask %s directly: an earlier release runs there", strings.Join(older, ", ")))
+	}
+	if len(silent) > 0 && q.Whole {
+		all.Checks = append(all.Checks, lacks("disk"))
+	}
+	// A shard's leader knows all that the hooks of its followers do.
+	if len(silent) > 0 &&
+		slices.ContainsFunc(results, func(r call.Result[node, share]) bool { return r.Err != nil && !led[r.From.shard] }) {
+		for _, part := range partsOf(all.Hooks) {
+			all.Hooks = append(all.Hooks, lacks(part))
+		}
+	}
+	return all
+}
+
+func partsOf(found []health.Finding) (parts []string) {
+	for _, f := range found {
+		parts = append(parts, f.Part)
+	}
+	return union(parts)
+}

@@ -1,0 +1,176 @@
+package judge
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/tenant"
+)
+
+// TestMain starts the clock of fasthttp, which never ends, outside the bubbles.
+func TestMain(m *testing.M) {
+	_ = new(fasthttp.ResponseHeader).Header()
+	m.Run()
+}
+
+// leader is the other node of a shard.
+type leader func(context.Context) ([]byte, error)
+
+func (leader) Replicas(placement.Number) []call.Replica {
+	return []call.Replica{{Node: placement.Node{Name: "n1"}, Self: true}, {Node: placement.Node{Name: "n2"}, Leads: true}}
+}
+
+func (l leader) To(string) call.Send {
+	return func(ctx context.Context, _ placement.Number, _ call.Request) ([]byte, error) { return l(ctx) }
+}
+
+// world is a node whose routes say that all is well, and its leader.
+type world struct {
+	*Service
+	t           *testing.T
+	slow        string // hook, leader or the end of a path
+	own, theirs []health.Finding
+	refusal     error // of the leader
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{t: t, own: []health.Finding{{Part: "data", Severity: health.OK, Text: "Whole."}}}
+	delay := func(what string) {
+		if w.slow != "" && strings.HasSuffix(what, w.slow) {
+			time.Sleep(time.Minute)
+		}
+	}
+	ready := make(chan struct{})
+	close(ready)
+	w.Service = New(Options{
+		Ready: ready, Metrics: prometheus.NewRegistry(), Enter: func() (func(), error) { return func() {}, nil },
+		Route: func(request *fasthttp.RequestCtx, _ string) {
+			delay(string(request.Path()))
+			request.SetBodyString(`{"data":{"alone":true,"reloadConfigSuccess":true,"disk":{"outlook":"lasts"},"to":"b","last":{}}}`)
+			if strings.HasPrefix(string(request.Path()), "/alertmanager") {
+				request.NotFound()
+			}
+		},
+	})
+	hook := Hook{"gaps", func(context.Context) []health.Finding {
+		delay("hook")
+		return w.own
+	}}
+	w.Attach(Parts{Name: "n1", Hooks: []Hook{hook}, Map: placement.Initial, Calls: leader(func(ctx context.Context) ([]byte, error) {
+		if w.slow == "leader" {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		body, _ := json.Marshal(share{Hooks: w.theirs})
+		return body, w.refusal
+	})})
+	return w
+}
+
+// report returns the parts by name, and the whole report's state under the empty one.
+func (w *world) report(name string, mayName ...string) map[string]health.Part {
+	var request fasthttp.RequestCtx
+	request.Request.SetRequestURI("/?timeout=2s")
+	began := time.Now()
+	data, refused := w.Serve(&request, name, mayName)
+	if refused != nil || time.Since(began) > 2*time.Second {
+		w.t.Fatalf("after %v: %v", time.Since(began), refused)
+	}
+	time.Sleep(time.Hour) // The slow part ends.
+	parts := map[string]health.Part{"": {State: data.(health.Report).State}}
+	for _, p := range data.(health.Report).Parts {
+		parts[p.Name] = p
+	}
+	return parts
+}
+
+func TestWhatIsSilentIsUnknown(t *testing.T) {
+	for slow, part := range map[string]string{"hook": "data", "leader": "data", "/rules": "alerts", "/ha": "ha"} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			if r := w.report(tenant.Default); r[""].State != health.OK || r["data"].Findings[0].Text != "Whole." {
+				t.Fatalf("at first: %+v", r)
+			}
+			w.slow = slow
+			for _, name := range []string{tenant.Default, "a"} {
+				r := w.report(name)
+				if p := r[part]; p.State != health.Unknown || p.Findings[0].Advice == "" || r["server"].State != health.OK {
+					t.Errorf("without %s, %s gets %+v", slow, name, r)
+				}
+			}
+		})
+	}
+}
+
+func TestAnOlderNodeIsNoFinding(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.refusal = &call.Error{Code: "unavailable", Text: `the node cannot serve the call now: it does not serve "health"`}
+		if r := w.report(tenant.Default); r[""].State != health.OK {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestFindingsMergeAndStayWithTheirTenants(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, name := range []string{"", "a", "b"} {
+			f := health.Finding{Part: "data", Severity: health.Warning, Tenant: name, Text: "of " + name, Nodes: []string{"n2"}}
+			w.own = append(w.own, f)
+			w.theirs = append(w.theirs, f)
+		}
+		for want, r := range map[string]map[string]health.Part{
+			"of [n1 n2]of a[n1 n2]of b[n1 n2]": w.report(tenant.Default),
+			"of [n1 n2]of b[n1 n2]":            w.report(tenant.Default, tenant.Default, "b"),
+			"of a[]":                           w.report("a"),
+			"":                                 w.report("c"),
+		} {
+			got := ""
+			for _, f := range r["data"].Findings {
+				got += fmt.Sprint(f.Text, f.Nodes)
+			}
+			if _, disk := r["disk"]; got != want || disk != strings.Contains(want, "n1") {
+				t.Errorf("got %q, want %q; disk: %v", got, want, disk)
+			}
+		}
+	})
+}
+
+func TestEachKindLeadsToItsSteps(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	page := read("../../docs/operating/TROUBLESHOOTING.md")
+	for kind := range advice {
+		if !strings.Contains(page, "`"+kind+"`") {
+			t.Errorf("the manual lacks %s", kind)
+		}
+	}
+	files, _ := filepath.Glob("*.go")
+	for _, file := range files {
+		for _, m := range regexp.MustCompile(`(?:say\([\w.]+, |fault\{|kind :?= (?:[\w.]+, )?)"([a-z-]+)"`).FindAllStringSubmatch(read(file), -1) {
+			if advice[m[1]] == "" && m[1] != "summary" {
+				t.Errorf("%s has no advice", m[1])
+			}
+		}
+	}
+}
