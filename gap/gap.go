@@ -80,7 +80,7 @@ type Gap struct {
 	Quiet bool `json:"quiet,omitempty"`
 	// Accepted marks a pending gap whose State is Lost by the operator's order.
 	Accepted bool `json:"accepted,omitempty"`
-	// Ordered marks a loss that the operator has ordered, so that no alert tells of it.
+	// Ordered marks a loss that the operator has ordered or can expect, so that no alert tells of it.
 	Ordered bool `json:"ordered,omitempty"`
 }
 

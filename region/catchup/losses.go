@@ -30,12 +30,7 @@ func (t *term) refills(all []standing) (refills []gap.Gap) {
 		fetched := t.fetched[s.peer]
 		t.mu.Unlock()
 		for _, j := range jobs {
-			g := gap.Gap{
-				Tenant: j.Tenant, Cause: gap.Refill, Source: j.Peer, State: gap.Filling, Min: j.rest().Min, Max: j.rest().Max,
-				Text: "a gap is being copied from region " + j.Peer,
-				Advice: fmt.Sprintf("Follow the copy with varve region status. If it cannot end, give it up with "+
-					"varve region copy --from=%s --cancel. If %[1]s is gone for good, take it out of region.peers and reload.", j.Peer),
-			}
+			g := refill(j.Peer, j.Tenant, j.rest())
 			moved := j.failure.since
 			if moved.IsZero() { // The jobs of a peer take turns.
 				moved = slices.MaxFunc([]time.Time{t.began, j.Began, fetched}, time.Time.Compare)
@@ -47,6 +42,15 @@ func (t *term) refills(all []standing) (refills []gap.Gap) {
 		}
 	}
 	return refills
+}
+
+func refill(peer, tenant string, rest span) gap.Gap {
+	return gap.Gap{
+		Tenant: tenant, Cause: gap.Refill, Source: peer, State: gap.Filling, Min: rest.Min, Max: rest.Max,
+		Text: "a gap is being copied from region " + peer,
+		Advice: fmt.Sprintf("Follow the copy with varve region status. If it cannot end, give it up with "+
+			"varve region copy --from=%s --cancel. If %[1]s is gone for good, take it out of region.peers and reload.", peer),
+	}
 }
 
 // rest covers the times that a job has yet to copy.
@@ -134,6 +138,7 @@ func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 		g := j.loss("rules", slice, "left out the metrics that its rules record",
 			"If clients send these metrics too, export their series from "+j.Peer+" and import them here.")
 		g.Names = sortedSet(got.skipped)
+		g.Ordered = true // Nearly each refill has it, and mostly nothing is missing.
 		lost = append(lost, g)
 	}
 	return lost

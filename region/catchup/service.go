@@ -175,6 +175,11 @@ func (s *Service) leading(ctx context.Context) (*term, error) {
 
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	if s.o.Cluster != nil {
+		all.Go(func() { s.followOlder(ctx) })
+	}
 	if own, _, _ := s.shards(); own != placement.First {
 		return nil
 	}

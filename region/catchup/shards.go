@@ -35,6 +35,7 @@ type Reply struct {
 	Spans    []span    `json:"spans,omitempty"`
 	Names    []string  `json:"names,omitempty"`
 	Gaps     []openGap `json:"gaps,omitempty"`
+	Listed   bool      `json:"listed,omitempty"` // The leader has Gaps in its list too.
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -62,7 +63,7 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 
 func (t *term) answer(q Question) (r Reply, err error) {
 	if q.Op == opGaps {
-		return Reply{Gaps: t.openGaps()}, nil
+		return Reply{Gaps: t.openGaps(), Listed: true}, nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -33,6 +33,8 @@ const (
 	bodyBytesMax = 16 << 20
 	// refusedStep rounds the times of refused samples, so that few requests change the row of their gap.
 	refusedStep = 10 * time.Second
+	// refusedWait is how long a reply waits for that row.
+	refusedWait = time.Second
 )
 
 var errTooLarge error = &region.Error{Code: "samples-too-large", Text: forward.ErrTooLarge.Error()}
@@ -96,7 +98,7 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 	store := func(b *series.Batch) (series.Outcome, error) { return s.Append(ctx, name, b) }
 	outcome, err := s.o.Storage.Writes.Receive(ctx, c.Body, recognize, store)
 	if err == nil {
-		err = s.loseRefused(ctx, c, outcome.Refused)
+		s.loseRefused(ctx, c, outcome.Refused)
 	}
 	r := refusalOf(outcome.Refused)
 	switch {
@@ -112,10 +114,10 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 }
 
 // loseRefused stores the gap of a request's refused samples, before the reply takes them out of the peer's queue.
-func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused series.Refusals) error {
+func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused series.Refusals) {
 	lost := func(r series.Refusal) bool { return r.Reason != series.ReasonTooOld && r.Samples+r.Histograms > 0 }
 	if !slices.ContainsFunc(refused.All(), lost) {
-		return nil
+		return
 	}
 	g := gap.Gap{
 		Tenant: c.Args[argTenant], Cause: gap.Refused, Source: c.Peer, Min: gap.Earliest, Max: s.o.Now().UnixMilli(),
@@ -130,7 +132,9 @@ func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused serie
 		g.Max = time.UnixMilli(min(all[0].Newest, gap.Open)).Truncate(refusedStep).Add(refusedStep).UnixMilli()
 	}
 	s.o.Gaps.Lose(g)
-	return s.o.Gaps.Sync(ctx)
+	ctx, cancel := context.WithTimeout(ctx, refusedWait)
+	defer cancel()
+	_ = s.o.Gaps.Sync(ctx) // The note stays, and an absent or older leader of shard 1 must not hold up the queue.
 }
 
 // Append stores samples that come from a peer. A tenant beyond tenants.max has them refused, since an error
