@@ -255,9 +255,13 @@ func (g *Group) loadDebts() {
 		env.loseRounds(stored, now)
 		return
 	}
+	opened := stored.Opened
+	if left := g.tenant.takeover(); left != nil {
+		opened = left.Opened
+	}
 	for _, r := range g.rules {
 		if r.recording != nil && slices.Contains(stored.Names, r.name) {
-			r.gaps.debt = &debt{next: next, last: g.slot(now, g.interval), opened: now}
+			r.gaps.debt = &debt{next: next, last: g.slot(now, g.interval), opened: opened}
 		}
 	}
 }

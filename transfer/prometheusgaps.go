@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -42,7 +43,7 @@ func (t *Takeover) publishLocked() {
 		return
 	}
 	g := gap.Gap{
-		Tenant: tenant.Default, Cause: gap.Takeover, State: gap.Filling, Min: t.left.min, Max: t.left.max,
+		Tenant: tenant.Default, Cause: gap.Takeover, State: gap.Filling, Opened: t.opened, Min: t.left.min, Max: t.left.max,
 		Text: arriving, Advice: "Wait for the copy. /api/v1/status/takeover shows its progress.",
 	}
 	if !t.stuck.IsZero() && time.Since(t.stuck) >= gap.StallAfter {
@@ -56,16 +57,36 @@ func (t *Takeover) publishLocked() {
 // watchStalls keeps the gap's state current until stop. Reading counts as progress: a large log yields no sample for minutes.
 func (t *Takeover) watchStalls(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
+	path := filepath.Join(t.own, takeoverOpened)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for sleep(ctx, time.Second) == nil {
+		for seconds := 0; sleep(ctx, time.Second) == nil; seconds++ {
+			if seconds%10 == 0 { // Without the file, the next start only holds alerts anew.
+				_ = os.WriteFile(path, fmt.Appendln(nil, cmp.Or(t.opened, t.began).UnixMilli(), time.Now().UnixMilli()), 0o644)
+			}
 			t.update(func(*TakeoverStatus) { t.publishLocked() })
 		}
 	})
 	return func() {
 		cancel()
 		watching.Wait()
+		if t.Incomplete() == nil {
+			_ = os.Remove(path) // It expires too.
+		}
 	}
+}
+
+// earlierOpening keeps restarts from prolonging what the gap holds back. It returns zero after a longer stop.
+func (t *Takeover) earlierOpening() time.Time {
+	var first, last int64
+	text, err := os.ReadFile(filepath.Join(t.own, takeoverOpened))
+	if err == nil {
+		_, err = fmt.Sscan(string(text), &first, &last)
+	}
+	if err != nil || t.began.Sub(time.UnixMilli(last)).Abs() >= gap.ReopenWithin {
+		return time.Time{}
+	}
+	return time.UnixMilli(first)
 }
 
 // lose returns once the node has stored a lost gap.

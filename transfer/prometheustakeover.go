@@ -36,6 +36,7 @@ type Destination = interface {
 // The files of a Takeover in the node's folder.
 const (
 	takeoverState   = "takeover.json"
+	takeoverOpened  = "takeover.opened" // when its gap opened, and when it was last open
 	takeoverSandbox = "takeover.tmp"
 )
 
@@ -51,11 +52,12 @@ type Takeover struct {
 	pause  time.Duration // after a failure, and while there is no room
 
 	// Plan sets these.
-	own   string
-	to    Destination
-	log   *slog.Logger
-	gaps  *gaps.Keeper
-	began time.Time
+	own    string
+	to     Destination
+	log    *slog.Logger
+	gaps   *gaps.Keeper
+	began  time.Time
+	opened time.Time // of a gap that an earlier start has left; else zero
 
 	settleMu sync.Mutex // guards the state after the copy; it is taken before fileMu
 	fileMu   sync.Mutex // guards the file of deletions
@@ -116,6 +118,7 @@ func (t *Takeover) Plan(ctx context.Context, own string, to Destination, keeper 
 	t.gaps = keeper
 	t.began = time.Now()
 	t.left = t.anyTime()
+	t.opened = t.earlierOpening()
 	if err := t.attempt(ctx, false); err != nil {
 		t.wait(err)
 	}

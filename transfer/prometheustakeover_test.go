@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -173,9 +173,8 @@ func TestTheGapOfATakeoverShrinksStallsAndLeavesItsDamage(t *testing.T) {
 	noError(t, os.Truncate(filepath.Join(upload{to: hour, metrics: "damaged"}.write(t, folder), "chunks", "000001"), 20))
 	bubble.Test(t, func(t *testing.T) {
 		to := newVolatile(t)
-		var enlarged atomic.Bool
 		to.before = func(step string) error {
-			if step == "room" && len(to.durable) > 0 && !enlarged.Load() {
+			if step == "room" && len(to.durable) > 0 {
 				return errors.New("no room")
 			}
 			return nil
@@ -183,13 +182,25 @@ func TestTheGapOfATakeoverShrinksStallsAndLeavesItsDamage(t *testing.T) {
 		k := planned(t, folder, t.TempDir(), to)
 		k.pause = time.Second
 		wantGaps(t, k, "filling 0-5")
-		go k.Run(t.Context())
+		ctx, stop := context.WithCancel(t.Context())
+		began := time.Now()
+		var running sync.WaitGroup
+		running.Go(func() { k.Run(ctx) })
 		time.Sleep(gap.StallAfter - time.Second)
 		wantGaps(t, k, "filling 0-3")
 		time.Sleep(3 * time.Second)
 		wantGaps(t, k, "away 0-3")
-		enlarged.Store(true)
-		time.Sleep(3 * time.Second)
+		stop()
+		running.Wait()
+		for _, same := range []bool{true, false} {
+			time.Sleep(3 * time.Minute)
+			k = planned(t, folder, k.own, to)
+			if opened := k.gaps.Board().List().All()[0].Opened; opened.Equal(began) != same {
+				t.Errorf("after a start at %s the gap is open since %s", time.Now(), opened)
+			}
+		}
+		to.before = nil
+		k.Run(t.Context())
 		wantGaps(t, k, "lost 0-1")
 	})
 }
