@@ -53,6 +53,8 @@ type layout struct {
 	zones int
 	// apart is how long a message takes from one zone to another, one way. Clients are beside each node.
 	apart time.Duration
+	// options changes those of a node that starts. It may be nil.
+	options func(*server.Options)
 }
 
 // fleet is a cluster of whole nodes.
@@ -225,6 +227,9 @@ func (f *fleet) start(nodes ...int) {
 			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
 		}
 		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i]) }
+		if f.layout.options != nil {
+			f.layout.options(&o)
+		}
 		ctx, end := context.WithCancel(context.Background())
 		opened, err := server.Open(ctx, c, o)
 		n.end = end
